@@ -61,6 +61,22 @@ rateLimit:
   # fleets, and on all addresses of the node in embedded mode. 0 opens no port.
   xdsPort: 0
 
+# Who may use the dashboard and the tap, which have no authentication. By default only `kubectl port-forward` can.
+admin:
+  # CIDRs of further clients, such as [10.0.0.0/8]. In embedded mode, also pass --admin in extraArgs: it is on loopback.
+  allowFrom: []
+  # Names that clients may use in the URL, besides localhost and IP addresses.
+  allowHosts: []
+
+# PodMonitors of the Prometheus Operator, for the controllers and the fleets' pods. Its CRDs must be installed.
+podMonitor:
+  # In embedded mode this opens the admin port 9975, which has no authentication, on all addresses of the node.
+  create: false
+  # The labels that your Prometheus selects PodMonitors by, such as {release: kube-prometheus-stack}.
+  labels: {}
+  # Defaults to Prometheus' own scrape interval.
+  interval: ""
+
 # Additional arguments for `portcullis controller`.
 extraArgs: []
 extraEnv: []

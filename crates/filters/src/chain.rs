@@ -166,7 +166,15 @@ impl Chain {
             if self.recomputes_route {
                 host.trusted_headers().start();
             }
-            if let Err(stop) = filter.on_request(host, states).await {
+            let result = filter.on_request(host, states).await;
+            if let Some(kind) = filter.model_kind() {
+                host.on_filter_result(kind, result.as_ref().err());
+                if let Some(outcomes) = host.outcomes() {
+                    let config = self.configs.get(index).and_then(|config| config.as_ref()?.with_rule());
+                    outcomes.push(kind, config, result.is_err());
+                }
+            }
+            if let Err(stop) = result {
                 self.on_local_reply(index, host, states);
                 return Err(stop);
             }

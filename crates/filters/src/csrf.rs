@@ -11,6 +11,7 @@ use crate::context::CompileContext;
 use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
+use crate::outcome::Verdict;
 
 /// The body that Envoy sends.
 const MESSAGE: &str = "Invalid origin";
@@ -37,6 +38,7 @@ impl HttpFilter for CsrfFilter {
         if self.0.shadow_share.samples(host.random()) {
             let origin = String::from_utf8_lossy(source_host(host.request()).unwrap_or_default());
             tracing::debug!(?origin, "a request from an invalid origin passes in CSRF shadow mode");
+            Verdict::ShadowDenied.report(host);
             return Ok(Next::Continue);
         }
         Err(LocalReply::error(host.request(), 403, Reason::CsrfDenied, MESSAGE).into())

@@ -21,6 +21,7 @@ use crate::context::CompileContext;
 use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::{HeaderAction, HeaderEdits};
 use crate::host::{Host, ServiceId, Subrequest};
+use crate::outcome::Verdict;
 use crate::request_values::set_trusted_header;
 
 /// The namespace of the dynamic metadata that a gRPC service returns.
@@ -117,7 +118,10 @@ impl ExternalAuthFilter {
         let mutations = match (self.decide(host, subrequest).await, &self.options) {
             (Ok(Decision::Allow(mutations)), _) => mutations,
             (Ok(Decision::Deny(reply)), _) => return Err(reply.into()),
-            (Err(Stop::Error { .. }), Some(options)) if options.fail_open => Mutations::default(),
+            (Err(Stop::Error { .. }), Some(options)) if options.fail_open => {
+                Verdict::FailedOpen.report(host);
+                Mutations::default()
+            }
             (Err(Stop::Error { .. }), Some(options)) => return Err(failure(host.request(), options).into()),
             (Err(stop), _) => return Err(stop),
         };

@@ -312,6 +312,19 @@ impl LocalReply {
     }
 }
 
+impl Stop {
+    /// The reason code of a request that ends this way.
+    #[must_use]
+    pub fn reason(&self) -> Reason {
+        match self {
+            Stop::Reply(reply) => reply.reason,
+            Stop::Error { reason, .. } => *reason,
+            Stop::Redirect(_) => Reason::Redirect,
+            Stop::ClientFailed => Reason::Internal,
+        }
+    }
+}
+
 impl From<LocalReply> for Stop {
     fn from(reply: LocalReply) -> Stop {
         Stop::Reply(Box::new(reply))

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use portcullis_http1::{Fields, RequestHead, ResponseHead};
-use portcullis_model::{FormatString, Reason};
+use portcullis_model::{FilterKind, FormatString, Reason};
 
-use crate::{BodyChunk, BodyFilter, BodySource, DynamicMetadata, Stop, TrustedHeaders};
+use crate::{BodyChunk, BodyFilter, BodySource, DynamicMetadata, FilterOutcomes, Stop, TrustedHeaders};
 
 /// The proxy's side of one request, as the request hooks see it.
 ///
@@ -46,6 +46,14 @@ pub trait Host: BodySource {
     /// # Errors
     /// When the recomputed route is invalid, or there is none.
     fn has_route_changed(&mut self) -> Result<bool, Stop>;
+
+    /// Where the filters' decisions are recorded, if the request is tapped.
+    fn outcomes(&mut self) -> Option<&mut FilterOutcomes> {
+        None
+    }
+
+    /// Reports that a filter's request hooks have run, and `stop` if they ended the request. For the chain.
+    fn on_filter_result(&mut self, _kind: FilterKind, _stop: Option<&Stop>) {}
 
     /// Whether the proxy is shutting down.
     fn is_draining(&self) -> bool;

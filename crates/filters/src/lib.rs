@@ -42,6 +42,7 @@ mod limits;
 mod lua;
 mod metadata;
 mod oidc;
+mod outcome;
 mod passed;
 mod rate_limit;
 mod registry;
@@ -71,6 +72,7 @@ pub use host::{
 pub use implied::{health_check_reply, is_health_check};
 pub use jwt::fuzz_token;
 pub use metadata::DynamicMetadata;
+pub use outcome::{FilterOutcome, FilterOutcomes, Verdict};
 pub use passed::TrustedHeaders;
 pub use response_override::InternalRedirect;
 pub use router::{CompiledRedirect, InvalidRewrite, RouterStep, replace_host, rewritten};

@@ -49,6 +49,10 @@ impl RuleFilter {
         Some(RuleFilter { rule: Arc::clone(rule), index })
     }
 
+    pub(crate) fn with_rule(&self) -> Option<(&Rule, &Filter)> {
+        Some((&self.rule, self.rule.filters.get(self.index)?))
+    }
+
     fn config(&self) -> Option<&Filter> {
         self.rule.filters.get(self.index)
     }

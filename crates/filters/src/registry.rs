@@ -2,7 +2,7 @@
 
 use std::task::{Context, Poll};
 
-use portcullis_model::Filter;
+use portcullis_model::{Filter, FilterKind};
 
 use crate::active::FilterStates;
 use crate::chain::CompileError;
@@ -18,6 +18,14 @@ macro_rules! register {
         register!(dispatch: $($variant($filter),)* $($other($other_filter),)*);
 
         impl CompiledFilter {
+            /// Its kind in the model. `None` for those that a listener's options enable.
+            pub(crate) fn model_kind(&self) -> Option<FilterKind> {
+                match self {
+                    $(Self::$variant(_) => Some(FilterKind::$variant),)*
+                    $(Self::$other(_) => None,)*
+                }
+            }
+
             /// `None` for the filters of the router's step.
             pub(crate) fn compile(filter: &Filter, context: &mut CompileContext<'_>) -> Result<Option<Self>, CompileError> {
                 Ok(Some(match filter {

@@ -11,7 +11,7 @@ mod upstreams;
 pub(crate) mod values;
 
 pub(crate) use cluster::AccessOptions;
-pub(crate) use data_plane::DataPlaneOptions;
+pub(crate) use data_plane::{DEFAULT_ADMIN, DataPlaneOptions};
 pub(crate) use extensions::ExtensionOptions;
 pub(crate) use fleet::{DataPlaneMode, EngineName, FleetOptions};
 pub(crate) use locality::LocalityOptions;

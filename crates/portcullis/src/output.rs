@@ -27,12 +27,17 @@ pub(crate) fn print_error(text: &str) {
 
 /// Writes text that is already escaped, or trusted, to standard output. A closed pipe (`| head`) is not an error.
 pub(crate) fn print_verbatim(text: &str) -> Result<(), FatalError> {
+    print_if_open(text).map(drop)
+}
+
+/// Like [`print_verbatim`], for endless output. Returns false once the pipe is closed.
+pub(crate) fn print_if_open(text: &str) -> Result<bool, FatalError> {
     let mut stdout = std::io::stdout().lock();
     match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
             Err(FatalError::new(format!("cannot write to standard output: {error}")))
         }
-        _ => Ok(()),
+        written => Ok(written.is_ok()),
     }
 }
 

@@ -1,6 +1,9 @@
 //! The admin endpoint: `/metrics`, `/endpoints`, `/readyz` and `/livez`, on a thread that serves no traffic.
+//!
+//! `/tap` and `/ui/` are private: they respond only to clients that [`AdminAccess`](crate::AdminAccess) admits.
 
 mod compression;
+mod tap;
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,7 +13,9 @@ use std::time::Duration;
 use http::header::CONTENT_ENCODING;
 use http::request::Parts;
 use http::{HeaderValue, Method};
-use portcullis_http_server::{Config, Handler, Request, Response, response};
+use portcullis_http_server::{
+    Body, Config, Request, Response, StreamingHandler, StreamingResponse, response,
+};
 use portcullis_model::Exposition;
 
 use tokio::net::TcpListener;
@@ -22,7 +27,7 @@ use crate::proxy::StartError;
 use crate::shared::{Phase, ProxyState};
 use crate::telemetry::{endpoints, metrics};
 
-/// How long a connection may last. It carries one request.
+/// How long a connection may last, unless it is a tap. It carries one request.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The largest request head, in bytes.
 const MAX_HEAD_BYTES: usize = 8 * 1024;
@@ -81,8 +86,28 @@ pub(crate) async fn serve(socket: AdminSocket, shared: Arc<ProxyState>, closing:
 
 struct AdminHandler(Arc<ProxyState>);
 
-impl Handler for AdminHandler {
-    async fn handle(&self, request: Request) -> Response {
+impl StreamingHandler for AdminHandler {
+    async fn respond(&self, request: Request) -> StreamingResponse {
+        let path = request.head.uri.path();
+        let is_private = matches!(path, "/tap" | "/ui") || path.starts_with("/ui/");
+        if !is_private || !matches!(request.head.method, Method::GET | Method::HEAD) {
+            return self.public_response(&request).map(Body::Whole);
+        }
+        if let Err(denied) = self.0.options.admin_access.check(&request) {
+            return denied.response().map(Body::Whole);
+        }
+        if path == "/tap" {
+            return tap::respond(&request, &self.0);
+        }
+        match self.0.ui.get() {
+            Some(ui) => ui(request).await.map(Body::Whole),
+            None => response(404, TEXT, "this process has no dashboard\n").map(Body::Whole),
+        }
+    }
+}
+
+impl AdminHandler {
+    fn public_response(&self, request: &Request) -> Response {
         let (status, content_type, body) = route(&request.head, &self.0);
         if let Some((coding, min_bytes)) = self.0.config().sinks.exposition.and_then(Exposition::compression)
             && status == 200

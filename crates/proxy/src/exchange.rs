@@ -47,6 +47,7 @@ pub(crate) use outgoing::Outgoing;
 
 use self::filters::{HooksOutcome, RequestFilters, RequestHooks, run_request_hooks};
 use self::response::{LocalResponse, send_local};
+use self::route::RouteMatch;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
@@ -148,24 +149,27 @@ impl<'a> ConnectionContext<'a> {
 }
 
 /// Handles a request. On an error, an error response has been sent unless a response had already started; in that
-/// case the caller must reset the connection or stream.
+/// case the caller must reset the connection or stream. It is counted here; the caller logs it.
 pub(crate) async fn run<D: Downstream>(
     ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
 ) -> Result<ExchangeOutcome, ProxyError> {
-    if ctx.worker.shared.access_log.is_some() {
+    if ctx.worker.shared.taps.is_active() {
+        record.start_tap(&scratch.request);
+    } else if ctx.worker.shared.access_log.is_some() {
         record.summary = Some(RequestSummary::of(&scratch.request));
     }
-    let filters = &mut RequestFilters::default();
+    let (filters, mut matched) = (&mut RequestFilters::default(), None);
     // This repeats at most once: the response to an internal redirect is not overridden.
     loop {
-        let ended = match handle(ctx, scratch, down, record, filters).await {
+        let ended = match handle(ctx, scratch, down, record, filters, &mut matched).await {
             Ok(ended) => Ok(ended),
             Err(failure) => Err(send_error(ctx, scratch, down, record, filters, failure).await),
         };
         if !filters.wants_redirect() || down.response_started() {
+            record.count_routed(ctx.worker, matched.map(|matched| (&**matched.listener, &**matched.entry)));
             return ended;
         }
         filters.follow_redirect(scratch, record);
@@ -210,12 +214,14 @@ impl From<&DirectResponse> for RequestError {
     }
 }
 
-async fn handle<D: Downstream>(
-    ctx: &ConnectionContext<'_>,
+/// Routes a request and responds to it. `matched` is left with the last rule that it was matched to.
+async fn handle<'s, D: Downstream>(
+    ctx: &'s ConnectionContext<'s>,
     scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
     filters: &mut RequestFilters,
+    matched: &mut Option<RouteMatch<'s>>,
 ) -> Result<ExchangeOutcome, RequestError> {
     if !filters.active.follows_redirect()
         && let Some(reply) = prepare(ctx, &mut scratch.request, record)?
@@ -232,19 +238,19 @@ async fn handle<D: Downstream>(
             return Ok(ExchangeOutcome::Responded);
         }
     }
-    let matched = route::route(ctx, &mut scratch.request, record)?;
-    let route::RouteMatch { mut entry, mut prefix_len, .. } = matched;
+    let matched = matched.insert(route::route(ctx, &mut scratch.request, record)?);
     // CONNECT is checked first, so that an Upgrade header cannot take it past a rule that does not allow it.
     if scratch.request.form() == TargetForm::Authority {
-        filters.terminates_connect = upgrades::check_connect(entry.rule(), &mut scratch.request)?;
+        filters.terminates_connect = upgrades::check_connect(matched.entry.rule(), &mut scratch.request)?;
     } else if let Some(protocols) = scratch.request.upgrade() {
-        upgrades::check_upgrade(entry.rule(), protocols)?;
+        upgrades::check_upgrade(matched.entry.rule(), protocols)?;
     }
-    if entry.compiled().policy.filters.request_hooks().is_some() {
-        let hooks = Box::pin(reroute::run_rule_hooks(ctx, scratch, down, record, filters, matched));
-        let Some(last) = hooks.await? else { return Ok(ExchangeOutcome::Responded) };
-        (entry, prefix_len) = (last.entry, last.prefix_len);
+    if matched.entry.compiled().policy.filters.request_hooks().is_some()
+        && Box::pin(reroute::run_rule_hooks(ctx, scratch, down, record, filters, matched)).await?.is_break()
+    {
+        return Ok(ExchangeOutcome::Responded);
     }
+    let RouteMatch { entry, prefix_len, .. } = *matched;
     let CompiledRule { policy, action, .. } = entry.compiled();
     let router = policy.filters.router();
     let local = match action {

@@ -10,7 +10,7 @@
 //! 1. Settings and errors: `clock`, `error`, `limits`, `options`, `platform`, `reason`
 //! 2. I/O primitives: `budget`, `buffers`, `http2`, `stream`, `timer`, `tunnel`
 //! 3. Sockets, TLS, load balancing and connection pools: `listen`, `tls`, `upstream`
-//! 4. The compiled configuration and shared state: `shared`, `tables`, `view`
+//! 4. The compiled configuration and shared state: `shared`, `tables`, `tap`, `view`
 //! 5. One request and the worker state that it uses: `exchange`, `fetch`, `scratch`, `telemetry`, `worker`
 //! 6. Downstream connections: `accept`, `connection`, `l4`, `quic`
 //! 7. Threads and the public API: `admin`, `control`, `deprecated`, `inherited`, `proxy`, `runtime`
@@ -42,6 +42,7 @@ mod scratch;
 mod shared;
 mod stream;
 mod tables;
+mod tap;
 mod telemetry;
 mod timer;
 mod tls;
@@ -63,11 +64,17 @@ pub use listen::dual_stack::{bind_dual_stack, with_ipv4_fallback};
 pub use options::{Drain, ProxyOptions, SessionKey, default_workers};
 pub use portcullis_filters::grpc::error_status as grpc_answer;
 pub use portcullis_filters::{CompiledRedirect, rewritten};
-pub use portcullis_telemetry::{AccessLogFormat, AccessLogOptions, Destination, LogWriter, escape};
+pub use portcullis_http_server::AdminAccess;
+pub use portcullis_telemetry::{
+    AccessLogFormat, AccessLogOptions, Destination, Durations, LogWriter, Traffic, TrafficKey, TrafficTotals,
+    escape,
+};
 pub use proxy::{Proxy, ProxyHandle, Report, StartError};
 pub use quic::{DrainingRelays, HandoverError, HandoverState, Identity};
 pub use reason::Reason;
 pub use shared::ClusterSync;
-pub use telemetry::endpoints::{EndpointsReport, ReportedBackend, ReportedEndpoint};
+pub use tap::{TapFilter, TapFilterError};
+pub use telemetry::endpoints::{EndpointsReader, EndpointsReport, ReportedBackend, ReportedEndpoint};
+pub use telemetry::traffic::TrafficReader;
 pub use tls::x509_v1::x509_v1_is_valid;
 pub use upstream::orca_weight;

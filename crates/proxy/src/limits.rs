@@ -308,6 +308,14 @@ limits! {
     access_log_bytes: Bytes = Bytes(16 << 20), in QUEUE_SIZE_RANGE, "access-log-bytes",
         "Queue size of each access log. Lines that do not fit are dropped and counted. The default holds about \
          16,000 JSON lines.";
+    taps: usize = 8, "taps",
+        "Clients of `/tap` at once. Further ones get 429. Each adds work to the requests that it selects.";
+    tap_bytes: Bytes = Bytes(1 << 20), in QUEUE_SIZE_RANGE, "tap-bytes",
+        "Queue size of each tap. Lines that do not fit are dropped, and the client is told how many. The default \
+         holds about 1,500 lines.";
+    metric_series: usize = 2000, "metric-series",
+        "Combinations of Gateway, route and backend that have metrics of their own. Further ones are counted together, \
+         with the label value overflow. Each is about 20 time series. The same as OpenTelemetry's cardinality limit.";
     telemetry_batches: usize = 64, "telemetry-batches",
         "OTLP batches in flight per worker, each of at most about 256 KiB. Further ones are dropped and counted. \
          Limits the memory that a slow collector ties up.";

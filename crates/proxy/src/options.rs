@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ipnet::IpNet;
+use portcullis_http_server::AdminAccess;
 use portcullis_model::{HeaderName, Locality, UpstreamScope};
 use portcullis_telemetry::AccessLogOptions;
 
@@ -22,6 +23,8 @@ pub struct ProxyOptions {
     pub port_offset: u16,
     /// The address of `/metrics`, `/readyz` and `/livez`; `None` turns them off. It is never allowed as a backend.
     pub admin: Option<SocketAddr>,
+    /// Who may use `/ui/` and `/tap` there, besides local clients.
+    pub admin_access: AdminAccess,
     /// The addresses that backends may have.
     pub upstreams: UpstreamScope,
     /// Peers whose `X-Forwarded-*`, `x-request-id` and `x-forwarded-client-cert` headers are trusted. If not empty,
@@ -69,6 +72,7 @@ impl Default for ProxyOptions {
             workers: default_workers(),
             port_offset: 0,
             admin: None,
+            admin_access: AdminAccess::default(),
             upstreams: UpstreamScope::Anywhere,
             trusted_proxies: Vec::new(),
             proxy_protocol_ports: Vec::new(),

@@ -8,8 +8,9 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use portcullis_http_server::Handler;
 use portcullis_model::{BindAddress, Locality, Model};
-use portcullis_telemetry::{BuiltinLog, ConfiguredLogs, LogWriter, OpenLogError};
+use portcullis_telemetry::{BuiltinLog, ConfiguredLogs, LogWriter, MetricFamily, OpenLogError};
 
 use crate::admin;
 use crate::control::{Control, ControlThread};
@@ -18,9 +19,13 @@ use crate::listen::bind::BindFailure;
 use crate::options::{Drain, ProxyOptions, SessionKey};
 use crate::quic::{DrainingRelays, HandoverState};
 use crate::shared::{ClusterSync, Phase, ProxyState};
+use crate::tap::TapEnd;
+use crate::telemetry::traffic::TrafficReader;
 
 /// How often a draining proxy checks for open connections.
 const DRAIN_POLL: Duration = Duration::from_millis(20);
+/// How long the clients of taps get to read their last lines. One that does not read delays a shutdown by this.
+const TAP_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The native data plane.
 pub struct Proxy;
@@ -124,6 +129,42 @@ impl ProxyHandle {
         self.shared.cluster_sync.get_or_init(|| Box::new(read));
     }
 
+    /// A reader of the live state of the endpoints, as `/endpoints` reports it.
+    #[must_use]
+    pub fn endpoints(&self) -> crate::EndpointsReader {
+        crate::EndpointsReader::new(&self.shared)
+    }
+
+    /// Serves `/ui` and the paths below it on the admin address. Only the first call has an effect.
+    ///
+    /// The handler gets only GET and HEAD requests that [`ProxyOptions::admin_access`] admits. It shares a thread with
+    /// the health probes, so it must not block.
+    pub fn serve_ui(&self, handler: impl Handler) {
+        let handler = Arc::new(handler);
+        self.shared.ui.get_or_init(|| {
+            Box::new(move |request| {
+                let handler = Arc::clone(&handler);
+                Box::pin(async move { handler.handle(request).await })
+            })
+        });
+    }
+
+    /// Makes `/tap` respond with 501 and this one-line explanation, in a process whose traffic is served elsewhere.
+    pub fn disable_tap(&self, explanation: &'static str) {
+        self.shared.taps.disable(explanation);
+    }
+
+    /// Adds the metrics of a control loop to those that are scraped and exported. Only the first call has an effect.
+    pub fn report_controller_metrics(&self, collect: impl Fn() -> Vec<MetricFamily> + Send + Sync + 'static) {
+        self.shared.controller_metrics.get_or_init(|| Box::new(collect));
+    }
+
+    /// A reader of the counts by Gateway, route and backend, as `/metrics` reports them.
+    #[must_use]
+    pub fn traffic(&self) -> TrafficReader {
+        TrafficReader::new(&self.shared)
+    }
+
     /// Where the admin endpoint listens.
     #[must_use]
     pub fn admin(&self) -> Option<SocketAddr> {
@@ -166,6 +207,7 @@ impl ProxyHandle {
         let relays = self.control.hand_over_quic(handover, quic);
         self.shared.mark_handed_over();
         self.control_thread.close_admin();
+        self.shared.taps.end(TapEnd::Takeover);
         self.admin_socket.lock().unwrap_or_else(PoisonError::into_inner).take();
         relays
     }
@@ -194,10 +236,19 @@ impl ProxyHandle {
         self.shared.advance(Phase::Draining);
         self.control.drain();
         let clean = self.wait_for_connections(Instant::now() + drain.timeout);
+        self.end_taps();
         let deadline = Instant::now() + LogWriter::FLUSH_TIMEOUT;
         self.shared.access_log.iter().for_each(|log| log.flush(deadline));
         self.shared.logs.flush(deadline);
         clean
+    }
+
+    fn end_taps(&self) {
+        self.shared.taps.end(TapEnd::Shutdown);
+        let deadline = Instant::now() + TAP_FLUSH_TIMEOUT;
+        while self.shared.taps.is_active() && Instant::now() < deadline {
+            std::thread::sleep(DRAIN_POLL);
+        }
     }
 
     /// True if the last connection has ended before the deadline.

@@ -5,7 +5,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use portcullis_telemetry::{BuiltinLog, ConfiguredLogs, WorkerMetrics, XdsMetrics};
+use futures::future::BoxFuture;
+use portcullis_http_server::{Request, Response};
+use portcullis_telemetry::{
+    BuiltinLog, ConfiguredLogs, MetricFamily, TrafficRegistry, WorkerMetrics, XdsMetrics,
+};
 use tokio::sync::watch;
 
 use crate::listen::balance::WorkerBalancer;
@@ -13,6 +17,7 @@ use crate::listen::connection_counts::ConnectionCounts;
 use crate::listen::exhaustion::FdExhaustion;
 use crate::options::{ProxyOptions, SessionKey};
 use crate::tables::Config;
+use crate::tap::Taps;
 use crate::upstream::{EndpointSets, UpstreamServices};
 
 /// How up to date a controller's view of its cluster is.
@@ -24,10 +29,15 @@ pub struct ClusterSync {
     pub is_disconnected: bool,
 }
 
+/// Serves the admin endpoint's pages under `/ui/`.
+pub(crate) type UiHandler = Box<dyn Fn(Request) -> BoxFuture<'static, Response> + Send + Sync>;
+
 /// The state that all threads of a proxy share.
 pub(crate) struct ProxyState {
     pub(crate) options: ProxyOptions,
     pub(crate) metrics: Vec<Arc<WorkerMetrics>>,
+    /// Metrics by Gateway, route and backend.
+    pub(crate) traffic: TrafficRegistry,
     pub(crate) access_log: Option<BuiltinLog>,
     /// The access logs that listeners configure.
     pub(crate) logs: ConfiguredLogs,
@@ -35,6 +45,10 @@ pub(crate) struct ProxyState {
     pub(crate) xds: XdsMetrics,
     /// Set in a controller: reads the state of its watches.
     pub(crate) cluster_sync: OnceLock<Box<dyn Fn() -> ClusterSync + Send + Sync>>,
+    pub(crate) ui: OnceLock<UiHandler>,
+    pub(crate) taps: Arc<Taps>,
+    /// Set if a control loop runs in this process: reads its metrics.
+    pub(crate) controller_metrics: OnceLock<Box<dyn Fn() -> Vec<MetricFamily> + Send + Sync>>,
     pub(crate) balance: WorkerBalancer,
     pub(crate) connection_counts: ConnectionCounts,
     pub(crate) exhaustion: FdExhaustion,
@@ -78,12 +92,16 @@ impl ProxyState {
                 options.session_key.clone().or_else(SessionKey::random).into_iter().collect(),
             ),
             metrics: (0..options.workers).map(|_| Arc::default()).collect(),
+            traffic: TrafficRegistry::new(options.workers, options.limits.metric_series),
             balance: WorkerBalancer::new(options.workers),
+            ui: OnceLock::new(),
+            taps: Arc::new(Taps::new(&options.limits)),
             options,
             access_log,
             logs,
             xds: XdsMetrics::default(),
             cluster_sync: OnceLock::new(),
+            controller_metrics: OnceLock::new(),
             connection_counts: ConnectionCounts::default(),
             exhaustion: FdExhaustion::default(),
             config: ArcSwap::default(),

@@ -6,6 +6,8 @@ mod export;
 pub(crate) mod metrics;
 mod record;
 mod session;
+mod tap;
+pub(crate) mod traffic;
 
 pub(crate) use date::http_date;
 pub(crate) use export::export;

@@ -7,6 +7,6 @@ mod configured;
 pub(crate) mod format;
 mod values;
 
-pub use builtin::{AccessLogFormat, AccessLogOptions, BuiltinLog, OpenLogError};
+pub use builtin::{AccessLogFormat, AccessLogOptions, BuiltinLog, OpenLogError, json_fields};
 pub use configured::ConfiguredLogs;
 pub(crate) use values::{HOSTNAME, Values};

@@ -18,7 +18,7 @@ pub struct RequestEntry<'r> {
     pub version: Version,
     /// The value of `x-request-id`.
     pub request_id: &'r [u8],
-    /// `None` if the request could not be parsed, or the built-in access log is off.
+    /// `None` if the request could not be parsed, or neither the built-in access log nor a tap wants it.
     pub summary: Option<&'r RequestSummary>,
     /// The listener that matched.
     pub listener: Option<&'r Listener>,
@@ -73,6 +73,18 @@ impl RequestSummary {
             path,
             user_agent: text(head.fields.get(b"user-agent").unwrap_or_default()),
         }
+    }
+
+    /// The authority, with its port if the client sent one.
+    #[must_use]
+    pub fn authority(&self) -> &str {
+        &self.authority
+    }
+
+    /// The path, without the query.
+    #[must_use]
+    pub fn path(&self) -> &str {
+        self.path.split_once('?').map_or(&self.path, |(path, _)| path)
     }
 
     /// Cuts the query off at the first credential.

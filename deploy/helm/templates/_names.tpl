@@ -71,9 +71,14 @@ subjects:
 {{- $arguments = append $arguments "--node-address=$(HOST_IPS)" }}
 {{- end }}
 {{- $arguments = append $arguments "--node=$(NODE_NAME)" }}
+{{- if (.Values.podMonitor).create }}{{ $arguments = append $arguments "--admin=[::]:9975" }}{{ end }}
 {{- end }}
 {{- if .Values.enableEnvoyPatchPolicy }}{{ $arguments = append $arguments "--enable-envoy-patch-policy" }}{{ end }}
 {{- if .Values.disableLuaAndWasm }}{{ $arguments = append $arguments "--disable-lua-and-wasm" }}{{ end }}
+{{- with .Values.admin }}
+{{- with .allowFrom }}{{ $arguments = append $arguments (printf "--admin-allow-from=%s" (join "," .)) }}{{ end }}
+{{- with .allowHosts }}{{ $arguments = append $arguments (printf "--admin-allow-host=%s" (join "," .)) }}{{ end }}
+{{- end }}
 {{- with .Values.rateLimit }}
 {{- with .service }}{{ $arguments = append $arguments (printf "--rate-limit-service=%s" .) }}{{ end }}
 {{- with .timeout }}{{ $arguments = append $arguments (printf "--rate-limit-timeout=%s" .) }}{{ end }}

@@ -27,6 +27,7 @@ mod lua_patterns;
 mod multiplexed;
 mod resolve;
 mod routing;
+mod tap_filters;
 mod x509_v1;
 mod yaml;
 
@@ -40,7 +41,7 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 18] = [
+pub const TARGETS: [Target; 19] = [
     Target { name: "assembly", body: assembly::run },
     Target { name: "challenges", body: challenges::run },
     Target { name: "chunks", body: chunks::run },
@@ -57,6 +58,7 @@ pub const TARGETS: [Target; 18] = [
     Target { name: "multiplexed", body: multiplexed::run },
     Target { name: "resolve", body: resolve::run },
     Target { name: "routing", body: routing::run },
+    Target { name: "tap_filters", body: tap_filters::run },
     Target { name: "x509_v1", body: x509_v1::run },
     Target { name: "yaml", body: yaml::run },
 ];

@@ -32,6 +32,7 @@ use crate::context::{ChainScope, CompileContext};
 use crate::filter::{HttpFilter, Next, ResponseHooks, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::{DeferredSubrequest, Host, ServiceId, Subrequest};
+use crate::outcome::Verdict;
 use crate::{DynamicMetadata, grpc};
 
 const METHOD: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
@@ -124,7 +125,10 @@ impl HttpFilter for GlobalRateLimitFilter {
                 }
             }
             None if self.fail_closed => Err(FAILED),
-            None => Ok(()),
+            None => {
+                Verdict::FailedOpen.report(host);
+                Ok(())
+            }
         };
         if let Err(stop) = outcome {
             response_cost.on_complete(None); // as in Envoy, a rejection is a response too

@@ -18,6 +18,7 @@ use crate::context::{ChainKey, ChainScope, CompileContext};
 use crate::filter::{HttpFilter, Next, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
+use crate::outcome::Verdict;
 use crate::state::{SharedState, StateKey};
 
 /// What Envoy reports for a request that no rule limits.
@@ -59,6 +60,8 @@ impl StateKey for BucketKey {
 /// The outcome for a request.
 struct Decision {
     is_rejected: bool,
+    /// A limit in shadow mode was exceeded.
+    is_shadow_denied: bool,
     /// The quota to put in the response headers.
     reported: Option<Quota>,
 }
@@ -90,6 +93,9 @@ impl HttpFilter for LocalRateLimitFilter {
         if let Some(quota) = decision.reported {
             quota.add_headers("", response_edits);
         }
+        if decision.is_shadow_denied {
+            Verdict::ShadowDenied.report(host);
+        }
         match decision.is_rejected {
             true => Err(too_many_requests(host.request(), "local_rate_limited")),
             false => Ok(Next::Continue),
@@ -108,11 +114,16 @@ impl LocalRateLimitFilter {
             if decision.is_rejected {
                 return decision;
             }
-            first.get_or_insert(decision);
+            let is_shadow_denied = decision.is_shadow_denied;
+            first.get_or_insert(decision).is_shadow_denied |= is_shadow_denied;
         }
         first
             .or_else(|| self.default.as_ref().map(|limit| limit.count(&DistinctValues::new(), now)))
-            .unwrap_or(Decision { is_rejected: false, reported: self.sends_headers.then_some(UNLIMITED) })
+            .unwrap_or(Decision {
+                is_rejected: false,
+                is_shadow_denied: false,
+                reported: self.sends_headers.then_some(UNLIMITED),
+            })
     }
 }
 
@@ -133,6 +144,7 @@ impl CompiledLimit {
         let quota = self.buckets.take(values, now);
         Decision {
             is_rejected: quota.is_exceeded && !self.shadow_mode,
+            is_shadow_denied: quota.is_exceeded && self.shadow_mode,
             reported: self.sends_headers.then_some(quota),
         }
     }

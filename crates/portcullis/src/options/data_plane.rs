@@ -10,14 +10,14 @@ use ipnet::IpNet;
 use portcullis_api::spelling::nearest;
 use portcullis_controller::{FatalError, MAX_WORKERS, ProcessOverrides};
 use portcullis_model::{HeaderName, Locality, UpstreamScope};
-use portcullis_proxy::{Clock, LimitError, Limits, ProxyOptions, SessionKey, default_workers};
+use portcullis_proxy::{AdminAccess, Clock, LimitError, Limits, ProxyOptions, SessionKey, default_workers};
 use portcullis_telemetry::{AccessLogFormat, AccessLogOptions, Destination};
 use portcullis_xds::Settings;
 
 use crate::options::{LocalityOptions, values};
 
 /// The default address of the admin endpoint.
-const ADMIN: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9975);
+pub(crate) const DEFAULT_ADMIN: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9975);
 
 /// The data plane options.
 #[derive(Args, Debug)]
@@ -25,9 +25,16 @@ pub(crate) struct DataPlaneOptions {
     /// Number of worker threads (default: the number of available CPUs)
     #[arg(long, value_name = "N", value_parser = workers)]
     workers: Option<usize>,
-    /// Listen address of the admin endpoint (/metrics, /endpoints, /readyz, /livez)
-    #[arg(long, value_name = "ADDR|off", default_value_t = Admin(Some(ADMIN)))]
+    /// Listen address of the admin endpoint (/metrics, /endpoints, /readyz, /livez, /ui/, /tap)
+    #[arg(long, value_name = "ADDR|off", default_value_t = Admin(Some(DEFAULT_ADMIN)))]
     admin: Admin,
+    /// CIDRs of clients that may use the dashboard and the tap besides loopback (comma-separated). They see the
+    /// configuration and live requests, without authentication
+    #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = values::network)]
+    admin_allow_from: Vec<IpNet>,
+    /// Host names under which the dashboard and the tap are served besides localhost (comma-separated)
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = values::host_name)]
+    admin_allow_host: Vec<String>,
     /// CIDRs of trusted proxies in front (comma-separated): their X-Forwarded-* and x-request-id headers are
     /// trusted, and PROXY protocol headers are accepted only from them
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = values::network)]
@@ -74,6 +81,7 @@ impl DataPlaneOptions {
             workers: self.overrides().workers(None).unwrap_or_else(default_workers).clamp(1, MAX_WORKERS),
             port_offset,
             admin: self.admin.0,
+            admin_access: self.admin_access(),
             upstreams: UpstreamScope::Anywhere,
             trusted_proxies: self.trusted_proxies.clone(),
             proxy_protocol_ports: self.proxy_protocol.clone(),
@@ -132,6 +140,11 @@ impl DataPlaneOptions {
         self.admin.0
     }
 
+    /// Who may use the dashboard and the tap, besides local clients.
+    pub(crate) fn admin_access(&self) -> AdminAccess {
+        AdminAccess { networks: self.admin_allow_from.clone(), hosts: self.admin_allow_host.clone() }
+    }
+
     /// The proxy's node and zone.
     pub(crate) fn locality(&self) -> Locality {
         self.locality.locality()
@@ -167,6 +180,8 @@ impl DataPlaneOptions {
     pub(crate) fn arguments(&self) -> Vec<String> {
         let mut arguments = Vec::new();
         let mut push = |name: &str, value: String| arguments.push(format!("{name}={value}"));
+        self.admin_allow_from.iter().for_each(|network| push("--admin-allow-from", network.to_string()));
+        self.admin_allow_host.iter().for_each(|name| push("--admin-allow-host", name.clone()));
         self.trusted_proxies.iter().for_each(|network| push("--trusted-proxies", network.to_string()));
         self.proxy_protocol.iter().for_each(|port| push("--proxy-protocol", port.to_string()));
         if let Some(AccessLogOptions { format, path }) = &self.access_log {
@@ -323,7 +338,7 @@ mod tests {
     #[test]
     fn arguments_round_trip() {
         let line = "--trusted-proxies 10.0.0.0/8,::1 --proxy-protocol 80,443 --access-log json=/tmp/a --debug-header x-why \
-                    --limit head-timeout=2s --limit slow-start=0s";
+                    --limit head-timeout=2s --limit slow-start=0s --admin-allow-from 10.1.0.0/16 --admin-allow-host a.test,b.test";
         let original = parse(line).unwrap();
         let again = parse(&original.arguments().join(" ")).unwrap();
         let (original, again) = (original.proxy(0).unwrap(), again.proxy(0).unwrap());
@@ -340,7 +355,14 @@ mod tests {
         assert_eq!(proxy.access_log.unwrap().path, Some(PathBuf::from("/tmp/a")));
         assert_eq!(proxy.limits.head_timeout, Duration::from_secs(2));
         assert_eq!(proxy.trusted_proxies.len(), 2);
-        for wrong in ["--admin on", "--access-log xml", "--access-log json=", "--drain-delay 5"] {
+        for wrong in [
+            "--admin on",
+            "--admin-allow-host a:80",
+            "--admin-allow-from a",
+            "--access-log xml",
+            "--access-log json=",
+            "--drain-delay 5",
+        ] {
             assert!(parse(wrong).is_err(), "{wrong}");
         }
         for wrong in ["--limit nonsense=1", "--limit head-timeout", "--limit head-timeout=9"] {

@@ -1,6 +1,6 @@
 //! Parsers for option values.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
 use ipnet::IpNet;
 pub(crate) use portcullis_controller::parse_duration as duration;
@@ -34,6 +34,22 @@ pub(crate) fn host_and_port(text: &str) -> Result<(String, u16), String> {
         Some((name, port)) if !name.is_empty() && port > 0 => Ok((host(name), port)),
         _ => Err("expected HOST:PORT".to_owned()),
     }
+}
+
+/// `HOST:PORT`, resolved. IPv4 comes first, since `localhost` usually means the default admin address.
+pub(crate) fn resolved_address(text: &str) -> Result<SocketAddr, String> {
+    let addresses = host_and_port(text)?.to_socket_addrs().map_err(|error| error.to_string())?;
+    addresses.min_by_key(SocketAddr::is_ipv6).ok_or_else(|| "the name has no address".to_owned())
+}
+
+/// A DNS name or an IPv4 address, without a trailing dot.
+pub(crate) fn host_name(text: &str) -> Result<String, String> {
+    let name = text.strip_suffix('.').unwrap_or(text);
+    let is_valid =
+        !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
+    is_valid
+        .then(|| name.to_owned())
+        .ok_or_else(|| "expected a host name, without a port or wildcard".to_owned())
 }
 
 #[cfg(test)]

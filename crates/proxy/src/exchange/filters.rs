@@ -10,10 +10,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use portcullis_filters::{
     ActiveFilters, BodyBuffer, BodyChunk, BodyFilter, BodySource, ConnectionInfo, DeferredSubrequest,
-    DynamicMetadata, Host, ServiceId, Stop, StreamingCall, Subrequest, Subresponse, TrustedHeaders,
-    is_grpc_web,
+    DynamicMetadata, FilterOutcomes, Host, ServiceId, Stop, StreamingCall, Subrequest, Subresponse,
+    TrustedHeaders, is_grpc_web,
 };
 use portcullis_http1::{Framing, Known, RequestHead, ResponseHead, Version};
+use portcullis_model::FilterKind;
 
 use super::attempts::DISCONNECT_POLL;
 use super::call::call;
@@ -58,12 +59,7 @@ impl RequestFilters {
     /// Keeps a response hook's decision, and returns the error that abandons the current response.
     #[cold]
     pub(super) fn stop(&mut self, stop: Stop) -> ProxyError {
-        let reason = match &stop {
-            Stop::Reply(reply) => reply.reason,
-            Stop::Error { reason, .. } => *reason,
-            Stop::Redirect(_) => Reason::Redirect,
-            Stop::ClientFailed => Reason::Internal,
-        };
+        let reason = stop.reason();
         self.stop = Some(stop);
         ProxyError::configuration(reason)
     }
@@ -237,6 +233,18 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
             .map_err(|RequestError { error, status }| Stop::Error { status, reason: error.reason })?;
         self.route = changed.map_or(RouteState::Unchanged, RouteState::Changed);
         Ok(changed.is_some())
+    }
+
+    fn outcomes(&mut self) -> Option<&mut FilterOutcomes> {
+        self.record.tap.as_mut().map(|tap| &mut tap.filters)
+    }
+
+    fn on_filter_result(&mut self, kind: FilterKind, stop: Option<&Stop>) {
+        // A listener's filters run before there is a route to count their denials for.
+        if self.hooks.matched.is_some() {
+            let reason = |stop: &Stop| self.client_error.map_or(stop.reason(), |_| Reason::ClientClosed);
+            self.record.decisions.record(kind, stop.map(reason));
+        }
     }
 
     fn is_draining(&self) -> bool {

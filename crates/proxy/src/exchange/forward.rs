@@ -30,7 +30,7 @@ use crate::telemetry::Record;
 use crate::timer::with_timeout;
 use crate::tunnel::TunnelStart;
 use crate::upstream::{
-    ConnectionSlot, LocalTarget, ProtocolRequirement, Upstream, UpstreamConnection, UpstreamStream,
+    Cluster, ConnectionSlot, LocalTarget, ProtocolRequirement, Upstream, UpstreamConnection, UpstreamStream,
     authenticates_connection,
 };
 
@@ -44,6 +44,7 @@ pub(super) async fn forward<D: Downstream>(
     (rule, backend): (&RoutePolicy, &Backend),
     prefix_len: Option<usize>,
 ) -> Result<ExchangeOutcome, RequestError> {
+    record.backend = Some(backend.index);
     let cluster = match &backend.target {
         CompiledTarget::Cluster(cluster) => cluster,
         CompiledTarget::Fail(response) => {
@@ -71,15 +72,14 @@ pub(super) async fn forward<D: Downstream>(
         }
         let next = match outcome {
             Ok(Some(ended)) => return Ok(ended),
-            Ok(None) => attempts.next_retry(false),
+            Ok(None) => {
+                record.note_retry(scratch.response.status(), Reason::Ok);
+                attempts.next_retry(false)
+            }
             Err(error) => {
                 let has_response = down.response_started() || filters.active.holds_response();
                 let next = attempts.after_failure(error, &scratch.outgoing, has_response);
-                // Neither a stale pooled connection nor a filter's decision is a failure of the backend.
-                if !matches!(next, Ok(Next::Reconnect)) && !filters.is_stopped() {
-                    let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
-                    attempts.cluster.log_failure(target, error.reason, &ctx.worker.shared.options);
-                }
+                report_failure(ctx, record, filters, attempts.cluster, error.reason, next.ok());
                 next.map_err(|error| attempts.final_error(error))?
             }
         };
@@ -93,12 +93,33 @@ pub(super) async fn forward<D: Downstream>(
             }
             Next::Retry => {
                 ctx.worker.metrics.retries.add(1);
+                record.retries += 1;
                 attempts.backoff(ctx, down).await.map_err(|error| attempts.final_error(error))?;
                 if attempts.fail_over(ctx, &scratch.request, record).is_some() {
+                    record.backend = Some(attempts.backend.index);
                     record.set_cluster(attempts.cluster);
                 }
             }
         }
+    }
+}
+
+/// Reports a failed attempt to the log and to taps. `next` is `None` if it was the last.
+fn report_failure(
+    ctx: &ConnectionContext<'_>,
+    record: &mut Record,
+    filters: &RequestFilters,
+    cluster: &Cluster,
+    reason: Reason,
+    next: Option<Next>,
+) {
+    // Neither a stale pooled connection nor a filter's decision is a failure of the backend.
+    if next != Some(Next::Reconnect) && !filters.is_stopped() {
+        let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
+        cluster.log_failure(target, reason, &ctx.worker.shared.options);
+    }
+    if next == Some(Next::Retry) {
+        record.note_retry(0, reason);
     }
 }
 

@@ -1,20 +1,23 @@
-//! The record of a request: the single source of its metrics, log lines, spans and debug header.
+//! The record of a request: the single source of its metrics, log lines, spans, tap line and debug header.
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use portcullis_http1::{Known, RequestHead, ResponseHead, Version};
 use portcullis_model::{Listener, SecretParameters};
 use portcullis_routing::Entry;
-use portcullis_telemetry::{RequestCapture, RequestEntry, RequestSummary, Trace, WorkerMetrics};
+use portcullis_telemetry::{
+    Decisions, RequestCapture, RequestEntry, RequestOutcome, RequestSummary, Trace, WorkerMetrics,
+};
 
-use super::with_exporter;
+use super::tap::{RetriedAttempt, TapContext};
+use super::{traffic, with_exporter};
 use crate::exchange::Client;
 use crate::reason::Reason;
-use crate::tables::{CompiledRule, ExportChannel, PortLogs, RuleTelemetry, ServedPort};
+use crate::tables::{self, CompiledRule, ExportChannel, PortLogs, RuleTelemetry, ServedPort};
 use crate::upstream::{Cluster, LocalTarget};
 use crate::worker::Worker;
 
@@ -28,7 +31,7 @@ pub(crate) struct Record {
     pub(crate) client: SocketAddr,
     pub(crate) version: Version,
     pub(crate) request_id: Vec<u8>,
-    /// Method, authority and path as received; kept only if requests are logged.
+    /// Method, authority and path as received; kept only if requests are logged or tapped.
     pub(crate) summary: Option<RequestSummary>,
     pub(crate) listener: Option<Arc<Listener>>,
     pub(crate) rule: Option<Arc<Entry<CompiledRule>>>,
@@ -38,6 +41,10 @@ pub(crate) struct Record {
     cluster: Option<Arc<Cluster>>,
     pub(crate) endpoint: Option<Rc<LocalTarget>>,
     pub(crate) attempts: u32,
+    pub(crate) retries: u32,
+    /// The index of the selected backend among the rule's.
+    pub(crate) backend: Option<u32>,
+    pub(crate) decisions: Decisions,
     /// 0 until a response has started.
     pub(crate) status: u16,
     pub(crate) reason: Reason,
@@ -47,6 +54,8 @@ pub(crate) struct Record {
     pub(crate) sent: u64,
     /// Present only if the port has access logs or tracing.
     pub(crate) log_context: Option<Box<LogContext>>,
+    /// Present only if somebody was tapping when the request began.
+    pub(crate) tap: Option<Box<TapContext>>,
     /// A trusted client asked for the debug header.
     pub(crate) wants_debug_header: bool,
     /// The response may have command operators, which can refer to the rule and the cluster.
@@ -90,19 +99,44 @@ impl Record {
             cluster: None,
             endpoint: None,
             attempts: 0,
+            retries: 0,
+            backend: None,
+            decisions: Decisions::default(),
             status: 0,
             reason: Reason::Ok,
             received: 0,
             sent: 0,
             log_context: None,
+            tap: None,
             wants_debug_header: false,
             has_operators: false,
         }
     }
 
-    /// Counts the request.
+    /// Counts a request that was rejected before routing.
     pub(crate) fn count(&self, metrics: &WorkerMetrics) {
-        metrics.request(self.status, self.version, self.reason, self.started.elapsed());
+        self.count_totals(metrics, self.started.elapsed());
+    }
+
+    /// Counts a request, and if it has matched a rule, also by Gateway, route and backend.
+    pub(crate) fn count_routed(
+        &self,
+        worker: &Worker,
+        matched: Option<(&tables::Listener, &Entry<CompiledRule>)>,
+    ) {
+        let elapsed = self.started.elapsed();
+        self.count_totals(&worker.metrics, elapsed);
+        if let Some((listener, entry)) = matched
+            && let Some(counters) = traffic::counters(worker, listener, entry, self.backend)
+        {
+            let Record { status, received, sent, retries, decisions, .. } = *self;
+            counters.count(&RequestOutcome { status, elapsed, received, sent, retries, decisions });
+        }
+    }
+
+    #[inline]
+    fn count_totals(&self, metrics: &WorkerMetrics, elapsed: Duration) {
+        metrics.request(self.status, self.version, self.reason, elapsed);
         metrics.bytes_received.add(self.received);
         metrics.bytes_sent.add(self.sent);
         if let Some(counters) =
@@ -164,20 +198,40 @@ impl Record {
 
     /// Records the selected cluster.
     pub(crate) fn set_cluster(&mut self, cluster: &Arc<Cluster>) {
+        if let Some(tap) = &mut self.tap {
+            tap.forwarded.get_or_insert_with(Instant::now);
+        }
         if self.log_context.is_some() || self.has_operators {
             self.cluster = Some(Arc::clone(cluster));
+        }
+    }
+
+    /// Starts to collect what a tap shows.
+    #[cold]
+    pub(crate) fn start_tap(&mut self, head: &RequestHead) {
+        (self.summary, self.tap) = (Some(RequestSummary::of(head)), Some(Box::default()));
+    }
+
+    /// Records that the last attempt will be retried. `status` is 0 if it got no response.
+    #[cold]
+    pub(crate) fn note_retry(&mut self, status: u16, reason: Reason) {
+        if let (Some(tap), Some(endpoint)) = (&mut self.tap, &self.endpoint) {
+            let endpoint = endpoint.target.label.as_str().to_owned();
+            tap.retries.push(RetriedAttempt { endpoint, status, reason: reason.as_str() });
         }
     }
 
     /// Forgets the rule and the outcome of a request that is routed again.
     pub(crate) fn restart(&mut self) {
         (self.rule, self.cluster, self.endpoint, self.reason) = (None, None, None, Reason::Ok);
+        self.backend = None;
     }
 
     /// Prepares the logging of a request that could not be parsed.
     pub(crate) fn prepare_unparsed_log(&mut self, served: Option<&Arc<ServedPort>>) {
         let logs = served.and_then(|served| served.logs.as_ref());
         self.log_context = logs.map(|logs| Box::new(LogContext { capture: RequestCapture::empty(logs) }));
+        self.tap = Some(Box::default()); // so rare that it need not ask whether anybody taps
     }
 
     /// Records the response head.
@@ -186,6 +240,9 @@ impl Record {
         if let Some(log_context) = &mut self.log_context {
             log_context.capture.response(head);
         }
+        if let Some(tap) = &mut self.tap {
+            tap.responded = Some(Instant::now());
+        }
     }
 
     /// The request's trace, if the port has tracing.
@@ -193,7 +250,7 @@ impl Record {
         self.log_context.as_mut()?.capture.trace.as_mut()
     }
 
-    /// Writes the access log lines and queues the spans.
+    /// Writes the access log lines, and queues the spans and the taps' line.
     pub(crate) fn log(&self, worker: &Worker) {
         if let Some(log) = &worker.shared.access_log {
             log.write(&self.entry());
@@ -203,6 +260,15 @@ impl Record {
                 worker.shared.logs.write(&self.entry(), &log_context.capture, exporter);
             });
         }
+        if let Some(tap) = &self.tap {
+            self.publish(tap, worker);
+        }
+    }
+
+    #[cold]
+    fn publish(&self, tap: &TapContext, worker: &Worker) {
+        let (entry, rule) = (self.entry(), self.rule.as_ref().map(|entry| entry.rule()));
+        worker.shared.taps.publish(&entry, || tap.line(&entry, rule.map(|rule| &**rule), self.backend));
     }
 
     pub(crate) fn entry(&self) -> RequestEntry<'_> {

@@ -151,6 +151,12 @@ fn request_id(id: &[u8]) -> String {
 }
 
 fn json(entry: &RequestEntry<'_>) -> String {
+    json_fields(entry).to_string()
+}
+
+/// The object that the JSON access log has for a request.
+#[must_use]
+pub fn json_fields(entry: &RequestEntry<'_>) -> serde_json::Value {
     let summary = entry.summary;
     json!({
         "time": format!("{:.3}", Timestamp::now()),
@@ -172,7 +178,6 @@ fn json(entry: &RequestEntry<'_>) -> String {
         "attempts": entry.attempts,
         "request_id": String::from_utf8_lossy(entry.request_id),
     })
-    .to_string()
 }
 
 #[cfg(test)]

@@ -1,0 +1,133 @@
+//! What each filter decided about a request, and which policy configured it. Kept only while the request is tapped.
+
+use portcullis_model::{Filter, FilterKind, Origin, Origins, Reason, Rule};
+
+use crate::host::Host;
+
+/// How a request left a filter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Verdict {
+    /// It continued.
+    #[default]
+    Passed,
+    /// It continued unchecked, because the filter's service failed.
+    FailedOpen,
+    /// It continued only because the filter is in shadow mode.
+    ShadowDenied,
+    /// The filter responded to it, or made it fail.
+    Ended,
+}
+
+impl Verdict {
+    /// Its stable name.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Verdict::Passed => "passed",
+            Verdict::FailedOpen => "failed_open",
+            Verdict::ShadowDenied => "shadow_denied",
+            Verdict::Ended => "ended",
+        }
+    }
+
+    /// Reports this for the running filter, in place of [`Verdict::Passed`].
+    pub(crate) fn report(self, host: &mut impl Host) {
+        if let Some(outcomes) = host.outcomes() {
+            outcomes.reported = self;
+        }
+    }
+}
+
+/// One filter's decision.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FilterOutcome {
+    /// The filter.
+    pub kind: FilterKind,
+    /// What it decided.
+    pub verdict: Verdict,
+    /// The policy that configured it. `None` for a filter of the route or the listener itself.
+    pub policy: Option<Origin>,
+}
+
+/// The decisions about one request, in the order in which its filters ran.
+#[derive(Debug, Default)]
+pub struct FilterOutcomes {
+    finished: Vec<FilterOutcome>,
+    /// The verdict of the running filter, unless it ends the request.
+    reported: Verdict,
+}
+
+impl FilterOutcomes {
+    /// Adds the filter whose request hooks have just returned. `config` is `None` for a listener's.
+    #[cold]
+    pub(crate) fn push(&mut self, kind: FilterKind, config: Option<(&Rule, &Filter)>, has_ended: bool) {
+        let reported = std::mem::take(&mut self.reported);
+        let policy = config.and_then(|(rule, filter)| policy_of(rule, filter)).cloned();
+        self.finished.push(FilterOutcome {
+            kind,
+            verdict: if has_ended { Verdict::Ended } else { reported },
+            policy,
+        });
+    }
+
+    /// The decisions about a request that has ended for `reason`.
+    #[must_use]
+    pub fn at_end(&self, reason: Reason) -> Vec<FilterOutcome> {
+        let mut outcomes = self.finished.clone();
+        if reason == Reason::ClientClosed {
+            outcomes.pop_if(|last| last.verdict == Verdict::Ended); // it was interrupted, and decided nothing
+        }
+        // These can also end a request from their body and response hooks, which only the reason tells.
+        let late = match reason {
+            Reason::LuaResponse | Reason::LuaFailed => FilterKind::Lua,
+            Reason::ExtProcResponse | Reason::ExtProcFailed | Reason::ExtProcTimeout => FilterKind::ExtProc,
+            _ => return outcomes,
+        };
+        if outcomes.last().is_some_and(|last| last.verdict != Verdict::Ended) {
+            let passed = outcomes.iter().rfind(|outcome| outcome.kind == late).cloned();
+            outcomes.extend(passed.map(|passed| FilterOutcome { verdict: Verdict::Ended, ..passed }));
+        }
+        outcomes
+    }
+}
+
+/// The most specific of the rule's policies that sets a field of this filter.
+fn policy_of<'r>(rule: &'r Rule, filter: &Filter) -> Option<&'r Origin> {
+    let prefix = policy_field(filter)?;
+    rule.options.as_ref()?.effective_policies().find_map(|effective| {
+        let fields = effective.fields.iter().filter(|field| field.path.starts_with(prefix));
+        effective.policies.iter().find(|policy| fields.clone().any(|field| field.origin == **policy))
+    })
+}
+
+/// How the paths begin of the policy fields that configure a filter. `None` if it comes from no policy.
+fn policy_field(filter: &Filter) -> Option<&'static str> {
+    Some(match filter {
+        Filter::ApiKeyAuth(_) => "apiKeyAuth",
+        Filter::Auth(auth) => auth.options.as_ref().map(|_| "extAuth")?, // a route's own has no options
+        Filter::Authorization(_) => "authorization",
+        Filter::BandwidthLimit(_) => "bandwidthLimit",
+        Filter::BasicAuth(_) => "basicAuth",
+        Filter::Compression(_) => "compress", // `compression` or `compressor`
+        Filter::Cors(cors) => matches!(cors.origins, Origins::Globs(_)).then_some("cors")?, // only policies have globs
+        Filter::Csrf(_) => "csrf",
+        Filter::DynamicModule(_) => "dynamicModule",
+        Filter::ExtProc(_) => "extProc",
+        Filter::Fault(_) => "faultInjection",
+        Filter::GlobalRateLimit(_) => "rateLimit.global",
+        Filter::Jwt(_) => "jwt",
+        Filter::LocalRateLimit(_) => "rateLimit.local",
+        Filter::Lua(_) => "lua",
+        Filter::Oidc(_) => "oidc",
+        Filter::RequestBuffer(_) => "requestBuffer",
+        Filter::ResponseOverride(_) => "responseOverride",
+        Filter::Wasm(_) => "wasm",
+        Filter::Credential(_)
+        | Filter::DynamicRewrite(_)
+        | Filter::Mirror(_)
+        | Filter::RequestHeaders(_)
+        | Filter::ResponseHeaders(_)
+        | Filter::Rewrite(_)
+        | Filter::Session(_) => return None,
+    })
+}

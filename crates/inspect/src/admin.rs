@@ -1,0 +1,93 @@
+//! A blocking client for the admin endpoint of a running proxy.
+
+use std::io::{self, Read};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use http::header::{CONTENT_TYPE, HOST};
+use http::response::Parts;
+use http_body_util::{BodyExt, Empty};
+use hyper::body::Incoming;
+use hyper_util::rt::TokioIo;
+use portcullis_controller::FatalError;
+use portcullis_proxy::EndpointsReport;
+use tokio::net::TcpStream;
+use tokio::runtime::Runtime;
+use tokio::time::timeout;
+
+/// How long to wait for the response head, and for each part of a body that is no stream. The proxy responds from
+/// memory.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+const ENDPOINTS_HINT: &str = "use the --admin address of a running native proxy; Envoy has no /endpoints";
+
+/// A response, whose body is read as it arrives.
+pub(crate) struct AdminResponse {
+    head: Parts,
+    body: Incoming,
+    /// What is left of the last chunk.
+    unread: Bytes,
+    read_timeout: Duration,
+    /// Drives the connection during a read only, so that a reader who pauses makes the proxy pause too.
+    runtime: Runtime,
+}
+
+impl AdminResponse {
+    /// Sends a GET request for a path and query, and waits for the response head.
+    pub(crate) fn get(admin: SocketAddr, target: &str) -> io::Result<AdminResponse> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let (head, body) =
+            runtime.block_on(async { timeout(TIMEOUT, send(admin, target)).await })??.into_parts();
+        Ok(AdminResponse { head, body, unread: Bytes::new(), read_timeout: TIMEOUT, runtime })
+    }
+
+    pub(crate) fn status(&self) -> u16 {
+        self.head.status.as_u16()
+    }
+
+    pub(crate) fn has_media_type(&self, media_type: &str) -> bool {
+        self.head
+            .headers
+            .get(CONTENT_TYPE)
+            .is_some_and(|value| value.as_bytes().starts_with(media_type.as_bytes()))
+    }
+
+    /// Lets reads wait without limit.
+    pub(crate) fn into_stream(self) -> AdminResponse {
+        AdminResponse { read_timeout: Duration::MAX, ..self }
+    }
+}
+
+impl Read for AdminResponse {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.unread.is_empty() {
+            let next = async { timeout(self.read_timeout, self.body.frame()).await };
+            let Some(frame) = self.runtime.block_on(next)? else { return Ok(0) };
+            self.unread = frame.map_err(io::Error::other)?.into_data().unwrap_or_default();
+        }
+        (&mut self.unread).reader().read(buffer)
+    }
+}
+
+async fn send(admin: SocketAddr, target: &str) -> io::Result<http::Response<Incoming>> {
+    let stream = TokioIo::new(TcpStream::connect(admin).await?);
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(stream).await.map_err(io::Error::other)?;
+    tokio::spawn(connection); // its errors also reach the response and its body
+    let request = http::Request::get(target).header(HOST, admin.to_string()).body(Empty::<Bytes>::new());
+    sender.send_request(request.map_err(io::Error::other)?).await.map_err(io::Error::other)
+}
+
+/// Fetches `/endpoints`.
+pub(crate) fn endpoints(admin: SocketAddr) -> Result<EndpointsReport, FatalError> {
+    let failed =
+        |error| FatalError::new(format!("cannot query the proxy at {admin}: {error}")).hint(ENDPOINTS_HINT);
+    let (mut response, mut body) = (AdminResponse::get(admin, "/endpoints").map_err(failed)?, Vec::new());
+    if response.status() == 200 {
+        response.read_to_end(&mut body).map_err(failed)?;
+    }
+    serde_json::from_slice(&body).map_err(|_| {
+        FatalError::new(format!("{admin} is not the admin endpoint of a native proxy")).hint(ENDPOINTS_HINT)
+    })
+}

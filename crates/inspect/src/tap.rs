@@ -1,0 +1,100 @@
+//! The client of a running proxy's `/tap`: live requests, as JSON lines or as a [`TapTable`].
+
+mod table;
+
+use std::io::{BufRead, BufReader, ErrorKind, Read};
+use std::net::SocketAddr;
+
+use portcullis_controller::FatalError;
+use portcullis_proxy::TapFilter;
+use serde::Deserialize;
+
+pub use self::table::{TapTable, TappedRequest};
+use crate::admin::AdminResponse;
+
+/// The most bytes of an error response that are shown.
+const MAX_ERROR_BYTES: u64 = 512;
+
+const ADDRESS_HINT: &str = "give the --admin address of a running native proxy; in a cluster, run kubectl port-forward to one of its pods";
+
+/// An open tap.
+pub struct TapClient {
+    admin: SocketAddr,
+    lines: BufReader<AdminResponse>,
+}
+
+/// A line of a tap.
+#[derive(Debug, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum TapEvent {
+    /// A request has ended.
+    Request(Box<TappedRequest>),
+    /// Lines were dropped here, because the client read too slowly.
+    Dropped {
+        /// How many.
+        count: u64,
+    },
+    /// The last line.
+    End {
+        /// `shutdown` or `takeover`.
+        reason: String,
+    },
+    /// A line that a later release has added.
+    #[serde(other)]
+    Unknown,
+}
+
+impl TapClient {
+    /// Opens a tap with these parameters of a [`TapFilter`]. It gets the requests that start after this returns.
+    ///
+    /// # Errors
+    /// If a parameter is invalid, no native proxy is at that address, or it refuses.
+    pub fn open<'p>(
+        admin: SocketAddr,
+        parameters: impl IntoIterator<Item = (&'p str, &'p String)>,
+    ) -> Result<TapClient, FatalError> {
+        let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).finish();
+        TapFilter::parse(&query).map_err(|error| FatalError::usage(error.to_string()))?;
+        let response = AdminResponse::get(admin, &format!("/tap?{query}")).map_err(|error| {
+            let message = match error.kind() {
+                ErrorKind::ConnectionRefused => format!("nothing is listening at {admin}"),
+                _ => format!("cannot tap {admin}: {error}"),
+            };
+            FatalError::new(message).hint(ADDRESS_HINT)
+        })?;
+        if response.status() != 200 || !response.has_media_type("application/x-ndjson") {
+            return Err(refusal(admin, response));
+        }
+        Ok(TapClient { admin, lines: BufReader::new(response.into_stream()) })
+    }
+
+    /// Waits for the next line. Returns its meaning, and its JSON with the line feed.
+    ///
+    /// # Errors
+    /// If the connection closes before [`TapEvent::End`], or the line is malformed.
+    pub fn next_event(&mut self) -> Result<(TapEvent, String), FatalError> {
+        let (admin, mut line) = (self.admin, String::new());
+        if self.lines.read_line(&mut line).is_err() || !line.ends_with('\n') {
+            return Err(FatalError::new(format!("the connection to the proxy at {admin} was lost")));
+        }
+        match serde_json::from_str(&line) {
+            Ok(event) => Ok((event, line)),
+            Err(error) => {
+                Err(FatalError::new(format!("the proxy at {admin} sent a malformed line: {error}")))
+            }
+        }
+    }
+}
+
+/// The error for a response that is not a tap. Portcullis gives its reason in one line of text.
+fn refusal(admin: SocketAddr, response: AdminResponse) -> FatalError {
+    let (status, mut reason) = (response.status(), String::new());
+    let has_reason = matches!(status, 400 | 403 | 429 | 501)
+        && response.has_media_type("text/plain")
+        && response.take(MAX_ERROR_BYTES).read_to_string(&mut reason).is_ok();
+    if has_reason {
+        return FatalError::new(format!("cannot tap {admin}: {}", reason.trim_end()));
+    }
+    let servers = "it is Envoy, an older Portcullis or another server";
+    FatalError::new(format!("{admin} has no tap (status {status}): {servers}")).hint(ADDRESS_HINT)
+}

@@ -1,0 +1,149 @@
+//! Tapped requests as text, one line each.
+
+use portcullis_telemetry::escape;
+use serde::Deserialize;
+
+use crate::render::Paint;
+
+/// The columns between the duration and the request, and their initial widths in characters.
+const COLUMNS: [(&str, usize); 4] = [("REASON", 17), ("ROUTE", 20), ("BACKEND", 20), ("ENDPOINT", 15)];
+/// A column grows to at most this many characters. A longer value shifts only its own line.
+const MAX_WIDTH: usize = 48;
+
+/// The fields of a request's line that the table shows.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct TappedRequest {
+    time: String,
+    method: Option<String>,
+    authority: Option<String>,
+    path: Option<String>,
+    status: u16,
+    reason: String,
+    duration_ms: f64,
+    route: Option<String>,
+    rule: Option<usize>,
+    backend: Option<String>,
+    endpoint: Option<String>,
+    error: Option<String>,
+    filters: Vec<FilterOutcome>,
+    retries: Vec<RetriedAttempt>,
+}
+
+#[derive(Debug, Deserialize)]
+struct FilterOutcome {
+    filter: String,
+    outcome: String,
+    policy: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct RetriedAttempt {
+    endpoint: String,
+    status: u16,
+    reason: String,
+}
+
+/// Aligns requests as they arrive. Later values are unknown, so a column widens when one does not fit.
+#[derive(Debug)]
+pub struct TapTable {
+    paint: Paint,
+    widths: [usize; COLUMNS.len()],
+}
+
+impl TapTable {
+    /// A table without rows.
+    #[must_use]
+    pub fn new(paint: Paint) -> TapTable {
+        TapTable { paint, widths: COLUMNS.map(|(_, width)| width) }
+    }
+
+    /// The line of column names.
+    pub fn heading(&mut self) -> String {
+        let columns = self.align(COLUMNS.map(|(name, _)| name));
+        format!("{}\n", self.paint.strong(format!("TIME (UTC)    STATUS  DURATION  {columns}REQUEST")))
+    }
+
+    /// A request's line, with control characters escaped.
+    pub fn row(&mut self, request: &TappedRequest) -> String {
+        let route = request.route.as_deref().zip(request.rule);
+        let route = route.map(|(route, rule)| format!("{}#{rule}", without_kind(route)));
+        let optional =
+            [route.as_deref(), request.backend.as_deref().map(without_kind), request.endpoint.as_deref()];
+        let [route, backend, endpoint] = optional.map(|value| value.unwrap_or("-"));
+        let columns = self.align([&request.reason, route, backend, endpoint]);
+        let paint = self.paint;
+        let status = match request.status {
+            0 => paint.error("-".to_owned()),
+            status @ 500.. => paint.error(status.to_string()),
+            status @ 400.. => paint.warning(status.to_string()),
+            status => paint.good(status.to_string()),
+        };
+        let time = paint.faint(request.time.get(11..23).unwrap_or("-"));
+        let duration = duration(request.duration_ms);
+        format!("{time:<12}  {status:<6}  {duration:>8}  {columns}{}\n", escape::line(&request.description()))
+    }
+
+    fn align(&mut self, values: [&str; COLUMNS.len()]) -> String {
+        let mut text = String::new();
+        for (value, width) in values.map(escape::line).iter().zip(&mut self.widths) {
+            *width = value.chars().count().clamp(*width, MAX_WIDTH);
+            text += &format!("{value:<0$}  ", *width);
+        }
+        text
+    }
+}
+
+impl TappedRequest {
+    /// The request, then each decision in brackets.
+    fn description(&self) -> String {
+        let [authority, path] = [&self.authority, &self.path].map(|part| part.as_deref().unwrap_or_default());
+        let request = self.method.as_ref().map_or("-".into(), |method| format!("{method} {authority}{path}"));
+        let filters = self.filters.iter().map(|FilterOutcome { filter, outcome, policy }| match policy {
+            Some(policy) => format!("{filter}: {outcome}, {policy}"),
+            None => format!("{filter}: {outcome}"),
+        });
+        let retries = self.retries.iter().map(|RetriedAttempt { endpoint, status, reason }| match status {
+            0 => format!("retried after {reason} at {endpoint}"),
+            _ => format!("retried after {status} from {endpoint}"),
+        });
+        let decisions = filters.chain(retries).chain(self.error.clone());
+        decisions.fold(request, |text, decision| format!("{text}  [{decision}]"))
+    }
+}
+
+/// `namespace/name` of `Kind/namespace/name`.
+fn without_kind(object: &str) -> &str {
+    object.split_once('/').map_or(object, |(_, name)| name)
+}
+
+fn duration(millis: f64) -> String {
+    if millis < 1000.0 { format!("{millis:.1}ms") } else { format!("{:.1}s", millis / 1000.0) }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn rows_are_aligned_and_escaped_and_show_each_decision() {
+        let requests = [
+            json!({"time": "2026-01-02T03:04:05.678Z", "method": "GET", "authority": "a.test", "path": "/\u{1b}[2J\n",
+                "status": 200, "reason": "ok", "duration_ms": 1.26, "route": "HTTPRoute/ns/r", "rule": 1,
+                "backend": "Service/ns/app:80", "endpoint": "10.0.0.2:80",
+                "filters": [{"filter": "jwt", "outcome": "passed", "policy": "SecurityPolicy/ns/p"}],
+                "retries": [{"endpoint": "10.0.0.1:80", "status": 503, "reason": "ok"}]}),
+            json!({"time": "2026-01-02T03:04:06.000Z", "status": 400, "reason": "bad_request", "duration_ms": 2500}),
+        ];
+        let mut table = TapTable::new(Paint::PLAIN);
+        let mut text = table.heading();
+        text.extend(requests.map(|request| table.row(&serde_json::from_value(request).unwrap())));
+        let expected = r"TIME (UTC)    STATUS  DURATION  REASON             ROUTE                 BACKEND               ENDPOINT         REQUEST
+03:04:05.678  200        1.3ms  ok                 ns/r#1                ns/app:80             10.0.0.2:80      GET a.test/\u{1b}[2J\n  [jwt: passed, SecurityPolicy/ns/p]  [retried after 503 from 10.0.0.1:80]
+03:04:06.000  400         2.5s  bad_request        -                     -                     -                -
+";
+        assert_eq!(text, expected);
+    }
+}

@@ -1,0 +1,181 @@
+//! Taps: live subscriptions to the requests that end, for `/tap`.
+//!
+//! Each tap has a [`TapFilter`] and a bounded queue of JSON lines. Workers never wait for a reader: a line that finds
+//! the queue full is counted instead. `telemetry::tap` writes the lines, and `admin::tap` serves them.
+
+mod filter;
+
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::task::{Context, Poll, Waker};
+
+use arc_swap::ArcSwap;
+use futures::Stream;
+use portcullis_telemetry::RequestEntry;
+
+pub use self::filter::{TapFilter, TapFilterError};
+use crate::limits::Limits;
+
+/// The taps of a proxy.
+pub(crate) struct Taps {
+    /// Whether `open` has any. It is all that a request reads while nobody taps.
+    is_active: AtomicBool,
+    open: ArcSwap<Vec<Arc<Tap>>>,
+    /// Set when the proxy stops. Its lock also serializes changes to `open`.
+    end: Mutex<Option<TapEnd>>,
+    /// Why this process has no tap.
+    disabled: OnceLock<&'static str>,
+    max_taps: usize,
+    queue_bytes: usize,
+}
+
+/// Why the proxy ends its taps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TapEnd {
+    Shutdown,
+    /// A new process has the admin address.
+    Takeover,
+}
+
+/// Why a tap is not opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum TapError {
+    #[error("{0}")]
+    Disabled(&'static str),
+    #[error("the limit of {0} open taps is reached: close one, or start the proxy with --limit taps=N")]
+    TooMany(usize),
+}
+
+struct Tap {
+    filter: TapFilter,
+    queue: Mutex<LineQueue>,
+}
+
+#[derive(Default)]
+struct LineQueue {
+    lines: Vec<u8>,
+    /// The lines that did not fit. All are later than those in `lines`.
+    dropped: u64,
+    end: Option<TapEnd>,
+    reader: Option<Waker>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Taps {
+    pub(crate) fn new(limits: &Limits) -> Taps {
+        Taps {
+            is_active: AtomicBool::new(false),
+            open: ArcSwap::default(),
+            end: Mutex::new(None),
+            disabled: OnceLock::new(),
+            max_taps: limits.taps,
+            queue_bytes: limits.tap_bytes.0,
+        }
+    }
+
+    /// Whether anybody taps.
+    #[inline]
+    pub(crate) fn is_active(&self) -> bool {
+        self.is_active.load(Ordering::Relaxed)
+    }
+
+    /// Refuses new taps with this explanation.
+    pub(crate) fn disable(&self, explanation: &'static str) {
+        self.disabled.get_or_init(|| explanation);
+    }
+
+    /// Opens a tap, which gets the requests that start from now on.
+    pub(crate) fn subscribe(self: &Arc<Self>, filter: TapFilter) -> Result<Subscription, TapError> {
+        if let Some(explanation) = self.disabled.get() {
+            return Err(TapError::Disabled(explanation));
+        }
+        let end = lock(&self.end);
+        if self.open.load().len() >= self.max_taps {
+            return Err(TapError::TooMany(self.max_taps));
+        }
+        let tap =
+            Arc::new(Tap { filter, queue: Mutex::new(LineQueue { end: *end, ..LineQueue::default() }) });
+        self.replace(self.open.load().iter().chain([&tap]).cloned().collect());
+        Ok(Subscription { taps: Arc::clone(self), tap, has_ended: false })
+    }
+
+    fn replace(&self, open: Vec<Arc<Tap>>) {
+        self.is_active.store(!open.is_empty(), Ordering::Relaxed);
+        self.open.store(Arc::new(open));
+    }
+
+    /// Queues a request's line for each tap that selects it. `render` is called only if one of them has room.
+    pub(crate) fn publish(&self, entry: &RequestEntry<'_>, render: impl Fn() -> String) {
+        let mut line = None;
+        for tap in self.open.load().iter().filter(|tap| tap.filter.matches(entry)) {
+            // The line is rendered outside the lock, which other workers wait for.
+            let has_room = lock(&tap.queue).lines.len() < self.queue_bytes;
+            let line = has_room.then(|| &*line.get_or_insert_with(&render));
+            tap.update(|queue| match line.filter(|_| queue.lines.len() < self.queue_bytes) {
+                Some(line) => queue.lines.extend_from_slice(line.as_bytes()),
+                None => queue.dropped += 1,
+            });
+        }
+    }
+
+    /// Ends every tap after the lines that it has queued. The first reason stands.
+    pub(crate) fn end(&self, reason: TapEnd) {
+        let mut end = lock(&self.end);
+        let reason = *end.get_or_insert(reason);
+        self.open.load().iter().for_each(|tap| tap.update(|queue| queue.end = Some(reason)));
+    }
+}
+
+impl Tap {
+    /// Changes the queue, and wakes its reader.
+    fn update(&self, change: impl FnOnce(&mut LineQueue)) {
+        let mut queue = lock(&self.queue);
+        change(&mut queue);
+        let reader = queue.reader.take();
+        drop(queue);
+        reader.into_iter().for_each(Waker::wake);
+    }
+}
+
+/// The reading end of a tap: a stream of whole lines. Dropping it closes the tap.
+pub(crate) struct Subscription {
+    taps: Arc<Taps>,
+    tap: Arc<Tap>,
+    has_ended: bool,
+}
+
+impl Stream for Subscription {
+    type Item = Vec<u8>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
+        if self.has_ended {
+            return Poll::Ready(None);
+        }
+        let empty = LineQueue { reader: Some(cx.waker().clone()), ..LineQueue::default() };
+        let LineQueue { mut lines, dropped, end, .. } = std::mem::replace(&mut *lock(&self.tap.queue), empty);
+        if dropped > 0 {
+            lines.extend(format!("{{\"type\":\"dropped\",\"count\":{dropped}}}\n").bytes());
+        }
+        if let Some(end) = end {
+            let reason = match end {
+                TapEnd::Shutdown => "shutdown",
+                TapEnd::Takeover => "takeover",
+            };
+            lines.extend(format!("{{\"type\":\"end\",\"reason\":\"{reason}\"}}\n").bytes());
+            self.has_ended = true;
+        }
+        if lines.is_empty() { Poll::Pending } else { Poll::Ready(Some(lines)) }
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        let _serialized = lock(&self.taps.end);
+        let open = self.taps.open.load_full();
+        self.taps.replace(open.iter().filter(|tap| !Arc::ptr_eq(tap, &self.tap)).cloned().collect());
+    }
+}
