@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    Check, Completions, Controller, Docs, Drain, Echo, Explain, Install, Launch, Man, Proxy, Run, Status,
-    Translate, Version,
+    Check, Completions, Controller, Docs, Drain, Echo, Explain, Init, Install, Launch, Man, Proxy, Run,
+    Secret, Status, Tap, Test, Translate, Version,
 };
 use crate::exit;
 
@@ -21,13 +21,17 @@ pub(crate) struct Cli {
 
 #[derive(Subcommand, Debug)]
 enum Command {
+    Init(Box<Init>),
     Run(Box<Run>),
     Controller(Box<Controller>),
     Proxy(Box<Proxy>),
     Check(Check),
+    Test(Test),
     Status(Status),
     Explain(Explain),
+    Tap(Tap),
     Translate(Translate),
+    Secret(Secret),
     Echo(Echo),
     Version(Version),
     Completions(Completions),
@@ -49,13 +53,17 @@ pub fn main() -> ExitCode {
     crate::capabilities::raise_net_bind_service();
     let cli = Cli::parse();
     exit::code(match cli.command {
+        Command::Init(command) => command.run(),
         Command::Run(command) => command.run(),
         Command::Controller(command) => command.run(),
         Command::Proxy(command) => command.run(),
         Command::Check(command) => command.run(),
+        Command::Test(command) => command.run(),
         Command::Status(command) => command.run(),
         Command::Explain(command) => command.run(),
+        Command::Tap(command) => command.run(),
         Command::Translate(command) => command.run(),
+        Command::Secret(command) => command.run(),
         Command::Echo(command) => command.run(),
         Command::Version(command) => command.run(),
         Command::Completions(command) => command.run(),

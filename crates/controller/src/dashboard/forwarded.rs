@@ -22,7 +22,8 @@ const MAX_HEAD_BYTES: usize = 8 * 1024;
 /// The most header fields in a request.
 const MAX_HEADERS: usize = 64;
 
-const NO_TAP: &str = "tap needs the native engine, and this gateway runs Envoy; use --access-log instead\n";
+const NO_TAP: &str =
+    "tap needs the native engine, and this gateway runs Envoy; see its access logs instead\n";
 
 /// The port that Envoy forwards to.
 pub(crate) struct ForwardedPort {

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fs, path::Path};
 
 use portcullis_cluster_testing::{Error, chart};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Objects by kind and name, each in JSON quotes: `"Deployment" "portcullis"`.
 type Objects = BTreeMap<String, Value>;
@@ -138,6 +138,57 @@ fn rate_limit_values_become_options_and_a_port() {
     assert_eq!(objects["\"Service\" \"portcullis-xds\""]["spec"]["ports"][1]["port"], 18_001);
 }
 
+#[test]
+fn admin_values_become_options() {
+    if !portcullis_golang::is_usable() {
+        return;
+    }
+    let values = "admin: {allowFrom: [10.0.0.0/8, 'fd00::/8'], allowHosts: [ui.example]}";
+    let objects = rendered("portcullis", "portcullis", values);
+    let container = &objects["\"Deployment\" \"portcullis\""]["spec"]["template"]["spec"]["containers"][0];
+    let arguments = container["args"].as_array().unwrap().iter().map(|argument| argument.as_str().unwrap());
+    assert_eq!(
+        arguments.filter(|argument| argument.starts_with("--admin-allow")).collect::<Vec<_>>(),
+        ["--admin-allow-from=10.0.0.0/8,fd00::/8", "--admin-allow-host=ui.example"]
+    );
+}
+
+/// The PodMonitors select the controllers and the fleets of the release's engine, by ports that their pods have.
+#[test]
+fn pod_monitors_select_the_controllers_and_the_fleets() {
+    if !portcullis_golang::is_usable() {
+        return;
+    }
+    for (values, fleet_container) in
+        [("", Some("envoy")), ("fleet: {engine: native}", Some("portcullis")), ("dataPlane: embedded", None)]
+    {
+        let values =
+            format!("podMonitor: {{create: true, labels: {{release: stack}}, interval: 15s}}\n{values}");
+        let objects = without_helm_labels(rendered("edge", "team-a", &values));
+        let monitor = &objects["\"PodMonitor\" \"edge\""];
+        let pod = &objects["\"Deployment\" \"edge\""]["spec"]["template"];
+        assert_eq!(
+            monitor["metadata"],
+            json!({"name": "edge", "namespace": "team-a", "labels": {"release": "stack"}})
+        );
+        assert_eq!(monitor["spec"]["selector"]["matchLabels"], pod["metadata"]["labels"]);
+        let endpoints = json!([{"port": "admin", "path": "/metrics", "interval": "15s"}]);
+        assert_eq!(monitor["spec"]["podMetricsEndpoints"], endpoints);
+        let ports = pod["spec"]["containers"][0]["ports"].as_array().unwrap();
+        assert_eq!(ports.last(), Some(&json!({"name": "admin", "containerPort": 9975})));
+        assert!(arguments(&objects, "edge").contains(&"--admin=[::]:9975".to_owned()));
+
+        let fleets = objects.get("\"PodMonitor\" \"edge-fleets\"").map(|monitor| &monitor["spec"]);
+        let endpoint = fleets.map(|spec| &spec["podMetricsEndpoints"][0]);
+        assert_eq!(
+            endpoint.and_then(|endpoint| endpoint["relabelings"][0]["regex"].as_str()),
+            fleet_container
+        );
+        assert!(endpoint.is_none_or(|endpoint| endpoint["port"] == "observed"));
+        assert!(fleets.is_none_or(|spec| spec["namespaceSelector"] == json!({"any": true})));
+    }
+}
+
 /// Values that set every option.
 const VALUES: &str = "
 image: {repository: registry.example/portcullis, tag: 9.9.9, pullPolicy: Always}
@@ -239,6 +290,7 @@ fn invalid_values_are_rejected() {
         ("fleet: {engine: nginx}", "engine"),
         ("fleet: {xdsPort: 80}", "xdsPort"),
         ("image: {tags: a}", "tags"),
+        ("podMonitor: {interval: soon}", "interval"),
     ] {
         match chart::render("portcullis", "portcullis", values) {
             Err(Error::Exit { said, .. }) => assert!(said.contains(word), "{values}: {said}"),

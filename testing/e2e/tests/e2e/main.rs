@@ -11,8 +11,11 @@
 )]
 
 mod access_logs;
+mod acme;
 mod backend_tls_offered;
+mod cert_manager;
 mod commands;
+mod dashboard;
 mod differential;
 mod envoy_accepts;
 mod envoy_process;
@@ -24,6 +27,8 @@ mod extensions;
 mod fail_closed;
 mod grpc;
 mod http3_client;
+mod incidents;
+mod init;
 mod key_types;
 mod log;
 mod manifests_in_use;
@@ -35,9 +40,12 @@ mod parity;
 mod proxy;
 mod readme;
 mod released_exports;
+mod route_tests;
+mod route_metrics;
 mod run;
 mod security;
 mod stored_formats;
 mod takeover;
 mod takeover_http3;
+mod tap;
 mod tls_options;
