@@ -27,6 +27,7 @@ use crate::quic::{
 use crate::runtime::{Command, WorkerHandle};
 use crate::shared::{Phase, ProxyState};
 use crate::tables::{Builder, Config, ServedPort};
+use crate::telemetry::traffic;
 
 /// The initial and the maximum interval between retries of failed binds.
 const RETRY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(10));
@@ -375,6 +376,7 @@ impl ControlThread {
                 tokio::select! {
                     _ = stopped => {}
                     () = retry(&control) => {}
+                    () = traffic::prune_periodically(&control.shared) => {}
                 }
             });
         })?;

@@ -11,6 +11,7 @@ mod filters;
 mod l4;
 mod representatives;
 pub(crate) mod rule;
+mod rule_series;
 mod rule_telemetry;
 
 use std::sync::Arc;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use portcullis_api::ObjectKey;
 use portcullis_api::status::{Condition, ConditionStatus, condition_status};
-use portcullis_cluster::{Client, Observation, PackedJson, StatusWriter};
+use portcullis_cluster::{Client, Observation, PackedJson, StatusWriter, WriteCounts};
 use portcullis_resolve::Status;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
@@ -48,6 +48,11 @@ impl Statuses {
         let writer = StatusWriter::start(client, controllers, leading);
         let reconnect_deadline = Instant::now() + reconnect_grace;
         Self { writer, observed: BTreeSet::new(), deferred: DeferredStatuses::default(), reconnect_deadline }
+    }
+
+    /// The counters of status writes.
+    pub(super) fn write_counts(&self) -> watch::Receiver<WriteCounts> {
+        self.writer.counts()
     }
 
     /// Records the statuses that the API server holds.

@@ -50,7 +50,6 @@ pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, 
         http1.start(&scratch.request);
         let is_last = !scratch.request.keep_alive() && scratch.request.framing() == Framing::None;
         let ended = exchange(&connection, &mut http1, &mut scratch, &mut record).await;
-        record.count(&connection.worker.metrics);
         connection.worker.scratches.give_back(scratch);
         if let Ok(ExchangeOutcome::Switched(endpoint, from_endpoint)) = ended {
             return Box::pin(run_tunnel(&connection, http1, endpoint, from_endpoint, record)).await;

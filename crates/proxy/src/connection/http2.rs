@@ -331,7 +331,6 @@ async fn stream(shared: &SharedConnectionState, request: Request<RecvStream>, re
         let served = config.port(&shared.address);
         let ctx = ConnectionContext { worker, timer: &timer, client: &shared.client, served };
         let ended = run(&ctx, &mut scratch, &mut http2, &mut record).await;
-        record.count(&worker.metrics);
         match ended {
             Ok(ended) => {
                 worker.scratches.give_back(scratch);

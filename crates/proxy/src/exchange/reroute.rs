@@ -3,6 +3,7 @@
 //! The other rule's chain runs from its start, so that none of its protections is skipped. Only the filters that the
 //! request has already passed are left out.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use portcullis_http1::{RequestHead, TargetForm};
@@ -17,21 +18,21 @@ use crate::telemetry::Record;
 
 const INVALID_CHANGE: ProxyError = ProxyError::configuration(Reason::RouteRecomputation);
 
-/// Returns the rule that the request ends up with, or `None` if a filter has replied. The rule may change once.
+/// Leaves `matched` with the rule that the request ends up with, which may change once. Breaks if a filter has replied.
 pub(super) async fn run_rule_hooks<'s, D: Downstream>(
     ctx: &'s ConnectionContext<'s>,
     scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
     filters: &mut RequestFilters,
-    mut matched: RouteMatch<'s>,
-) -> Result<Option<RouteMatch<'s>>, RequestError> {
+    matched: &mut RouteMatch<'s>,
+) -> Result<ControlFlow<()>, RequestError> {
     for _ in 0..2 {
-        let Some(hooks) = RequestHooks::of_rule(matched) else { return Ok(Some(matched)) };
+        let Some(hooks) = RequestHooks::of_rule(*matched) else { return Ok(ControlFlow::Continue(())) };
         match run_request_hooks(ctx, scratch, down, record, filters, hooks).await? {
-            HooksOutcome::Passed => return Ok(Some(matched)),
-            HooksOutcome::Replied => return Ok(None),
-            HooksOutcome::Rerouted(other) => matched = other,
+            HooksOutcome::Passed => return Ok(ControlFlow::Continue(())),
+            HooksOutcome::Replied => return Ok(ControlFlow::Break(())),
+            HooksOutcome::Rerouted(other) => *matched = other,
         }
     }
     Err(INVALID_CHANGE.into())

@@ -16,6 +16,7 @@ use super::backend_options::BackendOptions;
 use super::clusters::Clusters;
 use super::failover::Failover;
 use super::filters::Filters;
+use super::rule_series::RuleSeries;
 use crate::reason::Reason;
 use crate::upstream::{Cluster, GatewayTls, PinnedConnections};
 
@@ -25,6 +26,7 @@ pub(crate) struct CompiledRule {
     pub(crate) policy: RoutePolicy,
     pub(crate) action: CompiledAction,
     pub(crate) telemetry: Option<Box<RuleTelemetry>>,
+    pub(crate) series: RuleSeries,
 }
 
 /// A rule's filters, timeouts and retry policy.
@@ -58,6 +60,8 @@ pub(crate) struct Backend {
     pub(crate) target: CompiledTarget,
     /// `None` if nothing is set, as for most.
     pub(crate) options: Option<Box<BackendOptions>>,
+    /// Its position among the backends that its rule names.
+    pub(crate) index: u32,
 }
 
 #[derive(Debug)]
@@ -151,7 +155,8 @@ impl CompiledRule {
             backend_timeout: rule.timeouts.backend_request,
             retry: rule.retry.clone().map(Box::new),
         };
-        CompiledRule { policy, action, telemetry: RuleTelemetry::compile(rule, registry) }
+        let telemetry = RuleTelemetry::compile(rule, registry);
+        CompiledRule { policy, action, telemetry, series: RuleSeries::default() }
     }
 }
 
@@ -180,11 +185,12 @@ impl Backend {
             filters: Filters::default(),
             target: CompiledTarget::Cluster(clusters.cluster(key, gateway)),
             options: None,
+            index: 0,
         }
     }
 
     fn compile(
-        backend: &WeightedBackend,
+        (index, backend): (u32, &WeightedBackend),
         options: &BackendOptions,
         clusters: &Clusters,
         gateway: &GatewayTls,
@@ -194,11 +200,13 @@ impl Backend {
                 filters: Filters::default(),
                 target: CompiledTarget::Fail(DirectResponse::RULE_INVALID),
                 options: None,
+                index,
             };
         };
         Backend {
             filters,
             options: options.for_backend(backend),
+            index,
             target: match &backend.target {
                 Target::Cluster(key) => CompiledTarget::Cluster(clusters.cluster(key, gateway)),
                 Target::Fail(failure) => CompiledTarget::Fail(failure.into()),
@@ -215,10 +223,13 @@ impl WeightedBackends {
         gateway: &GatewayTls,
         workers: usize,
     ) -> WeightedBackends {
-        let level =
-            |is_fallback| backends.iter().filter(move |one| one.weight > 0 && one.is_fallback == is_fallback);
+        let level = |is_fallback| {
+            (0..).zip(backends).filter(move |(_, one)| one.weight > 0 && one.is_fallback == is_fallback)
+        };
         let compile = |is_fallback, options: &BackendOptions| {
-            let compiled = |one| (Backend::compile(one, options, clusters, gateway), u64::from(one.weight));
+            let compiled = |(index, one)| {
+                (Backend::compile((index, one), options, clusters, gateway), u64::from(one.weight))
+            };
             let (backends, weights): (Vec<Backend>, Vec<u64>) = level(is_fallback).map(compiled).unzip();
             WeightedBackends::new(backends, &weights, options.fallback.clone().map(Failover::new), workers)
         };
@@ -326,8 +337,12 @@ mod tests {
 
     fn backends(weights: &[u64]) -> WeightedBackends {
         let response = DirectResponse { status: 500, reason: Reason::BackendInvalid };
-        let backend =
-            || Backend { filters: Filters::default(), target: CompiledTarget::Fail(response), options: None };
+        let backend = || Backend {
+            filters: Filters::default(),
+            target: CompiledTarget::Fail(response),
+            options: None,
+            index: 0,
+        };
         WeightedBackends::new(weights.iter().map(|_| backend()).collect(), weights, None, 2)
     }
 

@@ -2,6 +2,7 @@
 
 use portcullis_telemetry::{MetricFamily, MetricSources, encode_prometheus};
 
+use super::traffic;
 use crate::shared::ProxyState;
 use crate::tables::StatName;
 
@@ -34,6 +35,8 @@ pub(crate) fn collect(shared: &ProxyState) -> Vec<MetricFamily> {
     let mut families = sources.collect();
     let routes = config.registry.all::<StatName>();
     families.extend(MetricFamily::route_responses(routes.iter().map(|route| (&*route.key().0, &***route))));
+    families.extend(MetricFamily::of_traffic(&traffic::read(shared), shared.options.limits.metric_series));
+    families.extend(shared.controller_metrics.get().into_iter().flat_map(|collect| collect()));
     families.extend(shared.cluster_sync.get().map(|read| MetricFamily::cluster_staleness(read().staleness)));
     families
 }

@@ -53,6 +53,10 @@ fn a_proxy_follows_the_controller_and_keeps_serving_without_it() {
     controller.publish(FLEET, &site(port, &one));
     proxy.wait_until_ready();
     assert_eq!(responding_backend(port).as_deref(), Some("one"));
+    let counted = r#"portcullis_http_requests_total{gateway="default/web",route="HTTPRoute/default/r",backend="Service/default/a:80",class="2xx"} 1"#;
+    wait_for("the request is counted", || {
+        proxy.admin_get("/metrics").unwrap().text().lines().any(|line| line == counted)
+    });
     let published = controller.publish(FLEET, &site(port, &two));
     wait_for("the change is served", || responding_backend(port).filter(|name| name == "two"));
     wait_for("the change is cached", || {

@@ -65,7 +65,6 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
             let ctx = ConnectionContext { worker, timer: &timer, client: &client, served };
             let ended = run(&ctx, &mut scratch, &mut http3, &mut record).await;
             drop(config);
-            record.count(&worker.metrics);
             match ended {
                 Ok(ended) => {
                     worker.scratches.give_back(scratch);

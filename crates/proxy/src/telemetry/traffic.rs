@@ -1,0 +1,107 @@
+//! Metrics by Gateway, route and backend: finding a request's series, reading them, and freeing those of routes that
+//! are gone.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use hashbrown::HashMap;
+use portcullis_model::{Listener, Origin, Route};
+use portcullis_routing::Entry;
+use portcullis_telemetry::{Traffic, TrafficCounters, TrafficKey};
+
+use crate::shared::ProxyState;
+use crate::tables::{self, CompiledRule, Config};
+use crate::worker::Worker;
+
+/// How often series are freed if nothing reads them. It is not part of applying a configuration, because it may visit
+/// every route.
+const PRUNE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Reads the traffic of a proxy in this process. It does not keep the proxy alive.
+#[derive(Clone, Debug)]
+pub struct TrafficReader(Weak<ProxyState>);
+
+impl TrafficReader {
+    pub(crate) fn new(shared: &Arc<ProxyState>) -> Self {
+        Self(Arc::downgrade(shared))
+    }
+
+    /// The counts of each Gateway, route and backend that has had a request, in the order of their keys. Empty once the
+    /// proxy has stopped.
+    #[must_use]
+    pub fn read(&self) -> Vec<Traffic> {
+        self.0.upgrade().map_or_else(Vec::new, |shared| read(&shared))
+    }
+}
+
+/// This worker's counters for a rule's backend. Only the first request reads the listener and the route.
+#[inline]
+pub(super) fn counters<'s>(
+    worker: &'s Worker,
+    listener: &tables::Listener,
+    entry: &'s Entry<CompiledRule>,
+    backend: Option<u32>,
+) -> Option<&'s TrafficCounters> {
+    let slot = entry.compiled().series.slot(entry.rule(), backend)?;
+    worker.shared.traffic.counters(slot, || key(listener.listener(), entry, backend)).get(worker.index)
+}
+
+#[cold]
+fn key(listener: &Listener, entry: &Entry<CompiledRule>, backend: Option<u32>) -> TrafficKey {
+    let backend = backend.and_then(|index| entry.rule().backends().get(index as usize));
+    TrafficKey::Route {
+        gateway: listener.id.gateway.clone(),
+        route: entry.route().origin.clone(),
+        backend: backend.map(|backend| (backend.origin.clone(), backend.port)),
+    }
+}
+
+pub(super) fn read(shared: &ProxyState) -> Vec<Traffic> {
+    prune(shared);
+    shared.traffic.read()
+}
+
+/// Frees the series of routes that are gone, so that new routes find room. Never completes.
+pub(crate) async fn prune_periodically(shared: &ProxyState) {
+    loop {
+        tokio::time::sleep(PRUNE_INTERVAL).await;
+        prune(shared);
+    }
+}
+
+fn prune(shared: &ProxyState) {
+    // The generation is read first, so the configuration is at least as new.
+    shared.traffic.prune(shared.generation(), |keys| without_configured(keys, &shared.config()));
+}
+
+/// The keys whose route is no longer attached to their Gateway, or no longer has their backend.
+fn without_configured(keys: Vec<TrafficKey>, config: &Config) -> Vec<TrafficKey> {
+    let mut by_route: HashMap<Origin, Vec<TrafficKey>, foldhash::fast::RandomState> = HashMap::default();
+    for key in keys {
+        if let TrafficKey::Route { route, .. } = &key {
+            by_route.entry(route.clone()).or_default().push(key);
+        }
+    }
+    for table in config.ports.values().flat_map(|port| port.table.listeners()) {
+        let listener = table.listener();
+        for route in listener.routes.iter().chain(listener.grpc_routes.iter()) {
+            if let Some(keys) = by_route.get_mut(&route.origin) {
+                keys.retain(|key| !is_served_by(key, listener, route));
+            }
+        }
+    }
+    by_route.into_values().flatten().collect()
+}
+
+/// Whether a key of this route has this listener's Gateway, and a backend that the route has.
+fn is_served_by(key: &TrafficKey, listener: &Listener, route: &Route) -> bool {
+    let TrafficKey::Route { gateway, backend, .. } = key else { return false };
+    let has_backend = |(origin, port): &(Origin, Option<u16>)| {
+        route
+            .rules
+            .iter()
+            .flat_map(|rule| rule.backends())
+            .any(|one| one.origin == *origin && one.port == *port)
+    };
+    *gateway == listener.id.gateway && backend.as_ref().is_none_or(has_backend)
+}
