@@ -108,6 +108,7 @@ type Step = (&'static str, fn() -> Result<(), Failure>);
 fn extended() -> Result<(), Failure> {
     step("Java", || tools::need(&[tools::MAVEN]))?;
     step("servers", || tools::need(&[NGINX, NGINX_DAV, LITMUS, FCGIWRAP, GUNICORN, tools::REDIS]))?;
+    step("Prometheus", || tools::need(&[tools::PROMETHEUS]))?;
     step("container tools", || tools::need(&[tools::RUNC, tools::BUILDAH, tools::SETCAP]))?;
     step("dist build", || static_binary::build().map(drop).map_err(Failure::from))?;
     run_all(&[

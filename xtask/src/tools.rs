@@ -24,6 +24,8 @@ pub(crate) const IP: Tool = Tool { program: "ip", package: "iproute2" };
 pub(crate) const NFT: Tool = Tool { program: "nft", package: "nftables" };
 /// For the rate limit service in tests.
 pub(crate) const REDIS: Tool = Tool { program: "redis-server", package: "redis-server" };
+/// For the alerts and the Grafana dashboard. It brings `prometheus` too.
+pub(crate) const PROMETHEUS: Tool = Tool { program: "promtool", package: "prometheus" };
 /// For DNS queries in test clusters.
 pub(crate) const DIG: Tool = Tool { program: "dig", package: "bind9-dnsutils" };
 /// For datagrams in examples.

@@ -86,6 +86,9 @@ spec:
           ports:
             - {name: xds, containerPort: {{ .Values.fleet.xdsPort }}}
             - {name: admin, containerPort: 9975}
+          {{- else if (.Values.podMonitor).create }}
+          ports:
+            - {name: admin, containerPort: 9975}
           {{- end }}
           readinessProbe:
             httpGet: {{ if $fleet }}{path: /readyz, port: admin}{{ else }}{host: 127.0.0.1, path: "/readyz?exclude=cluster", port: 9975}{{ end }}

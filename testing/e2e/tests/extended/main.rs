@@ -12,6 +12,7 @@
 
 mod attacks;
 mod chromium;
+mod dashboard;
 mod dns;
 mod envoy_gateway;
 mod global_rate_limits;
@@ -20,6 +21,7 @@ mod h2spec;
 mod http3;
 mod keycloak;
 mod memory;
+mod monitoring;
 mod one_bad_object;
 mod real_programs;
 mod reload;
