@@ -3,17 +3,19 @@
 //! Nothing is decided here: listeners and rules are looked up in the proxy's own tables, the filter order is the
 //! model's, and redirects and rewrites are computed by the proxy's own functions.
 //!
-//! Read in this order: `report` (the entry point), `query` (the request), `listeners` (port and listener), `client_options`
-//! (what the listener does before routing), `action`
-//! (filters and backends), `candidates` (the other rules), `nearest` (near misses), `admin` (live endpoint states),
+//! Read in this order: `report` (the command's entry point), `query` (the request), `explainer` (the tables, and the port),
+//! `listeners` (the listener), `client_options` (what it does before routing), `action` (filters and backends), `guards`
+//! (access control), `candidates` (the other rules), `nearest` (near misses), `admin` (live endpoint states),
 //! `text` (rendering), and `l4` (the same for connections and datagrams).
 
 mod action;
 mod admin;
 mod candidates;
 mod client_options;
+mod explainer;
 mod explanation;
 mod extension_filters;
+mod guards;
 mod l4;
 mod listeners;
 mod nearest;
@@ -29,34 +31,38 @@ use portcullis_model::{Action, ListenerFilters, Model};
 use portcullis_proxy::Reason;
 use portcullis_routing::{AmbiguousPath, ListenerTable, Matched, Preflight, Request, Scheme};
 
-use crate::effective_policies::PolicyView;
-use explanation::{Explanation, Rejection};
+pub use crate::effective_policies::PolicyView;
+pub use crate::offline::UnservedRoute;
+pub use candidates::{Candidate, CandidateVerdict, MatchView, Shadow, ValueView};
+pub use explainer::Explainer;
+use explanation::Rejection;
+pub use explanation::{
+    BackendView, CertificateView, Change, CorsView, EndpointView, Explanation, FilterView, HeadersView,
+    ListenerView, LosingListener, Object, Outcome, RequestView, RetryView, RuleView, TimeoutsView, Tls,
+    TopologyHint,
+};
 pub use l4::ConnectionQuery;
-use listeners::ReachedPort;
+use listeners::PortTables;
 pub use query::{QueryError, RequestQuery};
 pub use report::{Query, Report};
-use text::text;
 
-/// Explains what happens to a request.
-fn explain(model: &Model, query: &RequestQuery) -> Explanation {
-    let mut explanation = Explanation::new(query);
-    match trace(model, query, &mut explanation) {
-        Ok(()) if query.is_grpc() => explanation.convert_to_grpc(),
-        Ok(()) => {}
-        Err(rejection) => {
-            if rejection.may_be_a_typo() {
-                explanation.nearest = nearest::misses(model, query, &explanation);
-            }
-            explanation.reject(rejection, query.is_grpc());
-        }
-    }
-    explanation
+/// How much of an explanation is computed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Detail {
+    /// Only what happens, which costs one lookup.
+    Outcome,
+    /// Also the rules that lost and the near misses, which visits every rule for the host.
+    Alternatives,
 }
 
-/// Follows the request's path and records each step.
-fn trace(model: &Model, query: &RequestQuery, explanation: &mut Explanation) -> Result<(), Rejection> {
-    let reached_port = ReachedPort::find(model, query)?;
-    explanation.address = Some(reached_port.address.to_string());
+/// Follows the request's path from its port on, and records each step.
+fn trace(
+    model: &Model,
+    reached_port: &PortTables,
+    query: &RequestQuery,
+    detail: Detail,
+    explanation: &mut Explanation,
+) -> Result<(), Rejection> {
     let connection = reached_port.connect(query, explanation)?;
     let host = query.host()?;
     explanation.request.path = query.canonical_path()?.into_owned();
@@ -90,14 +96,17 @@ fn trace(model: &Model, query: &RequestQuery, explanation: &mut Explanation) -> 
         table.lookup(&plain_request().announced(*preflight)).is_some_and(handles_preflight)
     });
     let request = preflight.map_or_else(plain_request, |preflight| plain_request().announced(preflight));
-    let traced = table.lookup_traced(&request);
-    explanation.candidates = candidates::collect(&traced, table, &request);
-    let matched = traced.matched.ok_or_else(|| no_rule(table, explanation.candidates.len()))?;
+    if detail == Detail::Alternatives {
+        let shadows = reached_port.shadows(listener);
+        explanation.candidates = candidates::collect(&table.lookup_traced(&request), shadows, &request);
+    }
+    let matched = table.lookup(&request).ok_or_else(|| no_rule(table, explanation, detail))?;
     if preflight.is_none() {
         let ambiguous = |why: AmbiguousPath| Rejection::with(400, Reason::AmbiguousPath, why.to_string());
         table.check_path(&request, matched.entry().rule()).map_err(ambiguous)?;
     }
     explanation.set_rule(&matched);
+    explanation.guards = guards::of(listener, matched.entry().rule(), preflight.is_some());
     action::record(model, query, listener, &matched, &request, explanation);
     if preflight.is_some() {
         action::record_preflight(query, matched.entry().rule(), explanation);
@@ -111,11 +120,13 @@ fn handles_preflight(matched: Matched<'_, ()>) -> bool {
     rule.cors().is_some() && !matches!(rule.action, Action::Fail(_))
 }
 
-fn no_rule(table: &ListenerTable<()>, rules: usize) -> Rejection {
+fn no_rule(table: &ListenerTable<()>, explanation: &Explanation, detail: Detail) -> Rejection {
     let listener = table.listener();
-    let message = match (listener.routes.len() + listener.grpc_routes.len(), rules) {
+    let message = match (listener.routes.len() + listener.grpc_routes.len(), explanation.candidates.len()) {
         (0, _) => format!("no route is attached to listener {}", listener.id),
-        (_, 0) => format!("no route of listener {} has a hostname that matches the host", listener.id),
+        (_, 0) if detail == Detail::Alternatives => {
+            format!("no route of listener {} has a hostname that matches the host", listener.id)
+        }
         (_, _) => format!("no rule of listener {} matches the request", listener.id),
     };
     Rejection::with(404, Reason::NoRule, message)

@@ -205,6 +205,7 @@ pub(super) fn endpoint_views(endpoints: &Endpoints, locality: &Locality) -> Vec<
             ejected_for_seconds: None,
             slow_start: false,
             unhealthy: false,
+            consecutive_failures: None,
         }
     };
     endpoints.endpoints.iter().map(view).collect()

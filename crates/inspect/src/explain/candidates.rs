@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_model::{HeaderName, HeaderValue, HostPattern, Match, PathMatch, Rule, ValueMatch};
-use portcullis_routing::{
-    Criterion, ListenerTable, Mismatch, Request, Shadowed, Traced, Tried, Verdict, shadowed,
-};
+use portcullis_routing::{Criterion, Mismatch, Request, Shadowed, Traced, Tried, Verdict};
 use serde::Serialize;
 
 use super::explanation::{Object, RuleView};
@@ -15,27 +13,30 @@ type HeaderRequest<'r> = Request<'r, [(HeaderName, HeaderValue)]>;
 /// A rule that was not selected.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Candidate {
-    pub(crate) route: Object,
-    pub(crate) rule: RuleView,
+pub struct Candidate {
+    /// Its route.
+    pub route: Object,
+    /// The rule.
+    pub rule: RuleView,
     /// Its closest match.
     #[serde(rename = "match")]
-    pub(crate) matched: MatchView,
-    pub(crate) verdict: CandidateVerdict,
+    pub matched: MatchView,
+    /// Whether it matches the request.
+    pub verdict: CandidateVerdict,
     /// What did not match (`path`, `method`, `header`, `queryParam`) or what decided (`kind`, `hostname`, `pathKind`,
     /// `pathLength`, `service`, `call`, `method`, `headers`, `queryParams`, `age`, `name`, `ruleOrder`, `matchOrder`).
-    pub(crate) by: &'static str,
+    pub by: &'static str,
     /// The same as a sentence.
-    pub(crate) detail: String,
+    pub detail: String,
     /// The rule that shadows this one for every request.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) shadowed_by: Option<Shadow>,
+    pub shadowed_by: Option<Shadow>,
 }
 
 /// Whether a rule matches the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum CandidateVerdict {
+pub enum CandidateVerdict {
     /// It matches, but another rule has precedence.
     Lost,
     /// It does not match.
@@ -44,46 +45,54 @@ pub(crate) enum CandidateVerdict {
 
 /// A rule that shadows another.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Shadow {
-    pub(crate) route: Object,
-    pub(crate) rule: RuleView,
+pub struct Shadow {
+    /// Its route.
+    pub route: Object,
+    /// The rule.
+    pub rule: RuleView,
 }
 
 /// A match of a rule, in Gateway API terms.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct MatchView {
+pub struct MatchView {
     /// Its zero-based index in the rule's `matches`.
-    pub(crate) index: usize,
+    pub index: usize,
     /// The route's hostname that matches; absent if the route has none.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) hostname: Option<String>,
-    pub(crate) path: ValueView,
+    pub hostname: Option<String>,
+    /// The path, or the gRPC method.
+    pub path: ValueView,
+    /// The HTTP method.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) method: Option<String>,
+    pub method: Option<String>,
+    /// The headers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) headers: Vec<ValueView>,
+    pub headers: Vec<ValueView>,
+    /// The query parameters.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) query_params: Vec<ValueView>,
+    pub query_params: Vec<ValueView>,
 }
 
 /// A path, header or query parameter match.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct ValueView {
+pub struct ValueView {
+    /// The name of the header or query parameter.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) name: Option<String>,
+    pub name: Option<String>,
+    /// The type of match, such as `PathPrefix`.
     #[serde(rename = "type")]
-    pub(crate) kind: &'static str,
-    pub(crate) value: String,
+    pub kind: &'static str,
+    /// The value or pattern.
+    pub value: String,
 }
 
 /// The rules of a trace other than the winner, each with its closest match.
 pub(super) fn collect(
     traced: &Traced<'_, ()>,
-    table: &ListenerTable<()>,
+    shadows: &[Shadowed],
     request: &HeaderRequest<'_>,
 ) -> Vec<Candidate> {
-    let shadows = shadowed(table.listener());
     let winner = traced.matched.map(|matched| Arc::as_ptr(matched.entry()));
     // A trace can have several entries for a rule. Keep the closest, in the order in which rules were first tried.
     let mut rules: Vec<&Tried<'_, ()>> = Vec::new();
@@ -96,7 +105,7 @@ pub(super) fn collect(
             None => rules.push(tried),
         }
     }
-    rules.iter().filter_map(|tried| candidate(tried, &shadows, request)).collect()
+    rules.iter().filter_map(|tried| candidate(tried, shadows, request)).collect()
 }
 
 /// How close a match came; higher is closer.
@@ -216,7 +225,7 @@ fn expected_text(value: &ValueMatch) -> String {
 }
 
 impl MatchView {
-    pub(super) fn of(rule: &Rule, index: usize, hostname: &HostPattern) -> Option<MatchView> {
+    pub(crate) fn of(rule: &Rule, index: usize, hostname: &HostPattern) -> Option<MatchView> {
         let matched: &Match = rule.matches.get(index)?;
         let (kind, value) = match &matched.path {
             PathMatch::Exact(path) => ("Exact", path.as_ref().to_owned()),

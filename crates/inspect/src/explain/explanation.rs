@@ -1,79 +1,96 @@
 //! The explanation of a request. Its JSON keys and values are a stable interface.
 
+use std::collections::BTreeSet;
+
 use portcullis_model::{Listener, Origin, Rule};
-use portcullis_proxy::{Reason, grpc_answer};
+use portcullis_proxy::{EndpointsReport, Reason, grpc_answer};
 use portcullis_routing::Matched;
 use serde::Serialize;
 
 use super::candidates::{Candidate, MatchView};
 use super::query::RequestQuery;
-use super::scheme_name;
+use super::{admin, scheme_name};
 use crate::effective_policies::PolicyView;
 use crate::offline::UnservedRoute;
 
 /// What happens to a request, and why. Fields that do not apply are omitted.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Explanation {
-    pub(crate) outcome: Outcome,
+pub struct Explanation {
+    /// What happens to it.
+    pub outcome: Outcome,
     /// The status of a local reply. A rejected connection has none.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) status: Option<u16>,
+    pub status: Option<u16>,
     /// The grpc-status of a trailers-only local reply.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) grpc_status: Option<u8>,
+    pub grpc_status: Option<u8>,
     /// The reason code of a local reply, as in access logs and metrics.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) reason: Option<&'static str>,
+    pub reason: Option<&'static str>,
     /// The reason as a sentence.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) message: Option<String>,
+    pub message: Option<String>,
     /// The Location of a redirect.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) location: Option<String>,
-    pub(crate) request: RequestView,
+    pub location: Option<String>,
+    /// The request as it is routed.
+    pub request: RequestView,
     /// The address and port of the listeners, without the port offset.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) address: Option<String>,
+    pub address: Option<String>,
+    /// The handshake, for HTTPS.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) tls: Option<Tls>,
+    pub tls: Option<Tls>,
+    /// The listener's Gateway.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) gateway: Option<Object>,
+    pub gateway: Option<Object>,
+    /// The listener that handles it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) listener: Option<ListenerView>,
+    pub listener: Option<ListenerView>,
     /// The filters that run before route matching, in order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) listener_filters: Vec<FilterView>,
+    pub listener_filters: Vec<FilterView>,
     /// The port's other listeners that match the host, and why they lost.
-    pub(crate) rival_listeners: Vec<LosingListener>,
+    pub rival_listeners: Vec<LosingListener>,
+    /// The route of the winning rule.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) route: Option<Object>,
+    pub route: Option<Object>,
+    /// The winning rule.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) rule: Option<RuleView>,
+    pub rule: Option<RuleView>,
+    /// The match of that rule that won.
     #[serde(rename = "match", skip_serializing_if = "Option::is_none")]
-    pub(crate) matched: Option<MatchView>,
-    pub(crate) filters: Vec<FilterView>,
+    pub matched: Option<MatchView>,
+    /// The rule's filters, in the order in which they run.
+    pub filters: Vec<FilterView>,
+    /// The rule's timeouts.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) timeouts: Option<TimeoutsView>,
+    pub timeouts: Option<TimeoutsView>,
+    /// The rule's retry policy.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) retry: Option<RetryView>,
+    pub retry: Option<RetryView>,
     /// The policies in effect: the listener's, then the rule's.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) policies: Vec<PolicyView>,
-    pub(crate) backends: Vec<BackendView>,
+    pub policies: Vec<PolicyView>,
+    /// The rule's backends.
+    pub backends: Vec<BackendView>,
     /// Every other rule whose hostname matches, in order of precedence.
-    pub(crate) candidates: Vec<Candidate>,
+    pub candidates: Vec<Candidate>,
     /// If nothing matches: the near misses, closest first.
-    pub(crate) nearest: Vec<String>,
+    pub nearest: Vec<String>,
     /// Routes for this host and port that are attached to listeners which are not served.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) not_served: Vec<UnservedRoute>,
+    pub not_served: Vec<UnservedRoute>,
+    /// What decides whether the request may pass. `None` if no rule matches, or the rule lets no request pass.
+    #[serde(skip)]
+    pub(crate) guards: Option<BTreeSet<Origin>>,
 }
 
 /// What happens to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Outcome {
+pub enum Outcome {
     /// It is sent to a backend.
     Forward,
     /// It gets a redirect.
@@ -87,84 +104,109 @@ pub(crate) enum Outcome {
 /// The request in canonical form.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct RequestView {
-    pub(crate) method: String,
-    pub(crate) scheme: &'static str,
-    pub(crate) host: String,
-    pub(crate) port: u16,
-    pub(crate) path: String,
+pub struct RequestView {
+    /// The method.
+    pub method: String,
+    /// `http` or `https`.
+    pub scheme: &'static str,
+    /// The host, without a port.
+    pub host: String,
+    /// The port that the client connects to.
+    pub port: u16,
+    /// The path, without the query.
+    pub path: String,
+    /// The query, without `?`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) query: Option<String>,
+    pub query: Option<String>,
 }
 
 /// A Kubernetes object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Object {
-    pub(crate) kind: String,
-    pub(crate) namespace: String,
-    pub(crate) name: String,
+pub struct Object {
+    /// The kind, such as `HTTPRoute`.
+    pub kind: String,
+    /// The namespace.
+    pub namespace: String,
+    /// The name.
+    pub name: String,
 }
 
 /// What happens in the TLS handshake.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Tls {
+pub struct Tls {
     /// The SNI; absent if the client connects to an IP address.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) server_name: Option<String>,
+    pub server_name: Option<String>,
     /// The listener that the SNI selected.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) listener: Option<ListenerView>,
+    pub listener: Option<ListenerView>,
+    /// The certificate that the listener presents.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) certificate: Option<CertificateView>,
+    pub certificate: Option<CertificateView>,
 }
 
 /// The certificate presented to a client that supports every key type.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct CertificateView {
-    pub(crate) object: Object,
-    pub(crate) names: Vec<String>,
+pub struct CertificateView {
+    /// The object that holds it.
+    pub object: Object,
+    /// The DNS names that it is valid for.
+    pub names: Vec<String>,
     /// The earliest expiry in the chain, in RFC 3339 format.
-    pub(crate) not_after: String,
+    pub not_after: String,
+    /// Whether that has passed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub expired: bool,
     /// Whether one of the names matches the SNI.
-    pub(crate) names_server: bool,
+    pub names_server: bool,
 }
 
 /// A listener.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ListenerView {
-    pub(crate) name: String,
+pub struct ListenerView {
+    /// Its name within its owner.
+    pub name: String,
     /// The Gateway or ListenerSet that defines it.
-    pub(crate) owner: Object,
-    pub(crate) port: u16,
-    pub(crate) protocol: &'static str,
+    pub owner: Object,
+    /// Its port, without the port offset.
+    pub port: u16,
+    /// Its protocol, such as `HTTPS`.
+    pub protocol: &'static str,
+    /// Its hostname; absent if it takes every host.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) hostname: Option<String>,
+    pub hostname: Option<String>,
 }
 
 /// Another listener that matches the host.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct LosingListener {
-    pub(crate) listener: ListenerView,
+pub struct LosingListener {
+    /// The listener.
+    pub listener: ListenerView,
     /// Why it was not selected.
-    pub(crate) lost: String,
+    pub lost: String,
 }
 
 /// A rule of the route.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct RuleView {
+pub struct RuleView {
     /// Its zero-based index in `spec.rules`.
-    pub(crate) index: usize,
+    pub index: usize,
+    /// Its name, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) name: Option<String>,
+    pub name: Option<String>,
 }
 
 /// A filter and what it does to this request.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "type")]
-pub(crate) enum FilterView {
+#[allow(
+    missing_docs,
+    reason = "the variants are named after the filters, and their fields after the settings"
+)]
+pub enum FilterView {
     RequestHeaderModifier(HeadersView),
     ResponseHeaderModifier(HeadersView),
     RequestRedirect {
@@ -261,113 +303,137 @@ pub(crate) enum FilterView {
 /// A CORS policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct CorsView {
-    pub(crate) allow_origins: Vec<String>,
-    pub(crate) allow_credentials: bool,
-    pub(crate) allow_methods: Vec<String>,
-    pub(crate) allow_headers: Vec<String>,
-    pub(crate) expose_headers: Vec<String>,
+pub struct CorsView {
+    /// The allowed origins, or `*`.
+    pub allow_origins: Vec<String>,
+    /// Whether requests may carry credentials.
+    pub allow_credentials: bool,
+    /// The allowed methods, or `*`.
+    pub allow_methods: Vec<String>,
+    /// The allowed request headers, or `*`.
+    pub allow_headers: Vec<String>,
+    /// The response headers that scripts may read, or `*`.
+    pub expose_headers: Vec<String>,
     /// In seconds.
-    pub(crate) max_age: Option<u32>,
+    pub max_age: Option<u32>,
     /// Whether the request's Origin is allowed; absent if it has none.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) origin_allowed: Option<bool>,
+    pub origin_allowed: Option<bool>,
 }
 
 /// A value before and after a filter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Change {
-    pub(crate) before: String,
-    pub(crate) after: String,
+pub struct Change {
+    /// The value that the client sent.
+    pub before: String,
+    /// The value that the filter leaves.
+    pub after: String,
 }
 
 /// Header modifications.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct HeadersView {
+pub struct HeadersView {
+    /// The names and values that replace existing headers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) set: Vec<(String, String)>,
+    pub set: Vec<(String, String)>,
+    /// The names and values that are appended.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) add: Vec<(String, String)>,
+    pub add: Vec<(String, String)>,
+    /// The names that are removed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) remove: Vec<String>,
+    pub remove: Vec<String>,
 }
 
 /// Timeouts, as Gateway API durations.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct TimeoutsView {
+pub struct TimeoutsView {
+    /// For the whole request.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) request: Option<String>,
+    pub request: Option<String>,
+    /// For each attempt.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) backend_request: Option<String>,
+    pub backend_request: Option<String>,
 }
 
 /// A retry policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct RetryView {
+pub struct RetryView {
     /// The most retries after the first attempt.
-    pub(crate) attempts: u32,
+    pub attempts: u32,
     /// The statuses that are retried, in addition to connection failures and requests that the backend refused to
     /// process.
-    pub(crate) codes: Vec<u16>,
+    pub codes: Vec<u16>,
     /// The base backoff, as a Gateway API duration.
-    pub(crate) backoff: String,
+    pub backoff: String,
 }
 
 /// A backend and its share.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct BackendView {
-    pub(crate) object: Object,
+pub struct BackendView {
+    /// The object that the reference names.
+    pub object: Object,
+    /// The port that the reference names.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) port: Option<u16>,
-    pub(crate) weight: u32,
+    pub port: Option<u16>,
+    /// Its weight, as written.
+    pub weight: u32,
     /// Whether it gets requests only while the other backends are unhealthy.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) fallback: bool,
+    pub fallback: bool,
     /// Its percentage of the requests.
-    pub(crate) share: f64,
-    pub(crate) filters: Vec<FilterView>,
-    /// The Host and path that it receives.
-    pub(crate) host: String,
-    pub(crate) path: String,
-    pub(crate) endpoints: Vec<EndpointView>,
+    pub share: f64,
+    /// The reference's own filters.
+    pub filters: Vec<FilterView>,
+    /// The Host that it receives.
+    pub host: String,
+    /// The path that it receives.
+    pub path: String,
+    /// Its endpoints.
+    pub endpoints: Vec<EndpointView>,
     /// Set if its share of requests gets a local reply.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) status: Option<u16>,
+    pub status: Option<u16>,
+    /// The reason code of that reply.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) reason: Option<&'static str>,
+    pub reason: Option<&'static str>,
+    /// The reason as a sentence.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) message: Option<String>,
+    pub message: Option<String>,
 }
 
 /// An endpoint of a backend.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct EndpointView {
-    pub(crate) address: String,
+pub struct EndpointView {
+    /// Its address and port, DNS name or socket path.
+    pub address: String,
     /// `ready` or `draining`.
-    pub(crate) state: &'static str,
+    pub state: &'static str,
     /// Whether it currently receives requests.
-    pub(crate) used: bool,
+    pub used: bool,
     /// Set if it is unused because endpoints closer to the proxy are preferred.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) nearer: Option<TopologyHint>,
+    pub nearer: Option<TopologyHint>,
     /// The remaining ejection time on a running proxy, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) ejected_for_seconds: Option<u64>,
+    pub ejected_for_seconds: Option<u64>,
     /// Whether a running proxy has it in slow start.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) slow_start: bool,
+    pub slow_start: bool,
     /// Whether it fails an active health check on a running proxy, or waits for its first.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) unhealthy: bool,
+    pub unhealthy: bool,
+    /// The connections or requests that have failed on a running proxy since its last response, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consecutive_failures: Option<u64>,
 }
 
 /// The topology hint by which other endpoints are preferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum TopologyHint {
+pub enum TopologyHint {
     /// They are hinted for the proxy's node.
     Node,
     /// They are hinted for the proxy's zone.
@@ -440,12 +506,18 @@ impl Explanation {
             candidates: Vec::new(),
             nearest: Vec::new(),
             not_served: Vec::new(),
+            guards: None,
         }
     }
 
     /// The endpoints of each backend, with its object and port.
     pub(super) fn endpoints(&mut self) -> impl Iterator<Item = (&Object, Option<u16>, &mut [EndpointView])> {
         self.backends.iter_mut().map(|one| (&one.object, one.port, &mut *one.endpoints))
+    }
+
+    /// Replaces the resolved states of the endpoints with those of a running proxy.
+    pub fn overlay_endpoints(&mut self, report: &EndpointsReport) {
+        admin::overlay(report, "TCP", self.endpoints());
     }
 
     pub(super) fn reject(&mut self, rejection: Rejection, grpc: bool) {
@@ -480,7 +552,7 @@ impl Explanation {
 }
 
 impl Object {
-    pub(super) fn of(origin: &Origin) -> Object {
+    pub(crate) fn of(origin: &Origin) -> Object {
         Object {
             kind: origin.kind.as_ref().to_owned(),
             namespace: origin.namespace.as_ref().to_owned(),

@@ -159,12 +159,12 @@ fn handshake(
         ListenerProtocol::TlsTerminate(..) => TlsMode::Terminate,
         _ => TlsMode::Passthrough,
     });
-    let tls = explanation.tls.insert(Tls {
+    explanation.tls = Some(Tls {
         server_name: server_name.map(str::to_owned),
         listener: Some(ListenerView::of(listener)),
         certificate: certificate(listener, server_name),
     });
-    if explanation.tls_mode == Some(TlsMode::Terminate) && tls.certificate.is_none() {
+    if explanation.tls_mode == Some(TlsMode::Terminate) && listener.protocol.tls().is_none() {
         let message = format!("listener {} has no usable certificate: the handshake fails", listener.id);
         return Err(Rejection::closed(Reason::NoCertificate, message));
     }

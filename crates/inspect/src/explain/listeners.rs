@@ -1,51 +1,46 @@
-//! Selects the port and listener for a request.
+//! Selects the listener of a port for a request.
 
-use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
-use portcullis_model::{BindAddress, Certificate, ClientOptions, HostPattern, Listener, Model, Transport};
+use portcullis_model::{Certificate, ClientOptions, HostPattern, Listener, ListenerId, Port};
 use portcullis_proxy::Reason;
-use portcullis_routing::{ListenerTable, PortTable, Scheme};
+use portcullis_routing::{ListenerTable, PortTable, Scheme, Shadowed, shadowed};
 
 use super::explanation::{
     CertificateView, Explanation, ListenerView, LosingListener, Object, Rejection, Tls,
 };
 use super::query::RequestQuery;
 
-/// The port that a client reaches.
-pub(super) struct ReachedPort {
-    pub(super) address: SocketAddr,
+/// The lookup tables of a port.
+pub(super) struct PortTables {
     table: PortTable<()>,
     /// The options of its plaintext HTTP connections.
     pub(super) plaintext_options: Option<Arc<ClientOptions>>,
+    /// The shadowed matches of each listener, found at first use.
+    shadows: BTreeMap<ListenerId, OnceLock<Vec<Shadowed>>>,
 }
 
-impl ReachedPort {
-    /// Finds the port by number and, if the URL has one, IP address. Of several addresses it prefers the first with
-    /// a listener for the host.
-    pub(super) fn find(model: &Model, query: &RequestQuery) -> Result<ReachedPort, Rejection> {
-        let reached = |bind: &BindAddress| {
-            Some(bind.port) == query.listener_port()
-                && bind.transport == Transport::Tcp
-                && query.server_address().is_none_or(|ip| binds(bind.ip, ip))
-        };
-        let mut ports =
-            model.ports.iter().filter(|(bind, _)| reached(bind)).map(|(bind, port)| ReachedPort {
-                address: SocketAddr::new(bind.ip, bind.port),
-                table: PortTable::build(port, |_, _, _| ()),
-                plaintext_options: port.plaintext_options().cloned(),
-            });
-        let matches_host = |reached_port: &ReachedPort| {
-            let host = query.host().ok();
-            host.and_then(|host| reached_port.table.listener_for_host(query.scheme, &host).map(drop))
-                .is_some()
-        };
-        let first = ports.next().ok_or_else(|| {
-            let message = format!("no listener is bound to port {}", query.port);
-            Rejection::closed(Reason::NoListener, message)
-        })?;
-        if matches_host(&first) { Ok(first) } else { Ok(ports.find(matches_host).unwrap_or(first)) }
+impl PortTables {
+    pub(super) fn build(port: &Port) -> PortTables {
+        PortTables {
+            table: PortTable::build(port, |_, _, _| ()),
+            plaintext_options: port.plaintext_options().cloned(),
+            shadows: port.listeners.iter().map(|listener| (listener.id.clone(), OnceLock::new())).collect(),
+        }
+    }
+
+    /// The most specific listener for the request's scheme and host.
+    pub(super) fn listener_for_host(&self, query: &RequestQuery) -> Option<&Arc<Listener>> {
+        let host = query.host().ok()?;
+        self.table.listener_for_host(query.scheme, &host).map(|table| table.listener())
+    }
+
+    /// The shadowed matches of one of the port's listeners.
+    pub(super) fn shadows(&self, listener: &Arc<Listener>) -> &[Shadowed] {
+        self.shadows.get(&listener.id).map_or(&[], |shadows| shadows.get_or_init(|| shadowed(listener)))
     }
 
     /// Simulates the TLS handshake, if there is one, and returns the listener that the SNI selects.
@@ -80,7 +75,7 @@ impl ReachedPort {
         let listener = Arc::clone(table.listener());
         tls.listener = Some(ListenerView::of(&listener));
         tls.certificate = certificate(&listener, server_name);
-        if tls.certificate.is_none() {
+        if listener.protocol.tls().is_none() {
             let message = format!("listener {} has no usable certificate: the handshake fails", listener.id);
             return Err(Rejection::closed(Reason::NoCertificate, message));
         }
@@ -141,6 +136,7 @@ pub(super) fn certificate(listener: &Listener, server_name: Option<&str>) -> Opt
         object: Object::of(chosen.origin()),
         names: chosen.names().iter().map(HostPattern::to_string).collect(),
         not_after: not_after.to_string(),
+        expired: not_after <= Timestamp::now(),
         names_server: names_server(chosen),
     })
 }

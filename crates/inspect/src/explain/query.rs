@@ -22,6 +22,8 @@ pub struct RequestQuery {
     pub(crate) port_offset: u16,
     /// The proxy's node and zone.
     pub(crate) locality: Locality,
+    /// The namespace and name of the Gateway whose address the client connects to, if that is known.
+    pub(crate) gateway: Option<(String, String)>,
     /// As written, without the query.
     pub(crate) path: String,
     pub(crate) query: Option<String>,
@@ -90,6 +92,7 @@ impl RequestQuery {
             port: server.port.unwrap_or(default_port),
             port_offset: 0,
             locality: Locality::default(),
+            gateway: None,
             path: if path.is_empty() { "/".to_owned() } else { path.to_owned() },
             query,
             headers: with_host(parse_headers(headers)?, authority),
@@ -108,6 +111,12 @@ impl RequestQuery {
     #[must_use]
     pub fn at(self, locality: Locality) -> RequestQuery {
         RequestQuery { locality, ..self }
+    }
+
+    /// Sets the Gateway whose address the client connects to. That matters if several serve the host and port.
+    #[must_use]
+    pub fn through(self, namespace: &str, name: &str) -> RequestQuery {
+        RequestQuery { gateway: Some((namespace.to_owned(), name.to_owned())), ..self }
     }
 
     /// Sets the headers that the listener's filters, if there are any, are assumed to set.
@@ -132,7 +141,7 @@ impl RequestQuery {
     }
 
     /// The listener port that the client reaches, after removing the offset.
-    pub(super) fn listener_port(&self) -> Option<u16> {
+    pub fn listener_port(&self) -> Option<u16> {
         self.port.checked_sub(self.port_offset)
     }
 

@@ -3,10 +3,14 @@
 use std::net::SocketAddr;
 
 use portcullis_controller::FatalError;
+use portcullis_proxy::EndpointsReport;
+use portcullis_resolve::Resolved;
+use portcullis_store::Store;
 use serde::Serialize;
 
-use super::{Explanation, RequestQuery, admin, explain, l4, text};
+use super::{Explainer, Explanation, RequestQuery, admin, l4};
 use crate::Offline;
+use crate::offline::unserved_routes;
 use crate::render::Paint;
 
 /// The traffic to explain.
@@ -36,25 +40,49 @@ impl Query {
     /// # Errors
     /// If the admin endpoint cannot be queried.
     pub fn explain(&self, offline: &Offline, admin: Option<SocketAddr>) -> Result<Report, FatalError> {
-        let model = &offline.resolver.resolved().model;
         let live = admin.map(admin::fetch).transpose()?;
-        Ok(Report(match self {
-            Query::Request(query) => {
-                let mut explanation = explain(model, query);
+        let resolved = offline.resolver.resolved();
+        let report = self.explain_with(&Explainer::new(&resolved.model), live.as_ref());
+        Ok(self.with_unserved_routes(report, &offline.store, resolved))
+    }
+
+    /// Adds to this query's report the routes of listeners that are not served.
+    pub(crate) fn with_unserved_routes(
+        &self,
+        mut report: Report,
+        store: &Store,
+        resolved: &Resolved,
+    ) -> Report {
+        match (self, &mut report.0) {
+            (Query::Request(query), Layer::Http(explanation)) => {
                 explanation.not_served =
-                    offline.unserved_routes(&explanation.request.host, query.listener_port());
-                live.iter().for_each(|report| admin::overlay(report, "TCP", explanation.endpoints()));
+                    unserved_routes(store, resolved, &explanation.request.host, query.listener_port());
+            }
+            (Query::Connection(query), Layer::L4(explanation)) => {
+                explanation.not_served = unserved_routes(store, resolved, &query.host, query.listener_port());
+            }
+            _ => {}
+        }
+        report
+    }
+
+    /// Traces the traffic through tables that are kept, with the endpoint states of a running proxy if there is one. It
+    /// does not list the routes of listeners that are not served.
+    pub fn explain_with(&self, explainer: &Explainer, live: Option<&EndpointsReport>) -> Report {
+        Report(match self {
+            Query::Request(query) => {
+                let mut explanation = explainer.explain(query);
+                live.iter().for_each(|report| explanation.overlay_endpoints(report));
                 Layer::Http(Box::new(explanation))
             }
             Query::Connection(query) => {
-                let mut explanation = l4::explain(model, query);
-                explanation.not_served = offline.unserved_routes(&query.host, query.listener_port());
+                let mut explanation = l4::explain(explainer.model(), query);
                 live.iter().for_each(|report| {
                     admin::overlay(report, query.transport_name(), explanation.endpoints());
                 });
                 Layer::L4(Box::new(explanation))
             }
-        }))
+        })
     }
 }
 
@@ -62,8 +90,16 @@ impl Report {
     /// The human-readable form.
     pub fn text(&self, paint: Paint) -> String {
         match &self.0 {
-            Layer::Http(explanation) => text(explanation, paint),
+            Layer::Http(explanation) => explanation.text(paint),
             Layer::L4(explanation) => l4::text(explanation, paint),
+        }
+    }
+
+    /// The explanation of an HTTP request; `None` for a connection or datagram.
+    pub fn http(&self) -> Option<&Explanation> {
+        match &self.0 {
+            Layer::Http(explanation) => Some(explanation),
+            Layer::L4(_) => None,
         }
     }
 

@@ -16,9 +16,13 @@ use portcullis_testkit::{CertAndKey, ListenerBuilder};
 use serde_json::{Value, json};
 
 use super::admin::overlay;
-use super::explanation::Outcome;
-use super::{RequestQuery, explain, text};
+use super::text::text;
+use super::{Explainer, Explanation, Outcome, RequestQuery};
 use crate::render::Paint;
+
+fn explain(model: &Model, query: &RequestQuery) -> Explanation {
+    Explainer::new(model).explain(query)
+}
 
 fn origin(kind: &str, name: &str) -> Origin {
     Origin { kind: kind.into(), namespace: "default".into(), name: name.into() }

@@ -1,6 +1,6 @@
 //! The text form of a request explanation.
 
-use std::fmt::{Display, Write};
+use std::fmt::{self, Display, Write};
 
 use portcullis_telemetry::escape;
 
@@ -14,6 +14,31 @@ use crate::render::{Paint, StyledText};
 
 /// Width of the column of labels.
 const LABEL: usize = 10;
+
+impl Explanation {
+    /// The whole explanation, as `portcullis explain` prints it.
+    pub fn text(&self, paint: Paint) -> String {
+        text(self, paint)
+    }
+
+    /// What happens to the request, in one line.
+    pub fn summary(&self) -> String {
+        outcome(self)
+    }
+}
+
+/// Implements `Display` for each view with the function that words it.
+macro_rules! display {
+    ($($view:ty => $text:ident),+) => {$(
+        impl Display for $view {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(&$text(self))
+            }
+        }
+    )+};
+}
+
+display!(Object => object, ListenerView => listener_text, RuleView => rule_text, MatchView => match_text, FilterView => filter);
 
 /// Renders an explanation as lines of text.
 pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
@@ -137,6 +162,9 @@ pub(super) fn tls(tls: &Tls, page: &mut Page) {
         let mismatch = if certificate.names_server { "" } else { ", which is not the server name" };
         let (object, end) = (object(&certificate.object), &certificate.not_after);
         page.row("", &format!("certificate of {object} for {names}{mismatch}, until {end}"));
+        if certificate.expired {
+            page.row("", "it has expired, so clients reject it");
+        }
     }
 }
 
@@ -272,8 +300,11 @@ fn backend(backend: &BackendView) -> Vec<String> {
 /// Why an endpoint gets no requests, or fewer than others.
 pub(super) fn endpoint_note(endpoint: &EndpointView) -> String {
     let text = match (endpoint.ejected_for_seconds, endpoint.nearer) {
+        // Envoy does not report for how long.
+        (Some(0), _) => ", ejected after consecutive failures",
         (Some(seconds), _) => return format!(", ejected for {seconds}s after consecutive failures"),
         _ if endpoint.unhealthy => ", not passing its active health check",
+        _ if endpoint.consecutive_failures.is_some() => ", but unreachable: the last attempt failed",
         _ if endpoint.used && endpoint.slow_start => ", in slow start",
         _ if endpoint.used => "",
         (None, Some(TopologyHint::Node)) => {

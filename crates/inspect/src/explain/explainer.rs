@@ -1,0 +1,113 @@
+//! The lookup tables of a model, built once for any number of requests.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+
+use portcullis_model::{Model, Origin, Port, Transport};
+use portcullis_proxy::Reason;
+
+use super::explanation::{Explanation, Rejection};
+use super::listeners::{PortTables, binds};
+use super::{Detail, RequestQuery, nearest, trace};
+
+/// Explains requests against one model. A port's tables are built when a request first reaches it, and then kept.
+pub struct Explainer {
+    model: Model,
+    /// The TCP ports of the model and of its fleets.
+    ports: Vec<BoundPort>,
+}
+
+struct BoundPort {
+    address: SocketAddr,
+    port: Arc<Port>,
+    /// The Gateways of its listeners.
+    gateways: BTreeSet<Origin>,
+    tables: OnceLock<PortTables>,
+}
+
+impl BoundPort {
+    fn tables(&self) -> &PortTables {
+        self.tables.get_or_init(|| PortTables::build(&self.port))
+    }
+
+    /// Whether it has the request's port number and, if the request names them, its IP address and Gateway.
+    fn accepts(&self, query: &RequestQuery) -> bool {
+        let has_gateway = |(namespace, name): &(String, String)| {
+            self.gateways.iter().any(|gateway| *gateway.namespace == **namespace && *gateway.name == **name)
+        };
+        Some(self.address.port()) == query.listener_port()
+            && query.server_address().is_none_or(|ip| binds(self.address.ip(), ip))
+            && query.gateway.as_ref().is_none_or(has_gateway)
+    }
+}
+
+impl Explainer {
+    /// Prepares for a model, with whose parts it shares memory.
+    pub fn new(model: &Model) -> Explainer {
+        let ports = model.ports.iter().chain(model.fleets.values().flat_map(|ports| ports.iter()));
+        let ports =
+            ports.filter(|(bind, _)| bind.transport == Transport::Tcp).map(|(bind, port)| BoundPort {
+                address: SocketAddr::new(bind.ip, bind.port),
+                port: Arc::clone(port),
+                gateways: port.listeners.iter().map(|listener| listener.id.gateway.clone()).collect(),
+                tables: OnceLock::new(),
+            });
+        Explainer { model: model.clone(), ports: ports.collect() }
+    }
+
+    /// The model that it explains.
+    pub fn model(&self) -> &Model {
+        &self.model
+    }
+
+    /// What happens to a request, and why the other rules lost. Linear in the number of rules for its host.
+    ///
+    /// [`Explanation::not_served`] is left empty, since the model lacks those routes: see
+    /// [`Offline::unserved_routes`](crate::Offline::unserved_routes).
+    pub fn explain(&self, query: &RequestQuery) -> Explanation {
+        self.explain_in(query, Detail::Alternatives)
+    }
+
+    /// What happens to a request, without the other rules and the near misses. It costs one lookup.
+    pub(crate) fn route(&self, query: &RequestQuery) -> Explanation {
+        self.explain_in(query, Detail::Outcome)
+    }
+
+    /// The Gateways that would serve a request, each at an address of its own. Of several, it is explained for the first.
+    pub(crate) fn gateways(&self, query: &RequestQuery) -> BTreeSet<&Origin> {
+        let ports = self.ports.iter().filter(|port| port.accepts(query));
+        ports.filter_map(|port| Some(&port.tables().listener_for_host(query)?.id.gateway)).collect()
+    }
+
+    fn explain_in(&self, query: &RequestQuery, detail: Detail) -> Explanation {
+        let mut explanation = Explanation::new(query);
+        let traced = self.port(query).and_then(|port| {
+            explanation.address = Some(port.address.to_string());
+            trace(&self.model, port.tables(), query, detail, &mut explanation)
+        });
+        match traced {
+            Ok(()) if query.is_grpc() => explanation.convert_to_grpc(),
+            Ok(()) => {}
+            Err(rejection) => {
+                if detail == Detail::Alternatives && rejection.may_be_a_typo() {
+                    explanation.nearest = nearest::misses(&self.model, query, &explanation);
+                }
+                explanation.reject(rejection, query.is_grpc());
+            }
+        }
+        explanation
+    }
+
+    /// The port that the client reaches. Of several addresses it prefers the first with a listener for the host.
+    fn port(&self, query: &RequestQuery) -> Result<&BoundPort, Rejection> {
+        let ports = || self.ports.iter().filter(|port| port.accepts(query));
+        let with_host = ports().find(|port| port.tables().listener_for_host(query).is_some());
+        with_host.or_else(|| ports().next()).ok_or_else(|| {
+            let owner =
+                query.gateway.as_ref().map(|(namespace, name)| format!(" of Gateway {namespace}/{name}"));
+            let message = format!("no listener{} is bound to port {}", owner.unwrap_or_default(), query.port);
+            Rejection::closed(Reason::NoListener, message)
+        })
+    }
+}

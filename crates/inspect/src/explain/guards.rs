@@ -1,0 +1,76 @@
+//! The policies and filters that decide whether a request may pass.
+
+use std::collections::BTreeSet;
+
+use portcullis_api::Kind;
+use portcullis_model::{
+    EffectivePolicy, ExternalAuth, Filter, JwtRequirement, Listener, ListenerFilters, Origin, Protection,
+    Rule,
+};
+
+/// The guards of a rule on a listener: the policies that can deny a request access, and for each ExternalAuth filter the
+/// kind `ExternalAuth` with the namespace and name of its service. `None` if the rule lets no request pass.
+pub(super) fn of(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option<BTreeSet<Origin>> {
+    if rule.access_controls().any(|protection| protection == Protection::Closed) {
+        return None;
+    }
+    // The CORS filter responds to a preflight request, so the filters after it do not run.
+    let runs = |filter: &&Filter| !(is_preflight && matches!(filter, Filter::Cors(_)));
+    let filters = listener.filter_chain(rule, None).rule.into_iter().take_while(runs);
+    let mut guards: BTreeSet<Origin> = filters.flat_map(|filter| origins(filter, rule)).collect();
+    if let ListenerFilters::Ask(filters) = &listener.filters {
+        guards.extend(filters.iter().map(auth_service));
+    }
+    Some(guards)
+}
+
+/// Where a filter comes from, if it is a guard.
+fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
+    let (kind, block) = match filter {
+        Filter::Auth(auth) if auth.options.is_none() => return vec![auth_service(auth)],
+        Filter::Auth(_) => (Kind::SecurityPolicy, "extAuth"),
+        Filter::ApiKeyAuth(_) => (Kind::SecurityPolicy, "apiKeyAuth"),
+        Filter::BasicAuth(_) => (Kind::SecurityPolicy, "basicAuth"),
+        Filter::Oidc(_) => (Kind::SecurityPolicy, "oidc"),
+        Filter::Jwt(jwt) if jwt.requirement == JwtRequirement::Required => (Kind::SecurityPolicy, "jwt"),
+        Filter::Authorization(rules) if !rules.allows_everything() => (Kind::SecurityPolicy, "authorization"),
+        Filter::Lua(_) => (Kind::EnvoyExtensionPolicy, "lua"),
+        Filter::ExtProc(_) => (Kind::EnvoyExtensionPolicy, "extProc"),
+        Filter::Wasm(_) => (Kind::EnvoyExtensionPolicy, "wasm"),
+        Filter::DynamicModule(_) => (Kind::EnvoyExtensionPolicy, "dynamicModule"),
+        // Any client can pass the first three, by sending no token or the right Origin.
+        Filter::Jwt(_)
+        | Filter::Authorization(_)
+        | Filter::Csrf(_)
+        | Filter::RequestHeaders(_)
+        | Filter::ResponseHeaders(_)
+        | Filter::Rewrite(_)
+        | Filter::DynamicRewrite(_)
+        | Filter::Cors(_)
+        | Filter::Mirror(_)
+        | Filter::Compression(_)
+        | Filter::ResponseOverride(_)
+        | Filter::Fault(_)
+        | Filter::Session(_)
+        | Filter::RequestBuffer(_)
+        | Filter::LocalRateLimit(_)
+        | Filter::GlobalRateLimit(_)
+        | Filter::BandwidthLimit(_)
+        | Filter::Credential(_) => return Vec::new(),
+    };
+    let policies = rule.options.iter().flat_map(|options| &options.filter_policies);
+    let of_kind = policies.filter(|policy| policy.policies.iter().any(|one| &*one.kind == kind.as_str()));
+    of_kind.flat_map(|policy| authors(policy, block)).collect()
+}
+
+/// Of merged policies, those that set a field in a block of `spec`. A block with nothing but defaults lists no fields,
+/// and is attributed to the most specific policy.
+fn authors(policy: &EffectivePolicy, block: &str) -> Vec<Origin> {
+    let fields = policy.fields.iter().filter(|field| field.path.split(['.', '[']).next() == Some(block));
+    let authors: Vec<Origin> = fields.map(|field| field.origin.clone()).collect();
+    if authors.is_empty() { policy.policies.iter().take(1).cloned().collect() } else { authors }
+}
+
+fn auth_service(auth: &ExternalAuth) -> Origin {
+    Origin { kind: "ExternalAuth".into(), ..auth.origin.clone() }
+}
