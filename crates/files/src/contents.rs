@@ -1,7 +1,7 @@
 //! Parses a file's bytes into objects.
 
 mod definition;
-mod explain;
+pub(crate) mod explain;
 mod non_objects;
 mod sops;
 mod templates;
@@ -11,10 +11,11 @@ use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_FILE_BYTES, MAX_OBJECT_NODES, 
 use crate::positions::{Layouts, at};
 use crate::rules::{NOT_A_MANIFEST, NOT_AN_OBJECT, NOT_YAML, TOO_LARGE, TOO_MANY_REJECTED};
 use crate::yaml::{self, Content, InvalidDocument, Location, Node, ParseError, Scalar};
-use crate::{encoding, invisible};
+use crate::{encoding, invisible, test_file};
 pub(crate) use definition::Definition;
 use portcullis_api::diagnostic::{CappedDiagnostics, with_separators};
 use portcullis_api::{AdmissionResult, Diagnostic, FieldPath, Kind, Object, Position, admit};
+use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -56,11 +57,15 @@ pub(crate) fn read(
     bytes: &[u8],
     namespace: Option<&str>,
 ) -> Result<Contents, UnusableFile> {
-    if bytes.len() as u64 > MAX_FILE_BYTES {
-        let message = format!("larger than {} MiB", MAX_FILE_BYTES >> 20);
-        return Err(diagnostic(file, ParseError::with_rule(&TOO_LARGE, Location::START, message)).into());
+    let decoded = decode(bytes);
+    let is_test_file = match &decoded {
+        Ok(text) => test_file::is_test_file(text),
+        Err(error) => error.rule != &TOO_LARGE && test_file::is_test_file(&String::from_utf8_lossy(bytes)),
+    };
+    if is_test_file {
+        return Ok(Contents::default());
     }
-    let text = encoding::decode(bytes).map_err(|parse_error| diagnostic(file, parse_error))?;
+    let text = decoded.map_err(|parse_error| diagnostic(file, parse_error))?;
     let mut documents = DocumentCollector::new(file, namespace);
     yaml::parse(&text, |document| match document {
         Ok(node) => documents.document(&node),
@@ -86,14 +91,23 @@ pub(crate) fn read(
     Err(unusable(diagnostics.into_iter().chain(parse_errors).collect()))
 }
 
-fn diagnostic(file: &Arc<PathBuf>, parse_error: ParseError) -> Diagnostic {
+/// The text of a file that is within the size limit.
+pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
+    if bytes.len() as u64 > MAX_FILE_BYTES {
+        let message = format!("larger than {} MiB", MAX_FILE_BYTES >> 20);
+        return Err(ParseError::with_rule(&TOO_LARGE, Location::START, message));
+    }
+    encoding::decode(bytes)
+}
+
+pub(crate) fn diagnostic(file: &Arc<PathBuf>, parse_error: ParseError) -> Diagnostic {
     let diagnostic = Diagnostic::new(parse_error.rule, FieldPath::ROOT, parse_error.message)
         .at(at(file, parse_error.location));
     Diagnostic { hint: parse_error.hint, ..diagnostic }
 }
 
 /// A line and the two before it, with their numbers, since a parser may notice an error slightly after its cause.
-fn lines_up_to(text: &str, last: u32) -> Vec<(u32, &str)> {
+pub(crate) fn lines_up_to(text: &str, last: u32) -> Vec<(u32, &str)> {
     (1..=last).zip(text.lines()).skip_while(|(number, _)| last - number > 2).collect()
 }
 

@@ -5,13 +5,14 @@
 //!
 //! Read in this order: [`load()`] (once) and [`watch()`] (continuously), `contents` (bytes to objects), `yaml`
 //! (text to nodes), `tree` (which files exist), `catalog` (all files combined), `watch::reloader` (when to reload),
-//! [`rules`] (the diagnostics), [`limits`].
+//! [`rules`] (the diagnostics), [`limits`]. [`read_documents`] reads YAML that is not a manifest.
 #![forbid(unsafe_code)]
 
 mod cap;
 mod catalog;
 mod contents;
 mod deprecated;
+mod document;
 mod encoding;
 mod invisible;
 mod io_error;
@@ -19,16 +20,22 @@ mod kustomize;
 pub mod limits;
 mod load;
 mod positions;
+mod progress;
 mod reader;
 pub mod rules;
 mod sources;
+mod test_file;
 mod tree;
 mod watch;
 mod yaml;
 
 pub use cap::cap_diagnostics;
 pub use deprecated::*;
+pub use document::{YamlValue, parse_documents, read_documents};
+pub use encoding::decode_text;
 pub use io_error::describe_io_error;
 pub use load::{LoadResult, load, load_with_kustomize_namespaces, read};
+pub use progress::{LoadProgress, LoadStage};
 pub use sources::SourceMap;
+pub use test_file::TEST_FILE_KEY;
 pub use watch::{Update, Watcher, watch};

@@ -87,6 +87,9 @@ rules! {
     /// `route.yaml.j2` and the like.
     TEMPLATE_FILE = "PC0122" Info: "a file that is named as a template, and is not read",
         "if it is to be served, render it to a .yaml file";
+    /// A file that was given to `portcullis test` does not have its format.
+    INVALID_TEST_FILE = "PC0123" Error: "an invalid test file",
+        "portcullis test --help shows the format";
 }
 
 #[cfg(test)]

@@ -130,7 +130,7 @@ impl Content {
 
 impl Node {
     /// Whether this is an empty document, `~` or `null`.
-    fn is_null(&self) -> bool {
+    pub(crate) fn is_null(&self) -> bool {
         matches!(&self.content, Content::Scalar(scalar) if scalar.value == scalar::ScalarValue::Null)
     }
 

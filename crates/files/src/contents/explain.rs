@@ -58,7 +58,7 @@ pub(super) fn invisible_name(object: &Node, diagnostics: &[Diagnostic]) -> Optio
 
 /// Extends a syntax error with any copy-and-paste debris in the preceding lines: an invisible character or a code
 /// fence.
-pub(super) fn syntax_error(diagnostic: &mut Diagnostic, lines: &[(u32, &str)]) {
+pub(crate) fn syntax_error(diagnostic: &mut Diagnostic, lines: &[(u32, &str)]) {
     let in_line = |(number, line): &(u32, &str)| Some((*number, invisible::find(line.split('#').next()?)?));
     if let Some((number, character)) = lines.iter().rev().find_map(in_line) {
         diagnostic.message = format!("{}; line {number} contains {character}", diagnostic.message);

@@ -1,0 +1,87 @@
+//! The rules of HTTPRoutes and GRPCRoutes that no case reaches.
+
+use std::collections::HashSet;
+use std::fmt;
+
+use portcullis_api::{FieldPath, ObjectKey, Position};
+
+use crate::Offline;
+use crate::explain::{Explanation, RuleView};
+
+/// The rules that requests have reached, by the kind, namespace and name of their route and their index.
+#[derive(Debug, Default)]
+pub(super) struct ReachedRules(HashSet<(String, String, String, usize)>);
+
+/// How many rules there are, and which of them were not reached.
+#[derive(Debug)]
+pub(super) struct Coverage {
+    pub(super) rules: usize,
+    /// Sorted by position.
+    pub(super) unreached: Vec<UnreachedRule>,
+}
+
+#[derive(Debug)]
+pub(super) struct UnreachedRule {
+    position: Option<Position>,
+    route: ObjectKey,
+    rule: RuleView,
+}
+
+impl fmt::Display for UnreachedRule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.position.iter().try_for_each(|position| write!(f, "{position}  "))?;
+        write!(f, "{} {}", self.route, self.rule)
+    }
+}
+
+impl ReachedRules {
+    pub(super) fn add(&mut self, explanation: &Explanation) {
+        if let (Some(route), Some(rule)) = (explanation.route.clone(), &explanation.rule) {
+            self.0.insert((route.kind, route.namespace, route.name, rule.index));
+        }
+    }
+
+    /// Compares with the rules as they are written, so that those of a route that no listener accepts count too.
+    pub(super) fn coverage(&self, offline: &Offline) -> Coverage {
+        let mut coverage = Coverage { rules: 0, unreached: Vec::new() };
+        for object in offline.store.objects() {
+            let route = object.key();
+            for (index, name) in rule_names(object).into_iter().enumerate() {
+                coverage.rules += 1;
+                let key = (
+                    route.kind.as_str().to_owned(),
+                    route.namespace.to_string(),
+                    route.name.to_string(),
+                    index,
+                );
+                if !self.0.contains(&key) {
+                    let position =
+                        offline.sources.locate(&route, &FieldPath::of("spec").field("rules").index(index));
+                    coverage.unreached.push(UnreachedRule {
+                        position,
+                        route: route.clone(),
+                        rule: RuleView { index, name },
+                    });
+                }
+            }
+        }
+        coverage
+            .unreached
+            .sort_by_cached_key(|rule| (rule.position.clone(), rule.route.clone(), rule.rule.index));
+        coverage
+    }
+}
+
+/// For each rule of an HTTPRoute or GRPCRoute, its name if it has one.
+fn rule_names(object: &portcullis_api::Object) -> Vec<Option<String>> {
+    use portcullis_api::Object::{GrpcRoute, HttpRoute};
+    match object {
+        HttpRoute(route) => {
+            route.spec.rules.iter().map(|rule| rule.name.as_deref().map(str::to_owned)).collect()
+        }
+        GrpcRoute(route) => {
+            route.spec.rules.iter().map(|rule| rule.name.as_deref().map(str::to_owned)).collect()
+        }
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,76 @@
+//! Typed access to the values of a test file. Every error has the position and path of its value.
+
+use portcullis_api::{Diagnostic, spelling};
+use portcullis_files::YamlValue;
+use portcullis_files::rules::INVALID_TEST_FILE;
+
+/// A value, or why it is invalid.
+pub(super) type Parsed<T> = Result<T, Box<Diagnostic>>;
+
+pub(super) fn invalid(value: &YamlValue, message: impl Into<String>) -> Box<Diagnostic> {
+    Box::new(Diagnostic::new(&INVALID_TEST_FILE, value.path().clone(), message).at(value.position()))
+}
+
+pub(super) fn invalid_with_hint(
+    value: &YamlValue,
+    message: impl Into<String>,
+    hint: &str,
+) -> Box<Diagnostic> {
+    Box::new(invalid(value, message).with_hint(hint))
+}
+
+/// A scalar that is not empty.
+pub(super) fn text(value: &YamlValue) -> Parsed<String> {
+    let text = value.text().filter(|text| !text.is_empty());
+    text.map(str::to_owned).ok_or_else(|| invalid(value, "expected a single value that is not empty"))
+}
+
+/// The items of a list, or else the value itself.
+pub(super) fn one_or_more(value: &YamlValue) -> Vec<YamlValue> {
+    value.items().unwrap_or_else(|| vec![value.clone()])
+}
+
+/// A mapping without unknown keys.
+pub(super) struct Fields<'a> {
+    mapping: &'a YamlValue,
+    entries: Vec<(&'a str, YamlValue)>,
+}
+
+impl<'a> Fields<'a> {
+    pub(super) fn of(mapping: &'a YamlValue, known: &[&str]) -> Parsed<Self> {
+        let listed = || known.join(", ");
+        let entries = mapping.entries();
+        let entries =
+            entries.ok_or_else(|| invalid(mapping, format!("expected a mapping of {}", listed())))?;
+        let Some((key, value)) = entries.iter().find(|(key, _)| !known.contains(key)) else {
+            return Ok(Fields { mapping, entries });
+        };
+        let hint = match spelling::nearest(key, known.iter().copied()) {
+            Some(nearest) => format!("did you mean {nearest}?"),
+            None => format!("the fields here are {}", listed()),
+        };
+        Err(invalid_with_hint(value, format!("unknown field {key:?}"), &hint))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    pub(super) fn get(&self, key: &str) -> Option<&YamlValue> {
+        self.entries.iter().find(|(name, _)| *name == key).map(|(_, value)| value)
+    }
+
+    pub(super) fn required(&self, key: &str) -> Parsed<&YamlValue> {
+        self.get(key).ok_or_else(|| invalid(self.mapping, format!("{key} is missing")))
+    }
+
+    /// Parses a field if it is present. One that is present without a value is an error of `parse`, so that no
+    /// expectation is dropped unnoticed.
+    pub(super) fn optional<T>(
+        &self,
+        key: &str,
+        parse: impl Fn(&YamlValue) -> Parsed<T>,
+    ) -> Parsed<Option<T>> {
+        self.get(key).map(parse).transpose()
+    }
+}

@@ -1,0 +1,274 @@
+//! The format of a test file, version `v1`. `docs/tasks/test-routes.md` describes it.
+
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use portcullis_api::{Diagnostic, FieldPath, Position};
+use portcullis_files::rules::INVALID_TEST_FILE;
+use portcullis_files::{TEST_FILE_KEY, YamlValue, cap_diagnostics, parse_documents, read_documents};
+use portcullis_model::{HeaderName, HeaderValue};
+
+use super::expectation::{Expectation, ExpectedBackend, OUTCOMES, Percentage};
+use super::fields::{Fields, Parsed, invalid, invalid_with_hint, one_or_more, text};
+use super::reference::Reference;
+use crate::explain::{Outcome, QueryError, RequestQuery};
+
+/// The only version of the format.
+const VERSION: &str = "v1";
+
+/// The expectations about a request that is forwarded, and those about a response from the gateway itself.
+const FORWARDED: [&str; 4] = ["backend", "backends", "backendHost", "backendPath"];
+const NOT_FORWARDED: [&str; 3] = ["redirect", "status", "grpcStatus"];
+
+/// The cases of one test file. There is at least one.
+#[derive(Debug)]
+pub struct TestSuite {
+    pub(super) file: PathBuf,
+    pub(super) cases: Vec<TestCase>,
+}
+
+/// A request, and at least one expectation.
+#[derive(Debug)]
+pub(super) struct TestCase {
+    pub(super) name: Option<String>,
+    pub(super) position: Position,
+    /// The method and URL.
+    pub(super) request_line: String,
+    pub(super) query: RequestQuery,
+    pub(super) expectations: Vec<Expectation>,
+}
+
+/// What a document sets for all of its cases.
+struct Defaults {
+    namespace: String,
+    gateway: Option<Reference>,
+}
+
+impl TestSuite {
+    /// Reads a test file.
+    ///
+    /// # Errors
+    /// If it cannot be read or is not valid. Each invalid case has one diagnostic.
+    pub fn read(file: &Path) -> Result<TestSuite, Vec<Diagnostic>> {
+        Self::of_documents(file, &read_documents(file)?)
+    }
+
+    /// Reads `bytes` as if they were a test file called `file`.
+    ///
+    /// # Errors
+    /// As for [`read`](Self::read).
+    pub fn parse(file: &Path, bytes: &[u8]) -> Result<TestSuite, Vec<Diagnostic>> {
+        Self::of_documents(file, &parse_documents(file, bytes)?)
+    }
+
+    fn of_documents(file: &Path, documents: &[YamlValue]) -> Result<TestSuite, Vec<Diagnostic>> {
+        if documents.is_empty() {
+            let position = Position { file: Arc::new(file.to_owned()), line: 1, column: 1 };
+            let empty = Diagnostic::new(&INVALID_TEST_FILE, FieldPath::ROOT, "the file is empty");
+            return Err(vec![empty.at(position)]);
+        }
+        let (mut cases, mut errors) = (Vec::new(), Vec::new());
+        for parsed in
+            documents.iter().flat_map(|value| document(value).unwrap_or_else(|error| vec![Err(error)]))
+        {
+            match parsed {
+                Ok(case) => cases.push(case),
+                Err(error) => errors.push(*error),
+            }
+        }
+        if errors.is_empty() {
+            Ok(TestSuite { file: file.to_owned(), cases })
+        } else {
+            Err(cap_diagnostics(errors))
+        }
+    }
+}
+
+fn document(value: &YamlValue) -> Parsed<Vec<Parsed<TestCase>>> {
+    check_version(value)?;
+    let fields = Fields::of(value, &[TEST_FILE_KEY, "namespace", "gateway", "cases"])?;
+    let namespace = fields.optional("namespace", namespace)?.unwrap_or_else(|| "default".to_owned());
+    let gateway = fields.optional("gateway", |value| reference(value, &namespace))?;
+    let defaults = Defaults { namespace, gateway };
+    let list = fields.required("cases")?;
+    let cases = list.items().filter(|cases| !cases.is_empty());
+    let cases = cases.ok_or_else(|| invalid(list, "expected a list of at least one case"))?;
+    Ok(cases.iter().map(|value| case(value, &defaults)).collect())
+}
+
+/// The version is checked first, since a later one may have fields that this one lacks.
+fn check_version(document: &YamlValue) -> Parsed<()> {
+    let entries = document.entries().unwrap_or_default();
+    let Some((_, version)) = entries.iter().find(|(key, _)| *key == TEST_FILE_KEY) else {
+        let hint =
+            format!("begin a test file with `{TEST_FILE_KEY}: {VERSION}`, and pass manifests with --from");
+        return Err(invalid_with_hint(
+            document,
+            format!("not a test file: {TEST_FILE_KEY} is missing"),
+            &hint,
+        ));
+    };
+    match version.text().unwrap_or_default() {
+        VERSION => Ok(()),
+        other => Err(invalid(version, format!("unknown version {other:?}: this release reads {VERSION}"))),
+    }
+}
+
+fn case(value: &YamlValue, defaults: &Defaults) -> Parsed<TestCase> {
+    let fields = Fields::of(value, &["name", "request", "expect"])?;
+    let name = fields.optional("name", text)?;
+    let (request_line, query) = request(fields.required("request")?, defaults)?;
+    let expectations = expectations(fields.required("expect")?, &defaults.namespace)?;
+    Ok(TestCase { name, position: value.position(), request_line, query, expectations })
+}
+
+/// `[METHOD] URL`, or a mapping.
+fn request(value: &YamlValue, defaults: &Defaults) -> Parsed<(String, RequestQuery)> {
+    let through =
+        |query: RequestQuery, gateway: Option<&Reference>| match gateway.or(defaults.gateway.as_ref()) {
+            Some(gateway) => query.through(&gateway.namespace, &gateway.name),
+            None => query,
+        };
+    if let Some(line) = value.text() {
+        let (method, url) = line.trim().split_once(' ').unwrap_or(("GET", line.trim()));
+        let url = url.trim_start();
+        let query = RequestQuery::new(method, url, &[]).map_err(|error| bad_request(value, &error))?;
+        return Ok((format!("{method} {url}"), through(query, None)));
+    }
+    let fields = Fields::of(value, &["method", "url", "headers", "granted", "gateway"])?;
+    let method = fields.optional("method", text)?.unwrap_or_else(|| "GET".to_owned());
+    let url = text(fields.required("url")?)?;
+    let granted = fields.optional("granted", headers)?.unwrap_or_default();
+    let query = RequestQuery::new(&method, &url, &fields.optional("headers", headers)?.unwrap_or_default())
+        .and_then(|query| query.granted(&granted))
+        .map_err(|error| bad_request(value, &error))?;
+    let gateway = fields.optional("gateway", |value| reference(value, &defaults.namespace))?;
+    Ok((format!("{method} {url}"), through(query, gateway.as_ref())))
+}
+
+fn bad_request(request: &YamlValue, error: &QueryError) -> Box<Diagnostic> {
+    let message = match error {
+        QueryError::Scheme(scheme) => format!("the scheme {scheme:?} is neither http nor https"),
+        other => other.to_string(),
+    };
+    invalid_with_hint(request, message, "write a request such as GET https://shop.example.com/cart")
+}
+
+/// A mapping from names to a value or a list of values, as lines of the form `NAME: VALUE`.
+fn headers(mapping: &YamlValue) -> Parsed<Vec<String>> {
+    let entries =
+        mapping.entries().ok_or_else(|| invalid(mapping, "expected a mapping of names to values"))?;
+    let mut lines = Vec::new();
+    for (name, values) in entries {
+        HeaderName::new(name).ok_or_else(|| invalid(&values, format!("{name:?} is not a header name")))?;
+        for value in one_or_more(&values) {
+            let text = value.text().filter(|text| HeaderValue::new(text.as_bytes()).is_some());
+            let text = text.ok_or_else(|| invalid(&value, "expected a header value, on one line"))?;
+            lines.push(format!("{name}: {text}"));
+        }
+    }
+    Ok(lines)
+}
+
+fn expectations(value: &YamlValue, namespace: &str) -> Parsed<Vec<Expectation>> {
+    let known = [&["outcome", "route", "rule", "guardedBy"][..], &FORWARDED, &NOT_FORWARDED].concat();
+    let fields = Fields::of(value, &known)?;
+    check_consistency(value, &fields)?;
+    let only_backend = |value: &YamlValue| Ok(vec![backend(value, &text(value)?, namespace, None)?]);
+    let all = [
+        fields.optional("outcome", outcome)?.map(Expectation::Outcome),
+        fields.optional("route", |value| reference(value, namespace))?.map(Expectation::Route),
+        fields.optional("rule", text)?.map(Expectation::Rule),
+        fields.optional("backend", only_backend)?.map(Expectation::Backends),
+        fields.optional("backends", |value| backends(value, namespace))?.map(Expectation::Backends),
+        fields.optional("backendHost", text)?.map(Expectation::BackendHost),
+        fields.optional("backendPath", text)?.map(Expectation::BackendPath),
+        fields.optional("redirect", text)?.map(Expectation::Redirect),
+        fields.optional("status", |value| number(value, 200..=599))?.map(Expectation::Status),
+        fields.optional("grpcStatus", |value| number(value, 0..=16))?.map(Expectation::GrpcStatus),
+        fields.optional("guardedBy", |value| guards(value, namespace))?.map(Expectation::GuardedBy),
+    ];
+    Ok(all.into_iter().flatten().collect())
+}
+
+/// Rejects expectations that check nothing, or that no configuration could meet.
+fn check_consistency(expect: &YamlValue, fields: &Fields<'_>) -> Parsed<()> {
+    let first_of = |keys: &[&'static str]| keys.iter().copied().find(|key| fields.get(key).is_some());
+    if fields.is_empty() {
+        return Err(invalid(expect, "the case expects nothing"));
+    }
+    if let (Some(rule), None) = (fields.get("rule"), fields.get("route")) {
+        return Err(invalid(rule, "rule needs route"));
+    }
+    if let (Some(_), Some(backends)) = (fields.get("backend"), fields.get("backends")) {
+        return Err(invalid(backends, "backend and backends exclude each other"));
+    }
+    let Some((forwarded, local)) = first_of(&FORWARDED).zip(first_of(&NOT_FORWARDED)) else { return Ok(()) };
+    let hint =
+        format!("{local} describes a response from the gateway itself; no backend is contacted in a test");
+    Err(invalid_with_hint(
+        fields.required(local)?,
+        format!("{forwarded} and {local} exclude each other"),
+        &hint,
+    ))
+}
+
+fn outcome(value: &YamlValue) -> Parsed<Outcome> {
+    let found = OUTCOMES.iter().find(|(name, _)| Some(*name) == value.text());
+    found
+        .map(|(_, outcome)| *outcome)
+        .ok_or_else(|| invalid(value, "expected forward, redirect, respond or reject"))
+}
+
+fn number(value: &YamlValue, range: RangeInclusive<u16>) -> Parsed<u16> {
+    let number = value.text().and_then(|text| text.parse().ok()).filter(|number| range.contains(number));
+    number
+        .ok_or_else(|| invalid(value, format!("expected a number from {} to {}", range.start(), range.end())))
+}
+
+fn namespace(value: &YamlValue) -> Parsed<String> {
+    let name = text(value)?;
+    let is_valid = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+    if is_valid { Ok(name) } else { Err(invalid(value, "expected the name of a namespace")) }
+}
+
+fn reference(value: &YamlValue, namespace: &str) -> Parsed<Reference> {
+    let parsed = value.text().and_then(|text| Reference::parse(text, namespace));
+    let parsed = parsed.filter(|reference| reference.port.is_none());
+    parsed.ok_or_else(|| invalid(value, "expected NAME, NAMESPACE/NAME or KIND/NAMESPACE/NAME"))
+}
+
+fn guards(value: &YamlValue, namespace: &str) -> Parsed<Vec<Reference>> {
+    let hint = "name the policies, or write guardedBy: [] for a request that nothing may guard";
+    let guard = |item| reference(item, namespace).map_err(|error| Box::new(error.with_hint(hint)));
+    one_or_more(value).iter().map(guard).collect()
+}
+
+/// A list of names, or a mapping from names to percentages.
+fn backends(value: &YamlValue, namespace: &str) -> Parsed<Vec<ExpectedBackend>> {
+    let with_share = |(name, share): &(&str, YamlValue)| {
+        let percentage = share.text().and_then(Percentage::parse);
+        let percentage =
+            percentage.ok_or_else(|| invalid(share, "expected a percentage above 0, up to 100"))?;
+        backend(share, name, namespace, Some(percentage))
+    };
+    let without_share = |item: &YamlValue| backend(item, &text(item)?, namespace, None);
+    let backends: Vec<ExpectedBackend> = match value.entries() {
+        Some(entries) => entries.iter().map(with_share).collect::<Parsed<_>>()?,
+        None => one_or_more(value).iter().map(without_share).collect::<Parsed<_>>()?,
+    };
+    if backends.is_empty() { Err(invalid(value, "expected at least one backend")) } else { Ok(backends) }
+}
+
+/// Errors are reported at `value`.
+fn backend(
+    value: &YamlValue,
+    name: &str,
+    namespace: &str,
+    share: Option<Percentage>,
+) -> Parsed<ExpectedBackend> {
+    let message = "expected NAME, NAMESPACE/NAME or KIND/NAMESPACE/NAME, optionally with :PORT";
+    let reference = Reference::parse(name, namespace).ok_or_else(|| invalid(value, message))?;
+    Ok(ExpectedBackend { reference, share })
+}

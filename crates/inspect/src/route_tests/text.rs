@@ -1,0 +1,73 @@
+//! The text form of a test report.
+
+use std::fmt::Write;
+
+use portcullis_telemetry::escape;
+
+use super::report::{CaseResult, TestReport};
+use crate::render::{Paint, diagnostics_text};
+
+/// The most unreached rules that are listed, unless they are a failure.
+const MAX_LISTED_RULES: usize = 20;
+
+impl TestReport {
+    /// The failed cases, the rules that no case reaches, the errors in the manifests, and a summary line.
+    pub fn text(&self, paint: Paint) -> String {
+        let mut text = String::new();
+        for case in self.cases().filter(|case| case.has_failed()) {
+            let _ = writeln!(text, "{}: {}", paint.error("FAIL"), paint.strong(case.title()));
+            case.details().iter().for_each(|line| indented(&mut text, line));
+        }
+        let unreached = &self.coverage.unreached;
+        if !unreached.is_empty() {
+            let (label, listed) = match self.requires_coverage {
+                true => (paint.error("FAIL"), unreached.len()),
+                false => (paint.info("note"), MAX_LISTED_RULES),
+            };
+            let _ = writeln!(text, "{label}: {}", paint.strong(self.unreached_title()));
+            unreached.iter().take(listed).for_each(|rule| indented(&mut text, &rule.to_string()));
+            if unreached.len() > listed {
+                indented(
+                    &mut text,
+                    &format!("and {} more (--fail-on-unreached lists all)", unreached.len() - listed),
+                );
+            }
+        }
+        let summary =
+            if self.has_passed() { paint.good(self.summary()) } else { paint.error(self.summary()) };
+        format!("{text}{}{summary}\n", diagnostics_text(&self.manifest_errors, paint))
+    }
+
+    pub(super) fn unreached_title(&self) -> String {
+        format!("no case reaches {}", counted(self.coverage.unreached.len(), "rule"))
+    }
+
+    fn summary(&self) -> String {
+        let (cases, failed) = (self.cases().count(), self.cases().filter(|case| case.has_failed()).count());
+        let reached = self.coverage.rules - self.coverage.unreached.len();
+        let errors = if self.manifest_errors.is_empty() { "" } else { "; the manifests have errors" };
+        let (total, rules) = (counted(cases, "case"), counted(self.coverage.rules, "rule"));
+        format!("{total}: {} passed, {failed} failed; {reached} of {rules} reached{errors}", cases - failed)
+    }
+}
+
+impl CaseResult {
+    /// The position and request, two lines for each difference, and the notes. The lines are not escaped.
+    pub(super) fn details(&self) -> Vec<String> {
+        let mut lines = vec![format!("--> {}  {}", self.position, self.request_line)];
+        for difference in &self.differences {
+            lines.push(format!("{:<12} expected  {}", difference.field, difference.expected));
+            lines.push(format!("{:<12} got       {}", "", difference.actual));
+        }
+        lines.extend(self.notes.iter().map(|note| format!("note: {note}")));
+        lines
+    }
+}
+
+fn indented(text: &mut String, line: &str) {
+    let _ = writeln!(text, "  {}", escape::line(line));
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}

@@ -1,0 +1,121 @@
+//! `portcullis test`: checks expectations about requests against manifests.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use clap::Args;
+use portcullis_controller::FatalError;
+use portcullis_inspect::render::{Paint, diagnostics_text, tally};
+use portcullis_inspect::route_tests::{Manifests, TestReport, TestSuite};
+
+use super::check::Target;
+use crate::exit::Outcome;
+use crate::options::ResolutionOptions;
+use crate::{output, progress};
+
+/// Check a file of requests and expectations against manifests, without serving them
+#[derive(Args, Debug)]
+#[command(after_help = "A test file:
+  portcullisTest: v1
+  cases:
+    - request: GET https://shop.example.com/cart
+      expect: {route: shop, rule: 0, backend: \"cart:80\", guardedBy: []}
+    - name: the admin pages need a login
+      request: {method: POST, url: \"https://shop.example.com/admin\", headers: {x-version: 2}}
+      expect: {guardedBy: login}
+    - request: http://shop.example.com/
+      expect: {redirect: \"https://shop.example.com/\", status: 301}
+
+A case can also expect outcome, backends, backendHost, backendPath and grpcStatus. status is that of a
+response from the gateway itself: backends and authentication are not run.
+
+Exit code: 0 passed, 1 failed or the manifests have errors, 2 usage error or an invalid test file.
+
+Examples:
+  portcullis test examples/route-tests/routes.test.yaml
+  kubectl kustomize overlays/prod | portcullis test routes.test.yaml --for cluster --from - --junit junit.xml")]
+pub(crate) struct Test {
+    /// Test files
+    #[arg(value_name = "FILE", required = true)]
+    files: Vec<PathBuf>,
+    /// Manifests: files and directories (*.yaml, *.yml, *.json, recursively); - reads standard input (repeatable;
+    /// default: the directories of the test files)
+    #[arg(long, value_name = "PATH")]
+    from: Vec<PathBuf>,
+    /// Also write the results to this file, as JUnit XML
+    #[arg(long, value_name = "FILE", value_parser = junit_path)]
+    junit: Option<PathBuf>,
+    /// Fail if a rule of an HTTPRoute or GRPCRoute is reached by no case
+    #[arg(long)]
+    fail_on_unreached: bool,
+    /// Resolve for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
+    #[arg(long)]
+    envoy: bool,
+    /// Where the manifests will be used
+    #[arg(long = "for", value_name = "TARGET", default_value = "files")]
+    target: Target,
+    #[command(flatten)]
+    resolution: ResolutionOptions,
+}
+
+/// Keeps `--junit *.test.yaml` from overwriting the first test file.
+fn junit_path(text: &str) -> Result<PathBuf, &'static str> {
+    let is_input =
+        text == "-" || [".yaml", ".yml", ".json"].iter().any(|extension| text.ends_with(extension));
+    if is_input { Err("expected the name of the report, such as junit.xml") } else { Ok(text.into()) }
+}
+
+impl Test {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
+        let suites = self.suites()?;
+        let (paths, settings) = (self.manifest_paths(), self.resolution.settings());
+        let manifests = progress::show_load(|| match self.target {
+            Target::Files => Manifests::for_files(&paths, self.envoy, settings),
+            Target::Cluster => Manifests::for_cluster(&paths, self.envoy, settings),
+        })?;
+        let report =
+            progress::show("Running cases", || TestReport::run(&suites, &manifests, self.fail_on_unreached));
+        output::print(&report.text(Paint::stdout()))?;
+        if let Some(path) = &self.junit {
+            write_junit(&report, path)
+                .map_err(|error| FatalError::new(format!("cannot write {}: {error}", path.display())))?;
+        }
+        Ok(if report.has_passed() { Outcome::Clean } else { Outcome::Errors })
+    }
+
+    /// Reads the test files, or prints the errors of all of them.
+    fn suites(&self) -> Result<Vec<TestSuite>, FatalError> {
+        let (mut suites, mut errors) = (Vec::new(), Vec::new());
+        for file in &self.files {
+            match TestSuite::read(file) {
+                Ok(suite) => suites.push(suite),
+                Err(found) => errors.extend(found),
+            }
+        }
+        if errors.is_empty() {
+            return Ok(suites);
+        }
+        output::print_error(&diagnostics_text(&errors, Paint::stderr()));
+        Err(FatalError::usage(format!("no case was run: {} in the test files", tally(&errors))))
+    }
+
+    fn manifest_paths(&self) -> Vec<PathBuf> {
+        if !self.from.is_empty() {
+            return self.from.clone();
+        }
+        let directories: BTreeSet<&Path> = self.files.iter().map(|file| directory_of(file)).collect();
+        directories.into_iter().map(Path::to_owned).collect()
+    }
+}
+
+fn directory_of(file: &Path) -> &Path {
+    file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+fn write_junit(report: &TestReport, path: &Path) -> io::Result<()> {
+    let mut xml = Vec::new();
+    report.write_junit(&mut xml)?;
+    fs::create_dir_all(directory_of(path))?;
+    fs::write(path, xml)
+}
