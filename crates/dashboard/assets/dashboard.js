@@ -151,9 +151,11 @@ function tapRow(request) {
   const target = element("code", {}, `${request.method ?? ""} ${request.authority ?? ""}${request.path ?? ""}`);
   const routeLink = route && element("a", { href: `/ui/route?${new URLSearchParams({ id: route })}` }, withoutKind(route));
   const decisions = [
-    ...request.filters.map(({ filter, outcome, policy }) => `${filter}: ${outcome}${policy ? ` (${withoutKind(policy)})` : ""}`),
+    ...request.filters.map(({ filter, outcome, policy }) =>
+      element("span", {}, `${filter}: ${outcome} `, element("small", {}, withoutKind(policy ?? ""))),
+    ),
     request.retries.length > 0 && `retries: ${request.retries.length}`,
-    request.reason,
+    request.reason !== "ok" && request.reason,
     request.error,
   ];
   return element(

@@ -3,16 +3,16 @@
 use askama::Template;
 use http::StatusCode;
 use portcullis_inspect::explain::{
-    Candidate, CandidateVerdict, ConnectionQuery, Explanation, Object, Outcome, Query, QueryError, Report,
-    RequestQuery,
+    BackendView, Candidate, CandidateVerdict, ConnectionQuery, Explanation, Object, Outcome, Query,
+    QueryError, Report, RequestQuery,
 };
-use portcullis_inspect::overview::{Health, Overview};
+use portcullis_inspect::overview::{BackendId, Health, Overview};
 use portcullis_inspect::render::Paint;
 use portcullis_model::{Locality, Origin};
 
 use super::{Layout, PageContext};
-use crate::components::{HealthBadge, NameLink};
-use crate::limits::{BACKEND_ENDPOINTS, PAGE_ROWS};
+use crate::components::{EndpointList, HealthBadge, NameLink};
+use crate::limits::PAGE_ROWS;
 use crate::paging::{Excerpt, Pager, paginate};
 use crate::response::{self, Response};
 
@@ -34,17 +34,18 @@ struct RequestResult<'a> {
     explanation: &'a Explanation,
     badge: HealthBadge,
     route: Option<NameLink>,
-    backends: Vec<BackendResult>,
+    backends: Vec<BackendResult<'a>>,
     not_served: Excerpt<String>,
     losers: Vec<LosingRule<'a>>,
     pager: Pager,
 }
 
-struct BackendResult {
+struct BackendResult<'a> {
     name: NameLink,
     /// Its share, and the request that it would get or the response in its place.
     detail: String,
-    endpoints: Excerpt<String>,
+    health: Health,
+    endpoints: Option<EndpointList<'a>>,
 }
 
 struct LosingRule<'a> {
@@ -85,59 +86,65 @@ fn parse(method: &str, url: &str, headers: &str, port_offset: u16) -> Result<Que
     Ok(Query::Request(RequestQuery::new(method, url, &headers)?.with_port_offset(port_offset)))
 }
 
-fn result<'a>(context: &PageContext<'_>, explanation: &'a Explanation) -> RequestResult<'a> {
+fn result<'a>(context: &PageContext<'a>, explanation: &'a Explanation) -> RequestResult<'a> {
     let overview = context.overview;
-    let health = match (explanation.outcome, explanation.status) {
-        (Outcome::Reject, _) | (_, Some(500..)) => Health::Failing,
-        (_, Some(400..)) => Health::Degraded,
-        _ => Health::Healthy,
-    };
+    let backends: Vec<_> =
+        explanation.backends.iter().map(|backend| backend_result(overview, backend)).collect();
     let also_matches = |candidate: &Candidate| candidate.verdict == CandidateVerdict::Lost;
     let mut candidates: Vec<_> = explanation.candidates.iter().collect();
     candidates.sort_by_key(|candidate| !also_matches(candidate));
     let (candidates, pager) = paginate(candidates, PAGE_ROWS, context.parameters);
     let loser = |candidate: &'a Candidate| LosingRule {
         candidate,
-        route: object_link(overview, &candidate.route),
+        route: NameLink::object(overview, &origin(&candidate.route)),
         also_matches: also_matches(candidate),
     };
     RequestResult {
         explanation,
-        badge: HealthBadge::icon(health),
-        route: explanation.route.as_ref().map(|route| object_link(overview, route)),
-        backends: backends(overview, explanation),
+        badge: HealthBadge::icon(verdict(explanation, &backends)),
+        route: explanation.route.as_ref().map(|route| NameLink::object(overview, &origin(route))),
+        backends,
         not_served: Excerpt::new(explanation.not_served.iter().map(ToString::to_string), PAGE_ROWS),
         losers: candidates.into_iter().map(loser).collect(),
         pager,
     }
 }
 
-fn backends(overview: &Overview, explanation: &Explanation) -> Vec<BackendResult> {
-    let results = explanation.backends.iter().map(|backend| {
-        let share = if backend.fallback {
-            "fallback".to_owned()
-        } else {
-            format!("{}%", (backend.share * 10.0).round() / 10.0)
-        };
-        let detail = match (backend.status, &backend.message) {
-            (Some(status), Some(message)) => format!("{share}, fails with {status}: {message}"),
-            _ => format!("{share}, as {}{}", backend.host, backend.path),
-        };
-        let endpoints = backend.endpoints.iter().map(|endpoint| match endpoint.used {
-            true => endpoint.address.clone(),
-            false => format!("{} (not used)", endpoint.address),
-        });
-        let name = object_link(overview, &backend.object);
-        BackendResult { name, detail, endpoints: Excerpt::new(endpoints, BACKEND_ENDPOINTS) }
-    });
-    results.collect()
+fn backend_result<'a>(overview: &'a Overview, backend: &BackendView) -> BackendResult<'a> {
+    let share = if backend.fallback {
+        "fallback".to_owned()
+    } else {
+        format!("{}%", (backend.share * 10.0).round() / 10.0)
+    };
+    let detail = match (backend.status, &backend.message) {
+        (Some(status), Some(message)) => format!("{share}, fails with {status}: {message}"),
+        _ => format!("{share}, as {}{}", backend.host, backend.path),
+    };
+    let object = origin(&backend.object);
+    // A `Backend` is known without a port, even if the reference has one.
+    let summary = [backend.port, None]
+        .into_iter()
+        .find_map(|port| overview.backend(&BackendId { object: object.clone(), port }));
+    BackendResult {
+        name: NameLink::object(overview, &object),
+        detail,
+        health: summary.map_or(Health::Failing, |summary| summary.health),
+        endpoints: summary.map(EndpointList::new),
+    }
 }
 
-fn object_link(overview: &Overview, Object { kind, namespace, name }: &Object) -> NameLink {
-    let origin = Origin {
-        kind: kind.as_str().into(),
-        namespace: namespace.as_str().into(),
-        name: name.as_str().into(),
-    };
-    NameLink::object(overview, &origin)
+/// Whether the request would succeed. A matching rule is not enough if its certificate has expired or its backends are down.
+fn verdict(explanation: &Explanation, backends: &[BackendResult<'_>]) -> Health {
+    let certificate = explanation.tls.as_ref().and_then(|tls| tls.certificate.as_ref());
+    let best_backend = backends.iter().map(|backend| backend.health).min();
+    match (explanation.outcome, explanation.status) {
+        _ if certificate.is_some_and(|certificate| certificate.expired) => Health::Failing,
+        (Outcome::Reject, _) | (_, Some(500..)) => Health::Failing,
+        (_, Some(400..)) => Health::Degraded,
+        _ => best_backend.unwrap_or(Health::Healthy),
+    }
+}
+
+fn origin(Object { kind, namespace, name }: &Object) -> Origin {
+    Origin { kind: kind.as_str().into(), namespace: namespace.as_str().into(), name: name.as_str().into() }
 }

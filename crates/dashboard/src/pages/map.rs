@@ -49,7 +49,10 @@ impl GatewayMap {
             route.listeners.iter().for_each(|listener| routes.entry(listener).or_default().push(route));
         }
         let mut gateways: Vec<_> = overview.gateways.iter().collect();
-        gateways.sort_by_cached_key(|gateway| Reverse(overview.health(&gateway.object)));
+        gateways.sort_by_cached_key(|gateway| {
+            let below = gateway.listeners.iter().map(|listener| branch_health(overview, listener, &routes));
+            Reverse(below.fold(overview.health(&gateway.object), Health::max))
+        });
         let (gateways, pager) = paginate(gateways, MAP_GATEWAYS, context.parameters);
         GatewayMap {
             gateways: gateways.into_iter().map(|one| gateway_node(context, one, &routes)).collect(),
@@ -87,25 +90,31 @@ fn first_nodes<T>(
     nodes
 }
 
+fn routes_of<'a>(listener: &ListenerSummary, routes: &'a RoutesByListener<'a>) -> &'a [&'a RouteSummary] {
+    routes.get(&listener.id).map_or(&[], Vec::as_slice)
+}
+
+/// The worst health of a listener and its routes. Ranking by it keeps a failing route from hiding behind a healthy parent.
+fn branch_health(overview: &Overview, listener: &ListenerSummary, routes: &RoutesByListener<'_>) -> Health {
+    let routes = routes_of(listener, routes).iter();
+    routes.map(|route| overview.health(&route.object)).fold(listener.health, Health::max)
+}
+
 fn gateway_node(
     context: &PageContext<'_>,
     gateway: &GatewaySummary,
     routes: &RoutesByListener<'_>,
 ) -> MapNode {
-    let routes_of = |listener: &ListenerSummary| routes.get(&listener.id).map_or(&[][..], Vec::as_slice);
-    // A listener is ranked by its routes too, or a failing route could hide behind a healthy listener.
-    let worst = |listener: &ListenerSummary| {
-        routes_of(listener)
-            .iter()
-            .map(|route| context.overview.health(&route.object))
-            .fold(listener.health, Health::max)
-    };
-    let mut listeners: Vec<_> =
-        gateway.listeners.iter().map(|listener| (worst(listener), listener)).collect();
-    listeners.sort_by_key(|(health, _)| Reverse(*health));
+    let mut listeners: Vec<_> = gateway
+        .listeners
+        .iter()
+        .map(|listener| (branch_health(context.overview, listener, routes), listener))
+        .collect();
+    listeners.sort_by_key(|(health, listener)| Reverse((*health, listener.health)));
     let name = NameLink::gateway(&gateway.object);
-    let children =
-        first_nodes(&listeners, MAP_LISTENERS, &name, |one| listener_node(context, one, routes_of(one)));
+    let children = first_nodes(&listeners, MAP_LISTENERS, &name, |one| {
+        listener_node(context, one, routes_of(one, routes))
+    });
     MapNode::new(context.overview.health(&gateway.object), name, gateway.addresses.join(", "), children)
 }
 

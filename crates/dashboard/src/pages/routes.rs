@@ -6,7 +6,7 @@ use askama::Template;
 use http::StatusCode;
 use portcullis_inspect::overview::RouteSummary;
 
-use super::route::backend_shares;
+use super::route::{backend_health, backend_shares};
 use super::{Layout, PageContext};
 use crate::components::{HealthBadge, NameLink, is_http_route};
 use crate::format::{counter, plural};
@@ -38,7 +38,7 @@ struct RouteRow<'a> {
     name: NameLink,
     hostnames: Excerpt<&'a String>,
     matches: Excerpt<&'a String>,
-    backends: Excerpt<NameLink>,
+    backends: Excerpt<(HealthBadge, NameLink)>,
     requests: String,
     errors: String,
 }
@@ -86,7 +86,9 @@ fn texts(route: &RouteSummary) -> Vec<String> {
 fn row<'a>(context: &PageContext<'_>, route: &'a RouteSummary) -> RouteRow<'a> {
     let overview = context.overview;
     let matches: Vec<_> = route.rules.iter().flat_map(|rule| &rule.matches).collect();
-    let backends = backend_shares(route).map(|share| NameLink::backend(overview, &share.backend));
+    let backends = backend_shares(route).map(|share| {
+        (HealthBadge::icon(backend_health(overview, share)), NameLink::backend(overview, &share.backend))
+    });
     let counts = context.counts(&route.object);
     let figure = |value| if is_http_route(&route.object) { counter(value) } else { "–".to_owned() };
     RouteRow {

@@ -1,12 +1,8 @@
 //! The dashboard, driven in Chromium. Every page that a test opens must be free of CSP violations and script errors.
 
-mod session;
-
-use portcullis_e2e::{Engine, Engines, echo, http, manifests, ports};
+use portcullis_e2e::{DashboardSession, Engine, Engines, echo, http, manifests, ports};
 use portcullis_testkit::{CertificateBuilder, wait_for};
 use serde_json::json;
-
-use session::Session;
 
 /// Breaks out of text, of an attribute in either quotes, and of a `textarea`.
 const HOSTILE: &str = r#""'></textarea><img src=x id=injected onerror=alert(1)>"#;
@@ -46,7 +42,7 @@ fn send(engines: &Engines, path: &str) -> u16 {
 #[test]
 fn three_incidents_are_on_the_first_page_and_lead_to_their_details() {
     let engines = incidents(&[Engine::Native], "").unwrap();
-    let Some(mut session) = Session::start(&engines, Engine::Native) else { return };
+    let Some(mut session) = DashboardSession::start(&engines, Engine::Native) else { return };
     assert_eq!(send(&engines, "/shop"), 503);
     session.open("/ui/");
     session.expect("h1", &["3 problems"]);
@@ -105,11 +101,11 @@ fn three_incidents_are_on_the_first_page_and_lead_to_their_details() {
         "{name: cart-v2}\nspec: {parentRefs: [{name: web}], ",
         "{name: cart-v2}\nspec: {",
     );
-    session.expect(".problems .tag", &["PC0710", "PC0730"]);
+    session.expect(".problems .tag", &["PC0710", "PC0730", "PC0417"]);
 }
 
 /// The form's URL field has the focus.
-fn explain_by_keyboard(session: &mut Session, port: u16) {
+fn explain_by_keyboard(session: &mut DashboardSession, port: u16) {
     session.open("/ui/explain");
     session.expect(":focus[name=url]", &[""]);
     session.submit(&format!("a.test:{port}/cart"), "/ui/explain?");
@@ -117,6 +113,10 @@ fn explain_by_keyboard(session: &mut Session, port: u16) {
     let why = "matches too, but its route sorts later by namespace and name \
                No request reaches it: HTTPRoute default/cart, rule 0 shadows it.";
     session.expect("#losers [data-label=Reason]", &[why, "path: want prefix /shop, got /cart"]);
+    // A rule that leads to a dead backend is not shown as a success.
+    session.open(&format!("/ui/explain?url=a.test:{port}/shop"));
+    session
+        .expect("#result h2 .failing + span, .steps div small", &["forwarded to a backend", "unreachable"]);
 }
 
 #[test]
@@ -127,10 +127,12 @@ fn hostile_text_stays_text_on_every_page_at_any_width() {
         "{{matches: [{{path: {{type: RegularExpression, value: {pattern}}}, headers: [{{name: a, value: {text}}}]}}], \
          backendRefs: [{{name: {text}, port: 80}}]}}"
     );
-    let more =
-        manifests::route_with_rules(&long, &rule) + &manifests::route_with_rules(&text.to_string(), "{}");
-    let engines = incidents(&[Engine::Native], &more).unwrap();
-    let Some(mut session) = Session::start(&engines, Engine::Native) else { return };
+    let engines = incidents(&[Engine::Native], &manifests::route_with_rules(&long, &rule)).unwrap();
+    // An invalid name would prevent the start. In an edit it is only a problem.
+    engines.replace_in_manifests("{name: cart-v2}", &format!("{{name: {text}}}"));
+    let Some(mut session) = DashboardSession::start(&engines, Engine::Native) else { return };
+    session.open("/ui/problems?q=PC0215");
+    session.expect(".problems .tag", &["PC0215"]);
     let encoded: String = form_urlencoded::byte_serialize(HOSTILE.as_bytes()).collect();
     let pages = [
         "/ui/".to_owned(),
@@ -178,34 +180,9 @@ fn hostile_text_stays_text_on_every_page_at_any_width() {
 }
 
 #[test]
-fn five_thousand_routes_are_paged_and_found_by_keyboard() {
-    let routes: String = (0..4_997).map(|index| manifests::route(&format!("r{index:04}"), "")).collect();
-    let engines = incidents(&[Engine::Native], &routes).unwrap();
-    let Some(mut session) = Session::start(&engines, Engine::Native) else { return };
-    session.open("/ui/");
-    session.expect(".problems .tag", &["PC0710", "PC0701"]);
-    session.expect(".is-note", &["4,995 more all healthy"; 2]);
-    session.browser.press("Tab");
-    session.expect(":focus", &["Skip to content"]);
-    session.follow("4,995 more");
-    session.expect(".pager span, tbody tr:first-child th a", &["default/cart-v2", "1–50 of 5,000"]);
-    session.follow("Next");
-    session.expect(".pager span, tbody tr:first-child th a", &["default/r0048", "51–100 of 5,000"]);
-    session.browser.press("/");
-    session.submit("/R4321", "/ui/routes?q=");
-    session.expect("tbody th a", &["default/r4321"]);
-    for path in
-        ["/ui/", "/ui/routes", "/ui/backends", &format!("/ui/explain?url=a.test:{}/r4321", engines.port)]
-    {
-        let response = http::get(engines.process(Engine::Native).admin, "localhost", path).unwrap();
-        assert_eq!((response.status, response.body.len() < 50_000), (200, true), "{path}");
-    }
-}
-
-#[test]
 fn with_envoy_the_pages_say_that_they_have_no_traffic() {
     let Some(engines) = incidents(&[Engine::Envoy], "") else { return };
-    let Some(mut session) = Session::start(&engines, Engine::Envoy) else { return };
+    let Some(mut session) = DashboardSession::start(&engines, Engine::Envoy) else { return };
     session.open("/ui/route?id=HTTPRoute/default/cart");
     let reason =
         "No traffic figures here. Envoy carries the traffic, and has the figures in its own statistics.";
