@@ -24,6 +24,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &["portcullis-cel", "portcullis-lua", "portcullis-api", "portcullis-store", "portcullis-model"],
     ),
     ("portcullis-downloads", &["portcullis-store", "portcullis-model"]),
+    ("portcullis-acme", &["portcullis-downloads", "portcullis-store", "portcullis-model"]),
     ("portcullis-routing", &["portcullis-model"]),
     ("portcullis-telemetry", &["portcullis-cel", "portcullis-model", "portcullis-http1"]),
     (
@@ -59,6 +60,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "portcullis-controller",
         &[
             "portcullis-ads",
+            "portcullis-acme",
             "portcullis-api",
             "portcullis-cluster",
             "portcullis-downloads",
@@ -93,6 +95,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "portcullis-xds",
         ],
     ),
+    ("portcullis-dashboard", &["portcullis-api", "portcullis-inspect", "portcullis-model", "portcullis-proxy"]),
 ];
 
 /// Test-only crates.

@@ -1,4 +1,4 @@
-//! An HTTP/1.1 client for GET requests, with one connection for each.
+//! An HTTP/1.1 client with one connection for each request.
 //!
 //! It resolves names itself and connects to the addresses that it has checked, also after a redirect. So neither DNS nor
 //! a server can lead it to an address that backends may not have.
@@ -10,7 +10,7 @@ use std::pin::pin;
 use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, HOST, LOCATION, USER_AGENT};
 use http::{HeaderValue, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Empty};
+use http_body_util::{BodyExt, Full};
 use hyper::body::{Body, Incoming};
 use hyper_util::rt::TokioIo;
 use portcullis_model::UpstreamScope;
@@ -26,10 +26,12 @@ use crate::error::DownloadError;
 use crate::limits::{CONNECT_TIMEOUT, MAX_REDIRECTS};
 use crate::tls;
 
-/// Where a download may connect to, and whom it trusts.
-pub(crate) struct Client<'a> {
-    pub(crate) scope: &'a UpstreamScope,
-    pub(crate) trust: &'a ServerTrust,
+/// An HTTP client: where it may connect to, and whom it trusts.
+pub struct Client<'a> {
+    /// The addresses that it may connect to.
+    pub scope: &'a UpstreamScope,
+    /// How it verifies HTTPS servers.
+    pub trust: &'a ServerTrust,
 }
 
 /// A GET request.
@@ -50,16 +52,15 @@ impl GetRequest {
     }
 
     /// The request for `url`, which is its own or the target of a redirect.
-    fn to_http(&self, url: &Url) -> Result<Request<Empty<Bytes>>, DownloadError> {
-        let mut request = Request::get(&url[Position::BeforePath..Position::AfterQuery])
-            .header(HOST, &url[Position::BeforeHost..Position::AfterPort])
+    fn to_http(&self, url: &Url) -> Result<Request<Bytes>, DownloadError> {
+        let mut request = Request::builder()
             .header(USER_AGENT, concat!("portcullis/", env!("CARGO_PKG_VERSION")))
             .header(ACCEPT, self.accept);
         if let Some(authorization) = self.authorization.as_ref().filter(|_| url.origin() == self.url.origin())
         {
             request = request.header(AUTHORIZATION, authorization);
         }
-        request.body(Empty::new()).map_err(|_| DownloadError::InvalidUrl)
+        request.body(Bytes::new()).map_err(|_| DownloadError::InvalidUrl)
     }
 }
 
@@ -73,7 +74,8 @@ impl Client<'_> {
     pub(crate) async fn send(&self, request: &GetRequest) -> Result<(Url, Response<Vec<u8>>), DownloadError> {
         let mut url = request.url.clone();
         for _ in 0..=MAX_REDIRECTS {
-            let response = self.send_once(&url, request).await?;
+            let limit = |status| (status == StatusCode::OK).then_some(request.max_bytes);
+            let response = self.send_once(&url, request.to_http(&url)?, limit).await?;
             let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
             match location.filter(|_| response.status().is_redirection()) {
                 Some(location) => url = follow(&url, location)?,
@@ -83,23 +85,33 @@ impl Client<'_> {
         Err(DownloadError::TooManyRedirects)
     }
 
-    async fn send_once(&self, url: &Url, request: &GetRequest) -> Result<Response<Vec<u8>>, DownloadError> {
+    /// Sends a request to `url`, which replaces its URI and `Host`. It follows no redirect and sets no deadline.
+    /// `max_body_bytes` gives the size limit of the response's body by its status; `None` leaves the body unread.
+    ///
+    /// # Errors
+    /// If the address is blocked, the connection or the request fails, or the body is too large.
+    pub async fn send_once(
+        &self,
+        url: &Url,
+        request: Request<Bytes>,
+        max_body_bytes: impl Fn(StatusCode) -> Option<usize>,
+    ) -> Result<Response<Vec<u8>>, DownloadError> {
         let (Some(host), Some(port), "http" | "https") =
             (url.host_str(), url.port_or_known_default(), url.scheme())
         else {
             return Err(DownloadError::InvalidUrl);
         };
         let host = host.trim_matches(['[', ']']);
-        let (message, stream) = (request.to_http(url)?, self.connect(host, port).await?);
+        let (message, stream) = (addressed(request, url)?, self.connect(host, port).await?);
         if url.scheme() == "http" {
-            return exchange(stream, message, request.max_bytes).await;
+            return exchange(stream, message, max_body_bytes).await;
         }
         let name = ServerName::try_from(host.to_owned()).map_err(|_| DownloadError::InvalidUrl)?;
         let config =
             tls::config(self.trust).map_err(|error| DownloadError::Handshake(io::Error::other(error)))?;
         let stream =
             TlsConnector::from(config).connect(name, stream).await.map_err(DownloadError::Handshake)?;
-        exchange(stream, message, request.max_bytes).await
+        exchange(stream, message, max_body_bytes).await
     }
 
     /// Connects to the first allowed address of a host that accepts.
@@ -122,6 +134,15 @@ impl Client<'_> {
     }
 }
 
+/// The request with the target and `Host` of `url`.
+fn addressed(mut request: Request<Bytes>, url: &Url) -> Result<Request<Full<Bytes>>, DownloadError> {
+    let target = url[Position::BeforePath..Position::AfterQuery].parse();
+    let host = url[Position::BeforeHost..Position::AfterPort].parse();
+    *request.uri_mut() = target.map_err(|_| DownloadError::InvalidUrl)?;
+    request.headers_mut().insert(HOST, host.map_err(|_| DownloadError::InvalidUrl)?);
+    Ok(request.map(Full::new))
+}
+
 /// The body of a response, if its status is 200.
 pub(crate) fn body_of_ok(response: Response<Vec<u8>>) -> Result<Vec<u8>, DownloadError> {
     match response.status() {
@@ -139,13 +160,16 @@ pub(crate) fn follow(base: &Url, reference: &str) -> Result<Url, DownloadError> 
 /// Sends one request on a new connection, and closes that.
 async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin,
-    request: Request<Empty<Bytes>>,
-    max_bytes: usize,
+    request: Request<Full<Bytes>>,
+    max_body_bytes: impl Fn(StatusCode) -> Option<usize>,
 ) -> Result<Response<Vec<u8>>, DownloadError> {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let mut response = pin!(async move {
         let (head, body) = sender.send_request(request).await?.into_parts();
-        let body = if head.status == StatusCode::OK { read_body(body, max_bytes).await? } else { Vec::new() };
+        let body = match max_body_bytes(head.status) {
+            Some(max_bytes) => read_body(body, max_bytes).await?,
+            None => Vec::new(),
+        };
         Ok::<_, DownloadError>(Response::from_parts(head, body))
     });
     tokio::select! {

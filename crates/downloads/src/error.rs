@@ -11,7 +11,9 @@ use crate::limits::{MAX_NAMESPACE_BYTES, MAX_REDIRECTS};
 
 /// Why an attempt failed. The message goes into a policy's status, so it quotes no body, token or redirect target.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum DownloadError {
+#[expect(missing_docs, reason = "the messages describe the variants")]
+#[non_exhaustive]
+pub enum DownloadError {
     #[error("the URL is not a valid http or https URL")]
     InvalidUrl,
     #[error("cannot resolve the host: {0}")]

@@ -20,4 +20,6 @@ mod tls;
 mod wasm;
 
 pub use challenge::Challenge;
+pub use client::Client;
 pub use downloader::Downloader;
+pub use error::DownloadError;

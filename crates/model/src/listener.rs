@@ -11,6 +11,9 @@ use crate::{
     ListenerFilters, ListenerOptions, Origin, Route, SharedList, SocketOptions, TlsServer, Transport,
 };
 
+/// The ALPN protocol of the TLS-ALPN-01 challenge (RFC 8737 §6.2).
+pub const ACME_TLS_ALPN: &str = "acme-tls/1";
+
 /// The listeners that share one address, port and transport. They differ in protocol or hostname.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -92,6 +95,10 @@ pub struct Listener {
     pub hostname: HostPattern,
     /// Its protocol.
     pub protocol: ListenerProtocol,
+    /// The certificate of a pending TLS-ALPN-01 challenge, for TCP clients that offer the ALPN protocol [`ACME_TLS_ALPN`].
+    /// They get the handshake and nothing else. Only for HTTPS from files, so remote proxies never have one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub acme_challenge: Option<Arc<Certificate>>,
     /// Filters that run before route matching. Only for HTTP protocols.
     pub filters: ListenerFilters,
     /// Its Gateway's client certificate for TLS to backends.

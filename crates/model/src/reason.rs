@@ -136,6 +136,8 @@ reasons! {
     UnknownServerName = "unknown_server_name",
     /// The listener has no usable certificate.
     NoCertificate = "no_certificate",
+    /// A CA validated a TLS-ALPN-01 challenge, which ends with the handshake.
+    AcmeChallenge = "acme_challenge",
     /// The TLS handshake failed.
     TlsHandshake = "tls_handshake",
     /// The client presented no certificate that the listener trusts.

@@ -17,8 +17,8 @@ use crate::{CaSet, Certificate};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsServer {
-    /// In the order of `certificateRefs`; never empty. Chosen by name, then by what the client can verify, then
-    /// by order.
+    /// In the order of `certificateRefs`; chosen by name, then by what the client can verify, then by order. Empty only
+    /// in a model that is not served, for an automatic certificate that was not ordered.
     pub certificates: Vec<Arc<Certificate>>,
     /// Versions, ciphers and ALPN.
     pub options: TlsOptions,

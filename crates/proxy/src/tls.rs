@@ -1,6 +1,7 @@
 //! Downstream TLS: listener selection by SNI, certificate selection, session resumption per listener, and client
 //! certificate validation (mTLS).
 
+mod acme;
 mod certificates;
 mod checks;
 mod client_auth;

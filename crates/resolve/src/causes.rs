@@ -464,6 +464,28 @@ causes! {
     ALPN_CANNOT_BE_DISABLED = "PC0613" Warning "",
         "Envoy cannot omit ALPN towards HTTP backends: it offers only the protocol that it uses, http/1.1 or h2",
         "use the native engine for a backend that rejects ALPN";
+    // Automatic certificates.
+    ACME_LISTENER_UNFIT = "PC0620" Error "InvalidCertificateRef",
+        "the listener asks for an ACME certificate, but its settings do not allow one",
+        "give the listener a hostname without a wildcard and no certificateRefs, and check its acme options";
+    ACME_IN_CLUSTER = "PC0621" Error "InvalidCertificateRef",
+        "ACME certificates are only obtained for configuration from files",
+        "in a cluster, let cert-manager write the certificate to a Secret, and name that in certificateRefs";
+    ACME_LACKS_HTTP_LISTENER = "PC0622" Error "InvalidCertificateRef",
+        "no HTTP listener can respond to the http-01 challenge, so no certificate is ordered",
+        "add an HTTP listener on port 80 to the Gateway, or set portcullis.dev/acmeChallenge to tls-alpn-01";
+    ACME_PENDING = "PC0623" Info "Pending",
+        "the listener's first certificate is being ordered",
+        "no action needed: handshakes succeed once the CA has issued it";
+    ACME_FAILED = "PC0624" Error "InvalidCertificateRef",
+        "the listener's first certificate cannot be obtained; the order is retried with backoff",
+        "check that the hostname resolves to this machine, that the CA reaches port 80 (http-01) or 443 (tls-alpn-01), and that --state-dir is writable";
+    ACME_RENEWAL_FAILED = "PC0625" Warning "",
+        "the listener's certificate cannot be renewed; it is still served, and the order is retried with backoff",
+        "check that the hostname resolves to this machine, that the CA reaches port 80 (http-01) or 443 (tls-alpn-01), and that --state-dir is writable";
+    ACME_SKIPPED = "PC0626" Info "",
+        "this command contacts no CA, so it has not checked that the listener's certificate can be obtained",
+        "no action needed: run orders it, and logs a failure";
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use portcullis_api::references::SecretObjectRef;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{Certificate, KeyType, TlsOptions, TlsServer};
 
+use crate::acme;
 use crate::causes::{
     CERTIFICATE_KEY_EXCLUDED, CERTIFICATE_MISSING, CERTIFICATE_NOT_PERMITTED, Cause,
     ED25519_CERTIFICATE_UNUSABLE, INVALID_CERTIFICATE_REF,
@@ -34,6 +35,15 @@ pub(crate) struct TlsOutcome {
     pub(crate) warnings: Vec<Finding>,
     /// The server settings with the usable certificates. `None` if there is none.
     pub(crate) server: Option<Arc<TlsServer>>,
+    /// The certificate of a pending TLS-ALPN-01 challenge.
+    pub(crate) acme_challenge: Option<Arc<Certificate>>,
+}
+
+impl TlsOutcome {
+    /// The message of its warning or note with this cause.
+    pub(crate) fn message_of(&self, cause: &Cause) -> Option<&Arc<str>> {
+        self.warnings.iter().find(|finding| finding.cause == cause).map(|finding| &finding.message)
+    }
 }
 
 impl Query for ListenerTls {
@@ -61,8 +71,17 @@ impl Query for ListenerTls {
         if !view.engine().capabilities.selects_ed25519 {
             warnings.extend(unusable_ed25519(&certificates, listener.protocol, &path));
         }
-        if tls.certificates.is_empty() {
+        if tls.certificates.is_empty() && tls.acme.is_none() {
             unresolved.push(Finding::from_cause(&CERTIFICATE_MISSING, path));
+        }
+        let acme = acme::outcome(view, &self.owner, (self.index, listener));
+        let has_certificate = !certificates.is_empty() || acme.certificate.is_some() || acme.is_skipped();
+        if let Some(certificate) = acme.certificate {
+            warnings.extend(excluded_key(&certificate, options, listener.path.fields("tls.options")));
+            certificates.push(certificate);
+        }
+        if let Some(finding) = acme.finding {
+            if finding.is_error() { &mut unresolved } else { &mut warnings }.push(finding);
         }
         let required_validation = required_validation(view, &self.owner, listener);
         // The outer `None` disables the TLS server, and the inner one means that clients are not verified.
@@ -78,18 +97,18 @@ impl Query for ListenerTls {
             required_validation.into_iter().flat_map(|required_validation| required_validation.unresolved);
         unresolved.extend(unresolved_cas.map(|finding| redact_for(&self.owner, listener, finding)));
         let server = clients
-            .filter(|_| !certificates.is_empty())
+            .filter(|_| has_certificate)
             .map(|clients| Arc::new(TlsServer { certificates, options: options.clone(), clients }));
-        TlsOutcome { unresolved, warnings, server }
+        TlsOutcome { unresolved, warnings, server, acme_challenge: acme.challenge }
     }
 }
 
 fn excluded_key(certificate: &Certificate, options: &TlsOptions, path: FieldPath) -> Option<Finding> {
-    let (secret, key_type) = (certificate.origin(), certificate.key_type());
+    let (origin, key_type) = (certificate.origin(), certificate.key_type());
     (!key_type.can_serve(options)).then(|| {
         let message = format!(
-            "Secret {}/{} has an {key_type} key, which the listener's TLS options exclude: handshakes with it fail",
-            secret.namespace, secret.name
+            "{} {}/{} has an {key_type} key, which the listener's TLS options exclude: handshakes with it fail",
+            origin.kind, origin.namespace, origin.name
         );
         Finding::new(&CERTIFICATE_KEY_EXCLUDED, path, message)
     })

@@ -11,6 +11,7 @@
 //! `causes` is the table of all diagnostics. `memo` and `aggregate` make resolution incremental.
 #![forbid(unsafe_code)]
 
+mod acme;
 mod age;
 mod aggregate;
 mod attachment;

@@ -19,7 +19,7 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
-use portcullis_store::{ChangeSet, DownloadKey};
+use portcullis_store::{AcmeKey, ChangeSet, DownloadKey};
 
 use crate::view::{Input, View};
 use graph::Graph;
@@ -222,6 +222,11 @@ impl Memo {
     /// The downloads whose results some query reads.
     pub(crate) fn downloads(&self) -> Arc<BTreeSet<DownloadKey>> {
         Arc::clone(&self.graph.borrow().downloads)
+    }
+
+    /// The automatic certificates whose states some query reads.
+    pub(crate) fn acme_requests(&self) -> Arc<BTreeSet<AcmeKey>> {
+        Arc::clone(&self.graph.borrow().acme_requests)
     }
 
     /// The total number of query executions.

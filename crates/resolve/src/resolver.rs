@@ -13,7 +13,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use portcullis_api::{Diagnostic, ObjectKey, Severity};
 use portcullis_model::{EndpointsKey, Model};
-use portcullis_store::{Bucket, Change, ChangeSet, DownloadKey, ReportKey, Store};
+use portcullis_store::{AcmeKey, Bucket, Change, ChangeSet, DownloadKey, ReportKey, Store};
 
 use crate::backends::EndpointsOf;
 use crate::causes::DOWNLOAD_PENDING;
@@ -140,6 +140,13 @@ impl Resolver {
     #[must_use]
     pub fn downloads(&self) -> Arc<BTreeSet<DownloadKey>> {
         self.memo.downloads()
+    }
+
+    /// The automatic certificates that listeners ask for. The set keeps its allocation until it changes. Report each one
+    /// to the store as a [`Report::Acme`](portcullis_store::Report::Acme).
+    #[must_use]
+    pub fn acme_requests(&self) -> Arc<BTreeSet<AcmeKey>> {
+        self.memo.acme_requests()
     }
 
     /// Whether a policy has errors, and all of them are downloads whose first attempt has not ended.

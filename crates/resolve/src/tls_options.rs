@@ -1,6 +1,7 @@
 //! Parses a listener's `tls.options` and a BackendTLSPolicy's `options`: TLS versions, cipher suites, curves,
-//! signature schemes and ALPN.
+//! signature schemes, ALPN and ACME.
 
+mod acme;
 mod names;
 pub(crate) mod of_backend;
 #[cfg(test)]
@@ -15,6 +16,7 @@ use portcullis_model::{Alpn, CipherSuite, NamedTlsValue, TlsOptions, TlsVersion}
 
 use crate::engine::Capabilities;
 use crate::listeners::Protocol;
+pub(crate) use acme::AcmeOptions;
 use names::{OptionValue, version};
 
 /// The option prefixes that we recognise. They are equivalent.
@@ -24,6 +26,8 @@ const PREFIXES: [&str; 2] = ["portcullis.dev/", "microgateway.airlock.com/"];
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Options {
     pub(crate) options: TlsOptions,
+    /// Set if the listener asks for an automatic certificate.
+    pub(crate) acme: Option<AcmeOptions>,
     /// Valid values that the engine does not support. They are ignored.
     pub(crate) dropped: Vec<IgnoredValue>,
     /// Keys of other implementations. They are ignored.
@@ -104,8 +108,9 @@ fn read(
         }
     }
     let options = parser.options(&known_options, defaults, protocol);
+    let acme = parser.acme(&known_options);
     if parser.errors.is_empty() {
-        Ok(Options { options, dropped: parser.dropped, other_vendor_keys })
+        Ok(Options { options, acme, dropped: parser.dropped, other_vendor_keys })
     } else {
         Err(parser.errors)
     }

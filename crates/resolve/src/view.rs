@@ -24,8 +24,8 @@ use portcullis_api::xbackend_traffic_policy::XBackendTrafficPolicy;
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_model::BindAddress;
 use portcullis_store::{
-    AdmissionError, AncestorEntry, BindOutcome, BindPoint, Bucket, By, DownloadKey, DownloadOutcome,
-    PublishedAddress, ReportKey, Store, Transport,
+    AcmeKey, AcmeState, AdmissionError, AncestorEntry, BindOutcome, BindPoint, Bucket, By, DownloadKey,
+    DownloadOutcome, HttpChallenge, PublishedAddress, ReportKey, Store, Transport,
 };
 
 use crate::engine::Engine;
@@ -297,6 +297,18 @@ impl<'a> View<'a> {
     pub(crate) fn download(&self, key: &DownloadKey) -> Option<&'a DownloadOutcome> {
         self.memo.record_input(Input::Report(ReportKey::Download(Arc::clone(key))));
         self.store.download(key)
+    }
+
+    /// The state of an automatic certificate, or `None` while there is none. Reading it asks for the certificate.
+    pub(crate) fn acme_state(&self, key: &AcmeKey) -> Option<&'a AcmeState> {
+        self.memo.record_input(Input::Report(ReportKey::Acme(Arc::clone(key))));
+        self.store.acme_state(key)
+    }
+
+    /// The pending HTTP-01 challenges.
+    pub(crate) fn http_challenges(&self) -> &'a [HttpChallenge] {
+        self.memo.record_input(Input::Report(ReportKey::HttpChallenges));
+        self.store.http_challenges()
     }
 
     /// The key for OIDC cookies, or why there is none. `None` until it is reported.

@@ -10,6 +10,7 @@
 //! a [`ReportKey`]. Its result is stale if and only if a later [`ChangeSet`] names one of them.
 #![forbid(unsafe_code)]
 
+mod acme;
 mod bucket;
 mod change;
 mod deprecated;
@@ -22,6 +23,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
+pub use acme::{AcmeChallenge, AcmeKey, AcmeRequest, AcmeState, HttpChallenge, KeyedChain};
 pub use bucket::{Bucket, By};
 pub use change::{Change, ChangeSet};
 pub use deprecated::*;

@@ -1,7 +1,7 @@
 //! Feedback from engines (the native proxy or Envoy) and sources (a cluster or files), so that statuses reflect what
 //! is actually served. A *fleet* is the set of proxy pods that serve one Gateway, or the merged Gateways of a class.
 
-use crate::{DownloadKey, DownloadOutcome};
+use crate::{AcmeKey, AcmeState, DownloadKey, DownloadOutcome, HttpChallenge};
 use portcullis_api::admission::salvage::salvage_targets;
 use portcullis_api::envoy_proxy::EnvoyProxy;
 use portcullis_api::kind::GATEWAY_API;
@@ -62,6 +62,10 @@ pub enum Report {
     LastGoodParameters(ObjectKey, Arc<EnvoyProxy>),
     /// The key for the cookies of OIDC sessions, or why there is none. It is reported once a policy needs it.
     OidcKey(Result<OidcKey, Arc<str>>),
+    /// The state of an automatic certificate.
+    Acme(AcmeKey, AcmeState),
+    /// All pending HTTP-01 challenges. Without this report there are none.
+    HttpChallenges(Arc<[HttpChallenge]>),
 }
 
 /// The random key that all replicas share, and from which each policy's own key is derived. Debug output omits it.
@@ -136,6 +140,10 @@ pub enum ReportKey {
     LastGoodParameters(ObjectKey),
     /// The key for OIDC cookies.
     OidcKey,
+    /// An automatic certificate.
+    Acme(AcmeKey),
+    /// The pending HTTP-01 challenges.
+    HttpChallenges,
 }
 
 /// An entry of `status.ancestors`: one controller's status of a policy for one ancestor.
@@ -241,6 +249,8 @@ impl Report {
             Self::Taken(gateway, _) => ReportKey::Taken(gateway.clone()),
             Self::InCluster(gateway, _) => ReportKey::InCluster(gateway.clone()),
             Self::OidcKey(_) => ReportKey::OidcKey,
+            Self::Acme(key, _) => ReportKey::Acme(Arc::clone(key)),
+            Self::HttpChallenges(_) => ReportKey::HttpChallenges,
             Self::Published(_) => ReportKey::Published,
             Self::Download(key, _) => ReportKey::Download(Arc::clone(key)),
             Self::Unserved(_) => ReportKey::Unserved,

@@ -5,8 +5,8 @@
 use crate::bucket::By;
 use crate::index::{Index, RejectedObject, Versions};
 use crate::{
-    AdmissionError, AncestorEntry, BindOutcome, BindPoint, Bucket, Change, ChangeSet, DownloadKey,
-    DownloadOutcome, PublishedAddress, Report, ReportKey,
+    AcmeKey, AcmeState, AdmissionError, AncestorEntry, BindOutcome, BindPoint, Bucket, Change, ChangeSet,
+    DownloadKey, DownloadOutcome, HttpChallenge, PublishedAddress, Report, ReportKey,
 };
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
@@ -197,6 +197,22 @@ impl Store {
         match self.report(&ReportKey::Download(Arc::clone(key))) {
             Some(Report::Download(_, outcome)) => Some(outcome),
             _ => None,
+        }
+    }
+
+    /// The state of an automatic certificate, or `None` if nothing obtains it.
+    pub fn acme_state(&self, key: &AcmeKey) -> Option<&AcmeState> {
+        match self.report(&ReportKey::Acme(Arc::clone(key))) {
+            Some(Report::Acme(_, state)) => Some(state),
+            _ => None,
+        }
+    }
+
+    /// The pending HTTP-01 challenges.
+    pub fn http_challenges(&self) -> &[HttpChallenge] {
+        match self.report(&ReportKey::HttpChallenges) {
+            Some(Report::HttpChallenges(challenges)) => challenges,
+            _ => &[],
         }
     }
 

@@ -244,8 +244,10 @@ fn certificates(
     mut previous: BTreeMap<Origin, (Arc<Certificate>, Arc<Resource>)>,
 ) -> BTreeMap<Origin, (Arc<Certificate>, Arc<Resource>)> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
-    let server_certificates =
-        listeners.filter_map(|listener| listener.protocol.tls()).flat_map(|tls| &tls.certificates);
+    let server_certificates = listeners.flat_map(|listener| {
+        let served = listener.protocol.tls().into_iter().flat_map(|tls| &tls.certificates);
+        served.chain(&listener.acme_challenge)
+    });
     let client_certificates = used.iter().filter_map(|(_, used)| used.client_certificate.as_ref());
     let all: BTreeMap<&Origin, &Arc<Certificate>> = server_certificates
         .chain(client_certificates)

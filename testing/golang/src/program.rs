@@ -118,6 +118,21 @@ pub fn rate_limit_service() -> Result<PathBuf, Error> {
     program.build()
 }
 
+/// The binary of Pebble, Let's Encrypt's ACME server for tests, built from `testing/pebble`.
+///
+/// # Errors
+/// If Go is not installed or the build fails.
+pub fn pebble() -> Result<PathBuf, Error> {
+    let program = Program {
+        sources: Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("pebble"),
+        name: "pebble",
+        toolchain: "auto",
+        linker_flags: "-s -w",
+        output: Output::Package("github.com/letsencrypt/pebble/v2/cmd/pebble"),
+    };
+    program.build()
+}
+
 /// Creates a directory and locks it against other threads and processes until the returned file is dropped.
 ///
 /// # Errors

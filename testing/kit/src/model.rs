@@ -33,6 +33,7 @@ impl ListenerBuilder {
             tuning: Arc::default(),
             routes: SharedList::new(),
             grpc_routes: SharedList::new(),
+            acme_challenge: None,
             client: Arc::default(),
         })
     }

@@ -10,6 +10,7 @@ use rustls::HandshakeKind;
 use rustls::server::{Acceptor, ClientHello, ServerConfig};
 use tokio_rustls::LazyConfigAcceptor;
 
+use super::acme;
 use super::client_auth::ClientAuth;
 use super::config::TlsListener;
 use super::sessions::TlsPort;
@@ -38,6 +39,11 @@ pub(crate) async fn accept<R>(
 ) -> Result<TlsConnection, Reason> {
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
     let start = start.map_err(|_| Reason::TlsHandshake)?;
+    if let Some(config) = acme::challenge_config(table, &start.client_hello()) {
+        // Boxed, so that the future of every other handshake does not grow.
+        Box::pin(start.into_stream(config)).await.map_err(|_| Reason::TlsHandshake)?;
+        return Err(Reason::AcmeChallenge);
+    }
     let Selection { listener, tls, config, .. } = choose(table, port, &start.client_hello())?;
     let stream = start.into_stream(config).await.map_err(|error| {
         tracing::debug!(listener = %listener.id, cause = %error, "TLS handshake failed");

@@ -20,6 +20,7 @@ use crate::finding::Finding;
 use crate::memo::Query;
 use crate::namespaces::{AllowedNamespaces, selector_error};
 use crate::origin::namespace_or;
+use crate::tls_options::AcmeOptions;
 use crate::tls_options::of_backend::RawOptions;
 use crate::view::View;
 use crate::{client_traffic, rejected, tls_options};
@@ -62,6 +63,8 @@ pub(crate) struct DeclaredListener {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Termination {
     pub(crate) certificates: Vec<SecretObjectRef>,
+    /// Set if it asks for an automatic certificate.
+    pub(crate) acme: Option<AcmeOptions>,
     pub(crate) options: TlsOptions,
     /// The options as written, for merging with those of a ClientTrafficPolicy.
     pub(crate) raw_options: RawOptions,
@@ -265,7 +268,8 @@ impl Reader<'_> {
                     let message = format!("ignored, because the engine does not support it: {dropped}");
                     declared.notes.push(Finding::new(&TLS_OPTION_IGNORED, path.clone(), message));
                 }
-                declared.tls = Some(Termination { certificates, options: options.options, raw_options: raw });
+                let tls_options::Options { acme, options, .. } = options;
+                declared.tls = Some(Termination { certificates, acme, options, raw_options: raw });
             }
             Err(errors) => {
                 // Otherwise a broader listener would accept its connections without the minimum version.

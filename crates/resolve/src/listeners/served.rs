@@ -17,6 +17,7 @@ use super::decisions::Decisions;
 use super::declared::{DeclaredListener, DeclaredListeners};
 use super::filters::{self, FiltersOf};
 use super::ports::PortsOf;
+use crate::acme::http_challenges;
 use crate::aggregate::AggregateOf;
 use crate::attachment::ListenerRoutes;
 use crate::certificates::ListenerTls;
@@ -64,10 +65,9 @@ impl Query for ServedListener {
         });
         // Requests must fail as well as handshakes, because a connection may predate the change.
         let failure = policy_blocks.first().map(PolicyBlock::failure).or(fail_closed);
-        let tls_server = || {
-            let tls = view.get(&ListenerTls { owner: self.owner.clone(), index });
-            tls.server.clone().filter(|_| !policy_blocks.iter().any(PolicyBlock::fails_handshakes))
-        };
+        let tls = view.get(&ListenerTls { owner: self.owner.clone(), index });
+        let tls_server =
+            || tls.server.clone().filter(|_| !policy_blocks.iter().any(PolicyBlock::fails_handshakes));
         let unapplied = UnappliedPolicies { gateway: self.gateway.clone() };
         let blocked_backends = BlockedBackends { view, policies: view.get(&unapplied) };
         let l4 = || with_failure(blocked_backends.block_l4(attached.l4(ServedRoute::l4)), failure.as_ref());
@@ -80,6 +80,7 @@ impl Query for ServedListener {
             Some(failure) if matches!(filters, ListenerFilters::Ask(_)) => ListenerFilters::Fail(failure),
             _ => filters,
         };
+        let routes = blocked_backends.block_http(attached.http.clone());
         let settings = view.get(&SettingsOf { gateway: self.gateway.clone() });
         let client_certificate = view.get(&ClientCertificate { gateway: self.gateway.clone() });
         Some(Arc::new(Listener {
@@ -91,6 +92,7 @@ impl Query for ServedListener {
             port: listener.port,
             hostname: listener.hostname.clone(),
             protocol,
+            acme_challenge: tls.acme_challenge.clone(),
             filters,
             client_certificate: client_certificate
                 .as_ref()
@@ -102,7 +104,7 @@ impl Query for ServedListener {
             access_logs: Arc::clone(&settings.access_logs),
             // `tuning` is the model's name for the listener options from the EnvoyProxy.
             tuning: with_patches(view, &self.gateway, &settings.listener_options),
-            routes: blocked_backends.block_http(attached.http.clone()),
+            routes: http_challenges::added_to(routes, view, &self.gateway, listener),
             grpc_routes: blocked_backends.block_http(attached.grpc.clone()),
             client: client_policy(view, &self.owner, index)
                 .map(|policy| Arc::clone(&policy.options))

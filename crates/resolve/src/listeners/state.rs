@@ -8,7 +8,7 @@ use super::conflicts::Loss;
 use super::decisions::{Decision, Decisions};
 use super::declared::{DeclaredListener, DeclaredListeners, parent_of};
 use super::filters::{FilterOutcome, FiltersOf};
-use crate::causes::PORT_SETTINGS_OF_OLDER_SET;
+use crate::causes::{ACME_PENDING, PORT_SETTINGS_OF_OLDER_SET};
 use crate::certificates::{ListenerTls, TlsOutcome};
 use crate::client_traffic;
 use crate::gateways::{BindState, BindStateOf, GroupOf, is_eligible};
@@ -45,6 +45,8 @@ pub(crate) enum Programmed {
     AwaitingConfirmation,
     /// No proxy is running that could serve it. Holds the status message that says why.
     AwaitingProxy(Arc<str>),
+    /// Its first automatic certificate is being ordered. Holds the status message.
+    AwaitingCertificate(Arc<str>),
     /// Its port cannot be bound; the engine tries again.
     PortUnavailable(String),
     /// The engine rejected its configuration.
@@ -75,6 +77,7 @@ impl ListenerState {
                 Programmed::Yes
                     | Programmed::AwaitingConfirmation
                     | Programmed::AwaitingProxy(_)
+                    | Programmed::AwaitingCertificate(_)
                     | Programmed::NoAddress
             )
     }
@@ -97,6 +100,22 @@ fn bind_state(view: &View<'_>, gateway: &ObjectKey, listener: &DeclaredListener)
         }
     }
     programmed
+}
+
+/// The state of a listener that terminates TLS and has no certificate.
+fn without_certificate(
+    view: &View<'_>,
+    gateway: &ObjectKey,
+    listener: &DeclaredListener,
+    tls: &TlsOutcome,
+) -> Programmed {
+    let Some(message) = tls.message_of(&ACME_PENDING) else {
+        return Programmed::No("there is no usable certificate");
+    };
+    match bind_state(view, gateway, listener) {
+        Programmed::Yes => Programmed::AwaitingCertificate(Arc::clone(message)),
+        unbound => unbound,
+    }
 }
 
 fn port_holder(view: &View<'_>, owner: &ObjectKey, decision: Decision) -> Option<ObjectKey> {
@@ -122,8 +141,8 @@ impl Query for ListenerStates {
             let is_displaced = client_traffic::is_displaced(view, &self.owner, index);
             let programmed = match (decision, eligible) {
                 (Decision::Accepted, None) => Programmed::No("the Gateway is not accepted"),
-                (Decision::Accepted, Some(_)) if listener.tls.is_some() && tls.server.is_none() => {
-                    Programmed::No("there is no usable certificate")
+                (Decision::Accepted, Some(gateway)) if listener.tls.is_some() && tls.server.is_none() => {
+                    without_certificate(view, gateway, listener, &tls)
                 }
                 (Decision::Accepted, Some(_))
                     if blocking_policies.iter().any(PolicyBlock::fails_handshakes) =>

@@ -19,9 +19,9 @@ use super::overlaps::overlap;
 use super::state::{ListenerState, ListenerStates, Programmed};
 use crate::attachment::RouteCount;
 use crate::causes::{
-    Cause, LISTENER_HOSTNAME_CONFLICT, LISTENER_OVERLAPPING_CERTIFICATES, LISTENER_OVERLAPPING_HOSTNAMES,
-    LISTENER_PORT_IN_USE, LISTENER_PROTOCOL_CONFLICT, PORT_SETTINGS_OF_OLDER_SET,
-    PORT_TAKEN_BY_OLDER_GATEWAY, TLS_OPTION_IGNORED,
+    ACME_RENEWAL_FAILED, Cause, LISTENER_HOSTNAME_CONFLICT, LISTENER_OVERLAPPING_CERTIFICATES,
+    LISTENER_OVERLAPPING_HOSTNAMES, LISTENER_PORT_IN_USE, LISTENER_PROTOCOL_CONFLICT,
+    PORT_SETTINGS_OF_OLDER_SET, PORT_TAKEN_BY_OLDER_GATEWAY, TLS_OPTION_IGNORED,
 };
 use crate::finding::{Conditions, Finding, condition, messages};
 use crate::policies;
@@ -70,12 +70,15 @@ fn conditions(
     }
     match (&state.programmed, &acceptance) {
         (Programmed::Yes, _) => {
-            conditions.set_true(condition::PROGRAMMED, "Programmed", "the listener is served");
+            conditions.set_true(condition::PROGRAMMED, "Programmed", served_message(state));
         }
         (Programmed::AwaitingConfirmation, _) => {
             conditions.set_pending(condition::PROGRAMMED, "the engine has not confirmed the listener yet");
         }
-        (Programmed::AwaitingProxy(pending_message), _) => {
+        (
+            Programmed::AwaitingProxy(pending_message) | Programmed::AwaitingCertificate(pending_message),
+            _,
+        ) => {
             conditions.set_false(condition::PROGRAMMED, "Pending", Arc::clone(pending_message));
         }
         (_, Acceptance::Rejected(cause, message)) if shows_on_programmed(cause) => {
@@ -106,6 +109,14 @@ fn conditions(
         conditions.set_true(condition::OVERLAPPING_TLS, cause.reason, cause.rule.summary);
     }
     conditions.finish()
+}
+
+/// The message of Programmed=True, which also reports a failed renewal.
+fn served_message(state: &ListenerState) -> String {
+    match state.tls.message_of(&ACME_RENEWAL_FAILED) {
+        Some(failure) => format!("the listener is served; {failure}"),
+        None => "the listener is served".to_owned(),
+    }
 }
 
 /// The content of the Accepted condition.

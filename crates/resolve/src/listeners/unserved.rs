@@ -37,7 +37,10 @@ impl Query for UnservedListeners {
         let states = view.get(&ListenerStates { owner: self.owner.clone() });
         let unserved = listeners.iter().zip(states.iter()).filter_map(|(listener, state)| {
             let (why, is_reported) = match state.programmed {
-                Programmed::Yes | Programmed::AwaitingConfirmation | Programmed::AwaitingProxy(_) => {
+                Programmed::Yes
+                | Programmed::AwaitingConfirmation
+                | Programmed::AwaitingProxy(_)
+                | Programmed::AwaitingCertificate(_) => {
                     return None;
                 }
                 Programmed::PortUnavailable(_) => ("the port cannot be bound", true),

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hashbrown::HashTable;
-use portcullis_store::{DownloadKey, ReportKey};
+use portcullis_store::{AcmeKey, DownloadKey, ReportKey};
 use smallvec::SmallVec;
 
 use self::node::{Digest, Node, NodeKind, QueryEntry, State};
@@ -35,6 +35,8 @@ pub(crate) struct Graph {
     invalidation: invalidation::Invalidation,
     /// The downloads among the inputs.
     pub(super) downloads: Arc<BTreeSet<DownloadKey>>,
+    /// The automatic certificates among the inputs.
+    pub(super) acme_requests: Arc<BTreeSet<AcmeKey>>,
 }
 
 impl Graph {
@@ -65,6 +67,8 @@ impl Graph {
         self.find_input(&input).unwrap_or_else(|| {
             if let Input::Report(ReportKey::Download(key)) = &input {
                 Arc::make_mut(&mut self.downloads).insert(Arc::clone(key));
+            } else if let Input::Report(ReportKey::Acme(key)) = &input {
+                Arc::make_mut(&mut self.acme_requests).insert(Arc::clone(key));
             }
             let digest = Digest::of(&input);
             self.add(NodeKind::Input(input), digest)
@@ -161,6 +165,8 @@ impl Graph {
             }
             if let NodeKind::Input(Input::Report(ReportKey::Download(key))) = &node.kind {
                 Arc::make_mut(&mut self.downloads).remove(key);
+            } else if let NodeKind::Input(Input::Report(ReportKey::Acme(key))) = &node.kind {
+                Arc::make_mut(&mut self.acme_requests).remove(key);
             }
             let NodeKind::Query(query_entry) = node.kind else { continue };
             for read in query_entry.reads {

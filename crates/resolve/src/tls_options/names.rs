@@ -8,9 +8,24 @@ pub(super) const CURVES: &str = "ecdhCurves";
 pub(super) const MINIMUM: &str = "minimumVersion";
 pub(super) const MAXIMUM: &str = "maximumVersion";
 pub(super) const SIGNATURES: &str = "signatureAlgorithms";
+pub(super) const ACME_DIRECTORY: &str = "acmeDirectory";
+pub(super) const ACME_EMAIL: &str = "acmeEmail";
+pub(super) const ACME_CHALLENGE: &str = "acmeChallenge";
+pub(super) const ACME_CA_BUNDLE: &str = "acmeCABundle";
 
 /// Every option, without prefix.
-pub(super) const OPTIONS: [&str; 6] = [ALPN, CIPHERS, CURVES, MINIMUM, MAXIMUM, SIGNATURES];
+pub(super) const OPTIONS: [&str; 10] = [
+    ALPN,
+    CIPHERS,
+    CURVES,
+    MINIMUM,
+    MAXIMUM,
+    SIGNATURES,
+    ACME_DIRECTORY,
+    ACME_EMAIL,
+    ACME_CHALLENGE,
+    ACME_CA_BUNDLE,
+];
 
 /// The options that apply to backend connections.
 pub(super) const OPTIONS_FOR_BACKENDS: [&str; 5] = [CIPHERS, CURVES, MINIMUM, MAXIMUM, SIGNATURES];

@@ -6,8 +6,9 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use portcullis_api::{Kind, Object, ObjectKey, admit};
 use portcullis_store::{
-    AdmissionError, AncestorEntry, BindFailure, BindOutcome, BindPoint, Change, Content, DownloadOutcome,
-    DownloadRequest, DownloadSource, OidcKey, PublishedAddress, Report, ReportKey, ServerTrust, Transport,
+    AcmeChallenge, AcmeRequest, AcmeState, AdmissionError, AncestorEntry, BindFailure, BindOutcome,
+    BindPoint, Change, Content, DownloadOutcome, DownloadRequest, DownloadSource, HttpChallenge, KeyedChain,
+    OidcKey, PublishedAddress, Report, ReportKey, ServerTrust, Transport,
 };
 use portcullis_testkit::{CertificateBuilder, KeyAlgorithm};
 use serde_json::{Map, Value, json};
@@ -85,6 +86,8 @@ fn report(point: &str, outcome: &Value) -> Result<Report, String> {
                 outcome.as_str().map_or(Ok(OidcKey([1; 32])), |error| Err(error.into())),
             ));
         }
+        Some(("acme", request)) => return acme_report(request, outcome),
+        Some(("http-01", "challenges")) => return http_challenges(&texts),
         Some(("download", url)) => return Ok(download_report(url, outcome)),
         Some(("bundle", "versions")) => {
             let version =
@@ -131,6 +134,43 @@ fn download_report(url: &str, outcome: &Value) -> Report {
         None => DownloadOutcome::Done(Content::new(outcome.to_string().into_bytes())),
     };
     Report::Download(Arc::new(request), outcome)
+}
+
+/// The state of the certificate `HOSTNAME CHALLENGE` that the Gateway `gw` orders from `https://ca.test/`.
+fn acme_report(request: &str, outcome: &Value) -> Result<Report, String> {
+    let (hostname, challenge) = request.split_once(' ').ok_or("acme needs a hostname and a challenge")?;
+    let request = AcmeRequest {
+        gateway: key_of("Gateway/gw")?,
+        hostname: hostname.into(),
+        directory: "https://ca.test/".into(),
+        trust: ServerTrust::System,
+        email: None,
+        challenge: match challenge {
+            "http-01" => Some(AcmeChallenge::Http01),
+            "tls-alpn-01" => Some(AcmeChallenge::TlsAlpn01),
+            _ => None,
+        },
+    };
+    let (chain, key) = certificate(&json!([hostname]).to_string(), None);
+    let pem = KeyedChain((key + &chain).into());
+    let state = AcmeState {
+        certificate: (outcome["issued"] == true).then(|| pem.clone()),
+        challenge_certificate: (outcome["validating"] == true).then_some(pem),
+        error: outcome["error"].as_str().map(Arc::from),
+    };
+    Ok(Report::Acme(Arc::new(request), state))
+}
+
+/// A pending challenge of the Gateway `gw` for each hostname.
+fn http_challenges(hostnames: &[&str]) -> Result<Report, String> {
+    let gateway = key_of("Gateway/gw")?;
+    let challenge = |hostname: &&str| HttpChallenge {
+        gateway: gateway.clone(),
+        hostname: (*hostname).into(),
+        token: "token".into(),
+        key_authorization: "token.thumbprint".into(),
+    };
+    Ok(Report::HttpChallenges(hostnames.iter().map(challenge).collect()))
 }
 
 /// Parses a report about the fleet `KIND/NAME`:

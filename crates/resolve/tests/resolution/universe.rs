@@ -121,6 +121,7 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "EnvoyProxy/q", make: combinations::proxy_of_gateway, weight: 2 },
     Subject { key: "BackendTLSPolicy/tls", make: combinations::policy_with_full_status, weight: 1 },
     Subject { key: "ClientTrafficPolicy/other", make: combinations::sets_on_one_port, weight: 1 },
+    Subject { key: "ConfigMap/ca", make: combinations::automatic_certificate, weight: 3 },
     Subject { key: "report", make: others::report, weight: 4 },
     Subject { key: "report", make: others::bundle_versions, weight: 1 },
     Subject { key: "report", make: others::ancestors, weight: 2 },

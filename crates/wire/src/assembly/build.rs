@@ -168,6 +168,7 @@ impl<'a> Builder<'a> {
             tuning: Arc::clone(&body.tuning),
             routes: routes.into(),
             grpc_routes: grpc_routes.into(),
+            acme_challenge: None,
             client: body.client.clone().unwrap_or_default(),
         })
     }

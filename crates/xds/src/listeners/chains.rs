@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use envoy_types::pb::envoy::config::listener::v3::{FilterChain, FilterChainMatch};
-use portcullis_model::{BindAddress, HostPattern, L4Routes, Listener, ListenerProtocol, Port, TlsServer};
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::CodecType;
+use portcullis_model::{ACME_TLS_ALPN, TlsOptions, BindAddress, HostPattern, L4Routes, Listener, ListenerProtocol, Port, TlsServer};
 
 use super::authorization::split_by_client;
 use super::http::{self, Downstream};
@@ -19,6 +20,8 @@ use crate::values::transport_socket;
 pub(super) const TLS: &str = "tls";
 /// Envoy's `transport_protocol` for plaintext.
 const PLAINTEXT: &str = "raw_buffer";
+/// The name of Envoy's transport socket for TLS.
+const TLS_SOCKET: &str = "envoy.transport_sockets.tls";
 
 /// The chains of a port, plaintext first.
 pub(super) fn for_port(
@@ -75,7 +78,8 @@ impl PortContext<'_> {
         match &listener.protocol {
             ListenerProtocol::Http | ListenerProtocol::Udp(_) => Vec::new(),
             ListenerProtocol::Https(server) | ListenerProtocol::Http3(server) => {
-                vec![self.https(listener, server.as_deref())]
+                let https = self.https(listener, server.as_deref());
+                std::iter::once(https).chain(self.acme_challenge(listener)).collect()
             }
             ListenerProtocol::TlsTerminate(server, routes) => {
                 self.chains_by_sni(listener, routes, |chain| match server {
@@ -107,6 +111,23 @@ impl PortContext<'_> {
         };
         let filters = http::network_filters(&table, &downstream, &[listener], self.upstreams, self.settings);
         with_tls(FilterChain { filters, ..chain }, listener, server, self.upstreams)
+    }
+
+    /// The chain for a pending TLS-ALPN-01 challenge (RFC 8737). Adding and removing it drains no other chain.
+    fn acme_challenge(&self, listener: &Arc<Listener>) -> Option<FilterChain> {
+        let certificates = vec![Arc::clone(listener.acme_challenge.as_ref()?)];
+        let server = TlsServer { certificates, options: TlsOptions::default(), clients: None };
+        let alpn = vec![ACME_TLS_ALPN.to_owned()];
+        let context = tls::downstream(&server, None, alpn.clone(), self.upstreams);
+        let mut chain = sni_chain(format!("{}/acme", names::listener_id(&listener.id)), &listener.hostname);
+        chain.filter_chain_match.as_mut()?.application_protocols = alpn;
+        Some(FilterChain {
+            // Without a filter, Envoy would close the connection before the handshake.
+            filters: vec![http::misdirected(listener, CodecType::Http1, self.settings, self.upstreams)],
+            transport_socket: Some(transport_socket(TLS_SOCKET, &context)),
+            transport_socket_connect_timeout: listener.client.timeouts.tls_handshake.and_then(unless_zero),
+            ..chain
+        })
     }
 
     /// A chain for each server name that may select a different route.
@@ -163,7 +184,7 @@ fn with_tls(
     let context =
         tls::downstream(server, listener.client.tls.resumption, tls::alpn(&server.options), upstreams);
     FilterChain {
-        transport_socket: Some(transport_socket("envoy.transport_sockets.tls", &context)),
+        transport_socket: Some(transport_socket(TLS_SOCKET, &context)),
         transport_socket_connect_timeout: listener.client.timeouts.tls_handshake.and_then(unless_zero),
         ..chain
     }

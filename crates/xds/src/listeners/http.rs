@@ -98,18 +98,19 @@ pub(super) fn network_filters(
     connection_limit::before(network_filter(&manager), first)
 }
 
-/// A connection manager that responds 421 to every HTTP/3 request for a listener.
+/// A connection manager that responds 421 to every request for a listener.
 pub(super) fn misdirected(
     listener: &Arc<Listener>,
+    codec: CodecType,
     settings: &Settings,
     upstreams: &UpstreamRecorder<'_>,
 ) -> Filter {
     let listeners = &[listener];
     network_filter(&HttpConnectionManager {
-        codec_type: CodecType::Http3.into(),
+        codec_type: codec.into(),
         stat_prefix: "http".to_owned(),
         route_specifier: Some(RouteSpecifier::RouteConfig(misdirected_table(""))),
-        http3_protocol_options: Some(http3(settings)),
+        http3_protocol_options: (codec == CodecType::Http3).then(|| http3(settings)),
         http_filters: vec![http_filters::router(listeners, upstreams)],
         access_log: access_log::for_listeners(listeners, LogPoint::Requests, upstreams),
         ..request_settings::manager(&ClientOptions::default(), settings)

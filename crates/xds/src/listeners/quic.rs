@@ -9,6 +9,7 @@ use envoy_types::pb::envoy::config::listener::v3::{
     Filter, FilterChain, FilterChainMatch, Listener as EnvoyListener, QuicProtocolOptions, UdpListenerConfig,
 };
 use envoy_types::pb::envoy::extensions::transport_sockets::quic::v3::QuicDownstreamTransport;
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::CodecType;
 use portcullis_model::{BindAddress, HostPattern, Listener, ListenerProtocol, Port, TlsServer, Transport};
 
 use super::http::{self, Downstream};
@@ -42,7 +43,7 @@ pub(super) fn listener(
         Some(server) => http3_chain(address, listener, server, settings, upstreams),
         None => with_tls(
             listener,
-            vec![http::misdirected(listener, settings, upstreams)],
+            vec![http::misdirected(listener, CodecType::Http3, settings, upstreams)],
             fallback_server,
             upstreams,
         ),

@@ -48,3 +48,21 @@ pub(super) fn sets_on_one_port(name: &'static str, picks: &mut Picks<'_>) -> Val
     let created = picks.of(&["2026-01-03", "2026-01-03", "2026-01-02", "2026-01-01"]);
     json!({"given": [set("a", "2026-01-02"), set("b", created), policy]})
 }
+
+/// A Gateway that asks for an automatic certificate, and the state of its order.
+pub(super) fn automatic_certificate(_: &'static str, picks: &mut Picks<'_>) -> Value {
+    let challenge = *picks.of(&["http-01", "tls-alpn-01"]);
+    let options = json!({"portcullis.dev/acmeDirectory": "https://ca.test/", "portcullis.dev/acmeChallenge": challenge});
+    let hostname = picks.of(&["a.test", "a.test", "a.test", "*.a.test", "new.test"]);
+    let listeners = json!([
+        {"name": "l0", "port": 80, "protocol": "HTTP", "hostname": picks.of(&["*.test", "*.test", "b.test"])},
+        {"name": "l1", "port": 443, "protocol": "HTTPS", "hostname": hostname, "tls": {"options": options}},
+    ]);
+    let state = json!({
+        "issued": picks.chance(2), "validating": picks.chance(2), "error": picks.value(json!([null, "refused"])),
+    });
+    let reports = json!({
+        format!("acme a.test {challenge}"): state, "http-01 challenges": picks.value(json!([[], ["a.test"]])),
+    });
+    json!({"given": [{"Gateway": "gw", "listeners": listeners}], "reports": reports})
+}

@@ -1,0 +1,67 @@
+//! The account with a CA, which all certificates from one directory share.
+
+use std::io;
+
+use instant_acme::{Account, AccountCredentials, NewAccount};
+use portcullis_store::AcmeRequest;
+
+use crate::error::AcmeError;
+use crate::storage::StateFile;
+use crate::transport::Transport;
+
+/// The stored account, if there is one. An invalid file is an error and is never replaced, since it may hold a key.
+pub(crate) async fn stored(file: &StateFile, transport: &Transport) -> Result<Option<Account>, AcmeError> {
+    let Some(text) = file.read()? else { return Ok(None) };
+    // serde's message could quote the key.
+    let invalid = |_| io::Error::other("not an ACME account: remove it to create a new one");
+    let credentials: AccountCredentials =
+        serde_json::from_str(&text).map_err(invalid).map_err(AcmeError::storage(file.path()))?;
+    Ok(Some(Account::builder_with_http(Box::new(transport.clone())).from_credentials(credentials).await?))
+}
+
+/// The stored account with the request's contact, or else a new one. Creating it agrees to the CA's terms of service.
+pub(crate) async fn for_order(
+    file: &StateFile,
+    transport: &Transport,
+    request: &AcmeRequest,
+) -> Result<Account, AcmeError> {
+    // The library would panic on it.
+    http::Uri::try_from(&*request.directory)
+        .map_err(|_| AcmeError::Unexpected("acmeDirectory is not a valid URI"))?;
+    let mailto = request.email.as_ref().map(|email| format!("mailto:{email}"));
+    let contact = mailto.as_deref();
+    let locked = file.lock().await?;
+    if let Some(account) = stored(file, transport).await? {
+        if contact.is_some()
+            && let Err(error) = account.update_contacts(contact.as_slice()).await
+        {
+            // No reason to let a certificate expire.
+            let error = AcmeError::from(error).to_line();
+            tracing::warn!(directory = %request.directory, %error, "cannot update the ACME account's contact");
+        }
+        return Ok(account);
+    }
+    let new = NewAccount {
+        contact: contact.as_slice(),
+        terms_of_service_agreed: true,
+        only_return_existing: false,
+    };
+    let builder = Account::builder_with_http(Box::new(transport.clone()));
+    let (account, credentials) = builder.create(&new, request.directory.to_string(), None).await?;
+    let text = serde_json::to_string(&credentials).map_err(io::Error::other);
+    locked.write(&text.map_err(AcmeError::storage(file.path()))?)?;
+    tracing::info!(directory = %request.directory, path = %file.path().display(), "created an ACME account");
+    Ok(account)
+}
+
+/// Sets aside an account that the CA does not know, as after its reset, unless it was replaced meanwhile.
+pub(crate) async fn retire(file: &StateFile, account: &Account) -> Result<(), AcmeError> {
+    let locked = file.lock().await?;
+    let stored: serde_json::Value =
+        serde_json::from_str(&file.read()?.unwrap_or_default()).unwrap_or_default();
+    if stored.get("id").is_some_and(|id| id == account.id()) {
+        tracing::warn!(path = %file.path().display(), "the CA does not know the ACME account; the next order creates one");
+        locked.retire()?;
+    }
+    Ok(())
+}

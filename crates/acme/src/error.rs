@@ -1,0 +1,82 @@
+//! Why a certificate was not obtained.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use instant_acme::Problem;
+use portcullis_model::CertificateError;
+
+use crate::limits::MAX_ERROR_CHARS;
+
+/// The prefix of ACME's problem types (RFC 8555 §6.7).
+const PROBLEM_PREFIX: &str = "urn:ietf:params:acme:error:";
+
+/// Why a certificate was not obtained. No message contains key material.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AcmeError {
+    #[error("there is no state directory: set --state-dir")]
+    NoStateDirectory,
+    #[error("{}: {cause}", path.display())]
+    Storage { path: PathBuf, cause: io::Error },
+    #[error("the CA says: {} ({})", .0.detail.as_deref().unwrap_or("no details"), short_type(.0))]
+    Rejected(Box<Problem>),
+    #[error("the CA's response is not ACME, so check acmeDirectory: {0}")]
+    NotAcme(serde_json::Error),
+    #[error(transparent)]
+    Protocol(instant_acme::Error),
+    #[error("cannot generate a key or certificate: {0}")]
+    Generate(#[from] rcgen::Error),
+    #[error("the certificate cannot be used: {0}")]
+    Unusable(#[from] CertificateError),
+    #[error("{0}")]
+    Unexpected(&'static str),
+}
+
+impl AcmeError {
+    pub(crate) fn storage(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> AcmeError {
+        let path = path.into();
+        |cause| AcmeError::Storage { path, cause }
+    }
+
+    /// Whether the CA has responded with this problem type, such as `rateLimited`.
+    pub(crate) fn is_problem(&self, name: &str) -> bool {
+        matches!(self, AcmeError::Rejected(problem) if short_type(problem) == name)
+    }
+
+    /// The message as one bounded line without control characters, since it may quote the CA.
+    pub(crate) fn to_line(&self) -> Arc<str> {
+        let printable = |character: char| if character.is_control() { ' ' } else { character };
+        self.to_string().chars().take(MAX_ERROR_CHARS).map(printable).collect::<String>().into()
+    }
+}
+
+impl From<instant_acme::Error> for AcmeError {
+    fn from(error: instant_acme::Error) -> AcmeError {
+        match error {
+            instant_acme::Error::Api(problem) => AcmeError::Rejected(Box::new(problem)),
+            instant_acme::Error::Json(error) => AcmeError::NotAcme(error),
+            error => AcmeError::Protocol(error),
+        }
+    }
+}
+
+fn short_type(problem: &Problem) -> &str {
+    problem.r#type.as_deref().map_or("no type", |name| name.trim_start_matches(PROBLEM_PREFIX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_problem_becomes_one_bounded_line() {
+        let error = |detail: &str| {
+            let problem = serde_json::json!({"type": "urn:ietf:params:acme:error:dns", "detail": detail});
+            AcmeError::Rejected(serde_json::from_value(problem).unwrap())
+        };
+        assert_eq!(&*error("no\n\u{1b}[2Jrecord").to_line(), "the CA says: no  [2Jrecord (dns)");
+        assert_eq!(error(&"é".repeat(5000)).to_line().chars().count(), MAX_ERROR_CHARS);
+        assert!(error("").is_problem("dns"));
+    }
+}

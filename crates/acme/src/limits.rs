@@ -1,0 +1,44 @@
+//! Timeouts, delays and sizes.
+
+use std::time::Duration;
+
+/// The time for one request to the CA, with its connection.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The size of a response from the CA, in bytes. A certificate chain has a few KiB.
+pub const MAX_RESPONSE_BYTES: usize = 1 << 20;
+
+/// The time for the CA to validate a challenge, and again to issue the certificate.
+pub const POLL_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The time between handing a challenge to the engine and asking the CA to validate it. Engines apply a model
+/// asynchronously, and CAs limit failed validations.
+pub const CHALLENGE_DELAY: Duration = Duration::from_secs(2);
+
+/// The orders in progress at once.
+pub const MAX_CONCURRENT_ORDERS: usize = 8;
+
+/// The delay after the first failed order.
+pub const FIRST_RETRY_DELAY: Duration = Duration::from_secs(15);
+
+/// The growth of the delay with each failure. It keeps within Let's Encrypt's limit of failed validations: five, and one
+/// more every 12 minutes.
+pub const RETRY_FACTOR: f32 = 3.0;
+
+/// The longest delay between failed orders, unless the CA asks for more. Jitter adds up to the same again to each delay.
+pub const MAX_RETRY_DELAY: Duration = Duration::from_secs(60 * 60);
+
+/// The longest `Retry-After` that is honoured (RFC 9773 §4.3.2).
+pub const MAX_RETRY_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The shortest time between two requests for renewal information (RFC 9773 §4.3.2).
+pub const MIN_RENEWAL_INFO_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The longest sleep before the wall clock is read again. Timers stand still while the machine is suspended.
+pub const MAX_SLEEP: Duration = Duration::from_secs(60 * 60);
+
+/// How often a lock that another process holds is tried again.
+pub const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The length of an error in a status, in characters. The CA writes part of it.
+pub const MAX_ERROR_CHARS: usize = 600;

@@ -1,0 +1,196 @@
+//! The task that obtains one certificate and keeps it renewed.
+
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use backon::{BackoffBuilder, ExponentialBuilder};
+use jiff::Timestamp;
+use portcullis_store::{AcmeChallenge, AcmeKey, KeyedChain};
+use tokio::sync::Semaphore;
+
+use crate::certificate::IssuedCertificate;
+use crate::error::AcmeError;
+use crate::limits::{
+    FIRST_RETRY_DELAY, MAX_RETRY_AFTER, MAX_RETRY_DELAY, MAX_SLEEP, MIN_RENEWAL_INFO_INTERVAL, RETRY_FACTOR,
+};
+use crate::manager::Reporter;
+use crate::schedule::{after, timestamp, until};
+use crate::storage::StateFile;
+use crate::transport::Transport;
+use crate::{account, order};
+
+/// Obtains and renews the certificate of one request.
+pub(crate) struct Renewer {
+    request: AcmeKey,
+    account_file: StateFile,
+    certificate_file: Arc<StateFile>,
+    transport: Transport,
+    reporter: Reporter,
+    current: Option<CurrentCertificate>,
+}
+
+/// The certificate that is served, and what the CA has said about its renewal.
+struct CurrentCertificate {
+    issued: IssuedCertificate,
+    /// When the CA suggests to renew it (RFC 9773).
+    window: Option<Range<Timestamp>>,
+    /// The random position in that window. It is drawn once, because the earliest of several draws would count.
+    position: f64,
+    /// When to ask for the window again.
+    window_expiry: Timestamp,
+}
+
+impl CurrentCertificate {
+    fn new(issued: IssuedCertificate) -> CurrentCertificate {
+        CurrentCertificate { issued, window: None, position: fastrand::f64(), window_expiry: Timestamp::MIN }
+    }
+
+    fn renewal_time(&self) -> Timestamp {
+        self.issued.validity.renewal_time(self.window.as_ref(), self.position)
+    }
+}
+
+impl Renewer {
+    /// Starts from the stored certificate, if there is one.
+    pub(crate) fn new(
+        request: AcmeKey,
+        state_dir: &Path,
+        transport: Transport,
+        reporter: Reporter,
+    ) -> Renewer {
+        let account_file = StateFile::account(state_dir, &request);
+        let certificate_file = Arc::new(StateFile::certificate(state_dir, &request));
+        let mut renewer =
+            Renewer { request, account_file, certificate_file, transport, reporter, current: None };
+        renewer.adopt_stored();
+        renewer
+    }
+
+    /// The certificate to serve.
+    pub(crate) fn certificate(&self) -> Option<KeyedChain> {
+        self.current.as_ref().map(|current| current.issued.pem.clone())
+    }
+
+    /// Runs until it is dropped. `orders` limits the orders in progress.
+    pub(crate) async fn run(mut self, challenge: AcmeChallenge, orders: Arc<Semaphore>) {
+        let backoff = ExponentialBuilder::new()
+            .with_min_delay(FIRST_RETRY_DELAY)
+            .with_factor(RETRY_FACTOR)
+            .with_max_delay(MAX_RETRY_DELAY)
+            .with_jitter()
+            .without_max_times();
+        let mut delays = backoff.build();
+        loop {
+            if let Some(wait) = self.time_until_due().await {
+                tokio::time::sleep(wait.min(MAX_SLEEP)).await;
+                continue;
+            }
+            let result = self.renew(challenge, &orders).await;
+            let retry_after = self.transport.take_retry_after();
+            let error = result.as_ref().err().map(AcmeError::to_line);
+            self.reporter.report(self.certificate(), error.clone());
+            let pause = match result {
+                Ok(pause) => {
+                    delays = backoff.build();
+                    pause
+                }
+                Err(_) => delays.next().unwrap_or(MAX_RETRY_DELAY).max(retry_after),
+            };
+            if let Some(error) = error {
+                let (hostname, retry_seconds) = (&self.request.hostname, pause.as_secs());
+                tracing::warn!(%hostname, retry_seconds, %error, "the certificate order failed");
+            }
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    /// The time until there is something to do. `None` if a certificate must be ordered now.
+    async fn time_until_due(&mut self) -> Option<Duration> {
+        let (current, now) = (self.current.as_ref()?, Timestamp::now());
+        if now >= current.window_expiry && now < current.renewal_time() {
+            self.refresh_window().await;
+        }
+        let (current, now) = (self.current.as_ref()?, Timestamp::now());
+        let due = current.renewal_time();
+        (now < due).then(|| until(now, due.min(current.window_expiry)))
+    }
+
+    /// Asks the CA for its renewal window. On any failure the last one stays, or else two thirds of the lifetime.
+    async fn refresh_window(&mut self) {
+        let Some(current) = &mut self.current else { return };
+        let info = async {
+            let account = account::stored(&self.account_file, &self.transport).await?;
+            match account.zip(current.issued.identifier.as_ref()) {
+                Some((account, identifier)) => Ok(account.renewal_info(identifier).await?),
+                None => Err(AcmeError::Unexpected("there is no account or no certificate identifier")),
+            }
+        };
+        let hostname = &self.request.hostname;
+        let interval = match info.await {
+            Ok((info, retry_after)) => {
+                let window = info.suggested_window;
+                current.window =
+                    Some(timestamp(window.start.unix_timestamp())..timestamp(window.end.unix_timestamp()));
+                retry_after.clamp(MIN_RENEWAL_INFO_INTERVAL, MAX_RETRY_AFTER)
+            }
+            Err(error) => {
+                tracing::debug!(%hostname, error = %error.to_line(), "no renewal information");
+                MAX_RETRY_DELAY.max(self.transport.take_retry_after())
+            }
+        };
+        current.window_expiry = after(Timestamp::now(), interval);
+        tracing::debug!(%hostname, at = %current.renewal_time(), "scheduled the certificate's renewal");
+    }
+
+    /// Gets a newer certificate, from another process or else from the CA. Returns the time to pause.
+    async fn renew(&mut self, challenge: AcmeChallenge, orders: &Semaphore) -> Result<Duration, AcmeError> {
+        let file = Arc::clone(&self.certificate_file);
+        let locked = file.lock().await?;
+        if self.adopt_stored() {
+            return Ok(Duration::ZERO);
+        }
+        let _permit = orders.acquire().await;
+        let issued = self.order(challenge).await?;
+        let (hostname, validity) = (&self.request.hostname, issued.validity);
+        tracing::info!(%hostname, expires = %validity.not_after, "obtained a certificate");
+        // It is served all the same, since another order would not help.
+        if let Err(error) = locked.write(&issued.pem.0) {
+            tracing::error!(%hostname, %error, "cannot store the certificate, so a restart will order another");
+        }
+        self.current = Some(CurrentCertificate::new(issued));
+        Ok(validity.reorder_delay())
+    }
+
+    async fn order(&self, challenge: AcmeChallenge) -> Result<IssuedCertificate, AcmeError> {
+        let request = &*self.request;
+        tracing::info!(hostname = %request.hostname, directory = %request.directory, "ordering a certificate");
+        let account = account::for_order(&self.account_file, &self.transport, request).await?;
+        let replaces = self.current.as_ref().and_then(|current| current.issued.identifier.clone());
+        let result = order::place(&account, (request, challenge), replaces, &self.reporter).await;
+        if result.as_ref().is_err_and(|error| error.is_problem("accountDoesNotExist")) {
+            account::retire(&self.account_file, &account).await?;
+        }
+        result
+    }
+
+    /// Takes the stored certificate if it is newer than the current one, and returns whether it did.
+    fn adopt_stored(&mut self) -> bool {
+        let (hostname, path) = (&self.request.hostname, self.certificate_file.path());
+        let stored = self.certificate_file.read();
+        let stored =
+            stored.and_then(|pem| pem.map(|pem| IssuedCertificate::parse(&pem, hostname)).transpose());
+        let stored = stored.unwrap_or_else(|error| {
+            tracing::warn!(%hostname, path = %path.display(), %error, "ignoring the stored certificate");
+            None
+        });
+        let current_start = self.current.as_ref().map(|current| current.issued.validity.not_before);
+        let Some(stored) = stored.filter(|stored| Some(stored.validity.not_before) > current_start) else {
+            return false;
+        };
+        tracing::info!(%hostname, expires = %stored.validity.not_after, "using the stored certificate");
+        self.current = Some(CurrentCertificate::new(stored));
+        true
+    }
+}

@@ -1,0 +1,89 @@
+//! When a certificate is renewed. Pure: the time and the random number are arguments.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::limits::{FIRST_RETRY_DELAY, MAX_SLEEP};
+
+/// The period in which a certificate is valid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Validity {
+    pub(crate) not_before: Timestamp,
+    pub(crate) not_after: Timestamp,
+}
+
+impl Validity {
+    /// From seconds since the Unix epoch.
+    pub(crate) fn from_seconds(not_before: i64, not_after: i64) -> Validity {
+        Validity { not_before: timestamp(not_before), not_after: timestamp(not_after) }
+    }
+
+    pub(crate) fn lifetime(self) -> Duration {
+        until(self.not_before, self.not_after)
+    }
+
+    /// At two thirds of the lifetime, or earlier if the CA suggests it.
+    ///
+    /// `position`, from 0 to 1, selects a moment of the CA's window (RFC 9773 §4.2). A later one is not followed: it may
+    /// be as late as the expiry, which leaves no time for a retry.
+    pub(crate) fn renewal_time(self, window: Option<&Range<Timestamp>>, position: f64) -> Timestamp {
+        let two_thirds = after(self.not_before, self.lifetime() * 2 / 3);
+        let suggested = window
+            .filter(|window| !window.is_empty())
+            .map(|window| after(window.start, until(window.start, window.end).mul_f64(position)));
+        suggested.map_or(two_thirds, |suggested| suggested.min(two_thirds))
+    }
+
+    /// The time after its issuance in which no other is ordered, even if a wrong clock or the CA makes it due at once.
+    pub(crate) fn reorder_delay(self) -> Duration {
+        (self.lifetime() / 3).clamp(FIRST_RETRY_DELAY / 3, MAX_SLEEP)
+    }
+}
+
+/// The moment at these seconds since the Unix epoch, saturating.
+pub(crate) fn timestamp(seconds: i64) -> Timestamp {
+    Timestamp::from_second(seconds).unwrap_or(if seconds < 0 { Timestamp::MIN } else { Timestamp::MAX })
+}
+
+/// The time from `start` to `end`; zero if `end` is earlier.
+pub(crate) fn until(start: Timestamp, end: Timestamp) -> Duration {
+    Duration::try_from(start.duration_until(end)).unwrap_or_default()
+}
+
+/// `start + duration`, saturating.
+pub(crate) fn after(start: Timestamp, duration: Duration) -> Timestamp {
+    start.checked_add(duration).unwrap_or(Timestamp::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn renewal_is_at_two_thirds_or_in_an_earlier_window() {
+        let validity = Validity::from_seconds(1000, 1900);
+        for (name, window, position, expected) in [
+            ("no renewal information", None, 0.5, 1600),
+            ("the window's start", Some(1200..1400), 0.0, 1200),
+            ("inside the window", Some(1200..1400), 0.25, 1250),
+            ("a revoked certificate", Some(0..10), 0.5, 5),
+            ("a window up to the expiry", Some(1000..1900), 0.99, 1600),
+            ("an empty window is invalid", Some(1200..1200), 0.5, 1600),
+        ] {
+            let window = window.map(|window| timestamp(window.start)..timestamp(window.end));
+            assert_eq!(validity.renewal_time(window.as_ref(), position), timestamp(expected), "{name}");
+        }
+    }
+
+    #[test]
+    fn no_validity_leads_to_orders_without_pause() {
+        for (not_before, not_after, seconds) in
+            [(0, 7_776_000, 3600), (0, 30, 10), (30, 0, 5), (i64::MIN, i64::MAX, 3600)]
+        {
+            let delay = Validity::from_seconds(not_before, not_after).reorder_delay();
+            assert_eq!(delay, Duration::from_secs(seconds));
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Accounts and certificates in the state directory, which several processes may share.
+//!
+//! ```text
+//! acme/v1/ISSUER/account.json                            the account's URL and key
+//! acme/v1/ISSUER/certificates/HOSTNAME/certificate.pem   the key, then the chain
+//! ```
+//!
+//! Only the owner can read them. A file is replaced whole, so readers need no lock, and a certificate never appears without
+//! its key. The file `lock` beside it is held while the CA is asked for a new one.
+
+use std::fs::{self, DirBuilder, File, TryLockError};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use portcullis_store::AcmeRequest;
+use tempfile::NamedTempFile;
+
+use crate::error::AcmeError;
+use crate::limits::LOCK_POLL_INTERVAL;
+
+/// A file of the state directory.
+#[derive(Debug)]
+pub(crate) struct StateFile {
+    directory: PathBuf,
+    name: &'static str,
+}
+
+/// The exclusive right to replace a [`StateFile`]. It ends when this is dropped, or the process exits.
+pub(crate) struct LockedFile<'f> {
+    file: &'f StateFile,
+    _lock: File,
+}
+
+impl StateFile {
+    /// The account with a request's CA.
+    pub(crate) fn account(state_dir: &Path, request: &AcmeRequest) -> StateFile {
+        StateFile { directory: issuer_directory(state_dir, request), name: "account.json" }
+    }
+
+    /// A request's certificate.
+    pub(crate) fn certificate(state_dir: &Path, request: &AcmeRequest) -> StateFile {
+        let directory = issuer_directory(state_dir, request).join("certificates").join(&*request.hostname);
+        StateFile { directory, name: "certificate.pem" }
+    }
+
+    pub(crate) fn path(&self) -> PathBuf {
+        self.directory.join(self.name)
+    }
+
+    /// Its content, or `None` if it does not exist.
+    pub(crate) fn read(&self) -> Result<Option<String>, AcmeError> {
+        match fs::read_to_string(self.path()) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            read => read.map(Some).map_err(AcmeError::storage(self.path())),
+        }
+    }
+
+    /// Creates its directory, and waits until no other task or process holds its lock.
+    pub(crate) async fn lock(&self) -> Result<LockedFile<'_>, AcmeError> {
+        let failed = || AcmeError::storage(&self.directory);
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.directory).map_err(failed())?;
+        let lock = File::options().append(true).create(true).mode(0o600).open(self.directory.join("lock"));
+        let lock = lock.map_err(failed())?;
+        loop {
+            match lock.try_lock() {
+                Ok(()) => return Ok(LockedFile { file: self, _lock: lock }),
+                Err(TryLockError::WouldBlock) => tokio::time::sleep(LOCK_POLL_INTERVAL).await,
+                Err(TryLockError::Error(error)) => return Err(failed()(error)),
+            }
+        }
+    }
+}
+
+impl LockedFile<'_> {
+    /// Replaces the content, atomically and durably.
+    pub(crate) fn write(&self, content: &str) -> Result<(), AcmeError> {
+        let write = || -> io::Result<()> {
+            let mut temporary = NamedTempFile::new_in(&self.file.directory)?; // with mode 0600
+            temporary.write_all(content.as_bytes())?;
+            temporary.as_file().sync_all()?;
+            temporary.persist(self.file.path())?;
+            File::open(&self.file.directory)?.sync_all()
+        };
+        write().map_err(AcmeError::storage(self.file.path()))
+    }
+
+    /// Renames the file to `*.old`, so that a new one is created but the key is not lost.
+    pub(crate) fn retire(&self) -> Result<(), AcmeError> {
+        let path = self.file.path();
+        fs::rename(&path, path.with_extension("old")).map_err(AcmeError::storage(&path))
+    }
+}
+
+fn issuer_directory(state_dir: &Path, request: &AcmeRequest) -> PathBuf {
+    state_dir.join("acme/v1").join(request.issuer())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+    use std::time::Duration;
+
+    use instant_acme::AccountCredentials;
+    use tokio::time::timeout;
+
+    use super::*;
+    use crate::certificate::IssuedCertificate;
+    use crate::manager::tests::{golden_state, request};
+
+    /// The golden files must never be regenerated.
+    #[test]
+    fn version_1_is_still_read() {
+        let account = StateFile::account(&golden_state(), &request()).read().unwrap().unwrap();
+        let credentials: AccountCredentials = serde_json::from_str(&account).unwrap();
+        assert_eq!(serde_json::to_string(&credentials).unwrap(), account);
+
+        let pem = StateFile::certificate(&golden_state(), &request()).read().unwrap().unwrap();
+        let lifetime = IssuedCertificate::parse(&pem, "app.test").unwrap().validity.lifetime();
+        assert_eq!(lifetime, Duration::from_secs(90 * 24 * 60 * 60));
+        let error = IssuedCertificate::parse(&pem, "other.test").err().unwrap();
+        assert_eq!(error.to_string(), "the certificate is for another hostname");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_writer_at_a_time_leaves_files_that_only_the_owner_can_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = StateFile::certificate(folder.path(), &request());
+        assert_eq!(file.read().unwrap(), None);
+        let locked = file.lock().await.unwrap();
+        assert!(timeout(Duration::from_secs(60), file.lock()).await.is_err());
+        locked.write("first").unwrap();
+        drop(locked);
+        file.lock().await.unwrap().write("second").unwrap();
+
+        assert_eq!(file.read().unwrap().as_deref(), Some("second"));
+        let mode = |path: PathBuf| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+        assert_eq!([mode(file.path()), mode(folder.path().join("acme"))], [0o600, 0o700]);
+        assert_eq!(fs::read_dir(&file.directory).unwrap().count(), 2);
+    }
+}

@@ -1,0 +1,125 @@
+//! The HTTP client that `instant-acme` sends its requests with.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::RETRY_AFTER;
+use http::{Request, Response, StatusCode, Uri};
+use http_body_util::{BodyExt, Full};
+use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
+use portcullis_downloads::{Client, DownloadError};
+use portcullis_model::UpstreamScope;
+use portcullis_store::AcmeKey;
+use tokio::time::timeout;
+use url::Url;
+
+use crate::limits::{MAX_RESPONSE_BYTES, MAX_RETRY_AFTER, REQUEST_TIMEOUT};
+
+/// Sends requests to the CA of one certificate, over HTTPS only.
+#[derive(Clone)]
+pub(crate) struct Transport {
+    request: AcmeKey,
+    scope: UpstreamScope,
+    /// The `Retry-After` of the last 429 or 503 response, in seconds. The library does not pass it on.
+    retry_after: Arc<AtomicU64>,
+}
+
+impl Transport {
+    pub(crate) fn new(request: AcmeKey, scope: UpstreamScope) -> Transport {
+        Transport { request, scope, retry_after: Arc::default() }
+    }
+
+    /// How long the CA has asked to be left alone since the last call (RFC 8555 §6.6).
+    pub(crate) fn take_retry_after(&self) -> Duration {
+        Duration::from_secs(self.retry_after.swap(0, Ordering::Relaxed))
+    }
+
+    async fn send(&self, request: Request<BodyWrapper<Bytes>>) -> Result<Response<Vec<u8>>, DownloadError> {
+        let url = Url::parse(&request.uri().to_string()).map_err(|_| DownloadError::InvalidUrl)?;
+        if url.scheme() != "https" {
+            return Err(DownloadError::Downgrade);
+        }
+        let (head, body) = request.into_parts();
+        let Ok(body) = body.collect().await;
+        let client = Client { scope: &self.scope, trust: &self.request.trust };
+        let sent =
+            client.send_once(&url, Request::from_parts(head, body.to_bytes()), |_| Some(MAX_RESPONSE_BYTES));
+        let mut response =
+            timeout(REQUEST_TIMEOUT, sent).await.map_err(|_| DownloadError::TimedOut(REQUEST_TIMEOUT))??;
+        check_nonce_url(response.body())?;
+        if let Some(seconds) = limit_retry_after(&mut response)
+            && matches!(response.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE)
+        {
+            self.retry_after.store(seconds, Ordering::Relaxed);
+        }
+        Ok(response)
+    }
+}
+
+impl HttpClient for Transport {
+    fn request(
+        &self,
+        request: Request<BodyWrapper<Bytes>>,
+    ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
+        let transport = self.clone();
+        Box::pin(async move {
+            let server = request.uri().authority().map(ToString::to_string).unwrap_or_default();
+            match transport.send(request).await {
+                Ok(response) => Ok(response.map(|body| Full::new(Bytes::from(body))).into()),
+                Err(error) => Err(Error::Other(format!("{server}: {error}").into())),
+            }
+        })
+    }
+}
+
+/// Rejects a directory whose `newNonce` is not a URI, on which the library would panic.
+fn check_nonce_url(body: &[u8]) -> Result<(), DownloadError> {
+    let document: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+    match document.get("newNonce").and_then(serde_json::Value::as_str).map(Uri::try_from) {
+        Some(Err(_)) => Err(DownloadError::Malformed("the directory's newNonce is not a URL")),
+        // The library would also read a directory from an array.
+        _ if document.is_array() => Err(DownloadError::Malformed("the response is not a JSON object")),
+        _ => Ok(()),
+    }
+}
+
+/// Caps a `Retry-After` in seconds, and returns it. The library would panic on one that overflows the clock.
+fn limit_retry_after<B>(response: &mut Response<B>) -> Option<u64> {
+    let seconds: u64 = response.headers().get(RETRY_AFTER)?.to_str().ok()?.trim().parse().ok()?;
+    let seconds = seconds.min(MAX_RETRY_AFTER.as_secs());
+    response.headers_mut().insert(RETRY_AFTER, seconds.into());
+    Some(seconds)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retry_after_is_capped_at_a_day() {
+        for (sent, seconds, passed_on) in [
+            ("120", Some(120), "120"),
+            ("18446744073709551615", Some(86_400), "86400"),
+            ("Fri, 01 Jan 2027 00:00:00 GMT", None, "Fri, 01 Jan 2027 00:00:00 GMT"),
+        ] {
+            let mut response = Response::builder().header(RETRY_AFTER, sent).body(()).unwrap();
+            assert_eq!(limit_retry_after(&mut response), seconds);
+            assert_eq!(response.headers()[RETRY_AFTER], passed_on);
+        }
+    }
+
+    #[test]
+    fn a_directory_needs_a_valid_nonce_url() {
+        for (body, is_accepted) in [
+            (r#"{"newNonce": "https://ca.test/nonce"}"#, true),
+            ("-----BEGIN CERTIFICATE-----", true),
+            (r#"{"newNonce": "not a URL"}"#, false),
+            (r#"["not a URL"]"#, false),
+        ] {
+            assert_eq!(check_nonce_url(body.as_bytes()).is_ok(), is_accepted, "{body}");
+        }
+    }
+}

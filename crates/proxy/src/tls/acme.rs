@@ -1,0 +1,32 @@
+//! Responds to the TLS-ALPN-01 challenge of ACME (RFC 8737).
+
+use std::sync::Arc;
+
+use portcullis_model::{ACME_TLS_ALPN, Certificate};
+use portcullis_routing::PortTable;
+use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::server::{ClientHello, ServerConfig};
+use rustls::sign::SingleCertAndKey;
+
+/// The configuration for a ClientHello that validates a pending challenge; `None` for any other.
+///
+/// The listener's TLS options and client validation do not apply: the CA has no client certificate, and the connection
+/// carries no data.
+pub(super) fn challenge_config<R>(
+    table: &PortTable<R>,
+    hello: &ClientHello<'_>,
+) -> Option<Arc<ServerConfig>> {
+    hello.alpn()?.find(|protocol| *protocol == ACME_TLS_ALPN.as_bytes())?;
+    let listener = table.listener_for_sni(hello.server_name())?;
+    config(listener.listener().acme_challenge.as_ref()?).ok()
+}
+
+fn config(certificate: &Certificate) -> Result<Arc<ServerConfig>, rustls::Error> {
+    let resolver = SingleCertAndKey::from(Arc::clone(certificate.certified_key()));
+    let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_cert_resolver(Arc::new(resolver));
+    config.alpn_protocols = vec![ACME_TLS_ALPN.into()];
+    Ok(Arc::new(config))
+}

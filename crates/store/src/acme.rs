@@ -1,0 +1,79 @@
+//! Automatic certificates (ACME, RFC 8555): what resolution asks the controller for, and what it reports back.
+
+use std::fmt;
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+
+use crate::ServerTrust;
+
+/// Identifies an automatic certificate by all of its settings.
+pub type AcmeKey = Arc<AcmeRequest>;
+
+/// A certificate to obtain and keep renewed.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct AcmeRequest {
+    /// The Gateway whose listeners respond to the challenge.
+    pub gateway: ObjectKey,
+    /// The certificate's only DNS name. Never a wildcard.
+    pub hostname: Arc<str>,
+    /// The `https` URL of the CA's directory.
+    pub directory: Arc<str>,
+    /// How to verify the CA's server.
+    pub trust: ServerTrust,
+    /// The contact address of the account.
+    pub email: Option<Arc<str>>,
+    /// `None` if no listener could respond to it. A stored certificate is then used, but none is ordered.
+    pub challenge: Option<AcmeChallenge>,
+}
+
+impl AcmeRequest {
+    /// The directory's URL as a file name, such as `acme-v02.api.letsencrypt.org-directory`.
+    pub fn issuer(&self) -> String {
+        let url = self.directory.trim_start_matches("https://").trim_matches(['/', '.']);
+        url.replace(|character: char| !character.is_ascii_alphanumeric() && character != '.', "-")
+    }
+}
+
+/// How control of a hostname is proven to the CA.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum AcmeChallenge {
+    /// A response to a plaintext HTTP request (RFC 8555 §8.3).
+    Http01,
+    /// A certificate in a TLS handshake (RFC 8737).
+    TlsAlpn01,
+}
+
+/// The state of an automatic certificate. The default means that the first order is in progress.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AcmeState {
+    /// The latest certificate.
+    pub certificate: Option<KeyedChain>,
+    /// The certificate of a pending TLS-ALPN-01 challenge.
+    pub challenge_certificate: Option<KeyedChain>,
+    /// Why the last order failed, in one line.
+    pub error: Option<Arc<str>>,
+}
+
+/// A private key and its certificate chain in one PEM text. Debug output omits it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct KeyedChain(pub Arc<str>);
+
+impl fmt::Debug for KeyedChain {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeyedChain").finish_non_exhaustive()
+    }
+}
+
+/// A pending HTTP-01 challenge.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HttpChallenge {
+    /// The Gateway whose HTTP listeners respond to it.
+    pub gateway: ObjectKey,
+    /// The host that the CA sends its request to.
+    pub hostname: Arc<str>,
+    /// The last segment of the request's path, in the base64url alphabet.
+    pub token: Arc<str>,
+    /// The body of the response (RFC 8555 §8.1).
+    pub key_authorization: Arc<str>,
+}

@@ -1,0 +1,252 @@
+//! Automatic certificates: `init --acme` and `run` against Pebble, with both challenges on both engines.
+
+mod pebble;
+
+use std::fs;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use portcullis_e2e::http::{self, Connection};
+use portcullis_e2e::{Backend, Engine, Portcullis, files, ports, program};
+use portcullis_testkit::wait_for;
+use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use tempfile::TempDir;
+
+use pebble::Pebble;
+
+const HOST: &str = "app.example.test";
+
+/// Seconds. A renewal is due after 10 to 20 of them.
+const SHORT_LIFETIME: u32 = 30;
+const LONG_LIFETIME: u32 = 90 * 24 * 60 * 60;
+
+/// Denies every request to the Gateway's HTTP listener.
+const DENY_HTTP: &str = "
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: SecurityPolicy
+metadata: {name: deny}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web, sectionName: http}]
+  authorization: {defaultAction: Deny}
+";
+
+type TlsConnection = Connection<StreamOwned<ClientConnection, TcpStream>>;
+
+fn loopback(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
+}
+
+/// A verified connection after a full handshake, and the server's certificate.
+fn connect(
+    address: SocketAddr,
+    name: &'static str,
+    roots: &Arc<RootCertStore>,
+) -> io::Result<(TlsConnection, CertificateDer<'static>)> {
+    let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        .with_safe_default_protocol_versions();
+    let config = config.unwrap().with_root_certificates(Arc::clone(roots)).with_no_client_auth();
+    let mut session = ClientConnection::new(Arc::new(config), name.try_into().unwrap()).unwrap();
+    let mut stream = TcpStream::connect(address)?;
+    stream.set_read_timeout(Some(Duration::from_secs(10)))?;
+    stream.set_nodelay(true)?;
+    while session.is_handshaking() {
+        session.complete_io(&mut stream)?;
+    }
+    let leaf = session.peer_certificates().unwrap()[0].clone();
+    Ok((Connection::over(StreamOwned::new(session, stream)), leaf))
+}
+
+/// An application, its CA, and the manifests that `init` has written for them.
+struct Site {
+    folder: TempDir,
+    pebble: Pebble,
+    roots: Arc<RootCertStore>,
+    envoy: Option<PathBuf>,
+    _app: Backend,
+}
+
+impl Site {
+    /// `None` if a program is unavailable and the test may be skipped.
+    fn init(engine: Engine, challenge: &str, lifetime: u32) -> Option<Site> {
+        let envoy = if engine == Engine::Envoy { Some(portcullis_envoy::for_test()?) } else { None };
+        let folder = portcullis_golang::is_usable().then(|| tempfile::tempdir().unwrap())?;
+        let (pebble, app) = (Pebble::start(folder.path(), lifetime), Backend::named("app"));
+        let options = [
+            ("--host", HOST),
+            ("--to", &app.address.to_string()),
+            ("--acme-directory", &pebble.directory),
+            ("--acme-ca-bundle", pebble.ca_bundle.to_str().unwrap()),
+            ("--acme-challenge", challenge),
+            ("--acme-email", "admin@example.com"),
+            ("--http-port", &pebble.http_port.to_string()),
+            ("--https-port", &pebble.https_port.to_string()),
+        ];
+        let manifests = folder.path().join("site");
+        let command = ["init", manifests.to_str().unwrap(), "--acme"];
+        let output = program::output(command.into_iter().chain(options.into_iter().flat_map(<[_; 2]>::from)));
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Some(Site { roots: pebble.roots(), folder, pebble, envoy, _app: app })
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.folder.path().join(name).to_str().unwrap().to_owned()
+    }
+
+    /// Starts `run`, which logs to the file `log`.
+    fn run(&self, log: &str, options: &[&str]) -> Portcullis {
+        let (site, state) = (self.path("site"), self.path("state"));
+        let mut arguments =
+            vec!["run", &site, "--state-dir", &state, "--bind", "127.0.0.1", "--workers", "1"];
+        arguments.extend(self.envoy.iter().flat_map(|envoy| ["--envoy", envoy.to_str().unwrap()]));
+        let mut running = Portcullis::begin(self.path(log).as_ref(), arguments.iter().chain(options));
+        running.wait_until_ready();
+        running
+    }
+
+    fn log(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    fn connect(&self) -> io::Result<(TlsConnection, CertificateDer<'static>)> {
+        connect(loopback(self.pebble.https_port), HOST, &self.roots)
+    }
+
+    /// Fetches the application on a new connection, and returns the certificate.
+    fn fetch(&self) -> CertificateDer<'static> {
+        let (mut connection, certificate) = self.connect().unwrap();
+        assert_eq!(connection.get(HOST, "/").unwrap().text(), "app");
+        certificate
+    }
+
+    /// A file of the state directory, below that of the CA.
+    fn state_file(&self, name: &str) -> PathBuf {
+        let issuer = fs::read_dir(self.path("state/acme/v1")).unwrap().next().unwrap().unwrap();
+        issuer.path().join(name)
+    }
+
+    fn stored_certificate(&self) -> PathBuf {
+        self.state_file(&format!("certificates/{HOST}/certificate.pem"))
+    }
+
+    /// Sends requests on new and on lasting connections until a certificate other than `old` is served. None may fail.
+    fn load_until_renewed(&self, old: &CertificateDer<'_>) -> CertificateDer<'static> {
+        let mut https = self.connect().unwrap().0;
+        let mut http = Connection::open(loopback(self.pebble.http_port)).unwrap();
+        let (status, start) = (http.get(HOST, "/").unwrap().status, Instant::now());
+        wait_for("the renewal", || {
+            let served = self.fetch();
+            assert_eq!(https.get(HOST, "/").unwrap().text(), "app", "after {:?}", start.elapsed());
+            assert_eq!(http.get(HOST, "/").unwrap().status, status);
+            (served != *old).then_some(served)
+        })
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        for log in ["first.log", "second.log", "pebble.log"].into_iter().filter(|_| thread::panicking()) {
+            eprintln!("--- {log}\n{}", fs::read_to_string(self.path(log)).unwrap_or_default());
+        }
+    }
+}
+
+/// The first certificate, its renewal under load, and its reuse by the next process.
+fn issue_renew_and_restart(engine: Engine, challenge: &str) {
+    let Some(mut site) = Site::init(engine, challenge, SHORT_LIFETIME) else { return };
+    let mut running = site.run("first.log", &["--drain-timeout", "1s"]);
+    let first = wait_for("the first certificate", || site.connect()).1;
+    // Only a pending token is exempt from the redirect.
+    let other =
+        http::get(loopback(site.pebble.http_port), HOST, "/.well-known/acme-challenge/other").unwrap();
+    let location = format!("https://{HOST}:{}/.well-known/acme-challenge/other", site.pebble.https_port);
+    assert_eq!(other.header("location"), Some(&*location));
+
+    let renewed = site.load_until_renewed(&first);
+    assert_eq!(CertificateDer::from_pem_file(site.stored_certificate()).unwrap(), renewed);
+    for file in [site.stored_certificate(), site.state_file("account.json")] {
+        assert_eq!(fs::metadata(file).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+    running.terminate();
+    assert_eq!(running.wait(), Some(0));
+    let log = site.log("first.log");
+    assert!(!log.contains("order failed") && !log.contains("PRIVATE KEY"), "{log}");
+
+    // Without a CA, the certificate can only come from the state directory.
+    site.pebble.stop();
+    let _running = site.run("second.log", &[]);
+    assert_eq!(site.fetch(), renewed);
+}
+
+#[test]
+fn a_certificate_is_issued_renewed_under_load_and_reused_after_a_restart() {
+    thread::scope(|scope| {
+        for engine in Engine::ALL {
+            for challenge in ["http-01", "tls-alpn-01"] {
+                let thread = thread::Builder::new().name(format!("{engine:?} {challenge}"));
+                thread.spawn_scoped(scope, move || issue_renew_and_restart(engine, challenge)).unwrap();
+            }
+        }
+    });
+}
+
+/// RFC 9773: the CA's window moves a renewal forward. The new process of a hot restart takes it over with the account.
+#[test]
+fn a_successor_renews_early_when_the_ca_asks_and_no_policy_stops_the_challenge() {
+    let Some(site) = Site::init(Engine::Native, "http-01", LONG_LIFETIME) else { return };
+    fs::write(site.path("site/deny.yaml"), DENY_HTTP).unwrap();
+    let takeover = ["--takeover", &site.path("takeover.sock")];
+    let mut predecessor = site.run("first.log", &takeover);
+    let first = wait_for("the first certificate", || site.connect()).1;
+    let other =
+        http::get(loopback(site.pebble.http_port), HOST, "/.well-known/acme-challenge/other").unwrap();
+    assert_eq!(other.status, 403);
+
+    let stored = fs::read_to_string(site.stored_certificate()).unwrap();
+    site.pebble.ask_for_renewal(&stored[stored.find("-----BEGIN CERTIFICATE").unwrap()..]);
+    let _successor = site.run("second.log", &takeover);
+    assert_eq!(predecessor.wait(), Some(0));
+    site.load_until_renewed(&first);
+    assert_eq!(site.pebble.logged("Issued certificate serial"), 2);
+    assert_eq!(site.pebble.logged("accounts in memory"), 1);
+}
+
+/// The CA's reason reaches the status and the log. Correcting the manifest orders again, without waiting for the backoff.
+#[test]
+fn offline_commands_order_nothing_and_a_failed_validation_is_reported() {
+    let Some(site) = Site::init(Engine::Native, "http-01", LONG_LIFETIME) else { return };
+    let url = format!("https://{HOST}:{}/", site.pebble.https_port);
+    for (command, expected) in
+        [(&["check", "--notes"][..], "PC0626"), (&["explain", &url, "--from"], "forward")]
+    {
+        let output = program::output(command.iter().copied().chain([&*site.path("site")]));
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success() && text.contains(expected), "{command:?}: {text}");
+    }
+    assert_eq!(site.pebble.logged("GET /dir"), 0);
+
+    let gateway = PathBuf::from(site.path("site/gateway.yaml"));
+    let correct = fs::read_to_string(&gateway).unwrap();
+    let wrong_port = correct.replace(&site.pebble.http_port.to_string(), &ports::free().to_string());
+    fs::write(&gateway, wrong_port).unwrap();
+    let _running = site.run("first.log", &[]);
+    let failure = format!(
+        "ResolvedRefs=False/InvalidCertificateRef: cannot obtain a certificate for {HOST}: the CA says:"
+    );
+    let line = wait_for("the failure", || {
+        site.log("first.log").lines().find(|line| line.contains(&failure)).map(str::to_owned)
+    });
+    assert!(line.contains("connection refused (connection)"), "{line}");
+    assert!(site.connect().is_err());
+
+    files::replace(&gateway, &correct.replace("http-01", "tls-alpn-01"));
+    wait_for("the certificate", || site.connect());
+    site.fetch();
+}
