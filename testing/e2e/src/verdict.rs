@@ -77,7 +77,12 @@ fn forwarded(response: &Response, endpoint: &str) -> String {
 fn outcome(explanation: &Value, observed: &Verdict) -> String {
     let status = &explanation["status"];
     match text(&explanation["outcome"]) {
-        "redirect" => format!("{status} {}", text(&explanation["location"])),
+        // A policy's filters run before a redirect too.
+        "redirect" => {
+            let mut replies = items(&explanation["filters"]).iter().filter_map(local_reply);
+            let denied = replies.find(|reply| *reply == observed.outcome);
+            denied.unwrap_or_else(|| format!("{status} {}", text(&explanation["location"])))
+        }
         "forward" if observed.outcome == DOWN => DOWN.to_owned(),
         "forward" => {
             let mut all: Vec<String> = items(&explanation["backends"]).iter().flat_map(backend).collect();
