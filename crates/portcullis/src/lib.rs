@@ -9,9 +9,11 @@
 mod capabilities;
 mod cli;
 mod commands;
+mod dashboard;
 mod exit;
 mod logs;
 mod options;
 mod output;
+mod progress;
 
 pub use cli::main;
