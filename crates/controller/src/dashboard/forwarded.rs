@@ -82,6 +82,10 @@ impl Handler for ForwardedHandler {
         if let Err(denied) = self.access.check(&request) {
             return denied.response();
         }
+        // A route may lead to the admin address, say for `/metrics`. Its clients must not count as local.
+        if self.access.networks.is_empty() && request.head.headers.contains_key("x-forwarded-for") {
+            return response(403, TEXT, "forwarded requests need --admin-allow-from\n");
+        }
         match (&request.head.method, request.head.uri.path()) {
             (&Method::GET | &Method::HEAD, "/tap") => response(501, TEXT, NO_TAP),
             (&Method::GET | &Method::HEAD, _) => self.pages.handle(request).await,
@@ -97,6 +101,23 @@ mod tests {
     use tokio::sync::Semaphore;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_request_through_a_route_is_not_local() {
+        let render = Arc::new(|_: &str, _: &str| response(200, TEXT, ""));
+        let pages = PageHandler { render, turn: Arc::new(Semaphore::new(1)) };
+        let handler = ForwardedHandler { access: AdminAccess::default(), pages };
+        let builder =
+            http::Request::get("/ui/").header("host", "localhost").header(PEER_HEADER, "127.0.0.1:1");
+        let forwarded = builder.header("x-forwarded-for", "192.0.2.1");
+        assert_eq!(handler.handle(from_envoy(forwarded)).await.status(), 403);
+    }
+
+    fn from_envoy(builder: http::request::Builder) -> Request {
+        let (head, ()) = builder.body(()).unwrap().into_parts();
+        let remote = (Ipv4Addr::LOCALHOST, 2).into();
+        Request { head, body: Vec::new(), body_bytes: 0, trailers: http::HeaderMap::new(), remote }
+    }
 
     #[tokio::test]
     async fn the_access_rule_applies_to_the_peer_of_envoy() {
@@ -117,11 +138,11 @@ mod tests {
         ] {
             let builder = http::Request::builder().method(method).uri(path).header("host", "localhost");
             let builder = peer.iter().fold(builder, |builder, peer| builder.header(PEER_HEADER, *peer));
-            let (head, ()) = builder.body(()).unwrap().into_parts();
-            let remote = (Ipv4Addr::LOCALHOST, 2).into();
-            let request =
-                Request { head, body: Vec::new(), body_bytes: 0, trailers: http::HeaderMap::new(), remote };
-            assert_eq!(handler.handle(request).await.status(), status, "{method} {path} from {peer:?}");
+            assert_eq!(
+                handler.handle(from_envoy(builder)).await.status(),
+                status,
+                "{method} {path} from {peer:?}"
+            );
         }
     }
 }
