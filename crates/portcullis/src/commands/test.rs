@@ -68,6 +68,10 @@ fn junit_path(text: &str) -> Result<PathBuf, &'static str> {
 
 impl Test {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
+        if let Some(path) = self.junit.as_ref().filter(|path| path.is_file()) {
+            // If no case is run, CI must not publish an earlier result. A failure is reported when the file is written.
+            let _ = fs::write(path, "");
+        }
         let suites = self.suites()?;
         let (paths, settings) = (self.manifest_paths(), self.resolution.settings());
         let manifests = progress::show_load(|| match self.target {

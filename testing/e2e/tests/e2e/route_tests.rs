@@ -48,6 +48,10 @@ fn a_wrong_change_fails_as_the_manual_shows() {
     let junit = fs::read_to_string(folder.path().join("reports/junit.xml")).unwrap();
     let totals = r#"<testsuites name="portcullis test" tests="7" failures="2" errors="0" skipped="1">"#;
     assert_eq!(junit.lines().nth(1), Some(totals));
+
+    fs::write(folder.path().join("routes.test.yaml"), "[").unwrap();
+    assert_eq!(portcullis(folder.path(), "test routes.test.yaml --junit reports/junit.xml").0, 2);
+    assert_eq!(fs::read_to_string(folder.path().join("reports/junit.xml")).unwrap(), "", "no stale report");
 }
 
 #[test]
