@@ -95,7 +95,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "portcullis-xds",
         ],
     ),
-    ("portcullis-dashboard", &["portcullis-api", "portcullis-inspect", "portcullis-model", "portcullis-proxy"]),
+    (
+        "portcullis-dashboard",
+        &["portcullis-api", "portcullis-inspect", "portcullis-model", "portcullis-proxy"],
+    ),
 ];
 
 /// Test-only crates.

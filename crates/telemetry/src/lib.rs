@@ -21,7 +21,9 @@ mod sinks;
 mod trace;
 mod writer;
 
-pub use access_log::{AccessLogFormat, AccessLogOptions, BuiltinLog, ConfiguredLogs, OpenLogError, json_fields};
+pub use access_log::{
+    AccessLogFormat, AccessLogOptions, BuiltinLog, ConfiguredLogs, OpenLogError, json_fields,
+};
 pub use capture::{CapturePlan, RequestCapture};
 pub use entry::{L4Protocol, RequestEntry, RequestSummary, SessionEntry, TlsFingerprints};
 pub use in_flight::InFlightRequest;
