@@ -20,7 +20,7 @@ then:
   - reports: {acme a.test http-01: {error: refused}, http-01 challenges: []}
     expect:
       Gateway/gw:
-        findings: [PC0624]
+        findings: [PC0314, PC0624]
         listeners: {tls: {Programmed: False/Invalid, ResolvedRefs: "False/InvalidCertificateRef = cannot obtain a certificate for a.test: refused"}}
       model: {routes: {gw/web: [], gw/tls: [], gw/other: []}}
   - reports: {acme a.test http-01: {issued: true}}
@@ -39,7 +39,7 @@ given:
       - {name: tls, port: 443, protocol: HTTPS, hostname: "a.test", tls: {mode: Terminate, options: {portcullis.dev/acmeDirectory: "https://ca.test/"}}}
 reports: {acme a.test none: {issued: true}}
 expect:
-  Gateway/gw: {findings: [PC0622], listeners: {tls: {Programmed: True/Programmed, ResolvedRefs: False/InvalidCertificateRef ~ no HTTP listener}}}
+  Gateway/gw: {findings: [PC0314, PC0622], listeners: {tls: {Programmed: True/Programmed, ResolvedRefs: False/InvalidCertificateRef ~ no HTTP listener}}}
 ---
 name: tls-alpn-01 needs no HTTP listener
 given:
@@ -68,7 +68,7 @@ given:
       - {name: web, port: 80, protocol: HTTP}
       - {name: tls, port: 443, protocol: HTTPS, hostname: "a.test", tls: {mode: Terminate, options: {portcullis.dev/acmeDirectory: "https://ca.test/"}}}
 expect:
-  Gateway/gw: {findings: [PC0621], listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ use cert-manager"}}}
+  Gateway/gw: {findings: [PC0314, PC0621], listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ use cert-manager"}}}
 ---
 name: a wildcard cannot be ordered
 given:
@@ -77,7 +77,7 @@ given:
       - {name: web, port: 80, protocol: HTTP}
       - {name: tls, port: 443, protocol: HTTPS, hostname: "*.a.test", tls: {mode: Terminate, options: {portcullis.dev/acmeDirectory: "https://ca.test/"}}}
 expect:
-  Gateway/gw: {findings: [PC0620], listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ dns-01"}}}
+  Gateway/gw: {findings: [PC0314, PC0620], listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ dns-01"}}}
 ---
 name: an order needs a hostname
 given:
@@ -86,7 +86,7 @@ given:
       - {name: web, port: 80, protocol: HTTP}
       - {name: tls, port: 443, protocol: HTTPS, tls: {mode: Terminate, options: {portcullis.dev/acmeDirectory: "https://ca.test/"}}}
 expect:
-  Gateway/gw: {findings: [PC0620], listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ needs the listener's hostname"}}}
+  Gateway/gw: {findings: [PC0314, PC0620], listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ needs the listener's hostname"}}}
 ---
 name: certificateRefs take the place of ACME
 given:
@@ -96,7 +96,7 @@ given:
       - {name: web, port: 80, protocol: HTTP}
       - {name: tls, port: 443, protocol: HTTPS, hostname: "a.test", tls: {mode: Terminate, certificateRefs: [{name: cert}], options: {portcullis.dev/acmeDirectory: "https://ca.test/"}}}
 expect:
-  Gateway/gw: {findings: [PC0620], listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ only certificateRefs is used"}}}
+  Gateway/gw: {findings: [PC0314, PC0620], listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ only certificateRefs is used"}}}
 ---
 name: a missing CA bundle does not fall back to the system
 given:
@@ -105,7 +105,7 @@ given:
       - {name: web, port: 80, protocol: HTTP}
       - {name: tls, port: 443, protocol: HTTPS, hostname: "a.test", tls: {mode: Terminate, options: {portcullis.dev/acmeDirectory: "https://ca.test/", portcullis.dev/acmeCABundle: ca}}}
 expect:
-  Gateway/gw: {findings: [PC0620], listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ acmeCABundle ~ does not exist"}}}
+  Gateway/gw: {findings: [PC0314, PC0620], listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ acmeCABundle ~ does not exist"}}}
 ---
 name: a TLS listener cannot respond to tls-alpn-01
 given:
@@ -114,7 +114,7 @@ given:
       - {name: web, port: 80, protocol: HTTP}
       - {name: tls, port: 443, protocol: TLS, hostname: "a.test", tls: {mode: Terminate, options: {portcullis.dev/acmeDirectory: "https://ca.test/", portcullis.dev/acmeChallenge: tls-alpn-01}}}
 expect:
-  Gateway/gw: {findings: [PC0620], listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ use http-01"}}}
+  Gateway/gw: {findings: [PC0314, PC0620], listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ use http-01"}}}
 ---
 name: the directory must be https
 given:
@@ -132,7 +132,7 @@ given:
       - {name: web, port: 80, protocol: HTTP}
       - {name: tls, port: 443, protocol: HTTPS, hostname: "a.test", tls: {mode: Terminate, options: {portcullis.dev/acmeDirectory: "https://me:hunter2@ca.test/"}}}
 expect:
-  Gateway/gw: {listeners: {tls: {Accepted: "False/UnsupportedValue ~ user name or password !~ hunter2"}}}
+  Gateway/gw: {listeners: {tls: {Accepted: "False/UnsupportedValue = tls.options portcullis.dev/acmeDirectory: the URL must not have a user name or password"}}}
 ---
 name: an email address alone does not choose a CA
 given:

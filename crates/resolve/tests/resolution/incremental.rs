@@ -16,19 +16,17 @@ use crate::universe::{self, Edit};
 /// The number of edit sequences and their length. `RESOLVE_RUNS` overrides the number.
 const RUNS: u32 = 240;
 const EDITS: usize = 40;
+const ACME_EDITS: usize = 12;
 
 /// [`Resolver::update`] gives the same model, statuses and findings as [`resolve`], and keeps the allocation of an
 /// unchanged model. The edits reach every cause, condition and tie-break.
 #[test]
 fn an_update_equals_a_rebuild() {
     let runs = std::env::var("RESOLVE_RUNS").ok().and_then(|runs| runs.parse().ok()).unwrap_or(RUNS);
-    let config =
-        Config { cases: runs, failure_persistence: None, max_shrink_iters: 2000, ..Config::default() };
-    let mut runner = TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha));
     let reached = std::cell::RefCell::new(Coverage::default());
     let edits = prop::collection::vec(universe::edit(), 1..EDITS);
     let kind = prop::sample::select(vec![0, 0, 0, 0, 0, 0, 0, 1, 1, 2, 3, 4, 5]);
-    let result = runner.run(&(edits, kind), |(edits, kind)| {
+    let check = |(edits, kind): (Vec<Edit>, i32)| {
         let mut engine = match kind {
             0 => Engine::native_from_files(),
             1 => cluster(),
@@ -48,7 +46,12 @@ fn an_update_equals_a_rebuild() {
         let mut reached = reached.borrow_mut();
         agreement::check_edits(&engine, &edits, |store, resolved| reached.record(store, resolved))
             .map_err(TestCaseError::fail)
-    });
+    };
+    // A run of its own, because these edits replace the Gateway that the others build on.
+    let acme_edits = prop::collection::vec(universe::edit_with_acme(), 1..ACME_EDITS);
+    let result = runner_for(runs)
+        .run(&(edits, kind.clone()), check)
+        .and_then(|()| runner_for(runs / 3).run(&(acme_edits, kind), check));
     match result {
         Ok(()) => {}
         Err(TestError::Fail(why, (edits, _))) => panic!("{why}\nafter\n{}", describe(&edits)),
@@ -58,6 +61,11 @@ fn an_update_equals_a_rebuild() {
     println!("{reached}");
     let missed = reached.missed();
     assert!(missed.is_empty(), "never reached: {missed:?}");
+}
+
+fn runner_for(cases: u32) -> TestRunner {
+    let config = Config { cases, failure_persistence: None, max_shrink_iters: 2000, ..Config::default() };
+    TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha))
 }
 
 /// The engine for a cluster, where some backend addresses are blocked.

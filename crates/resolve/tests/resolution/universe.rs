@@ -121,12 +121,13 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "EnvoyProxy/q", make: combinations::proxy_of_gateway, weight: 2 },
     Subject { key: "BackendTLSPolicy/tls", make: combinations::policy_with_full_status, weight: 1 },
     Subject { key: "ClientTrafficPolicy/other", make: combinations::sets_on_one_port, weight: 1 },
-    Subject { key: "ConfigMap/ca", make: combinations::automatic_certificate, weight: 3 },
     Subject { key: "report", make: others::report, weight: 4 },
     Subject { key: "report", make: others::bundle_versions, weight: 1 },
     Subject { key: "report", make: others::ancestors, weight: 2 },
     Subject { key: "report", make: others::engine_rejection, weight: 1 },
     Subject { key: "report", make: others::fleet, weight: 1 },
+    // Last, and drawn only by `edit_with_acme`.
+    Subject { key: "ConfigMap/ca", make: combinations::automatic_certificate, weight: 0 },
 ];
 
 pub(crate) fn edit() -> impl Strategy<Value = Edit> {
@@ -134,6 +135,12 @@ pub(crate) fn edit() -> impl Strategy<Value = Edit> {
         SUBJECTS.iter().enumerate().flat_map(|(index, subject)| vec![index; subject.weight]).collect();
     (prop::sample::select(subjects), prop::collection::vec(any::<u8>(), 0..48))
         .prop_map(|(subject, picks)| Edit { subject, picks })
+}
+
+/// Like [`edit`], but every other one is about an automatic certificate.
+pub(crate) fn edit_with_acme() -> impl Strategy<Value = Edit> {
+    (edit(), any::<bool>())
+        .prop_map(|(edit, is_acme)| if is_acme { Edit { subject: SUBJECTS.len() - 1, ..edit } } else { edit })
 }
 
 /// The initial objects: a Gateway with HTTP and HTTPS, a ListenerSet, routes and their backends.
