@@ -94,3 +94,9 @@
 - kind: EnvoyExtensionPolicy
   reason: A policy that targets both a Gateway and its route does not override itself here.
   files: [envoyextensionpolicy-with-wasm-targetrefs]
+- kind: EnvoyPatchPolicy
+  reason: Envoy Gateway reports a target of an unknown kind at the Gateway of the same name. Here it has no ancestor.
+  files: [envoypatchpolicy-invalid-target-kind]
+- kind: EnvoyPatchPolicy
+  reason: Envoy Gateway writes no status if the target is one of several merged Gateways. Here the policy is told that it is invalid.
+  files: [envoypatchpolicy-invalid-target-kind-merge-gateways]

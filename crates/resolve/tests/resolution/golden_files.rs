@@ -18,9 +18,10 @@ use serde_json::{Value, json};
 use input::{CONTROLLER, Input, objects_of};
 
 /// The kinds whose statuses are compared.
-const KINDS: [Kind; 5] = [
+const KINDS: [Kind; 6] = [
     Kind::SecurityPolicy,
     Kind::EnvoyExtensionPolicy,
+    Kind::EnvoyPatchPolicy,
     Kind::BackendTrafficPolicy,
     Kind::ClientTrafficPolicy,
     Kind::Backend,
@@ -59,8 +60,8 @@ fn statuses_agree_with_envoy_gateways() {
     let (mut tallies, mut differences) = (BTreeMap::<Kind, Tally>::new(), BTreeMap::new());
     for name in files_with_compared_kinds(&folder) {
         let input = Input::read(&folder, &name);
-        let (output, resolved) =
-            (input::read_yaml(&folder.join(format!("{name}.out.yaml"))), resolve(&input.store, &engine));
+        let engine = Engine { applies_patches: !name.ends_with("feature-disabled"), ..engine.clone() };
+        let (output, resolved) = (input::read_output(&folder, &name), resolve(&input.store, &engine));
         for kind in KINDS {
             let (expected, found) = (expected_conditions(&output, kind), found_conditions(&resolved, kind));
             let missing: Vec<&String> = expected.difference(&found).collect();
@@ -125,10 +126,12 @@ fn unexplained(mut differences: BTreeMap<(String, String), String>) -> Vec<Strin
 }
 
 /// We warn of fields without effect, and repeat `Accepted` and `Warning` in the entry that a merge adds for a listener.
+/// Envoy Gateway sets a patch's `Programmed` in a later stage than these files show.
 fn is_our_addition(condition: &str, expected: &BTreeSet<String>) -> bool {
     let Some((entry, condition)) = condition.rsplit_once(' ') else { return false };
     let is_repeated = ["Accepted=True/Accepted", "Warning=True/DeprecatedField"].contains(&condition);
     condition == "Warning=True/IgnoredField"
+        || (entry.starts_with("EnvoyPatchPolicy/") && condition.starts_with("Programmed="))
         || (is_repeated && expected.contains(&format!("{entry} Merged=True/Merged")))
 }
 

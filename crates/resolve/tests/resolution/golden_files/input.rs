@@ -38,7 +38,21 @@ impl Input {
     }
 }
 
-pub(super) fn read_yaml(file: &Path) -> Value {
+/// The expected objects. The statuses of patch policies are in the translated configuration.
+pub(super) fn read_output(folder: &Path, name: &str) -> Value {
+    let file = folder.join(format!("{name}.out.yaml"));
+    let mut output = read_yaml(&file);
+    if let Some(policies) = output.get_mut("envoyPatchPolicies") {
+        let whole: Value = serde_saphyr::from_str(&std::fs::read_to_string(file).unwrap()).unwrap();
+        let gateways = whole["xdsIR"].as_object().unwrap().values();
+        let translated = gateways.filter_map(|gateway| gateway["envoyPatchPolicies"].as_array()).flatten();
+        *policies =
+            translated.map(|policy| json!({"metadata": policy, "status": policy["status"]})).collect();
+    }
+    output
+}
+
+fn read_yaml(file: &Path) -> Value {
     let text = std::fs::read_to_string(file).unwrap();
     // The translated configuration in an output is large, and comes last.
     let objects = text.split("\nxdsIR:").next().unwrap_or_default();
