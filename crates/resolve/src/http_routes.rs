@@ -13,12 +13,12 @@ use portcullis_model::{ClusterKey, Route};
 use crate::age::age;
 use crate::finding::Finding;
 use crate::origin::origin;
-use crate::routes::{Blocked, CommonRouteSpec, ResolvedRoute, ServedRoute, summarize_rule_errors};
+use crate::routes::{CommonRouteSpec, ResolvedRoute, RouteBlock, ServedRoute, summarize_rule_errors};
 use crate::view::View;
 use rules::{ResolvedRule, RuleRef};
 
 /// Resolves an HTTPRoute. `None` if it does not exist.
-pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&Blocked>) -> Option<ResolvedRoute> {
+pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock>) -> Option<ResolvedRoute> {
     let route = view.http_route(key)?;
     resolve(view, key, blocked, route.spec.rules.len(), ServedRoute::Http)
 }
@@ -27,7 +27,7 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&Blocked>) 
 pub(crate) fn resolve(
     view: &View<'_>,
     key: &ObjectKey,
-    blocked: Option<&Blocked>,
+    blocked: Option<&RouteBlock>,
     rules: usize,
     served: impl FnOnce(Arc<Route>) -> ServedRoute,
 ) -> Option<ResolvedRoute> {

@@ -13,14 +13,14 @@ use crate::backends::{self, RouteProtocol, UnresolvedBackend};
 use crate::causes::{BACKEND_FALLBACK_NO_EFFECT, DYNAMIC_RESOLVER_MISUSED, L4_RULE_IGNORED, L4_ZERO_WEIGHT};
 use crate::finding::Finding;
 use crate::origin::origin;
-use crate::routes::{Blocked, CommonRouteSpec, ResolvedRoute, ServedRoute};
+use crate::routes::{CommonRouteSpec, ResolvedRoute, RouteBlock, ServedRoute};
 use crate::view::View;
 
 /// Resolves an L4 route. `None` if it does not exist.
 ///
 /// Only the first rule is used. Only v1alpha2 allows several, and since rules have no matches, the first gets all
 /// traffic.
-pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&Blocked>) -> Option<ResolvedRoute> {
+pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock>) -> Option<ResolvedRoute> {
     let common = CommonRouteSpec::read(view, key)?;
     let rules: &[L4RouteRule] = match view.object(key)? {
         Object::TlsRoute(route) => &route.spec.rules,

@@ -16,7 +16,7 @@ use portcullis_model::{Listener, Model};
 use super::body::Reference;
 use build::Builder;
 use routes::AttachedRoute;
-use store::{Missing, ResourceStore};
+use store::{MissingResource, ResourceStore};
 use upstreams::LookedUp;
 
 /// Builds a model from resources that arrive in any order and any batches.
@@ -32,7 +32,7 @@ pub struct ModelAssembler {
     changed: bool,
     complete: Option<CompleteModel>,
     /// What the last rebuild lacked. While it is set, `complete` is older than the store.
-    missing: Option<Missing>,
+    missing: Option<MissingResource>,
 }
 
 /// The last complete model, and its parts.

@@ -41,7 +41,7 @@ struct Pool {
 
 #[derive(Debug, thiserror::Error)]
 #[error("the connection was silent for {} s", SILENCE_TIMEOUT.as_secs())]
-struct Silent;
+struct SilenceTimeout;
 
 /// Creates the client.
 pub(super) async fn client(mut config: Config) -> Result<Client, ConnectError> {
@@ -63,7 +63,8 @@ impl Transport {
         }
         let pool = self.pool(&credential)?;
         let mut pending = PendingRequest { pool: &pool, since: Some(Instant::now()) };
-        let response = timeout(SILENCE_TIMEOUT, pool.client.send(request)).await.map_err(|_| Silent)??;
+        let response =
+            timeout(SILENCE_TIMEOUT, pool.client.send(request)).await.map_err(|_| SilenceTimeout)??;
         pending.since = None;
         if response.status() == StatusCode::UNAUTHORIZED {
             self.credentials.reject(&credential).await;
@@ -115,7 +116,7 @@ fn with_silence_timeout(body: Body, pool: Arc<Pool>) -> ResponseBody {
     let frames = stream::try_unfold((body, pool), |(mut body, pool)| async move {
         let Ok(frame) = timeout(SILENCE_TIMEOUT, body.frame()).await else {
             pool.is_suspect.store(true, Ordering::Relaxed);
-            return Err(BoxError::from(Silent));
+            return Err(BoxError::from(SilenceTimeout));
         };
         Ok(frame.transpose()?.map(|frame| (frame, (body, pool))))
     });

@@ -11,12 +11,12 @@ use portcullis_model::LuaScript;
 
 use crate::state::{SharedState, StateKey, StateRegistry};
 
-type Loaded = Result<Rc<Interpreter>, ScriptError>;
+type LoadResult = Result<Rc<Interpreter>, ScriptError>;
 type Owner = Weak<SharedState<ScriptKey>>;
 
 thread_local! {
     /// By the address of the script's state, which its `Owner` keeps from being reused.
-    static INTERPRETERS: RefCell<HashMap<usize, (Owner, Loaded)>> = RefCell::default();
+    static INTERPRETERS: RefCell<HashMap<usize, (Owner, LoadResult)>> = RefCell::default();
 }
 
 /// A script. All rules that have it share its interpreters, which survive changes to the rest of the configuration.
@@ -47,7 +47,7 @@ impl SharedScript {
     }
 
     /// This worker's interpreter. Loading one also frees those of scripts that are no longer configured.
-    pub(super) fn interpreter(&self) -> Loaded {
+    pub(super) fn interpreter(&self) -> LoadResult {
         let address = Arc::as_ptr(&self.0).addr();
         INTERPRETERS.with_borrow_mut(|interpreters| {
             if let Some((_, loaded)) = interpreters.get(&address).filter(|(_, loaded)| is_current(loaded)) {
@@ -62,7 +62,7 @@ impl SharedScript {
 }
 
 /// A script that failed to load would fail again, unless the machine was too busy.
-fn is_current(loaded: &Loaded) -> bool {
+fn is_current(loaded: &LoadResult) -> bool {
     match loaded {
         Ok(interpreter) => !interpreter.has_exceeded_limit(),
         Err(error) => !matches!(error, ScriptError::Time(_)),

@@ -5,7 +5,7 @@ use portcullis_files::YamlValue;
 use portcullis_files::rules::INVALID_TEST_FILE;
 
 /// A value, or why it is invalid.
-pub(super) type Parsed<T> = Result<T, Box<Diagnostic>>;
+pub(super) type ParseResult<T> = Result<T, Box<Diagnostic>>;
 
 pub(super) fn invalid(value: &YamlValue, message: impl Into<String>) -> Box<Diagnostic> {
     Box::new(Diagnostic::new(&INVALID_TEST_FILE, value.path().clone(), message).at(value.position()))
@@ -20,7 +20,7 @@ pub(super) fn invalid_with_hint(
 }
 
 /// A scalar that is not empty.
-pub(super) fn text(value: &YamlValue) -> Parsed<String> {
+pub(super) fn text(value: &YamlValue) -> ParseResult<String> {
     let text = value.text().filter(|text| !text.is_empty());
     text.map(str::to_owned).ok_or_else(|| invalid(value, "expected a single value that is not empty"))
 }
@@ -37,7 +37,7 @@ pub(super) struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    pub(super) fn of(mapping: &'a YamlValue, known: &[&str]) -> Parsed<Self> {
+    pub(super) fn of(mapping: &'a YamlValue, known: &[&str]) -> ParseResult<Self> {
         let listed = || known.join(", ");
         let entries = mapping.entries();
         let entries =
@@ -60,7 +60,7 @@ impl<'a> Fields<'a> {
         self.entries.iter().find(|(name, _)| *name == key).map(|(_, value)| value)
     }
 
-    pub(super) fn required(&self, key: &str) -> Parsed<&YamlValue> {
+    pub(super) fn required(&self, key: &str) -> ParseResult<&YamlValue> {
         self.get(key).ok_or_else(|| invalid(self.mapping, format!("{key} is missing")))
     }
 
@@ -69,8 +69,8 @@ impl<'a> Fields<'a> {
     pub(super) fn optional<T>(
         &self,
         key: &str,
-        parse: impl Fn(&YamlValue) -> Parsed<T>,
-    ) -> Parsed<Option<T>> {
+        parse: impl Fn(&YamlValue) -> ParseResult<T>,
+    ) -> ParseResult<Option<T>> {
         self.get(key).map(parse).transpose()
     }
 }

@@ -10,7 +10,7 @@ use portcullis_files::{TEST_FILE_KEY, YamlValue, cap_diagnostics, parse_document
 use portcullis_model::{HeaderName, HeaderValue};
 
 use super::expectation::{Expectation, ExpectedBackend, OUTCOMES, Percentage};
-use super::fields::{Fields, Parsed, invalid, invalid_with_hint, one_or_more, text};
+use super::fields::{Fields, ParseResult, invalid, invalid_with_hint, one_or_more, text};
 use super::reference::Reference;
 use crate::explain::{Outcome, QueryError, RequestQuery};
 
@@ -85,7 +85,7 @@ impl TestSuite {
     }
 }
 
-fn document(value: &YamlValue) -> Parsed<Vec<Parsed<TestCase>>> {
+fn document(value: &YamlValue) -> ParseResult<Vec<ParseResult<TestCase>>> {
     check_version(value)?;
     let fields = Fields::of(value, &[TEST_FILE_KEY, "namespace", "gateway", "cases"])?;
     let namespace = fields.optional("namespace", namespace)?.unwrap_or_else(|| "default".to_owned());
@@ -98,7 +98,7 @@ fn document(value: &YamlValue) -> Parsed<Vec<Parsed<TestCase>>> {
 }
 
 /// The version is checked first, since a later one may have fields that this one lacks.
-fn check_version(document: &YamlValue) -> Parsed<()> {
+fn check_version(document: &YamlValue) -> ParseResult<()> {
     let entries = document.entries().unwrap_or_default();
     let Some((_, version)) = entries.iter().find(|(key, _)| *key == TEST_FILE_KEY) else {
         let hint =
@@ -115,7 +115,7 @@ fn check_version(document: &YamlValue) -> Parsed<()> {
     }
 }
 
-fn case(value: &YamlValue, defaults: &Defaults) -> Parsed<TestCase> {
+fn case(value: &YamlValue, defaults: &Defaults) -> ParseResult<TestCase> {
     let fields = Fields::of(value, &["name", "request", "expect"])?;
     let name = fields.optional("name", text)?;
     let (request_line, query) = request(fields.required("request")?, defaults)?;
@@ -124,7 +124,7 @@ fn case(value: &YamlValue, defaults: &Defaults) -> Parsed<TestCase> {
 }
 
 /// `[METHOD] URL`, or a mapping.
-fn request(value: &YamlValue, defaults: &Defaults) -> Parsed<(String, RequestQuery)> {
+fn request(value: &YamlValue, defaults: &Defaults) -> ParseResult<(String, RequestQuery)> {
     let through =
         |query: RequestQuery, gateway: Option<&Reference>| match gateway.or(defaults.gateway.as_ref()) {
             Some(gateway) => query.through(&gateway.namespace, &gateway.name),
@@ -156,7 +156,7 @@ fn bad_request(request: &YamlValue, error: &QueryError) -> Box<Diagnostic> {
 }
 
 /// A mapping from names to a value or a list of values, as lines of the form `NAME: VALUE`.
-fn headers(mapping: &YamlValue) -> Parsed<Vec<String>> {
+fn headers(mapping: &YamlValue) -> ParseResult<Vec<String>> {
     let entries =
         mapping.entries().ok_or_else(|| invalid(mapping, "expected a mapping of names to values"))?;
     let mut lines = Vec::new();
@@ -171,7 +171,7 @@ fn headers(mapping: &YamlValue) -> Parsed<Vec<String>> {
     Ok(lines)
 }
 
-fn expectations(value: &YamlValue, namespace: &str) -> Parsed<Vec<Expectation>> {
+fn expectations(value: &YamlValue, namespace: &str) -> ParseResult<Vec<Expectation>> {
     let known = [&["outcome", "route", "rule", "guardedBy"][..], &FORWARDED, &NOT_FORWARDED].concat();
     let fields = Fields::of(value, &known)?;
     check_consistency(value, &fields)?;
@@ -193,7 +193,7 @@ fn expectations(value: &YamlValue, namespace: &str) -> Parsed<Vec<Expectation>> 
 }
 
 /// Rejects expectations that check nothing, or that no configuration could meet.
-fn check_consistency(expect: &YamlValue, fields: &Fields<'_>) -> Parsed<()> {
+fn check_consistency(expect: &YamlValue, fields: &Fields<'_>) -> ParseResult<()> {
     let first_of = |keys: &[&'static str]| keys.iter().copied().find(|key| fields.get(key).is_some());
     if fields.is_empty() {
         return Err(invalid(expect, "the case expects nothing"));
@@ -214,39 +214,39 @@ fn check_consistency(expect: &YamlValue, fields: &Fields<'_>) -> Parsed<()> {
     ))
 }
 
-fn outcome(value: &YamlValue) -> Parsed<Outcome> {
+fn outcome(value: &YamlValue) -> ParseResult<Outcome> {
     let found = OUTCOMES.iter().find(|(name, _)| Some(*name) == value.text());
     found
         .map(|(_, outcome)| *outcome)
         .ok_or_else(|| invalid(value, "expected forward, redirect, respond or reject"))
 }
 
-fn number(value: &YamlValue, range: RangeInclusive<u16>) -> Parsed<u16> {
+fn number(value: &YamlValue, range: RangeInclusive<u16>) -> ParseResult<u16> {
     let number = value.text().and_then(|text| text.parse().ok()).filter(|number| range.contains(number));
     number
         .ok_or_else(|| invalid(value, format!("expected a number from {} to {}", range.start(), range.end())))
 }
 
-fn namespace(value: &YamlValue) -> Parsed<String> {
+fn namespace(value: &YamlValue) -> ParseResult<String> {
     let name = text(value)?;
     let is_valid = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
     if is_valid { Ok(name) } else { Err(invalid(value, "expected the name of a namespace")) }
 }
 
-fn reference(value: &YamlValue, namespace: &str) -> Parsed<Reference> {
+fn reference(value: &YamlValue, namespace: &str) -> ParseResult<Reference> {
     let parsed = value.text().and_then(|text| Reference::parse(text, namespace));
     let parsed = parsed.filter(|reference| reference.port.is_none());
     parsed.ok_or_else(|| invalid(value, "expected NAME, NAMESPACE/NAME or KIND/NAMESPACE/NAME"))
 }
 
-fn guards(value: &YamlValue, namespace: &str) -> Parsed<Vec<Reference>> {
+fn guards(value: &YamlValue, namespace: &str) -> ParseResult<Vec<Reference>> {
     let hint = "name the policies, or write guardedBy: [] for a request that nothing may guard";
     let guard = |item| reference(item, namespace).map_err(|error| Box::new(error.with_hint(hint)));
     one_or_more(value).iter().map(guard).collect()
 }
 
 /// A list of names, or a mapping from names to percentages.
-fn backends(value: &YamlValue, namespace: &str) -> Parsed<Vec<ExpectedBackend>> {
+fn backends(value: &YamlValue, namespace: &str) -> ParseResult<Vec<ExpectedBackend>> {
     let with_share = |(name, share): &(&str, YamlValue)| {
         let percentage = share.text().and_then(Percentage::parse);
         let percentage =
@@ -255,8 +255,8 @@ fn backends(value: &YamlValue, namespace: &str) -> Parsed<Vec<ExpectedBackend>> 
     };
     let without_share = |item: &YamlValue| backend(item, &text(item)?, namespace, None);
     let backends: Vec<ExpectedBackend> = match value.entries() {
-        Some(entries) => entries.iter().map(with_share).collect::<Parsed<_>>()?,
-        None => one_or_more(value).iter().map(without_share).collect::<Parsed<_>>()?,
+        Some(entries) => entries.iter().map(with_share).collect::<ParseResult<_>>()?,
+        None => one_or_more(value).iter().map(without_share).collect::<ParseResult<_>>()?,
     };
     if backends.is_empty() { Err(invalid(value, "expected at least one backend")) } else { Ok(backends) }
 }
@@ -267,7 +267,7 @@ fn backend(
     name: &str,
     namespace: &str,
     share: Option<Percentage>,
-) -> Parsed<ExpectedBackend> {
+) -> ParseResult<ExpectedBackend> {
     let message = "expected NAME, NAMESPACE/NAME or KIND/NAMESPACE/NAME, optionally with :PORT";
     let reference = Reference::parse(name, namespace).ok_or_else(|| invalid(value, message))?;
     Ok(ExpectedBackend { reference, share })

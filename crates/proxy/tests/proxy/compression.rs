@@ -34,7 +34,7 @@ struct Setup {
     ca: Ca,
 }
 
-struct Received {
+struct ReceivedResponse {
     headers: HeaderMap,
     body: Vec<u8>,
     trailers: HeaderMap,
@@ -51,7 +51,7 @@ impl Setup {
         Setup { running: TestProxy::start(&gateway), ca }
     }
 
-    fn fetch(&self, protocol: Protocol, method: &str, accept_encoding: &str) -> Received {
+    fn fetch(&self, protocol: Protocol, method: &str, accept_encoding: &str) -> ReceivedResponse {
         let mut request = request(method, "a.test", "/");
         request.headers_mut().insert("accept-encoding", accept_encoding.parse().unwrap());
         match protocol {
@@ -65,12 +65,12 @@ impl Setup {
                 let response = response.unwrap();
                 let (headers, trailers) =
                     (response.head.headers().clone(), response.trailers.unwrap_or_default());
-                Received { headers, body: response.body.into(), trailers }
+                ReceivedResponse { headers, body: response.body.into(), trailers }
             }
             Protocol::Http3 => {
                 let client = Http3::connect(self.running.quic(), "a.test", self.ca.client(&["h3"])).unwrap();
                 let response = client.exchange(request, b"", None).unwrap();
-                Received {
+                ReceivedResponse {
                     headers: response.head,
                     body: response.body,
                     trailers: response.trailers.unwrap_or_default(),
@@ -79,7 +79,7 @@ impl Setup {
         }
     }
 
-    fn fetch_http1(&self, method: &str, accept_encoding: &str) -> Received {
+    fn fetch_http1(&self, method: &str, accept_encoding: &str) -> ReceivedResponse {
         let mut client = self.running.client();
         client.send(format!(
             "{method} / HTTP/1.1\r\nHost: a.test\r\nAccept-Encoding: {accept_encoding}\r\n\r\n"
@@ -98,11 +98,11 @@ impl Setup {
             body =
                 client.read_bytes(head.header("content-length").map_or(0, |length| length.parse().unwrap()));
         }
-        Received { headers, body, trailers }
+        ReceivedResponse { headers, body, trailers }
     }
 }
 
-impl Received {
+impl ReceivedResponse {
     fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).map(|value| value.to_str().unwrap())
     }

@@ -27,7 +27,7 @@ use crate::finding::{Finding, messages};
 use crate::grpc_routes;
 use crate::origin::origin;
 use crate::pattern_budget::PatternCompiler;
-use crate::routes::Blocked;
+use crate::routes::RouteBlock;
 use crate::sessions;
 use crate::view::View;
 
@@ -35,7 +35,7 @@ use crate::view::View;
 pub(crate) struct RuleRef<'a> {
     pub(crate) route: &'a ObjectKey,
     pub(crate) index: usize,
-    pub(crate) blocked: Option<&'a Blocked>,
+    pub(crate) blocked: Option<&'a RouteBlock>,
 }
 
 #[derive(Default)]

@@ -13,18 +13,18 @@ use crate::view::View;
 
 /// Why a route, or some of its rules, is blocked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Blocked {
+pub(crate) struct RouteBlock {
     /// Why admission rejects the route.
     pub(crate) rejection: Option<Arc<str>>,
     pub(crate) policies: Vec<PolicyBlock>,
 }
 
-impl Blocked {
+impl RouteBlock {
     /// `None` for a route that is not blocked, which is the common case.
-    pub(crate) fn of(view: &View<'_>, route: &ObjectKey) -> Option<Box<Blocked>> {
+    pub(crate) fn of(view: &View<'_>, route: &ObjectKey) -> Option<Box<RouteBlock>> {
         let rejection = view.rejection(route).map(|error| rejected::message(&error.diagnostics).into());
         let policies = policies::blocks_on(view, route);
-        (rejection.is_some() || !policies.is_empty()).then(|| Box::new(Blocked { rejection, policies }))
+        (rejection.is_some() || !policies.is_empty()).then(|| Box::new(RouteBlock { rejection, policies }))
     }
 
     /// The error response of the rule with this name, if it is blocked.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{Cluster, ClusterKey, HostPattern, L4Route, Origin, Route};
 
-use super::Blocked;
+use super::RouteBlock;
 use crate::attachment::AttachedRouteOf;
 use crate::backends::ClusterOf;
 use crate::causes::Cause;
@@ -24,7 +24,7 @@ pub(crate) struct ResolvedRouteOf {
 pub(crate) struct ResolvedRoute {
     pub(crate) route: ServedRoute,
     /// What blocks its traffic, if anything.
-    pub(crate) blocked: Option<Box<Blocked>>,
+    pub(crate) blocked: Option<Box<RouteBlock>>,
     /// Why the route is not accepted: all of its rules are invalid. They keep their matches and respond with 500.
     pub(crate) rejection: Option<RouteRejection>,
     /// Describes the invalid rules, if other rules are valid.
@@ -149,7 +149,7 @@ impl Query for ResolvedRouteOf {
             Kind::TlsRoute | Kind::TcpRoute | Kind::UdpRoute => l4_routes::read,
             _ => return None,
         };
-        let blocked = Blocked::of(view, &self.route);
+        let blocked = RouteBlock::of(view, &self.route);
         let mut resolved_route = read(view, &self.route, blocked.as_deref())?;
         resolved_route.blocked = blocked;
         resolved_route.unresolved.sort_by_key(|finding| rank(finding.cause.reason));

@@ -17,7 +17,7 @@ use portcullis_model::UpstreamScope;
 use portcullis_resolve::{BootstrapValidator, ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER};
 use serde_json::Value;
 
-use self::checked::{Admission, Checked, Checker};
+use self::checked::{Admission, CheckedSpec, Checker};
 use self::paths::{concrete_paths, found, is_within, leaves, schema_path};
 use self::table::{Coverage, Row, Table};
 
@@ -85,9 +85,10 @@ fn row_failures(
             !with_field.is_empty() && with_field.iter().all(|spec| checker.check(spec).is_none());
         return if is_refused { Vec::new() } else { vec![format!("{field} is not rejected")] };
     }
-    let known: Vec<Rc<Checked>> = specs.iter().filter_map(|spec| checker.check_field(spec, field)).collect();
+    let known: Vec<Rc<CheckedSpec>> =
+        specs.iter().filter_map(|spec| checker.check_field(spec, field)).collect();
     let failure = |leaf: &&String| {
-        let with_leaf: Vec<&Checked> = known
+        let with_leaf: Vec<&CheckedSpec> = known
             .iter()
             .map(|one| &**one)
             .filter(|one| !concrete_paths(&one.spec, leaf).is_empty())
@@ -107,7 +108,7 @@ fn row_failures(
 
 /// Reports a concrete path of `field` that lacks the diagnostic `code`, which is expected on a parent path if
 /// `above` is true. A value of `false` needs none.
-fn missing_diagnostic(code: &str, field: &str, above: bool, with_leaf: &[&Checked]) -> Option<String> {
+fn missing_diagnostic(code: &str, field: &str, above: bool, with_leaf: &[&CheckedSpec]) -> Option<String> {
     with_leaf.iter().find_map(|one| {
         let is_reported = |place: &String| {
             one.diagnostics.iter().any(|(diagnostics, path)| {
@@ -121,8 +122,8 @@ fn missing_diagnostic(code: &str, field: &str, above: bool, with_leaf: &[&Checke
 }
 
 /// Reports a diagnostic that says a supported field has no effect, or that no valid object has the field.
-fn unexpected_diagnostic(field: &str, leaf: &str, with_leaf: &[&Checked]) -> Option<String> {
-    let valid: Vec<&&Checked> = with_leaf.iter().filter(|one| !one.is_refused()).collect();
+fn unexpected_diagnostic(field: &str, leaf: &str, with_leaf: &[&CheckedSpec]) -> Option<String> {
+    let valid: Vec<&&CheckedSpec> = with_leaf.iter().filter(|one| !one.is_refused()).collect();
     if valid.is_empty() {
         return Some(format!(
             "no object with it is valid: {:?}",

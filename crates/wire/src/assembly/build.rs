@@ -10,7 +10,7 @@ use portcullis_model::{
 
 use super::CompleteModel;
 use super::routes::{AttachedRoute, Routes, routes_by_listener};
-use super::store::{Missing, ResourceStore};
+use super::store::{MissingResource, ResourceStore};
 use super::upstreams::Upstreams;
 use crate::body::{ListenerBody, PortBody, ProtocolBody, Reference, ServerBody};
 
@@ -47,7 +47,7 @@ impl<'a> Builder<'a> {
     ///
     /// # Errors
     /// When a referenced resource has not arrived.
-    pub(super) fn build(mut self) -> Result<CompleteModel, Missing> {
+    pub(super) fn build(mut self) -> Result<CompleteModel, MissingResource> {
         self.store.check_all_types_received()?;
         let attached = routes_by_listener(self.store);
         let mut ports = Ports::new();
@@ -101,7 +101,7 @@ impl<'a> Builder<'a> {
         &mut self,
         body: &PortBody,
         attached: &HashMap<&'a str, Vec<&'a Reference>>,
-    ) -> Result<Port, Missing> {
+    ) -> Result<Port, MissingResource> {
         let mut listeners = Vec::with_capacity(body.listeners.len());
         for name in &body.listeners {
             if let Some(existing) = self.listeners.get(name) {
@@ -126,7 +126,7 @@ impl<'a> Builder<'a> {
         body: &ListenerBody,
         attached: Vec<AttachedRoute>,
         previous: Option<&Arc<Listener>>,
-    ) -> Result<Listener, Missing> {
+    ) -> Result<Listener, MissingResource> {
         let (mut routes, mut grpc_routes, mut l4_routes) = (Vec::new(), Vec::new(), Vec::new());
         for attached in attached {
             match attached {
@@ -178,7 +178,7 @@ impl<'a> Builder<'a> {
         &self,
         body: Option<&ServerBody>,
         previous: Option<&Arc<TlsServer>>,
-    ) -> Result<Option<Arc<TlsServer>>, Missing> {
+    ) -> Result<Option<Arc<TlsServer>>, MissingResource> {
         let Some(body) = body else { return Ok(None) };
         let mut certificates = Vec::with_capacity(body.certificates.len());
         for name in &body.certificates {
@@ -199,7 +199,7 @@ impl<'a> Builder<'a> {
     }
 
     /// A listener's filters, or a 500 response in their place if one of them needs an unusable cluster.
-    fn filters(&mut self, filters: &ListenerFilters) -> Result<ListenerFilters, Missing> {
+    fn filters(&mut self, filters: &ListenerFilters) -> Result<ListenerFilters, MissingResource> {
         for cluster in filters.clusters() {
             if self.upstreams.cluster(cluster)?.is_none() {
                 return Ok(ListenerFilters::Fail(super::routes::failure()));
@@ -208,7 +208,7 @@ impl<'a> Builder<'a> {
         Ok(filters.clone())
     }
 
-    fn certificate(&self, name: Option<&Reference>) -> Result<Option<Arc<Certificate>>, Missing> {
+    fn certificate(&self, name: Option<&Reference>) -> Result<Option<Arc<Certificate>>, MissingResource> {
         name.map_or(Ok(None), |name| self.upstreams.certificate(name))
     }
 }

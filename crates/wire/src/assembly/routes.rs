@@ -9,7 +9,7 @@ use portcullis_model::{
 };
 
 use super::build::reuse;
-use super::store::{Missing, ResourceStore};
+use super::store::{MissingResource, ResourceStore};
 use super::upstreams::Upstreams;
 use crate::body::{Reference, RouteBody, RouteTraffic};
 
@@ -65,7 +65,7 @@ impl<'a> Routes<'a> {
         &mut self,
         name: &Reference,
         upstreams: &mut Upstreams<'_>,
-    ) -> Result<Option<AttachedRoute>, Missing> {
+    ) -> Result<Option<AttachedRoute>, MissingResource> {
         if let Some(existing) = self.attached.get(name) {
             return Ok(Some(existing.clone()));
         }
@@ -110,7 +110,7 @@ impl<'a> Routes<'a> {
         body: &RouteBody,
         rule_count: usize,
         upstreams: &mut Upstreams<'_>,
-    ) -> Result<Route, Missing> {
+    ) -> Result<Route, MissingResource> {
         let (mut rules, mut received) = (Vec::with_capacity(rule_count.min(64)), 0);
         for rule in self.store.rules.with_prefix(&format!("{name}#")) {
             received += 1;
@@ -119,7 +119,7 @@ impl<'a> Routes<'a> {
             }
         }
         if received < rule_count {
-            return Err(Missing::Rule(name.into()));
+            return Err(MissingResource::Rule(name.into()));
         }
         rules.sort_by_key(|rule| rule.id.index);
         let (origin, hostnames) = (body.origin.clone(), body.hostnames.clone());
@@ -142,7 +142,7 @@ impl AttachedRoute {
 }
 
 /// The rule as this proxy can serve it. If the cluster of one of its filters is unusable, it responds 500.
-fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, Missing> {
+fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, MissingResource> {
     let mut all_usable = true;
     for cluster in rule.clusters() {
         all_usable &= upstreams.cluster(cluster)?.is_some();
@@ -165,7 +165,7 @@ fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, Mi
 fn fail_unusable_backends(
     backends: &[WeightedBackend],
     upstreams: &mut Upstreams<'_>,
-) -> Result<Vec<WeightedBackend>, Missing> {
+) -> Result<Vec<WeightedBackend>, MissingResource> {
     let mut usable = backends.to_vec();
     for backend in &mut usable {
         let Some(cluster) = backend.cluster() else { continue };

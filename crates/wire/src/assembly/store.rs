@@ -37,7 +37,7 @@ pub(super) struct TypeStore<T> {
 
 /// Something that has not arrived yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Missing {
+pub(super) enum MissingResource {
     /// The first response of a type.
     Type(ResourceType),
     /// A resource that another one refers to.
@@ -46,12 +46,12 @@ pub(super) enum Missing {
     Rule(Reference),
 }
 
-impl fmt::Display for Missing {
+impl fmt::Display for MissingResource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Missing::Type(kind) => write!(f, "the first {}", kind.url()),
-            Missing::Resource(kind, name) => write!(f, "{} {name}", kind.url()),
-            Missing::Rule(route) => write!(f, "a rule of {route}"),
+            MissingResource::Type(kind) => write!(f, "the first {}", kind.url()),
+            MissingResource::Resource(kind, name) => write!(f, "{} {name}", kind.url()),
+            MissingResource::Rule(route) => write!(f, "a rule of {route}"),
         }
     }
 }
@@ -117,7 +117,7 @@ impl ResourceStore {
     }
 
     /// Fails with a type for which no response has arrived.
-    pub(super) fn check_all_types_received(&self) -> Result<(), Missing> {
+    pub(super) fn check_all_types_received(&self) -> Result<(), MissingResource> {
         let received = [
             (ResourceType::NativeSecret, self.secrets.received),
             (ResourceType::NativeCluster, self.clusters.received),
@@ -130,7 +130,7 @@ impl ResourceStore {
         received
             .into_iter()
             .find(|(_, received)| !received)
-            .map_or(Ok(()), |(kind, _)| Err(Missing::Type(kind)))
+            .map_or(Ok(()), |(kind, _)| Err(MissingResource::Type(kind)))
     }
 }
 
@@ -196,11 +196,11 @@ impl<T: PartialEq> TypeStore<T> {
 
 impl<T> TypeStore<T> {
     /// The resource with this name. `None` if it was rejected or removed, and an error if it has not arrived.
-    pub(super) fn get(&self, kind: ResourceType, name: &str) -> Result<Option<&T>, Missing> {
+    pub(super) fn get(&self, kind: ResourceType, name: &str) -> Result<Option<&T>, MissingResource> {
         match self.entries.get(name) {
             Some(entry) => Ok(entry.as_ref()),
             None if self.removed_names.contains(name) => Ok(None),
-            None => Err(Missing::Resource(kind, name.into())),
+            None => Err(MissingResource::Resource(kind, name.into())),
         }
     }
 

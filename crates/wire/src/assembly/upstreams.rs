@@ -11,7 +11,7 @@ use portcullis_model::{
 };
 
 use super::build::reuse;
-use super::store::{Missing, ResourceStore};
+use super::store::{MissingResource, ResourceStore};
 use crate::body::{ClientsBody, Reference, Secret, TrustBody, UpstreamTlsBody};
 use crate::names;
 
@@ -53,7 +53,7 @@ impl<'a> Upstreams<'a> {
     }
 
     /// A cluster. `None` if it is unusable.
-    pub(super) fn cluster(&mut self, key: &ClusterKey) -> Result<Option<&Arc<Cluster>>, Missing> {
+    pub(super) fn cluster(&mut self, key: &ClusterKey) -> Result<Option<&Arc<Cluster>>, MissingResource> {
         if !self.clusters.contains_key(key) {
             let name = key.to_string();
             let cluster = self.build_cluster(key, &name)?;
@@ -66,7 +66,7 @@ impl<'a> Upstreams<'a> {
         Ok(self.clusters.get(key).and_then(Option::as_ref))
     }
 
-    fn build_cluster(&self, key: &ClusterKey, name: &str) -> Result<Option<Arc<Cluster>>, Missing> {
+    fn build_cluster(&self, key: &ClusterKey, name: &str) -> Result<Option<Arc<Cluster>>, MissingResource> {
         let Some(body) = self.store.clusters.get(ResourceType::NativeCluster, name)? else {
             return Ok(None);
         };
@@ -91,7 +91,7 @@ impl<'a> Upstreams<'a> {
     }
 
     /// Records a cluster's endpoints as used. Rejected ones count as empty.
-    fn use_endpoints(&mut self, key: &EndpointsKey) -> Result<(), Missing> {
+    fn use_endpoints(&mut self, key: &EndpointsKey) -> Result<(), MissingResource> {
         if !self.endpoints.contains_key(key) {
             let name = names::endpoints(key);
             let received = self.store.endpoints.get(ResourceType::NativeEndpoints, &name)?;
@@ -108,7 +108,7 @@ impl<'a> Upstreams<'a> {
         &self,
         body: &UpstreamTlsBody,
         previous: Option<&Arc<UpstreamTls>>,
-    ) -> Result<Option<Arc<UpstreamTls>>, Missing> {
+    ) -> Result<Option<Arc<UpstreamTls>>, MissingResource> {
         let existing = previous.and_then(|tls| match &tls.trust {
             Trust::Given(set) => Some(set),
             Trust::System | Trust::Unchecked => None,
@@ -143,7 +143,7 @@ impl<'a> Upstreams<'a> {
         &self,
         body: &ClientsBody,
         previous: Option<&Arc<ClientValidation>>,
-    ) -> Result<Option<Arc<ClientValidation>>, Missing> {
+    ) -> Result<Option<Arc<ClientValidation>>, MissingResource> {
         let existing = previous.map(|clients| &clients.authorities);
         let authorities = match body.authorities.as_slice() {
             [] => Some(Arc::new(CaSet::empty())),
@@ -157,7 +157,7 @@ impl<'a> Upstreams<'a> {
         Ok(clients.map(|clients| reuse(previous, clients)))
     }
 
-    pub(super) fn certificate(&self, name: &str) -> Result<Option<Arc<Certificate>>, Missing> {
+    pub(super) fn certificate(&self, name: &str) -> Result<Option<Arc<Certificate>>, MissingResource> {
         Ok(match self.store.secrets.get(ResourceType::NativeSecret, name)? {
             Some(Secret::Certificate(certificate)) => Some(Arc::clone(certificate)),
             _ => None,
@@ -169,7 +169,7 @@ impl<'a> Upstreams<'a> {
         &self,
         names: &[Reference],
         previous: Option<&Arc<CaSet>>,
-    ) -> Result<Option<Arc<CaSet>>, Missing> {
+    ) -> Result<Option<Arc<CaSet>>, MissingResource> {
         let mut bundles: Vec<Arc<CaBundle>> = Vec::with_capacity(names.len());
         for name in names {
             if let Some(Secret::Authorities(bundle)) =

@@ -15,10 +15,10 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 type Slot = Option<(Cluster, Baseline)>;
 
 /// The lock that keeps other tests from using a cluster. It holds the shared cluster, if one is running.
-pub(crate) struct Exclusive(OwnedMutexGuard<Slot>);
+pub(crate) struct ClusterLock(OwnedMutexGuard<Slot>);
 
 /// Waits until no other test uses a cluster.
-pub(crate) async fn exclusive() -> Exclusive {
+pub(crate) async fn exclusive() -> ClusterLock {
     // Weak, because statics are never dropped, and the cluster's processes would outlive the tests.
     static SLOT: Mutex<Weak<Mutex<Slot>>> = Mutex::const_new(Weak::new());
     let slot = {
@@ -27,14 +27,14 @@ pub(crate) async fn exclusive() -> Exclusive {
         *weak = Arc::downgrade(&slot);
         slot
     };
-    Exclusive(slot.lock_owned().await)
+    ClusterLock(slot.lock_owned().await)
 }
 
 /// A cluster for the duration of one test.
 pub(crate) struct ClusterGuard {
     /// `None` if the test uses the shared cluster.
     dedicated: Option<Cluster>,
-    lock: Exclusive,
+    lock: ClusterLock,
 }
 
 impl ClusterGuard {

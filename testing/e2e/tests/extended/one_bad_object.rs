@@ -29,8 +29,8 @@ struct Fixture {
 #[test]
 fn a_bad_object_affects_only_itself() {
     let mut fixture = Fixture::start();
-    type Corrupt = fn(&mut Fixture);
-    let bad: [(&str, Corrupt); 7] = [
+    type ApplyFault = fn(&mut Fixture);
+    let bad: [(&str, ApplyFault); 7] = [
         ("a Secret whose key belongs to another certificate", Fixture::secret_with_mismatched_key),
         ("a regular expression that does not compile", Fixture::broken_regex),
         ("a filter of an unknown kind", Fixture::unknown_filter),

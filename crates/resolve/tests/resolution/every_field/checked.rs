@@ -24,7 +24,7 @@ pub(super) struct Checker {
     controller: &'static str,
     admission: Rc<Admission>,
     /// Cached results, by spec.
-    known: RefCell<BTreeMap<String, Option<Rc<Checked>>>>,
+    known: RefCell<BTreeMap<String, Option<Rc<CheckedSpec>>>>,
 }
 
 /// Admitted EnvoyProxies by spec, shared by all engines.
@@ -41,7 +41,7 @@ impl Admission {
 }
 
 /// A spec and its diagnostics, each as a code and a path below `spec`.
-pub(super) struct Checked {
+pub(super) struct CheckedSpec {
     pub(super) spec: Value,
     pub(super) diagnostics: Vec<(String, String)>,
 }
@@ -56,12 +56,12 @@ impl Checker {
     }
 
     /// `None` if admission rejects it.
-    pub(super) fn check(&self, spec: &Value) -> Option<Rc<Checked>> {
+    pub(super) fn check(&self, spec: &Value) -> Option<Rc<CheckedSpec>> {
         let known = &mut self.known.borrow_mut();
         known.entry(spec.to_string()).or_insert_with(|| self.resolved(spec).map(Rc::new)).clone()
     }
 
-    fn resolved(&self, spec: &Value) -> Option<Checked> {
+    fn resolved(&self, spec: &Value) -> Option<CheckedSpec> {
         let proxy = self.admission.object(spec)?;
         let parameters = json!({"group": "gateway.envoyproxy.io", "kind": "EnvoyProxy", "namespace": "default", "name": "p"});
         let others = [
@@ -78,11 +78,11 @@ impl Checker {
             let path = output.path.to_string();
             (output.rule.code.to_owned(), path.strip_prefix("spec.").unwrap_or(&path).to_owned())
         });
-        Some(Checked { spec: spec.clone(), diagnostics: diagnostics.collect() })
+        Some(CheckedSpec { spec: spec.clone(), diagnostics: diagnostics.collect() })
     }
 
     /// The diagnostics of the smallest admissible part of a spec that has the field. `None` if the spec lacks it.
-    pub(super) fn check_field(&self, spec: &Value, field: &str) -> Option<Rc<Checked>> {
+    pub(super) fn check_field(&self, spec: &Value, field: &str) -> Option<Rc<CheckedSpec>> {
         if concrete_paths(spec, field).is_empty() {
             return None;
         }
@@ -107,7 +107,7 @@ fn pruned(spec: &Value, path_parts: &[&str]) -> Option<Value> {
     Some(kept)
 }
 
-impl Checked {
+impl CheckedSpec {
     /// Whether it is invalid, so that none of it takes effect.
     pub(super) fn is_refused(&self) -> bool {
         self.diagnostics.iter().any(|(code, _)| REFUSED.contains(&code.as_str()))

@@ -30,17 +30,17 @@ const BACKEND_VERSIONS: [Version; 2] = [Version::HTTP_11, Version::HTTP_2];
 
 /// A request as a backend received it.
 #[derive(Debug, Default)]
-struct Received {
+struct ReceivedRequest {
     target: Vec<u8>,
     host: Option<String>,
     content_length: Option<String>,
 }
 
-fn serve_http1(mut stream: &TcpStream, received: &Sender<Received>) {
+fn serve_http1(mut stream: &TcpStream, received: &Sender<ReceivedRequest>) {
     let mut lines = BufReader::new(stream).split(b'\n').map_while(Result::ok);
     while let Some(request_line) = lines.next() {
         let target = request_line.split(|byte| *byte == b' ').nth(1).unwrap_or_default().to_vec();
-        let mut request = Received { target, ..Received::default() };
+        let mut request = ReceivedRequest { target, ..ReceivedRequest::default() };
         for line in lines.by_ref().take_while(|line| line != b"\r") {
             match String::from_utf8_lossy(&line).to_lowercase().split_once(':') {
                 Some(("host", value)) => request.host = Some(value.trim().to_owned()),
@@ -53,14 +53,14 @@ fn serve_http1(mut stream: &TcpStream, received: &Sender<Received>) {
     }
 }
 
-fn serve_http2(stream: TcpStream, received: &Sender<Received>) {
+fn serve_http2(stream: TcpStream, received: &Sender<ReceivedRequest>) {
     stream.set_nonblocking(true).unwrap();
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
         let stream = tokio::net::TcpStream::from_std(stream).unwrap();
         let Ok(mut connection) = h2::server::handshake(stream).await else { return };
         while let Some(Ok((request, mut respond))) = connection.accept().await {
             let length = request.headers().get("content-length");
-            let _ = received.send(Received {
+            let _ = received.send(ReceivedRequest {
                 target: request.uri().path_and_query().unwrap().as_str().into(),
                 host: request.uri().host().map(str::to_owned),
                 content_length: length.map(|length| length.to_str().unwrap().to_owned()),
@@ -75,7 +75,7 @@ struct Fixture {
     port: u16,
     quic_port: u16,
     ca: TestCa,
-    received: Receiver<Received>,
+    received: Receiver<ReceivedRequest>,
     _engines: [Portcullis; 2],
     _directory: TempDir,
 }
@@ -116,7 +116,7 @@ impl Fixture {
         client: Version,
         backend: Version,
         request: RawRequest<'_>,
-    ) -> Option<Received> {
+    ) -> Option<ReceivedRequest> {
         let backend = format!("{backend:?}");
         let headers = [request.headers, &[("x-backend", backend.as_str())]].concat();
         let request = RawRequest { headers: &headers, ..request };

@@ -26,7 +26,7 @@ const SAMPLE: u64 = 2 * GUARDS.len() as u64;
 
 /// A Portcullis process that watches a directory. A redirect on its Gateway `web` names the version of the files
 /// that is served.
-pub(crate) struct Running {
+pub(crate) struct RunningGateway {
     /// The certificates and the backend of all scenarios.
     pub(crate) site: SharedFixture,
     folder: TempDir,
@@ -36,15 +36,15 @@ pub(crate) struct Running {
     _process: Portcullis,
 }
 
-impl Running {
-    pub(crate) fn start(envoy: Option<&Path>) -> Running {
+impl RunningGateway {
+    pub(crate) fn start(envoy: Option<&Path>) -> RunningGateway {
         let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
         std::fs::write(folder.path().join("all.yaml"), manifests::http(port)).unwrap();
         let envoy = envoy.into_iter().flat_map(|envoy| ["--envoy", envoy.to_str().unwrap()]);
         let process = Portcullis::run(folder.path(), ["--workers", "1"].into_iter().chain(envoy));
         let marker =
             Probe { port, is_tls: false, host: "marker.test", path: "/", needs_backend_tls13: false };
-        Running { site: SharedFixture::new(), folder, marker, version: 0, _process: process }
+        RunningGateway { site: SharedFixture::new(), folder, marker, version: 0, _process: process }
     }
 
     /// Replaces the configuration, and waits until its routes are served.
@@ -62,7 +62,7 @@ impl Running {
         wait_for("the reload", is_served);
     }
 
-    /// Writes another file, which [`Running::serve`] leaves alone.
+    /// Writes another file, which [`RunningGateway::serve`] leaves alone.
     pub(crate) fn write(&self, name: &str, text: &str) {
         files::replace(&self.folder.path().join(name), text);
     }
@@ -122,7 +122,7 @@ fn exchange<S: io::Read + io::Write>(
 /// Half of the corruptions are new objects, half are edits of valid ones. The backend is plaintext, so minimum
 /// backend TLS versions are left to the model test and to `backend_tls_offered`.
 fn sample(envoy: Option<&Path>) {
-    let mut running = Running::start(envoy);
+    let mut running = RunningGateway::start(envoy);
     for seed in 0..SAMPLE {
         let scenario = Scenario::random(&running.site, seed, [ports::free(), ports::free()]);
         let is_unobservable = matches!(scenario.guard, Guard::Policy(feature) if !feature.can_be_probed());

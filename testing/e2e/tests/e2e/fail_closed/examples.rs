@@ -5,7 +5,7 @@ use std::path::Path;
 use portcullis_e2e::{Backend, manifests, ports, program};
 use portcullis_testkit::wait_for;
 
-use crate::fail_closed::engines::Running;
+use crate::fail_closed::engines::RunningGateway;
 use crate::fail_closed::world::Probe;
 
 const ROUTE: &str = "---
@@ -59,7 +59,7 @@ fn mistakes() -> [(&'static str, String, &'static str); 7] {
 
 /// Adds and removes each mistake: its path must get 500 rather than reach the open route, which keeps working.
 fn added_by_a_reload(envoy: Option<&Path>) {
-    let (mut running, backend, port) = (Running::start(envoy), Backend::named("app"), ports::free());
+    let (mut running, backend, port) = (RunningGateway::start(envoy), Backend::named("app"), ports::free());
     running.serve(&site(port, &backend));
     let status = |path| {
         let probe = Probe { port, is_tls: false, host: "a.test", path, needs_backend_tls13: false };

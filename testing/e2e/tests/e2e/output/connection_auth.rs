@@ -20,7 +20,7 @@ const CREDENTIALS: [&[u8]; 5] = [
 ];
 
 /// A request as a backend received it.
-struct Received {
+struct ReceivedRequest {
     connection: usize,
     /// The values of `Authorization` and `Proxy-Authorization`.
     credentials: Vec<String>,
@@ -28,7 +28,7 @@ struct Received {
 
 /// Responds with the number of the connection, reports each request before that, and ignores `Connection: close`. It lives as
 /// long as the test's process.
-fn numbering_backend() -> (u16, Receiver<Received>) {
+fn numbering_backend() -> (u16, Receiver<ReceivedRequest>) {
     let listener = TcpListener::bind(local(0)).unwrap();
     let port = listener.local_addr().unwrap().port();
     let (sender, received) = mpsc::channel();
@@ -41,14 +41,15 @@ fn numbering_backend() -> (u16, Receiver<Received>) {
     (port, received)
 }
 
-fn serve(mut stream: &TcpStream, connection: usize, sender: &Sender<Received>) {
+fn serve(mut stream: &TcpStream, connection: usize, sender: &Sender<ReceivedRequest>) {
     let mut credentials = Vec::new();
     for line in BufReader::new(stream).split(b'\n').map_while(Result::ok) {
         let line = String::from_utf8_lossy(&line).to_lowercase();
         if let Some((_, value)) = line.split_once("authorization:") {
             credentials.push(value.trim().to_owned());
         } else if line == "\r" {
-            let _ = sender.send(Received { connection, credentials: std::mem::take(&mut credentials) });
+            let _ =
+                sender.send(ReceivedRequest { connection, credentials: std::mem::take(&mut credentials) });
             let response = format!("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n{connection:04}");
             let _ = stream.write_all(response.as_bytes());
         }
@@ -103,7 +104,7 @@ fn envoy_keeps_an_authenticated_connection_for_its_client() {
 fn with_service(
     engine: &[&str],
     manifests: impl Fn(u16) -> String,
-    test: impl Fn(&dyn Fn(&[u8]) -> Received),
+    test: impl Fn(&dyn Fn(&[u8]) -> ReceivedRequest),
 ) {
     let (port, file) = (ports::free(), tempfile::NamedTempFile::with_suffix(".yaml").unwrap());
     let (service, received) = numbering_backend();
@@ -161,7 +162,7 @@ fn check_external_auth(engine: &[&str]) {
     }
 }
 
-fn has_connection_auth(request: &Received) -> bool {
+fn has_connection_auth(request: &ReceivedRequest) -> bool {
     request.credentials.iter().any(|value| value.contains("ntlm ") || value.contains("negotiate "))
 }
 
