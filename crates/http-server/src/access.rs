@@ -2,6 +2,8 @@
 //!
 //! Fleets expose the admin port for probes, so the peer must be local. A browser on this machine is a local peer for
 //! any site that it shows, so the Host must be local too: a site can point its own name at 127.0.0.1 (DNS rebinding).
+//! A proxy on this machine is a local peer for all of its clients, so the request must not be forwarded: a route may lead to
+//! the admin address, say for `/metrics`.
 
 use std::net::IpAddr;
 
@@ -15,7 +17,8 @@ use crate::{Request, Response, response};
 /// Who is admitted besides loopback peers with a local Host. The default is nobody.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AdminAccess {
-    /// Further peers. If there are any, every IP address is accepted as the Host, since an address cannot be rebound.
+    /// Further peers. If there are any, forwarded requests are accepted, and so is every IP address as the Host, since an
+    /// address cannot be rebound.
     pub networks: Vec<IpNet>,
     /// Further names for the Host header, without a port.
     pub hosts: Vec<String>,
@@ -30,6 +33,9 @@ pub enum AccessDenied {
     /// The Host is missing, or neither local nor allowed.
     #[error("the Host is not local: use localhost, or allow the name with --admin-allow-host")]
     Host,
+    /// A proxy sent the request for a client, and only local clients are allowed.
+    #[error("forwarded requests need --admin-allow-from")]
+    Forwarded,
     /// A browser sent the request for a page of another origin.
     #[error("cross-origin requests are not allowed")]
     CrossOrigin,
@@ -44,17 +50,22 @@ impl AccessDenied {
 }
 
 impl AdminAccess {
-    /// Checks a request's peer and Host.
+    /// Checks a request's peer, its Host, and whether it has `X-Forwarded-For`.
     ///
     /// # Errors
-    /// If either is neither local nor allowed.
+    /// If it is neither local nor allowed.
     pub fn check(&self, request: &Request) -> Result<(), AccessDenied> {
         let peer = request.remote.ip().to_canonical();
         if !peer.is_loopback() && !self.networks.iter().any(|network| network.contains(&peer)) {
             return Err(AccessDenied::Peer(peer));
         }
-        let is_allowed = authority(&request.head).is_some_and(|authority| self.allows_host(authority.host()));
-        if is_allowed { Ok(()) } else { Err(AccessDenied::Host) }
+        if !authority(&request.head).is_some_and(|authority| self.allows_host(authority.host())) {
+            return Err(AccessDenied::Host);
+        }
+        if self.networks.is_empty() && request.head.headers.contains_key("x-forwarded-for") {
+            return Err(AccessDenied::Forwarded);
+        }
+        Ok(())
     }
 
     fn allows_host(&self, host: &str) -> bool {

@@ -63,6 +63,24 @@ pub struct Config {
     pub accept_backoff: Duration,
 }
 
+impl Config {
+    /// For an admin endpoint: one HTTP/1 request per connection, within 10 seconds, with a head of at most 8 KiB and 64 fields.
+    #[must_use]
+    pub const fn admin(accept_backoff: Duration) -> Config {
+        const TIMEOUT: Duration = Duration::from_secs(10);
+        Config {
+            max_head_bytes: 8 * 1024,
+            max_headers: 64,
+            buffered_body_bytes: None,
+            idle_timeout: TIMEOUT,
+            max_connection_duration: Some(TIMEOUT),
+            keep_alive: false,
+            http2: false,
+            accept_backoff,
+        }
+    }
+}
+
 /// Accepts and serves connections until `shutdown` completes; open connections then run to their end.
 ///
 /// Dropping the future closes all connections instead.

@@ -78,6 +78,41 @@ fn pipelined_requests_get_responses_in_order() {
     assert_eq!(response.matches("onnection: close").count(), 1);
 }
 
+/// Responds with `private` to the requests that it admits.
+impl Handler for AdminAccess {
+    async fn handle(&self, request: Request) -> Response {
+        self.check(&request)
+            .map_or_else(|denied| denied.response(), |()| response(200, "text/plain", "private"))
+    }
+}
+
+#[test]
+fn a_forwarded_request_is_admitted_only_if_other_peers_are() {
+    let closed = AdminAccess::default();
+    let named = AdminAccess { hosts: vec!["ui.test".into()], ..closed.clone() };
+    let open = AdminAccess { networks: vec!["10.0.0.0/8".parse().unwrap()], ..closed.clone() };
+    let (admitted, refused) = (("200", "private"), ("403", "forwarded requests need --admin-allow-from\n"));
+    for (access, header, expected) in [
+        (&closed, "Accept: */*", admitted),
+        (&closed, "X-Forwarded-For: 192.0.2.1", refused),
+        (&closed, "x-forwarded-for: 127.0.0.1", refused),
+        (&closed, "X-Forwarded-For:", refused),
+        (&named, "X-Forwarded-For: 192.0.2.1", refused),
+        (&open, "X-Forwarded-For: 10.0.0.1", admitted),
+    ] {
+        let response = run(async {
+            let (listener, address) = bind().await;
+            tokio::spawn(serve(listener, Config::admin(Duration::ZERO), access.clone(), pending::<()>()));
+            let mut stream = TcpStream::connect(address).await.unwrap();
+            let request = format!("GET /ui/ HTTP/1.1\r\nHost: localhost\r\n{header}\r\n\r\n");
+            stream.write_all(request.as_bytes()).await.unwrap();
+            read_to_end(stream).await
+        });
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
+        assert_eq!((head.split(' ').nth(1).unwrap(), body), expected, "{header} with {access:?}");
+    }
+}
+
 #[test]
 fn a_long_body_is_counted_but_truncated() {
     let length = BUFFERED + 10;

@@ -8,7 +8,6 @@ mod tap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use http::header::CONTENT_ENCODING;
 use http::request::Parts;
@@ -26,13 +25,6 @@ use crate::listen::dual_stack::{bind_dual_stack, with_ipv4_fallback};
 use crate::proxy::StartError;
 use crate::shared::{Phase, ProxyState};
 use crate::telemetry::{endpoints, metrics};
-
-/// How long a connection may last, unless it is a tap. It carries one request.
-const TIMEOUT: Duration = Duration::from_secs(10);
-/// The largest request head, in bytes.
-const MAX_HEAD_BYTES: usize = 8 * 1024;
-/// The most header fields in a request.
-const MAX_HEADERS: usize = 64;
 
 /// The bound admin address.
 pub(crate) struct AdminSocket {
@@ -71,16 +63,7 @@ pub(crate) async fn serve(socket: AdminSocket, shared: Arc<ProxyState>, closing:
         Ok(listener) => listener,
         Err(error) => return tracing::error!(%error, "cannot serve the admin endpoint"),
     };
-    let config = Config {
-        max_head_bytes: MAX_HEAD_BYTES,
-        max_headers: MAX_HEADERS,
-        buffered_body_bytes: None,
-        idle_timeout: TIMEOUT,
-        max_connection_duration: Some(TIMEOUT),
-        keep_alive: false,
-        http2: false,
-        accept_backoff: shared.options.limits.accept_pause,
-    };
+    let config = Config::admin(shared.options.limits.accept_pause);
     portcullis_http_server::serve(listener, config, AdminHandler(shared), closing).await;
 }
 

@@ -4,7 +4,6 @@
 //! peer can reach the port to forge the header, and the rule admits those anyway.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::time::Duration;
 
 use http::Method;
 use portcullis_fleet::bootstrap::PEER_HEADER;
@@ -14,13 +13,6 @@ use tokio::net::TcpListener;
 
 use super::{PageHandler, TEXT};
 use crate::FatalError;
-
-/// How long a connection may last. It carries one request.
-const TIMEOUT: Duration = Duration::from_secs(10);
-/// The largest request head, in bytes.
-const MAX_HEAD_BYTES: usize = 8 * 1024;
-/// The most header fields in a request.
-const MAX_HEADERS: usize = 64;
 
 const NO_TAP: &str =
     "tap needs the native engine, and this gateway runs Envoy; see its access logs instead\n";
@@ -49,16 +41,7 @@ impl ForwardedPort {
 
     /// Serves in the background, for the life of the runtime.
     pub(crate) fn serve(self, access: AdminAccess, pages: PageHandler) {
-        let config = Config {
-            max_head_bytes: MAX_HEAD_BYTES,
-            max_headers: MAX_HEADERS,
-            buffered_body_bytes: None,
-            idle_timeout: TIMEOUT,
-            max_connection_duration: Some(TIMEOUT),
-            keep_alive: false,
-            http2: false,
-            accept_backoff: Limits::default().accept_pause,
-        };
+        let config = Config::admin(Limits::default().accept_pause);
         let handler = ForwardedHandler { access, pages };
         tokio::spawn(portcullis_http_server::serve(
             self.listener,
@@ -82,10 +65,6 @@ impl Handler for ForwardedHandler {
         if let Err(denied) = self.access.check(&request) {
             return denied.response();
         }
-        // A route may lead to the admin address, say for `/metrics`. Its clients must not count as local.
-        if self.access.networks.is_empty() && request.head.headers.contains_key("x-forwarded-for") {
-            return response(403, TEXT, "forwarded requests need --admin-allow-from\n");
-        }
         match (&request.head.method, request.head.uri.path()) {
             (&Method::GET | &Method::HEAD, "/tap") => response(501, TEXT, NO_TAP),
             (&Method::GET | &Method::HEAD, _) => self.pages.handle(request).await,
@@ -101,17 +80,6 @@ mod tests {
     use tokio::sync::Semaphore;
 
     use super::*;
-
-    #[tokio::test]
-    async fn a_request_through_a_route_is_not_local() {
-        let render = Arc::new(|_: &str, _: &str| response(200, TEXT, ""));
-        let pages = PageHandler { render, turn: Arc::new(Semaphore::new(1)) };
-        let handler = ForwardedHandler { access: AdminAccess::default(), pages };
-        let builder =
-            http::Request::get("/ui/").header("host", "localhost").header(PEER_HEADER, "127.0.0.1:1");
-        let forwarded = builder.header("x-forwarded-for", "192.0.2.1");
-        assert_eq!(handler.handle(from_envoy(forwarded)).await.status(), 403);
-    }
 
     fn from_envoy(builder: http::request::Builder) -> Request {
         let (head, ()) = builder.body(()).unwrap().into_parts();
