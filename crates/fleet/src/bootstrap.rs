@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Map, Value, json};
 
 pub(crate) use dashboard::forward_dashboard;
-pub(crate) use metrics_listener::set_listener_address;
+pub(crate) use metrics_listener::{LISTENER as METRICS_LISTENER, set_listener_address};
 
 pub use crate::deprecated::bootstrap::*;
 pub use dashboard::PEER_HEADER;

@@ -25,12 +25,9 @@ pub(crate) fn forward_dashboard(bootstrap: &mut Value, address: SocketAddr) {
 fn add_routes(bootstrap: &mut Value) -> Option<()> {
     let listeners = bootstrap.pointer_mut("/static_resources/listeners")?.as_array_mut()?;
     let listener = listeners.iter_mut().find(|listener| is_metrics_listener(listener))?;
-    let manager = listener.pointer_mut("/filter_chains/0/filters/0/typed_config")?;
-    let routes = manager.pointer_mut("/route_config/virtual_hosts/0/routes")?.as_array_mut()?;
+    let routes = "/filter_chains/0/filters/0/typed_config/route_config/virtual_hosts/0/routes";
+    let routes = listener.pointer_mut(routes)?.as_array_mut()?;
     routes.extend([json!({ "path_separated_prefix": "/ui" }), json!({ "path": "/tap" })].iter().map(route));
-    // As on the native admin endpoint. A browser's idle connections would hold up a drain.
-    let options = manager.as_object_mut()?.entry("common_http_protocol_options");
-    options.or_insert(json!({ "max_requests_per_connection": 1 }));
     Some(())
 }
 

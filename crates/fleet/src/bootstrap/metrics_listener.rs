@@ -11,7 +11,7 @@ use super::{Bootstrap, Metrics};
 const ADMIN: &str = "portcullis_admin";
 
 /// The name of the metrics and health listener.
-const LISTENER: &str = "portcullis_observed";
+pub(crate) const LISTENER: &str = "portcullis_observed";
 
 /// The path of the metrics.
 const METRICS: &str = "/metrics";

@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::ShutdownTimeouts;
 use super::error::HostError;
+use crate::bootstrap::METRICS_LISTENER;
 use crate::limits;
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -80,7 +81,7 @@ impl Admin {
         }
     }
 
-    /// Fails Envoy's health checks and drains its listeners. Returns once it has no downstream connections, the
+    /// Fails Envoy's health checks and drains its listeners. Returns once no connection carries traffic, the
     /// timeout expires, or it stops responding.
     pub async fn drain(&self, timeouts: ShutdownTimeouts) {
         let wait = async {
@@ -106,11 +107,43 @@ impl Admin {
         matches!(self.get("/ready").await, Ok((StatusCode::OK, _)))
     }
 
-    /// The number of active downstream connections.
+    /// The number of downstream connections, without those of the metrics listener: scrapers and browsers keep theirs open.
     pub(crate) async fn connections(&self) -> Result<u64, HostError> {
-        let (_, body) = self.get("/stats?filter=^listener%5C..*downstream_cx_active$").await?;
-        let text = String::from_utf8_lossy(&body);
-        let counts = text.lines().filter(|line| !line.starts_with("listener.admin."));
-        Ok(counts.filter_map(|line| line.rsplit_once(": ")?.1.parse::<u64>().ok()).sum())
+        let (_, listeners) = self.get("/listeners").await?;
+        let (_, stats) = self.get("/stats?filter=^listener%5C..*downstream_cx_active$").await?;
+        Ok(count_connections(&String::from_utf8_lossy(&listeners), &String::from_utf8_lossy(&stats)))
+    }
+}
+
+/// `listeners` has lines of `NAME::ADDRESS`. A listener's statistics are named after its address, with `_` for `:`, and each
+/// worker repeats its share.
+fn count_connections(listeners: &str, stats: &str) -> u64 {
+    let address = listeners.lines().find_map(|line| line.strip_prefix(METRICS_LISTENER)?.strip_prefix("::"));
+    let metrics = address.map(|address| format!("listener.{}.", address.replace(':', "_")));
+    let counts = stats.lines().filter(|line| {
+        let is_metrics = metrics.as_ref().is_some_and(|prefix| line.starts_with(prefix));
+        !is_metrics && !line.starts_with("listener.admin.") && !line.contains(".worker_")
+    });
+    counts.filter_map(|line| line.rsplit_once(": ")?.1.parse::<u64>().ok()).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_connections_that_carry_traffic_are_counted() {
+        let stats = "listener.127.0.0.1_9975.downstream_cx_active: 1\n\
+                     listener.[__]_997.downstream_cx_active: 2\n\
+                     listener.[__]_9975.downstream_cx_active: 4\n\
+                     listener.[__]_9975.worker_0.downstream_cx_active: 4\n\
+                     listener.admin.downstream_cx_active: 8\n";
+        for (listeners, count) in [
+            ("web::[::]:997\nportcullis_observed::127.0.0.1:9975\n", 6),
+            ("portcullis_observed::[::]:997\n", 5),
+            ("web::[::]:997\n", 7),
+        ] {
+            assert_eq!(count_connections(listeners, stats), count, "{listeners}");
+        }
     }
 }
