@@ -10,6 +10,8 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
+use crate::namespaces;
+
 /// Chromium reads commands from descriptor 3 and responds on 4.
 const WITH_PIPES: &str = r#"exec chromium --remote-debugging-pipe "$@" 3<&0 4>&1 </dev/null >/dev/null"#;
 
@@ -27,6 +29,8 @@ pub struct Browser {
     last_id: u64,
     /// The DevTools session of the tab.
     session: Option<Value>,
+    /// Why resources have failed to load since the last [`Self::navigate`]. The page itself is not told.
+    load_errors: Vec<String>,
     _profile: TempDir,
 }
 
@@ -41,6 +45,20 @@ impl Browser {
         assert!(env::var("CI").as_deref() != Ok("true"), "chromium is not installed");
         eprintln!("skipped: chromium is not installed");
         false
+    }
+
+    /// Runs the calling test again in a network namespace of its own, if there can be one. `true` if it has passed there, and
+    /// the caller should return.
+    ///
+    /// Whenever an interface gains or loses an address, as when a container or a test cluster starts, Chromium fails the requests
+    /// that are connecting with `ERR_NETWORK_CHANGED`, even on loopback.
+    #[must_use]
+    pub fn ran_isolated() -> bool {
+        let can_isolate = !namespaces::is_inside() && namespaces::are_available();
+        if can_isolate {
+            namespaces::rerun_test("true");
+        }
+        can_isolate
     }
 
     /// Starts a browser that resolves only the names in `resolver_rules`, such as `MAP *.test 127.0.0.1`, and trusts the
@@ -71,7 +89,14 @@ impl Browser {
             .spawn()
             .unwrap();
         let messages = BufReader::new(process.stdout.take().unwrap());
-        let mut browser = Browser { process, messages, last_id: 0, session: None, _profile: profile };
+        let mut browser = Browser {
+            process,
+            messages,
+            last_id: 0,
+            session: None,
+            load_errors: Vec::new(),
+            _profile: profile,
+        };
         let tab = browser.call("Target.createTarget", &json!({"url": "about:blank"})).unwrap();
         let attach = json!({"targetId": tab["targetId"], "flatten": true});
         browser.session = Some(browser.call("Target.attachToTarget", &attach).unwrap()["sessionId"].take());
@@ -80,6 +105,7 @@ impl Browser {
 
     /// Loads a URL, and returns once the response at the end of its redirects has begun.
     pub fn navigate(&mut self, url: &str) {
+        self.load_errors.clear();
         let result = self.call("Page.navigate", &json!({"url": url})).unwrap();
         assert_eq!(result["errorText"], Value::Null, "cannot load {url}");
     }
@@ -125,12 +151,18 @@ impl Browser {
     /// Makes later pages record what [`Self::page_errors`] returns.
     pub fn record_page_errors(&mut self) {
         self.call("Page.enable", &json!({})).unwrap();
+        self.call("Log.enable", &json!({})).unwrap();
         self.call("Page.addScriptToEvaluateOnNewDocument", &json!({"source": RECORD_ERRORS})).unwrap();
     }
 
-    /// The current page's violations of its Content-Security-Policy, uncaught exceptions and missing resources.
+    /// The current page's violations of its Content-Security-Policy, uncaught exceptions and missing resources, the last
+    /// followed by the reasons that the browser gives.
     pub fn page_errors(&mut self) -> Vec<String> {
-        serde_json::from_value(self.evaluate("pageErrors").unwrap()).unwrap()
+        let mut errors: Vec<String> = serde_json::from_value(self.evaluate("pageErrors").unwrap()).unwrap();
+        if errors.iter().any(|error| error.starts_with("cannot load")) {
+            errors.extend_from_slice(&self.load_errors);
+        }
+        errors
     }
 
     /// Sets the size of the viewport in CSS pixels, and the preferred colour scheme: `light` or `dark`.
@@ -179,6 +211,11 @@ impl Browser {
             self.messages.read_until(0, &mut bytes).unwrap();
             assert_eq!(bytes.pop(), Some(0), "Chromium has exited");
             let mut message: Value = serde_json::from_slice(&bytes).unwrap();
+            let entry = &message["params"]["entry"];
+            if message["method"] == "Log.entryAdded" && entry["source"] == "network" {
+                let [url, text] = ["url", "text"].map(|field| entry[field].as_str().unwrap_or_default());
+                self.load_errors.push(format!("{url}: {text}"));
+            }
             if message["id"] == self.last_id {
                 return message.get_mut("result").map(Value::take).ok_or(message);
             }

@@ -23,6 +23,7 @@ mod engines;
 pub mod files;
 pub mod http;
 pub mod manifests;
+pub mod namespaces;
 pub mod program;
 pub mod transcript;
 pub mod translated;

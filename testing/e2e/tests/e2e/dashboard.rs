@@ -1,6 +1,6 @@
 //! The dashboard, driven in Chromium. Every page that a test opens must be free of CSP violations and script errors.
 
-use portcullis_e2e::{DashboardSession, Engine, Engines, echo, http, manifests, ports};
+use portcullis_e2e::{Browser, DashboardSession, Engine, Engines, echo, http, manifests, ports};
 use portcullis_testkit::{CertificateBuilder, wait_for};
 use serde_json::json;
 
@@ -41,6 +41,9 @@ fn send(engines: &Engines, path: &str) -> u16 {
 
 #[test]
 fn three_incidents_are_on_the_first_page_and_lead_to_their_details() {
+    if Browser::ran_isolated() {
+        return;
+    }
     let engines = incidents(&[Engine::Native], "").unwrap();
     let Some(mut session) = DashboardSession::start(&engines, Engine::Native) else { return };
     assert_eq!(send(&engines, "/shop"), 503);
@@ -121,6 +124,9 @@ fn explain_by_keyboard(session: &mut DashboardSession, port: u16) {
 
 #[test]
 fn hostile_text_stays_text_on_every_page_at_any_width() {
+    if Browser::ran_isolated() {
+        return;
+    }
     let (text, long) = (json!(HOSTILE), "x".repeat(200));
     let pattern = json!(format!("/{}", HOSTILE.replace("(1)", "")));
     let rule = format!(
@@ -174,13 +180,33 @@ fn hostile_text_stays_text_on_every_page_at_any_width() {
     session.evaluate("document.querySelector('#tap-toggle').click()");
     session.expect("#tap-state, #tap-toggle", &["Resume", "Paused."]);
 
-    // The policy is enforced, and a violation would have been noticed.
+    check_that_errors_are_noticed(&mut session, &engines);
+}
+
+/// The policy is enforced, and a violation is noticed. So is a resource that does not load, with the browser's reason.
+fn check_that_errors_are_noticed(session: &mut DashboardSession, engines: &Engines) {
     session.evaluate("document.body.setAttribute('style', 'color: red')");
     wait_for("the violation", || session.browser.page_errors() == ["CSP: style-src-attr"]);
+
+    session.open("/ui/");
+    session.evaluate(
+        "new Promise((failed) => Object.assign(document.images[0], {onerror: () => failed(), src: 'none'}))",
+    );
+    let url = format!("http://localhost:{}/ui/none", engines.process(Engine::Native).admin.port());
+    let reason =
+        format!("{url}: Failed to load resource: the server responded with a status of 404 (Not Found)");
+    assert_eq!(
+        session.browser.page_errors(),
+        [r#"cannot load <img src="none" alt="" width="22" height="22">"#, &reason]
+    );
 }
 
 #[test]
 fn with_envoy_the_pages_say_that_they_have_no_traffic() {
+    // Envoy is downloaded while there is a network.
+    if portcullis_envoy::for_test().is_none() || Browser::ran_isolated() {
+        return;
+    }
     let Some(engines) = incidents(&[Engine::Envoy], "") else { return };
     let Some(mut session) = DashboardSession::start(&engines, Engine::Envoy) else { return };
     session.open("/ui/route?id=HTTPRoute/default/cart");

@@ -1,9 +1,12 @@
 //! The dashboard of 5,000 routes, driven in Chromium.
 
-use portcullis_e2e::{DashboardSession, Engine, Engines, echo, http, manifests};
+use portcullis_e2e::{Browser, DashboardSession, Engine, Engines, echo, http, manifests};
 
 #[test]
 fn five_thousand_routes_are_paged_and_found_by_keyboard() {
+    if Browser::ran_isolated() {
+        return;
+    }
     let routes: String = (0..4_999).map(|index| manifests::route(&format!("r{index:04}"), "")).collect();
     let rest = routes + &echo::service("app") + &manifests::route("z", "").replace("name: app", "name: gone");
     let engines = Engines::start_each(

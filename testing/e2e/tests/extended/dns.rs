@@ -4,17 +4,14 @@
 use std::io::Read;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
-use portcullis_e2e::{Portcullis, http, manifests, program};
+use portcullis_e2e::{Portcullis, http, manifests, namespaces};
 use portcullis_testkit::dns::{DnsServer, Fault};
 use portcullis_testkit::wait_for;
 use tempfile::TempDir;
 
-/// Set for the test process inside the namespaces.
-const INSIDE: &str = "PORTCULLIS_TEST_NAMESPACE";
 const RESOLV_CONF: &str =
     "nameserver 127.0.0.1\nsearch default.svc.cluster.test cluster.test\noptions ndots:5\n";
 /// The port of all backends.
@@ -27,15 +24,10 @@ const PROMPT_LIMIT: Duration = Duration::from_secs(3);
 /// In the outer test process, runs the calling test again in new namespaces and returns `None`. Inside the
 /// namespaces, starts and returns the DNS server.
 fn isolate() -> Option<DnsServer> {
-    if env::var_os(INSIDE).is_some() {
+    if namespaces::is_inside() {
         return Some(DnsServer::start((Ipv4Addr::LOCALHOST, 53).into(), 1));
     }
-    let unshare = || {
-        let mut command = Command::new("unshare");
-        command.args(["--map-root-user", "--net", "--mount"]);
-        command
-    };
-    if !unshare().args(["ip", "link", "set", "lo", "up"]).status().is_ok_and(|status| status.success()) {
+    if !namespaces::are_available() {
         assert!(env::var("CI").as_deref() != Ok("true"), "no namespaces, or no iproute2");
         eprintln!("skipped: no namespaces, or no iproute2");
         return None;
@@ -43,13 +35,7 @@ fn isolate() -> Option<DnsServer> {
     drop(portcullis_envoy::for_test()); // downloads it while there is a network
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, RESOLV_CONF).unwrap();
-    let mut command = unshare();
-    command.args(["sh", "-ec", r#"ip link set lo up; mount --bind "$0" /etc/resolv.conf; exec "$@""#]);
-    command.arg(file.path()).arg(env::current_exe().unwrap());
-    command.args(["--exact", thread::current().name().unwrap(), "--nocapture"]);
-    let output = command.env(INSIDE, "1").env("PORTCULLIS_PROGRAM", program::binary()).output().unwrap();
-    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
-    assert!(stdout.contains("test result: ok. 1 passed"), "{stdout}\n{stderr}");
+    namespaces::rerun_test(&format!("mount --bind '{}' /etc/resolv.conf", file.path().display()));
     None
 }
 
