@@ -98,7 +98,7 @@ fn start(fixture: &mut Fixture, name: &str, port: u16, proxy: &str, arguments: &
 }
 
 /// The response of an admin endpoint; empty if it does not listen yet.
-async fn admin_get(admin: SocketAddrV4, path: &str) -> String {
+pub(crate) async fn admin_get(admin: SocketAddrV4, path: &str) -> String {
     let mut response = String::new();
     if let Ok(mut stream) = TcpStream::connect(admin).await {
         stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: admin\r\n\r\n").as_bytes()).await.unwrap();

@@ -3,6 +3,7 @@
 
 use std::{
     fs,
+    net::SocketAddrV4,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
     time::{Duration, SystemTime},
@@ -21,12 +22,15 @@ use serde_json::Value;
 
 use crate::controller::{
     client::{TrafficLoop, get},
+    connections::admin_get,
     fixture::{CONTROLLER, Fixture, condition, condition_status, status},
     site::{BYSTANDER, SITE, route, service},
 };
 
 /// The controller's xDS port.
 const PORT: u16 = 18_000;
+/// The controller's admin port.
+const ADMIN_PORT: u16 = 9975;
 /// How long a new CA is trusted before it signs.
 const CA_OVERLAP: &str = "40s";
 /// The process name of the Envoy for the Gateway `web`.
@@ -60,6 +64,9 @@ impl Fixture {
         command.args(["controller", "--data-plane", "fleet", "--kubeconfig"]).arg(&self.kubeconfig);
         command.args(["--xds-listen", &format!("{address}:{PORT}"), "--xds-ca-overlap", CA_OVERLAP]);
         command.args(["--xds-address", &format!("{address}:{PORT}")]);
+        let peer = self.cluster.network().machine_address().to_string();
+        command.args(["--admin", &format!("{address}:{ADMIN_PORT}")]);
+        command.args(["--admin-allow-from", &peer, "--admin-allow-host", "admin"]);
         command.env("POD_NAMESPACE", "portcullis").env("POD_NAME", CONTROLLER);
         self.cluster.run(CONTROLLER, &mut command).unwrap();
     }
@@ -168,6 +175,25 @@ fn programmed_since(object: &kube::api::DynamicObject) -> Value {
     condition(status(object), "Programmed").unwrap()["lastTransitionTime"].clone()
 }
 
+/// The controller's dashboard shows and explains what its fleets serve, and has no traffic figures.
+async fn check_dashboard(fixture: &Fixture) {
+    let admin = SocketAddrV4::new(fixture.cluster.network().address(), ADMIN_PORT);
+    for (path, text) in [
+        ("/ui/".to_owned(), "Envoy engine · controller of fleets"),
+        ("/ui/".to_owned(), "This controller carries no traffic."),
+        ("/ui/routes".to_owned(), BYSTANDER),
+        (format!("/ui/gateway?id=Gateway/{SITE}/web"), "HTTP :80"),
+        (format!("/ui/explain?url={BYSTANDER}"), &*format!("{SITE}/bystander</a>, rule 0")),
+        ("/ui/tap".to_owned(), "There is nothing to tap"),
+    ] {
+        wait_for_async(&format!("{path} shows {text}"), async || {
+            let page = admin_get(admin, &path).await;
+            if page.starts_with("HTTP/1.1 200") && page.contains(text) { Ok(()) } else { Err(page) }
+        })
+        .await;
+    }
+}
+
 /// An Envoy Gateway is programmed only once its Envoy serves it. Its certificate gives no access to another
 /// Gateway's configuration. CA rotation and a controller restart cause no failed request.
 #[tokio::test(flavor = "multi_thread")]
@@ -196,6 +222,7 @@ async fn envoys_are_isolated_and_survive_ca_rotation_and_controller_restart() {
         async |host: &str| get(&address, host, "/").await.ok().filter(|(status, _)| *status == 200);
     wait_for_async("the bystander is served", async || fetch_ok(BYSTANDER).await).await;
     let programmed = programmed_since(&fixture.objects("v1", "Gateway", SITE).get("web").await.unwrap());
+    check_dashboard(&fixture).await;
 
     // Its certificate gives no access to another Gateway's configuration.
     let other = tempfile::tempdir().unwrap();
@@ -236,7 +263,6 @@ async fn envoys_are_isolated_and_survive_ca_rotation_and_controller_restart() {
         "the Gateway was reported as not programmed meanwhile"
     );
     let (failures, successes) = traffic.stop().await;
-    eprintln!("{successes} requests");
     assert_eq!(failures, Vec::<String>::new());
-    assert!(successes > 100);
+    assert!(successes > 100, "{successes} requests");
 }
