@@ -138,6 +138,13 @@ impl CertificateManager {
         vec![Change::Report(Report::Acme(key, entry.state.clone())), self.http_challenges()]
     }
 
+    /// Cancels the orders in progress and releases their locks, for a process that is about to exit. Nothing is ordered
+    /// afterwards.
+    pub fn stop(&mut self) {
+        self.state_dir = None;
+        self.entries.clear();
+    }
+
     fn start(&self, key: &AcmeKey) -> Entry {
         let mut entry = Entry::default();
         let Some(state_dir) = &self.state_dir else {
@@ -183,6 +190,11 @@ pub(crate) mod tests {
         }
     }
 
+    /// A reporter to which no manager listens.
+    pub(crate) fn reporter() -> Reporter {
+        Reporter { key: Arc::new(request()), sender: unbounded_channel().0 }
+    }
+
     /// A state directory of format version 1, with the account and certificate of [`request`].
     pub(crate) fn golden_state() -> PathBuf {
         Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden")
@@ -218,7 +230,7 @@ pub(crate) mod tests {
 
     /// The directory is a file, so each order fails before it would connect.
     #[tokio::test(start_paused = true)]
-    async fn failed_orders_are_reported_and_retried_with_backoff() {
+    async fn failed_orders_are_reported_and_retried_with_backoff_until_the_manager_stops() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let ca = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let directory = format!("https://{}/", ca.local_addr().unwrap()).into();
@@ -232,5 +244,7 @@ pub(crate) mod tests {
             // Jitter adds up to the same again.
             assert!((least..=least * 2).contains(&start.elapsed()), "{:?} for {least:?}", start.elapsed());
         }
+        manager.stop();
+        assert!(tokio::time::timeout(Duration::from_secs(100_000), manager.next()).await.is_err());
     }
 }

@@ -7,30 +7,77 @@ use instant_acme::{
     NewOrder, Order, OrderStatus, RetryPolicy,
 };
 use portcullis_store::{AcmeChallenge, AcmeRequest, HttpChallenge};
+use rcgen::{CertificateSigningRequest, KeyPair};
+use tokio::time::Instant;
 
 use crate::certificate::{self, IssuedCertificate};
 use crate::error::AcmeError;
-use crate::limits::{CHALLENGE_DELAY, POLL_TIMEOUT};
+use crate::limits::{CHALLENGE_DELAY, POLL_TIMEOUT, VALIDATED_ORDER_LIFETIME};
 use crate::manager::{ChallengeResponse, Reporter};
 
 const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(POLL_TIMEOUT);
 
-/// Orders a certificate with a new key. The challenge stays published until the caller reports the result.
+/// An order whose hostname is validated. Once it is finalized, its certificate counts against the CA's rate limits, even if
+/// it never arrives. So after a failure it is continued, not replaced.
+pub(crate) struct ValidatedOrder {
+    order: Order,
+    key: KeyPair,
+    signing_request: CertificateSigningRequest,
+    /// When it is given up.
+    deadline: Instant,
+}
+
+impl ValidatedOrder {
+    /// Finalizes it unless the CA has seen that already, and downloads the certificate.
+    async fn complete(&mut self, hostname: &str) -> Result<IssuedCertificate, AcmeError> {
+        if self.order.refresh().await?.status == OrderStatus::Ready {
+            self.order.finalize_csr(self.signing_request.der()).await?;
+        }
+        let chain = self.order.poll_certificate(&POLLING).await?;
+        IssuedCertificate::parse(&(self.key.serialize_pem() + &chain), hostname)
+    }
+
+    /// Whether another attempt can succeed after this error.
+    fn survives(&mut self, error: &AcmeError) -> bool {
+        self.order.state().status != OrderStatus::Invalid && !error.is_problem("accountDoesNotExist")
+    }
+}
+
+/// Completes the `unfinished` order, or else orders a certificate with a new key. A failure after validation leaves the
+/// order in `unfinished`. The challenge stays published until the caller reports the result.
 pub(crate) async fn place(
+    unfinished: &mut Option<ValidatedOrder>,
     account: &Account,
     (request, challenge): (&AcmeRequest, AcmeChallenge),
     replaces: Option<CertificateIdentifier<'static>>,
     reporter: &Reporter,
 ) -> Result<IssuedCertificate, AcmeError> {
-    let mut order = create(account, &request.hostname, replaces).await?;
+    let mut validated = match unfinished.take().filter(|order| Instant::now() < order.deadline) {
+        Some(validated) => validated,
+        None => {
+            let order = create(account, &request.hostname, replaces).await?;
+            validate(order, (request, challenge), reporter).await?
+        }
+    };
+    let result = validated.complete(&request.hostname).await;
+    if result.as_ref().is_err_and(|error| validated.survives(error)) {
+        *unfinished = Some(validated);
+    }
+    result
+}
+
+/// Proves control of the hostname, and generates the certificate's key.
+async fn validate(
+    mut order: Order,
+    (request, challenge): (&AcmeRequest, AcmeChallenge),
+    reporter: &Reporter,
+) -> Result<ValidatedOrder, AcmeError> {
     respond_to_challenges(&mut order, (request, challenge), reporter).await?;
     if order.poll_ready(&POLLING).await? != OrderStatus::Ready {
         return Err(validation_error(&mut order).await);
     }
     let (key, signing_request) = certificate::signing_request(&request.hostname)?;
-    order.finalize_csr(signing_request.der()).await?;
-    let chain = order.poll_certificate(&POLLING).await?;
-    IssuedCertificate::parse(&(key.serialize_pem() + &chain), &request.hostname)
+    Ok(ValidatedOrder { order, key, signing_request, deadline: Instant::now() + VALIDATED_ORDER_LIFETIME })
 }
 
 /// Names the certificate that the order replaces, if the CA accepts that (RFC 9773 §5). It may lack the extension, or know
@@ -123,14 +170,4 @@ async fn validation_error(order: &mut Order) -> AcmeError {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_token_is_one_path_segment() {
-        assert!(is_token("LoqXcYV8q5ONbJQxbmR7SCTNo3tiAXDfowyjxAjEuX0-_"));
-        for token in ["", "../login", "a/b", "a%2f", "a b", &"a".repeat(257)] {
-            assert!(!is_token(token), "{token}");
-        }
-    }
-}
+mod tests;

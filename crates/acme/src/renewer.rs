@@ -16,6 +16,7 @@ use crate::limits::{
     FIRST_RETRY_DELAY, MAX_RETRY_AFTER, MAX_RETRY_DELAY, MAX_SLEEP, MIN_RENEWAL_INFO_INTERVAL, RETRY_FACTOR,
 };
 use crate::manager::Reporter;
+use crate::order::ValidatedOrder;
 use crate::schedule::{after, timestamp, until};
 use crate::storage::StateFile;
 use crate::transport::Transport;
@@ -29,6 +30,8 @@ pub(crate) struct Renewer {
     transport: Transport,
     reporter: Reporter,
     current: Option<CurrentCertificate>,
+    /// The order that the next attempt continues.
+    unfinished: Option<ValidatedOrder>,
 }
 
 /// The certificate that is served, and what the CA has said about its renewal.
@@ -62,8 +65,15 @@ impl Renewer {
     ) -> Renewer {
         let account_file = StateFile::account(state_dir, &request);
         let certificate_file = Arc::new(StateFile::certificate(state_dir, &request));
-        let mut renewer =
-            Renewer { request, account_file, certificate_file, transport, reporter, current: None };
+        let mut renewer = Renewer {
+            request,
+            account_file,
+            certificate_file,
+            transport,
+            reporter,
+            current: None,
+            unfinished: None,
+        };
         renewer.adopt_stored();
         renewer
     }
@@ -149,6 +159,7 @@ impl Renewer {
         let file = Arc::clone(&self.certificate_file);
         let locked = file.lock().await?;
         if self.adopt_stored() {
+            self.unfinished = None;
             return Ok(Duration::ZERO);
         }
         let _permit = orders.acquire().await;
@@ -163,12 +174,14 @@ impl Renewer {
         Ok(validity.reorder_delay())
     }
 
-    async fn order(&self, challenge: AcmeChallenge) -> Result<IssuedCertificate, AcmeError> {
+    async fn order(&mut self, challenge: AcmeChallenge) -> Result<IssuedCertificate, AcmeError> {
         let request = &*self.request;
         tracing::info!(hostname = %request.hostname, directory = %request.directory, "ordering a certificate");
         let account = account::for_order(&self.account_file, &self.transport, request).await?;
         let replaces = self.current.as_ref().and_then(|current| current.issued.identifier.clone());
-        let result = order::place(&account, (request, challenge), replaces, &self.reporter).await;
+        let result =
+            order::place(&mut self.unfinished, &account, (request, challenge), replaces, &self.reporter)
+                .await;
         if result.as_ref().is_err_and(|error| error.is_problem("accountDoesNotExist")) {
             account::retire(&self.account_file, &account).await?;
         }
