@@ -56,14 +56,16 @@ pub(crate) fn outcome(
     };
     let Some(gateway) = parent_of(view, owner) else { return AcmeOutcome::default() };
     let path = listener.path.fields("tls.options");
-    let request = match request(view, (owner, gateway), listener, options) {
-        Ok(request) => Arc::new(request),
+    let (request, bundle_error) = match request(view, (owner, gateway), listener, options) {
+        Ok((request, bundle_error)) => (Arc::new(request), bundle_error),
         Err((cause, message)) => return AcmeOutcome::without_certificate(Finding::new(cause, path, message)),
     };
+    let bundle_finding = bundle_error
+        .map(|why| Finding::new(&ACME_LISTENER_UNFIT, path.clone(), format!("acmeCABundle: {why}")));
     // An order for a listener that is not served would only use up the CA's rate limits.
     let decisions = view.get(&Decisions { owner: owner.clone() });
     if decisions.get(index) != Some(&Decision::Accepted) || !is_eligible(view, &request.gateway) {
-        return AcmeOutcome::default();
+        return AcmeOutcome { finding: bundle_finding, ..AcmeOutcome::default() };
     }
     let mut outcome = match view.acme_state(&request) {
         Some(state) => from_state(&request, state, path.clone()),
@@ -73,7 +75,9 @@ pub(crate) fn outcome(
         }
         None => from_state(&request, &AcmeState::default(), path.clone()),
     };
-    if request.challenge.is_none() {
+    if bundle_finding.is_some() {
+        outcome.finding = bundle_finding;
+    } else if request.challenge.is_none() {
         let message =
             format!("no HTTP listener can respond to the http-01 challenge for {}", request.hostname);
         outcome.finding = Some(Finding::new(&ACME_LACKS_HTTP_LISTENER, path, message));
@@ -81,37 +85,42 @@ pub(crate) fn outcome(
     outcome
 }
 
-/// What to order for a listener, or why nothing can be.
+/// What to order for a listener, and why its CA bundle cannot be used; or why it can have no certificate at all.
+///
+/// Without its bundle, the request has no challenge: a stored certificate stays in service, and no CA is contacted.
 fn request(
     view: &View<'_>,
     (owner, gateway): (&ObjectKey, ObjectKey),
     listener: &DeclaredListener,
     options: &AcmeOptions,
-) -> Result<AcmeRequest, (&'static Cause, String)> {
+) -> Result<(AcmeRequest, Option<String>), (&'static Cause, String)> {
     if view.engine().source != Source::Files {
         return Err((&ACME_IN_CLUSTER, "acmeDirectory has no effect in a cluster: use cert-manager".into()));
     }
-    let unfit = |message: String| (&ACME_LISTENER_UNFIT, message);
-    let hostname = orderable_hostname(listener, options).map_err(|why| unfit(why.into()))?;
-    let trust = match &options.ca_bundle {
-        None => ServerTrust::System,
-        Some(name) => {
-            let object = ObjectKey::new(Kind::ConfigMap, Arc::clone(&owner.namespace), Arc::clone(name));
-            let bundle = (*view.get(&CaBundleOf { object })).clone();
-            let bundle = bundle.map_err(|why| unfit(format!("acmeCABundle: {why}")))?;
-            ServerTrust::Given(bundle.certificates().map(|der| der.to_vec()).collect())
-        }
+    let hostname = orderable_hostname(listener, options).map_err(|why| (&ACME_LISTENER_UNFIT, why.into()))?;
+    let (trust, bundle_error) = match trust(view, owner, options) {
+        Ok(trust) => (trust, None),
+        Err(why) => (ServerTrust::Given(Vec::new()), Some(why)),
     };
     let can_respond = options.challenge == AcmeChallenge::TlsAlpn01
         || [owner, &gateway].into_iter().any(|owner| has_http_listener(view, owner, hostname));
-    Ok(AcmeRequest {
+    let request = AcmeRequest {
         gateway,
         hostname: hostname.into(),
         directory: Arc::clone(&options.directory),
         trust,
         email: options.email.clone(),
-        challenge: can_respond.then_some(options.challenge),
-    })
+        challenge: (can_respond && bundle_error.is_none()).then_some(options.challenge),
+    };
+    Ok((request, bundle_error))
+}
+
+/// The CAs that verify the directory's server, or why the bundle cannot be used.
+fn trust(view: &View<'_>, owner: &ObjectKey, options: &AcmeOptions) -> Result<ServerTrust, String> {
+    let Some(name) = &options.ca_bundle else { return Ok(ServerTrust::System) };
+    let object = ObjectKey::new(Kind::ConfigMap, Arc::clone(&owner.namespace), Arc::clone(name));
+    let bundle = (*view.get(&CaBundleOf { object })).clone()?;
+    Ok(ServerTrust::Given(bundle.certificates().map(|der| der.to_vec()).collect()))
 }
 
 /// The name to order a certificate for, or what is wrong with the listener.

@@ -98,7 +98,7 @@ given:
 expect:
   Gateway/gw: {findings: [PC0314, PC0620], listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ only certificateRefs is used"}}}
 ---
-name: a missing CA bundle does not fall back to the system
+name: a missing CA bundle does not fall back to the system, and a stored certificate is served
 given:
   - Gateway: gw
     listeners:
@@ -106,6 +106,12 @@ given:
       - {name: tls, port: 443, protocol: HTTPS, hostname: "a.test", tls: {mode: Terminate, options: {portcullis.dev/acmeDirectory: "https://ca.test/", portcullis.dev/acmeCABundle: ca}}}
 expect:
   Gateway/gw: {findings: [PC0314, PC0620], listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ acmeCABundle ~ does not exist"}}}
+then:
+  - reports: {acme a.test untrusted: {issued: true}}
+    expect:
+      Gateway/gw:
+        findings: [PC0314, PC0620]
+        listeners: {tls: {Programmed: True/Programmed, ResolvedRefs: "False/InvalidCertificateRef ~ acmeCABundle ~ does not exist"}}
 ---
 name: a TLS listener cannot respond to tls-alpn-01
 given:

@@ -143,7 +143,7 @@ fn acme_report(request: &str, outcome: &Value) -> Result<Report, String> {
         gateway: key_of("Gateway/gw")?,
         hostname: hostname.into(),
         directory: "https://ca.test/".into(),
-        trust: ServerTrust::System,
+        trust: if challenge == "untrusted" { ServerTrust::Given(Vec::new()) } else { ServerTrust::System },
         email: None,
         challenge: match challenge {
             "http-01" => Some(AcmeChallenge::Http01),
