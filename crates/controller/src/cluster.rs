@@ -261,7 +261,7 @@ impl ControlLoop {
         let Candidate { namespace, name, .. } = &config.candidate;
         let (secret, oidc_key) = KeySecret::new(client.clone(), namespace, &format!("{name}-oidc"));
         let key_source = KeySource::Secret(Box::new(secret));
-        let reconciler = Reconciler::new(engine, data_plane, 0, None, SourceMap::default(), key_source);
+        let reconciler = Reconciler::new(engine, data_plane, 0, None, SourceMap::default(), key_source, None);
         let reconnect_grace = if has_fleets { fleets::RECONNECT_GRACE } else { Duration::ZERO };
         let statuses = Statuses::start(client.clone(), controllers.clone(), leading.clone(), reconnect_grace);
         let own_name = controllers.first().cloned().unwrap_or_default();
@@ -319,7 +319,7 @@ impl ControlLoop {
                         engines.mark_ready();
                     }
                 }
-                changes = self.reconciler.downloaded() => self.reconcile(changes, false).await?,
+                changes = self.reconciler.next_reports() => self.reconcile(changes, false).await?,
                 Some(report) = self.oidc_key.next() => self.reconcile(vec![report], false).await?,
                 overdue = self.statuses.overdue() => self.statuses.update_desired(&self.reconciler, overdue),
                 // A new leader must recheck everything.

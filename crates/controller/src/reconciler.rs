@@ -81,6 +81,7 @@ pub(crate) struct ApplyResult {
 }
 
 impl Reconciler {
+    /// Automatic certificates are kept below `state_dir`. Without one, none is ordered.
     pub(crate) fn new(
         engine: Engine,
         data_plane: Arc<dyn DataPlane>,
@@ -88,10 +89,11 @@ impl Reconciler {
         echo_backends: Option<EchoBackends>,
         sources: SourceMap,
         oidc_key: KeySource,
+        state_dir: Option<PathBuf>,
     ) -> Self {
         let store = Store::new();
         let downloader = Downloader::new(engine.upstreams.clone());
-        let certificates = CertificateManager::new(None, engine.upstreams.clone());
+        let certificates = CertificateManager::new(state_dir, engine.upstreams.clone());
         let resolver = Resolver::new(engine, &store);
         Self {
             store,
@@ -127,10 +129,7 @@ impl Reconciler {
         derive_changes: impl FnOnce(&Store, &ChangeSet) -> Vec<Change>,
     ) -> Result<ApplyResult, FatalError> {
         let began = Instant::now();
-        self.deferred_edits.observe(&changes, &self.store, &self.resolver);
-        let mut set = self.store.apply(changes);
-        let ready = self.deferred_edits.take_ready(&self.store);
-        set.merge(self.store.apply(ready));
+        let mut set = self.deferred_edits.apply(changes, &mut self.store, &self.resolver);
         let derived = derive_changes(&self.store, &set);
         set.merge(self.store.apply(derived));
         if let Some(echo_backends) = &mut self.echo_backends
@@ -172,9 +171,9 @@ impl Reconciler {
         Ok(result)
     }
 
-    /// Sets where automatic certificates are kept, and cancels the orders in progress. With `None`, none is ordered.
-    pub(crate) fn set_certificate_directory(&mut self, state_dir: Option<PathBuf>) {
-        self.certificates = CertificateManager::new(state_dir, self.resolver.engine().upstreams.clone());
+    /// Cancels the ACME orders in progress, and starts no more.
+    pub(crate) fn cancel_orders(&mut self) {
+        self.certificates.stop();
     }
 
     /// Starts the downloads that resolution asks for, and returns the results at hand. At startup it waits for them: proxies
@@ -187,9 +186,9 @@ impl Reconciler {
         changes
     }
 
-    /// Waits for the results of downloads and ACME orders, which the caller must apply, and meanwhile replies to requests for snapshots. Safe
-    /// to cancel.
-    pub(crate) async fn downloaded(&mut self) -> Vec<Change> {
+    /// Waits for the reports of downloads and ACME orders, which the caller must apply. Meanwhile it replies to requests for
+    /// snapshots. Safe to cancel.
+    pub(crate) async fn next_reports(&mut self) -> Vec<Change> {
         loop {
             tokio::select! {
                 changes = self.downloader.next() => return changes,
@@ -200,7 +199,7 @@ impl Reconciler {
         }
     }
 
-    /// A reader for another thread. It gets replies while the control loop is idle, in [`Self::downloaded`].
+    /// A reader for another thread. It gets replies while the control loop is idle, in [`Self::next_reports`].
     pub(crate) fn snapshot_reader(&self) -> SnapshotReader {
         self.snapshots.reader()
     }
@@ -212,6 +211,7 @@ impl Reconciler {
             sources: self.sources.clone(),
             admission: Arc::clone(&self.admission),
             resolved: self.resolver.resolved().clone(),
+            acme_requests: self.resolver.acme_requests(),
             engine: self.resolver.engine().clone(),
             port_offset: self.port_offset,
         }

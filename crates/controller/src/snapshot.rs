@@ -3,6 +3,7 @@
 //! A copy is made only when a reader asks for one and something has changed since its last. While nobody reads, a change
 //! costs one increment.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use portcullis_api::Diagnostic;
 use portcullis_files::SourceMap;
 use portcullis_resolve::{Engine, Resolved};
-use portcullis_store::Store;
+use portcullis_store::{AcmeKey, Store};
 
 /// How long a reader waits for a busy control loop, before it makes do with its previous copy.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -25,6 +26,8 @@ pub struct Snapshot {
     pub admission: Arc<[Diagnostic]>,
     /// What is served, with statuses and diagnostics.
     pub resolved: Resolved,
+    /// The automatic certificates that listeners ask for. Their states are in the store.
+    pub acme_requests: Arc<BTreeSet<AcmeKey>>,
     /// The engine that it is resolved for.
     pub engine: Engine,
     /// Added to the port of every listener.
@@ -102,6 +105,7 @@ mod tests {
             sources: SourceMap::default(),
             admission: Arc::default(),
             resolved: Resolved::default(),
+            acme_requests: Arc::default(),
             engine: Engine::native_from_files(),
             port_offset: 0,
         }

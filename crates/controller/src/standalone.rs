@@ -152,11 +152,11 @@ impl Standalone {
                 () = &mut wait_for_takeover => break Drain { delay: Duration::ZERO, ..self.overrides.drain(settings.as_deref()) },
                 Some(report) = reports.recv() => drop(reconciler.apply_bind_reports(vec![report]).await?),
                 update = files.next() => drop(reconciler.reload(update).await?),
-                changes = reconciler.downloaded() => drop(reconciler.apply(changes).await?),
+                changes = reconciler.next_reports() => drop(reconciler.apply(changes).await?),
             }
         };
         // A draining process gets no challenges, and its locks would hold up its successor.
-        reconciler.set_certificate_directory(None);
+        reconciler.cancel_orders();
         native::shutdown(&proxy, drain, &mut signals).await;
         Ok(())
     }
@@ -177,10 +177,16 @@ impl Standalone {
         let echo_backends = self.echo.map(EchoBackends::new);
         let objects = loaded.take_changes();
         let oidc_key = KeySource::Directory(self.state_dir.clone());
-        let mut reconciler =
-            Reconciler::new(engine, data_plane, self.port_offset, echo_backends, loaded.sources, oidc_key);
+        let mut reconciler = Reconciler::new(
+            engine,
+            data_plane,
+            self.port_offset,
+            echo_backends,
+            loaded.sources,
+            oidc_key,
+            self.state_dir.clone(),
+        );
         reconciler.set_admission(loaded.diagnostics);
-        reconciler.set_certificate_directory(self.state_dir.clone());
         let addresses = Change::Report(store::Report::DefaultAddresses(default_addresses(&self.bind)));
         reconciler.apply(std::iter::once(addresses).chain(objects).collect()).await?;
         Ok(reconciler)

@@ -23,6 +23,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use http::StatusCode;
+use portcullis_inspect::AcmeReport;
 use portcullis_inspect::overview::Observer;
 
 use pages::PageContext;
@@ -59,6 +60,10 @@ impl Dashboard {
             "/ui/dashboard.js" => response::text(StatusCode::OK, response::JAVASCRIPT, SCRIPT),
             "/ui/icon.svg" => response::text(StatusCode::OK, response::SVG, ICON),
             "/ui/traffic.json" => self.chart_data(&parameters),
+            AcmeReport::PATH => match self.observer.overview() {
+                Some(overview) => response::json(&overview.acme_report()),
+                None => pages::message::loading(),
+            },
             _ => self.page(path, &parameters),
         }
     }

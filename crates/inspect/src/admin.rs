@@ -16,11 +16,15 @@ use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
+use crate::AcmeReport;
+
 /// How long to wait for the response head, and for each part of a body that is no stream. The proxy responds from
 /// memory.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 const ENDPOINTS_HINT: &str = "use the --admin address of a running native proxy; Envoy has no /endpoints";
+const ACME_HINT: &str =
+    "use the --admin address of portcullis run; from another machine, run needs --admin-allow-from";
 
 /// A response, whose body is read as it arrives.
 pub(crate) struct AdminResponse {
@@ -89,5 +93,19 @@ pub(crate) fn endpoints(admin: SocketAddr) -> Result<EndpointsReport, FatalError
     }
     serde_json::from_slice(&body).map_err(|_| {
         FatalError::new(format!("{admin} is not the admin endpoint of a native proxy")).hint(ENDPOINTS_HINT)
+    })
+}
+
+/// Fetches the state of automatic certificates.
+pub(crate) fn acme(admin: SocketAddr) -> Result<AcmeReport, FatalError> {
+    let fetch = || -> io::Result<AcmeReport> {
+        let response = AdminResponse::get(admin, AcmeReport::PATH)?;
+        match response.status() {
+            200 => Ok(serde_json::from_reader(io::BufReader::new(response))?),
+            status => Err(io::Error::other(format!("it responds with status {status}"))),
+        }
+    };
+    fetch().map_err(|error| {
+        FatalError::new(format!("cannot query {admin} for its ACME certificates: {error}")).hint(ACME_HINT)
     })
 }

@@ -34,7 +34,8 @@ impl Report {
         Self::new(findings(&offline, Timestamp::now().as_second()), &offline)
     }
 
-    /// Like [`Self::for_files`], and also reports the backends that are down for the native proxy with this admin address.
+    /// Like [`Self::for_files`], and also reports the backends that are down and the ACME certificates that have failed or
+    /// expired, for the native proxy with this admin address.
     ///
     /// # Errors
     /// If the admin endpoint cannot be queried.
@@ -44,7 +45,8 @@ impl Report {
         options: ServingOptions,
     ) -> Result<Self, FatalError> {
         let live = admin::endpoints(admin)?;
-        let offline = Offline::read(paths, false, options);
+        let mut offline = Offline::read(paths, false, options);
+        offline.read_acme_states(admin)?;
         let mut found = findings(&offline, Timestamp::now().as_second());
         found.retain(|finding| *finding.rule != lint::NO_ENDPOINTS);
         found.extend(backend_diagnostics(&offline, &live));

@@ -8,9 +8,11 @@
 //! [`banner`] (what `run` prints) and [`render`] (text, JSON, YAML, SARIF).
 //! [`init`] generates a first configuration, and is the only module that writes files.
 //! [`tap`] shows the requests of a running proxy, through the client in `admin`.
+//! [`AcmeReport`] carries the state of automatic certificates from a running process to these views.
 //! [`route_tests`] checks expectations about many requests.
 #![forbid(unsafe_code)]
 
+mod acme;
 mod admin;
 pub mod banner;
 pub mod check;
@@ -26,5 +28,6 @@ pub mod rules;
 pub mod tap;
 pub mod translate;
 
+pub use acme::AcmeReport;
 pub use effective_policies::EffectivePolicies;
 pub use offline::{Offline, ServingOptions};

@@ -14,8 +14,8 @@ use portcullis_store::Store;
 
 pub(crate) use certificates::{EXPIRY_WARNING_SECONDS, is_automatic};
 pub(crate) use rules::{
-    BACKEND_DEGRADED, BACKEND_DOWN, CERTIFICATE_EXPIRED, EXTERNAL_OBJECT, NO_ENDPOINTS,
-    OBJECT_PROBABLY_MISSING, RULES,
+    BACKEND_DEGRADED, BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, EXTERNAL_OBJECT,
+    NO_ENDPOINTS, OBJECT_PROBABLY_MISSING, RULES,
 };
 
 /// Lints a resolved configuration. `now` is in seconds since the Unix epoch.

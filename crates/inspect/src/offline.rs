@@ -22,6 +22,7 @@ use portcullis_files::{LoadResult, SourceMap};
 use portcullis_resolve::{ENVOY_CONTROLLER, Engine, RateLimitService, Resolved, Resolver};
 use portcullis_store::Store;
 
+pub(crate) use consequences::listener_index;
 use consequences::without_consequences;
 pub(crate) use for_cluster::ForCluster;
 pub use parents::UnservedRoute;
@@ -129,6 +130,7 @@ impl Offline {
             sources: self.sources.clone(),
             admission: self.admission.as_slice().into(),
             resolved: self.resolver.resolved().clone(),
+            acme_requests: self.resolver.acme_requests(),
             engine: self.resolver.engine().clone(),
             port_offset: 0,
         }

@@ -18,17 +18,19 @@ mod tests;
 
 use std::collections::HashMap;
 use std::fmt;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use portcullis_api::ObjectKey;
+use portcullis_controller::FatalError;
 use portcullis_model::Origin;
 use portcullis_proxy::EndpointsReport;
 use portcullis_resolve::{Engine, Placement, Source};
 
 use crate::explain::{Query, Report};
-use crate::{Offline, ServingOptions};
+use crate::{AcmeReport, Offline, ServingOptions, admin};
 pub(crate) use backends::diagnostics as backend_diagnostics;
 use configuration::Configuration;
 pub use observer::Observer;
@@ -75,8 +77,22 @@ impl Overview {
 
     /// Like [`Self::of_files`], for a configuration that is already resolved.
     pub fn of_offline(offline: &Offline) -> Overview {
+        Overview::with_endpoints(offline, None)
+    }
+
+    /// Like [`Self::of_offline`], with the endpoint states of the proxy with this admin address, unless that is Envoy.
+    ///
+    /// # Errors
+    /// If the admin endpoint cannot be queried.
+    pub fn of_running(offline: &Offline, admin: SocketAddr) -> Result<Overview, FatalError> {
+        let live = (!offline.resolver.engine().is_envoy()).then(|| admin::endpoints(admin)).transpose();
+        let hint = "use the --admin address of portcullis run, and add --envoy if that serves with Envoy";
+        Ok(Overview::with_endpoints(offline, live.map_err(|error| error.hint(hint))?))
+    }
+
+    fn with_endpoints(offline: &Offline, live: Option<EndpointsReport>) -> Overview {
         let now = Timestamp::now();
-        Overview::new(Arc::new(Configuration::new(Arc::new(offline.snapshot()), now)), None, now)
+        Overview::new(Arc::new(Configuration::new(Arc::new(offline.snapshot()), now)), live, now)
     }
 
     fn new(configuration: Arc<Configuration>, live: Option<EndpointsReport>, now: Timestamp) -> Overview {
@@ -110,9 +126,25 @@ impl Overview {
         self.unhealthy.get(object).copied().unwrap_or(Health::Healthy)
     }
 
+    /// The port that clients use for a listener's port. `None` if the port offset takes it beyond 65535.
+    pub fn client_port(&self, listener_port: u16) -> Option<u16> {
+        listener_port.checked_add(self.port_offset)
+    }
+
     /// The problems of one object, worst first.
     pub fn problems_of<'a>(&'a self, object: &'a Origin) -> impl Iterator<Item = &'a Problem> {
         self.problems.iter().filter(move |problem| problem.object.as_ref() == Some(object))
+    }
+
+    /// The problems, worst first, with those of certificates repeated for the Gateways and ListenerSets that serve them.
+    pub(crate) fn problems_with_certificate_users(&self) -> Vec<Problem> {
+        let of_users = self.certificates.iter().flat_map(problems::of_certificate_users);
+        problems::sorted(self.problems.iter().cloned().chain(of_users))
+    }
+
+    /// The state of its automatic certificates.
+    pub fn acme_report(&self) -> AcmeReport {
+        AcmeReport::of(&self.configuration.snapshot)
     }
 
     /// A route, if it is managed here.
@@ -125,11 +157,12 @@ impl Overview {
         self.backends.get(self.backends.binary_search_by(|backend| backend.id.cmp(id)).ok()?)
     }
 
-    /// What `portcullis explain` says about this configuration, with the live states of endpoints.
+    /// What `portcullis explain` says about this configuration, with the port offset and the live states of endpoints.
     pub fn explain(&self, query: &Query) -> Report {
         let Configuration { snapshot, explainer, .. } = &*self.configuration;
+        let query = query.with_proxy_offset(self.port_offset, explainer.model());
         let report = query.explain_with(explainer, self.live.as_ref());
-        query.with_unserved_routes(report, &snapshot.store, &snapshot.resolved)
+        query.with_diagnostics(report, &snapshot.store, &snapshot.resolved)
     }
 }
 

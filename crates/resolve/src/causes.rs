@@ -485,7 +485,7 @@ causes! {
         "check that the hostname resolves to this machine, that the CA reaches port 80 (http-01) or 443 (tls-alpn-01), and that --state-dir is writable";
     ACME_SKIPPED = "PC0626" Info "",
         "this command contacts no CA, so it has not checked that the listener's certificate can be obtained",
-        "no action needed: run orders it, and logs a failure";
+        "no action needed: run orders it, and --admin shows its state in a running process";
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use portcullis_api::policy::PolicySpec;
 use portcullis_api::{Object, ObjectKey, Severity};
 use portcullis_downloads::Downloader;
 use portcullis_resolve::Resolver;
-use portcullis_store::{Change, DownloadKey, Store};
+use portcullis_store::{Change, ChangeSet, DownloadKey, Store};
 
 /// The edits that wait for downloads.
 #[derive(Default)]
@@ -26,8 +26,24 @@ struct DeferredEdit {
 }
 
 impl DeferredEdits {
+    /// Applies `changes` to the store, and then the deferred edits whose downloads have ended.
+    pub(super) fn apply(
+        &mut self,
+        changes: Vec<Change>,
+        store: &mut Store,
+        resolver: &Resolver,
+    ) -> ChangeSet {
+        self.observe(&changes, store, resolver);
+        let mut set = store.apply(changes);
+        // A put that changes nothing is no edit, and no resolution follows that would take its entry.
+        self.working.retain(|key, _| set.objects.contains(key));
+        let ready = self.take_ready(store);
+        set.merge(store.apply(ready));
+        set
+    }
+
     /// Notes what `changes` are about to replace in the store. They supersede deferred edits of the same objects.
-    pub(super) fn observe(&mut self, changes: &[Change], store: &Store, resolver: &Resolver) {
+    fn observe(&mut self, changes: &[Change], store: &Store, resolver: &Resolver) {
         for change in changes {
             let (key, edited) = match change {
                 Change::Put(edited) if targets(edited).is_some() => (edited.key(), Some(edited)),
@@ -82,7 +98,7 @@ impl DeferredEdits {
     }
 
     /// Takes the edits whose downloads have all succeeded or failed.
-    pub(super) fn take_ready(&mut self, store: &Store) -> Vec<Change> {
+    fn take_ready(&mut self, store: &Store) -> Vec<Change> {
         let has_result = |download: &DownloadKey| store.download(download).is_some();
         let ready = self.deferred.extract_if(.., |_, edit| edit.downloads.iter().all(has_result));
         ready.map(|(_, edit)| Change::Put(edit.edited)).collect()
@@ -101,4 +117,32 @@ fn targets(object: &Object) -> Option<&PolicySpec> {
 fn has_errors(resolver: &Resolver, policy: &ObjectKey) -> bool {
     let diagnostics = resolver.resolved().diagnostics.get(policy);
     diagnostics.is_some_and(|diagnostics| diagnostics.iter().any(|found| found.severity() == Severity::Error))
+}
+
+#[cfg(test)]
+mod tests {
+    use portcullis_resolve::Engine;
+
+    use super::*;
+
+    fn put_policy(default_action: &str) -> Vec<Change> {
+        let manifest = format!(
+            "apiVersion: gateway.envoyproxy.io/v1alpha1\nkind: SecurityPolicy\nmetadata: {{name: p}}\nspec:\n  \
+             targetRefs: [{{group: gateway.networking.k8s.io, kind: Gateway, name: web}}]\n  \
+             authorization: {{defaultAction: {default_action}}}\n"
+        );
+        portcullis_files::read("-".as_ref(), manifest.as_bytes()).take_changes().collect()
+    }
+
+    #[test]
+    fn only_a_put_that_changes_a_policy_leaves_a_working_version() {
+        let (mut edits, mut store) = (DeferredEdits::default(), Store::new());
+        let resolver = Resolver::new(Engine::native_from_files(), &store);
+        for (name, default_action, working) in
+            [("new", "Deny", 0), ("same", "Deny", 0), ("edited", "Allow", 1)]
+        {
+            edits.apply(put_policy(default_action), &mut store, &resolver);
+            assert_eq!(edits.working.len(), working, "{name}");
+        }
+    }
 }

@@ -71,7 +71,7 @@ impl Standalone {
         systemd::serving();
         self.follow(&mut reconciler, &mut reports_rx, &mut files, &mut signals, &running).await?;
         systemd::stopping();
-        reconciler.set_certificate_directory(None); // ends the orders in progress
+        reconciler.cancel_orders();
         // The EnvoyProxy's delay passes before the drain starts. Whatever the effective delay adds to it is the drain's
         // minimum duration.
         let drain = self.overrides.drain(settings.as_deref());
@@ -100,7 +100,7 @@ impl Standalone {
                 Some(report) = reports_rx.reports.recv() => drop(reconciler.apply_bind_reports(vec![report]).await?),
                 Some(changes) = reports_rx.nacks.recv() => drop(reconciler.apply(changes).await?),
                 update = files.next() => drop(reconciler.reload(update).await?),
-                changes = reconciler.downloaded() => drop(reconciler.apply(changes).await?),
+                changes = reconciler.next_reports() => drop(reconciler.apply(changes).await?),
             }
         }
     }

@@ -144,6 +144,9 @@ pub struct Tls {
     /// The certificate that the listener presents.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<CertificateView>,
+    /// Why the listener's automatic certificate cannot be obtained or renewed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub acme_error: Option<String>,
 }
 
 /// The certificate presented to a client that supports every key type.

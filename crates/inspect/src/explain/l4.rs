@@ -163,6 +163,7 @@ fn handshake(
         server_name: server_name.map(str::to_owned),
         listener: Some(ListenerView::of(listener)),
         certificate: certificate(listener, server_name),
+        acme_error: None,
     });
     if explanation.tls_mode == Some(TlsMode::Terminate) && listener.protocol.tls().is_none() {
         let message = format!("listener {} has no usable certificate: the handshake fails", listener.id);

@@ -62,6 +62,7 @@ impl PortTables {
             server_name: server_name.map(str::to_owned),
             listener: None,
             certificate: None,
+            acme_error: None,
         });
         let Some(table) = self.table.listener_for_sni(server_name) else {
             let message = match server_name {

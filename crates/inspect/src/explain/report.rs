@@ -1,20 +1,22 @@
 //! The entry point of `explain`, for requests and L4 connections alike.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU16;
 
 use portcullis_controller::FatalError;
+use portcullis_model::Model;
 use portcullis_proxy::EndpointsReport;
 use portcullis_resolve::Resolved;
 use portcullis_store::Store;
 use serde::Serialize;
 
 use super::{Explainer, Explanation, RequestQuery, admin, l4};
-use crate::Offline;
 use crate::offline::unserved_routes;
 use crate::render::Paint;
+use crate::{Offline, acme};
 
 /// The traffic to explain.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Query {
     /// An HTTP request.
     Request(RequestQuery),
@@ -35,24 +37,39 @@ enum Layer {
 }
 
 impl Query {
-    /// Traces the traffic through a configuration. With `admin`, endpoint states come from the proxy running there.
+    /// Traces the traffic through a configuration. With `admin`, endpoint states and the default port offset come from the
+    /// proxy running there.
     ///
     /// # Errors
     /// If the admin endpoint cannot be queried.
     pub fn explain(&self, offline: &Offline, admin: Option<SocketAddr>) -> Result<Report, FatalError> {
         let live = admin.map(admin::fetch).transpose()?;
         let resolved = offline.resolver.resolved();
-        let report = self.explain_with(&Explainer::new(&resolved.model), live.as_ref());
-        Ok(self.with_unserved_routes(report, &offline.store, resolved))
+        let port_offset = live.as_ref().and_then(|live| live.port_offset).map_or(0, NonZeroU16::get);
+        let query = self.with_proxy_offset(port_offset, &resolved.model);
+        let report = query.explain_with(&Explainer::new(&resolved.model), live.as_ref());
+        Ok(query.with_diagnostics(report, &offline.store, resolved))
     }
 
-    /// Adds to this query's report the routes of listeners that are not served.
-    pub(crate) fn with_unserved_routes(
-        &self,
-        mut report: Report,
-        store: &Store,
-        resolved: &Resolved,
-    ) -> Report {
+    /// This query with the port offset of a running proxy, unless it has one already. A port that clients cannot use, but
+    /// that a listener has in its manifest, stands for that listener.
+    pub(crate) fn with_proxy_offset(&self, proxy_offset: u16, model: &Model) -> Query {
+        let mut query = self.clone();
+        let (port, offset) = match &mut query {
+            Query::Request(query) => (query.port, &mut query.port_offset),
+            Query::Connection(query) => (query.port, &mut query.port_offset),
+        };
+        let has_listener = |port| model.ports.keys().any(|address| address.port == port);
+        let is_client_port =
+            port.checked_sub(proxy_offset).is_some_and(|own| has_listener(own) || !has_listener(port));
+        if *offset == 0 && is_client_port {
+            *offset = proxy_offset;
+        }
+        query
+    }
+
+    /// Adds to this query's report what the model lacks: the routes of listeners that are not served, and ACME errors.
+    pub(crate) fn with_diagnostics(&self, mut report: Report, store: &Store, resolved: &Resolved) -> Report {
         match (self, &mut report.0) {
             (Query::Request(query), Layer::Http(explanation)) => {
                 explanation.not_served =
@@ -62,6 +79,14 @@ impl Query {
                 explanation.not_served = unserved_routes(store, resolved, &query.host, query.listener_port());
             }
             _ => {}
+        }
+        let tls = match &mut report.0 {
+            Layer::Http(explanation) => &mut explanation.tls,
+            Layer::L4(explanation) => &mut explanation.tls,
+        };
+        if let Some(tls) = tls {
+            tls.acme_error =
+                tls.listener.as_ref().and_then(|listener| acme::listener_error(store, resolved, listener));
         }
         report
     }

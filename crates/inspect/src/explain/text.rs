@@ -166,6 +166,7 @@ pub(super) fn tls(tls: &Tls, page: &mut Page) {
             page.row("", "it has expired, so clients reject it");
         }
     }
+    tls.acme_error.iter().for_each(|error| page.row("", error));
 }
 
 pub(super) fn object(object: &Object) -> String {

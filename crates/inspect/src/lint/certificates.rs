@@ -62,7 +62,9 @@ fn of_automatic(listener: &Listener, expiry: &Diagnostic) -> Option<Diagnostic> 
     (*expiry.rule == CERTIFICATE_EXPIRED).then(|| {
         let message = format!("the ACME certificate of listener {} {}", listener.id.name, expiry.message);
         Diagnostic::new(&CERTIFICATE_EXPIRED, FieldPath::of("spec").field("listeners"), message)
-            .with_hint("see the listener's Programmed condition for why it was not renewed")
+            .with_hint(
+                "the listener's other problems say why it was not renewed: status -o text --admin ADDR lists them",
+            )
             .about(ObjectKey::new(kind, owner.namespace.clone(), owner.name.clone()))
     })
 }

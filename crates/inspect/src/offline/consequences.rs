@@ -44,7 +44,7 @@ impl<'a> Causes<'a> {
         for finding in found.iter().filter(|finding| finding.is_error()) {
             let Some(object) = finding.object.clone() else { continue };
             causes.objects.insert(object.clone());
-            let Some(index) = listener(&finding.path) else { continue };
+            let Some(index) = listener_index(&finding.path) else { continue };
             if finding.rule.code == LISTENER_PROTOCOL {
                 causes.unserved.insert((object.clone(), index));
             }
@@ -82,7 +82,7 @@ impl<'a> Causes<'a> {
 }
 
 /// The index of the listener that a field path is in.
-fn listener(path: &FieldPath) -> Option<usize> {
+pub(crate) fn listener_index(path: &FieldPath) -> Option<usize> {
     match path.steps() {
         [Step::Field(spec), Step::Field(listeners), Step::Index(index), ..]
             if **spec == *"spec" && **listeners == *"listeners" =>

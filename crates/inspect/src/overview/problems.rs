@@ -3,11 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
-use portcullis_api::{Diagnostic, Severity};
+use portcullis_api::{Diagnostic, FieldPath, Severity};
 use portcullis_model::Origin;
 
-use super::{BackendShare, Health, Overview, Problem, RuleAction, origin};
-use crate::lint::{BACKEND_DOWN, CERTIFICATE_EXPIRED};
+use super::{BackendShare, CertificateSummary, Health, Overview, Problem, RuleAction, origin};
+use crate::lint::{BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, is_automatic};
 
 impl Problem {
     pub(super) fn of(diagnostic: &Diagnostic) -> Problem {
@@ -29,6 +29,27 @@ impl Problem {
 /// The errors and warnings. Notes need no action.
 pub(super) fn of(diagnostics: &[Diagnostic]) -> Vec<Problem> {
     diagnostics.iter().filter(|diagnostic| diagnostic.severity() > Severity::Info).map(Problem::of).collect()
+}
+
+/// A certificate's expiry, as a problem of each Gateway and ListenerSet that serves it.
+pub(super) fn of_certificate_users(certificate: &CertificateSummary) -> Vec<Problem> {
+    let CertificateSummary { object, not_after, health, listeners, .. } = certificate;
+    let (rule, verb) = match health {
+        Health::Healthy => return Vec::new(),
+        Health::Degraded => (&CERTIFICATE_EXPIRES_SOON, "expires"),
+        Health::Failing => (&CERTIFICATE_EXPIRED, "expired"),
+    };
+    let mut problems = Vec::new();
+    for listener in listeners {
+        let message = format!("listener {} serves {object}, which {verb} at {not_after}", listener.name);
+        let problem = Problem::of(&Diagnostic::new(rule, FieldPath::ROOT, message));
+        // The lint has reported an ACME certificate on the owner already.
+        let owner = Some(&listener.owner).filter(|_| !is_automatic(object));
+        let gateway = Some(&listener.gateway).filter(|gateway| **gateway != listener.owner);
+        let users = owner.into_iter().chain(gateway);
+        problems.extend(users.map(|user| Problem { object: Some(user.clone()), ..problem.clone() }));
+    }
+    problems
 }
 
 /// Worst first. Outages that began without an edit come before errors in the configuration, which may be many and old.

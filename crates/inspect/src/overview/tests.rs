@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::explain::RequestQuery;
 use crate::offline::sample;
+use crate::render::{Paint, status_table};
 
 const HTTP: &str = "{name: http, protocol: HTTP, port: 80}";
 const HTTPS: &str = "{name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: cert}]}}";
@@ -134,6 +135,34 @@ fn a_certificate_degrades_its_gateway_as_it_expires() {
         );
         assert_eq!(certificate.names, ["a.test"]);
         assert_eq!(first.is_current(&first.snapshot, day(date)), health == Health::Healthy, "{date}");
+    }
+}
+
+#[test]
+fn the_status_table_marks_the_users_of_a_certificate_and_hints_only_at_what_it_shows() {
+    let set = format!(
+        "apiVersion: gateway.networking.k8s.io/v1\nkind: ListenerSet\nmetadata: {{name: set}}\n\
+         spec: {{parentRef: {{name: web}}, listeners: [{HTTPS}]}}\n---\n"
+    );
+    // Also shadowed (PC0701), which its row hides.
+    let typo = route("typo", "{backendRefs: [{name: shpo, port: 80}]}");
+    let manifests = shop(HTTP, 1) + &set + &typo + &secret();
+    for (date, state, code, verb) in
+        [("2030-03-10", "Degraded", "PC0711", "expires"), ("2030-03-21", "Failing ", "PC0710", "expired")]
+    {
+        let overview = overview(&manifests, None, day(date));
+        let items = portcullis_controller::conditions::snapshot(&overview.configuration.snapshot.resolved);
+        let table = status_table(&items, &overview, Paint::PLAIN);
+        let details =
+            format!("{code} listener https serves Secret/default/cert, which {verb} at 2030-03-20T00:00:00Z");
+        for user in ["Gateway/default/web", "ListenerSet/default/set"] {
+            assert!(table.contains(&format!("\n{state}  {user:<23}  {details}\n")), "{table}");
+        }
+        let mut hints: Vec<&str> =
+            table.lines().filter(|line| line.starts_with("PC")).map(|line| &line[..6]).collect();
+        hints.sort_unstable();
+        assert!(codes(&overview).contains(&"PC0701"));
+        assert_eq!(hints, ["PC0501", code], "{table}");
     }
 }
 

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::Paint;
 use super::statuses::{addresses, list, reference_text, string};
-use crate::overview::{Health, Problem};
+use crate::overview::{Health, Overview, Problem};
 
 /// How many healthy objects of a kind get a row. More would scroll the problems away.
 const MAX_HEALTHY_ROWS: usize = 10;
@@ -24,8 +24,9 @@ struct Row {
     details: String,
 }
 
-/// Renders the table, then a hint for each kind of problem, and the totals. `problems` must be ordered worst first.
-pub fn status_table(items: &[ObjectStatus], problems: &[Problem], paint: Paint) -> String {
+/// Renders the table, then a hint for each kind of problem in it, and the totals.
+pub fn status_table(items: &[ObjectStatus], overview: &Overview, paint: Paint) -> String {
+    let problems = &overview.problems_with_certificate_users();
     let rows = rows(items, problems);
     if rows.is_empty() {
         return "No object has a status.\n".to_owned();
@@ -61,8 +62,7 @@ pub fn status_table(items: &[ObjectStatus], problems: &[Problem], paint: Paint) 
 fn rows(items: &[ObjectStatus], problems: &[Problem]) -> Vec<(String, Row)> {
     let mut by_object: BTreeMap<String, Vec<&Problem>> = BTreeMap::new();
     for problem in problems {
-        let name = problem.object.as_ref().map(ToString::to_string).or_else(|| problem.position.clone());
-        by_object.entry(name.unwrap_or_else(|| "-".to_owned())).or_default().push(problem);
+        by_object.entry(row_name(problem)).or_default().push(problem);
     }
     let mut rows = Vec::new();
     for ObjectStatus { object, status } in items {
@@ -76,6 +76,11 @@ fn rows(items: &[ObjectStatus], problems: &[Problem]) -> Vec<(String, Row)> {
     rows.extend(by_object.into_iter().filter_map(|(name, problems)| Some((name, problem_row(&problems)?))));
     rows.sort_by_key(|(_, row)| Reverse(row.health));
     rows
+}
+
+fn row_name(problem: &Problem) -> String {
+    let name = problem.object.as_ref().map(ToString::to_string).or_else(|| problem.position.clone());
+    name.unwrap_or_else(|| "-".to_owned())
 }
 
 fn problem_row(problems: &[&Problem]) -> Option<Row> {
@@ -122,10 +127,11 @@ fn and_more(count: usize) -> String {
     if count == 0 { String::new() } else { format!(" (and {count} more)") }
 }
 
-/// The first hint of each code.
+/// The first hint of each code that the table shows. A row shows only its first problem.
 fn hints(problems: &[Problem], paint: Paint) -> String {
-    let (mut text, mut codes) = (String::new(), BTreeSet::new());
-    for problem in problems.iter().filter(|problem| !problem.hint.is_empty() && codes.insert(problem.code)) {
+    let (mut text, mut names, mut codes) = (String::new(), BTreeSet::new(), BTreeSet::new());
+    let shown = problems.iter().filter(|problem| names.insert(row_name(problem)));
+    for problem in shown.filter(|problem| !problem.hint.is_empty() && codes.insert(problem.code)) {
         let _ = writeln!(text, "{}: {}", paint.hint(problem.code), escape::line(&problem.hint));
     }
     text

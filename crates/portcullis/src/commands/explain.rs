@@ -43,12 +43,12 @@ pub(crate) struct Explain {
     envoy: bool,
     #[command(flatten)]
     access: AccessOptions,
-    /// The --port-offset that `run` was started with
+    /// The --port-offset that `run` was started with; --admin supplies it too
     #[arg(long, value_name = "N", default_value_t = 0)]
     port_offset: u16,
     #[command(flatten)]
     locality: LocalityOptions,
-    /// Admin address of a running proxy, to show its live endpoint states
+    /// Admin address of a running proxy, to use its port offset and show its live endpoint states and ACME certificates
     #[arg(long, value_name = "ADDR")]
     admin: Option<SocketAddr>,
     /// Output format
@@ -64,7 +64,10 @@ impl Explain {
         let query = self.query(method, url)?;
         let paths: Vec<PathBuf> =
             self.from.iter().cloned().chain(extra_paths.iter().map(PathBuf::from)).collect();
-        let offline = self.access.read_cluster_or(&paths, self.envoy, self.resolution.settings())?;
+        let mut offline = self.access.read_cluster_or(&paths, self.envoy, self.resolution.settings())?;
+        if let Some(admin) = self.admin {
+            offline.read_acme_states(admin)?;
+        }
         let report = progress::show("Explaining", || query.explain(&offline, self.admin))?;
         match self.output {
             Output::Text => output::print(&report.text(Paint::stdout()))?,

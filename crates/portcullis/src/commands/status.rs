@@ -1,6 +1,7 @@
 //! `portcullis status`: the conditions of each object.
 
 use std::io::IsTerminal;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
@@ -8,11 +9,11 @@ use portcullis_controller::{FatalError, conditions};
 use portcullis_inspect::EffectivePolicies;
 use portcullis_inspect::overview::Overview;
 use portcullis_inspect::render::{
-    Paint, status_table, statuses_json_with_policies, statuses_text_with_policies,
+    Paint, diagnostics_text, status_table, statuses_json_with_policies, statuses_text_with_policies,
 };
 
 use crate::exit::{self, Outcome};
-use crate::options::{AccessOptions, ResolutionOptions};
+use crate::options::{AccessOptions, ResolutionOptions, values};
 use crate::{output, progress};
 
 /// Show the status that each object would get in a cluster, assuming that every port can be bound
@@ -20,6 +21,7 @@ use crate::{output, progress};
 #[command(after_help = "Examples:
   portcullis status examples/quickstart
   portcullis status -o text examples/quickstart
+  portcullis status /etc/portcullis --admin 127.0.0.1:9975
   portcullis status -o json - < gateway.yaml
   portcullis status --context staging")]
 pub(crate) struct Status {
@@ -29,6 +31,10 @@ pub(crate) struct Status {
     /// Resolve files for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
     #[arg(long, conflicts_with_all = ["kubeconfig", "context"])]
     envoy: bool,
+    /// Admin address of the process that serves these files, to show the state of its ACME certificates and, in the table,
+    /// backends that are down
+    #[arg(long, value_name = "ADDR", value_parser = values::resolved_address, conflicts_with_all = ["kubeconfig", "context"])]
+    admin: Option<SocketAddr>,
     #[command(flatten)]
     access: AccessOptions,
     /// Output format: table has a row per object, problems first, and text has every condition (default: table on a
@@ -49,18 +55,33 @@ enum Format {
 
 impl Status {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let offline = self.access.read_cluster_or(&self.paths, self.envoy, self.resolution.settings())?;
+        let mut offline = self.access.read_cluster_or(&self.paths, self.envoy, self.resolution.settings())?;
+        if let Some(admin) = self.admin {
+            offline.read_acme_states(admin)?;
+        }
         let items = conditions::snapshot(offline.resolver.resolved());
         let policies = EffectivePolicies::of(&offline.resolver.resolved().model);
         let default = if std::io::stdout().is_terminal() { Format::Table } else { Format::Text };
-        match self.output.unwrap_or(default) {
+        let format = self.output.unwrap_or(default);
+        match format {
             Format::Table => {
-                let overview = progress::show("Looking for problems", || Overview::of_offline(&offline));
-                output::print(&status_table(&items, &overview.problems, Paint::stdout()))?;
+                let overview = progress::show("Looking for problems", || match self.admin {
+                    Some(admin) => Overview::of_running(&offline, admin),
+                    None => Ok(Overview::of_offline(&offline)),
+                })?;
+                output::print(&status_table(&items, &overview, Paint::stdout()))?;
             }
             Format::Text => output::print(&statuses_text_with_policies(&items, &policies, Paint::stdout()))?,
             Format::Json => output::print_json(&statuses_json_with_policies(&items, &policies))?,
             Format::Yaml => output::print_yaml(&statuses_json_with_policies(&items, &policies))?,
+        }
+        if self.admin.is_some() && format != Format::Table {
+            output::print_error(&diagnostics_text(&offline.acme_warnings(), Paint::stderr()));
+        }
+        if self.admin.is_none() && offline.uses_acme() {
+            output::print_error(
+                "note: ACME certificates are assumed to be valid; add --admin ADDR to see their state\n",
+            );
         }
         Ok(exit::report_rejected(offline))
     }

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use portcullis_e2e::http::{self, Connection};
 use portcullis_e2e::{Backend, Engine, Portcullis, files, ports, program};
-use portcullis_testkit::wait_for;
+use portcullis_testkit::{CertificateBuilder, wait_for};
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -136,6 +136,15 @@ impl Site {
         self.state_file(&format!("certificates/{HOST}/certificate.pem"))
     }
 
+    /// Runs a command on the manifests, with the admin address of `running`. Returns its exit code and output.
+    fn inspect(&self, running: &Portcullis, command: &[&str]) -> (Option<i32>, String) {
+        let (site, admin) = (self.path("site"), running.admin.to_string());
+        let engine = self.envoy.as_ref().map(|_| "--envoy");
+        let output =
+            program::output(command.iter().copied().chain([&*site, "--admin", &admin]).chain(engine));
+        (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    }
+
     /// Sends requests on new and on lasting connections until a certificate other than `old` is served. None may fail.
     fn load_until_renewed(&self, old: &CertificateDer<'_>) -> CertificateDer<'static> {
         let mut https = self.connect().unwrap().0;
@@ -218,7 +227,7 @@ fn a_successor_renews_early_when_the_ca_asks_and_no_policy_stops_the_challenge()
     assert_eq!(site.pebble.logged("accounts in memory"), 1);
 }
 
-/// The CA's reason reaches the status and the log. Correcting the manifest orders again, without waiting for the backoff.
+/// The CA's reason reaches the status, the log and the commands. Correcting the manifest orders again, without waiting for the backoff.
 #[test]
 fn offline_commands_order_nothing_and_a_failed_validation_is_reported() {
     let Some(site) = Site::init(Engine::Native, "http-01", LONG_LIFETIME) else { return };
@@ -236,7 +245,7 @@ fn offline_commands_order_nothing_and_a_failed_validation_is_reported() {
     let correct = fs::read_to_string(&gateway).unwrap();
     let wrong_port = correct.replace(&site.pebble.http_port.to_string(), &ports::free().to_string());
     fs::write(&gateway, wrong_port).unwrap();
-    let _running = site.run("first.log", &[]);
+    let running = site.run("first.log", &[]);
     let failure = format!(
         "ResolvedRefs=False/InvalidCertificateRef: cannot obtain a certificate for {HOST}: the CA says:"
     );
@@ -245,8 +254,98 @@ fn offline_commands_order_nothing_and_a_failed_validation_is_reported() {
     });
     assert!(line.contains("connection refused (connection)"), "{line}");
     assert!(site.connect().is_err());
+    let reason = format!("cannot obtain a certificate for {HOST}: the CA says:");
+    for (command, code, expected) in [
+        (&["check"][..], 1, "error[PC0624]"),
+        (&["status", "-o", "table"], 0, "\nFailing   Gateway/default/web "),
+        (&["status", "-o", "text"], 0, "InvalidCertificateRef"),
+        (&["explain", &url, "--from"], 0, "has no usable certificate"),
+    ] {
+        let (exit, text) = site.inspect(&running, command);
+        assert!(
+            exit == Some(code) && text.contains(expected) && text.contains(&reason),
+            "{command:?}: {text}"
+        );
+    }
 
     files::replace(&gateway, &correct.replace("http-01", "tls-alpn-01"));
     wait_for("the certificate", || site.connect());
     site.fetch();
+}
+
+/// The stored certificate has expired, and the CA is down.
+fn report_an_expired_certificate(engine: Engine) {
+    let Some(mut site) = Site::init(engine, "http-01", LONG_LIFETIME) else { return };
+    site.pebble.stop();
+    let issuer = site.pebble.directory.trim_start_matches("https://").replace([':', '/'], "-");
+    let folder = site.path(&format!("state/acme/v1/{issuer}/certificates/{HOST}"));
+    let expired = CertificateBuilder::new(&[HOST]).not_after(2020, 1, 1).self_signed();
+    fs::create_dir_all(&folder).unwrap();
+    fs::write(format!("{folder}/certificate.pem"), expired.key + &expired.certificate).unwrap();
+    let running = site.run("first.log", &[]);
+
+    let mut report = wait_for("the failed renewal", || {
+        let body = http::get(running.admin, "localhost", "/ui/acme.json").ok()?.body;
+        let report: serde_json::Value = serde_json::from_slice(&body).ok()?;
+        report["certificates"][0]["error"].is_string().then_some(report)
+    });
+    let error = report["certificates"][0]["error"].take();
+    let expected = serde_json::json!({"gateway": "default/web", "hostname": HOST, "directory": site.pebble.directory,
+        "challenge": "http-01", "notAfter": "2020-01-01T00:00:00Z", "error": null});
+    assert_eq!(report, serde_json::json!({"certificates": [expected]}));
+
+    let url = format!("https://{HOST}:{}/", site.pebble.https_port);
+    let reason = format!("cannot renew the certificate for {HOST}: {}", error.as_str().unwrap());
+    let expiry = "the ACME certificate of listener https expired at 2020-01-01T00:00:00Z";
+    let cases: [(&[&str], [&str; 2]); 4] = [
+        (&["status", "-o", "table"], ["\nFailing   Gateway/default/web ", expiry]),
+        (&["status", "-o", "text"], [expiry, &reason]),
+        (&["check"], [expiry, &reason]),
+        (&["explain", &url, "--from"], ["it has expired, so clients reject it", &reason]),
+    ];
+    // With Envoy, only `status` takes `--admin`.
+    for (command, expected) in
+        cases.iter().filter(|(command, _)| engine == Engine::Native || command[0] == "status")
+    {
+        let (exit, text) = site.inspect(&running, command);
+        assert!(exit == Some(0) && expected.iter().all(|part| text.contains(part)), "{command:?}: {text}");
+    }
+
+    let errors = |options: &[&str]| {
+        String::from_utf8(program::output([&["status", &site.path("site")], options].concat()).stderr)
+            .unwrap()
+    };
+    assert_eq!(
+        errors(&[]),
+        "note: ACME certificates are assumed to be valid; add --admin ADDR to see their state\n"
+    );
+    let other_server = loopback(site.pebble.http_port).to_string();
+    let expected = format!(
+        "error: cannot query {other_server} for its ACME certificates: it responds with status 404\n"
+    );
+    let refused = errors(&["--admin", &other_server]);
+    assert!(refused.starts_with(&expected), "{refused}");
+}
+
+#[test]
+fn commands_show_an_expired_certificate_and_why_it_is_not_renewed() {
+    Engine::ALL.into_iter().for_each(report_an_expired_certificate);
+}
+
+#[test]
+fn a_certificate_is_still_served_when_its_ca_bundle_is_lost() {
+    let Some(site) = Site::init(Engine::Native, "http-01", LONG_LIFETIME) else { return };
+    let _running = site.run("first.log", &[]);
+    let first = wait_for("the first certificate", || site.connect()).1;
+    let gateway = PathBuf::from(site.path("site/gateway.yaml"));
+    let manifest = fs::read_to_string(&gateway).unwrap();
+    let option = manifest.lines().find(|line| line.contains("portcullis.dev/acmeCABundle:")).unwrap();
+    let (name, _) = option.split_once(':').unwrap();
+    files::replace(&gateway, &manifest.replace(option, &format!("{name}: absent")));
+    wait_for("the error", || {
+        assert_eq!(site.fetch(), first);
+        site.log("first.log").contains("acmeCABundle: ConfigMap/default/absent does not exist")
+    });
+    assert_eq!(site.fetch(), first);
+    assert_eq!(site.pebble.logged("Issued certificate serial"), 1);
 }

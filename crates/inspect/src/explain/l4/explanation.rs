@@ -28,7 +28,7 @@ pub(in crate::explain) struct Explanation {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) tls_mode: Option<TlsMode>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) tls: Option<Tls>,
+    pub(in crate::explain) tls: Option<Tls>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) gateway: Option<Object>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,0 +1,170 @@
+//! The state of automatic certificates, which only the process that orders them knows.
+//!
+//! That process serves an [`AcmeReport`]. A command puts it in its own store, so that resolution words the conditions and
+//! diagnostics exactly as it does there.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use portcullis_api::{Diagnostic, Kind, Object, ObjectKey, Severity};
+use portcullis_controller::{FatalError, Snapshot};
+use portcullis_model::Certificate;
+use portcullis_resolve::Resolved;
+use portcullis_store::{AcmeChallenge, AcmeRequest, AcmeState, Change, KeyedChain, Report, Store};
+use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use serde::{Deserialize, Serialize};
+
+use crate::explain::ListenerView;
+use crate::offline::listener_index;
+use crate::overview::origin;
+use crate::{Offline, admin, lint};
+
+/// The codes of resolution's diagnostics about automatic certificates.
+const ACME_CODES: std::ops::RangeInclusive<&str> = "PC0620"..="PC0626";
+
+/// The automatic certificates of a running process, without their keys.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct AcmeReport {
+    certificates: Vec<ReportedCertificate>,
+}
+
+/// With neither an expiry nor an error, its first order is in progress.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ReportedCertificate {
+    #[serde(flatten)]
+    id: CertificateId,
+    /// The expiry of the certificate that is served.
+    not_after: Option<Timestamp>,
+    /// Why the last order failed.
+    error: Option<Arc<str>>,
+}
+
+#[derive(Debug, PartialEq, Eq, Deserialize, Serialize)]
+struct CertificateId {
+    /// `namespace/name`.
+    gateway: String,
+    hostname: Arc<str>,
+    directory: Arc<str>,
+    /// `None` if nothing can be ordered.
+    challenge: Option<String>,
+}
+
+impl CertificateId {
+    fn of(request: &AcmeRequest) -> CertificateId {
+        let challenge = request.challenge.map(|challenge| match challenge {
+            AcmeChallenge::Http01 => "http-01",
+            AcmeChallenge::TlsAlpn01 => "tls-alpn-01",
+        });
+        CertificateId {
+            gateway: format!("{}/{}", request.gateway.namespace, request.gateway.name),
+            hostname: Arc::clone(&request.hostname),
+            directory: Arc::clone(&request.directory),
+            challenge: challenge.map(str::to_owned),
+        }
+    }
+}
+
+impl AcmeReport {
+    /// Where it is on the admin address. It names hosts and quotes the CA, so it has the dashboard's access rule.
+    pub const PATH: &str = "/ui/acme.json";
+
+    pub(crate) fn of(snapshot: &Snapshot) -> AcmeReport {
+        let certificates = snapshot.acme_requests.iter().filter_map(|request| {
+            let state = snapshot.store.acme_state(request)?;
+            let not_after = state.certificate.as_ref().and_then(|KeyedChain(pem)| {
+                let certificate =
+                    Certificate::parse(origin(&request.gateway), pem.as_bytes(), pem.as_bytes());
+                Some(Timestamp::from_second(certificate.ok()?.not_after()).unwrap_or(Timestamp::MAX))
+            });
+            Some(ReportedCertificate {
+                id: CertificateId::of(request),
+                not_after,
+                error: state.error.clone(),
+            })
+        });
+        AcmeReport { certificates: certificates.collect() }
+    }
+}
+
+impl ReportedCertificate {
+    /// Its state, with a placeholder that has the real certificate's name, key type and expiry.
+    fn to_state(&self) -> Result<AcmeState, rcgen::Error> {
+        let placeholder = |not_after: Timestamp| -> Result<KeyedChain, rcgen::Error> {
+            let key = KeyPair::generate()?;
+            let mut parameters = CertificateParams::new([self.id.hostname.to_string()])?;
+            parameters.not_after =
+                date_time_ymd(1970, 1, 1) + Duration::from_secs(not_after.as_second().max(0).unsigned_abs());
+            Ok(KeyedChain((key.serialize_pem() + &parameters.self_signed(&key)?.pem()).into()))
+        };
+        let certificate = self.not_after.map(placeholder).transpose()?;
+        Ok(AcmeState { certificate, challenge_certificate: None, error: self.error.clone() })
+    }
+}
+
+impl Offline {
+    /// Whether a listener asks for an automatic certificate.
+    pub fn uses_acme(&self) -> bool {
+        !self.resolver.acme_requests().is_empty()
+    }
+
+    /// Takes the state of automatic certificates from the process with this admin address. Those that it does not know still
+    /// count as issued. It is not contacted unless a listener asks for one.
+    ///
+    /// # Errors
+    /// If the admin endpoint cannot be queried.
+    pub fn read_acme_states(&mut self, admin: SocketAddr) -> Result<(), FatalError> {
+        if !self.uses_acme() {
+            return Ok(());
+        }
+        let (report, mut changes) = (admin::acme(admin)?, Vec::new());
+        for request in &*self.resolver.acme_requests() {
+            let id = CertificateId::of(request);
+            let Some(reported) = report.certificates.iter().find(|reported| reported.id == id) else {
+                continue;
+            };
+            let state = reported.to_state().map_err(|error| {
+                FatalError::new(format!("cannot generate a placeholder certificate: {error}"))
+            })?;
+            changes.push(Change::Report(Report::Acme(Arc::clone(request), state)));
+        }
+        let changed = self.store.apply(changes);
+        self.resolver.update(&self.store, &changed);
+        Ok(())
+    }
+
+    /// The automatic certificates that have expired or cannot be renewed. They are still served, so no condition is false.
+    pub fn acme_warnings(&self) -> Vec<Diagnostic> {
+        let resolved = self.resolver.resolved();
+        let ports: Vec<_> = resolved.model.ports.values().collect();
+        let expired = lint::lint_ports(&ports, Timestamp::now().as_second()).into_iter().filter(|found| {
+            let is_of_secret = found.object.as_ref().is_some_and(|object| object.kind == Kind::Secret);
+            *found.rule == lint::CERTIFICATE_EXPIRED && !is_of_secret
+        });
+        let not_renewed = resolved.diagnostics.values().flat_map(|found| found.iter());
+        let not_renewed = not_renewed
+            .filter(|found| ACME_CODES.contains(&found.rule.code) && found.severity() == Severity::Warning);
+        expired.chain(not_renewed.cloned()).map(|found| self.sources.with_position(found)).collect()
+    }
+}
+
+/// Why a listener's automatic certificate cannot be obtained or renewed.
+pub(crate) fn listener_error(store: &Store, resolved: &Resolved, listener: &ListenerView) -> Option<String> {
+    let owner = &listener.owner;
+    let kind = [Kind::Gateway, Kind::ListenerSet].into_iter().find(|kind| kind.as_str() == owner.kind)?;
+    let owner = ObjectKey::new(kind, owner.namespace.as_str(), owner.name.as_str());
+    let listeners = match store.get(&owner)? {
+        Object::Gateway(gateway) => &gateway.spec.listeners,
+        Object::ListenerSet(set) => &set.spec.listeners,
+        _ => return None,
+    };
+    let index = listeners.iter().position(|declared| declared.name.as_str() == listener.name)?;
+    let is_its_error = |found: &&Diagnostic| {
+        ACME_CODES.contains(&found.rule.code)
+            && found.severity() > Severity::Info
+            && listener_index(&found.path) == Some(index)
+    };
+    resolved.diagnostics.get(&owner)?.iter().find(is_its_error).map(|found| found.message.clone())
+}
