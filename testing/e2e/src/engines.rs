@@ -109,6 +109,12 @@ impl Engines {
         String::from_utf8_lossy(&fs::read(self.log_file(engine)).unwrap_or_default()).into_owned()
     }
 
+    /// Waits until an engine has logged this text.
+    #[track_caller]
+    pub fn wait_for_log(&self, engine: Engine, text: &str) {
+        files::wait_for_line(&self.log_file(engine), &[text]);
+    }
+
     fn log_file(&self, engine: Engine) -> PathBuf {
         self.folder.path().join(format!("{engine:?}.log"))
     }

@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use portcullis_e2e::files::replace;
+use portcullis_e2e::files::{replace, wait_for_line};
 use portcullis_e2e::{Backend, Portcullis, TestCa, http, manifests, ports};
 use portcullis_testkit::wait_within;
 use rustls::{ClientConnection, StreamOwned};
@@ -98,18 +98,6 @@ impl Fixture {
             if statuses == expected { Ok(()) } else { Err(format!("{statuses:?}")) }
         });
     }
-
-    /// Waits for a log line that contains all these parts.
-    fn wait_for_log(&self, parts: &[&str]) {
-        wait_within(TIMEOUT, &format!("a log line with {parts:?}"), || {
-            let log = fs::read_to_string(&self.log).unwrap();
-            if log.lines().any(|line| parts.iter().all(|part| line.contains(part))) {
-                Ok(())
-            } else {
-                Err(log)
-            }
-        });
-    }
 }
 
 /// A route with a rule for each of these lists of matches.
@@ -164,7 +152,10 @@ fn a_rejected_rule_is_dropped_alone() {
     fixture.write("other.yaml", &route("other", [&prefix_match("/two"), &regex_match("/small/[0-9]")]));
     fixture.wait_for_statuses([("/one", 404), ("/two", 200), ("/small/7", 200)]);
     fixture.wait_for_statuses(statuses_while_dropped);
-    fixture.wait_for_log(&["HTTPRoute/default/poisoned", "rule 1", "max program size", OVERSIZED_REGEX]);
+    wait_for_line(
+        &fixture.log,
+        &["HTTPRoute/default/poisoned", "rule 1", "max program size", OVERSIZED_REGEX],
+    );
 
     let fixture = fixture.restart().unwrap();
     fixture.wait_for_statuses(statuses_while_dropped);
@@ -202,7 +193,7 @@ fn a_rejected_table_that_adds_a_protection_closes_its_listener() {
     fixture.wait_for_statuses([("/", 200)]);
     fixture.write_gateway("", &format!(", filters: {{requests: [{REJECTED_AUTH_FILTER}]}}"));
     fixture.wait_for_statuses([("/", 500)]);
-    fixture.wait_for_log(&["Gateway/default/web", "max program size"]);
+    wait_for_line(&fixture.log, &["Gateway/default/web", "max program size"]);
     fixture.write_gateway("", "");
     fixture.wait_for_statuses([("/", 200)]);
 }
@@ -263,10 +254,13 @@ fn an_access_log_that_envoy_rejects_closes_no_port() {
     );
     let fixture = fixture.restart().unwrap();
     fixture.wait_for_statuses([("/", 200)]);
-    fixture.wait_for_log(&["Refused=True", "rejected an access log", "/nonexistent/one", "/nonexistent/two"]);
+    wait_for_line(
+        &fixture.log,
+        &["Refused=True", "rejected an access log", "/nonexistent/one", "/nonexistent/two"],
+    );
     assert!(writable_log.exists());
     fixture.write_gateway(&access_log_settings(&[writable_log.to_str().unwrap()], "'a ++ ('"), "");
     let fixture = fixture.restart().unwrap();
     fixture.wait_for_statuses([("/", 200)]);
-    fixture.wait_for_log(&["Refused=True", "rejected an access log", "a ++ ("]);
+    wait_for_line(&fixture.log, &["Refused=True", "rejected an access log", "a ++ ("]);
 }

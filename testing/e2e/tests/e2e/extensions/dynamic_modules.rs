@@ -7,7 +7,7 @@ use portcullis_e2e::{Case, Engine, Engines, echo, program};
 use portcullis_testkit::file_server::{FileServer, sha256};
 use portcullis_testkit::modules::build_dynamic_module;
 
-use super::wasm::{start, wait_for_log};
+use super::wasm::start;
 
 /// The route `/name`, with a policy that has this filter.
 fn with_filter(name: &str, fields: &str) -> String {
@@ -69,7 +69,7 @@ fn registered_modules_run_and_others_close_their_rules() {
         Case::get("and be a library", "/text").status(500),
         Case::get("which accepts the filter", "/unknown").status(500),
     ]);
-    wait_for_log(&envoy, Engine::Envoy, "the Gateway's EnvoyProxy has no module other in dynamicModules");
+    envoy.wait_for_log(Engine::Envoy, "the Gateway's EnvoyProxy has no module other in dynamicModules");
     let _ =
         fs::remove_file(std::env::temp_dir().join(format!("envoy_dynamic_module_{}.so", sha256(&unique))));
 }
@@ -131,9 +131,5 @@ fn a_request_that_is_denied_or_leaves_a_rule_does_not_reach_its_module() {
 fn the_native_engine_fails_closed() {
     let native = start(Engine::Native, &with_filter("local", "name: local")).unwrap();
     native.check(&[Case::get("the rule is closed", "/local").status(500)]);
-    wait_for_log(
-        &native,
-        Engine::Native,
-        "spec.dynamicModule[0]: only the Envoy engine loads dynamic modules",
-    );
+    native.wait_for_log(Engine::Native, "spec.dynamicModule[0]: only the Envoy engine loads dynamic modules");
 }

@@ -315,6 +315,6 @@ fn an_operator_can_disable_lua_and_wasm_whatever_the_envoy_proxy_says() {
     ]);
     for (engine, field) in [(Engine::Native, "lua"), (Engine::Envoy, "lua"), (Engine::Envoy, "wasm")] {
         let message = format!("spec.{field}[0]: Lua and Wasm are disabled by --disable-lua-and-wasm");
-        super::wasm::wait_for_log(&engines, engine, &message);
+        engines.wait_for_log(engine, &message);
     }
 }

@@ -8,8 +8,6 @@ use portcullis_testkit::wait_for;
 use rustls::{ClientConnection, StreamOwned};
 use serde_json::{Value, json};
 
-use super::wasm::wait_for_log;
-
 const ENABLE: &str = "--enable-envoy-patch-policy";
 const LISTENER: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
 const ROUTES: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
@@ -224,7 +222,7 @@ fn a_rejection_gives_its_reason_and_quotes_no_credentials() {
     let patch = add(ROUTES, "default/web/http", "/response_headers_to_add", &nameless);
     engines.replace_in_manifests("# policies", &policy("nameless", 0, &[patch]));
     for text in ["Programmed=False/Invalid: Envoy rejected Routes", "value length must be at least 1"] {
-        wait_for_log(&engines, Engine::Envoy, text);
+        engines.wait_for_log(Engine::Envoy, text);
     }
     assert!(!engines.log(Engine::Envoy).contains("planted-key"));
 }

@@ -2,9 +2,9 @@
 
 use portcullis_e2e::manifests::{self, config_map, policy, route, secret};
 use portcullis_e2e::{Case, Engine, Engines, echo};
+use portcullis_testkit::TestCa;
 use portcullis_testkit::file_server::{FileServer, sha256};
 use portcullis_testkit::modules::WASM_FILTER;
-use portcullis_testkit::{TestCa, wait_for};
 
 /// What is logged when a rule is closed for a download that has not ended.
 const PENDING: &str = "is being downloaded";
@@ -26,10 +26,6 @@ fn at(url: &str, fields: &str) -> String {
 pub(super) fn start(engine: Engine, yaml: &str) -> Option<Engines> {
     let app = echo::service("app");
     Engines::start_each(&[engine], |_| Vec::new(), |_, port| manifests::http_gateway(port) + &app + yaml)
-}
-
-pub(super) fn wait_for_log(engines: &Engines, engine: Engine, text: &str) {
-    wait_for(text, || engines.log(engine).contains(text).then_some(()).ok_or("not logged"));
 }
 
 #[test]
@@ -116,8 +112,7 @@ fn a_module_that_cannot_be_downloaded_or_loaded_harms_only_its_own_rules() {
         Case::get("a module that refuses to start fails closed", "/refusing").status(503),
         Case::get("or open", "/refusing-open").no_backend_header("x-version"),
     ]);
-    wait_for_log(
-        &envoy,
+    envoy.wait_for_log(
         Engine::Envoy,
         &format!("cannot download {late}: the server responded with 404 Not Found"),
     );
@@ -131,7 +126,7 @@ fn a_module_that_cannot_be_downloaded_or_loaded_harms_only_its_own_rules() {
         Case::get("the rejected rule is closed", "/refusing").status(500),
         Case::get("or served without its module", "/refusing-open").no_backend_header("x-version"),
     ]);
-    wait_for_log(&envoy, Engine::Envoy, "Unable to create Wasm plugin");
+    envoy.wait_for_log(Engine::Envoy, "Unable to create Wasm plugin");
 }
 
 #[test]
@@ -143,7 +138,7 @@ fn an_edit_waits_for_its_download_unless_it_changes_the_targets() {
     envoy.eventually(&Case::get("the first version", "/old").backend_header("x-version", "v1"));
 
     envoy.replace_in_manifests(&first, &silent);
-    wait_for_log(&envoy, Engine::Envoy, "serving the previous version");
+    envoy.wait_for_log(Engine::Envoy, "serving the previous version");
     envoy.replace_in_manifests("/before", "/after");
     envoy.eventually(&Case::get("other changes take effect", "/after"));
     envoy.check(&[Case::get("the working version is served", "/old").backend_header("x-version", "v1")]);
@@ -156,7 +151,7 @@ fn an_edit_waits_for_its_download_unless_it_changes_the_targets() {
     let spec = |target, url| format!("name: {target}}}], wasm: [{}", at(url, ""));
     envoy.replace_in_manifests(&spec("old", &second), &spec("new", &silent));
     envoy.eventually(&Case::get("a pending download closes a new target", "/new").status(500));
-    wait_for_log(&envoy, Engine::Envoy, PENDING);
+    envoy.wait_for_log(Engine::Envoy, PENDING);
 }
 
 #[test]
@@ -196,12 +191,9 @@ fn the_native_engine_and_offline_commands_download_nothing() {
     let yaml = with_modules("closed", &at(&url, "")) + &with_modules("open", &at(&url, "failOpen: true"));
     let native = start(Engine::Native, &yaml).unwrap();
     native.check(&[Case::get("fails closed", "/closed").status(500), Case::get("or open", "/open")]);
-    wait_for_log(&native, Engine::Native, "spec.wasm[0]: only the Envoy engine runs Wasm modules");
-    wait_for_log(
-        &native,
-        Engine::Native,
-        "spec.wasm[0] has no effect: only the Envoy engine runs Wasm modules",
-    );
+    native.wait_for_log(Engine::Native, "spec.wasm[0]: only the Envoy engine runs Wasm modules");
+    native
+        .wait_for_log(Engine::Native, "spec.wasm[0] has no effect: only the Envoy engine runs Wasm modules");
 
     let file = native.file(Engine::Native);
     for (command, expected) in [

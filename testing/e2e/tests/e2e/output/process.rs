@@ -56,7 +56,7 @@ impl Process {
     }
 
     pub(crate) fn wait_for_log(&self, text: &str) {
-        wait_for(text, || self.read("stderr").contains(text).then_some(()));
+        files::wait_for_line(&self.path("stderr"), &[text]);
     }
 
     pub(crate) fn reload(&self, resources: &str) {
