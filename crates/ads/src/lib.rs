@@ -23,6 +23,6 @@ pub use json::{JsonError, REDACTED, check_json, descriptor};
 pub use received::{ReceivedResource, RejectedResource, nack_message};
 pub use resource::{Downgrade, ModuleMap, Resource, ResourceMap, ResourceType, Snapshot};
 pub use server::{
-    Audience, DroppedRule, Event, Generation, NackReason, Node, NodeAuthorizer, Peer, RateLimitConfigServer,
-    ServeError, Server, Variants,
+    Audience, DUMP_MARKER, DroppedRule, Event, Generation, NackReason, Node, NodeAuthorizer, Peer,
+    RateLimitConfigServer, ServeError, Server, Variants,
 };

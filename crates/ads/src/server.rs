@@ -38,6 +38,7 @@ use tokio_stream::wrappers::{ReceiverStream, UnixListenerStream};
 use tonic::transport::server::Connected;
 
 pub use event::{DroppedRule, Event, Generation, NackReason, Node};
+pub use nack_message::DUMP_MARKER;
 pub use peer::{NodeAuthorizer, Peer};
 pub use published::{Audience, Variants};
 pub use rate_limit_config::RateLimitConfigServer;

@@ -28,6 +28,15 @@ impl Scheme {
         }
     }
 
+    /// The port of a URL that names none (RFC 9110 §4.2).
+    #[must_use]
+    pub const fn default_port(self) -> u16 {
+        match self {
+            Scheme::Http => 80,
+            Scheme::Https => 443,
+        }
+    }
+
     /// The scheme of a listener's protocol. `None` for L4 protocols.
     #[must_use]
     pub fn of(protocol: &ListenerProtocol) -> Option<Scheme> {

@@ -49,6 +49,13 @@ impl Module {
         Self { version: Cow::Owned(version.to_owned()), ..self.clone() }
     }
 
+    /// The same module at the version in the text of a go.mod. It is unchanged if that does not require it.
+    #[must_use]
+    pub fn as_required_by(&self, go_mod: &str) -> Self {
+        let version = go_mod.split_whitespace().skip_while(|word| *word != self.path).nth(1);
+        self.at(version.unwrap_or(&self.version))
+    }
+
     /// The module's directory, downloaded if needed.
     ///
     /// # Errors
@@ -70,5 +77,17 @@ impl Module {
                 Err(Error::Download { module, answer: format!("{answer}\n{stderr}") })
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_required_version_is_that_of_the_module_itself() {
+        let go_mod = "require (\n\ta.test/b/c v2.0.0\n\ta.test/b v1.2.3 // indirect\n)\n";
+        let version = |path| Module::new(path, "v0.1.0", "auto").as_required_by(go_mod).version;
+        assert_eq!([version("a.test/b"), version("a.test/d")], ["v1.2.3", "v0.1.0"]);
     }
 }

@@ -1,8 +1,8 @@
 //! Removes the configuration that Envoy quotes in a NACK. It may hold API keys and password hashes, and the message is
 //! logged and written to statuses.
 
-/// What protobuf puts before the text form of a message.
-const DUMP_MARKER: &str = "goo.gle/debug";
+/// What protobuf puts before the text form of a message. Envoy quotes invalid configuration this way, with its credentials.
+pub const DUMP_MARKER: &str = "goo.gle/debug";
 
 /// What follows the text form, which has no line that begins with a colon.
 const DUMP_END: &str = "\n: ";

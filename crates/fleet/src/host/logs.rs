@@ -14,6 +14,7 @@ pub(crate) const FORMAT: &str = "%l\t%n\t%v";
 const TARGET: &str = "envoy";
 
 /// What protobuf puts before the text form of a message. Envoy quotes invalid configuration this way, with its credentials.
+/// It repeats the constant of `portcullis-ads`, which is too large a dependency for one string; a test keeps them equal.
 const DUMP_MARKER: &str = "goo.gle/debug";
 
 /// Forwards every line but quoted configuration, until the stream ends. Returns the last few error messages.
@@ -103,6 +104,11 @@ fn emit_detail(level: &str, component: &str, message: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn logs_and_nacks_are_searched_for_the_same_marker() {
+        assert_eq!(DUMP_MARKER, portcullis_ads::DUMP_MARKER);
+    }
 
     #[tokio::test]
     async fn quoted_configuration_is_left_out() {

@@ -85,11 +85,10 @@ impl RequestQuery {
             Some((path, query)) => (path, Some(query.to_owned())),
             None => (target, None),
         };
-        let default_port = if scheme == Scheme::Http { 80 } else { 443 };
         Ok(RequestQuery {
             method: method.to_owned(),
             scheme,
-            port: server.port.unwrap_or(default_port),
+            port: server.port.unwrap_or(scheme.default_port()),
             port_offset: 0,
             locality: Locality::default(),
             gateway: None,

@@ -13,7 +13,7 @@ use envoy_types::pb::envoy::extensions::filters::network::tcp_proxy::v3::tcp_pro
 use envoy_types::pb::envoy::r#type::v3::HashPolicy;
 use envoy_types::pb::envoy::r#type::v3::hash_policy::{PolicySpecifier, SourceIp};
 use portcullis_model::{DnsOptions, HostPattern, L4Route, L4Routes, Listener};
-use portcullis_routing::L4Table;
+use portcullis_routing::{L4Table, Scheme};
 
 use super::connection_limit;
 use crate::access_log::{self, LogPoint};
@@ -25,8 +25,6 @@ use crate::values::{any, duration, number};
 
 /// If an endpoint cannot be reached, one other is tried.
 const CONNECT_ATTEMPTS: u32 = 2;
-/// The port that a dynamic resolver connects to, because a server name has none.
-const TLS_PORT: u32 = 443;
 
 /// The routes of a listener, by server name.
 pub(super) fn table(routes: &L4Routes) -> L4Table<()> {
@@ -93,7 +91,8 @@ pub(super) fn network_filters(
 fn sni_resolver(dns: &DnsOptions, settings: &Settings) -> Filter {
     let config = FilterConfig {
         dns_cache_config: Some(dns_cache(dns, &settings.upstreams)),
-        port_specifier: Some(PortSpecifier::PortValue(TLS_PORT)),
+        // A server name has no port.
+        port_specifier: Some(PortSpecifier::PortValue(Scheme::Https.default_port().into())),
         save_upstream_address: false,
     };
     Filter {

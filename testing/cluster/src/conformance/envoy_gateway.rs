@@ -12,6 +12,7 @@ mod results;
 mod summary;
 
 use std::{
+    fs,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -30,9 +31,6 @@ use crate::{Error, programs};
 
 /// The Go module of the driver, relative to the workspace.
 const DRIVER: &str = "testing/envoy-gateway-suite";
-
-/// The version of Envoy Gateway in the driver's go.mod.
-const SUITE_VERSION: &str = "v1.7.4";
 
 /// The Go test that runs the suite's tests as its subtests.
 const ROOT_TEST: &str = "TestEnvoyGateway";
@@ -68,7 +66,7 @@ pub async fn run(names: &[String], engine: Engine) -> Result<Report, Error> {
 
     let mut command = environment.cluster.command(driver);
     // The tests read their expected responses from `testdata/expect`.
-    let tests = ENVOY_GATEWAY.at(SUITE_VERSION).folder()?.join("test/e2e");
+    let tests = suite_folder()?.join("test/e2e");
     configure_driver(command.current_dir(tests), &selected, &exceptions);
     let log = folder.join(engine.file("envoy-gateway-suite.log"));
     let mut results = Results::default();
@@ -88,6 +86,13 @@ pub async fn run(names: &[String], engine: Engine) -> Result<Report, Error> {
         summary.mismatches.push(Mismatch::DriverFailed);
     }
     Ok(Report { summary, log, controller_log })
+}
+
+/// Envoy Gateway's sources, at the version that the driver is built with.
+fn suite_folder() -> Result<PathBuf, Error> {
+    let path = workspace::root().join(DRIVER).join("go.mod");
+    let go_mod = fs::read_to_string(&path).map_err(Error::file(&path))?;
+    Ok(ENVOY_GATEWAY.as_required_by(&go_mod).folder()?)
 }
 
 fn build_driver() -> Result<PathBuf, Error> {

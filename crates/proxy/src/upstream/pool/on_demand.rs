@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use portcullis_http1::{Known, RequestHead};
 use portcullis_model::EndpointAddress;
-use portcullis_routing::Authority;
+use portcullis_routing::{Authority, Scheme};
 
 use super::{LocalTarget, Pools};
 use crate::error::{ProxyError, Stage};
@@ -23,9 +23,6 @@ use crate::upstream::proxy_header::ClientAddresses;
 
 /// Names that mean this machine, whether or not they resolve here.
 const LOOPBACK_NAMES: [&str; 4] = ["localhost", "localhost.localdomain", "ip6-localhost", "ip6-loopback"];
-
-/// The port of a host that is named without one and reached over TLS.
-const TLS_PORT: u16 = 443;
 
 /// The key of a pool: the selected endpoint's ID, the requested host, and the client that a PROXY header names.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -65,7 +62,8 @@ impl Pools {
         if self.is_blocked_name(name) {
             return Err(Reason::EndpointForbidden);
         }
-        let host = EndpointAddress::from_dns_name(name, TLS_PORT).ok_or(Reason::NoEndpoint)?;
+        let host =
+            EndpointAddress::from_dns_name(name, Scheme::Https.default_port()).ok_or(Reason::NoEndpoint)?;
         Ok(self
             .on_demand_pool(endpoint, PoolKey { target: endpoint.target.id, host: Some(host), client: None }))
     }
@@ -98,7 +96,8 @@ impl Pools {
         let invalid = ProxyError::downstream(Stage::Route, Reason::BadRequest);
         let text = request.fields.known_value(Known::Host).and_then(|host| std::str::from_utf8(host).ok());
         let Authority { host, port } = Authority::parse(text.ok_or(invalid)?).map_err(|_| invalid)?;
-        let port = port.unwrap_or(if target.is_secure() { TLS_PORT } else { 80 });
+        let scheme = if target.is_secure() { Scheme::Https } else { Scheme::Http };
+        let port = port.unwrap_or(scheme.default_port());
         if let Ok(ip) = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {
             return Ok(EndpointAddress::Socket(SocketAddr::new(ip, port)));
         }

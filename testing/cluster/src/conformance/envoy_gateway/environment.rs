@@ -7,12 +7,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use portcullis_golang::{ENVOY_GATEWAY, Module, Output, Program, rate_limit_service};
+use portcullis_golang::{Module, Output, Program, rate_limit_service};
 use portcullis_testkit::workspace;
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::{DRIVER, SUITE_VERSION};
+use super::{DRIVER, suite_folder};
 use crate::{
     Cluster, Error, Networking, Options,
     cluster::start::Additions,
@@ -81,10 +81,10 @@ fn images(folder: &Path) -> Result<Vec<(&'static str, serde_json::Value)>, Error
     let backends = folder.join("backends");
     fs::copy(build_backends()?, &backends).map_err(Error::file(&backends))?;
     // The tests pin the static file server's module by its digest, which is that of the module for the OCI test.
-    let module = ENVOY_GATEWAY.at(SUITE_VERSION).folder()?.join("test/e2e/testdata/wasm/plugin.wasm");
+    let module = suite_folder()?.join("test/e2e/testdata/wasm/plugin.wasm");
     fs::copy(&module, folder.join("plugin.wasm")).map_err(Error::file(&module))?;
     // The tests' tokens are signed for the key set of Envoy Gateway's example.
-    let jwks = ENVOY_GATEWAY.at(SUITE_VERSION).folder()?.join("examples/kubernetes/jwt/jwks.json");
+    let jwks = suite_folder()?.join("examples/kubernetes/jwt/jwks.json");
     fs::copy(&jwks, folder.join("jwks.json")).map_err(Error::file(&jwks))?;
     let keycloak_tools = folder.join("keycloak-tools.sh");
     fs::write(&keycloak_tools, KEYCLOAK_TOOLS).map_err(Error::file(&keycloak_tools))?;
