@@ -168,6 +168,9 @@ pub(crate) async fn run<D: Downstream>(
             Ok(ended) => Ok(ended),
             Err(failure) => Err(send_error(ctx, scratch, down, record, filters, failure).await),
         };
+        if record.is_logged() {
+            record.redact_for_other_rules(ctx.worker);
+        }
         if !filters.wants_redirect() || down.response_started() {
             record.count_routed(ctx.worker, matched.map(|matched| (&**matched.listener, &**matched.entry)));
             return ended;

@@ -13,12 +13,13 @@ mod representatives;
 pub(crate) mod rule;
 mod rule_series;
 mod rule_telemetry;
+mod secret_names;
 
 use std::sync::Arc;
 
 use hashbrown::HashMap;
 use portcullis_filters::StateRegistry;
-use portcullis_model::{BindAddress, Model, Port};
+use portcullis_model::{BindAddress, Model, Port, SecretParameters};
 use portcullis_routing::{ListenerTable, PortTable};
 
 pub(crate) use backend_options::BackendOptions;
@@ -32,6 +33,7 @@ pub(crate) use l4::{L4Listener, L4Port};
 pub(crate) use rule::CompiledRule;
 pub(crate) use rule_telemetry::{RuleTelemetry, StatName};
 
+use self::secret_names::SecretNames;
 use crate::tls::TlsPort;
 
 /// Everything that the workers serve.
@@ -39,6 +41,8 @@ use crate::tls::TlsPort;
 pub(crate) struct Config {
     pub(crate) ports: HashMap<BindAddress, Arc<ServedPort>, foldhash::fast::RandomState>,
     pub(crate) sinks: Sinks,
+    /// The query parameters from which any rule reads credentials.
+    pub(crate) secret_parameters: Option<SecretParameters>,
     /// The state that all configurations share, such as token buckets.
     pub(crate) registry: Arc<StateRegistry>,
 }
@@ -77,6 +81,7 @@ pub(crate) struct ServedPort {
     pub(crate) has_plaintext: bool,
     /// One listener for each distinct combination of protocol, access logs and client certificate on this port.
     representatives: Port,
+    secret_names: SecretNames,
 }
 
 /// A listener's table with compiled rules.

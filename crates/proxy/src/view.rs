@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use portcullis_model::BindAddress;
+use portcullis_model::{BindAddress, SecretParameters};
 
 use crate::shared::ProxyState;
 use crate::tables::{Config, ServedPort, Sinks};
@@ -43,6 +43,10 @@ impl View {
 impl ConfigSnapshot {
     pub(crate) fn sinks(&self) -> &Sinks {
         &self.config.sinks
+    }
+
+    pub(crate) fn secret_parameters(&self) -> Option<&SecretParameters> {
+        self.config.secret_parameters.as_ref()
     }
 
     /// What is served at an address. `None` if it is not, or no longer, configured.

@@ -92,7 +92,7 @@ fn log(connection: &Connection, record: &Record) {
 async fn reject(connection: &Connection, http1: &mut Http1, rejection: head::Rejection) {
     let mut record = Record::new(connection.client.address, Version::Http11);
     (record.status, record.reason) = (rejection.status, rejection.reason);
-    record.prepare_unparsed_log(connection.worker.config().port(&connection.address));
+    record.prepare_unparsed_log(&connection.worker, &connection.address);
     http1.start(&RequestHead::new());
     http1.close();
     let mut response = ResponseHead::new();

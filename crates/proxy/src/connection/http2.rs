@@ -320,7 +320,7 @@ async fn stream(shared: &SharedConnectionState, request: Request<RecvStream>, re
     let mut http2 = Http2::new(respond, body, &scratch.request);
     if let Err(rejection) = read {
         (record.status, record.reason) = (rejection.status, rejection.reason);
-        record.prepare_unparsed_log(worker.config().port(&shared.address));
+        record.prepare_unparsed_log(worker, &shared.address);
         if rejection.reason == Reason::BadRequest && closes_on_invalid_message(&shared.policy) {
             shared.has_invalid_request.set(true); // the response wakes the connection
         }

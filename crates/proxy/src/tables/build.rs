@@ -10,6 +10,7 @@ use super::backend_options::BackendOptions;
 use super::clusters::Clusters;
 use super::representatives::representatives;
 use super::rule::WeightedBackends;
+use super::secret_names::SecretNames;
 use super::{CompiledRule, Config, ExportChannel, PortLogs, ServedPort, Sinks};
 use crate::limits::Limits;
 use crate::options::ProxyOptions;
@@ -62,6 +63,7 @@ impl Builder {
         }
         config.sinks =
             Sinks::new(config.representatives(&model), &|target| ExportChannel::open(target, &self.clusters));
+        config.secret_parameters = SecretNames::union(config.ports.values().map(|port| &port.secret_names));
         self.model = model;
         self.config = Arc::new(config);
         Arc::clone(&self.config)
@@ -114,6 +116,7 @@ impl Builder {
             quic: representatives.serves_http3(),
             has_plaintext,
             representatives,
+            secret_names: previous.secret_names.update(&changes),
         })
     }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portcullis_http1::{Known, RequestHead, ResponseHead, Version};
-use portcullis_model::{Listener, SecretParameters};
+use portcullis_model::{Action, BindAddress, Listener, SecretParameters};
 use portcullis_routing::Entry;
 use portcullis_telemetry::{
     Decisions, RequestCapture, RequestEntry, RequestOutcome, RequestSummary, Trace, WorkerMetrics,
@@ -17,7 +17,7 @@ use super::tap::{RetriedAttempt, TapContext};
 use super::{traffic, with_exporter};
 use crate::exchange::Client;
 use crate::reason::Reason;
-use crate::tables::{self, CompiledRule, ExportChannel, PortLogs, RuleTelemetry, ServedPort};
+use crate::tables::{self, CompiledRule, ExportChannel, PortLogs, RuleTelemetry};
 use crate::upstream::{Cluster, LocalTarget};
 use crate::worker::Worker;
 
@@ -179,6 +179,16 @@ impl Record {
         self.log_context.iter_mut().for_each(|log_context| log_context.capture.redact(secrets));
     }
 
+    /// Hides the credentials that other rules read from the query, if the request was redirected or matched no rule.
+    #[inline(never)]
+    pub(crate) fn redact_for_other_rules(&mut self, worker: &Worker) {
+        if self.rule.as_ref().is_none_or(|entry| matches!(entry.rule().action, Action::Redirect(_)))
+            && let Some(secrets) = worker.config().secret_parameters()
+        {
+            self.redact_query(secrets);
+        }
+    }
+
     /// The request as command operators may see it: without the credentials that its rules' filters add.
     pub(crate) fn redact_headers<'h>(&self, head: &'h RequestHead) -> Cow<'h, RequestHead> {
         let mut head = Cow::Borrowed(head);
@@ -228,10 +238,11 @@ impl Record {
     }
 
     /// Prepares the logging of a request that could not be parsed.
-    pub(crate) fn prepare_unparsed_log(&mut self, served: Option<&Arc<ServedPort>>) {
-        let logs = served.and_then(|served| served.logs.as_ref());
+    pub(crate) fn prepare_unparsed_log(&mut self, worker: &Worker, address: &BindAddress) {
+        let config = worker.config();
+        let logs = config.port(address).and_then(|served| served.logs.as_ref());
         self.log_context = logs.map(|logs| Box::new(LogContext { capture: RequestCapture::empty(logs) }));
-        self.tap = Some(Box::default()); // so rare that it need not ask whether anybody taps
+        self.tap = worker.shared.taps.is_active().then(Box::default);
     }
 
     /// Records the response head.

@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use portcullis_filters::{FilterOutcome, FilterOutcomes, Verdict};
-use portcullis_model::{Action, Failure, Origin, Rule, SecretParameters, Target, WeightedBackend};
-use portcullis_telemetry::{RequestEntry, RequestSummary, escape, json_fields};
+use portcullis_model::{Action, Failure, Origin, Rule, Target, WeightedBackend};
+use portcullis_telemetry::{RequestEntry, escape, json_fields};
 use serde::Serialize;
 
 /// What a tap needs beyond the record of a request.
@@ -65,9 +65,8 @@ impl TapContext {
         let millis = |at: Instant| (at - entry.started).as_micros() as f64 / 1000.0;
         let outcomes = self.filters.at_end(entry.reason);
         let backend = rule.zip(backend).and_then(|(rule, index)| rule.backends().get(index as usize));
-        let summary = redacted_summary(entry, rule);
         let line = RequestLine {
-            access_log: json_fields(&RequestEntry { summary: summary.as_ref(), ..*entry }),
+            access_log: json_fields(entry),
             rule_name: rule.and_then(|rule| rule.id.name.as_deref()),
             backend: backend.map(backend_name),
             error: failure(rule, backend).map(|failure| &*failure.message),
@@ -83,15 +82,6 @@ impl TapContext {
         let json = serde_json::to_string(&line).unwrap_or_default(); // all its keys are strings
         format!("{}\n", escape::json(&json))
     }
-}
-
-/// A request without a rule, or one that is redirected, may have the credentials that another rule reads from the query.
-fn redacted_summary(entry: &RequestEntry<'_>, rule: Option<&Rule>) -> Option<RequestSummary> {
-    let mut summary = entry.summary?.clone();
-    if rule.is_none_or(|rule| matches!(rule.action, Action::Redirect(_))) {
-        summary.redact(&SecretParameters::All);
-    }
-    Some(summary)
 }
 
 /// The fault in the configuration that fails the requests of a rule, or of its selected backend.

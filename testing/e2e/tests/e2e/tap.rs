@@ -161,7 +161,7 @@ fn each_line_has_the_decisions_about_its_request_and_no_credential() {
             "/broken",
             json!({"status": 500, "reason": "backend_invalid", "backend": "Service/default/gone:80"}),
         ),
-        ("/none?key=s3cret", json!({"status": 404, "reason": "no_rule", "route": null, "path": "/none?"})),
+        ("/no?key=s3cret", json!({"status": 404, "reason": "no_rule", "route": null, "path": "/no?key="})),
         ("/a b", json!({"status": 400, "reason": "bad_request", "path": null})),
     ];
     let tap = fixture.tap(&format!("-o json --count {}", cases.len()));

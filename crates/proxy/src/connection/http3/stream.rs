@@ -77,7 +77,7 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
         }
         Some(Err(HeadFailure::Response(status, reason))) => {
             (record.status, record.reason) = (status, reason);
-            record.prepare_unparsed_log(worker.config().port(&shared.address));
+            record.prepare_unparsed_log(worker, &shared.address);
             http3.reject(status);
             record.count(&worker.metrics);
         }

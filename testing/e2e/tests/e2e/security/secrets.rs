@@ -9,7 +9,7 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use portcullis_e2e::program::output;
-use portcullis_e2e::{Case, Engine, Engines, echo, manifests};
+use portcullis_e2e::{Case, Engine, Engines, echo, files, http, manifests, ports};
 use portcullis_testkit::file_server::FileServer;
 use portcullis_testkit::jwt::{SigningKey, jwks, unix_time};
 use portcullis_testkit::modules::WASM_FILTER;
@@ -136,6 +136,56 @@ fn a_listener_that_fails_closed_logs_no_query() {
     engines.check(&[Case::get("any path", &format!("/last?key={API_KEY}")).status(500)]);
     for log in Engine::ALL.map(|engine| complete_log(&access_log(engine))) {
         assert!(log.contains(r#""/last?""#), "{log}");
+    }
+}
+
+/// The rules that read the parameter are on another port, as after a redirect from HTTP to HTTPS.
+#[test]
+fn unmatched_and_redirected_requests_hide_a_parameter_while_any_rule_reads_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let (access_log, builtin_log) = (folder.path().join("access.json"), folder.path().join("builtin.json"));
+    let builtin_option = format!("--access-log=json={}", builtin_log.display());
+    let other_port = ports::free();
+    let other_gateway = format!(
+        "---\n{{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {{name: other}}, \
+         spec: {{gatewayClassName: portcullis, listeners: [{{name: http, protocol: HTTP, port: {other_port}}}]}}}}\n"
+    );
+    let api_key = "apiKeyAuth: {credentialRefs: [{name: keys}], extractFrom: [{params: [key]}]}";
+    let secured = |name| manifests::secured_route(name, api_key).replace("name: web", "name: other");
+    let moved = "{matches: [{path: {value: /moved}}], \
+        filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]}";
+    let rest = [
+        manifests::route_with_rules("moved", moved),
+        manifests::route("plain", ""),
+        manifests::secret("keys", &[("client", API_KEY)]),
+        invalid_policies(),
+        echo::service("app"),
+        other_gateway,
+        secured("one"),
+        secured("two"),
+    ];
+    let engines = Engines::start_each(
+        &[Engine::Native],
+        |_| vec![builtin_option.as_str()],
+        |_, port| manifests::with_envoy_proxy(port, &logging_to(&access_log)) + &rest.concat(),
+    )
+    .unwrap();
+    for (step, (removed, rest)) in
+        [(None, ""), (Some("one"), ""), (Some("two"), "k&b=2")].into_iter().enumerate()
+    {
+        if let Some(name) = removed {
+            engines.replace_in_manifests(&secured(name), "");
+            let address = (Engine::Native.ip(), other_port).into();
+            wait_for("the reload", || {
+                http::get(address, "a.test", &format!("/{name}")).is_ok_and(|response| response.status == 404)
+            });
+        }
+        for (path, status, rest) in [("/none", 404, rest), ("/moved", 302, rest), ("/plain", 200, "k&b=2")] {
+            engines.check(&[Case::get(path, &format!("{path}?step={step}&key=k&b=2")).status(status)]);
+            for log in [&access_log, &builtin_log] {
+                files::wait_for_line(log, &[&format!(r#""{path}?step={step}&key={rest}""#)]);
+            }
+        }
     }
 }
 
@@ -356,8 +406,7 @@ fn dashboard_pages(engines: &Engines, engine: Engine) -> Vec<(String, String)> {
     };
     let get = |page: String| {
         let target = format!("/ui/{page}");
-        let response =
-            portcullis_e2e::http::get(engines.process(engine).admin, "localhost", &target).unwrap();
+        let response = http::get(engines.process(engine).admin, "localhost", &target).unwrap();
         assert_eq!(response.status, 200, "{target}");
         (target, response.text())
     };

@@ -1,0 +1,49 @@
+//! The query parameters from which any rule reads credentials.
+//!
+//! A request that is redirected, or matches no rule, may have the credentials that are meant for another rule. That rule
+//! is often on another port, as after a redirect from HTTP to HTTPS.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use portcullis_model::{Listener, ListenerChange, Route, SecretParameters, SharedList};
+
+/// The names on one port, each with the number of rules that read it, so that an edit visits only the routes it changes.
+#[derive(Clone, Default)]
+pub(super) struct SecretNames(BTreeMap<Arc<str>, usize>);
+
+impl SecretNames {
+    /// The names after these changes to the port.
+    pub(super) fn update(&self, changes: &[ListenerChange]) -> SecretNames {
+        let mut counts = self.0.clone();
+        for ListenerChange { old, new } in changes {
+            for (old, new) in route_lists(old.as_deref()).iter().zip(route_lists(new.as_deref())) {
+                let difference = new.since(old);
+                names(&difference.new).for_each(|name| *counts.entry(name).or_default() += 1);
+                for name in names(&difference.gone) {
+                    counts.entry(name).and_modify(|count| *count = count.saturating_sub(1));
+                }
+            }
+        }
+        counts.retain(|_, count| *count > 0);
+        SecretNames(counts)
+    }
+
+    /// The parameters of all these ports. `None` if there are none.
+    pub(super) fn union<'p>(ports: impl Iterator<Item = &'p SecretNames>) -> Option<SecretParameters> {
+        let names: BTreeSet<Arc<str>> = ports.flat_map(|port| port.0.keys().cloned()).collect();
+        (!names.is_empty()).then_some(SecretParameters::Named(names))
+    }
+}
+
+fn route_lists(listener: Option<&Listener>) -> [SharedList<Route>; 2] {
+    listener.map(|listener| [listener.routes.clone(), listener.grpc_routes.clone()]).unwrap_or_default()
+}
+
+/// A rule that fails every request names nothing, so that a fault in one route does not change the log of others.
+fn names(routes: &[Arc<Route>]) -> impl Iterator<Item = Arc<str>> {
+    routes.iter().flat_map(|route| &route.rules).flat_map(|rule| match SecretParameters::of(rule) {
+        Some(SecretParameters::Named(names)) => names,
+        Some(SecretParameters::All) | None => BTreeSet::new(),
+    })
+}
