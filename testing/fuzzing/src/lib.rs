@@ -16,6 +16,7 @@ mod challenges;
 mod chunks;
 mod client_hello;
 mod credentials;
+mod dashboard;
 mod edits;
 mod flows;
 mod heads;
@@ -26,10 +27,14 @@ mod load_reports;
 mod lua_patterns;
 mod multiplexed;
 mod resolve;
+mod route_tests;
 mod routing;
 mod tap_filters;
 mod x509_v1;
 mod yaml;
+
+/// The configuration that `dashboard` shows and `route_tests` tests.
+const MANIFESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/manifests.yaml");
 
 /// A fuzz target.
 #[derive(Clone, Copy, Debug)]
@@ -41,12 +46,13 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 19] = [
+pub const TARGETS: [Target; 21] = [
     Target { name: "assembly", body: assembly::run },
     Target { name: "challenges", body: challenges::run },
     Target { name: "chunks", body: chunks::run },
     Target { name: "client_hello", body: client_hello::run },
     Target { name: "credentials", body: credentials::run },
+    Target { name: "dashboard", body: dashboard::run },
     Target { name: "edits", body: edits::run },
     Target { name: "flows", body: flows::run },
     Target { name: "heads", body: heads::run },
@@ -57,6 +63,7 @@ pub const TARGETS: [Target; 19] = [
     Target { name: "lua_patterns", body: lua_patterns::run },
     Target { name: "multiplexed", body: multiplexed::run },
     Target { name: "resolve", body: resolve::run },
+    Target { name: "route_tests", body: route_tests::run },
     Target { name: "routing", body: routing::run },
     Target { name: "tap_filters", body: tap_filters::run },
     Target { name: "x509_v1", body: x509_v1::run },

@@ -4,10 +4,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use portcullis_controller::ProcessReader;
+use portcullis_controller::{ProcessReader, Snapshot};
 use portcullis_proxy::{Traffic, TrafficReader};
 
 use super::{Configuration, Overview};
+use crate::Offline;
 
 /// The least time for which an overview is reused.
 const MIN_LIFETIME: Duration = Duration::from_secs(1);
@@ -22,15 +23,27 @@ pub struct Observer {
 }
 
 struct ObserverState {
-    process: ProcessReader,
+    source: SnapshotSource,
     /// The latest overview, and until when it is reused.
     latest: Option<(Arc<Overview>, Instant)>,
+}
+
+enum SnapshotSource {
+    Process(ProcessReader),
+    Offline(Arc<Snapshot>),
 }
 
 impl Observer {
     /// Observes the process that `process` reads.
     pub fn new(process: ProcessReader) -> Observer {
-        Observer { traffic: process.traffic(), state: Mutex::new(ObserverState { process, latest: None }) }
+        let (traffic, source) = (process.traffic(), SnapshotSource::Process(process));
+        Observer { traffic, state: Mutex::new(ObserverState { source, latest: None }) }
+    }
+
+    /// Observes a configuration that is not served, so it has neither traffic nor live health.
+    pub fn offline(offline: &Offline) -> Observer {
+        let source = SnapshotSource::Offline(Arc::new(offline.snapshot()));
+        Observer { traffic: None, state: Mutex::new(ObserverState { source, latest: None }) }
     }
 
     /// A recent overview, or `None` until the first configuration is loaded. It blocks, so it must not be called on an async
@@ -61,8 +74,14 @@ impl Observer {
 
 impl ObserverState {
     fn take_overview(&mut self) -> Option<Overview> {
-        let (snapshot, now) = (self.process.snapshot()?, Timestamp::now());
-        let live = self.process.endpoints(&snapshot);
+        let (live, snapshot) = match &mut self.source {
+            SnapshotSource::Process(process) => {
+                let snapshot = process.snapshot()?;
+                (process.endpoints(&snapshot), snapshot)
+            }
+            SnapshotSource::Offline(snapshot) => (None, Arc::clone(snapshot)),
+        };
+        let now = Timestamp::now();
         let configuration = match self.latest.as_ref().map(|(overview, _)| &overview.configuration) {
             Some(kept) if kept.is_current(&snapshot, now) => Arc::clone(kept),
             _ => Arc::new(Configuration::new(snapshot, now)),
