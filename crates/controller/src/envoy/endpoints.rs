@@ -157,7 +157,7 @@ impl History {
             });
             ReportedBackend::new(&key, endpoints.collect())
         });
-        EndpointsReport { backends: backends.collect() }
+        EndpointsReport { backends: backends.collect(), port_offset: None }
     }
 }
 

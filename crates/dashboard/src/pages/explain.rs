@@ -8,7 +8,7 @@ use portcullis_inspect::explain::{
 };
 use portcullis_inspect::overview::{BackendId, Health, Overview};
 use portcullis_inspect::render::Paint;
-use portcullis_model::{Locality, Origin};
+use portcullis_model::Origin;
 
 use super::{Layout, PageContext};
 use crate::components::{EndpointList, HealthBadge, NameLink};
@@ -33,6 +33,8 @@ struct ExplainPage<'a> {
 struct RequestResult<'a> {
     explanation: &'a Explanation,
     badge: HealthBadge,
+    /// The port that clients use, if it is not the listener's.
+    client_port: Option<u16>,
     route: Option<NameLink>,
     backends: Vec<BackendResult<'a>>,
     not_served: Excerpt<String>,
@@ -58,7 +60,7 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
     let (overview, parameters) = (context.overview, context.parameters);
     let method = Some(parameters.get("method")).filter(|method| !method.is_empty()).unwrap_or("GET");
     let (url, headers) = (parameters.get("url"), parameters.get("headers"));
-    let query = (!url.is_empty()).then(|| parse(method, url, headers, overview.port_offset)).transpose();
+    let query = (!url.is_empty()).then(|| parse(method, url, headers)).transpose();
     let report = query.as_ref().ok().and_then(Option::as_ref).map(|query| overview.explain(query));
     let page = ExplainPage {
         layout: context.layout("Explain"),
@@ -77,13 +79,13 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
 }
 
 /// `headers` has one header on each line.
-fn parse(method: &str, url: &str, headers: &str, port_offset: u16) -> Result<Query, QueryError> {
+fn parse(method: &str, url: &str, headers: &str) -> Result<Query, QueryError> {
     if let Some(connection) = ConnectionQuery::parse(url) {
-        return Ok(Query::Connection(connection?.at(port_offset, Locality::default())));
+        return Ok(Query::Connection(connection?));
     }
     let headers: Vec<String> =
         headers.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect();
-    Ok(Query::Request(RequestQuery::new(method, url, &headers)?.with_port_offset(port_offset)))
+    Ok(Query::Request(RequestQuery::new(method, url, &headers)?))
 }
 
 fn result<'a>(context: &PageContext<'a>, explanation: &'a Explanation) -> RequestResult<'a> {
@@ -99,8 +101,10 @@ fn result<'a>(context: &PageContext<'a>, explanation: &'a Explanation) -> Reques
         route: NameLink::object(overview, &origin(&candidate.route)),
         also_matches: also_matches(candidate),
     };
+    let shifted_listener = explanation.listener.as_ref().filter(|_| overview.port_offset > 0);
     RequestResult {
         explanation,
+        client_port: shifted_listener.and_then(|listener| overview.client_port(listener.port)),
         badge: HealthBadge::icon(verdict(explanation, &backends)),
         route: explanation.route.as_ref().map(|route| NameLink::object(overview, &origin(route))),
         backends,

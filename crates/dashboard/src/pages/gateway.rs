@@ -23,6 +23,7 @@ struct GatewayPage<'a> {
     problems: ProblemList<'a>,
     search: &'a str,
     total: String,
+    port_offset: u16,
     listeners: Vec<ListenerRow<'a>>,
     pager: Pager,
     policies: PolicyList<'a>,
@@ -32,6 +33,7 @@ struct ListenerRow<'a> {
     listener: &'a ListenerSummary,
     badge: HealthBadge,
     name: NameLink,
+    protocol: String,
     routes: String,
     certificates: Vec<NameLink>,
 }
@@ -43,7 +45,7 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
     };
     let search = context.parameters.search();
     let mut listeners: Vec<_> =
-        gateway.listeners.iter().filter(|one| search.matches(|| texts(one))).collect();
+        gateway.listeners.iter().filter(|one| search.matches(|| texts(overview, one))).collect();
     listeners.sort_by_key(|listener| Reverse(listener.health));
     let total = plural(listeners.len(), "listener");
     let (listeners, pager) = paginate(listeners, PAGE_ROWS, context.parameters);
@@ -55,6 +57,7 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         problems: problems(overview, gateway),
         search: context.parameters.get("q"),
         total,
+        port_offset: overview.port_offset,
         listeners: listeners.into_iter().map(|listener| row(overview, listener)).collect(),
         pager,
         policies: PolicyList { policies },
@@ -76,8 +79,14 @@ fn problems<'a>(overview: &'a Overview, gateway: &GatewaySummary) -> ProblemList
     ProblemList::grouped(overview, found.collect())
 }
 
-fn texts(listener: &ListenerSummary) -> Vec<String> {
-    let texts = [listener.id.to_string(), listener.protocol.clone(), listener.port.to_string()];
+/// Such as `HTTPS :8443`, with the port that clients use. A listener that the port offset leaves without one has only its protocol.
+pub(super) fn protocol_and_port(overview: &Overview, listener: &ListenerSummary) -> String {
+    let port = overview.client_port(listener.port).map(|port| format!(" :{port}")).unwrap_or_default();
+    format!("{}{port}", listener.protocol)
+}
+
+fn texts(overview: &Overview, listener: &ListenerSummary) -> Vec<String> {
+    let texts = [listener.id.to_string(), protocol_and_port(overview, listener), listener.port.to_string()];
     texts.into_iter().chain(listener.hostname.clone()).collect()
 }
 
@@ -86,6 +95,7 @@ fn row<'a>(overview: &Overview, listener: &'a ListenerSummary) -> ListenerRow<'a
         listener,
         badge: HealthBadge::labelled(listener.health),
         name: NameLink::listener(&listener.id),
+        protocol: protocol_and_port(overview, listener),
         routes: count(listener.attached_routes),
         certificates: listener.certificates.iter().map(|secret| NameLink::object(overview, secret)).collect(),
     }

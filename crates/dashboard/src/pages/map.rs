@@ -13,6 +13,7 @@ use portcullis_inspect::overview::{
 use portcullis_model::ListenerId;
 
 use super::PageContext;
+use super::gateway::protocol_and_port;
 use super::route::{action_text, backend_health, backend_shares};
 use crate::components::{HealthBadge, NameLink, readiness};
 use crate::format::{count, counter};
@@ -134,7 +135,7 @@ fn listener_node(context: &PageContext<'_>, listener: &ListenerSummary, routes: 
     MapNode::new(
         listener.health,
         name,
-        format!("{} :{} · {hostname}", listener.protocol, listener.port),
+        format!("{} · {hostname}", protocol_and_port(context.overview, listener)),
         children,
     )
 }

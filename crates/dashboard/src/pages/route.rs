@@ -126,6 +126,6 @@ fn sample_url(overview: &Overview, route: &RouteSummary) -> Option<String> {
         "UDP" => ("udp", ""),
         _ => ("https", "/"),
     };
-    let port = listener.port.checked_add(overview.port_offset)?;
+    let port = overview.client_port(listener.port)?;
     Some(format!("{scheme}://{}:{port}{path}", host.replace('*', "www")))
 }

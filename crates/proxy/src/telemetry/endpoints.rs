@@ -1,5 +1,6 @@
 //! The admin endpoint's report of which endpoints currently take requests.
 
+use std::num::NonZeroU16;
 use std::sync::{Arc, Weak};
 
 use portcullis_model::{EndpointState, EndpointsKey, Transport};
@@ -10,9 +11,13 @@ use crate::upstream::EndpointStatus;
 
 /// The JSON body of `/endpoints`: every backend that a rule uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct EndpointsReport {
     /// Sorted by name.
     pub backends: Vec<ReportedBackend>,
+    /// What the native proxy adds to the port of every listener, if anything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port_offset: Option<NonZeroU16>,
 }
 
 /// A backend and its endpoints.
@@ -94,7 +99,10 @@ impl ReportedBackend {
 /// The report of a proxy.
 pub(crate) fn report(shared: &ProxyState) -> EndpointsReport {
     let statuses = shared.endpoints.statuses();
-    EndpointsReport { backends: statuses.iter().map(|(key, endpoints)| backend(key, endpoints)).collect() }
+    EndpointsReport {
+        backends: statuses.iter().map(|(key, endpoints)| backend(key, endpoints)).collect(),
+        port_offset: NonZeroU16::new(shared.options.port_offset),
+    }
 }
 
 fn backend(key: &EndpointsKey, endpoints: &[EndpointStatus]) -> ReportedBackend {

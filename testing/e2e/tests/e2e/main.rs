@@ -12,6 +12,7 @@
 
 mod access_logs;
 mod acme;
+mod admin;
 mod backend_tls_offered;
 mod cert_manager;
 mod commands;

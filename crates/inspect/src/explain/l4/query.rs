@@ -54,9 +54,9 @@ pub struct ConnectionQuery {
     pub(super) scheme: Scheme,
     /// The host that the client connects to, and its SNI; in canonical form.
     pub(in crate::explain) host: String,
-    pub(super) port: u16,
+    pub(in crate::explain) port: u16,
     /// The offset that the engine adds to every listener port.
-    pub(super) port_offset: u16,
+    pub(in crate::explain) port_offset: u16,
     /// The proxy's node and zone.
     pub(super) locality: Locality,
 }
