@@ -44,14 +44,9 @@ impl StartOptions<'_> {
         options.dashboard_at = self.dashboard_address;
         options.metrics = Metrics { sinks: self.metric_sinks.clone(), ..Metrics::of(self.settings) };
         options.launcher = launcher()?;
-        let (log_level, component_log_level) = envoy_log_levels(self.settings);
-        options.component_log_level = component_log_level;
+        (options.log_level, options.component_log_level) = log_levels(self.settings);
         if let Some(settings) = self.settings {
             options.extra_args = local_envoy.relays().arguments(&settings.extra_args);
-            // The API server defaults this field, so the default value counts as unset.
-            if settings.logging.as_ref().is_some_and(|logging| *logging != default_logging()) {
-                options.log_level = log_level;
-            }
             if let Some(custom_bootstrap) = &settings.bootstrap {
                 let changed = bootstrap::changed(&options.canonical_bootstrap(), custom_bootstrap);
                 options.changed_bootstrap =
@@ -63,6 +58,19 @@ impl StartOptions<'_> {
         }
         Ok(options)
     }
+}
+
+/// Envoy's log level and those of its components. Unless the EnvoyProxy sets any, the `info` messages of users' own code are
+/// logged too, as with the native proxy.
+fn log_levels(settings: Option<&EnvoyProxySpec>) -> (String, String) {
+    let (level, mut components) = envoy_log_levels(settings);
+    // The API server defaults this field, so the default value counts as unset.
+    let logging = settings.and_then(|settings| settings.logging.as_ref());
+    // There are no components with `--enable-fine-grain-logging`, which forbids them.
+    if logging.is_none_or(|logging| *logging == default_logging()) && !components.is_empty() {
+        components.push_str(",lua:info,wasm:info,dynamic_modules:info");
+    }
+    (level, components)
 }
 
 /// The default of an EnvoyProxy's `spec.logging`.

@@ -9,13 +9,14 @@ use std::sync::Arc;
 
 use portcullis_controller::reachable;
 use portcullis_model::{
-    Action, BindAddress, ClusterKey, HostPattern, Listener, ListenerProtocol, Match, Model, PathMatch, Route,
-    Rule, Target, Transport, ValueMatch,
+    Action, BindAddress, ClusterKey, HeaderValue, HostPattern, Listener, ListenerProtocol, Match, Model,
+    PathMatch, Route, Rule, RuleId, Target, Transport, ValueMatch,
 };
+use portcullis_routing::{PortTable, Request, Scheme, canonical_path};
 
 use crate::render::shell_word;
 
-/// A request that matches a rule.
+/// A request that reaches a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Sample {
     /// The command that sends it.
@@ -25,7 +26,7 @@ pub(crate) struct Sample {
 }
 
 /// One sample per rule of each bound listener, ordered by port, listener, route and rule. A rule whose matches all
-/// use regular expressions has none.
+/// use regular expressions has none, and neither has one whose sample another rule would take.
 pub(crate) fn samples(
     model: &Model,
     port_offset: u16,
@@ -38,7 +39,10 @@ pub(crate) fn samples(
     let ports = ports.filter(move |(address, port)| seen.insert((address.port, Arc::as_ptr(port))));
     ports.flat_map(move |(address, port)| {
         let number = address.port.saturating_add(port_offset);
-        port.listeners.iter().flat_map(move |listener| listener_samples(model, listener, *address, number))
+        let table = PortTable::build(port, |_, _, _| ());
+        let of_listener =
+            |listener: &Arc<Listener>| listener_samples(model, &table, listener, *address, number);
+        port.listeners.iter().flat_map(of_listener).collect::<Vec<_>>()
     })
 }
 
@@ -51,21 +55,23 @@ pub(crate) fn has_routes(model: &Model, is_bound: impl Fn(BindAddress) -> bool) 
 
 fn listener_samples(
     model: &Model,
+    table: &PortTable<()>,
     listener: &Listener,
     address: BindAddress,
     port: u16,
-) -> impl Iterator<Item = Sample> {
+) -> Vec<Sample> {
     let mut routes: Vec<&Arc<Route>> = listener.routes.iter().collect();
     routes.sort_by(|one, other| one.origin.cmp(&other.origin));
     let routes = routes.into_iter().filter_map(|route| Some((route, host(listener, route)?)));
     let route_samples = routes.flat_map(move |(route, host)| {
         route.rules.iter().filter_map(move |rule| {
             let target = ListenerTarget { address, listener, host: &host, port };
-            let command = rule.matches.iter().find_map(|candidate| target.command(candidate))?;
+            let mut reaching = rule.matches.iter().filter(|one| target.winner(table, one) == Some(&rule.id));
+            let command = reaching.find_map(|candidate| target.command(candidate))?;
             Some(Sample { command, destination: destination(model, rule) })
         })
     });
-    l4::samples(listener, address, port).into_iter().chain(route_samples)
+    l4::samples(listener, address, port).into_iter().chain(route_samples).collect()
 }
 
 /// The most specific hostname that both the listener and the route match.
@@ -83,6 +89,21 @@ struct ListenerTarget<'a> {
 }
 
 impl ListenerTarget<'_> {
+    /// The rule that gets the request of [`Self::command`].
+    fn winner<'t>(&self, table: &'t PortTable<()>, matcher: &Match) -> Option<&'t RuleId> {
+        let headers = matcher.headers.iter().map(|header| match &header.value {
+            ValueMatch::Exact(value) => Some((header.name.clone(), HeaderValue::new(value.as_bytes())?)),
+            ValueMatch::Regex(_) => None,
+        });
+        let headers: Vec<_> = headers.collect::<Option<_>>()?;
+        let (host, path, query) =
+            (self.host_name(), canonical_path(path(&matcher.path)?).ok()?, query(matcher)?);
+        let method = matcher.method.as_deref().unwrap_or("GET");
+        let request = Request::new(&host, &path, query.trim_start_matches('?'), method, &headers[..]);
+        let listener = table.listener_for_host(Scheme::of(&self.listener.protocol)?, &host)?;
+        Some(&listener.lookup(&request)?.entry().rule().id)
+    }
+
     fn command(&self, matcher: &Match) -> Option<String> {
         let mut command = String::from("curl");
         if let Some(method) = &matcher.method {

@@ -1,5 +1,6 @@
 //! EnvoyProxy settings for the Envoy process: startup, bootstrap and shutdown.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -9,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use portcullis_e2e::program::{binary, output};
-use portcullis_e2e::{Portcullis, files, http, manifests, ports};
+use portcullis_e2e::{Engine, Engines, Portcullis, echo, files, http, manifests, ports};
 use portcullis_testkit::{backend, wait_for};
 
 fn resources(port: u16, settings: &str) -> String {
@@ -60,6 +61,25 @@ fn envoy_starts_and_stops_as_the_envoy_proxy_configures() {
     assert_eq!(running.wait(), Some(0));
     let took = terminated_at.elapsed();
     assert!(took >= Duration::from_millis(1500) && took < Duration::from_secs(6), "{took:?}");
+}
+
+/// Envoy's hundred `info` lines at startup would bury the banner.
+#[test]
+fn by_default_envoy_logs_only_warnings_and_what_scripts_say() {
+    let script =
+        "lua: [{type: Inline, inline: \"function envoy_on_request(r) r:logInfo('from a script') end\"}]";
+    let site = |_, port| {
+        let policy = manifests::policy("EnvoyExtensionPolicy", "HTTPRoute", "a", script);
+        manifests::http_gateway(port) + &echo::service("app") + &manifests::route("a", "") + &policy
+    };
+    let Some(engines) = Engines::start_each(&[Engine::Envoy], |_| Vec::new(), site) else { return };
+    assert_eq!(http::get(engines.address(Engine::Envoy), "a.test", "/a").unwrap().status, 200);
+    engines.wait_for_log(Engine::Envoy, "from a script");
+    let log = engines.log(Engine::Envoy);
+    let of_envoy =
+        log.lines().filter(|line| line.contains(" INFO ")).filter_map(|line| line.split_once(" component="));
+    let components: BTreeSet<_> = of_envoy.map(|(_, component)| component).collect();
+    assert_eq!(components, ["\"lua\""].into(), "{log}");
 }
 
 /// Bootstrap merges and patches are applied, and Envoy accepts the result.

@@ -26,6 +26,10 @@ fn match_all() -> Match {
     }
 }
 
+fn prefix(path: &str) -> Match {
+    Match { path: PathMatch::Prefix(path.into()), ..match_all() }
+}
+
 fn backend(name: &str, weight: u32) -> WeightedBackend {
     let endpoints = EndpointsKey { origin: origin("Service", name), port: 80, transport: Transport::Tcp };
     WeightedBackend {
@@ -141,9 +145,9 @@ fn a_sample_shows_its_backends_or_local_reply() {
         Failure { status: 500, reason: FailureReason::RuleInvalid, message: "no such filter".into() };
     let rules = vec![
         rule(0, vec![match_all()], forward(vec![backend("a", 9), backend("b", 1), backend("never", 0)])),
-        rule(1, vec![match_all()], Action::Redirect(redirect)),
-        rule(2, vec![match_all()], Action::Fail(failure)),
-        rule(3, vec![match_all()], forward(vec![backend("empty", 1)])),
+        rule(1, vec![prefix("/1")], Action::Redirect(redirect)),
+        rule(2, vec![prefix("/2")], Action::Fail(failure)),
+        rule(3, vec![prefix("/3")], forward(vec![backend("empty", 1)])),
     ];
     let model = model(&EVERYWHERE, vec![listener("", ListenerProtocol::Http, &[""], rules)]);
     let destinations: Vec<String> = samples(&model, 0, |_| true).map(|sample| sample.destination).collect();
@@ -156,6 +160,29 @@ fn a_sample_shows_its_backends_or_local_reply() {
             "Service/shop/empty 503: no endpoint",
         ]
     );
+}
+
+#[test]
+fn a_request_that_another_rule_takes_is_not_suggested() {
+    let exact = Match { path: PathMatch::Exact("/a".into()), ..match_all() };
+    let regex = Match { path: PathMatch::Regex(Pattern::new("/a.*").unwrap()), ..match_all() };
+    for (first, second, expected) in [
+        (prefix("/a"), vec![prefix("/a")], &["/a a"][..]),
+        (prefix("/a"), vec![prefix("/a"), prefix("/b")], &["/a a", "/b b"]),
+        (prefix("/a"), vec![exact], &["/a b"]),
+        (prefix("/a"), vec![regex], &[]),
+        (prefix("/a"), vec![prefix("/a/b")], &["/a a", "/a/b b"]),
+    ] {
+        let to = |name| forward(vec![backend(name, 1)]);
+        let rules = vec![rule(0, vec![first], to("a")), rule(1, second, to("b"))];
+        let model = model(&EVERYWHERE, vec![listener("", ListenerProtocol::Http, &[""], rules)]);
+        let shown = samples(&model, 0, |_| true).map(|Sample { command, destination }| {
+            format!("{command} {destination}")
+                .replace("curl http://localhost:80", "")
+                .replace("Service/shop/", "")
+        });
+        assert_eq!(shown.collect::<Vec<_>>(), expected);
+    }
 }
 
 #[test]
