@@ -48,6 +48,8 @@ pub struct Fields {
     pub(crate) text: Vec<u8>,
     pub(crate) entries: Vec<Entry>,
     pub(crate) known: KnownSet,
+    /// False if no name has an underscore.
+    pub(crate) may_have_underscore: bool,
 }
 
 impl Fields {
@@ -62,6 +64,7 @@ impl Fields {
         self.text.clear();
         self.entries.clear();
         self.known = KnownSet::EMPTY;
+        self.may_have_underscore = false;
     }
 
     /// The number of field lines.
@@ -125,9 +128,19 @@ impl Fields {
     }
 
     /// Adds a line of a known name at the end.
+    #[inline]
     pub fn push_known(&mut self, known: Known, value: &[u8]) {
         let entry = self.append_line(known.name().as_bytes(), value, Some(known));
         self.entries.push(entry);
+    }
+
+    /// Like [`Fields::push_known`], with a span of the text as the value.
+    pub(crate) fn push_span(&mut self, known: Known, value: Span) {
+        let name = self.begin_line(known.name().as_bytes());
+        let start = self.text.len();
+        self.append_span(value);
+        let line = self.end_line(name, start, Some(known));
+        self.entries.push(line);
     }
 
     /// Makes `value` the only value of this name. It replaces the first such line and the others are removed. If
@@ -175,6 +188,9 @@ impl Fields {
     /// Removes every line whose name equals one of `known` if underscores are read as hyphens. CGI and similar
     /// interfaces (RFC 3875 §4.1.18) map both to the same variable.
     pub fn remove_aliases(&mut self, known: KnownSet) {
+        if !self.may_have_underscore {
+            return;
+        }
         let text = &self.text;
         self.entries.retain(|e| {
             let name = e.name.slice(text);
@@ -248,7 +264,9 @@ impl Fields {
         }
     }
 
+    #[inline]
     fn append_line(&mut self, name: &[u8], value: &[u8], known: Option<Known>) -> Entry {
+        self.may_have_underscore |= known.is_none();
         let name = self.begin_line(name);
         let start = self.text.len();
         self.text.extend_from_slice(value);

@@ -242,6 +242,13 @@ impl RequestHead {
         self.connection.trailers = true;
     }
 
+    /// Appends a field of a known name with the request's authority as its value, if it has one.
+    pub fn push_authority_as(&mut self, known: Known) {
+        if !self.target.authority.is_empty() {
+            self.fields.push_span(known, self.target.authority);
+        }
+    }
+
     /// Replaces the method.
     pub fn set_method(&mut self, name: &[u8]) {
         self.method = Method::from_bytes(name);

@@ -67,6 +67,7 @@ impl Lines {
 
 /// Reads the field line at `line` of `input` into `fields`, whose text will be `input`. Control characters in values
 /// are left to [`check_text`].
+#[inline]
 pub(crate) fn parse_field(
     input: &[u8],
     line: Span,
@@ -74,7 +75,12 @@ pub(crate) fn parse_field(
     limits: HeadLimits,
 ) -> Result<(), HeadError> {
     let bytes = line.slice(input);
-    let name_len = syntax::token_len(bytes);
+    // The line's end is not plain, so reading on into the input stops there at the latest.
+    let mut name_len = syntax::plain_name_len(input.get(line.start as usize..).unwrap_or_default());
+    if bytes.get(name_len) != Some(&b':') {
+        name_len = syntax::token_len(bytes);
+        fields.may_have_underscore |= bytes.iter().take(name_len).any(|b| *b == b'_');
+    }
     let (name, rest) = bytes.split_at_checked(name_len).unwrap_or_default();
     let [b':', value @ ..] = rest else {
         return Err(field_name_error(name, rest));

@@ -2,6 +2,7 @@
 
 const TOKEN: u8 = 1;
 const REG_NAME: u8 = 2;
+const LOWER_CASE_TOKEN: u8 = 4;
 
 /// Which classes each byte belongs to.
 const CLASS: [u8; 256] = classes();
@@ -13,7 +14,7 @@ const fn classes() -> [u8; 256] {
         let c = b as u8;
         let mut class = 0;
         if c.is_ascii_alphanumeric() || in_set(c, b"!#$%&'*+-.^_`|~") {
-            class |= TOKEN;
+            class |= if c.is_ascii_uppercase() { TOKEN } else { TOKEN | LOWER_CASE_TOKEN };
         }
         if c.is_ascii_alphanumeric() || in_set(c, b"-._~!$&'()*+,;=%") {
             class |= REG_NAME;
@@ -37,27 +38,43 @@ const fn in_set(c: u8, mut set: &[u8]) -> bool {
     false
 }
 
-fn has_class(b: u8, class: u8) -> bool {
+fn classes_of(b: u8) -> u8 {
     #[allow(clippy::indexing_slicing, reason = "a byte cannot exceed the 256 entries")]
-    let classes = CLASS[b as usize];
-    classes & class != 0
+    CLASS[b as usize]
 }
 
 fn all_in_class(bytes: &[u8], class: u8) -> bool {
-    bytes.iter().all(|&b| has_class(b, class))
+    bytes.iter().fold(class, |shared, &b| shared & classes_of(b)) != 0
 }
 
 /// How many bytes at the start may belong to a `token`.
 pub(crate) fn token_len(bytes: &[u8]) -> usize {
-    // Four bytes share one test of the length.
-    let (blocks, rest) = bytes.as_chunks::<4>();
-    let first_other = |block: &[u8]| block.iter().position(|&b| !has_class(b, TOKEN));
-    for (index, block) in blocks.iter().enumerate() {
-        if let Some(at) = first_other(block) {
-            return index * 4 + at;
+    bytes.iter().position(|&b| classes_of(b) & TOKEN == 0).unwrap_or(bytes.len())
+}
+
+/// How many bytes at the start are letters, digits or hyphens, as in nearly every field name. Only whole blocks of 16
+/// bytes are read, each with a few vector instructions, so the result may be up to 15 too low.
+#[inline]
+pub(crate) fn plain_name_len(bytes: &[u8]) -> usize {
+    let is_plain = |b: u8| ((b | 0x20).wrapping_sub(b'a') < 26) | (b.wrapping_sub(b'0') < 10) | (b == b'-');
+    let mut len = 0;
+    for block in bytes.as_chunks::<16>().0 {
+        let mut others = [0; 16];
+        for (other, &b) in others.iter_mut().zip(block) {
+            *other = if is_plain(b) { 0 } else { u8::MAX };
+        }
+        let plain = u128::from_le_bytes(others).trailing_zeros() as usize / 8;
+        len += plain;
+        if plain < block.len() {
+            break;
         }
     }
-    blocks.len() * 4 + first_other(rest).unwrap_or(rest.len())
+    len
+}
+
+/// RFC 9113 §8.2.1: a `token` without upper-case letters.
+pub(crate) fn is_lower_case_token(bytes: &[u8]) -> bool {
+    !bytes.is_empty() && all_in_class(bytes, LOWER_CASE_TOKEN)
 }
 
 /// RFC 9110 §5.6.2: `token`.
@@ -75,8 +92,11 @@ pub(crate) fn is_target(bytes: &[u8]) -> bool {
 /// Whether `bad` is true for any byte. There is no early exit within a block, so that it vectorises.
 fn any(bytes: &[u8], bad: impl Fn(u8) -> bool) -> bool {
     let found = |block: &[u8]| block.iter().fold(false, |found, &b| found | bad(b));
-    let (blocks, rest) = bytes.as_chunks::<16>();
-    blocks.iter().any(|block| found(block)) || found(rest)
+    match bytes.last_chunk::<16>() {
+        // The last block overlaps the others, so that no bytes are left to check one by one.
+        Some(last) => bytes.as_chunks::<16>().0.iter().any(|block| found(block)) || found(last),
+        None => found(bytes),
+    }
 }
 
 /// The number of control characters, including horizontal tab, CR and LF.
@@ -161,6 +181,7 @@ mod tests {
         for b in 0..=255u8 {
             let expected = b.is_ascii_graphic() && !b"\"(),/:;<=>?@[\\]{}".contains(&b);
             assert_eq!(is_token(&[b]), expected, "byte {b:#x}");
+            assert_eq!(is_lower_case_token(&[b'a', b]), expected && !b.is_ascii_uppercase(), "byte {b:#x}");
         }
         assert!(!is_token(b""));
     }
@@ -171,6 +192,26 @@ mod tests {
             for rest in [&b""[..], b":", b": value", b" a:b"] {
                 assert_eq!(token_len(&[&b"x".repeat(len), rest].concat()), len);
             }
+        }
+    }
+
+    #[test]
+    fn a_plain_name_ends_at_the_first_other_byte_at_any_offset() {
+        for (at, b) in (0..32).flat_map(|at| (0..=255u8).map(move |b| (at, b))) {
+            let mut bytes = [b'x'; 40];
+            bytes[at] = b;
+            let expected = if b.is_ascii_alphanumeric() || b == b'-' { 32 } else { at };
+            assert_eq!(plain_name_len(&bytes), expected, "byte {b:#x} at {at}");
+        }
+    }
+
+    #[test]
+    fn a_control_character_is_found_at_any_offset() {
+        for (len, at) in (1..50).flat_map(|len| (0..len).map(move |at| (len, at))) {
+            let mut bytes = vec![b'x'; len];
+            assert!(is_field_content(&bytes));
+            bytes[at] = b'\r';
+            assert!(!is_field_content(&bytes), "at {at} of {len}");
         }
     }
 

@@ -201,7 +201,7 @@ pub fn check_multiplexed_field(name: &[u8], value: &[u8]) -> Result<(), HeadErro
     if name.first() == Some(&b':') {
         return Err(HeadError::PseudoField);
     }
-    if !syntax::is_token(name) || name.iter().any(u8::is_ascii_uppercase) {
+    if !syntax::is_lower_case_token(name) {
         return Err(HeadError::FieldName);
     }
     if !syntax::is_field_content(value) {

@@ -13,7 +13,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 /// The wheel's resolution. Timers fire up to one tick late, never early.
-const TICK: Duration = Duration::from_millis(5);
+const TICK: Duration = Duration::from_millis(1000 / TICKS_PER_SECOND);
+const TICKS_PER_SECOND: u64 = 200;
 
 /// The maximum number of ticks until an entry is checked: one minute. Otherwise the entry of a dropped timer could
 /// stay until a distant deadline.
@@ -25,6 +26,8 @@ const NEVER: u64 = u64::MAX;
 /// The wheel of one worker.
 pub(crate) struct Wheel {
     start: Instant,
+    /// The tick at which timers were last fired. Polling a timer reads this instead of the clock.
+    now: Cell<u64>,
     buckets: RefCell<BTreeMap<u64, Vec<Rc<Entry>>>>,
     /// Entries of dropped timers, for reuse. Buckets keep an entry for up to a minute, so one per stream would add
     /// up to millions.
@@ -50,6 +53,7 @@ impl Wheel {
     pub(crate) fn new() -> Rc<Wheel> {
         Rc::new(Wheel {
             start: Instant::now(),
+            now: Cell::new(0),
             buckets: RefCell::new(BTreeMap::new()),
             spare: RefCell::default(),
             changed: Notify::new(),
@@ -94,7 +98,8 @@ impl Wheel {
     /// The tick that contains this instant.
     fn tick(&self, now: Instant) -> u64 {
         let elapsed = now.saturating_duration_since(self.start);
-        u64::try_from(elapsed.as_nanos() / TICK.as_nanos()).unwrap_or(NEVER - 1)
+        let whole_seconds = elapsed.as_secs().saturating_mul(TICKS_PER_SECOND);
+        whole_seconds.saturating_add((elapsed.subsec_nanos() / TICK.subsec_nanos()).into()).min(NEVER - 1)
     }
 
     fn start_of(&self, tick: u64) -> Instant {
@@ -103,6 +108,7 @@ impl Wheel {
 
     fn fire_due(&self) {
         let now = self.tick(Instant::now());
+        self.now.set(now);
         loop {
             let mut buckets = self.buckets.borrow_mut();
             let Some(bucket) = buckets.first_entry().filter(|bucket| *bucket.key() <= now) else { return };
@@ -181,7 +187,7 @@ impl Timer {
         if deadline == NEVER {
             return Poll::Pending;
         }
-        if self.wheel.tick(Instant::now()) >= deadline {
+        if self.wheel.now.get() >= deadline {
             return Poll::Ready(());
         }
         let mut waker = self.entry.waker.borrow_mut();
@@ -234,6 +240,15 @@ mod tests {
             timer.set(Duration::from_millis(30));
             assert_eq!(with_timeout(&timer, std::future::pending::<()>()).await, None);
             assert!(before.elapsed() >= Duration::from_millis(30));
+        });
+    }
+
+    #[test]
+    fn a_deadline_in_the_past_fires() {
+        on_a_worker(async |wheel| {
+            let timer = wheel.timer();
+            timer.set_at(wheel.start);
+            assert_eq!(with_timeout(&timer, std::future::pending::<()>()).await, None);
         });
     }
 

@@ -32,6 +32,9 @@ impl<'a> Authority<'a> {
     /// # Errors
     /// When the text is not of this form.
     pub fn parse(text: &'a str) -> Result<Authority<'a>, AuthorityError> {
+        if !text.ends_with('.') && classes_in(text) == 0 {
+            return Ok(Authority { host: Cow::Borrowed(text), port: None }); // the common case, in one pass
+        }
         let (host, port) = split_port(text)?;
         if host.starts_with('[') {
             let inner = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
@@ -42,7 +45,7 @@ impl<'a> Authority<'a> {
             return Ok(Authority { host: lower_case(host), port });
         }
         let host = host.strip_suffix('.').unwrap_or(host);
-        match host.bytes().fold(0, |seen, byte| seen | class_of(byte)) {
+        match classes_in(host) {
             0 => Ok(Authority { host: Cow::Borrowed(host), port }),
             UPPER => Ok(Authority { host: Cow::Owned(host.to_ascii_lowercase()), port }),
             _ => Err(AuthorityError::Byte),
@@ -75,6 +78,10 @@ fn lower_case(host: &str) -> Cow<'_, str> {
 const UPPER: u8 = 1;
 /// The class of bytes that are not allowed in a host.
 const INVALID: u8 = 2;
+
+fn classes_in(text: &str) -> u8 {
+    text.bytes().fold(0, |seen, byte| seen | class_of(byte))
+}
 
 /// The class of a byte: 0 for a reg-name character (RFC 3986 §3.2.2) that is already canonical.
 fn class_of(byte: u8) -> u8 {

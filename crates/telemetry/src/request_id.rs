@@ -14,15 +14,14 @@ impl RequestId {
         // Six bits are fixed: version 4 and the variant `10`.
         let high = (high & !0xf000) | 0x4000;
         let low = (low & !(3 << 62)) | (2 << 62);
-        let mut digits = (u128::from(high) << 64) | u128::from(low);
+        let [a, b, c, d] = [high >> 32, high, low >> 32, low].map(|bits| hex_digits(bits as u32));
         let mut text = [b'-'; 36];
-        for (at, byte) in text.iter_mut().enumerate().rev() {
-            if !matches!(at, 8 | 13 | 18 | 23) {
-                let digit = (digits & 0xf) as u8;
-                *byte = if digit < 10 { b'0' + digit } else { b'a' + digit - 10 };
-                digits >>= 4;
-            }
-        }
+        text[..8].copy_from_slice(&a);
+        text[9..13].copy_from_slice(&b[..4]);
+        text[14..18].copy_from_slice(&b[4..]);
+        text[19..23].copy_from_slice(&c[..4]);
+        text[24..28].copy_from_slice(&c[4..]);
+        text[28..].copy_from_slice(&d);
         RequestId(text)
     }
 
@@ -32,6 +31,17 @@ impl RequestId {
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
+}
+
+/// Eight lower-case hexadecimal digits, computed together in one word.
+fn hex_digits(bits: u32) -> [u8; 8] {
+    const ONES: u64 = 0x0101_0101_0101_0101;
+    let mut nibbles = u64::from(bits);
+    for (shift, mask) in [(16, 0x0000_ffff_0000_ffff), (8, 0x00ff_00ff_00ff_00ff), (4, 0x0f * ONES)] {
+        nibbles = (nibbles | nibbles << shift) & mask;
+    }
+    let is_letter = (nibbles + 6 * ONES) >> 4 & ONES;
+    (nibbles + u64::from(b'0') * ONES + is_letter * u64::from(b'a' - b'0' - 10)).to_be_bytes()
 }
 
 impl fmt::Display for RequestId {

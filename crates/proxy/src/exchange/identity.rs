@@ -130,8 +130,8 @@ pub(super) fn set_forwarding_headers(
     forward_client(client, options, head);
     forward_certificate(client, options.and_then(|options| options.headers.xfcc.as_ref()), head);
     if !(client.trusted && head.fields.has(Known::XForwardedHost)) {
-        let authority = head.authority().unwrap_or_default().to_vec();
-        replace(head, Known::XForwardedHost, &authority);
+        head.fields.remove_known(Known::XForwardedHost);
+        head.push_authority_as(Known::XForwardedHost);
     }
     if head.authority().is_none() {
         head.fields.set(b"Host", DEFAULT_HOST);
