@@ -1,14 +1,24 @@
-//! HTTP/2 code shared by the downstream and upstream sides: header conversion, keepalive and tunnels.
+//! HTTP/2 code shared by the downstream and upstream sides: header conversion, keepalive, window tuning and
+//! tunnels.
 
 mod keepalive;
+mod pinger;
 mod stream_tunnel;
+mod window_tuner;
 
 use h2::Reason as Code;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use portcullis_http1::{Fields, Known, KnownSet, is_forbidden_trailer, percent_encode};
 
 pub(crate) use keepalive::Keepalive;
+pub(crate) use pinger::Pinger;
 pub(crate) use stream_tunnel::StreamTunnel;
+pub(crate) use window_tuner::{BodyMeter, WindowTuner};
+
+/// A size for `h2`, which panics at a window above 2^31 - 1 (RFC 9113 §6.9.1).
+pub(crate) fn setting(size: usize) -> u32 {
+    u32::try_from(size).unwrap_or(u32::MAX).min(u32::MAX >> 1)
+}
 
 /// Converts fields for `h2`, omitting `without` and connection-specific fields (RFC 9113 §8.2.2).
 pub(crate) fn headers(fields: &Fields, without: Option<Known>) -> HeaderMap {

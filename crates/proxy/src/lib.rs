@@ -1,14 +1,14 @@
 //! The native data plane: serves a [`portcullis_model::Model`] over HTTP/1, HTTP/2, HTTP/3, TLS, TCP and UDP.
 //!
 //! There is one worker thread per core, each with its own runtime, sockets and upstream connections. The request path
-//! takes no locks, except briefly for limits that count over all workers. A configuration is compiled once, off that
-//! path, and swapped in without affecting open connections.
+//! takes no locks, except briefly to queue a log line and for limits that count over all workers. A configuration is
+//! compiled once, off that path, and swapped in without affecting open connections.
 //!
 //! Start with [`Proxy`] and [`ProxyHandle`]; [`Limits`] lists every limit and timeout. The modules form layers, and a
 //! module imports only from its own layer and lower ones (checked by `tests/proxy/layers.rs`):
 //!
 //! 1. Settings and errors: `clock`, `error`, `limits`, `options`, `platform`, `reason`
-//! 2. I/O primitives: `budget`, `buffers`, `http2`, `stream`, `timer`, `tunnel`
+//! 2. I/O primitives: `budget`, `buffers`, `http2`, `stream`, `timer`, `tunnel`, `window`
 //! 3. Sockets, TLS, load balancing and connection pools: `listen`, `tls`, `upstream`
 //! 4. The compiled configuration and shared state: `shared`, `tables`, `tap`, `view`
 //! 5. One request and the worker state that it uses: `exchange`, `fetch`, `scratch`, `telemetry`, `worker`
@@ -49,6 +49,7 @@ mod tls;
 mod tunnel;
 mod upstream;
 mod view;
+mod window;
 mod worker;
 
 pub use clock::Clock;
@@ -58,7 +59,7 @@ pub use deprecated::*;
 pub use inherited::InheritedFds;
 pub use l4::udp::{FlowInsertion, FlowTable, FlowsFull};
 pub use l4::{ClientHello, ClientHelloReader, NoClientHello};
-pub use limits::{Bytes, LimitError, LimitInfo, LimitValue, Limits};
+pub use limits::{Bytes, GrowingWindows, LimitError, LimitInfo, LimitValue, Limits};
 pub use listen::bind::BindFailure;
 pub use listen::dual_stack::{bind_dual_stack, with_ipv4_fallback};
 pub use options::{Drain, ProxyOptions, SessionKey, default_workers};

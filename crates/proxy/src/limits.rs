@@ -93,6 +93,31 @@ const QUEUE_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(1 << 30));
 /// The range of flow-control windows. The maximum is RFC 9113's 2^31 - 1, rounded down to KiB.
 pub(crate) const WINDOW_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 << 31) - (1 << 10)));
 
+/// Which flow-control windows grow from their initial size. [`Limits::set`] fixes those that it is given a size for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GrowingWindows {
+    /// The stream and connection windows of HTTP/2 clients.
+    pub h2: bool,
+    /// The stream window of HTTP/2 endpoints.
+    pub upstream_h2: bool,
+    /// The send window of HTTP/3 connections.
+    pub h3_send: bool,
+}
+
+impl GrowingWindows {
+    const ALL: GrowingWindows = GrowingWindows { h2: true, upstream_h2: true, h3_send: true };
+
+    /// Fixes the windows whose size this limit sets, if any.
+    fn fix(&mut self, limit: &str) {
+        match limit {
+            "h2-window-bytes" | "h2-connection-window-bytes" => self.h2 = false,
+            "upstream-h2-window-bytes" | "upstream-h2-connection-window-bytes" => self.upstream_h2 = false,
+            "h3-send-bytes" => self.h3_send = false,
+            _ => {}
+        }
+    }
+}
+
 impl Quantity for Duration {
     const UNIT: &'static str = "time (such as 500ms, 10s or 2m)";
     fn to_value(self) -> LimitValue {
@@ -152,11 +177,13 @@ macro_rules! limits {
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub struct Limits {
             $(#[doc = $reason] pub $field: $kind,)*
+            /// Which flow-control windows grow.
+            pub growing_windows: GrowingWindows,
         }
 
         impl Default for Limits {
             fn default() -> Limits {
-                Limits { $($field: $default,)* }
+                Limits { $($field: $default,)* growing_windows: GrowingWindows::ALL }
             }
         }
 
@@ -180,6 +207,7 @@ macro_rules! limits {
                     $($name => self.$field = read($name, value, [$($range)?].first().copied())?,)*
                     _ => return Err(LimitError::Unknown(name.to_owned())),
                 }
+                self.growing_windows.fix(name);
                 Ok(())
             }
         }
@@ -284,7 +312,8 @@ limits! {
         "Concurrent streams per HTTP/2 connection to an endpoint, or the endpoint's limit if that is lower. Further \
          requests open another connection. RFC 9113 recommends that endpoints allow at least 100.";
     upstream_h2_window_bytes: Bytes = Bytes(256 << 10), in WINDOW_SIZE_RANGE, "upstream-h2-window-bytes",
-        "Flow-control window of an upstream HTTP/2 stream: how much of a response is buffered for a slow client.";
+        "Flow-control window of an upstream HTTP/2 stream: how much of a response is buffered for a slow client. \
+         It grows for large responses, unless this or the connection window is set.";
     upstream_h2_connection_window_bytes: Bytes = Bytes(16 << 20), in WINDOW_SIZE_RANGE, "upstream-h2-connection-window-bytes",
         "Flow-control window of an upstream HTTP/2 connection. Large enough that many slow clients with full stream \
          windows do not block the others.";
@@ -307,7 +336,7 @@ limits! {
          that hangs.";
     access_log_bytes: Bytes = Bytes(16 << 20), in QUEUE_SIZE_RANGE, "access-log-bytes",
         "Queue size of each access log. Lines that do not fit are dropped and counted. The default holds about \
-         16,000 JSON lines.";
+         30,000 JSON lines.";
     taps: usize = 8, "taps",
         "Clients of `/tap` at once. Further ones get 429. Each adds work to the requests that it selects.";
     tap_bytes: Bytes = Bytes(1 << 20), in QUEUE_SIZE_RANGE, "tap-bytes",
@@ -341,9 +370,10 @@ limits! {
         "Frames without a request (SETTINGS, PING, PRIORITY, CONTINUATION, unknown types) per HTTP/2 connection in \
          any ten seconds. More close the connection. Far above what clients send to measure latency.";
     h2_window_bytes: Bytes = Bytes(256 << 10), in WINDOW_SIZE_RANGE, "h2-window-bytes",
-        "Flow-control window of an HTTP/2 stream: how much of a request body is buffered for a slow backend.";
+        "Flow-control window of an HTTP/2 stream: how much of a request body is buffered for a slow backend. \
+         It grows for large bodies, unless this or the connection window is set.";
     h2_connection_window_bytes: Bytes = Bytes(1 << 20), in WINDOW_SIZE_RANGE, "h2-connection-window-bytes",
-        "Flow-control window of an HTTP/2 connection, shared by all its streams.";
+        "Flow-control window of an HTTP/2 connection, shared by all its streams. It grows with the stream window.";
     h3_streams: usize = 128, "h3-streams",
         "Concurrent requests per HTTP/3 connection. RFC 9114 recommends at least 100.";
     h3_resets: usize = 100, "h3-resets",
@@ -359,8 +389,16 @@ limits! {
     h3_connection_window_bytes: Bytes = Bytes(1 << 20), in WINDOW_SIZE_RANGE, "h3-connection-window-bytes",
         "Flow-control window of an HTTP/3 connection, shared by all its requests.";
     h3_send_bytes: Bytes = Bytes(1 << 20), in WINDOW_SIZE_RANGE, "h3-send-bytes",
-        "Unacknowledged response bytes per HTTP/3 connection. Enough for 80 Mbit/s at a round-trip time of 100 ms. \
-         Limits the memory of clients that do not read.";
+        "Unacknowledged response bytes per HTTP/3 connection. Limits the memory of clients that do not read. It \
+         grows for large responses, unless it is set.";
+    window_growth_bytes: Bytes = Bytes(64 << 20), "window-growth-bytes",
+        "Total growth of HTTP/2 and HTTP/3 flow-control windows per worker. Beyond it, windows keep their size; zero \
+         disables growth. Enough for four connections at `max-window-bytes`.";
+    max_window_bytes: Bytes = Bytes(16 << 20), in WINDOW_SIZE_RANGE, "max-window-bytes",
+        "Size up to which one flow-control window grows. Enough for about 1 Gbit/s at a round-trip time of 100 ms.";
+    window_idle_timeout: Duration = Duration::from_secs(10), "window-idle-timeout",
+        "Time without a large body after which an HTTP/2 connection with grown windows is closed, once it has no \
+         open streams. That returns its growth to the budget. Long enough for the next part of a multipart upload.";
     quic_handshakes: usize = 256, "quic-handshakes",
         "Concurrent QUIC handshakes with unvalidated client addresses, per port and worker. Further clients get a \
          Retry packet. Limits the cost of spoofed addresses.";
@@ -425,6 +463,23 @@ mod tests {
             Err("h2-window-bytes must be from 1Ki to 2097151Ki, not 2Gi".to_owned())
         );
         assert_eq!((try_set("head-bytes", "1Ki"), try_set("body-bytes", "0")), (Ok(()), Ok(())));
+    }
+
+    #[test]
+    fn a_window_that_is_set_does_not_grow_even_at_its_default_size() {
+        for (name, value, expected) in [
+            ("h2-window-bytes", "256Ki", (false, true, true)),
+            ("h2-connection-window-bytes", "1Mi", (false, true, true)),
+            ("upstream-h2-window-bytes", "256Ki", (true, false, true)),
+            ("upstream-h2-connection-window-bytes", "16Mi", (true, false, true)),
+            ("h3-send-bytes", "1Mi", (true, true, false)),
+            ("max-window-bytes", "1Mi", (true, true, true)),
+        ] {
+            let mut limits = Limits::default();
+            limits.set(name, value).unwrap();
+            let GrowingWindows { h2, upstream_h2, h3_send } = limits.growing_windows;
+            assert_eq!((h2, upstream_h2, h3_send), expected, "{name}");
+        }
     }
 
     /// A pooled connection must not be used while a common backend is closing it.

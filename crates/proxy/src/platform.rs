@@ -1,5 +1,8 @@
 //! Sockets and descriptors, where Linux and other systems behave differently.
 
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), path = "platform/portable_tcp.rs")]
+pub(crate) mod tcp;
+
 use std::hash::Hash;
 use std::io;
 use std::os::fd::OwnedFd;

@@ -19,6 +19,11 @@ use crate::tls::ClientAuth;
 use crate::tunnel::Splicer;
 use crate::upstream::{EndpointPicker, LocalTarget, Pools, ProtocolRequirement};
 use crate::view::{ConfigSnapshot, View};
+use crate::window::WindowBudget;
+
+/// How many of a worker's HTTP/1 connections may keep the state of an exchange between requests. The others allocate
+/// it for each request.
+const ACTIVE_CONNECTIONS: usize = 256;
 
 /// The state that a worker's tasks share.
 pub(crate) struct Worker {
@@ -31,8 +36,12 @@ pub(crate) struct Worker {
     pub(crate) pools: Pools,
     /// The memory budget for bodies buffered for retries and mirrors.
     pub(crate) body_budget: Rc<Budget>,
+    /// The memory budget for the growth of flow-control windows.
+    pub(crate) window_budget: Rc<WindowBudget>,
     /// Limits concurrent mirrored requests.
     pub(crate) mirror_limit: Rc<ConcurrencyLimit>,
+    /// Counts towards [`ACTIVE_CONNECTIONS`].
+    pub(crate) active_connections: Rc<ConcurrencyLimit>,
     /// Telemetry that waits for export.
     pub(crate) exports: ExportQueue<ExportChannel>,
     /// Notified of every new configuration.
@@ -56,6 +65,7 @@ impl Worker {
         let metrics = shared.metrics.get(index).cloned().unwrap_or_default();
         let buffers = Rc::default();
         let body_budget = Budget::new(shared.options.limits.copied_bytes.0);
+        let window_budget = WindowBudget::new(&shared.options.limits, &metrics);
         Worker {
             index,
             metrics,
@@ -63,7 +73,14 @@ impl Worker {
             buffers,
             mirror_limit: ConcurrencyLimit::new(shared.options.limits.mirror_requests),
             body_budget,
-            pools: Pools::new(&shared.options.limits, Arc::clone(&shared.upstream), &shared.options.clock),
+            pools: Pools::new(
+                &shared.options.limits,
+                Arc::clone(&shared.upstream),
+                &shared.options.clock,
+                &window_budget,
+            ),
+            window_budget,
+            active_connections: ConcurrencyLimit::new(ACTIVE_CONNECTIONS),
             splicer: Splicer::default(),
             exports: ExportQueue::default(),
             refreshed: Notify::new(),

@@ -29,7 +29,7 @@ use super::resets::ResetCounter;
 use super::{Connection, ConnectionPolicy, PREFACE, linger};
 use crate::buffers::InBuf;
 use crate::exchange::{Client, ConnectionContext, ExchangeOutcome, run};
-use crate::http2::Keepalive;
+use crate::http2::{BodyMeter, Keepalive, Pinger, WindowTuner, setting};
 use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::stream::{PrefixedStream, Stream};
@@ -37,6 +37,7 @@ use crate::telemetry::Record;
 use crate::timer::{Timer, with_timeout};
 use crate::tunnel;
 use crate::upstream::UpstreamStream;
+use crate::window::{GrowingWindow, Progress};
 use crate::worker::Worker;
 
 /// The default send buffer of each stream, in bytes.
@@ -52,6 +53,7 @@ struct SharedConnectionState {
     has_invalid_request: Cell<bool>,
     streams: Cell<usize>,
     resets: RefCell<ResetCounter>,
+    uploads: BodyMeter,
 }
 
 /// The state of a connection.
@@ -60,7 +62,9 @@ struct Driver {
     stats: Rc<FrameStats>,
     shared: Rc<SharedConnectionState>,
     timer: Timer,
+    pinger: Pinger,
     keepalive: Option<Keepalive>,
+    tuner: Option<Box<WindowTuner>>,
     /// A graceful GOAWAY was sent.
     draining: bool,
     /// A GOAWAY with an error was sent.
@@ -111,7 +115,8 @@ async fn open(connection: Connection, stream: PrefixedStream<BatchedStream>) -> 
     let opened = opened.and_then(|h2| h2.map_err(|_| Reason::Http2Protocol));
     let mut h2 = opened.inspect_err(|reason| worker.metrics.refused(*reason)).ok()?;
     let interval = jittered(limits.h2_ping, &policy, worker.random());
-    let keepalive = Keepalive::new(h2.ping_pong(), interval, limits.h2_ping_timeout, timer.new_timer());
+    let pinger = Pinger::new(h2.ping_pong());
+    let keepalive = Keepalive::new(interval, limits.h2_ping_timeout, timer.new_timer());
     let resets = RefCell::new(ResetCounter::new(worker.shared.options.limits.h2_resets));
     let shared = SharedConnectionState {
         worker,
@@ -121,6 +126,7 @@ async fn open(connection: Connection, stream: PrefixedStream<BatchedStream>) -> 
         has_invalid_request: Cell::new(false),
         streams: Cell::new(0),
         resets,
+        uploads: BodyMeter::default(),
     };
     let shared = Rc::new(shared);
     Some(Box::new(Driver {
@@ -128,7 +134,9 @@ async fn open(connection: Connection, stream: PrefixedStream<BatchedStream>) -> 
         stats,
         shared,
         timer,
+        pinger,
         keepalive,
+        tuner: None,
         draining: false,
         ending: false,
         closed_gracefully: false,
@@ -150,16 +158,15 @@ fn closes_on_invalid_message(policy: &ConnectionPolicy) -> bool {
 
 fn builder(limits: &Limits, policy: &ConnectionPolicy) -> Builder {
     let tolerated_errors = if closes_on_invalid_message(policy) { 0 } else { limits.h2_resets };
-    let size = |bytes: usize| u32::try_from(bytes).unwrap_or(u32::MAX >> 1);
     let mut builder = Builder::new();
     builder
         .enable_connect_protocol()
-        .max_concurrent_streams(size(limits.h2_streams))
+        .max_concurrent_streams(setting(limits.h2_streams))
         // Twice the head limit: heads between the two get a 431 from us and are counted. `h2` responds to larger
         // ones with 431 itself, without reporting a stream or an error, so those are not counted.
-        .max_header_list_size(size(limits.head_bytes.0.saturating_mul(2)))
-        .initial_window_size(size(limits.h2_window_bytes.0))
-        .initial_connection_window_size(size(limits.h2_connection_window_bytes.0))
+        .max_header_list_size(setting(limits.head_bytes.0.saturating_mul(2)))
+        .initial_window_size(setting(limits.h2_window_bytes.0))
+        .initial_connection_window_size(setting(limits.h2_connection_window_bytes.0))
         .max_local_error_reset_streams(Some(tolerated_errors))
         .max_concurrent_reset_streams(limits.h2_resets)
         // Streams of small messages consist of frames much smaller than their overhead. The default of `h2`, half a
@@ -203,7 +210,39 @@ impl Driver {
         if self.poll_alive(cx).is_ready() {
             return Poll::Ready(());
         }
+        if self.shared.uploads.total() > 0 {
+            self.tune_windows(cx);
+        }
         self.poll_timeout(cx)
+    }
+
+    /// Grows the stream and connection windows by the same amount, and drains the connection once they are idle.
+    #[inline(never)]
+    fn tune_windows(&mut self, cx: &mut Context<'_>) {
+        let SharedConnectionState { worker, policy, uploads, streams, .. } = &*self.shared;
+        let limits = policy.limits(worker);
+        if !limits.growing_windows.h2 {
+            return;
+        }
+        let (budget, initial) = (&worker.window_budget, limits.h2_window_bytes.0);
+        let tuner = self.tuner.get_or_insert_with(|| {
+            let window = GrowingWindow::new(budget, initial, Progress::now(uploads.total()));
+            Box::new(WindowTuner::new(window, budget.idle_timeout, worker.timer()))
+        });
+        // The connection window bounds all streams together, so they count as one buffer.
+        tuner.tune(cx, &mut self.pinger, uploads, 1, |size| {
+            let is_queued = self.h2.set_initial_window_size(setting(size)).is_ok();
+            if is_queued {
+                self.h2
+                    .set_target_window_size(setting(limits.h2_connection_window_bytes.0 + (size - initial)));
+            }
+            is_queued
+        });
+        // Not with open streams: some clients fail those on any GOAWAY.
+        if !self.draining && streams.get() == 0 && tuner.is_idle(cx) {
+            self.start_draining();
+            cx.waker().wake_by_ref();
+        }
     }
 
     /// Ready when the client fails the keepalive. Unless the listener configures that, only clients with open
@@ -213,7 +252,9 @@ impl Driver {
         let checks_idle =
             || self.shared.policy.options().is_some_and(|options| options.http2.keepalive.is_some());
         let silent_for = || (streams.get() > 0 || checks_idle()).then(|| stats.last_read().elapsed());
-        self.keepalive.as_mut().map_or(Poll::Pending, |keepalive| keepalive.poll(cx, silent_for))
+        self.keepalive
+            .as_mut()
+            .map_or(Poll::Pending, |keepalive| keepalive.poll(cx, &mut self.pinger, silent_for))
     }
 
     /// Ends a connection that floods control frames or resets.
@@ -317,7 +358,7 @@ async fn stream(shared: &SharedConnectionState, request: Request<RecvStream>, re
     let (parts, body) = request.into_parts();
     let limits = shared.policy.limits(worker);
     let read = request::read(&mut scratch.request, &parts, &body, limits, || worker.nonce());
-    let mut http2 = Http2::new(respond, body, &scratch.request);
+    let mut http2 = Http2::new(respond, body, &scratch.request, &shared.uploads);
     if let Err(rejection) = read {
         (record.status, record.reason) = (rejection.status, rejection.reason);
         record.prepare_unparsed_log(worker, &shared.address);
@@ -357,7 +398,7 @@ async fn stream(shared: &SharedConnectionState, request: Request<RecvStream>, re
 /// Serves a tunnel to its end.
 async fn run_tunnel(
     worker: &Worker,
-    http2: Http2,
+    http2: Http2<'_>,
     mut endpoint: UpstreamStream,
     received: tunnel::TunnelStart,
     record: &mut Record,

@@ -2,7 +2,8 @@
 //!
 //! Read in this order: [`handshake`], [`driver`] (a connection's life cycle), [`stream`] (a request), [`receive`]
 //! (frame parsing), [`section`] (field sections to and from heads, with [`qpack`]), [`downstream`] (the client's
-//! side of an exchange), [`control`] and [`unidirectional`] (our control stream and the client's).
+//! side of an exchange), [`control`] and [`unidirectional`] (our control stream and the client's),
+//! [`send_window`] (how much may be unacknowledged).
 
 mod control;
 mod downstream;
@@ -14,6 +15,7 @@ mod handshake;
 mod qpack;
 mod receive;
 mod section;
+mod send_window;
 mod settings;
 mod stream;
 mod unidirectional;
@@ -34,6 +36,7 @@ use self::driver::Driver;
 use self::flood::FloodLimit;
 use self::frame::Code;
 use self::handshake::{Established, establish, failure_reason};
+use self::send_window::SendWindow;
 use super::ConnectionPolicy;
 use super::resets::ResetCounter;
 use crate::exchange::Client;
@@ -57,6 +60,7 @@ struct SharedConnectionState {
     changed: Notify,
     resets: RefCell<ResetCounter>,
     flood: Rc<FloodLimit>,
+    send_window: SendWindow,
     /// The client's SETTINGS_MAX_FIELD_SECTION_SIZE (RFC 9114 §4.2.2). Unlimited until it sends one.
     max_section_size: Cell<u64>,
     /// A bit for each type of unidirectional stream that the client has opened. These may be opened only once.
@@ -164,6 +168,7 @@ async fn run(
         changed: Notify::new(),
         resets: RefCell::new(ResetCounter::new(limits.h3_resets)),
         flood: Rc::new(FloodLimit::new(limits.h3_control_frames)),
+        send_window: SendWindow::default(),
         max_section_size: Cell::new(u64::MAX),
         opened: Cell::new(0),
     });

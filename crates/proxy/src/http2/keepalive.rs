@@ -3,13 +3,11 @@
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use h2::{Ping, PingPong};
-
+use super::Pinger;
 use crate::timer::Timer;
 
 /// Sends a PING after a period of silence and waits for the reply.
 pub(crate) struct Keepalive {
-    pings: PingPong,
     /// Neither duration is zero.
     interval: Duration,
     timeout: Duration,
@@ -20,20 +18,17 @@ pub(crate) struct Keepalive {
 
 impl Keepalive {
     /// `None` if either duration is zero, which disables keepalive.
-    pub(crate) fn new(
-        pings: Option<PingPong>,
-        interval: Duration,
-        timeout: Duration,
-        timer: Timer,
-    ) -> Option<Keepalive> {
-        let pings = pings.filter(|_| !interval.is_zero() && !timeout.is_zero())?;
+    pub(crate) fn new(interval: Duration, timeout: Duration, timer: Timer) -> Option<Keepalive> {
+        if interval.is_zero() || timeout.is_zero() {
+            return None;
+        }
         timer.set(interval);
-        Some(Keepalive { pings, interval, timeout, timer, ping_pending: false })
+        Some(Keepalive { interval, timeout, timer, ping_pending: false })
     }
 
     /// Sends a PING without waiting for the interval, unless one is unacknowledged.
-    pub(crate) fn ping_now(&mut self) {
-        if !self.ping_pending && self.pings.send_ping(Ping::opaque()).is_ok() {
+    pub(crate) fn ping_now(&mut self, pinger: &mut Pinger) {
+        if !self.ping_pending && pinger.send() {
             self.ping_pending = true;
             self.timer.set(self.timeout);
         }
@@ -44,10 +39,11 @@ impl Keepalive {
     pub(crate) fn poll(
         &mut self,
         cx: &mut Context<'_>,
+        pinger: &mut Pinger,
         silent_for: impl Fn() -> Option<Duration>,
     ) -> Poll<()> {
         loop {
-            if self.ping_pending && matches!(self.pings.poll_pong(cx), Poll::Ready(Ok(_))) {
+            if self.ping_pending && pinger.poll_acknowledged(cx).is_ready() {
                 self.ping_pending = false;
                 self.timer.set(self.interval);
             }
@@ -58,7 +54,7 @@ impl Keepalive {
             let silent_for = silent_for().unwrap_or_default();
             if silent_for < self.interval {
                 self.timer.set(self.interval.saturating_sub(silent_for));
-            } else if self.pings.send_ping(Ping::opaque()).is_ok() {
+            } else if pinger.send() {
                 self.ping_pending = true;
                 self.timer.set(self.timeout);
             } else {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portcullis_model::{ClientOptions, ListenerChange, ListenerId, ListenerProtocol, Port, SocketOptions};
 use portcullis_routing::ByListener;
 
-use crate::limits::{Bytes, HEAD_SIZE_RANGE, Limits, WINDOW_SIZE_RANGE};
+use crate::limits::{Bytes, GrowingWindows, HEAD_SIZE_RANGE, Limits, WINDOW_SIZE_RANGE};
 
 /// The listeners of a port that have client options. Most ports have none.
 #[derive(Default)]
@@ -78,6 +78,8 @@ fn overridden(defaults: &Limits, options: &ClientOptions) -> Limits {
         bytes.map(|bytes| Bytes(bytes as usize).clamp(least, most))
     };
     let keepalive = http2.keepalive.unwrap_or_default();
+    let sets_window = http2.stream_window.or(http2.connection_window).is_some();
+    let h2 = defaults.growing_windows.h2 && !sets_window;
     Limits {
         head_bytes: size(connection.max_head_bytes, HEAD_SIZE_RANGE).unwrap_or(defaults.head_bytes),
         head_timeout: timeouts.request_head.unwrap_or(defaults.head_timeout),
@@ -89,6 +91,7 @@ fn overridden(defaults: &Limits, options: &ClientOptions) -> Limits {
             .unwrap_or(defaults.h2_connection_window_bytes),
         h2_ping: keepalive.interval.unwrap_or(defaults.h2_ping),
         h2_ping_timeout: keepalive.timeout.unwrap_or(defaults.h2_ping_timeout),
+        growing_windows: GrowingWindows { h2, ..defaults.growing_windows },
         ..defaults.clone()
     }
 }

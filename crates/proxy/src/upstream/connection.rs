@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 use super::http2::UpstreamTunnel;
 use super::socket::{ManagedSocket, Socket};
 use super::tls::{self, TlsStream};
+use crate::platform;
 use crate::tunnel::TunnelStream;
 
 /// A connection in use.
@@ -76,6 +77,18 @@ impl UpstreamStream {
             UpstreamStream::Plaintext(socket) => socket.end_with_reset(),
             UpstreamStream::Tls(stream) => stream.get_ref().0.end_with_reset(),
             UpstreamStream::Tunnel(tunnel) => tunnel.stream.reset(),
+        }
+    }
+
+    /// Keeps the kernel from taking much more than `bytes` that the endpoint is not ready for.
+    pub(crate) fn limit_unsent(&self, bytes: u32) {
+        let socket = match self {
+            UpstreamStream::Plaintext(socket) => socket.tcp(),
+            UpstreamStream::Tls(stream) => stream.get_ref().0.tcp(),
+            UpstreamStream::Tunnel(_) => None,
+        };
+        if let Some(socket) = socket {
+            platform::tcp::limit_unsent(socket, bytes);
         }
     }
 

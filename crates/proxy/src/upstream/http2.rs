@@ -26,12 +26,17 @@ use super::connect;
 use super::connection::UpstreamStream;
 use super::settings::{ConnectionSettings, is_exhausted};
 use crate::error::{ProxyError, Replay, Stage};
+use crate::http2::{BodyMeter, Pinger, setting};
 use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::timer::Timer;
+use crate::window::WindowBudget;
 
 /// The send buffer of a stream, in bytes.
 const SEND_BUFFER: usize = 64 * 1024;
+
+/// The bytes of a response that are not measured: what Linux buffers for a client that does not read (`tcp_wmem`).
+const UNMEASURED_RESPONSE_BYTES: u64 = 4 << 20;
 
 /// The settings of upstream HTTP/2 connections.
 #[derive(Clone, Copy, Debug)]
@@ -40,6 +45,8 @@ pub(super) struct Settings {
     streams: usize,
     window: u32,
     connection_window: u32,
+    /// The stream window may grow.
+    grows_window: bool,
     /// The limit of `h2` on a response's header list, in bytes.
     head: u32,
     send_buffer: usize,
@@ -61,11 +68,13 @@ pub(super) struct Http2Pool {
 /// One HTTP/2 connection.
 pub(crate) struct Http2Connection {
     send: SendRequest<Bytes>,
-    /// Our limit on concurrent streams. The endpoint may set a lower one.
-    limit: usize,
+    /// Our limit on concurrent streams. The endpoint may set a lower one, and so does a grown window.
+    limit: Cell<usize>,
     /// The slots that are held.
     streams: Cell<usize>,
-    broken: Cell<bool>,
+    /// It takes no more requests: it has failed, or its grown window is idle.
+    retired: Cell<bool>,
+    downloads: BodyMeter,
     /// It has served a request before, so the endpoint may be about to close it.
     used: Cell<bool>,
     /// The endpoint's SETTINGS have arrived; they precede all other frames.
@@ -107,13 +116,13 @@ pub(super) enum TunnelSlot {
 
 impl Settings {
     pub(super) fn new(limits: &Limits) -> Settings {
-        let size = |bytes: usize| u32::try_from(bytes).unwrap_or(u32::MAX >> 1);
         Settings {
             streams: limits.upstream_h2_streams,
-            window: size(limits.upstream_h2_window_bytes.0),
-            connection_window: size(limits.upstream_h2_connection_window_bytes.0),
+            window: setting(limits.upstream_h2_window_bytes.0),
+            connection_window: setting(limits.upstream_h2_connection_window_bytes.0),
+            grows_window: limits.growing_windows.upstream_h2,
             // `h2` adds 32 bytes per field (RFC 9113 §10.5.1), which our own limit, checked afterwards, does not.
-            head: size(limits.upstream_head_bytes.0.saturating_mul(2)),
+            head: setting(limits.upstream_head_bytes.0.saturating_mul(2)),
             idle_timeout: limits.upstream_h2_idle_timeout,
             ping: limits.upstream_h2_ping,
             ping_timeout: limits.upstream_h2_ping_timeout,
@@ -129,10 +138,13 @@ impl Settings {
             |bytes: Option<u32>, default| bytes.map_or(default, |bytes| bytes.clamp(1, u32::MAX >> 1));
         let jitter =
             f64::from(keepalive.jitter_percent.unwrap_or(0).min(100)) / 100.0 * Random::default().fraction();
+        let sets_window = options.stream_window.or(options.connection_window).is_some();
         Settings {
             streams: options.max_streams.map_or(self.streams, |streams| streams.max(1) as usize),
             window: window(options.stream_window, self.window),
             connection_window: window(options.connection_window, self.connection_window),
+            // Growth moves requests to further connections, which a circuit breaker may not allow.
+            grows_window: self.grows_window && !sets_window && settings.counters.is_none(),
             send_buffer: settings.buffer_bytes().unwrap_or(self.send_buffer),
             ping: keepalive.interval.unwrap_or(self.ping).mul_f64(1.0 + jitter),
             ping_timeout: keepalive.timeout.unwrap_or(self.ping_timeout),
@@ -200,6 +212,7 @@ impl Http2Pool {
         &self,
         stream: UpstreamStream,
         (defaults, cluster): (&Settings, Option<&Arc<ConnectionSettings>>),
+        window_budget: &Rc<WindowBudget>,
         timer: Timer,
         wait_for_settings: bool,
     ) -> Result<StreamSlot, ProxyError> {
@@ -212,17 +225,19 @@ impl Http2Pool {
         }
         let conn = Rc::new(Http2Connection {
             send,
-            limit: settings.streams,
+            limit: Cell::new(settings.streams),
             streams: Cell::new(0),
-            broken: Cell::new(false),
+            retired: Cell::new(false),
+            downloads: BodyMeter::default(),
             used: Cell::new(false),
             has_settings: Cell::new(wait_for_settings),
             last_received: Cell::new(Instant::now()),
             last_stream_end: Cell::new(Instant::now()),
             managed: cluster.map(|cluster| Box::new(ManagedState::new(cluster))),
         });
-        let driver =
-            tokio::task::spawn_local(driver::drive(connection, pings, Rc::downgrade(&conn), settings, timer));
+        let (pinger, budget) = (Pinger::new(pings), Rc::clone(window_budget));
+        let driver = driver::drive(connection, pinger, Rc::downgrade(&conn), settings, budget, timer);
+        let driver = tokio::task::spawn_local(driver);
         if let Some(managed) = &conn.managed {
             managed.driver.get_or_init(|| driver.abort_handle());
         }
@@ -265,7 +280,7 @@ impl Http2Connection {
     /// Whether it accepts requests: it is not closed, has received no GOAWAY, and is within its cluster's limits.
     fn is_open(&self) -> bool {
         let mut cx = Context::from_waker(Waker::noop());
-        !self.broken.get()
+        !self.retired.get()
             && !self.managed.as_ref().is_some_and(|managed| managed.is_exhausted())
             && !matches!(self.send.clone().poll_ready(&mut cx), Poll::Ready(Err(_)))
     }
@@ -275,7 +290,7 @@ impl Http2Connection {
     }
 
     fn free_streams(&self) -> usize {
-        self.limit.min(self.send.current_max_send_streams()).saturating_sub(self.streams.get())
+        self.limit.get().min(self.send.current_max_send_streams()).saturating_sub(self.streams.get())
     }
 
     fn supports_extended_connect(&self) -> bool {
@@ -336,7 +351,7 @@ impl StreamSlot {
         if let Some(driver) =
             managed.driver.get().filter(|_| managed.settings.http2.close_on_invalid_message == Some(true))
         {
-            self.conn.broken.set(true);
+            self.conn.retired.set(true);
             driver.abort();
         }
     }
@@ -345,6 +360,13 @@ impl StreamSlot {
     pub(crate) fn record_activity(&self) {
         self.conn.has_settings.set(true);
         self.conn.last_received.set(Instant::now());
+    }
+
+    /// Counts a DATA frame that is passed on, of a response with `received` bytes so far.
+    pub(crate) fn count_frame(&self, bytes: usize, received: u64) {
+        if received > UNMEASURED_RESPONSE_BYTES {
+            self.conn.downloads.count_frame(bytes);
+        }
     }
 
     /// Whether the endpoint is known to support extended CONNECT.

@@ -34,6 +34,7 @@ use crate::error::ProxyError;
 use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::timer::{Timer, with_timeout};
+use crate::window::WindowBudget;
 
 type Map<V, K = u64> = hashbrown::HashMap<K, V, foldhash::fast::RandomState>;
 
@@ -57,6 +58,7 @@ pub(crate) struct Pools {
     max_requests: usize,
     max_on_demand: usize,
     http2: Settings,
+    window_budget: Rc<WindowBudget>,
 }
 
 /// A cluster's state on one worker.
@@ -209,7 +211,12 @@ impl LocalTarget {
 }
 
 impl Pools {
-    pub(crate) fn new(limits: &Limits, services: Arc<UpstreamServices>, clock: &Clock) -> Pools {
+    pub(crate) fn new(
+        limits: &Limits,
+        services: Arc<UpstreamServices>,
+        clock: &Clock,
+        window_budget: &Rc<WindowBudget>,
+    ) -> Pools {
         Pools {
             clusters: RefCell::default(),
             endpoints: RefCell::default(),
@@ -223,6 +230,7 @@ impl Pools {
             max_requests: limits.upstream_requests,
             max_on_demand: limits.upstream_on_demand_pools,
             http2: Settings::new(limits),
+            window_budget: Rc::clone(window_budget),
         }
     }
 
@@ -470,7 +478,10 @@ impl Pools {
             return Err(connect::failed(Reason::UpstreamProtocol));
         }
         let settings = (&self.http2, endpoint.target.settings.as_ref());
-        let slot = endpoint.h2_pool.establish(stream, settings, timer.new_timer(), true).await?;
+        let slot = endpoint
+            .h2_pool
+            .establish(stream, settings, &self.window_budget, timer.new_timer(), true)
+            .await?;
         if slot.supports_extended_connect() { Ok(UpstreamConnection::Http2(slot)) } else { Err(unsupported) }
     }
 
@@ -498,7 +509,7 @@ impl Pools {
         let settings = (&self.http2, endpoint.target.settings.as_ref());
         endpoint
             .h2_pool
-            .establish(stream, settings, timer.new_timer(), false)
+            .establish(stream, settings, &self.window_budget, timer.new_timer(), false)
             .await
             .map(UpstreamConnection::Http2)
     }
@@ -573,7 +584,8 @@ mod tests {
         );
         let endpoint = LocalTarget::new(Arc::new(target));
         let services = Arc::new(UpstreamServices::new(&ProxyOptions::default()));
-        let pools = Pools::new(&Limits::default(), services, &Clock::manual());
+        let window_budget = WindowBudget::new(&Limits::default(), &Arc::default());
+        let pools = Pools::new(&Limits::default(), services, &Clock::manual(), &window_budget);
         let timer = crate::timer::Wheel::new().timer();
         let connected = pools
             .connect(&endpoint, ProtocolRequirement::Any, None, &timer, Duration::from_secs(5))

@@ -43,4 +43,5 @@ mod traffic_policy;
 mod udp;
 mod upstream_tls;
 mod websocket_streams;
+mod window_growth;
 mod workers;

@@ -2,6 +2,7 @@
 
 pub(crate) mod backend;
 pub(crate) mod client;
+pub(crate) mod delay;
 pub(crate) mod http2;
 pub(crate) mod http2_backend;
 pub(crate) mod http3;

@@ -47,7 +47,7 @@ fn tcp(addresses: &[SocketAddr]) -> Gateway {
 }
 
 /// The gateway's model, with a change to every cluster.
-fn model_with(gateway: &Gateway, change: impl Fn(&mut Cluster)) -> Arc<Model> {
+pub(crate) fn model_with(gateway: &Gateway, change: impl Fn(&mut Cluster)) -> Arc<Model> {
     let before = gateway.model();
     let mut model = Model::clone(&before);
     for (key, cluster) in before.clusters.iter() {

@@ -127,6 +127,8 @@ impl Catalog<'_> {
     fn connections(&mut self) {
         let open = MetricValue::Gauge(vec![series(&[], self.sum(WorkerMetrics::open_connections))]);
         self.add("connections_open", "Client connections that are open.", open);
+        let growth = MetricValue::Gauge(vec![series(&[], self.sum(WorkerMetrics::window_growth))]);
+        self.add("window_growth_bytes", "Memory reserved for flow-control windows that have grown.", growth);
         let refused = MetricValue::Counter(self.by_reason(&[], WorkerMetrics::refusals));
         self.add("refused", "Connections and streams refused before a request, by reason.", refused);
         let ended = L4Protocol::ALL.map(|session| {

@@ -53,6 +53,10 @@ pub struct WorkerMetrics {
     pub quic_handed_over: Counter,
     /// QUIC Retry packets sent.
     pub quic_retries: Counter,
+    /// Bytes by which flow-control windows have grown.
+    pub window_bytes_reserved: Counter,
+    /// Bytes of that growth that were returned to the budget.
+    pub window_bytes_returned: Counter,
     statuses: [Counter; 6],
     versions: [Counter; 4],
     pub(super) durations: DurationHistogram,
@@ -104,6 +108,11 @@ impl WorkerMetrics {
     #[inline]
     pub fn open_connections(&self) -> u64 {
         self.connections_opened.get().saturating_sub(self.connections_closed.get())
+    }
+
+    /// The bytes of the budget for flow-control windows that are in use.
+    pub fn window_growth(&self) -> u64 {
+        self.window_bytes_reserved.get().saturating_sub(self.window_bytes_returned.get())
     }
 
     /// Counts a connection or stream that was rejected before it carried a request.

@@ -12,11 +12,12 @@ use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead};
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
-use crate::http2::{self, StreamTunnel};
+use crate::http2::{self, BodyMeter, StreamTunnel};
 use crate::reason::Reason;
+use crate::window::UNMEASURED_BYTES;
 
 /// A stream and the state of its exchange.
-pub(super) struct Http2 {
+pub(super) struct Http2<'c> {
     /// Sends response heads.
     respond: SendResponse<Bytes>,
     /// The request body.
@@ -33,14 +34,21 @@ pub(super) struct Http2 {
     connect: bool,
     /// Body bytes in both directions. Idle timeouts watch it for progress.
     bytes_transferred: u64,
+    /// The connection's count of large request bodies.
+    uploads: &'c BodyMeter,
 }
 
 fn client_closed(stage: Stage) -> ProxyError {
     ProxyError::downstream(stage, Reason::ClientClosed)
 }
 
-impl Http2 {
-    pub(super) fn new(respond: SendResponse<Bytes>, body: RecvStream, head: &RequestHead) -> Http2 {
+impl<'c> Http2<'c> {
+    pub(super) fn new(
+        respond: SendResponse<Bytes>,
+        body: RecvStream,
+        head: &RequestHead,
+        uploads: &'c BodyMeter,
+    ) -> Http2<'c> {
         Http2 {
             respond,
             body,
@@ -51,6 +59,7 @@ impl Http2 {
             method: head.method(),
             connect: head.upgrade().is_some(),
             bytes_transferred: 0,
+            uploads,
         }
     }
 
@@ -128,7 +137,7 @@ fn response(head: &ResponseHead) -> Response<()> {
     response
 }
 
-impl Downstream for Http2 {
+impl Downstream for Http2<'_> {
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
         let failed = |error: h2::Error| match error.is_reset() && !error.is_remote() {
             true => ProxyError::downstream(Stage::ReceiveBody, Reason::BadRequest),
@@ -138,6 +147,9 @@ impl Downstream for Http2 {
             Some(Ok(data)) => {
                 self.bytes_transferred += data.len() as u64;
                 let len = data.len();
+                if self.bytes_transferred > UNMEASURED_BYTES {
+                    self.uploads.count_frame(len);
+                }
                 into.shared_data(data)?;
                 // This only fails when more is released than was received.
                 let _ = self.body.flow_control().release_capacity(len);

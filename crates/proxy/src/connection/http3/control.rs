@@ -42,8 +42,8 @@ impl Control {
         self.out.extend_from_slice(&payload);
     }
 
-    /// Queues a reserved frame (RFC 9114 §7.2.8) as a keepalive. Unlike QUIC's own pings, it is only sent while
-    /// there are open requests.
+    /// Queues a reserved frame (RFC 9114 §7.2.8), which the client ignores. Unlike QUIC's own pings, it lets a
+    /// connection be kept alive only while it has open requests.
     pub(super) fn ping(&mut self) {
         if self.out.is_empty() {
             write_header(&mut self.out, kind::RESERVED, 0);

@@ -23,6 +23,7 @@ use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
 use crate::reason::Reason;
+use crate::window::UNMEASURED_BYTES;
 
 /// A stream and the state of its exchange.
 pub(super) struct Http3<'s> {
@@ -272,6 +273,9 @@ impl Downstream for Http3<'_> {
     fn shared_data(&mut self, data: Bytes) -> Result<(), ProxyError> {
         if !self.ended && !data.is_empty() {
             self.bytes_transferred += data.len() as u64;
+            if self.bytes_transferred > UNMEASURED_BYTES {
+                self.shared.send_window.tune(&self.shared.quic, &self.shared.worker);
+            }
             let mut header = Vec::with_capacity(8);
             write_header(&mut header, kind::DATA, data.len());
             self.out.push_back(header.into());

@@ -21,6 +21,7 @@ use crate::reason::Reason;
 use crate::timer::Timer;
 use crate::tls::TlsListener;
 use crate::view::ConfigSnapshot;
+use crate::window::GrowingWindow;
 use crate::worker::Worker;
 
 /// The round trips between the first and the final GOAWAY, for requests that are already in flight.
@@ -51,6 +52,8 @@ pub(super) struct Driver {
     next_stream_id: u64,
     /// What the timer was set for: the phase, and whether no stream was open.
     timer_state: Option<(Phase, bool)>,
+    /// A grown send window that was reset, and may still hold unacknowledged data.
+    former_window: Option<Box<GrowingWindow>>,
 }
 
 /// What wakes a connection.
@@ -83,6 +86,7 @@ impl Driver {
             phase: Phase::Open,
             next_stream_id: 0,
             timer_state: None,
+            former_window: None,
         }
     }
 
@@ -95,6 +99,7 @@ impl Driver {
                 self.start_draining();
             }
             self.enforce_limits();
+            self.return_window_growth();
             self.set_timer();
             let event = tokio::select! {
                 biased;
@@ -157,6 +162,21 @@ impl Driver {
         if self.shared.resets.borrow().exceeded() && self.shared.quic.close_reason().is_none() {
             self.shared.worker.metrics.refused(Reason::StreamResets);
             self.shared.quic.close(Code::ExcessiveLoad.into(), b"");
+        }
+    }
+
+    /// Resets a grown send window when the last stream ends. Its growth stays reserved until the control stream takes
+    /// another frame, which shows that less than the initial window is unacknowledged.
+    fn return_window_growth(&mut self) {
+        if self.control.is_sent() {
+            self.former_window = None;
+        }
+        let SharedConnectionState { streams, send_window, quic, worker, .. } = &*self.shared;
+        if streams.get() == 0
+            && let Some(window) = send_window.reset(quic, worker)
+        {
+            self.former_window = Some(window);
+            self.control.ping();
         }
     }
 

@@ -6,7 +6,7 @@
 use std::io::ErrorKind;
 use std::task::{Context, Poll, ready};
 
-use portcullis_http1::{Exchange, Framing, Piece};
+use portcullis_http1::{Exchange, Framing, Piece, Version};
 
 use super::{BodyProgress, BodySink, Endpoint, Wire};
 use crate::buffers::{BULK_BUFFER_BYTES, READ_BUFFER_BYTES};
@@ -15,6 +15,10 @@ use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::upstream::Upstream;
+
+/// How much of an HTTP/2 upload may wait in the kernel. It would otherwise take megabytes at once, so that the client's
+/// window would grow for an endpoint that does not read.
+const MAX_UNSENT_BYTES: u32 = 128 << 10;
 
 /// A connection that one exchange uses exclusively.
 pub(in crate::exchange) struct Http1 {
@@ -25,11 +29,19 @@ pub(in crate::exchange) struct Http1 {
     received: u64,
     /// The TLS connection failed, so that data may have been lost.
     truncated: bool,
+    /// [`MAX_UNSENT_BYTES`] was applied.
+    limits_unsent: bool,
 }
 
 impl Http1 {
     pub(in crate::exchange) fn new(upstream: Upstream, limits: &Limits) -> Http1 {
-        Http1 { upstream, head_bytes: limits.upstream_head_bytes.0, received: 0, truncated: false }
+        Http1 {
+            upstream,
+            head_bytes: limits.upstream_head_bytes.0,
+            received: 0,
+            truncated: false,
+            limits_unsent: false,
+        }
     }
 
     /// Whether no part of the request can have reached the endpoint. With TLS, it is unknown how much a failed
@@ -57,6 +69,12 @@ impl Endpoint for Http1 {
 
     /// Ready with false if a write fails: the endpoint may have responded early, so the response is still read.
     fn poll_send(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<Result<bool, ProxyError>> {
+        if scratch.outgoing.body_bytes() > u64::from(MAX_UNSENT_BYTES)
+            && scratch.request.version() == Version::Http2
+            && !std::mem::replace(&mut self.limits_unsent, true)
+        {
+            self.upstream.stream.limit_unsent(MAX_UNSENT_BYTES);
+        }
         match ready!(scratch.outgoing.poll_write(cx, &mut self.upstream.stream)) {
             Ok(()) => Poll::Ready(Ok(true)),
             Err(_) if self.upstream.reused && self.is_request_unsent(scratch) => {

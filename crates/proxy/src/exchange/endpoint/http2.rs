@@ -215,6 +215,7 @@ impl Endpoint for Http2 {
                     *buffered = data;
                     let len = buffered.len();
                     self.record_activity(len);
+                    self.slot.count_frame(len, self.received);
                 }
                 Some(Err(error)) => return Poll::Ready(Err(self.failed(&error, Stage::RelayResponse))),
                 None => {

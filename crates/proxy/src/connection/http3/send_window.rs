@@ -1,0 +1,40 @@
+//! Grows the send window of an HTTP/3 connection that carries large responses.
+//!
+//! Receive windows do not grow, because quinn cannot change those of streams on an open connection.
+
+use std::cell::RefCell;
+
+use quinn::Connection;
+
+use crate::window::{GrowingWindow, Progress};
+use crate::worker::Worker;
+
+/// A connection's limit on unacknowledged response bytes. Empty until a large response.
+#[derive(Default)]
+pub(super) struct SendWindow(RefCell<Option<Box<GrowingWindow>>>);
+
+impl SendWindow {
+    /// Measures the connection, and grows the window if it limits the responses.
+    #[inline(never)]
+    pub(super) fn tune(&self, quic: &Connection, worker: &Worker) {
+        let limits = &worker.shared.options.limits;
+        if !limits.growing_windows.h3_send {
+            return;
+        }
+        // What was transmitted, not what was written: a larger window takes more writes at once, whatever the client does.
+        let stats = quic.stats();
+        let progress = Progress::now(stats.udp_tx.bytes.saturating_sub(stats.path.lost_bytes));
+        let new = || Box::new(GrowingWindow::new(&worker.window_budget, limits.h3_send_bytes.0, progress));
+        self.0.borrow_mut().get_or_insert_with(new).update(progress, stats.path.min_rtt, 1, |size| {
+            quic.set_send_window(size as u64);
+            true
+        });
+    }
+
+    /// Restores the initial window. Returns the grown one, which must be kept while unacknowledged data may fill it.
+    pub(super) fn reset(&self, quic: &Connection, worker: &Worker) -> Option<Box<GrowingWindow>> {
+        let window = self.0.take().filter(|window| window.has_grown())?;
+        quic.set_send_window(worker.shared.options.limits.h3_send_bytes.0 as u64);
+        Some(window)
+    }
+}

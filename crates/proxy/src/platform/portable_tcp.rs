@@ -1,0 +1,28 @@
+//! The TCP operations for systems without `accept4(2)` and `MSG_MORE`.
+
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::AsFd;
+
+use socket2::SockRef;
+use tokio::net::TcpStream;
+
+/// Accepts a connection as a non-blocking socket.
+pub(crate) fn accept(listener: impl AsFd) -> io::Result<(std::net::TcpStream, SocketAddr)> {
+    let (socket, peer) = SockRef::from(&listener).accept()?;
+    socket.set_nonblocking(true)?;
+    Ok((socket.into(), peer.as_socket().ok_or(io::ErrorKind::ConnectionAborted)?))
+}
+
+/// Opens a connection.
+pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+    TcpStream::connect(address).await
+}
+
+/// Takes nothing, so the caller continues with an ordinary write.
+pub(crate) fn queue_before_fin(_: &TcpStream, _: &[u8]) -> usize {
+    0
+}
+
+/// Leaves the limit to the socket's send buffer.
+pub(crate) fn limit_unsent(_: &TcpStream, _: u32) {}

@@ -1,0 +1,47 @@
+//! TCP operations that take fewer system calls or packets on Linux than those of Tokio and the standard library.
+
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::AsFd;
+
+use rustix::io::Errno;
+use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType};
+use tokio::io::Interest;
+use tokio::net::TcpStream;
+
+const SOCKET_FLAGS: SocketFlags = SocketFlags::NONBLOCK.union(SocketFlags::CLOEXEC);
+
+/// Accepts a connection as a non-blocking socket.
+pub(crate) fn accept(listener: impl AsFd) -> io::Result<(std::net::TcpStream, SocketAddr)> {
+    let (socket, peer) = rustix::net::acceptfrom_with(listener, SOCKET_FLAGS)?;
+    Ok((socket.into(), peer.ok_or(Errno::CONNABORTED)?.try_into()?))
+}
+
+/// Like [`TcpStream::connect`], but reads `SO_ERROR` only if the reactor has seen the socket fail.
+pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+    let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
+    let socket = rustix::net::socket_with(family, SocketType::STREAM, SOCKET_FLAGS, None)?;
+    match rustix::net::connect(&socket, &address) {
+        Ok(()) | Err(Errno::INPROGRESS) => {}
+        Err(error) => return Err(error.into()),
+    }
+    let stream = TcpStream::from_std(socket.into())?;
+    if stream.ready(Interest::WRITABLE).await?.is_write_closed()
+        && let Some(error) = stream.take_error()?
+    {
+        return Err(error);
+    }
+    Ok(stream)
+}
+
+/// Queues a stream's last bytes, so that they leave in one packet with its FIN, and returns how many it took. The
+/// caller must write the rest, which also reports any error, and then shut down or close at once.
+pub(crate) fn queue_before_fin(stream: &TcpStream, bytes: &[u8]) -> usize {
+    rustix::net::send(stream, bytes, SendFlags::MORE | SendFlags::NOSIGNAL).unwrap_or(0)
+}
+
+/// Limits the bytes that a socket takes beyond those in flight (`TCP_NOTSENT_LOWAT`).
+pub(crate) fn limit_unsent(stream: &TcpStream, bytes: u32) {
+    // On failure the kernel only buffers more.
+    let _ = socket2::SockRef::from(stream).set_tcp_notsent_lowat(bytes);
+}

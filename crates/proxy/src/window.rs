@@ -1,0 +1,195 @@
+//! Flow-control windows that grow with the bandwidth-delay product, within a worker's memory budget.
+//!
+//! [`estimator`] says how large a window should be, and [`GrowingWindow`] reserves the growth. The protocols measure
+//! and apply it: `http2::WindowTuner` for received HTTP/2 bodies, and HTTP/3's `send_window` for responses.
+
+mod estimator;
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_telemetry::WorkerMetrics;
+
+use self::estimator::BdpEstimator;
+pub(crate) use self::estimator::Progress;
+use crate::budget::{Budget, Reservation};
+use crate::limits::Limits;
+
+/// The bytes of a body that are not measured: more than the buffers towards a peer that does not read can take.
+pub(crate) const UNMEASURED_BYTES: u64 = 512 << 10;
+
+/// What all windows of a worker may grow by.
+pub(crate) struct WindowBudget {
+    bytes: Rc<Budget>,
+    max_window: usize,
+    pub(crate) idle_timeout: Duration,
+    metrics: Arc<WorkerMetrics>,
+}
+
+impl WindowBudget {
+    pub(crate) fn new(limits: &Limits, metrics: &Arc<WorkerMetrics>) -> Rc<WindowBudget> {
+        Rc::new(WindowBudget {
+            bytes: Budget::new(limits.window_growth_bytes.0),
+            max_window: limits.max_window_bytes.0,
+            idle_timeout: limits.window_idle_timeout,
+            metrics: Arc::clone(metrics),
+        })
+    }
+}
+
+/// The size of one connection's window. Its growth returns to the budget on drop.
+pub(crate) struct GrowingWindow {
+    budget: Rc<WindowBudget>,
+    reservation: Reservation,
+    /// The most that it reserves, in bytes.
+    max_reservation: usize,
+    estimator: BdpEstimator,
+    initial: usize,
+    size: usize,
+}
+
+impl GrowingWindow {
+    /// A window of `initial` bytes, measured from `start`.
+    pub(crate) fn new(budget: &Rc<WindowBudget>, initial: usize, start: Progress) -> GrowingWindow {
+        GrowingWindow {
+            budget: Rc::clone(budget),
+            reservation: Reservation::new(&budget.bytes),
+            max_reservation: usize::MAX,
+            estimator: BdpEstimator::new(start),
+            initial,
+            size: initial,
+        }
+    }
+
+    /// Limits its part of the budget to this many bytes.
+    pub(crate) fn reserving_at_most(mut self, bytes: usize) -> GrowingWindow {
+        self.max_reservation = bytes;
+        self
+    }
+
+    pub(crate) fn has_grown(&self) -> bool {
+        self.size > self.initial
+    }
+
+    /// Grows if the window limits the transfer, as far as the budget allows.
+    ///
+    /// The growth is reserved once for each of `buffers` that can fill independently. `apply` is given the new size in
+    /// bytes, and returns whether it took effect.
+    pub(crate) fn update(
+        &mut self,
+        progress: Progress,
+        rtt: Duration,
+        buffers: usize,
+        apply: impl FnOnce(usize) -> bool,
+    ) {
+        let Some(wanted) = self.estimator.wanted_window(progress, rtt, self.size) else { return };
+        let (buffers, reserved) = (buffers.max(1), self.reservation.reserved());
+        let affordable = (reserved + self.reservation.available()).min(self.max_reservation) / buffers;
+        let size = wanted.min(self.budget.max_window).min(self.initial.saturating_add(affordable));
+        if size <= self.size {
+            return;
+        }
+        let more = ((size - self.initial) * buffers).saturating_sub(reserved);
+        if apply(size) && self.reservation.grow(more) {
+            self.size = size;
+            self.budget.metrics.window_bytes_reserved.add(more as u64);
+        }
+    }
+}
+
+impl Drop for GrowingWindow {
+    fn drop(&mut self) {
+        self.budget.metrics.window_bytes_returned.add(self.reservation.reserved() as u64);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::limits::Bytes;
+
+    const INITIAL: usize = 256 << 10;
+    const RTT: Duration = Duration::from_millis(100);
+
+    fn budget(growth: usize, max_window: usize) -> Rc<WindowBudget> {
+        let (window_growth_bytes, max_window_bytes) = (Bytes(growth), Bytes(max_window));
+        WindowBudget::new(
+            &Limits { window_growth_bytes, max_window_bytes, ..Limits::default() },
+            &Arc::default(),
+        )
+    }
+
+    /// A window, and the transfer that it measures.
+    struct Transfer {
+        window: GrowingWindow,
+        progress: Progress,
+    }
+
+    impl Transfer {
+        fn new(budget: &Rc<WindowBudget>) -> Transfer {
+            let progress = Progress { at: Instant::now(), bytes: 0 };
+            Transfer { window: GrowingWindow::new(budget, INITIAL, progress), progress }
+        }
+
+        /// Moves these bytes in one round trip.
+        fn round_trip(&mut self, bytes: usize, rtt: Duration, buffers: usize, applies: bool) {
+            self.progress =
+                Progress { at: self.progress.at + rtt, bytes: self.progress.bytes + bytes as u64 };
+            self.window.update(self.progress, rtt, buffers, |_| applies);
+        }
+    }
+
+    #[test]
+    fn a_window_grows_until_the_path_the_maximum_or_the_budget_limits_it() {
+        // In KiB: the path's product, the budget, the maximum and the buffers; the window after each round trip.
+        for (path, growth, max, buffers, expected) in [
+            (100_000, 65_536, 16_384, 1, [768, 2304, 6912, 16_384, 16_384]),
+            (1000, 65_536, 16_384, 1, [768, 2304, 2304, 2304, 2304]),
+            (100, 65_536, 16_384, 1, [256; 5]),
+            (100_000, 1000, 16_384, 1, [768, 1256, 1256, 1256, 1256]),
+            (100_000, 1000, 16_384, 4, [506; 5]),
+            (100_000, 0, 16_384, 1, [256; 5]),
+            (100_000, 65_536, 64, 1, [256; 5]),
+        ] {
+            let mut transfer = Transfer::new(&budget(growth << 10, max << 10));
+            let sizes = expected.map(|_| {
+                transfer.round_trip(transfer.window.size.min(path << 10), RTT, buffers, true);
+                transfer.window.size >> 10
+            });
+            assert_eq!(sizes, expected, "{path} {growth} {max} {buffers}");
+        }
+    }
+
+    proptest! {
+        /// A peer controls the round-trip time and the rate that are measured, but not the budget.
+        #[test]
+        fn windows_stay_within_the_budget_whatever_is_measured(
+            growth in 0..8usize << 20,
+            steps in prop::collection::vec(
+                (0..4usize, 0..64usize << 20, 0..60_000u64, 0..5usize, any::<bool>(), any::<bool>()),
+                0..60,
+            ),
+        ) {
+            let budget = budget(growth, 4 << 20);
+            let mut transfers = [(); 4].map(|()| Transfer::new(&budget));
+            for (index, bytes, millis, buffers, applies, reconnects) in steps {
+                if reconnects {
+                    transfers[index] = Transfer::new(&budget);
+                }
+                transfers[index].round_trip(bytes, Duration::from_millis(millis), buffers, applies);
+                let grown: usize = transfers.iter().map(|one| one.window.size - INITIAL).sum();
+                let reserved = budget.metrics.window_growth();
+                prop_assert!(grown as u64 <= reserved && reserved <= growth as u64);
+                prop_assert!(transfers[index].window.size <= 4 << 20);
+            }
+            drop(transfers);
+            prop_assert_eq!(budget.metrics.window_growth(), 0);
+            prop_assert_eq!(Reservation::new(&budget.bytes).available(), growth);
+        }
+    }
+}
