@@ -1,15 +1,16 @@
 //! The accept loop. When a port closes, the connections in its backlog are still served.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use crate::connection;
+use crate::listen::acceptor::Acceptor;
 use crate::listen::{AcceptedConnection, OpenPort, balance};
 use crate::reason::Reason;
 use crate::shared::ProxyState;
@@ -18,16 +19,17 @@ use crate::worker::Worker;
 /// Accepts on one socket until `closing` is set.
 pub(crate) async fn accept(
     worker: Rc<Worker>,
-    listener: TcpListener,
+    mut acceptor: Acceptor,
     port: Arc<OpenPort>,
     mut closing: watch::Receiver<bool>,
 ) {
+    let mut closed = pin!(closing.wait_for(|closing| *closing));
     let mut batch = 0;
     loop {
         let accepted = tokio::select! {
             biased;
-            _ = closing.wait_for(|closing| *closing) => break,
-            accepted = listener.accept() => accepted,
+            _ = &mut closed => break,
+            accepted = acceptor.accept() => accepted,
         };
         match accepted {
             Ok((stream, peer)) => start(&worker, stream, peer, &port),
@@ -39,7 +41,7 @@ pub(crate) async fn accept(
             tokio::task::yield_now().await;
         }
     }
-    if let Err(error) = drain_backlog(&worker, listener, &port) {
+    if let Err(error) = drain_backlog(&worker, &acceptor, &port) {
         tracing::warn!(address = %port.local, %error, "cannot drain the backlog of a closing port");
     }
 }
@@ -57,31 +59,26 @@ fn start(worker: &Rc<Worker>, stream: TcpStream, peer: SocketAddr, port: &Arc<Op
     let Some(assignment) = worker.shared.balance.assign(worker.index) else { return };
     let accepted = AcceptedConnection { peer, slot, assignment };
     if accepted.assignment.worker() == worker.index {
-        return serve(worker, stream, accepted);
-    }
-    match stream.into_std() {
-        Ok(stream) => balance::hand_over(stream, accepted),
-        Err(error) => tracing::warn!(%peer, %error, "cannot transfer a connection to another worker"),
+        serve(worker, stream, accepted);
+    } else {
+        balance::hand_over(stream, accepted);
     }
 }
 
-/// Serves a connection that another worker has accepted.
-pub(crate) fn take_over(worker: &Rc<Worker>, stream: std::net::TcpStream, accepted: AcceptedConnection) {
-    match TcpStream::from_std(stream) {
-        Ok(stream) => serve(worker, stream, accepted),
-        Err(_) => worker.metrics.refused(Reason::OutOfDescriptors), // epoll registration failed
-    }
-}
-
-fn serve(
+/// Starts the task of a connection that this or another worker has accepted.
+pub(crate) fn serve(
     worker: &Rc<Worker>,
     stream: TcpStream,
     AcceptedConnection { peer, slot, assignment }: AcceptedConnection,
 ) {
-    let worker = Rc::clone(worker);
+    let Ok(stream) = tokio::net::TcpStream::from_std(stream) else {
+        return worker.metrics.refused(Reason::OutOfDescriptors); // epoll registration failed
+    };
+    let serving = connection::serve(worker, stream, peer, slot.port());
+    let guards = (assignment, worker.open_connection(), slot);
     tokio::task::spawn_local(async move {
-        let _guards = (assignment, worker.open_connection());
-        connection::serve(&worker, stream, peer, slot.port()).await;
+        serving.await;
+        drop(guards);
     });
 }
 
@@ -115,14 +112,10 @@ async fn log_recovery(worker: Rc<Worker>) {
 }
 
 /// Serves the connections in the backlog, whose clients already consider them established.
-fn drain_backlog(worker: &Rc<Worker>, listener: TcpListener, port: &Arc<OpenPort>) -> io::Result<()> {
-    let listener = listener.into_std()?;
+fn drain_backlog(worker: &Rc<Worker>, acceptor: &Acceptor, port: &Arc<OpenPort>) -> io::Result<()> {
     loop {
-        match listener.accept() {
-            Ok((stream, peer)) => {
-                stream.set_nonblocking(true)?;
-                start(worker, TcpStream::from_std(stream)?, peer, port);
-            }
+        match acceptor.try_accept() {
+            Ok((stream, peer)) => start(worker, stream, peer, port),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}

@@ -56,11 +56,20 @@ pub(crate) struct Connection {
 type Serving = Pin<Box<dyn Future<Output = ()>>>;
 
 /// Serves a connection to its end.
-pub(crate) async fn serve(worker: &Rc<Worker>, stream: TcpStream, peer: SocketAddr, port: &Arc<OpenPort>) {
-    let started = Box::pin(Connection::new(worker, peer, port).start(stream, port.proxy_protocol)).await;
-    match started {
-        Ok(serving) => serving.await,
-        Err(reason) => worker.metrics.refused(reason),
+pub(crate) fn serve(
+    worker: &Rc<Worker>,
+    stream: TcpStream,
+    peer: SocketAddr,
+    port: &OpenPort,
+) -> impl Future<Output = ()> + use<> {
+    // Outside the future, which would keep room for the arguments for as long as the connection is open.
+    let starting = Box::pin(Connection::new(worker, peer, port).start(stream, port.proxy_protocol));
+    let worker = Rc::clone(worker);
+    async move {
+        match starting.await {
+            Ok(serving) => serving.await,
+            Err(reason) => worker.metrics.refused(reason),
+        }
     }
 }
 
@@ -260,10 +269,10 @@ mod tests {
         size_of::<F>()
     }
 
-    /// A connection holds its task's state for as long as it is open; buffers are only borrowed.
+    /// An open connection holds these two futures even while it is idle. `tests/memory.rs` measures the total.
     #[test]
-    fn a_connections_task_is_small() {
+    fn an_idle_connections_futures_are_small() {
         let (task, http1) = (size(serve), size(http1::serve));
-        assert!(task <= 256 && http1 <= 4 * 1024, "{task} and {http1} bytes");
+        assert!(task <= 64 && http1 <= 512, "{task} and {http1} bytes");
     }
 }

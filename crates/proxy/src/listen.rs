@@ -1,5 +1,6 @@
 //! Listening sockets: each address and port has one socket per worker.
 
+pub(crate) mod acceptor;
 pub(crate) mod balance;
 pub(crate) mod bind;
 pub(crate) mod connection_counts;

@@ -1,7 +1,7 @@
 //! A worker's thread: its Tokio runtime, its background tasks, and the commands that it receives.
 
 use std::io;
-use std::net::{TcpListener as StdListener, TcpStream, UdpSocket};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use portcullis_model::BindAddress;
-use tokio::net::TcpListener;
 use tokio::runtime::LocalOptions;
 use tokio::sync::{mpsc, watch};
 
 use crate::l4::udp;
+use crate::listen::acceptor::Acceptor;
 use crate::listen::{AcceptedConnection, OpenPort};
 use crate::shared::ProxyState;
 use crate::telemetry::export;
@@ -31,7 +31,7 @@ const CLOSE_WANTED_PAUSE: Duration = Duration::from_millis(5);
 /// A command from the control thread, or from another worker.
 pub(crate) enum Command {
     /// Accept connections on this socket.
-    Listen(Arc<OpenPort>, StdListener),
+    Listen(Arc<OpenPort>, TcpListener),
     /// Serve a connection that another worker has accepted.
     Serve(TcpStream, AcceptedConnection),
     /// Serve UDP on this socket.
@@ -111,17 +111,17 @@ async fn run_commands(worker: Rc<Worker>, mut commands: mpsc::UnboundedReceiver<
     let mut quic_closing: HashMap<BindAddress, watch::Sender<bool>> = HashMap::new();
     while let Some(command) = commands.recv().await {
         match command {
-            Command::Listen(port, listener) => match TcpListener::from_std(listener) {
-                Ok(listener) => {
+            Command::Listen(port, listener) => match Acceptor::new(listener) {
+                Ok(acceptor) => {
                     let close = closing.entry(port.address).or_insert_with(|| watch::channel(false).0);
                     let closes = close.subscribe();
-                    tokio::task::spawn_local(accept::accept(Rc::clone(&worker), listener, port, closes));
+                    tokio::task::spawn_local(accept::accept(Rc::clone(&worker), acceptor, port, closes));
                 }
                 Err(error) => {
                     tracing::error!(address = %port.local, %error, "cannot accept on a socket");
                 }
             },
-            Command::Serve(stream, accepted) => accept::take_over(&worker, stream, accepted),
+            Command::Serve(stream, accepted) => accept::serve(&worker, stream, accepted),
             Command::Datagrams(port, socket) => {
                 let close = closing.entry(port.address).or_insert_with(|| watch::channel(false).0);
                 tokio::task::spawn_local(datagrams(Rc::clone(&worker), socket, port, close.subscribe()));

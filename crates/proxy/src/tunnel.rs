@@ -3,6 +3,8 @@
 //!
 //! Each direction copies through a buffer. After a large read between two plain TCP sockets, it switches to zero-copy
 //! `splice(2)` until reads become small again.
+//!
+//! The caller must close both connections as soon as a tunnel ends: on plain TCP, that sends the last FIN.
 
 #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), path = "tunnel/no_splice.rs")]
 mod splice;
@@ -13,12 +15,14 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
+use futures::FutureExt;
 use portcullis_telemetry::WorkerMetrics;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, Interest};
 use tokio::net::TcpStream;
 
 pub(crate) use self::splice::Splicer;
 use crate::buffers::{BULK_BUFFER_BYTES, InBuf, READ_BUFFER_BYTES};
+use crate::platform::tcp;
 use crate::reason::Reason;
 use crate::timer::Timer;
 
@@ -73,10 +77,17 @@ struct Pipe<'w> {
     buffer: InBuf,
     /// The last read from the source was large.
     bulk: bool,
-    /// The source has ended.
-    ended: bool,
+    source: SourceState,
     shut_down: bool,
     transferred: u64,
+}
+
+/// What reading has found out about a pipe's source. It is passed on once the buffer is written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SourceState {
+    Open,
+    Ended,
+    Broken,
 }
 
 /// Which end of a pipe broke.
@@ -87,7 +98,7 @@ enum BrokenEnd {
 
 impl Pipe<'_> {
     fn new(splicer: &Splicer, buffer: InBuf) -> Pipe<'_> {
-        Pipe { splicer, buffer, bulk: false, ended: false, shut_down: false, transferred: 0 }
+        Pipe { splicer, buffer, bulk: false, source: SourceState::Open, shut_down: false, transferred: 0 }
     }
 
     /// Relays with `splice` if possible, and returns whether any bytes were moved.
@@ -109,49 +120,81 @@ impl Pipe<'_> {
         Ok(read_len > 0)
     }
 
-    /// Ready once the source has closed and the sink was shut down. The other direction may continue.
+    /// Ready once the source has closed and the sink was shut down. The other direction may continue; `is_last` says
+    /// that it has finished.
     fn poll(
         &mut self,
         cx: &mut Context<'_>,
         from: &mut impl TunnelStream,
         to: &mut impl TunnelStream,
+        is_last: bool,
     ) -> Poll<Result<(), BrokenEnd>> {
         let sink = |result: io::Result<usize>| result.map_err(|_| BrokenEnd::Sink);
         while !self.shut_down {
             while !self.buffer.is_empty() {
                 match sink(ready!(Pin::new(&mut *to).poll_write(cx, self.buffer.filled())))? {
                     0 => return Poll::Ready(Err(BrokenEnd::Sink)),
-                    written => {
-                        self.transferred += written as u64;
-                        self.buffer.consume(written);
+                    written => self.advance(written),
+                }
+            }
+            match self.source {
+                SourceState::Open => {
+                    if self.splice(cx, from, to)? {
+                        continue;
                     }
+                    if self.poll_read(cx, from).is_pending() {
+                        ready!(Pin::new(&mut *to).poll_flush(cx)).map_err(|_| BrokenEnd::Sink)?;
+                        return Poll::Pending;
+                    }
+                    self.read_ahead(cx, from, to);
                 }
-            }
-            if self.ended {
-                ready!(Pin::new(&mut *to).poll_shutdown(cx)).map_err(|_| BrokenEnd::Sink)?;
-                self.shut_down = true;
-                break;
-            }
-            if self.splice(cx, from, to)? {
-                continue;
-            }
-            if self.bulk {
-                self.buffer.expect_bulk();
-            }
-            match self.buffer.poll_fill(cx, from, BULK_BUFFER_BYTES) {
-                Poll::Ready(Ok(0)) => self.ended = true,
-                // A TLS connection closed without `close_notify`, as many clients do.
-                Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => self.ended = true,
-                Poll::Ready(Err(_)) => return Poll::Ready(Err(BrokenEnd::Source)),
-                Poll::Ready(Ok(read)) => self.bulk = read >= READ_BUFFER_BYTES,
-                Poll::Pending => {
-                    ready!(Pin::new(&mut *to).poll_flush(cx)).map_err(|_| BrokenEnd::Sink)?;
-                    return Poll::Pending;
+                SourceState::Ended if is_last && to.raw_socket().is_some() => self.shut_down = true,
+                SourceState::Ended => {
+                    ready!(Pin::new(&mut *to).poll_shutdown(cx)).map_err(|_| BrokenEnd::Sink)?;
+                    self.shut_down = true;
                 }
+                SourceState::Broken => return Poll::Ready(Err(BrokenEnd::Source)),
             }
         }
         Poll::Ready(Ok(()))
     }
+
+    /// Counts bytes of the buffer as written.
+    fn advance(&mut self, written: usize) {
+        self.transferred += written as u64;
+        self.buffer.consume(written);
+    }
+
+    fn poll_read(&mut self, cx: &mut Context<'_>, from: &mut impl TunnelStream) -> Poll<()> {
+        if self.bulk {
+            self.buffer.expect_bulk();
+        }
+        self.buffer.poll_fill(cx, from, BULK_BUFFER_BYTES).map(|read| match read {
+            Ok(0) => self.source = SourceState::Ended,
+            Ok(read) => self.bulk = read >= READ_BUFFER_BYTES,
+            // A TLS connection closed without `close_notify`, as many clients do.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => self.source = SourceState::Ended,
+            Err(_) => self.source = SourceState::Broken,
+        })
+    }
+
+    /// If the source's FIN arrived together with the bytes that were just read, sends both on in one packet.
+    fn read_ahead(&mut self, cx: &mut Context<'_>, from: &mut impl TunnelStream, to: &impl TunnelStream) {
+        let Some(sink) = to.raw_socket().filter(|_| !self.bulk && !self.buffer.is_empty()) else { return };
+        if from.raw_socket().is_some_and(is_read_closed)
+            && self.poll_read(cx, from).is_ready()
+            && self.source == SourceState::Ended
+        {
+            self.advance(tcp::queue_before_fin(sink, self.buffer.filled()));
+        }
+    }
+}
+
+/// Whether the reactor has seen the peer close. Makes no system call.
+fn is_read_closed(socket: &TcpStream) -> bool {
+    // This takes no lock, and after a short read it nearly always decides.
+    socket.try_io(Interest::READABLE, || Ok(())).is_ok()
+        && matches!(socket.ready(Interest::READABLE).now_or_never(), Some(Ok(ready)) if ready.is_read_closed())
 }
 
 /// Relays an upgraded connection until it closes, and counts it. Returns the bytes from and to the client.
@@ -195,8 +238,8 @@ pub(crate) async fn run_until(
         if let Poll::Ready(reason) = interrupted.as_mut().poll(cx) {
             return Poll::Ready(End::Interrupted(reason));
         }
-        let upward = up.poll(cx, client, endpoint);
-        let downward = down.poll(cx, endpoint, client);
+        let upward = up.poll(cx, client, endpoint, down.shut_down);
+        let downward = down.poll(cx, endpoint, client, up.shut_down);
         // An error in one direction closes both; a broken connection cannot be half-closed.
         let ended = match (upward, downward) {
             (Poll::Ready(Ok(())), Poll::Ready(Ok(()))) => End::Closed,
@@ -208,7 +251,7 @@ pub(crate) async fn run_until(
             }
             _ => {
                 let Some((timer, after)) = idle else { return Poll::Pending };
-                let progress = Some((up.transferred, down.transferred, up.ended, down.ended));
+                let progress = Some((up.transferred, down.transferred, up.source, down.source));
                 if last_progress != progress {
                     last_progress = progress;
                     timer.set(after);
@@ -220,4 +263,58 @@ pub(crate) async fn run_until(
     })
     .await;
     (BytesRelayed { received: up.transferred, sent: down.transferred }, end)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+    use std::net::{self, Shutdown};
+    use std::rc::Rc;
+
+    use super::*;
+    use crate::stream::Stream;
+
+    /// The proxy's end of a connection, and the peer's, which has sent `text`.
+    fn connection(text: &str) -> (Stream, net::TcpStream) {
+        let listener = net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut peer = net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        peer.write_all(text.as_bytes()).unwrap();
+        let (socket, _) = tcp::accept(&listener).unwrap();
+        (Stream::Plaintext(TcpStream::from_std(socket).unwrap()), peer)
+    }
+
+    /// Runs a tunnel and closes its connections.
+    async fn relay(mut client: Stream, mut endpoint: Stream) -> (BytesRelayed, End) {
+        let (splicer, buffers) = (Splicer::default(), Rc::default());
+        let (client, endpoint) = ((&mut client, InBuf::new(&buffers)), (&mut endpoint, InBuf::new(&buffers)));
+        run_until(&splicer, client, endpoint, None, pending()).await
+    }
+
+    fn received(mut peer: &net::TcpStream) -> String {
+        let mut text = String::new();
+        peer.read_to_string(&mut text).unwrap();
+        text
+    }
+
+    #[tokio::test]
+    async fn bytes_that_arrive_with_a_fin_are_followed_by_a_clean_close() {
+        let ((client, client_peer), (endpoint, endpoint_peer)) = (connection("ping"), connection("pong!"));
+        client_peer.shutdown(Shutdown::Write).unwrap();
+        endpoint_peer.shutdown(Shutdown::Write).unwrap();
+        assert_eq!(relay(client, endpoint).await, (BytesRelayed { received: 4, sent: 5 }, End::Closed));
+        assert_eq!([received(&endpoint_peer), received(&client_peer)], ["ping", "pong!"]);
+    }
+
+    #[cfg(target_os = "linux")] // other systems discard what was received before a reset
+    #[tokio::test]
+    async fn bytes_that_arrive_with_a_reset_are_relayed_before_the_error() {
+        let ((client, client_peer), (endpoint, endpoint_peer)) = (connection(""), connection("denied"));
+        socket2::SockRef::from(&endpoint_peer).set_linger(Some(Duration::ZERO)).unwrap();
+        drop(endpoint_peer);
+        assert_eq!(
+            relay(client, endpoint).await,
+            (BytesRelayed { received: 0, sent: 6 }, End::EndpointError)
+        );
+        assert_eq!(received(&client_peer), "denied");
+    }
 }

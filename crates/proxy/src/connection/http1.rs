@@ -1,15 +1,20 @@
 //! Downstream HTTP/1: one request after another, all in the connection's task.
+//!
+//! The state of an exchange takes kilobytes, so it is in a boxed future that an idle connection drops. An *active*
+//! connection keeps it between requests. Each worker has a limited number of these, and one that gets no request for a
+//! second becomes idle.
 
 mod downstream;
 mod head;
 
 use std::future::poll_fn;
+use std::task::Poll;
 use std::time::Duration;
 
 use portcullis_http1::{Framing, HeadLimits, RequestHead, RequestParser, ResponseHead, Version};
 
 use self::downstream::Http1;
-use self::head::Next;
+use self::head::{HeadWait, Next};
 use super::{Connection, http2, linger};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Stage};
@@ -29,42 +34,92 @@ pub(super) const NO_TIMEOUT: Duration = Duration::from_secs(100 * 24 * 3600);
 /// still be in flight, so a client that sends more data after all would lose the rest to a TCP reset.
 const SMALL_BODY_BYTES: u64 = 2048;
 
+/// Why [`serve_requests`] returned a connection that is still open.
+enum Paused {
+    /// No request has arrived.
+    Idle(Stream, InBuf),
+    /// The HTTP/2 preface has, with whatever was read with it.
+    Http2(Stream, Vec<u8>),
+}
+
 /// Serves a connection until it ends. With `may_be_http2`, an HTTP/2 preface switches it to HTTP/2.
-pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, may_be_http2: bool) {
-    let mut http1 = Http1::new(&connection, stream, input);
-    let mut first = true;
-    loop {
-        let mut scratch = match head::next(&connection, &mut http1, first, may_be_http2 && first).await {
-            Next::Request(scratch) => scratch,
-            Next::Http2(prefix) => {
-                return http2::serve(connection, http1.into_stream(), prefix).await;
+pub(super) fn serve(
+    connection: Connection,
+    mut stream: Stream,
+    mut input: InBuf,
+    may_be_http2: bool,
+) -> impl Future<Output = ()> {
+    let mut wait = HeadWait::first(&connection, may_be_http2);
+    // An `async fn` would hold each argument twice.
+    async move {
+        let switched = loop {
+            match Box::pin(serve_requests(&connection, stream, input, &mut wait)).await {
+                Some(Paused::Idle(idle, empty)) => (stream, input) = (idle, empty),
+                Some(Paused::Http2(stream, prefix)) => {
+                    break Box::pin(http2::serve(connection, stream, prefix));
+                }
+                None => return,
             }
-            Next::Rejected(rejection) => {
-                reject(&connection, &mut http1, rejection).await;
-                return linger::close(http1.into_stream(), &connection).await;
-            }
-            Next::End => return,
+            next_wakeup().await; // the wait for a head has left its wakers with the socket and the timers
         };
-        first = false;
+        switched.await;
+    }
+}
+
+/// Pending until the task is polled again, for whatever reason.
+fn next_wakeup() -> impl Future<Output = ()> {
+    let mut polled = false;
+    poll_fn(move |_| if std::mem::replace(&mut polled, true) { Poll::Ready(()) } else { Poll::Pending })
+}
+
+/// Continues `wait`, and serves requests for as long as they keep arriving. `None` if the connection has ended.
+async fn serve_requests(
+    connection: &Connection,
+    stream: Stream,
+    input: InBuf,
+    wait: &mut HeadWait,
+) -> Option<Paused> {
+    let active_permit = connection.worker.active_connections.try_acquire();
+    let mut http1 = Http1::new(connection, stream, input);
+    loop {
+        let mut scratch = match head::next(connection, &mut http1, wait).await {
+            Next::Request(scratch) => scratch,
+            Next::Idle => {
+                let (stream, input) = http1.into_parts();
+                return Some(Paused::Idle(stream, input));
+            }
+            Next::Http2(prefix) => return Some(Paused::Http2(http1.into_stream(), prefix)),
+            Next::Rejected(rejection) => {
+                reject(connection, &mut http1, rejection).await;
+                break;
+            }
+            Next::End => return None,
+        };
         let mut record = Record::new(connection.client.address, scratch.request.version());
         http1.start(&scratch.request);
         let is_last = !scratch.request.keep_alive() && scratch.request.framing() == Framing::None;
-        let ended = exchange(&connection, &mut http1, &mut scratch, &mut record).await;
+        let ended = exchange(connection, &mut http1, &mut scratch, &mut record).await;
         connection.worker.scratches.give_back(scratch);
         if let Ok(ExchangeOutcome::Switched(endpoint, from_endpoint)) = ended {
-            return Box::pin(run_tunnel(&connection, http1, endpoint, from_endpoint, record)).await;
+            drop(active_permit);
+            Box::pin(run_tunnel(connection, http1, endpoint, from_endpoint, record)).await;
+            return None;
         }
-        log(&connection, &record);
+        log(connection, &record);
         if !http1.ended() {
-            return http1.abort();
+            http1.abort();
+            return None;
         }
         if is_last && record.sent <= SMALL_BODY_BYTES && http1.can_close_without_lingering() {
-            return; // the client promised to send nothing more (RFC 9112 §9.6), so no lingering is needed
+            return None; // the client promised to send nothing more (RFC 9112 §9.6), so no lingering is needed
         }
         if !http1.can_reuse() {
-            return linger::close(http1.into_stream(), &connection).await;
+            break;
         }
+        *wait = HeadWait::after_request(connection, active_permit.is_some());
     }
+    linger::close(http1.into_stream(), connection).await;
+    None
 }
 
 async fn exchange(

@@ -60,7 +60,7 @@ pub(crate) async fn serve(
     let client = &connection.client;
     let mut record = SessionRecord::of_connection(L4Protocol::Tls, client, Arc::clone(&listener.listener));
     let ended = forward(&connection, config, stream, input, listener, server_name.as_deref(), &mut record);
-    record.reason = Box::pin(ended).await.unwrap_or_else(|reason| reason);
+    record.reason = ended.await.unwrap_or_else(|reason| reason);
     record.server_name = server_name;
     record.end(&connection.worker);
 }

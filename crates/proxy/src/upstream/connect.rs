@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use portcullis_model::{DnsFamily, EndpointAddress, UpstreamScope};
 use tokio::io::AsyncWriteExt;
-use tokio::net::{TcpStream, UdpSocket, UnixStream};
+use tokio::net::{UdpSocket, UnixStream};
 
 use super::cluster::Target;
 use super::connection::UpstreamStream;
@@ -20,6 +20,7 @@ use super::proxy_header::{self, ClientAddresses};
 use super::settings::ConnectionSettings;
 use super::socket::Socket;
 use crate::error::{ProxyError, Replay, Stage};
+use crate::platform;
 use crate::reason::Reason;
 
 /// The addresses that backends may not have.
@@ -118,10 +119,9 @@ pub(super) async fn connect(
     };
     let socket = socket.map_err(record_error)?;
     let Some(tls) = &target.tls else { return Ok(UpstreamStream::Plaintext(socket)) };
-    tls.connect(socket, target.requested_host.as_ref().unwrap_or(&target.health.address), requirement)
-        .await
-        .map(UpstreamStream::Tls)
-        .map_err(record_error)
+    let host = target.requested_host.as_ref().unwrap_or(&target.health.address);
+    // Boxed, so that plaintext connections do not pay for the size of this future.
+    Box::pin(tls.connect(socket, host, requirement)).await.map(UpstreamStream::Tls).map_err(record_error)
 }
 
 /// A socket under a cluster's connection settings. It holds the permit, and has sent the PROXY header if one is due.
@@ -208,7 +208,7 @@ async fn tcp(address: SocketAddr, policy: &AddressPolicy) -> Result<Socket, Conn
     if !policy.scope.admits(address.ip()) {
         return Err(Reason::EndpointForbidden.into());
     }
-    let stream = TcpStream::connect(address).await?;
+    let stream = platform::tcp::connect(address).await?;
     if policy.needs_check(address) {
         let local = stream.local_addr()?;
         let peer = stream.peer_addr()?;

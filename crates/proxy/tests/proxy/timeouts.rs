@@ -149,6 +149,23 @@ fn a_connection_without_a_request_ends_silently() {
     assert_eq!(client.read_rest(), "");
 }
 
+/// After a second without a request a connection releases its state. That neither ends it nor moves its deadline.
+#[test]
+fn an_idle_connection_is_served_until_its_idle_timeout() {
+    let backend = Backend::named("web");
+    let running = TestProxy::with_limits(&Gateway::to(backend.address), |limits| {
+        limits.idle_timeout = Duration::from_secs(2);
+    });
+    let (mut timed, start) = (running.client(), Instant::now());
+    assert_eq!(timed.get("a", "/").status, 200);
+    std::thread::sleep(Duration::from_millis(500)); // so that the next connection becomes idle before this one ends
+    let mut resumed = running.client();
+    assert_eq!(resumed.get("a", "/").status, 200);
+    assert_eq!(timed.read_rest(), "");
+    assert!((2000..3000).contains(&start.elapsed().as_millis()), "{:?}", start.elapsed());
+    assert_eq!(resumed.get("a", "/").status, 200);
+}
+
 #[test]
 fn a_slow_body_is_408() {
     let server = Backend::silent();

@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use portcullis_http1::{HeadError, RequestParser};
 
@@ -11,6 +12,9 @@ use crate::connection::{Connection, PREFACE};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 
+/// How long an active connection waits for its next request before it becomes idle.
+const ACTIVE_PERIOD: Duration = Duration::from_secs(1);
+
 /// What arrived next on a connection.
 pub(super) enum Next {
     /// A request; its head is in the scratch.
@@ -19,6 +23,8 @@ pub(super) enum Next {
     Http2(Vec<u8>),
     /// An invalid request, or one that arrived too slowly.
     Rejected(Rejection),
+    /// Nothing yet. The task will be woken when the wait must be continued.
+    Idle,
     /// The connection was closed or timed out while idle.
     End,
 }
@@ -36,43 +42,60 @@ impl From<HeadError> for Rejection {
     }
 }
 
-/// The state of reading a head.
-struct HeadReader<'a> {
-    connection: &'a Connection,
-    parser: RequestParser,
+/// The part of a wait for a request that an idle connection keeps. Its deadline is in the connection's timer.
+#[derive(Default)]
+pub(super) struct HeadWait {
     /// Part of the head has arrived, so the head timeout is running.
     head_started: bool,
     may_be_http2: bool,
     noticed_drain: bool,
-    /// Taken when data arrives, so that an idle connection holds none.
+    /// The timer is set to [`ACTIVE_PERIOD`], the first part of the idle timeout.
+    is_active: bool,
+}
+
+impl HeadWait {
+    /// Starts the wait for a connection's first request.
+    pub(super) fn first(connection: &Connection, may_be_http2: bool) -> HeadWait {
+        // The first head's timeout starts at accept. With the listener's own timeouts, a new connection is idle, as in
+        // Envoy.
+        let head_started = !has_own_timeouts(connection);
+        if !head_started {
+            connection.timer.set(idle_timeout(connection));
+        }
+        HeadWait { head_started, may_be_http2, ..HeadWait::default() }
+    }
+
+    /// Starts the wait for a further request.
+    pub(super) fn after_request(connection: &Connection, may_stay_active: bool) -> HeadWait {
+        let timeout = idle_timeout(connection);
+        let is_active = may_stay_active && timeout > ACTIVE_PERIOD;
+        connection.timer.set(if is_active { ACTIVE_PERIOD } else { timeout });
+        HeadWait { is_active, ..HeadWait::default() }
+    }
+}
+
+/// The state of reading a head.
+struct HeadReader<'a> {
+    connection: &'a Connection,
+    parser: RequestParser,
+    wait: &'a mut HeadWait,
+    /// Taken when data arrives, so that a waiting connection holds none.
     scratch: Option<Box<Scratch>>,
 }
 
-/// Waits for the next request.
-pub(super) async fn next(
-    connection: &Connection,
-    http1: &mut Http1,
-    first: bool,
-    may_be_http2: bool,
-) -> Next {
-    // The first head's timeout starts at accept. With the listener's own timeouts, a new connection is idle, as in
-    // Envoy.
-    let head_started = first && !has_own_timeouts(connection);
-    if !head_started {
-        let idle = connection.limits().idle_timeout;
-        connection.timer.set(if idle.is_zero() { NO_TIMEOUT } else { idle });
-    }
-    let mut reader = HeadReader {
-        connection,
-        parser: parser(connection),
-        head_started,
-        may_be_http2,
-        noticed_drain: false,
-        scratch: None,
-    };
+/// Waits for the next request, unless the connection is or becomes idle.
+pub(super) async fn next(connection: &Connection, http1: &mut Http1, wait: &mut HeadWait) -> Next {
+    let mut reader = HeadReader { connection, parser: parser(connection), wait, scratch: None };
     let next = poll_fn(|cx| reader.poll(cx, http1)).await;
-    connection.timer.clear();
+    if !matches!(next, Next::Idle) {
+        connection.timer.clear();
+    }
     next
+}
+
+fn idle_timeout(connection: &Connection) -> Duration {
+    let timeout = connection.limits().idle_timeout;
+    if timeout.is_zero() { NO_TIMEOUT } else { timeout }
 }
 
 fn has_own_timeouts(connection: &Connection) -> bool {
@@ -87,8 +110,8 @@ impl HeadReader<'_> {
             if let Some(next) = self.parse(http1) {
                 return Poll::Ready(next);
             }
-            if !http1.input.is_empty() && !self.head_started {
-                self.head_started = true;
+            if !http1.input.is_empty() && !self.wait.head_started {
+                (self.wait.head_started, self.wait.is_active) = (true, false);
                 self.connection.timer.set(limits.head_timeout);
             }
             match http1.poll_fill(cx, limits.head_bytes.0) {
@@ -111,11 +134,11 @@ impl HeadReader<'_> {
         if input.is_empty() {
             return None;
         }
-        if self.may_be_http2 && input.starts_with(PREFACE) {
+        if self.wait.may_be_http2 && input.starts_with(PREFACE) {
             return Some(Next::Http2(http1.input.take()));
         }
-        self.may_be_http2 = self.may_be_http2 && PREFACE.starts_with(input);
-        if self.may_be_http2 {
+        self.wait.may_be_http2 = self.wait.may_be_http2 && PREFACE.starts_with(input);
+        if self.wait.may_be_http2 {
             return None;
         }
         let mut scratch = self.scratch.take().unwrap_or_else(|| self.connection.worker.scratches.take());
@@ -139,16 +162,23 @@ impl HeadReader<'_> {
             return Poll::Ready(Next::End);
         }
         let must_drain = self.connection.worker.draining() || self.connection.client.is_revoked();
-        if !self.head_started && !self.noticed_drain && must_drain {
-            self.noticed_drain = true;
-            self.connection.timer.set(limits.drain_idle_timeout);
+        let (wait, timer) = (&mut *self.wait, &self.connection.timer);
+        if !wait.head_started && !wait.noticed_drain && must_drain {
+            (wait.noticed_drain, wait.is_active) = (true, false);
+            timer.set(limits.drain_idle_timeout);
         }
-        self.connection.timer.poll_expired(cx).map(|()| {
-            if http1.input.is_empty() {
-                Next::End
-            } else {
-                Next::Rejected(Rejection { status: 408, reason: Reason::ClientTimeout })
+        if wait.is_active {
+            std::task::ready!(timer.poll_expired(cx));
+            wait.is_active = false;
+            timer.set(idle_timeout(self.connection).saturating_sub(ACTIVE_PERIOD));
+        }
+        match (timer.poll_expired(cx), http1.input.is_empty()) {
+            (Poll::Pending, true) => Poll::Ready(Next::Idle),
+            (Poll::Pending, false) => Poll::Pending,
+            (Poll::Ready(()), true) => Poll::Ready(Next::End),
+            (Poll::Ready(()), false) => {
+                Poll::Ready(Next::Rejected(Rejection { status: 408, reason: Reason::ClientTimeout }))
             }
-        })
+        }
     }
 }

@@ -1,0 +1,85 @@
+//! Takes connections from a listening socket's backlog.
+//!
+//! Linux builds a whole socket before `accept` finds the backlog empty, which costs five times as much as a `poll`.
+//! So the end of a short burst of connections is found with `poll`.
+
+use std::future::poll_fn;
+use std::io;
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use tokio::io::Interest;
+
+use crate::platform::tcp;
+
+/// How many connections of a burst are each followed by a `poll`. More would cost more than one failed `accept`.
+const POLLED_ACCEPTS: u32 = 4;
+
+/// A listening socket on a worker's reactor. Its connections are on no reactor yet, so any worker can take them.
+pub(crate) struct Acceptor {
+    /// Tokio's `TcpListener` offers no way to clear its readiness other than a failed `accept`.
+    socket: tokio::net::TcpStream,
+    /// The connections accepted since the backlog was last empty.
+    burst: u32,
+}
+
+impl Acceptor {
+    /// Registers a non-blocking socket with the current runtime.
+    pub(crate) fn new(listener: TcpListener) -> io::Result<Acceptor> {
+        Ok(Acceptor { socket: tokio::net::TcpStream::from_std(OwnedFd::from(listener).into())?, burst: 0 })
+    }
+
+    /// Waits for the next connection. Cancelling it loses none.
+    pub(crate) async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+        loop {
+            poll_fn(|cx| self.socket.poll_read_ready(cx)).await?;
+            let accepted = self.socket.try_io(Interest::READABLE, || {
+                if (1..=POLLED_ACCEPTS).contains(&self.burst) && self.is_backlog_empty() {
+                    return Err(io::ErrorKind::WouldBlock.into());
+                }
+                self.try_accept()
+            });
+            if accepted.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
+                self.burst = 0;
+            } else {
+                self.burst = self.burst.saturating_add(1);
+                return accepted;
+            }
+        }
+    }
+
+    /// Takes a connection whether or not the reactor has seen it. Fails with `WouldBlock` if there is none.
+    pub(crate) fn try_accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
+        tcp::accept(&self.socket)
+    }
+
+    fn is_backlog_empty(&self) -> bool {
+        poll(&mut [PollFd::new(&self.socket, PollFlags::IN)], Some(&Timespec::default())) == Ok(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn bursts_of_every_length_are_accepted_whole_and_in_order() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let address = listener.local_addr().unwrap();
+        let mut acceptor = Acceptor::new(listener).unwrap();
+        for length in 1..=POLLED_ACCEPTS + 2 {
+            let clients: Vec<_> = (0..length).map(|_| TcpStream::connect(address).unwrap()).collect();
+            for client in &clients {
+                let (stream, peer) = acceptor.accept().await.unwrap();
+                assert_eq!(peer, client.local_addr().unwrap());
+                assert!(socket2::SockRef::from(&stream).nonblocking().unwrap());
+            }
+            assert!(acceptor.accept().now_or_never().is_none());
+            assert_eq!(acceptor.burst, 0);
+        }
+    }
+}
