@@ -3,9 +3,16 @@
 use std::time::Instant;
 
 use portcullis_filters::{FilterOutcome, FilterOutcomes, Verdict};
-use portcullis_model::{Action, Failure, Origin, Rule, Target, WeightedBackend};
+use portcullis_model::{Action, Failure, Origin, Rule, SecretParameters, Target, WeightedBackend};
 use portcullis_telemetry::{RequestEntry, escape, json_fields};
 use serde::Serialize;
+use serde_json::Value;
+
+/// A query parameter is taken for a credential if its name contains one of these, in any case.
+const SECRET_NAME_PARTS: [&str; 10] =
+    ["token", "secret", "password", "passwd", "key", "signature", "credential", "auth", "session", "jwt"];
+/// Names of credentials that are also part of many harmless names.
+const SECRET_NAMES: [&str; 3] = ["code", "sig", "pwd"];
 
 /// What a tap needs beyond the record of a request.
 #[derive(Default)]
@@ -31,7 +38,7 @@ pub(super) struct RetriedAttempt {
 #[serde(tag = "type", rename = "request")]
 struct RequestLine<'r> {
     #[serde(flatten)]
-    access_log: serde_json::Value,
+    access_log: Value,
     rule_name: Option<&'r str>,
     backend: Option<String>,
     error: Option<&'r str>,
@@ -65,8 +72,12 @@ impl TapContext {
         let millis = |at: Instant| (at - entry.started).as_micros() as f64 / 1000.0;
         let outcomes = self.filters.at_end(entry.reason);
         let backend = rule.zip(backend).and_then(|(rule, index)| rule.backends().get(index as usize));
+        let mut access_log = json_fields(entry);
+        if let Some(Value::String(target)) = access_log.get_mut("path") {
+            target.truncate(shown_length(target, rule));
+        }
         let line = RequestLine {
-            access_log: json_fields(entry),
+            access_log,
             rule_name: rule.and_then(|rule| rule.id.name.as_deref()),
             backend: backend.map(backend_name),
             error: failure(rule, backend).map(|failure| &*failure.message),
@@ -82,6 +93,31 @@ impl TapContext {
         let json = serde_json::to_string(&line).unwrap_or_default(); // all its keys are strings
         format!("{}\n", escape::json(&json))
     }
+}
+
+/// How many bytes of a path and query a tap shows. It hides more than the access log, which knows only the credentials
+/// that filters read: backends read others.
+fn shown_length(target: &str, rule: Option<&Rule>) -> usize {
+    let mut length = SecretParameters::All.loggable_length(target.as_bytes());
+    // Such a request was meant for some other rule or server, whose parameters are not known.
+    if rule.is_none_or(|rule| matches!(rule.action, Action::Redirect(_))) {
+        return length;
+    }
+    // Some servers also split at `;`, and a value may be a URL with a query of its own.
+    for parameter in target.get(length..).unwrap_or_default().split_inclusive(['&', ';', '?']) {
+        match parameter.split_once('=') {
+            Some((name, _)) if is_secret_name(name) => return length + name.len() + 1,
+            _ => length += parameter.len(),
+        }
+    }
+    length
+}
+
+fn is_secret_name(encoded: &str) -> bool {
+    form_urlencoded::parse(encoded.as_bytes()).any(|(name, _)| {
+        let name = name.to_ascii_lowercase();
+        SECRET_NAMES.contains(&name.as_str()) || SECRET_NAME_PARTS.iter().any(|part| name.contains(part))
+    })
 }
 
 /// The fault in the configuration that fails the requests of a rule, or of its selected backend.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use portcullis_e2e::http::Connection;
 use portcullis_e2e::manifests::{policy, route, route_with_rules, secret, secured_route};
-use portcullis_e2e::{Portcullis, echo, http, manifests, ports, program};
+use portcullis_e2e::{Portcullis, echo, files, http, manifests, ports, program};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -46,6 +46,10 @@ impl Fixture {
             manifests::service("app", app),
             manifests::prefix("dead", "/dead", ports::free()),
             route("plain", "name: first"),
+            route_with_rules(
+                "moved",
+                "{matches: [{path: {value: /moved}}], filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]}",
+            ),
             route("retried", "retry: {codes: [503], attempts: 1, backoff: 1ms}"),
             route_with_rules(
                 "broken",
@@ -161,7 +165,7 @@ fn each_line_has_the_decisions_about_its_request_and_no_credential() {
             "/broken",
             json!({"status": 500, "reason": "backend_invalid", "backend": "Service/default/gone:80"}),
         ),
-        ("/no?key=s3cret", json!({"status": 404, "reason": "no_rule", "route": null, "path": "/no?key="})),
+        ("/no?key=s3cret", json!({"status": 404, "reason": "no_rule", "route": null, "path": "/no?"})),
         ("/a b", json!({"status": 400, "reason": "bad_request", "path": null})),
     ];
     let tap = fixture.tap(&format!("-o json --count {}", cases.len()));
@@ -178,6 +182,32 @@ fn each_line_has_the_decisions_about_its_request_and_no_credential() {
         ["forwarded_ms", "response_ms", "duration_ms"].map(|field| lines[0][field].as_f64().unwrap());
     assert!(timings.is_sorted(), "{timings:?}");
     assert!(lines[10]["error"].as_str().unwrap().contains("gone"), "{}", lines[10]);
+}
+
+#[test]
+fn the_tap_hides_likely_credentials_that_the_access_log_shows() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let fixture = Fixture::start(&[&format!("--access-log=json={}", log.path().display())]);
+    let names = "access_token client_secret Password passwd apiKey X-Amz-Signature X-Amz-Credential oauth JSESSIONID jwt \
+        code SIG pwd t%6Fken";
+    // What is shown, and what is hidden.
+    let mut cases: Vec<_> = names.split(' ').map(|name| (format!("/plain?a=1&{name}="), "x&b=2")).collect();
+    let others = [
+        ("/plain?a=1;token=", "x"),
+        ("/plain?next=/a?token=", "x"),
+        ("/plain/token=1?zipcode=1&design=token&a%5B%5D=2&auth", ""),
+        ("/moved?", "a=1"),
+        ("/none?", "a=1"),
+    ];
+    cases.extend(others.map(|(shown, hidden)| (shown.to_owned(), hidden)));
+    let targets: Vec<String> = cases.iter().map(|(shown, hidden)| format!("{shown}{hidden}")).collect();
+    let tap = fixture.tap(&format!("-o json --count {}", cases.len()));
+    fixture.send(targets.iter().map(|target| ("a.test", target.as_str())));
+    let shown: Vec<Value> = json_lines(tap).iter().map(|line| line["path"].clone()).collect();
+    assert_eq!(shown, cases.iter().map(|(shown, _)| json!(shown)).collect::<Vec<_>>());
+    for target in &targets {
+        files::wait_for_line(log.path(), &[&format!(r#""{target}""#)]);
+    }
 }
 
 #[test]
