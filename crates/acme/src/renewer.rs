@@ -109,11 +109,20 @@ impl Renewer {
                 Err(_) => delays.next().unwrap_or(MAX_RETRY_DELAY).max(retry_after),
             };
             if let Some(error) = error {
-                let (hostname, retry_seconds) = (&self.request.hostname, pause.as_secs());
-                tracing::warn!(%hostname, retry_seconds, %error, "the certificate order failed");
+                self.log_failure(&error, pause);
             }
             tokio::time::sleep(pause).await;
         }
+    }
+
+    fn log_failure(&self, error: &str, pause: Duration) {
+        let (hostname, retry_seconds) = (&self.request.hostname, pause.as_secs());
+        let not_after = self.current.as_ref().map(|current| current.issued.validity.not_after);
+        let expiry = match not_after.filter(|not_after| *not_after <= Timestamp::now()) {
+            Some(not_after) => format!(", and the served certificate expired at {not_after}"),
+            None => String::new(),
+        };
+        tracing::warn!(%hostname, retry_seconds, %error, "the certificate order failed{expiry}");
     }
 
     /// The time until there is something to do. `None` if a certificate must be ordered now.

@@ -3,6 +3,7 @@
 mod bind_errors;
 mod change_log;
 mod deferred_edits;
+mod expired_secrets;
 mod metrics;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +29,7 @@ use crate::snapshot::{Snapshot, SnapshotReader, SnapshotRequests};
 pub(crate) use bind_errors::{cause, message as bind_message};
 use change_log::{ChangeLog, should_log};
 use deferred_edits::DeferredEdits;
+use expired_secrets::ExpiredSecrets;
 use metrics::MetricsRecorder;
 
 /// An engine that serves the model.
@@ -68,6 +70,7 @@ pub(crate) struct Reconciler {
     bind_errors: BTreeMap<BindAddress, String>,
     /// The diagnostics that were logged, to avoid repeating them.
     logged: BTreeMap<ObjectKey, Vec<Diagnostic>>,
+    expired_secrets: ExpiredSecrets,
     metrics: MetricsRecorder,
 }
 
@@ -113,6 +116,7 @@ impl Reconciler {
             served: BTreeSet::new(),
             bind_errors: BTreeMap::new(),
             logged: BTreeMap::new(),
+            expired_secrets: ExpiredSecrets::default(),
             metrics: MetricsRecorder::default(),
         }
     }
@@ -165,6 +169,7 @@ impl Reconciler {
             set = self.store.apply(reports);
         }
         self.log_changes(&result.changed_objects);
+        self.expired_secrets.log_new(&self.resolver.resolved().model, &result.changes);
         if !result.changes.is_empty() {
             self.metrics.reconciled(began.elapsed());
         }

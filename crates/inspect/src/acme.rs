@@ -22,7 +22,7 @@ use crate::overview::origin;
 use crate::{Offline, admin, lint};
 
 /// The codes of resolution's diagnostics about automatic certificates.
-const ACME_CODES: std::ops::RangeInclusive<&str> = "PC0620"..="PC0626";
+pub(crate) const ACME_CODES: std::ops::RangeInclusive<&str> = "PC0620"..="PC0626";
 
 /// The automatic certificates of a running process, without their keys.
 #[derive(Debug, Deserialize, Serialize)]

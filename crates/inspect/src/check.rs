@@ -34,8 +34,8 @@ impl Report {
         Self::new(findings(&offline, Timestamp::now().as_second()), &offline)
     }
 
-    /// Like [`Self::for_files`], and also reports the backends that are down and the ACME certificates that have failed or
-    /// expired, for the native proxy with this admin address.
+    /// Like [`Self::for_files`], and also reports the backends that are down, the ACME orders that have failed and the
+    /// listeners without a valid certificate, for the native proxy with this admin address.
     ///
     /// # Errors
     /// If the admin endpoint cannot be queried.
@@ -47,7 +47,10 @@ impl Report {
         let live = admin::endpoints(admin)?;
         let mut offline = Offline::read(paths, false, options);
         offline.read_acme_states(admin)?;
-        let mut found = findings(&offline, Timestamp::now().as_second());
+        let now = Timestamp::now().as_second();
+        let mut found = findings(&offline, now);
+        let expired = lint::listeners_without_valid_certificate(&offline.resolver.resolved().model, now);
+        found.extend(expired.into_iter().map(|finding| offline.sources.with_position(finding)));
         found.retain(|finding| *finding.rule != lint::NO_ENDPOINTS);
         found.extend(backend_diagnostics(&offline, &live));
         Ok(Self::new(sorted(found), &offline))

@@ -12,7 +12,7 @@ use portcullis_model::Port;
 use portcullis_resolve::Resolved;
 use portcullis_store::Store;
 
-pub(crate) use certificates::{EXPIRY_WARNING_SECONDS, is_automatic};
+pub(crate) use certificates::{EXPIRY_WARNING_SECONDS, is_automatic, listeners_without_valid_certificate};
 pub(crate) use rules::{
     BACKEND_DEGRADED, BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, EXTERNAL_OBJECT,
     NO_ENDPOINTS, OBJECT_PROBABLY_MISSING, RULES,

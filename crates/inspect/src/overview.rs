@@ -142,6 +142,11 @@ impl Overview {
         problems::sorted(self.problems.iter().cloned().chain(of_users))
     }
 
+    /// The health of a route's worst rule, and the reason in words. `None` for a healthy route, and for other objects.
+    pub(crate) fn worst_rule(&self, object: &ObjectKey) -> Option<(Health, String)> {
+        problems::worst_rule(self.route(&origin(object))?, self)
+    }
+
     /// The state of its automatic certificates.
     pub fn acme_report(&self) -> AcmeReport {
         AcmeReport::of(&self.configuration.snapshot)

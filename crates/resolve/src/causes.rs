@@ -479,10 +479,10 @@ causes! {
         "no action needed: handshakes succeed once the CA has issued it";
     ACME_FAILED = "PC0624" Error "InvalidCertificateRef",
         "the listener's first certificate cannot be obtained; the order is retried with backoff",
-        "check that the hostname resolves to this machine, that the CA reaches port 80 (http-01) or 443 (tls-alpn-01), and that --state-dir is writable";
+        "check that this machine reaches the CA, that the hostname resolves to this machine, that the CA reaches port 80 (http-01) or 443 (tls-alpn-01), and that --state-dir is writable";
     ACME_RENEWAL_FAILED = "PC0625" Warning "",
         "the listener's certificate cannot be renewed; it is still served, and the order is retried with backoff",
-        "check that the hostname resolves to this machine, that the CA reaches port 80 (http-01) or 443 (tls-alpn-01), and that --state-dir is writable";
+        "check that this machine reaches the CA, that the hostname resolves to this machine, that the CA reaches port 80 (http-01) or 443 (tls-alpn-01), and that --state-dir is writable";
     ACME_SKIPPED = "PC0626" Info "",
         "this command contacts no CA, so it has not checked that the listener's certificate can be obtained",
         "no action needed: run orders it, and --admin shows its state in a running process";

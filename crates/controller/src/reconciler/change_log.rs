@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use portcullis_api::{Diagnostic, Kind, ObjectKey, Severity};
 use portcullis_files::SourceMap;
 use portcullis_store::{Change, Store};
@@ -14,6 +15,8 @@ const MAX_LINES: usize = 10;
 const MAX_NAMES: usize = 3;
 /// Reasons that only summarize the conditions of an object's listeners.
 const SUMMARY_REASONS: [&str; 3] = ["ListenersNotValid", "ListenersNotResolved", "Invalid"];
+/// The code with which `check` reports an expired certificate.
+const CERTIFICATE_EXPIRED: &str = "PC0710";
 
 /// Counts the lines of one change by category.
 #[derive(Debug, Default)]
@@ -65,6 +68,13 @@ impl ChangeLog {
         if count_line(&mut self.problems, finding.rule.code) {
             let place = finding.position.as_ref().map(tracing::field::display);
             tracing::warn!(%object, code = finding.rule.code, place, "{}", finding.message);
+        }
+    }
+
+    /// Logs that a Secret's certificate has expired.
+    pub(super) fn expiry(&mut self, object: &ObjectKey, not_after: Timestamp) {
+        if count_line(&mut self.problems, CERTIFICATE_EXPIRED) {
+            tracing::warn!(%object, code = CERTIFICATE_EXPIRED, "the certificate expired at {not_after}, so clients reject it");
         }
     }
 

@@ -1,13 +1,16 @@
 //! Certificates that clients reject, or soon will.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
-use portcullis_model::{Certificate, HostPattern, Listener, Origin, Port};
+use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey, Rule};
+use portcullis_controller::object_key;
+use portcullis_model::{Certificate, HostPattern, Listener, Model, Origin, Port};
 
-use super::rules::{CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, CERTIFICATE_HOSTNAME_MISMATCH};
+use super::rules::{
+    CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, CERTIFICATE_HOSTNAME_MISMATCH, NO_VALID_CERTIFICATE,
+};
 
 /// How long before expiry to warn, in seconds: 14 days. ACME clients renew 30 days before, so by then renewal has
 /// failed.
@@ -36,6 +39,18 @@ pub(super) fn lint(ports: &[&Arc<Port>], now: i64) -> Vec<Diagnostic> {
     found
 }
 
+/// An error for each listener whose certificates have all expired. For a running proxy that is an outage.
+pub(crate) fn listeners_without_valid_certificate(model: &Model, now: i64) -> Vec<Diagnostic> {
+    let listeners = model.ports.values().flat_map(|port| &port.listeners);
+    let listeners: BTreeMap<_, _> = listeners.map(|listener| (&listener.id, listener)).collect();
+    let errors = listeners.into_values().filter_map(|listener| {
+        let last = listener.protocol.tls()?.certificates.iter().map(|one| one.not_after()).max()?;
+        let message = || format!("listener {} has no valid certificate", listener.id.name);
+        (last <= now).then(|| about_listener(listener, &NO_VALID_CERTIFICATE, message()))
+    });
+    errors.collect()
+}
+
 fn check_expiry(certificate: &Certificate, now: i64) -> Option<Diagnostic> {
     let not_after_seconds = certificate.not_after();
     let remaining = not_after_seconds.saturating_sub(now);
@@ -57,16 +72,17 @@ pub(crate) fn is_automatic(certificate: &Origin) -> bool {
 /// An ACME certificate has no Secret, so its expiry is reported on the listener's owner. It gets no early warning: it may
 /// be short-lived, and resolution reports a failed renewal.
 fn of_automatic(listener: &Listener, expiry: &Diagnostic) -> Option<Diagnostic> {
-    let owner = &listener.id.owner;
-    let kind = [Kind::Gateway, Kind::ListenerSet].into_iter().find(|kind| *kind.as_str() == *owner.kind)?;
     (*expiry.rule == CERTIFICATE_EXPIRED).then(|| {
         let message = format!("the ACME certificate of listener {} {}", listener.id.name, expiry.message);
-        Diagnostic::new(&CERTIFICATE_EXPIRED, FieldPath::of("spec").field("listeners"), message)
-            .with_hint(
-                "the listener's other problems say why it was not renewed: status -o text --admin ADDR lists them",
-            )
-            .about(ObjectKey::new(kind, owner.namespace.clone(), owner.name.clone()))
+        about_listener(listener, &CERTIFICATE_EXPIRED, message).with_hint(
+            "the listener's other problems say why it was not renewed: check PATH --admin ADDR lists them",
+        )
     })
+}
+
+fn about_listener(listener: &Listener, rule: &'static Rule, message: String) -> Diagnostic {
+    let path = FieldPath::of("spec").field("listeners");
+    Diagnostic { object: object_key(&listener.id.owner), ..Diagnostic::new(rule, path, message) }
 }
 
 /// A listener with an exact hostname presents its certificate for that name only.

@@ -26,6 +26,8 @@ rules! {
         "renew it";
     CERTIFICATE_HOSTNAME_MISMATCH = "PC0712" Warning: "a certificate without the listener's hostname",
         "clients will reject it: add the hostname to its subject alternative names";
+    NO_VALID_CERTIFICATE = "PC0713" Error: "a running listener has only expired certificates, so its handshakes fail (check --admin)",
+        "renew the certificate in its Secret; for ACME, remove the cause of the failed renewal";
     UNUSED_BACKEND = "PC0720" Info: "a backend that nothing refers to",
         "no action is needed";
     UNUSED_CERTIFICATE = "PC0721" Info: "a certificate that no listener uses",

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use portcullis_api::{Diagnostic, FieldPath, Severity};
 use portcullis_model::Origin;
 
-use super::{BackendShare, CertificateSummary, Health, Overview, Problem, RuleAction, origin};
+use super::{BackendShare, CertificateSummary, Health, Overview, Problem, RouteSummary, RuleAction, origin};
 use crate::lint::{BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, is_automatic};
 
 impl Problem {
@@ -80,6 +80,32 @@ pub(super) fn unhealthy_objects(overview: &Overview) -> HashMap<Origin, Health> 
     unhealthy
 }
 
+/// The health of a route's worst rule, and the reason in words. `None` if every rule is healthy.
+pub(super) fn worst_rule(route: &RouteSummary, overview: &Overview) -> Option<(Health, String)> {
+    let rules = route.rules.iter().map(|rule| (action_health(&rule.action, overview), rule));
+    let (health, rule) = rules.min_by_key(|(health, _)| Reverse(*health))?;
+    let reason = match &rule.action {
+        _ if health == Health::Healthy => return None,
+        RuleAction::Fail { status, message } => format!("responds with {status}: {message}"),
+        RuleAction::Forward(shares) => {
+            let shares = shares.iter().filter(|share| share.weight > 0);
+            let shares = shares.map(|share| (share_health(share, overview), &share.backend));
+            match shares.min_by_key(|(health, _)| Reverse(*health)) {
+                Some((Health::Failing, backend)) => format!("forwards to {backend}, which is down"),
+                Some((_, backend)) => format!("forwards to {backend}, which has failing endpoints"),
+                None => "has no backend that takes traffic".to_owned(),
+            }
+        }
+        RuleAction::Redirect { .. } | RuleAction::Respond { .. } => return None,
+    };
+    Some((health, format!("rule {} {reason}", rule.index)))
+}
+
+fn share_health(share: &BackendShare, overview: &Overview) -> Health {
+    let backend = overview.backend(&share.backend).filter(|_| share.error.is_none());
+    backend.map_or(Health::Failing, |backend| backend.health)
+}
+
 /// A rule fails if all of its traffic does.
 fn action_health(action: &RuleAction, overview: &Overview) -> Health {
     let shares = match action {
@@ -87,11 +113,8 @@ fn action_health(action: &RuleAction, overview: &Overview) -> Health {
         RuleAction::Redirect { .. } | RuleAction::Respond { .. } => return Health::Healthy,
         RuleAction::Fail { .. } => return Health::Failing,
     };
-    let health = |share: &BackendShare| {
-        let backend = overview.backend(&share.backend).filter(|_| share.error.is_none());
-        backend.map_or(Health::Failing, |backend| backend.health)
-    };
-    let healths = || shares.iter().filter(|share| share.weight > 0).map(health);
+    let healths =
+        || shares.iter().filter(|share| share.weight > 0).map(|share| share_health(share, overview));
     match (healths().min(), healths().max()) {
         (Some(Health::Healthy), Some(Health::Healthy)) => Health::Healthy,
         (Some(Health::Failing) | None, _) => Health::Failing,

@@ -108,6 +108,35 @@ fn a_backend_is_down_when_no_endpoint_is_healthy() {
 }
 
 #[test]
+fn the_status_table_gives_a_route_the_health_of_its_backends() {
+    let (ready, refusing) = (json!({}), json!({"consecutiveFailures": 2}));
+    let forwards = "HTTPRoute/default/shop   rule 0 forwards to Service/default/shop:80, which";
+    for (endpoints, expected) in [
+        (vec![ready.clone()], "Healthy   HTTPRoute/default/shop   Gateway".to_owned()),
+        (vec![ready, refusing.clone()], format!("Degraded  {forwards} has failing endpoints\n")),
+        (vec![refusing], format!("Failing   {forwards} is down\n")),
+    ] {
+        let overview = overview(&shop(HTTP, endpoints.len()), Some(report(&endpoints)), day("2030-01-01"));
+        let items = portcullis_controller::conditions::snapshot(&overview.configuration.snapshot.resolved);
+        let table = status_table(&items, &overview, Paint::PLAIN);
+        assert!(table.contains(&expected), "{table}");
+    }
+}
+
+#[test]
+fn a_listener_has_no_valid_certificate_once_its_last_has_expired() {
+    let later = CertificateBuilder::new(&["b.test"]).not_after(2030, 3, 25).self_signed().secret("later");
+    let listener = HTTPS.replace("{name: cert}", "{name: cert}, {name: later}");
+    let (offline, _) = Offline::of(&(shop(&listener, 1) + &secret() + "---\n" + &later));
+    let model = &offline.resolver.resolved().model;
+    let error = "error[PC0713] Gateway/default/web spec.listeners: listener https has no valid certificate";
+    for (date, expected) in [("2030-03-19", &[][..]), ("2030-03-21", &[]), ("2030-03-26", &[error])] {
+        let found = crate::lint::listeners_without_valid_certificate(model, day(date).as_second());
+        assert_eq!(found.iter().map(ToString::to_string).collect::<Vec<_>>(), expected, "{date}");
+    }
+}
+
+#[test]
 fn a_backend_with_weight_0_needs_no_endpoints() {
     let rule = "{backendRefs: [{name: shop, port: 80}, {name: canary, port: 80, weight: 0}]}";
     let manifests =

@@ -10,24 +10,42 @@ use serde_json::Value;
 
 use super::Paint;
 use super::statuses::{addresses, list, reference_text, string};
+use crate::acme::ACME_CODES;
 use crate::overview::{Health, Overview, Problem};
 
 /// How many healthy objects of a kind get a row. More would scroll the problems away.
 const MAX_HEALTHY_ROWS: usize = 10;
 /// How many listeners or parents a row names.
 const MAX_NAMED_PARTS: usize = 4;
+/// How many problems a row shows.
+const MAX_ROW_PROBLEMS: usize = 4;
 /// A longer name, in characters, shifts only its own row.
 const MAX_NAME_WIDTH: usize = 48;
 
 struct Row {
     health: Health,
-    details: String,
+    /// Its lines.
+    details: Vec<String>,
 }
+
+impl Row {
+    fn new(health: Health, details: String) -> Row {
+        Row { health, details: vec![details] }
+    }
+}
+
+/// The problems by the name of their row, worst first.
+type RowProblems<'p> = BTreeMap<String, Vec<&'p Problem>>;
 
 /// Renders the table, then a hint for each kind of problem in it, and the totals.
 pub fn status_table(items: &[ObjectStatus], overview: &Overview, paint: Paint) -> String {
-    let problems = &overview.problems_with_certificate_users();
-    let rows = rows(items, problems);
+    let problems = overview.problems_with_certificate_users();
+    let mut by_row = RowProblems::new();
+    for problem in &problems {
+        by_row.entry(row_name(problem)).or_default().push(problem);
+    }
+    let hints = hints(&problems, &by_row, paint);
+    let rows = rows(items, by_row, overview);
     if rows.is_empty() {
         return "No object has a status.\n".to_owned();
     }
@@ -49,31 +67,38 @@ pub fn status_table(items: &[ObjectStatus], overview: &Overview, paint: Paint) -
             Health::Degraded => paint.warning("Degraded"),
             Health::Healthy => paint.good("Healthy"),
         };
-        let line = format!("{state:<8}  {:<width$}  {}", escape::line(name), escape::line(details));
+        let details: Vec<String> = details.iter().map(|line| escape::line(line).to_string()).collect();
+        let details = details.join(&format!("\n{:<8}  {:<width$}  ", "", ""));
+        let line = format!("{state:<8}  {:<width$}  {details}", escape::line(name));
         let _ = writeln!(text, "{}", line.trim_end());
     }
     for (kind, count) in healthy.into_iter().filter(|(_, count)| *count > MAX_HEALTHY_ROWS) {
         let _ = writeln!(text, "{:<8}  {kind}: {} more", paint.good("Healthy"), count - MAX_HEALTHY_ROWS);
     }
-    text + "\n" + &hints(problems, paint) + &totals(&rows)
+    text + "\n" + &hints + &totals(&rows)
 }
 
 /// The rows by object name, worst first. An object without a status has a row if it has a problem.
-fn rows(items: &[ObjectStatus], problems: &[Problem]) -> Vec<(String, Row)> {
-    let mut by_object: BTreeMap<String, Vec<&Problem>> = BTreeMap::new();
-    for problem in problems {
-        by_object.entry(row_name(problem)).or_default().push(problem);
-    }
+fn rows(items: &[ObjectStatus], mut by_row: RowProblems<'_>, overview: &Overview) -> Vec<(String, Row)> {
     let mut rows = Vec::new();
     for ObjectStatus { object, status } in items {
         let (name, from_status) = (object.to_string(), status_row(status));
-        let row = match by_object.remove(&name).and_then(|problems| problem_row(&problems)) {
+        let mut row = match by_row.remove(&name).and_then(|problems| problem_row(&problems)) {
             Some(row) => Row { health: row.health.max(from_status.health), ..row },
             None => from_status,
         };
+        // As in the dashboard, a route is no healthier than its backends.
+        if let Some((health, reason)) = overview.worst_rule(object).filter(|(health, _)| *health > row.health)
+        {
+            if row.health == Health::Healthy {
+                row.details.clear();
+            }
+            row.health = health;
+            row.details.insert(0, reason);
+        }
         rows.push((name, row));
     }
-    rows.extend(by_object.into_iter().filter_map(|(name, problems)| Some((name, problem_row(&problems)?))));
+    rows.extend(by_row.into_iter().filter_map(|(name, problems)| Some((name, problem_row(&problems)?))));
     rows.sort_by_key(|(_, row)| Reverse(row.health));
     rows
 }
@@ -83,10 +108,18 @@ fn row_name(problem: &Problem) -> String {
     name.unwrap_or_else(|| "-".to_owned())
 }
 
+/// The worst problem, and those of ACME: they say why a certificate has expired.
+fn shown_problems<'p>(problems: &[&'p Problem]) -> Vec<&'p Problem> {
+    let causes = problems.iter().skip(1).filter(|problem| ACME_CODES.contains(&problem.code));
+    problems.first().into_iter().chain(causes).copied().take(MAX_ROW_PROBLEMS).collect()
+}
+
 fn problem_row(problems: &[&Problem]) -> Option<Row> {
-    let (worst, others) = problems.split_first()?;
-    let details = format!("{} {}{}", worst.code, worst.message, and_more(others.len()));
-    Some(Row { health: worst.health, details })
+    let shown = shown_problems(problems);
+    let mut details: Vec<String> =
+        shown.iter().map(|problem| format!("{} {}", problem.code, problem.message)).collect();
+    details.last_mut()?.push_str(&and_more(problems.len() - shown.len()));
+    Some(Row { health: problems.first()?.health, details })
 }
 
 /// The worst condition of the object or of its parts, or else a summary.
@@ -94,7 +127,7 @@ fn status_row(status: &Value) -> Row {
     let parts = ["listeners", "parents", "ancestors"].into_iter().flat_map(|field| list(status, field));
     let conditions = std::iter::once(status).chain(parts).flat_map(|holder| list(holder, "conditions"));
     let worst = conditions.filter_map(condition_row).min_by_key(|row| Reverse(row.health));
-    worst.unwrap_or_else(|| Row { health: Health::Healthy, details: summary(status) })
+    worst.unwrap_or_else(|| Row::new(Health::Healthy, summary(status)))
 }
 
 fn condition_row(condition: &Value) -> Option<Row> {
@@ -105,7 +138,7 @@ fn condition_row(condition: &Value) -> Option<Row> {
         _ => Health::Degraded,
     };
     let (reason, message) = (string(condition, "reason"), string(condition, "message"));
-    Some(Row { health, details: format!("{kind}={status} {reason}: {message}") })
+    Some(Row::new(health, format!("{kind}={status} {reason}: {message}")))
 }
 
 /// The addresses and listeners, or the parents.
@@ -127,10 +160,13 @@ fn and_more(count: usize) -> String {
     if count == 0 { String::new() } else { format!(" (and {count} more)") }
 }
 
-/// The first hint of each code that the table shows. A row shows only its first problem.
-fn hints(problems: &[Problem], paint: Paint) -> String {
-    let (mut text, mut names, mut codes) = (String::new(), BTreeSet::new(), BTreeSet::new());
-    let shown = problems.iter().filter(|problem| names.insert(row_name(problem)));
+/// The first hint of each code that the table shows.
+fn hints(problems: &[Problem], by_row: &RowProblems<'_>, paint: Paint) -> String {
+    let (mut text, mut codes) = (String::new(), BTreeSet::new());
+    let by_row: BTreeMap<_, _> = by_row.iter().map(|(name, all)| (name, shown_problems(all))).collect();
+    let is_shown =
+        |problem: &&Problem| by_row.get(&row_name(problem)).is_some_and(|row| row.contains(problem));
+    let shown = problems.iter().filter(is_shown);
     for problem in shown.filter(|problem| !problem.hint.is_empty() && codes.insert(problem.code)) {
         let _ = writeln!(text, "{}: {}", paint.hint(problem.code), escape::line(&problem.hint));
     }

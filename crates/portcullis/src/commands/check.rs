@@ -38,8 +38,8 @@ pub(crate) struct Check {
     /// Where the manifests will be used
     #[arg(long = "for", value_name = "TARGET", default_value = "files")]
     target: Target,
-    /// Admin address of the native proxy that serves these files, to also report backends that are down and
-    /// ACME certificates that have failed or expired
+    /// Admin address of the native proxy that serves these files, to also report backends that are down,
+    /// failed ACME orders and listeners without a valid certificate
     #[arg(long, value_name = "ADDR", value_parser = values::resolved_address, conflicts_with_all = ["envoy", "target"])]
     admin: Option<SocketAddr>,
     #[command(flatten)]

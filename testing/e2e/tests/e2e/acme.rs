@@ -297,19 +297,29 @@ fn report_an_expired_certificate(engine: Engine) {
     let url = format!("https://{HOST}:{}/", site.pebble.https_port);
     let reason = format!("cannot renew the certificate for {HOST}: {}", error.as_str().unwrap());
     let expiry = "the ACME certificate of listener https expired at 2020-01-01T00:00:00Z";
-    let cases: [(&[&str], [&str; 2]); 4] = [
-        (&["status", "-o", "table"], ["\nFailing   Gateway/default/web ", expiry]),
-        (&["status", "-o", "text"], [expiry, &reason]),
-        (&["check"], [expiry, &reason]),
-        (&["explain", &url, "--from"], ["it has expired, so clients reject it", &reason]),
+    let hints = ["check PATH --admin ADDR lists them", "PC0625: check that this machine reaches the CA"];
+    let cases: [(&[&str], i32, &[&str]); 4] = [
+        (
+            &["status", "-o", "table"],
+            0,
+            &["\nFailing   Gateway/default/web ", expiry, &reason, hints[0], hints[1]],
+        ),
+        (&["status", "-o", "text"], 0, &[expiry, &reason]),
+        (&["check"], 1, &["error[PC0713]", "warning[PC0625]", expiry, &reason]),
+        (&["explain", &url, "--from"], 0, &["it has expired, so clients reject it", &reason]),
     ];
     // With Envoy, only `status` takes `--admin`.
-    for (command, expected) in
-        cases.iter().filter(|(command, _)| engine == Engine::Native || command[0] == "status")
+    for (command, code, expected) in
+        cases.iter().filter(|(command, ..)| engine == Engine::Native || command[0] == "status")
     {
         let (exit, text) = site.inspect(&running, command);
-        assert!(exit == Some(0) && expected.iter().all(|part| text.contains(part)), "{command:?}: {text}");
+        assert!(
+            exit == Some(*code) && expected.iter().all(|part| text.contains(part)),
+            "{command:?}: {text}"
+        );
     }
+    let failure = "the certificate order failed, and the served certificate expired at 2020-01-01T00:00:00Z";
+    files::wait_for_line(site.path("first.log").as_ref(), &["WARN", failure]);
 
     let errors = |options: &[&str]| {
         String::from_utf8(program::output([&["status", &site.path("site")], options].concat()).stderr)

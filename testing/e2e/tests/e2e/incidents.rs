@@ -84,6 +84,8 @@ fn the_command_line_shows_each_incident() {
         ("rule 0 of HTTPRoute/default/cart shadows this match", "expired at 2021-01-01T00:00:00Z");
     for (line, code, expected) in [
         ("check FILE --admin ADMIN", 1, &["error[PC0730]", &down, "PC0701", shadowed, "PC0710", expired][..]),
+        ("check FILE --admin ADMIN", 1, &["error[PC0713]", "listener https has no valid certificate"]),
+        ("status -o table FILE --admin ADMIN", 0, &["\nFailing   HTTPRoute/default/shop "]),
         ("check FILE", 0, &[shadowed, expired]),
         ("status -o table FILE", 0, &[shadowed, expired]),
         (&format!("explain http://a.test:{port}/shop --from FILE --admin ADMIN"), 0, &[&unreachable]),

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use portcullis_e2e::files::replace;
 use portcullis_e2e::{configured_gateway, manifests, ports, program};
+use portcullis_testkit::CertificateBuilder;
 
 /// A running process and its log lines, without timestamps.
 struct LoggingProcess {
@@ -101,6 +102,37 @@ fn a_reload_logs_what_changed_and_the_result() {
         "INFO reloaded: 4 removed (GatewayClass/portcullis, Gateway/default/web, HTTPRoute/default/r, and 1 more)",
         &format!("INFO no longer listening local=127.0.0.1:{one} transport=tcp"),
     ]);
+}
+
+#[test]
+fn an_expired_secret_is_logged_once_when_it_is_loaded() {
+    let folder = tempfile::tempdir().unwrap();
+    let (file, port) = (folder.path().join("all.yaml"), ports::free());
+    let tls = "tls: {certificateRefs: [{name: cert}]}";
+    let gateway = manifests::gateway(&format!("{{name: a, protocol: HTTPS, port: {port}, {tls}}}"));
+    let expiring = |year| {
+        let certificate = CertificateBuilder::new(&["a.test"]).not_after(year, 1, 1).self_signed();
+        format!("{gateway}---\n{}", certificate.secret("cert"))
+    };
+    let warning = |year: i32| {
+        format!(
+            "WARN the certificate expired at {year}-01-01T00:00:00Z, so clients reject it \
+             object=Secret/default/cert code=\"PC0710\""
+        )
+    };
+    fs::write(&file, expiring(2020)).unwrap();
+    let running = LoggingProcess::run(folder.path(), &[]);
+    // Another thread binds the port, so either line may come first.
+    let mut first = [(); 2].map(|()| running.lines.recv_timeout(Duration::from_secs(10)).unwrap());
+    first.sort();
+    assert_eq!(first, [format!("INFO listening local=127.0.0.1:{port} transport=tcp"), warning(2020)]);
+    for (year, is_logged) in [(2020, false), (2021, true), (2999, false), (2021, true)] {
+        replace(&file, &expiring(year));
+        running.expect(["INFO reloaded: 1 changed (Secret/default/cert)"]);
+        if is_logged {
+            running.expect([&warning(year)]);
+        }
+    }
 }
 
 /// A port in use is logged once, however many conditions it changes.
