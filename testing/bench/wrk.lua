@@ -1,6 +1,6 @@
--- Requests in random order, each rendered once. Arguments: a file with a request a line (host, path, and perhaps a field),
--- and how many bytes to POST.
-local requests = {}
+-- Requests in turn, each rendered once, in a shuffled order. Arguments: a file with a request a line (host, path, and perhaps a
+-- field), how many bytes to POST, and perhaps a file with a field a line, which every request has.
+local requests, sent = {}, 0
 
 function init(args)
   local upload = tonumber(args[2])
@@ -9,16 +9,23 @@ function init(args)
   for line in io.lines(args[1]) do
     local host, path, name, value = line:match("(%S+) (%S+) ?([^:]*):? ?(.*)")
     local fields = {Host = host}
+    if args[3] then
+      for field in io.lines(args[3]) do
+        local common_name, common_value = field:match("([^:]+): (.*)")
+        fields[common_name] = common_value
+      end
+    end
     if name ~= "" then fields[name] = value end
     wrk.method, wrk.path, wrk.headers, wrk.body = body and "POST" or "GET", path, fields, body
-    requests[#requests + 1] = wrk.format()
+    table.insert(requests, math.random(#requests + 1), wrk.format())
   end
   -- Without `request`, wrk sends what was set last, and spares its core the calls and the copies.
   if #requests == 1 then request = nil end
 end
 
 function request()
-  return requests[math.random(#requests)]
+  sent = sent + 1
+  return requests[sent % #requests + 1]
 end
 
 function done(summary, _, _)

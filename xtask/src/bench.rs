@@ -2,16 +2,21 @@
 //! cluster.
 //!
 //! Read in this order: [`scenarios`] (what is measured, described with the types in [`case`]), [`runner`] (the
-//! order of runs), [`workload`] (the workloads), [`outcome`] (the results), [`page`] and [`report`] (the output).
+//! order of runs), [`workload`] (the workloads), [`outcome`] (the results), [`page`], [`report`] and
+//! [`headlines`] (the output).
+//!
 //! `docs/internals/benchmarks.md` describes the method. [`cluster`] and [`fleet`] are separate benchmarks without
 //! peers.
 
 mod baselines;
 mod case;
 mod certificate;
+mod chart;
 mod cluster;
 mod fleet;
+mod guards;
 mod harness;
+mod headlines;
 mod manifests;
 mod metric;
 mod outcome;

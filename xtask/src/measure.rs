@@ -62,9 +62,18 @@ impl Counters {
 
 /// Resident memory, in millions of bytes.
 pub(crate) fn resident(pid: u32) -> f64 {
+    memory(pid, "VmRSS:")
+}
+
+/// The highest resident memory so far, in millions of bytes.
+pub(crate) fn peak_resident(pid: u32) -> f64 {
+    memory(pid, "VmHWM:")
+}
+
+fn memory(pid: u32, field: &str) -> f64 {
     let kibibytes = |pid: u32| {
         let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-        let line = status.lines().find(|line| line.starts_with("VmRSS:"))?;
+        let line = status.lines().find(|line| line.starts_with(field))?;
         line.split_whitespace().nth(1)?.parse::<f64>().ok()
     };
     with_children(pid).into_iter().filter_map(kibibytes).sum::<f64>() * 1024.0 / 1e6

@@ -13,8 +13,8 @@ func ask() {
 		clients[i] = newClient()
 		defer clients[i].close()
 		// Connecting is not part of a request's latency on a keep-alive connection, and TLS resumption needs a first
-		// ticket.
-		if i == 0 || !*reconnect {
+		// ticket. Compressed responses are too costly to go uncounted.
+		if (i == 0 || !*reconnect) && *encoding == "" {
 			seen.version = must(clients[i].ask(anyRequest())).version
 		}
 	}

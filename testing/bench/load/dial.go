@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"net"
 	"sync/atomic"
 	"time"
+
+	"github.com/quic-go/quic-go"
 )
 
 // tickets holds the latest session ticket. Clients that never resume accept tickets too, as browsers do. Otherwise
@@ -51,6 +54,9 @@ func dial(host, alpn string) (net.Conn, error) {
 		return nil, err
 	}
 	check(connection.SetDeadline(time.Now().Add(*duration + patience)))
+	if *roundTrip > 0 {
+		connection = delayReads(connection)
+	}
 	if !*secure {
 		return connection, nil
 	}
@@ -60,4 +66,18 @@ func dial(host, alpn string) (net.Conn, error) {
 		return nil, err
 	}
 	return secured, nil
+}
+
+func dialQUIC(host string) (*quic.Conn, error) {
+	if *roundTrip == 0 {
+		return quic.DialAddr(context.Background(), *address, settings(host, "h3"), nil)
+	}
+	// So large that only the server limits a download.
+	const window = 64 << 20
+	windows := &quic.Config{
+		InitialStreamReceiveWindow: window, MaxStreamReceiveWindow: window,
+		InitialConnectionReceiveWindow: window, MaxConnectionReceiveWindow: window,
+	}
+	socket := delayWrites(must(net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})))
+	return quic.Dial(context.Background(), socket, must(net.ResolveUDPAddr("udp", *address)), settings(host, "h3"), windows)
 }

@@ -16,6 +16,10 @@ type head struct {
 	size         int
 	allowsOrigin bool
 	websocketKey string
+	chunked      bool
+	encoding     string
+	// slow means that the response is from the slow endpoint.
+	slow bool
 }
 
 // readHead replaces net/http, which takes more CPU per request than the proxies under test.
@@ -37,6 +41,12 @@ func readHead(reader *bufio.Reader) (h head, err error) {
 			h.version, err = strconv.Atoi(string(value))
 		case is("access-control-allow-origin:"):
 			h.allowsOrigin = true
+		case is("transfer-encoding:"):
+			h.chunked = true
+		case is("content-encoding:"):
+			h.encoding = string(value)
+		case is("x-slow:"):
+			h.slow = true
 		case is("sec-websocket-key:"):
 			h.websocketKey = string(value)
 		}

@@ -4,7 +4,8 @@
 //	load ask FLAGS       sends requests in a closed loop or at a fixed -rate; with -file, while a route changes
 //	load follow FLAGS    changes a route and measures when responses reflect it
 //	load hold FLAGS      keeps connections idle until standard input ends
-//	load serve FLAGS     serves uploads and WebSockets, or gRPC calls with -protocol grpc
+//	load transfer FLAGS  times one upload or download at a -round-trip time
+//	load serve FLAGS     serves uploads and WebSockets, gRPC calls, HTML pages (-encoding) or uneven -endpoints
 //
 // The results are printed as one line of JSON.
 package main
@@ -24,6 +25,10 @@ var (
 	reconnect   = flag.Bool("reconnect", false, "make a connection for each request")
 	resume      = flag.Bool("resume", false, "resume the TLS session on every connection but the first")
 	requestFile = flag.String("requests", "", "file with a request a line: host, path, and perhaps a field")
+	headerFile  = flag.String("headers", "", "file with a field a line, which every request has")
+	encoding    = flag.String("encoding", "", "gzip, br or zstd: responses are HTML pages, which the proxy compresses")
+	endpoints   = flag.Int("endpoints", 1, "how many endpoints to serve; of several, one is ten times slower")
+	roundTrip   = flag.Duration("round-trip", 0, "delay to add to an HTTP/2 or HTTP/3 connection")
 	upload      = flag.Int("upload", 0, "bytes to POST")
 	download    = flag.Int("download", 12, "bytes that an answer has")
 	connections = flag.Int("connections", 64, "how many connections there are")
@@ -38,9 +43,9 @@ func main() {
 	log.SetFlags(0)
 	// Garbage collection pauses would appear as proxy latency.
 	debug.SetGCPercent(800)
-	commands := map[string]func(){"ask": ask, "follow": follow, "hold": hold, "serve": serve}
+	commands := map[string]func(){"ask": ask, "follow": follow, "hold": hold, "transfer": transfer, "serve": serve}
 	if len(os.Args) < 2 || commands[os.Args[1]] == nil {
-		log.Fatal("usage: load ask|follow|hold|serve FLAGS")
+		log.Fatal("usage: load ask|follow|hold|transfer|serve FLAGS")
 	}
 	check(flag.CommandLine.Parse(os.Args[2:]))
 	commands[os.Args[1]]()

@@ -28,10 +28,12 @@ type client interface {
 }
 
 func newClient() client {
-	switch *protocol {
-	case "http1":
+	switch {
+	case *encoding != "":
+		return newCompressedClient()
+	case *protocol == "http1":
 		return &http1Client{}
-	case "websocket":
+	case *protocol == "websocket":
 		return &websocketClient{}
 	default:
 		return newStreamClient()
@@ -55,6 +57,21 @@ var requests = sync.OnceValue(func() (all []request) {
 	return all
 })
 
+// commonFields are those of -headers, each as "Name: value".
+var commonFields = sync.OnceValue(func() []string {
+	if *headerFile == "" {
+		return nil
+	}
+	return strings.FieldsFunc(string(must(os.ReadFile(*headerFile))), func(r rune) bool { return r == '\n' })
+})
+
+func (r *request) url() string {
+	if *secure {
+		return "https://" + r.host + r.path
+	}
+	return "http://" + r.host + r.path
+}
+
 func anyRequest() *request {
 	all := requests()
 	return &all[rand.IntN(len(all))]
@@ -64,6 +81,9 @@ func render(host, path, field string) []byte {
 	method, fields := "GET", ""
 	if *upload > 0 {
 		method, fields = "POST", fmt.Sprintf("Content-Length: %d\r\n", *upload)
+	}
+	for _, common := range commonFields() {
+		fields += common + "\r\n"
 	}
 	if field != "" {
 		fields += field + "\r\n"

@@ -2,11 +2,11 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 
 	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/http3"
@@ -19,10 +19,10 @@ type streamClient struct {
 	end        func() error
 }
 
-func newStreamClient() client {
+func newStreamClient() *streamClient {
 	host := anyRequest().host
 	if *protocol == "http3" {
-		connection := must(quic.DialAddr(context.Background(), *address, settings(host, "h3"), nil))
+		connection := must(dialQUIC(host))
 		end := func() error { return connection.CloseWithError(quic.ApplicationErrorCode(http3.ErrCodeNoError), "") }
 		return &streamClient{(&http3.Transport{}).NewClientConn(connection), end}
 	}
@@ -31,11 +31,12 @@ func newStreamClient() client {
 }
 
 func (c *streamClient) ask(r *request) (head, error) {
-	url := "http://" + r.host + r.path
-	if *secure {
-		url = "https://" + r.host + r.path
-	}
+	url := r.url()
 	asked, wanted, grpcStatus := must(http.NewRequest(http.MethodGet, url, nil)), expected(), ""
+	for _, field := range commonFields() {
+		name, value, _ := strings.Cut(field, ": ")
+		asked.Header.Set(name, value)
+	}
 	if *protocol == "grpc" {
 		wanted, grpcStatus = append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(wanted))), wanted...), "0"
 		asked = must(http.NewRequest(http.MethodPost, url, bytes.NewReader(wanted)))

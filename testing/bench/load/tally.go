@@ -16,6 +16,8 @@ type tally struct {
 	wrong int
 	// size is the size of the last response: including the head for HTTP/1.1, otherwise only the body.
 	size int
+	// bodyBytes is the sum of all bodies as they were sent. slow counts the responses of the slow endpoint.
+	bodyBytes, slow int
 	// changes counts the route versions seen in responses. version is the latest.
 	changes, version int
 }
@@ -31,6 +33,10 @@ func (t *tally) note(since time.Time, answer head, err error) {
 		return
 	}
 	t.times, t.size = append(t.times, took), answer.size+answer.length
+	t.bodyBytes += answer.length
+	if answer.slow {
+		t.slow++
+	}
 	if answer.version > t.version {
 		t.changes, t.version = t.changes+1, answer.version
 	}
@@ -49,6 +55,7 @@ func (t *tally) print(took time.Duration) {
 	at := func(permille int) float64 { return t.times[(len(t.times)*permille-1)/1000].Seconds() * 1e3 }
 	check(json.NewEncoder(os.Stdout).Encode(map[string]any{
 		"responses": len(t.times), "wrong": t.wrong, "size": t.size, "changes": t.changes, "seconds": took.Seconds(),
+		"body_bytes": t.bodyBytes, "slow": t.slow,
 		"mean": sum.Seconds() * 1e3 / float64(len(t.times)), "p50": at(500), "p99": at(990), "p999": at(999), "max": at(1000),
 	}))
 }

@@ -9,8 +9,9 @@ use super::workload::Workload;
 
 const PORTCULLIS: &str = "Portcullis";
 pub(super) const NGINX: &str = "nginx";
-const HAPROXY: &str = "HAProxy";
+pub(super) const HAPROXY: &str = "HAProxy";
 pub(super) const ENVOY: &str = "Envoy";
+pub(super) const FLOOR: &str = "floor";
 
 /// Cases that are run and recorded together.
 pub(super) struct Scenario {
@@ -27,6 +28,8 @@ pub(super) struct Case {
     pub(super) subject: ProxyUnderTest,
     pub(super) others: Vec<ProxyUnderTest>,
     pub(super) targets: Vec<Target>,
+    /// How often every proxy runs, if that is not to depend on the targets.
+    pub(super) rounds: Option<u32>,
     /// Whether `--quick` includes this case.
     pub(super) quick: bool,
 }
@@ -49,9 +52,12 @@ pub(super) enum Proxy {
     Nginx,
     Haproxy,
     Envoy,
+    /// A relay that parses nothing.
+    Floor,
 }
 
-/// An upper limit for a figure: absolute, or as a multiple of another proxy's figure.
+/// A limit for a figure: absolute, or as a multiple of another proxy's figure. It is an upper limit, unless
+/// [`Metric::is_higher_better`].
 pub(super) struct Target {
     pub(super) metric: Metric,
     pub(super) limit: f64,
@@ -62,7 +68,14 @@ impl Case {
     /// A case with only Portcullis.
     pub(super) fn new(name: impl Into<String>, site: Site, workload: Workload) -> Case {
         let subject = ProxyUnderTest { label: PORTCULLIS, proxy: Proxy::Portcullis, site, workload };
-        Case { name: name.into(), subject, others: Vec::new(), targets: Vec::new(), quick: false }
+        Case {
+            name: name.into(),
+            subject,
+            others: Vec::new(),
+            targets: Vec::new(),
+            rounds: None,
+            quick: false,
+        }
     }
 
     /// Adds a proxy under test that is a modified copy of the subject.
@@ -89,6 +102,15 @@ impl Case {
         self.with_nginx().compared_with(HAPROXY, |it| it.proxy = Proxy::Haproxy).with_envoy()
     }
 
+    /// Adds the floor relay, which gets the same requests but writes no log.
+    pub(super) fn with_floor(self) -> Case {
+        self.compared_with(FLOOR, |it| (it.proxy, it.site.access_log) = (Proxy::Floor, false))
+    }
+
+    pub(super) fn with_rounds(self, rounds: u32) -> Case {
+        Case { rounds: Some(rounds), ..self }
+    }
+
     /// Adds another build of Portcullis, if the subject is the native data plane.
     pub(super) fn with_build(self, program: &Path) -> Case {
         if self.subject.proxy != Proxy::Portcullis {
@@ -97,7 +119,17 @@ impl Case {
         self.compared_with("the other build", |it| it.proxy = Proxy::OtherBuild(program.to_owned()))
     }
 
-    pub(super) fn at_most(mut self, metric: Metric, limit: f64) -> Case {
+    pub(super) fn at_most(self, metric: Metric, limit: f64) -> Case {
+        debug_assert!(!metric.is_higher_better());
+        self.with_limit(metric, limit)
+    }
+
+    pub(super) fn at_least(self, metric: Metric, limit: f64) -> Case {
+        debug_assert!(metric.is_higher_better());
+        self.with_limit(metric, limit)
+    }
+
+    fn with_limit(mut self, metric: Metric, limit: f64) -> Case {
         self.targets.push(Target { metric, limit, compared_with: None });
         self
     }
@@ -132,8 +164,8 @@ impl ProxyUnderTest {
 }
 
 impl Proxy {
-    /// Whether this is a third-party proxy that runs without Portcullis.
+    /// Whether this is a proxy that runs without Portcullis.
     pub(super) fn is_peer(&self) -> bool {
-        matches!(self, Proxy::Nginx | Proxy::Haproxy | Proxy::Envoy)
+        matches!(self, Proxy::Nginx | Proxy::Haproxy | Proxy::Envoy | Proxy::Floor)
     }
 }

@@ -36,12 +36,14 @@ pub(super) struct ServerSlot {
     keep: bool,
 }
 
-/// A CPU core. The discriminant is its number for `taskset`.
+/// Where a program runs.
 #[derive(Clone, Copy)]
 pub(super) enum Core {
     Proxy,
     /// Shared by the load generator and the backend.
     Load,
+    /// For a proxy with two workers.
+    Both,
 }
 
 impl Harness {
@@ -87,6 +89,8 @@ impl Harness {
         command.args([verb, "-protocol", protocol.name(), "-address", &slot.address().to_string()]);
         command.args([format!("-upload={}", site.upload), format!("-download={}", site.download)]);
         command.args(site.client_uses_tls().then_some("-tls"));
+        command.args(site.coding().map(|coding| format!("-encoding={coding}")));
+        command.args((site.endpoints() > 1).then(|| format!("-endpoints={}", site.endpoints())));
         command
     }
 
@@ -109,6 +113,10 @@ impl ServerSlot {
     pub(super) fn address(&self) -> SocketAddr {
         local(self.port)
     }
+
+    pub(super) fn access_log(&self) -> PathBuf {
+        self.folder.join("access.log")
+    }
 }
 
 impl Drop for ServerSlot {
@@ -120,10 +128,19 @@ impl Drop for ServerSlot {
 }
 
 impl Core {
+    /// The list of CPUs for `taskset`.
+    fn list(self) -> &'static str {
+        match self {
+            Core::Proxy => "0",
+            Core::Load => "1",
+            Core::Both => "0,1",
+        }
+    }
+
     /// A command that runs on this core alone.
     pub(super) fn command(self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new("taskset");
-        command.args(["-c", &(self as u8).to_string()]).arg(program).stdin(Stdio::null());
+        command.args(["-c", self.list()]).arg(program).stdin(Stdio::null());
         command
     }
 
@@ -131,7 +148,7 @@ impl Core {
     pub(super) fn run<T: Send>(self, work: impl FnOnce() -> Result<T, Failure> + Send) -> Result<T, Failure> {
         let pinned = || {
             let thread = fs::read_link("/proc/thread-self").map_err(Failure::other)?;
-            let mut pin = process::command("taskset", &["-cp", &(self as u8).to_string()]);
+            let mut pin = process::command("taskset", &["-cp", self.list()]);
             process::output(pin.args(thread.file_name()))?;
             work()
         };

@@ -1,11 +1,12 @@
 //! Renders a site (a benchmark's proxy-independent configuration) as manifests for Portcullis.
 
+mod policies;
 mod routes;
 
 pub(super) use routes::{changing, transient};
 
 use super::certificate;
-use super::site::{HOST, Key, Protocol, Routes, Site, host};
+use super::site::{HOST, Key, Protocol, Routes, Site, each, host};
 
 /// All manifests of a site that listens on `port` and forwards to the port `backend`.
 pub(super) fn render(site: &Site, port: u16, backend: u16) -> String {
@@ -16,10 +17,10 @@ pub(super) fn render(site: &Site, port: u16, backend: u16) -> String {
     );
     let mut text = object("GatewayClass", "bench", "controllerName: portcullis.dev/gateway-controller");
     text += &object("Gateway", "bench", &gateway);
-    text += &format!(
-        "---\napiVersion: gateway.envoyproxy.io/v1alpha1\nkind: Backend\nmetadata: {{name: bench}}\n\
-         spec: {{endpoints: [{{ip: {{address: 127.0.0.1, port: {backend}}}}}]}}\n"
-    );
+    let endpoints =
+        each(site.endpoints(), |n| format!("{{ip: {{address: 127.0.0.{}, port: {backend}}}}},", n + 1));
+    text += &envoy_gateway_object("Backend", &format!("endpoints: [{endpoints}]"));
+    text.extend(site.policy.map(policies::render));
     if let Some(key) = site.tls {
         text += &secret("bench", HOST, key);
     }
@@ -68,5 +69,11 @@ fn service(name: &str, backend: u16) -> String {
 fn object(kind: &str, name: &str, spec: &str) -> String {
     format!(
         "---\napiVersion: gateway.networking.k8s.io/v1\nkind: {kind}\nmetadata: {{name: {name}}}\nspec: {{{spec}}}\n"
+    )
+}
+
+fn envoy_gateway_object(kind: &str, spec: &str) -> String {
+    format!(
+        "---\napiVersion: gateway.envoyproxy.io/v1alpha1\nkind: {kind}\nmetadata: {{name: bench}}\nspec: {{{spec}}}\n"
     )
 }

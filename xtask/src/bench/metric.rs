@@ -13,6 +13,7 @@ pub(super) type Sample = BTreeMap<Metric, f64>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Metric {
+    Throughput,
     Cpu,
     User,
     System,
@@ -23,9 +24,14 @@ pub(super) enum Metric {
     P99,
     P999,
     Longest,
+    SlowShare,
+    Compression,
+    Transfer,
+    Scrape,
     Start,
     Connection,
     Resident,
+    Peak,
     Growth,
     Changes,
     Incorrect,
@@ -34,6 +40,7 @@ pub(super) enum Metric {
 impl Metric {
     pub(super) fn title(self) -> &'static str {
         match self {
+            Metric::Throughput => "MB/s",
             Metric::Cpu => "CPU µs",
             Metric::User => "user µs",
             Metric::System => "system µs",
@@ -44,9 +51,14 @@ impl Metric {
             Metric::P99 => "p99 ms",
             Metric::P999 => "p99.9 ms",
             Metric::Longest => "longest ms",
+            Metric::SlowShare => "% to the slow endpoint",
+            Metric::Compression => "compression ratio",
+            Metric::Transfer => "s in all",
+            Metric::Scrape => "ms per scrape",
             Metric::Start => "s to ready",
             Metric::Connection => "KB per connection",
             Metric::Resident => "RSS MB",
+            Metric::Peak => "peak RSS MB",
             Metric::Growth => "% late growth",
             Metric::Changes => "changes served",
             Metric::Incorrect => "wrong responses",
@@ -55,7 +67,17 @@ impl Metric {
 
     /// Whether the worst run counts, because a median would hide an event that must never happen.
     pub(super) fn is_worst_case(self) -> bool {
-        matches!(self, Metric::Longest | Metric::Incorrect)
+        matches!(self, Metric::Longest | Metric::Incorrect | Metric::Peak)
+    }
+
+    /// Whether a target is a lower limit.
+    pub(super) fn is_higher_better(self) -> bool {
+        matches!(self, Metric::Throughput | Metric::Rate | Metric::Compression)
+    }
+
+    /// The values between which the true figure is taken to lie.
+    pub(super) fn bounds(self, summary: Summary) -> [f64; 2] {
+        if self.is_worst_case() { [summary.high; 2] } else { summary.bounds() }
     }
 
     /// The figure that represents all runs.

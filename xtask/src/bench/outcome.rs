@@ -9,6 +9,9 @@ use super::metric::{Metric, Sample};
 use super::statistics::Summary;
 use crate::process::Failure;
 
+/// The lowest compression ratio, as a share of a peer's, at which their CPU times are compared.
+const EQUAL_COMPRESSION: f64 = 0.97;
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Outcome {
     pub(super) scenario: String,
@@ -36,7 +39,7 @@ pub(super) enum Validity {
     Valid,
     /// A peer has no baseline on this machine type.
     Unchecked,
-    /// A peer was far from its baseline.
+    /// A peer was far from its baseline, or did more work.
     Invalid(String),
     Failed(String),
 }
@@ -62,7 +65,19 @@ pub(super) struct TargetResult {
     pub(super) limit: f64,
     /// `None` if there is no such figure, which counts as a miss.
     pub(super) measured: Option<f64>,
+    /// Whether the verdict is [`Verdict::Met`], for readers of the JSON.
     pub(super) met: bool,
+}
+
+/// Where a figure's confidence interval lies.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Verdict {
+    /// All of it is within the limit.
+    Met,
+    /// The limit is inside it.
+    Inconclusive,
+    /// All of it is beyond the limit, or nothing was measured.
+    Missed,
 }
 
 impl CaseOutcome {
@@ -73,8 +88,8 @@ impl CaseOutcome {
             Row::new(under_test, samples, subject.map(Vec::as_slice).unwrap_or_default())
         };
         let rows: Vec<Row> = case.proxies().zip(runs).enumerate().map(row).collect();
-        let results = case.targets.iter().map(|target| TargetResult::new(target, &rows)).collect();
-        CaseOutcome { name: case.name.clone(), validity: Validity::Valid, rows, results }
+        let results = case.targets.iter().map(TargetResult::unmeasured).collect();
+        CaseOutcome { name: case.name.clone(), validity: equal_work(&rows), rows, results }.judged()
     }
 
     pub(super) fn failed(case: &Case, failure: &Failure) -> CaseOutcome {
@@ -82,9 +97,69 @@ impl CaseOutcome {
         CaseOutcome { validity: Validity::Failed(one_line), ..CaseOutcome::new(case, &[]) }
     }
 
-    pub(super) fn passes(&self) -> bool {
-        matches!(self.validity, Validity::Valid | Validity::Unchecked) && self.results.iter().all(|it| it.met)
+    /// The case as it is recorded: without figures, unless it is valid.
+    pub(super) fn published(mut self) -> CaseOutcome {
+        if !self.is_valid() {
+            self.rows.clear();
+        }
+        self.judged()
     }
+
+    /// Fills in the results from the rows.
+    fn judged(self) -> CaseOutcome {
+        let judge = |result: &TargetResult| TargetResult {
+            measured: self.summary_for(result).map(|summary| result.metric.representative(summary)),
+            met: self.verdict(result) == Verdict::Met,
+            ..result.clone()
+        };
+        CaseOutcome { results: self.results.iter().map(judge).collect(), ..self }
+    }
+
+    pub(super) fn is_valid(&self) -> bool {
+        matches!(self.validity, Validity::Valid | Validity::Unchecked)
+    }
+
+    pub(super) fn passes(&self) -> bool {
+        self.is_valid() && self.results.iter().all(|result| self.verdict(result) == Verdict::Met)
+    }
+
+    /// The subject's figure, or its ratio to the row with the label `compared_with`.
+    pub(super) fn summary(&self, metric: Metric, compared_with: Option<&str>) -> Option<Summary> {
+        let summaries = match compared_with {
+            None => &self.rows.first()?.figures,
+            Some(label) => &self.rows.iter().find(|row| row.label == label)?.ratios,
+        };
+        summaries.get(&metric).copied()
+    }
+
+    fn summary_for(&self, result: &TargetResult) -> Option<Summary> {
+        self.summary(result.metric, result.compared_with.as_deref())
+    }
+
+    /// The interval that is compared with the target's limit.
+    pub(super) fn bounds(&self, result: &TargetResult) -> Option<[f64; 2]> {
+        self.summary_for(result).map(|summary| result.metric.bounds(summary))
+    }
+
+    pub(super) fn verdict(&self, result: &TargetResult) -> Verdict {
+        let is_within = |value| {
+            if result.metric.is_higher_better() { value >= result.limit } else { value <= result.limit }
+        };
+        match self.bounds(result).map(|ends| ends.map(is_within)) {
+            Some([true, true]) => Verdict::Met,
+            Some([false, false]) | None => Verdict::Missed,
+            Some(_) => Verdict::Inconclusive,
+        }
+    }
+}
+
+/// CPU time is only comparable if the subject compresses about as well as every other proxy.
+fn equal_work(rows: &[Row]) -> Validity {
+    let unequal = |row: &Row| {
+        let ratio = row.ratios.get(&Metric::Compression)?.median;
+        (ratio < EQUAL_COMPRESSION).then(|| format!("the compression ratio is {ratio:.2} of {}'s", row.label))
+    };
+    rows.iter().find_map(unequal).map_or(Validity::Valid, Validity::Invalid)
 }
 
 impl Row {
@@ -108,15 +183,14 @@ impl Row {
 }
 
 impl TargetResult {
-    fn new(&Target { metric, limit, compared_with }: &Target, rows: &[Row]) -> TargetResult {
-        let summaries = match compared_with {
-            None => rows.first().map(|row| &row.figures),
-            Some(label) => rows.iter().find(|row| row.label == label).map(|row| &row.ratios),
-        };
-        let measured =
-            summaries.and_then(|all| all.get(&metric)).map(|summary| metric.representative(*summary));
-        let met = measured.is_some_and(|measured| measured <= limit);
-        TargetResult { metric, compared_with: compared_with.map(str::to_owned), limit, measured, met }
+    fn unmeasured(&Target { metric, limit, compared_with }: &Target) -> TargetResult {
+        TargetResult {
+            metric,
+            compared_with: compared_with.map(str::to_owned),
+            limit,
+            measured: None,
+            met: false,
+        }
     }
 }
 
@@ -141,10 +215,46 @@ pub(super) mod tests {
         CaseOutcome::new(&case, &[runs(Metric::Cpu, [9.0, 10.0, 11.0]), runs(Metric::Cpu, [peer; 3])])
     }
 
+    fn verdict(outcome: &CaseOutcome) -> Verdict {
+        outcome.verdict(&outcome.results[0])
+    }
+
     #[test]
-    fn a_ratio_is_compared_with_its_limit() {
-        assert!(case_with_nginx_at(11.0).passes());
-        assert!(!case_with_nginx_at(10.0).passes());
+    fn a_target_is_met_only_if_the_whole_interval_is_within_it() {
+        let outcomes = [12.0, 11.0, 10.0, 9.0].map(case_with_nginx_at);
+        let verdicts = [Verdict::Met, Verdict::Inconclusive, Verdict::Inconclusive, Verdict::Missed];
+        assert_eq!(outcomes.each_ref().map(verdict), verdicts);
+        assert_eq!(outcomes.each_ref().map(CaseOutcome::passes), [true, false, false, false]);
+    }
+
+    #[test]
+    fn nine_runs_tolerate_one_outlier() {
+        let with_outliers = |count| {
+            let cpu = |run| Sample::from([(Metric::Cpu, if run < count { 50.0 } else { 5.0 })]);
+            verdict(&CaseOutcome::new(&case().at_most(Metric::Cpu, 10.0), &[(0..9).map(cpu).collect()]))
+        };
+        let verdicts = [Verdict::Met, Verdict::Inconclusive, Verdict::Inconclusive, Verdict::Missed];
+        assert_eq!([1, 2, 7, 8].map(with_outliers), verdicts);
+    }
+
+    #[test]
+    fn throughput_has_a_lower_limit() {
+        let at_least = |limit| {
+            let case = case().at_least(Metric::Throughput, limit);
+            verdict(&CaseOutcome::new(&case, &[runs(Metric::Throughput, [9.0, 10.0, 11.0])]))
+        };
+        assert_eq!([9.0, 10.0, 12.0].map(at_least), [Verdict::Met, Verdict::Inconclusive, Verdict::Missed]);
+    }
+
+    #[test]
+    fn worse_compression_is_invalid_and_its_figures_are_not_published() {
+        let against = |peer| {
+            let runs = [runs(Metric::Compression, [5.0; 3]), runs(Metric::Compression, [peer; 3])];
+            let outcome = CaseOutcome::new(&case().with_nginx(), &runs).published();
+            (outcome.validity, outcome.rows.len())
+        };
+        assert_eq!(against(5.1), (Validity::Valid, 2));
+        assert_eq!(against(5.3), (Validity::Invalid("the compression ratio is 0.94 of nginx's".into()), 0));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::metric::Metric;
-use super::outcome::{CaseOutcome, Outcome, TargetResult, Validity};
+use super::outcome::{CaseOutcome, Outcome, TargetResult, Validity, Verdict};
 use super::scenarios;
 use super::statistics::Summary;
 use super::table::{number, table};
@@ -11,16 +11,16 @@ use super::table::{number, table};
 /// Every target with its result, and every invalid or failed case.
 pub(super) fn targets(outcomes: &[Outcome]) -> String {
     let mut rows =
-        vec![["scenario", "case", "figure", "at most", "measured", "verdict"].map(String::from).to_vec()];
+        vec![["scenario", "case", "figure", "target", "measured", "verdict"].map(String::from).to_vec()];
     for outcome in outcomes {
         for case in &outcome.cases {
-            let row = |cells: [String; 3], met| {
+            let row = |cells: [String; 3], result| {
                 let names = [outcome.scenario.clone(), case.name.clone()];
-                names.into_iter().chain(cells).chain([verdict(case, met).to_owned()]).collect()
+                names.into_iter().chain(cells).chain([verdict(case, result).to_owned()]).collect()
             };
-            rows.extend(case.results.iter().map(|result| row(cells(result), result.met)));
+            rows.extend(case.results.iter().map(|result| row(cells(case, result), case.verdict(result))));
             if case.results.is_empty() && !case.passes() {
-                rows.push(row(Default::default(), false));
+                rows.push(row(Default::default(), Verdict::Missed));
             }
         }
     }
@@ -43,8 +43,8 @@ pub(super) fn case(case: &CaseOutcome) -> String {
         Validity::Failed(why) => format!("**Failed**: {why}\n"),
     };
     let results = case.results.iter().map(|result| {
-        let [figure, limit, measured] = cells(result);
-        format!("- {figure}: {measured}, at most {limit}: {}\n", verdict(case, result.met))
+        let [figure, limit, measured] = cells(case, result);
+        format!("- {figure}: {measured}, {limit}: {}\n", verdict(case, case.verdict(result)))
     });
     let mut parts = vec![format!("### {}\n", case.name), figures(case), validity, results.collect()];
     parts.retain(|part| !part.is_empty());
@@ -73,25 +73,30 @@ pub(super) fn cell(metric: Metric, summary: Summary) -> String {
     if metric.is_worst_case() || percent == 0.0 { figure } else { format!("{figure} ±{percent}%") }
 }
 
-/// The metric, its limit and the measured value. Ratios have one more digit than their limits, to show near misses.
-pub(super) fn cells(
-    TargetResult { metric, compared_with, limit, measured, .. }: &TargetResult,
-) -> [String; 3] {
-    let (figure, measured) = match compared_with {
-        Some(other) => (format!("{} ÷ {other}", metric.title()), measured.map(|ratio| format!("{ratio:.3}"))),
-        None => (metric.title().to_owned(), measured.map(number)),
+/// The metric, its limit, and the measured value with its interval. Ratios have one more digit than their limits, to
+/// show near misses.
+pub(super) fn cells(case: &CaseOutcome, result: &TargetResult) -> [String; 3] {
+    let TargetResult { metric, compared_with, limit, measured, .. } = result;
+    let (figure, digits): (_, fn(f64) -> String) = match compared_with {
+        Some(other) => (format!("{} ÷ {other}", metric.title()), |ratio| format!("{ratio:.3}")),
+        None => (metric.title().to_owned(), number),
     };
-    [figure, limit.to_string(), measured.unwrap_or_else(|| "–".to_owned())]
+    let measured = match (measured.map(digits), case.bounds(result).map(|ends| ends.map(digits))) {
+        (Some(value), Some([low, high])) if low != high => format!("{value} ({low} to {high})"),
+        (value, _) => value.unwrap_or_else(|| "–".to_owned()),
+    };
+    [figure, format!("{} {limit}", if metric.is_higher_better() { "at least" } else { "at most" }), measured]
 }
 
-/// `met` says whether the target was met. A failed or invalid case overrides it.
-fn verdict(case: &CaseOutcome, met: bool) -> &'static str {
-    match case.validity {
-        Validity::Failed(_) => "**failed**",
-        Validity::Invalid(_) => "**invalid**",
-        _ if !met => "**missed**",
-        Validity::Unchecked => "met, unchecked",
-        Validity::Valid => "met",
+/// A target's verdict, unless its case failed or is invalid.
+pub(super) fn verdict(case: &CaseOutcome, verdict: Verdict) -> &'static str {
+    match (&case.validity, verdict) {
+        (Validity::Failed(_), _) => "**failed**",
+        (Validity::Invalid(_), _) => "**invalid**",
+        (_, Verdict::Missed) => "**missed**",
+        (_, Verdict::Inconclusive) => "inconclusive",
+        (Validity::Unchecked, Verdict::Met) => "met, unchecked",
+        (Validity::Valid, Verdict::Met) => "met",
     }
 }
 
@@ -110,7 +115,7 @@ mod tests {
 | nginx      |    3 |      8.00 |
 | ÷ nginx    |    3 | 1.25 ±10% |
 
-- CPU µs ÷ nginx: 1.250, at most 0.95: **missed**
+- CPU µs ÷ nginx: 1.250 (1.125 to 1.375), at most 0.95: **missed**
 ";
         assert_eq!(case(&case_with_nginx_at(8.0)), rendered);
     }

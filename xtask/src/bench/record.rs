@@ -1,16 +1,20 @@
-//! The recorded results, and the page that is generated from them.
+//! The recorded results, and the pages that are generated from them.
 
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
 
 use super::harness::{source, write};
-use super::outcome::Outcome;
-use super::{report, scenarios};
+use super::outcome::{CaseOutcome, Outcome};
+use super::{chart, headlines, report, scenarios};
 use crate::process::{self, Failure};
 
 const RESULTS: &str = "results.json";
 const PAGE: &str = "docs/internals/performance.md";
+const CHART: &str = "docs/internals/performance.svg";
+const README: &str = "README.md";
+const BLOCK_START: &str = "<!-- Generated from testing/bench/results.json by `cargo xtask docs`. -->";
+const BLOCK_END: &str = "<!-- End of the generated table. -->";
 
 /// Records an outcome, replacing the previous one of its scenario.
 pub(super) fn replace(outcome: &Outcome) -> Result<(), Failure> {
@@ -19,15 +23,34 @@ pub(super) fn replace(outcome: &Outcome) -> Result<(), Failure> {
     write_page()
 }
 
-/// Writes `docs/internals/performance.md` from what is recorded.
+/// Writes the performance page, its chart and the README's summary from what is recorded.
 pub(crate) fn write_page() -> Result<(), Failure> {
+    generated()?.into_iter().try_for_each(|(path, text)| write(process::root().join(path), text).map(drop))
+}
+
+/// The path and the text of each file that shows recorded figures.
+fn generated() -> Result<[(&'static str, String); 3], Failure> {
     let recorded: Vec<Outcome> = read_json(&source(RESULTS))?;
-    write(process::root().join(PAGE), report::render(&recorded)).map(drop)
+    let headlines = headlines::collect(&recorded);
+    let readme = std::fs::read_to_string(process::root().join(README)).map_err(Failure::file(README))?;
+    let readme = with_block(&readme, &headlines::render(&headlines, PAGE))
+        .ok_or_else(|| Failure::Other(format!("{README} lacks `{BLOCK_START}` or `{BLOCK_END}`")))?;
+    Ok([(PAGE, report::render(&recorded)), (CHART, chart::render(&headlines)), (README, readme)])
+}
+
+fn with_block(readme: &str, block: &str) -> Option<String> {
+    let (before, rest) = readme.split_once(BLOCK_START)?;
+    let (_, after) = rest.split_once(BLOCK_END)?;
+    Some(format!("{before}{BLOCK_START}\n\n{block}\n{BLOCK_END}{after}"))
 }
 
 fn merged(recorded: &[Outcome], new: &Outcome) -> Vec<Outcome> {
     let latest = |name| std::iter::once(new).chain(recorded).find(|outcome| outcome.scenario == name);
-    scenarios::all().iter().filter_map(|scenario| latest(scenario.name)).cloned().collect()
+    let published = |outcome: &Outcome| Outcome {
+        cases: outcome.cases.iter().cloned().map(CaseOutcome::published).collect(),
+        ..outcome.clone()
+    };
+    scenarios::all().iter().filter_map(|scenario| latest(scenario.name)).map(published).collect()
 }
 
 /// Writes one scenario per line, so that recording a scenario changes one line.
@@ -47,9 +70,10 @@ mod tests {
 
     #[test]
     fn the_page_is_what_the_results_render_to() {
-        let recorded: Vec<Outcome> = read_json(&source(RESULTS)).unwrap();
-        let written = std::fs::read_to_string(process::root().join(PAGE)).unwrap();
-        assert!(written == report::render(&recorded), "{PAGE} is stale: run `cargo xtask docs`");
+        for (path, text) in generated().unwrap() {
+            let written = std::fs::read_to_string(process::root().join(path)).unwrap();
+            assert!(written == text, "{path} is stale: run `cargo xtask docs`");
+        }
     }
 
     #[test]

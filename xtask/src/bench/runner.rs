@@ -9,16 +9,19 @@ use super::metric::Sample;
 use super::workload::{self, Workload};
 use crate::process::Failure;
 
+/// The fewest runs whose confidence interval leaves out the lowest and the highest.
+pub(super) const RUNS_FOR_TARGET: u32 = 9;
+
 /// The duration and number of runs.
 #[derive(Clone, Copy, clap::Args)]
 pub(super) struct RunLength {
-    /// Run only the main cases, with a third of the runs. For all scenarios this takes about 4 minutes.
+    /// Run only the main cases, with a third of the runs. For all scenarios this takes about 5 minutes.
     #[arg(long)]
     pub(super) quick: bool,
     /// Seconds of load per run.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
-    /// Runs per proxy (default: 9 if a target depends on them, otherwise 3).
+    /// Runs per proxy (default: 9 or 12 if a target depends on them, otherwise 3).
     #[arg(long, alias = "turns", value_parser = clap::value_parser!(u32).range(1..))]
     runs: Option<u32>,
 }
@@ -28,13 +31,19 @@ impl RunLength {
         Duration::from_secs(self.seconds)
     }
 
+    /// Whether `--runs` asks for too few to publish.
+    pub(super) fn is_too_short(self) -> bool {
+        self.runs.is_some_and(|runs| runs < RUNS_FOR_TARGET)
+    }
+
     fn runs(self, case: &Case, under_test: &ProxyUnderTest) -> u32 {
         let full: u32 = match under_test.workload {
             // Memory is not affected by other load on the machine, and these runs are long.
             Workload::Idle(_) | Workload::Endurance | Workload::IdleCluster(_) => 1,
-            _ if case.has_target_for(under_test) => 9,
+            _ if case.has_target_for(under_test) => RUNS_FOR_TARGET,
             _ => 3,
         };
+        let full = case.rounds.unwrap_or(full);
         self.runs.unwrap_or(if self.quick { full.div_ceil(3) } else { full })
     }
 }

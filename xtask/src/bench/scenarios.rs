@@ -1,9 +1,10 @@
-//! The benchmark scenarios. Each is a list of cases, whose targets are upper limits on the measured figures.
+//! The benchmark scenarios. Each is a list of cases, whose targets are limits on the measured figures.
 
 mod connections;
 mod lifecycle;
 mod requests;
 mod routing;
+mod traffic;
 
 use super::case::Scenario;
 use super::site::{Key, Protocol, Site};
@@ -18,6 +19,13 @@ const RESIDENT_AT_10_000: f64 = 80.0;
 /// In the order of a run and of the page.
 pub(super) fn all() -> Vec<Scenario> {
     vec![
+        traffic::browser(),
+        traffic::policies(),
+        traffic::compression(),
+        traffic::balancing(),
+        traffic::transfers(),
+        traffic::workers(),
+        traffic::metrics(),
         requests::http1(),
         connections::http1_close(),
         connections::tls(),

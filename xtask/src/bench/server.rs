@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use super::case::{Proxy, ProxyUnderTest};
 use super::harness::{Core, Harness, ServerSlot, local, write};
 use super::site::Site;
+use super::workload::Workload;
 use super::{manifests, peers};
 use crate::measure::CpuSnapshot;
 use crate::process::{self, Failure};
@@ -24,6 +25,8 @@ const IDLE_WINDOW: Duration = Duration::from_millis(50);
 pub(super) struct Server {
     child: Child,
     pub(super) slot: ServerSlot,
+    /// The port of Portcullis's admin endpoint.
+    pub(super) admin: Option<u16>,
     /// From the start of the process until it was ready.
     pub(super) start: Duration,
 }
@@ -45,6 +48,7 @@ impl Server {
             Proxy::Nginx => peers::nginx(site, &slot, backend)?,
             Proxy::Haproxy => peers::haproxy(site, &slot, backend)?,
             Proxy::Envoy => peers::envoy(site, &slot, backend)?,
+            Proxy::Floor => peers::floor(&slot, backend)?,
             _ => return Server::portcullis(harness, under_test, slot, backend),
         };
         Server::start(harness.log_command(&mut command), slot, None)
@@ -62,16 +66,16 @@ impl Server {
         if under_test.workload.changes_a_route() {
             write(folder.join("changing.yaml"), manifests::changing().replace("@VERSION@", "1"))?;
         }
-        let mut command = Core::Proxy.command(under_test.build(harness));
-        command.arg("run").arg(folder).args([
-            "--bind",
-            "127.0.0.1",
-            "--workers",
-            "1",
-            "--drain-timeout",
-            "1s",
-        ]);
-        command.args(["--admin", &local(admin).to_string()]);
+        let site = &under_test.site;
+        let cores = if site.workers > 1 { Core::Both } else { Core::Proxy };
+        let mut command = cores.command(under_test.build(harness));
+        command.arg("run").arg(folder).args(["--bind", "127.0.0.1", "--drain-timeout", "1s"]);
+        command.args(["--workers", &site.workers.to_string(), "--admin", &local(admin).to_string()]);
+        command.args(site.access_log.then(|| format!("--access-log=text={}", slot.access_log().display())));
+        command.stdout(Stdio::null());
+        if matches!(under_test.workload, Workload::Scrape) {
+            command.arg(format!("--limit=metric-series={}", site.requests().lines().count()));
+        }
         if under_test.proxy == Proxy::ManagedEnvoy {
             command.arg("--envoy").arg(portcullis_envoy::program().map_err(Failure::other)?);
         }
@@ -85,9 +89,9 @@ impl Server {
             Some(port) => get(port, "localhost", "/readyz").is_ok(),
             None => TcpStream::connect(address).is_ok(),
         };
-        command.stdout(Stdio::null()).stderr(File::create(&log).map_err(Failure::file(&log))?);
+        command.stderr(File::create(&log).map_err(Failure::file(&log))?);
         let began = Instant::now();
-        let mut server = Server { child: process::spawn(command)?, slot, start: Duration::ZERO };
+        let mut server = Server { child: process::spawn(command)?, slot, admin, start: Duration::ZERO };
         while !is_ready() {
             if began.elapsed() > TIMEOUT || !matches!(server.child.try_wait(), Ok(None)) {
                 let output: String =
@@ -136,14 +140,18 @@ impl Drop for Server {
 
 /// Sends a GET and returns the response body. Any status but 200 is an error.
 pub(super) fn get(port: u16, host: &str, path: &str) -> io::Result<String> {
-    let mut stream = TcpStream::connect(local(port))?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    stream
-        .write_all(format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").as_bytes())?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response)?;
+    let response = exchange(TcpStream::connect(local(port))?, path, &format!("Host: {host}"))?;
     match response.split_once("\r\n\r\n") {
         Some((head, body)) if head.starts_with("HTTP/1.1 200 ") => Ok(body.to_owned()),
         _ => Err(io::Error::other(response)),
     }
+}
+
+/// Sends a GET with these header lines and returns the whole response.
+pub(super) fn exchange(mut stream: TcpStream, path: &str, fields: &str) -> io::Result<String> {
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.write_all(format!("GET {path} HTTP/1.1\r\n{fields}\r\nConnection: close\r\n\r\n").as_bytes())?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    Ok(response)
 }

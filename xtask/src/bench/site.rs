@@ -1,5 +1,7 @@
 //! A proxy-independent description of the configuration and of the requests sent to it.
 
+use super::guards::TOKENS;
+
 /// The default hostname.
 pub(super) const HOST: &str = "bench.example";
 /// The smallest body; larger ones repeat it.
@@ -8,6 +10,8 @@ pub(super) const BODY: &str = "hello world\n";
 pub(super) const ROUTES_PER_SET: usize = 16;
 /// From this body size on, peers get correspondingly larger buffers.
 const LARGE_BODY_BYTES: usize = 64 * 1024;
+/// The size of the page that a browser gets.
+pub(super) const PAGE_BYTES: usize = 3 * 1024;
 
 #[derive(Clone, Copy)]
 pub(super) struct Site {
@@ -22,6 +26,32 @@ pub(super) struct Site {
     pub(super) upload: usize,
     /// Response body size in bytes.
     pub(super) download: usize,
+    /// Whether requests have the fields of `browser-headers.txt`, and responses those of a web page.
+    pub(super) browser: bool,
+    /// Whether requests carry bearer tokens. Separate from `policy`, so that a proxy without one can receive them.
+    pub(super) tokens: bool,
+    pub(super) access_log: bool,
+    pub(super) policy: Option<Policy>,
+    /// Worker threads of Portcullis. Peers always have one.
+    pub(super) workers: u8,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Policy {
+    /// JWT authentication, an IP allow list and a local rate limit.
+    Guards,
+    RateLimit,
+    /// The backend sends HTML that differs for each request.
+    Compression(Coding),
+    /// The backend has four endpoints, of which one is slow.
+    LeastRequest,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Coding {
+    Gzip,
+    Brotli,
+    Zstd,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -73,6 +103,11 @@ impl Site {
             requested: Routes::One,
             upload: 0,
             download: BODY.len(),
+            browser: false,
+            tokens: false,
+            access_log: false,
+            policy: None,
+            workers: 1,
         }
     }
 
@@ -84,6 +119,30 @@ impl Site {
         Site { routes, requested: routes, ..self }
     }
 
+    pub(super) const fn with_policy(self, policy: Policy) -> Site {
+        Site { policy: Some(policy), ..self }
+    }
+
+    /// A browser's requests, with an access log.
+    pub(super) const fn for_browser(self) -> Site {
+        Site { browser: true, download: PAGE_BYTES, access_log: true, ..self }
+    }
+
+    /// The content coding of responses, as in `Accept-Encoding`.
+    pub(super) fn coding(&self) -> Option<&'static str> {
+        match self.policy? {
+            Policy::Compression(Coding::Gzip) => Some("gzip"),
+            Policy::Compression(Coding::Brotli) => Some("br"),
+            Policy::Compression(Coding::Zstd) => Some("zstd"),
+            _ => None,
+        }
+    }
+
+    /// The backend's endpoints are 127.0.0.1 up to this last byte, all on one port.
+    pub(super) fn endpoints(&self) -> usize {
+        if self.policy == Some(Policy::LeastRequest) { 4 } else { 1 }
+    }
+
     pub(super) fn client_uses_tls(&self) -> bool {
         self.tls.is_some() || self.protocol == Protocol::Passthrough
     }
@@ -92,6 +151,7 @@ impl Site {
     pub(super) fn path(&self) -> &'static str {
         match self.protocol {
             Protocol::Grpc => "/bench.Echo/Say",
+            _ if self.browser => "/products/42?colour=brown",
             _ if self.download == BODY.len() => "/",
             _ => "/body",
         }
@@ -100,7 +160,17 @@ impl Site {
     /// One request per line: host, path and an optional header.
     pub(super) fn requests(&self) -> String {
         match self.requested {
-            Routes::One => format!("{HOST} {}\n", self.path()),
+            Routes::One => {
+                let request = |field: String| format!("{HOST} {}{field}\n", self.path());
+                match self.coding() {
+                    Some(coding) => request(format!(" Accept-Encoding: {coding}")),
+                    None if self.tokens => TOKENS
+                        .iter()
+                        .map(|token| request(format!(" Authorization: Bearer {token}")))
+                        .collect(),
+                    None => request(String::new()),
+                }
+            }
             Routes::Filtered => format!("{HOST} /filtered/page Origin: https://app.example\n"),
             Routes::Prefixes(count) | Routes::PackedPrefixes(count) | Routes::Expressions(count) => {
                 each(count, |n| format!("{HOST} {}/42\n", prefix(n)))
@@ -120,6 +190,11 @@ impl Site {
             self.tls.map(|_| "tls"),
             (self.routes == Routes::Filtered).then_some("filters"),
             (self.upload.max(self.download) >= LARGE_BODY_BYTES).then_some("large"),
+            self.browser.then_some("browser"),
+            self.access_log.then_some("log"),
+            (self.policy == Some(Policy::Guards)).then_some("guards"),
+            (self.policy == Some(Policy::LeastRequest)).then_some("least-request"),
+            self.coding(),
         ];
         flags.into_iter().flatten().collect()
     }

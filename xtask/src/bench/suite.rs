@@ -5,11 +5,11 @@ use std::time::Instant;
 
 use clap::builder::PossibleValuesParser;
 
-use super::baselines::{self, Baselines};
+use super::baselines::{self, Baselines, Learning};
 use super::case::{Case, Scenario};
 use super::harness::Harness;
-use super::outcome::{CaseOutcome, Outcome};
-use super::runner::{self, RunLength};
+use super::outcome::{CaseOutcome, Outcome, Validity};
+use super::runner::{self, RUNS_FOR_TARGET, RunLength};
 use super::{page, record, scenarios};
 use crate::process::{self, Failure};
 
@@ -20,7 +20,7 @@ pub(super) struct Suite {
     #[arg(value_name = "NAME", required_unless_present_any = ["all", "quick"])]
     #[arg(value_parser = PossibleValuesParser::new(scenarios::all().iter().map(|scenario| scenario.name)))]
     names: Vec<String>,
-    /// Run every scenario in full: about 20 minutes.
+    /// Run every scenario in full: about 25 minutes.
     #[arg(long, conflicts_with_all = ["names", "quick"])]
     all: bool,
     #[command(flatten)]
@@ -34,31 +34,34 @@ pub(super) struct Suite {
     /// Write the outcomes to this file as JSON.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Replace these scenarios in testing/bench/results.json, and write docs/internals/performance.md from it.
+    /// Replace these scenarios in testing/bench/results.json, and write the performance page and the README's table.
     #[arg(long, conflicts_with_all = ["quick", "case", "beside"])]
     record: bool,
     /// Record the peers' figures as the baselines for this machine type. The machine must be idle.
-    #[arg(long, conflicts_with = "quick")]
-    learn: bool,
+    #[arg(long, conflicts_with = "quick", value_name = "WHICH")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "all")]
+    learn: Option<Learning>,
     /// Print every command and keep the configurations, to repeat a case by hand.
     #[arg(long)]
     keep: bool,
 }
 
 impl Suite {
-    /// Runs every selected case, then fails if any missed a target, was invalid or failed.
+    /// Runs every selected case, then fails if any did not meet a target, was invalid or failed.
     pub(super) fn run(&self) -> Result<(), Failure> {
         let chosen: Vec<Scenario> = scenarios::all().into_iter().filter_map(|it| self.choose(it)).collect();
         if chosen.is_empty() {
             return Err(Failure::other("no case is chosen by these options"));
         }
+        if self.record && self.run_length.is_too_short() {
+            return Err(Failure::Other(format!("--record needs at least {RUNS_FOR_TARGET} runs")));
+        }
         let harness = Harness::new(self.keep)?;
         let mut baselines = Baselines::read()?;
         let mut outcomes = Vec::new();
         for scenario in chosen {
-            let outcome = self.measure(&harness, &baselines, scenario)?;
-            if self.learn {
-                baselines.learn(&outcome);
+            let outcome = self.measure(&harness, &mut baselines, scenario)?;
+            if self.learn.is_some() {
                 baselines.write()?;
             }
             if self.record {
@@ -72,9 +75,9 @@ impl Suite {
         println!("{}", page::targets(&outcomes));
         match outcomes.iter().flat_map(|outcome| &outcome.cases).filter(|case| !case.passes()).count() {
             0 => Ok(()),
-            cases => {
-                Err(Failure::Other(format!("cases that missed a target, were invalid or failed: {cases}")))
-            }
+            cases => Err(Failure::Other(format!(
+                "cases that did not meet a target, were invalid or failed: {cases}"
+            ))),
         }
     }
 
@@ -91,7 +94,7 @@ impl Suite {
     fn measure(
         &self,
         harness: &Harness,
-        baselines: &Baselines,
+        baselines: &mut Baselines,
         scenario: Scenario,
     ) -> Result<Outcome, Failure> {
         let start = Instant::now();
@@ -104,25 +107,31 @@ impl Suite {
         };
         println!("{}", page::heading(&outcome));
         for case in scenario.cases {
-            let mut measured = self.measure_case(harness, case);
-            if !self.learn {
-                baselines.validate(&outcome, &mut measured);
+            let case = match &self.beside {
+                Some(program) => case.with_build(program),
+                None => case,
+            };
+            let mut attempt = || {
+                let mut measured = self.measure_case(harness, &case);
+                baselines.review(&outcome, &mut measured, self.learn);
+                println!("{}", page::case(&measured));
+                measured
+            };
+            let mut measured = attempt();
+            if self.record && matches!(measured.validity, Validity::Invalid(_)) {
+                println!("Repeating the invalid case once.\n");
+                measured = attempt();
             }
-            println!("{}", page::case(&measured));
             outcome.cases.push(measured);
         }
         println!("{} took {} s.\n", scenario.name, start.elapsed().as_secs());
         Ok(outcome)
     }
 
-    fn measure_case(&self, harness: &Harness, case: Case) -> CaseOutcome {
-        let case = match &self.beside {
-            Some(program) => case.with_build(program),
-            None => case,
-        };
-        match runner::run(harness, &case, self.run_length) {
-            Ok(runs) => CaseOutcome::new(&case, &runs),
-            Err(failure) => CaseOutcome::failed(&case, &failure),
+    fn measure_case(&self, harness: &Harness, case: &Case) -> CaseOutcome {
+        match runner::run(harness, case, self.run_length) {
+            Ok(runs) => CaseOutcome::new(case, &runs),
+            Err(failure) => CaseOutcome::failed(case, &failure),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The kinds of load that a benchmark case puts on a proxy, and how each is prepared and run.
 
+mod access_log;
 mod churn;
 mod client;
 mod cold;
@@ -7,9 +8,13 @@ mod datagrams;
 mod h2load;
 mod idle;
 mod rest;
+mod scrape;
 mod testbed;
+mod transfer;
 mod udp;
 mod wrk;
+
+use std::time::Duration;
 
 pub(super) use client::Connections;
 pub(super) use datagrams::UdpPattern;
@@ -25,12 +30,21 @@ use testbed::Testbed;
 pub(super) enum Workload {
     /// Saturation by wrk.
     Wrk,
-    /// Saturation by h2load.
-    H2load,
+    /// Saturation by h2load, with this many streams on each connection.
+    H2load {
+        connections: u32,
+        streams: u32,
+    },
     /// Saturation by our own client.
     Client(Connections),
     /// A fixed rate: this fraction of what wrk gets from the case's slowest proxy.
     Paced(f64),
+    /// A fixed rate, in requests per second.
+    Fixed(f64),
+    /// One upload or download at this round-trip time.
+    Transfer(Duration),
+    /// A scrape of the metrics.
+    Scrape,
     Datagrams(UdpPattern),
     /// This many connections that stay idle after their first request.
     Idle(usize),
@@ -76,12 +90,18 @@ pub(super) fn prepare<'a>(
     let warm = || Testbed::warm(harness, under_test);
     match under_test.workload {
         Workload::Wrk => warm().map(|testbed| PreparedWorkload::new(move || wrk::run_once(&testbed, time))),
-        Workload::H2load => {
-            warm().map(|testbed| PreparedWorkload::new(move || h2load::run_once(&testbed, time)))
-        }
+        Workload::H2load { connections, streams } => warm().map(|testbed| {
+            PreparedWorkload::new(move || h2load::run_once(&testbed, connections, streams, time))
+        }),
         Workload::Client(connections) => {
             warm().map(|testbed| PreparedWorkload::new(move || client::saturate(&testbed, connections, time)))
         }
+        Workload::Fixed(rate) => {
+            warm().map(|testbed| PreparedWorkload::new(move || client::pace(&testbed, rate, time)))
+        }
+        Workload::Transfer(round_trip) => Testbed::start(harness, under_test)
+            .map(|testbed| PreparedWorkload::new(move || transfer::run_once(&testbed, round_trip))),
+        Workload::Scrape => warm().and_then(scrape::prepare),
         Workload::Changes => {
             warm().map(|testbed| PreparedWorkload::new(move || churn::time_changes(&testbed, time)))
         }

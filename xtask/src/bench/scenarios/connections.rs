@@ -38,7 +38,7 @@ fn passthrough_cases(protocol: Protocol) -> Vec<Case> {
     vec![
         case("small exchanges", site, KeepAlive),
         case("throughput, 1 MiB each", Site { download: 1 << 20, ..site }, KeepAlive).quick(),
-        case("new connections", site, New),
+        case("new connections", site, New).at_most_times(Cpu, 1.0, NGINX),
     ]
 }
 
@@ -80,11 +80,11 @@ pub(super) fn idle() -> Scenario {
                 HTTP/2 needs more than in nginx: the `h2` crate keeps read, write and HPACK buffers for the life of a connection,\n\
                 and rustls keeps a record buffer. Each has one resident page, 16 KB in all, and no option releases them.",
         cases: vec![
-            idle_case("HTTP/1.1", HTTP1).at_most(Connection, 10.0).quick(),
+            idle_case("HTTP/1.1", HTTP1).at_most(Connection, 1.5).quick(),
             idle_case("HTTP/1.1 over TLS", HTTPS)
                 .at_most(Connection, 13.0)
                 .at_most_times(Connection, 1.0, NGINX),
-            idle_case("HTTP/2 over TLS", HTTP2_OVER_TLS).at_most_times(Connection, 1.0, NGINX),
+            idle_case("HTTP/2 over TLS", HTTP2_OVER_TLS).at_most(Connection, 30.0),
         ],
     }
 }

@@ -1,7 +1,7 @@
 //! Scenarios for requests on keep-alive connections, in each protocol.
 
 use super::{HTTP1, HTTP2_OVER_TLS};
-use crate::bench::case::{Case, ENVOY, NGINX, Scenario};
+use crate::bench::case::{Case, ENVOY, FLOOR, NGINX, Scenario};
 use crate::bench::metric::Metric::{Cpu, P99, User};
 use crate::bench::site::{Key, Protocol, Site};
 use crate::bench::workload::{Connections, Workload};
@@ -10,13 +10,16 @@ const SIZES: [(&str, usize); 4] =
     [("12 B", 12), ("1 KiB", 1 << 10), ("64 KiB", 64 << 10), ("1 MiB", 1 << 20)];
 
 pub(super) fn http1() -> Scenario {
-    let with_targets = |name, workload| {
+    let with_targets = |name, workload, [nginx, envoy]: [f64; 2]| {
         let case = Case::new(name, HTTP1, workload).with_peers();
-        case.at_most_times(Cpu, 0.95, NGINX).at_most_times(Cpu, 0.33, ENVOY).at_most_times(User, 1.0, NGINX)
+        case.at_most_times(Cpu, nginx, NGINX).at_most_times(Cpu, envoy, ENVOY).at_most_times(User, 1.0, NGINX)
     };
     let mut cases = vec![
-        with_targets("GET 12 B", Workload::Wrk).quick(),
-        with_targets("at 60 % of the slowest", Workload::Paced(0.6)),
+        with_targets("GET 12 B", Workload::Wrk, [0.85, 0.3])
+            .with_floor()
+            .at_most_times(Cpu, 1.25, FLOOR)
+            .quick(),
+        with_targets("at 60 % of the slowest", Workload::Paced(0.6), [0.95, 0.33]),
         Case::new("at half of saturation", HTTP1, Workload::Paced(0.5))
             .with_nginx()
             .at_most_times(P99, 1.1, NGINX)
@@ -27,13 +30,15 @@ pub(super) fn http1() -> Scenario {
     let bodies = gets.into_iter().skip(1).chain(posts);
     cases.extend(bodies.map(|(name, site)| Case::new(name, site, Workload::Wrk).with_peers()));
     let description = "HTTP/1.1 on 64 keep-alive connections, saturated by wrk. The fixed-rate cases use 12-byte responses, at a fraction\n\
-                of the slowest proxy's maximum rate.";
+                of the slowest proxy's maximum rate. The floor is a relay that parses nothing.";
     Scenario { name: "http1", description, cases }
 }
 
 /// An h2load case whose target is at most 0.4 times the CPU cost of Envoy.
 fn streams(name: &str, site: Site) -> Case {
-    Case::new(name, site, Workload::H2load).with_peers().at_most_times(Cpu, 0.4, ENVOY)
+    Case::new(name, site, Workload::H2load { connections: 1, streams: 100 })
+        .with_peers()
+        .at_most_times(Cpu, 0.4, ENVOY)
 }
 
 pub(super) fn http2() -> Scenario {

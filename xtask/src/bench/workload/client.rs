@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::testbed::{Testbed, Work};
 use crate::bench::metric::{Metric, Sample};
+use crate::bench::site::{Policy, Site};
 use crate::process::Failure;
 
 /// How the 64 concurrent requests use connections.
@@ -33,10 +34,14 @@ impl Connections {
 /// The client's report. Latencies are in milliseconds.
 #[derive(serde::Deserialize)]
 pub(super) struct ClientReport {
-    responses: u64,
+    pub(super) responses: u64,
     seconds: f64,
     pub(super) wrong: u32,
     pub(super) size: u64,
+    /// The sum of all response bodies, as they were sent.
+    body_bytes: u64,
+    /// Responses of the slow endpoint.
+    slow: u64,
     pub(super) changes: u32,
     pub(super) mean: f64,
     p50: f64,
@@ -50,6 +55,18 @@ impl ClientReport {
         match self.wrong {
             0 => Ok(self),
             wrong => Err(Failure::Other(format!("{wrong} responses were wrong, {} correct", self.responses))),
+        }
+    }
+
+    /// How well the site's policy did its job.
+    fn policy_figures(&self, site: &Site) -> Sample {
+        let responses = self.responses as f64;
+        match site.policy {
+            Some(Policy::Compression(_)) => {
+                [(Metric::Compression, site.download as f64 * responses / self.body_bytes as f64)].into()
+            }
+            Some(Policy::LeastRequest) => [(Metric::SlowShare, self.slow as f64 / responses * 100.0)].into(),
+            _ => Sample::new(),
         }
     }
 
@@ -69,7 +86,9 @@ pub(super) fn saturate(
     time: Duration,
 ) -> Result<Sample, Failure> {
     testbed.cost(|| {
-        Ok(run(testbed, testbed.client("ask", time).args(connections.flags()))?.require_correct()?.work([]))
+        let report =
+            run(testbed, testbed.client("ask", time).args(connections.flags()))?.require_correct()?;
+        Ok(report.work(report.policy_figures(testbed.site)))
     })
 }
 
@@ -77,6 +96,8 @@ pub(super) fn pace(testbed: &Testbed<'_>, rate: f64, time: Duration) -> Result<S
     testbed.cost(|| {
         let report =
             run(testbed, testbed.client("ask", time).arg(format!("-rate={rate:.0}")))?.require_correct()?;
-        Ok(report.work([(Metric::P50, report.p50), (Metric::P99, report.p99), (Metric::P999, report.p999)]))
+        let mut figures = report.policy_figures(testbed.site);
+        figures.extend([(Metric::P50, report.p50), (Metric::P99, report.p99), (Metric::P999, report.p999)]);
+        Ok(report.work(figures))
     })
 }

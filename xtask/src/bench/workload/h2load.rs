@@ -1,4 +1,4 @@
-//! Load from h2load: 100 streams on one connection.
+//! Load from h2load.
 
 use std::time::Duration;
 
@@ -8,9 +8,19 @@ use crate::bench::metric::Sample;
 use crate::bench::site::{BODY, HOST, Protocol};
 use crate::process::Failure;
 
-pub(super) fn run_once(testbed: &Testbed<'_>, time: Duration) -> Result<Sample, Failure> {
+pub(super) fn run_once(
+    testbed: &Testbed<'_>,
+    connections: u32,
+    streams: u32,
+    time: Duration,
+) -> Result<Sample, Failure> {
     let mut command = Core::Load.command("h2load");
-    command.args(["-c1", "-m100", &format!("-D{}", time.as_secs()), &format!("-H:authority:{HOST}")]);
+    command.args([format!("-c{connections}"), format!("-m{streams}"), format!("-D{}", time.as_secs())]);
+    command.arg(format!("-H:authority:{HOST}"));
+    if let Some(path) = testbed.headers() {
+        let headers = std::fs::read_to_string(&path).map_err(Failure::file(&path))?;
+        command.args(headers.lines().map(|header| format!("-H{header}")));
+    }
     if testbed.site.protocol == Protocol::Grpc {
         let message = [&[0, 0, 0, 0, BODY.len() as u8], BODY.as_bytes()].concat();
         command.arg("-d").arg(write(testbed.proxy.slot.folder.join("message"), message)?);

@@ -4,13 +4,14 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use super::Workload;
 use super::client::{self, Connections};
+use super::{Workload, access_log};
 use crate::bench::case::ProxyUnderTest;
-use crate::bench::harness::{Harness, write};
+use crate::bench::guards;
+use crate::bench::harness::{Harness, source, write};
 use crate::bench::metric::{Metric, Sample};
 use crate::bench::server::Server;
-use crate::bench::site::{HOST, Routes, Site};
+use crate::bench::site::{HOST, Policy, Routes, Site};
 use crate::measure::{self, CpuSnapshot};
 use crate::process::{self, Failure};
 
@@ -39,8 +40,11 @@ pub(super) struct Work {
 }
 
 impl<'a> Testbed<'a> {
-    /// Starts both, and warms them up with the client that compares every byte.
-    pub(super) fn warm(harness: &'a Harness, under_test: &'a ProxyUnderTest) -> Result<Testbed<'a>, Failure> {
+    /// Starts both, and checks that the site's guards are enforced.
+    pub(super) fn start(
+        harness: &'a Harness,
+        under_test: &'a ProxyUnderTest,
+    ) -> Result<Testbed<'a>, Failure> {
         let backend = Server::backend(harness, &under_test.site)?;
         let proxy = Server::proxy(harness, under_test, backend.slot.port)?;
         proxy.wait_until_idle()?;
@@ -50,26 +54,50 @@ impl<'a> Testbed<'a> {
             under_test.site.requests()
         };
         let requests = write(proxy.slot.folder.join("requests"), requested)?;
-        let mut testbed =
-            Testbed { harness, site: &under_test.site, proxy, backend, requests, response_size: 0 };
+        if under_test.site.policy == Some(Policy::Guards) {
+            guards::check_rejections(proxy.slot.port)?;
+        }
+        if matches!(under_test.site.policy, Some(Policy::Guards | Policy::RateLimit)) {
+            guards::check_rate_limit(proxy.slot.port)?;
+        }
+        Ok(Testbed { harness, site: &under_test.site, proxy, backend, requests, response_size: 0 })
+    }
+
+    /// Starts both, and warms them up with the client that compares every byte.
+    pub(super) fn warm(harness: &'a Harness, under_test: &'a ProxyUnderTest) -> Result<Testbed<'a>, Failure> {
+        let mut testbed = Testbed::start(harness, under_test)?;
         let connections = if let Workload::Client(connections) = under_test.workload {
             connections
         } else {
             Connections::KeepAlive
         };
-        testbed.response_size =
-            client::run(&testbed, testbed.client("ask", WARM_UP).args(connections.flags()))?
-                .require_correct()?
-                .size;
+        let report = client::run(&testbed, testbed.client("ask", WARM_UP).args(connections.flags()))?
+            .require_correct()?;
+        testbed.response_size = report.size;
+        testbed.check_log(report.responses)?;
         Ok(testbed)
     }
 
     /// A command for the load generator in `testing/bench/load`. `verb` is `ask` (send requests), `follow` (time
-    /// each route change) or `hold` (keep connections idle).
+    /// each route change), `hold` (keep connections idle) or `transfer` (time one large body).
     pub(super) fn client(&self, verb: &str, time: Duration) -> Command {
         let mut command = self.harness.load(verb, self.site, &self.proxy.slot);
         command.arg("-requests").arg(&self.requests).arg(format!("-duration={}ms", time.as_millis()));
+        command.args(self.headers().map(|path| format!("-headers={}", path.display())));
         command
+    }
+
+    /// The file of the headers that every request has.
+    pub(super) fn headers(&self) -> Option<PathBuf> {
+        self.site.browser.then(|| source("browser-headers.txt"))
+    }
+
+    /// Waits until the access log, if there is one, has this many new lines.
+    fn check_log(&self, requests: u64) -> Result<(), Failure> {
+        if !self.site.access_log {
+            return Ok(());
+        }
+        access_log::drain(&self.proxy.slot.access_log(), self.site.path(), requests)
     }
 
     pub(super) fn url(&self) -> String {
@@ -81,9 +109,12 @@ impl<'a> Testbed<'a> {
         process::output(self.harness.log_command(command))
     }
 
-    /// Like [`cost`], and adds the startup time for sites with ListenerSets.
+    /// Like [`cost`], until the access log is written. Adds the startup time for sites with ListenerSets.
     pub(super) fn cost(&self, work: impl FnOnce() -> Result<Work, Failure>) -> Result<Sample, Failure> {
-        let mut sample = cost(&self.proxy, work)?;
+        let mut sample = cost(&self.proxy, || {
+            let work = work()?;
+            self.check_log(work.count).map(|()| work)
+        })?;
         if matches!(self.site.routes, Routes::ListenerSets(_)) {
             sample.insert(Metric::Start, self.proxy.start.as_secs_f64());
         }

@@ -13,7 +13,7 @@ pub(super) fn run_once(testbed: &Testbed<'_>, time: Duration) -> Result<Sample, 
     let mut command = Core::Load.command("wrk");
     command.args(["-t1", &format!("-c{CONNECTIONS}"), &format!("-d{}s", time.as_secs())]);
     command.arg("-s").arg(source("wrk.lua")).arg(testbed.url());
-    command.arg("--").arg(&testbed.requests).arg(testbed.site.upload.to_string());
+    command.arg("--").arg(&testbed.requests).arg(testbed.site.upload.to_string()).args(testbed.headers());
     testbed.cost(|| {
         let (printed, size) = (testbed.output(&mut command)?, testbed.response_size);
         parse_work(&printed, size)
