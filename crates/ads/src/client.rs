@@ -12,12 +12,15 @@ mod stream;
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryResponse;
 use portcullis_model::FilterKinds;
+use prost::Message;
 use rustls::ClientConfig;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 pub use cache::{CacheFileError, ResourceCache, Versions};
+pub(crate) use stream::first_requests;
 
 use crate::received::{ReceivedResource, RejectedResource};
 use crate::resource::ResourceType;
@@ -36,6 +39,20 @@ pub struct Update {
     pub removed: Vec<String>,
     /// The size of the response in bytes.
     pub bytes: usize,
+}
+
+impl Update {
+    /// Reads a response. `None` if its type is unknown.
+    #[must_use]
+    pub fn from_response(response: DeltaDiscoveryResponse) -> Option<Update> {
+        let (kind, bytes) = (ResourceType::of_url(&response.type_url)?, response.encoded_len());
+        let changed = response.resources.into_iter().map(|resource| ReceivedResource {
+            name: resource.name,
+            version: resource.version,
+            body: resource.resource.map(|body| body.value).unwrap_or_default(),
+        });
+        Some(Update { kind, changed: changed.collect(), removed: response.removed_resources, bytes })
+    }
 }
 
 /// Applies the updates that a [`Client`] receives.

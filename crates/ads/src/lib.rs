@@ -15,14 +15,16 @@ pub mod names;
 mod received;
 pub mod recovery;
 mod resource;
+mod resource_map;
 mod server;
 
 pub use client::{CacheFileError, Client, ResourceCache, Update, UpdateHandler, Versions};
 pub use features::FIRST_RELEASE_FILTERS;
 pub use json::{JsonError, REDACTED, check_json, descriptor};
 pub use received::{ReceivedResource, RejectedResource, nack_message};
-pub use resource::{Downgrade, ModuleMap, Resource, ResourceMap, ResourceType, Snapshot};
+pub use resource::{Downgrade, ModuleMap, Resource, ResourceType, Snapshot};
+pub use resource_map::ResourceMap;
 pub use server::{
-    Audience, DUMP_MARKER, DroppedRule, Event, Generation, NackReason, Node, NodeAuthorizer, Peer,
-    RateLimitConfigServer, ServeError, Server, Variants,
+    Audience, DUMP_MARKER, DroppedRule, Event, Generation, LocalStream, NackReason, Node, NodeAuthorizer,
+    Peer, RateLimitConfigServer, ServeError, Server, Variants,
 };

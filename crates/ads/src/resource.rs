@@ -10,6 +10,7 @@ use prost::{Message, Name};
 use sha2::{Digest, Sha256};
 
 use crate::recovery::{ListenerRecovery, RouteTableRecovery};
+use crate::resource_map::ResourceMap;
 
 /// Digest bytes in a version: enough to rule out accidental collisions.
 const VERSION_BYTES: usize = 12;
@@ -231,9 +232,6 @@ impl fmt::Debug for Resource {
     }
 }
 
-/// The resources of one type, by name.
-pub type ResourceMap = BTreeMap<Arc<str>, Arc<Resource>>;
-
 /// The code of Wasm and dynamic modules, by digest.
 pub type ModuleMap = BTreeMap<Arc<str>, ModuleCode>;
 
@@ -279,15 +277,27 @@ impl Snapshot {
         self.resources.insert(kind, resources);
     }
 
+    /// Inserts or replaces one resource. The rest stays shared with the snapshot's clones.
+    pub fn insert(&mut self, kind: ResourceType, resource: Arc<Resource>) {
+        Arc::make_mut(self.resources.entry(kind).or_default()).insert(Arc::clone(&resource.name), resource);
+    }
+
+    /// Removes one resource, if it exists.
+    pub fn remove(&mut self, kind: ResourceType, name: &str) {
+        if let Some(resources) = self.resources.get_mut(&kind) {
+            Arc::make_mut(resources).remove(name);
+        }
+    }
+
     /// Replaces the resources of a type, reusing the allocation of each unchanged resource, and of the map if none
     /// changed.
     pub fn renew(&mut self, kind: ResourceType, resources: impl IntoIterator<Item = Arc<Resource>>) {
-        let previous = self.resources.get(&kind);
+        let previous = self.resources.get(&kind).cloned();
         let named = resources.into_iter().map(|resource| (Arc::clone(&resource.name), resource));
-        let mut resources: ResourceMap = named.collect();
+        let mut resources: BTreeMap<_, _> = named.collect();
         // Walk both maps in name order. `same` stays true while every resource is found unchanged.
         let (mut previous_entries, mut same) =
-            (previous.into_iter().flat_map(|previous| previous.iter()).peekable(), true);
+            (previous.iter().flat_map(|previous| previous.iter()).peekable(), true);
         for (name, resource) in &mut resources {
             while previous_entries.next_if(|(old_name, _)| *old_name < name).is_some() {}
             match previous_entries
@@ -297,8 +307,8 @@ impl Snapshot {
                 None => same = false,
             }
         }
-        if !(same && previous.is_some_and(|previous| previous.len() == resources.len())) {
-            self.put(kind, Arc::new(resources));
+        if !(same && previous.as_ref().is_some_and(|previous| previous.len() == resources.len())) {
+            self.put(kind, Arc::new(resources.into()));
         }
     }
 

@@ -7,6 +7,7 @@
 mod accept;
 mod event;
 mod fallback;
+mod local_stream;
 mod modules;
 mod nack;
 mod nack_candidates;
@@ -38,6 +39,7 @@ use tokio_stream::wrappers::{ReceiverStream, UnixListenerStream};
 use tonic::transport::server::Connected;
 
 pub use event::{DroppedRule, Event, Generation, NackReason, Node};
+pub use local_stream::LocalStream;
 pub use nack_message::DUMP_MARKER;
 pub use peer::{NodeAuthorizer, Peer};
 pub use published::{Audience, Variants};

@@ -3,6 +3,7 @@
 //! The resources arrive from the controller over xDS. The model is the whole configuration that a native proxy serves.
 
 mod build;
+mod incremental;
 mod routes;
 mod store;
 mod upstreams;
@@ -15,6 +16,7 @@ use portcullis_model::{Listener, Model};
 
 use super::body::Reference;
 use build::Builder;
+use incremental::UpstreamUses;
 use routes::AttachedRoute;
 use store::{MissingResource, ResourceStore};
 use upstreams::LookedUp;
@@ -43,30 +45,7 @@ struct CompleteModel {
     routes: HashMap<Reference, AttachedRoute>,
     /// The clusters and endpoints that the model depends on, by resource name.
     looked_up: LookedUp,
-}
-
-impl CompleteModel {
-    /// Applies a change of these resources without visiting all routes, if possible. Returns whether it did.
-    ///
-    /// That covers most responses: endpoint updates, and clusters that are added before a rule uses them or removed
-    /// after.
-    fn apply_incrementally(&mut self, kind: ResourceType, names: &[String], store: &ResourceStore) -> bool {
-        let mut names = names.iter().map(String::as_str);
-        match kind {
-            ResourceType::NativeCluster => !names.any(|name| self.looked_up.clusters.contains(name)),
-            ResourceType::NativeEndpoints => {
-                for name in names.filter(|name| self.looked_up.endpoints.contains(*name)) {
-                    let Ok(Some(current)) = store.endpoints.get(kind, name) else { return false };
-                    if self.model.endpoints.get(&current.key) != Some(current) {
-                        let endpoints = &mut Arc::make_mut(&mut self.model).endpoints;
-                        Arc::make_mut(endpoints).insert(current.key.clone(), Arc::clone(current));
-                    }
-                }
-                true
-            }
-            _ => false,
-        }
-    }
+    uses: UpstreamUses,
 }
 
 impl ModelAssembler {
@@ -89,7 +68,7 @@ impl ModelAssembler {
         let rejected = self.store.apply(kind, changed, removed);
         let current = self.complete.as_mut().filter(|_| is_current);
         self.changed =
-            !current.is_some_and(|complete| complete.apply_incrementally(kind, &names, &self.store));
+            current.and_then(|complete| complete.apply_incrementally(kind, &names, &self.store)).is_none();
         rejected
     }
 

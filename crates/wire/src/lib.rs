@@ -9,7 +9,8 @@
 //! unknown filter responds 500. Only `NativeSecret` resources contain key material, and only rules contain
 //! injected credentials.
 //!
-//! [`NativeTranslator`] encodes a model, and [`ModelAssembler`] decodes it.
+//! [`NativeTranslator`] encodes a model, and [`ModelAssembler`] decodes it. Both work on the difference to the last
+//! model.
 #![forbid(unsafe_code)]
 
 mod assembly;
@@ -17,10 +18,12 @@ mod body;
 mod cbor;
 mod names;
 mod older_proxies;
+mod references;
 #[cfg(test)]
 mod tests;
 mod translator;
 mod unsupported;
+mod use_counts;
 
 pub use assembly::ModelAssembler;
 pub use translator::NativeTranslator;

@@ -162,3 +162,20 @@ fn unreferenced_clusters_are_not_sent() {
         assert!(nothing.all(kind).is_some_and(|all| all.is_empty()), "{kind:?}");
     }
 }
+
+/// The model then has the same listeners by allocation, so only their positions show the change.
+#[test]
+fn a_port_is_sent_again_when_its_listeners_only_move() {
+    let [a, b, c] = ["a", "b", "c"].map(|name| ListenerBuilder::new(origin("Gateway", 0), name).build());
+    let with_route = Arc::new(Listener { routes: vec![route(0)].into(), ..Listener::clone(&c) });
+    let mut translator = NativeTranslator::new();
+    // The listeners in order, and how many resources are encoded.
+    let cases = [([&a, &b, &c], 4), ([&b, &a, &c], 1), ([&a, &b, &with_route], 14), ([&a, &b, &c], 0)];
+    for (listeners, expected) in cases {
+        let mut model = model(Vec::new());
+        let port = Arc::new(Port { listeners: listeners.into_iter().cloned().collect() });
+        model.ports.values_mut().for_each(|other| *other = Arc::clone(&port));
+        assert_eq!(cost(&mut translator, &model).0, expected);
+        assert_eq!(&translator.snapshot, NativeTranslator::new().update(&Arc::new(model)));
+    }
+}

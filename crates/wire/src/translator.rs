@@ -1,195 +1,99 @@
-//! Translates a model into resources, incrementally.
+//! Translates a model into resources, at a cost that is proportional to what changed since the last model.
+//!
+//! Each module compares its part of the two models, edits the snapshot, and passes on what that affects: [`ports`],
+//! then [`listeners`], [`routes`], [`upstreams`] and [`secrets`]. [`locality`] derives the snapshots of single proxies.
 
-mod cached;
-mod frontends;
+mod listeners;
 mod locality;
+mod ports;
+mod routes;
+mod secrets;
+mod upstreams;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portcullis_ads::{Resource, ResourceType, Snapshot};
-use portcullis_model::{
-    CaSet, Certificate, Cluster, ClusterKey, Endpoints, EndpointsKey, Listener, Model, Trust,
-};
+use portcullis_ads::{ResourceType, Snapshot};
+use portcullis_model::{Locality, Model};
 
-use super::body::{ClusterBody, ListenerDefaults, Reference, Secret, SecretBody};
-use super::cbor;
-use crate::{names, older_proxies};
-use cached::CachedResource;
-use frontends::Frontends;
+use crate::references::listener_clusters;
+use listeners::{ListenerIndex, ListenerUpdate};
+use locality::LocalityIndex;
+use ports::PortIndex;
+use routes::RouteIndex;
+use secrets::SecretIndex;
+use upstreams::UpstreamIndex;
 
-/// Translates successive models. Unchanged resources are not encoded again, and keep their allocation.
+/// Translates successive models. Unchanged resources are not visited, and keep their allocation.
 ///
 /// Only what the model's ports use is included. The caller translates each of a model's fleets separately.
-#[derive(Default)]
 pub struct NativeTranslator {
     model: Arc<Model>,
     pub(super) snapshot: Snapshot,
-    frontends: Frontends,
-    /// The TLS defaults that `clusters` were encoded with.
-    tls_defaults: ListenerDefaults,
-    clusters: BTreeMap<ClusterKey, CachedResource<Cluster, ClusterBody>>,
-    endpoints: BTreeMap<EndpointsKey, CachedResource<Endpoints, Arc<Endpoints>>>,
-    secrets: BTreeMap<Reference, (Secret, Arc<Resource>)>,
+    ports: PortIndex,
+    listeners: ListenerIndex,
+    routes: RouteIndex,
+    upstreams: UpstreamIndex,
+    secrets: SecretIndex,
+    localities: LocalityIndex,
+}
+
+impl Default for NativeTranslator {
+    fn default() -> NativeTranslator {
+        let mut snapshot = Snapshot::default();
+        ResourceType::NATIVE.into_iter().for_each(|kind| snapshot.put(kind, Arc::default()));
+        NativeTranslator {
+            model: Arc::default(),
+            snapshot,
+            ports: PortIndex::default(),
+            listeners: ListenerIndex::default(),
+            routes: RouteIndex::default(),
+            upstreams: UpstreamIndex::default(),
+            secrets: SecretIndex::default(),
+            localities: LocalityIndex::default(),
+        }
+    }
 }
 
 impl NativeTranslator {
-    /// A translator with an empty cache.
+    /// A translator that has seen no model.
     #[must_use]
     pub fn new() -> NativeTranslator {
         NativeTranslator::default()
     }
 
-    /// The resources of a model.
+    /// The resources of a model. They do not depend on earlier models.
     pub fn update(&mut self, model: &Arc<Model>) -> &Snapshot {
-        if self.snapshot.all(ResourceType::NativePort).is_none() || !has_same_ports(&self.model, model) {
-            self.frontends = std::mem::take(&mut self.frontends).update(model);
-            for (kind, resources) in self.frontends.resources() {
-                self.snapshot.renew(kind, resources);
-            }
-            self.update_tls_defaults();
-        }
+        let NativeTranslator { snapshot, ports, listeners, routes, upstreams, secrets, localities, .. } =
+            self;
+        upstreams.mark_changed(&self.model, model);
         self.model = Arc::clone(model);
-        self.update_upstreams(model);
-        self.update_secrets();
+        let changes = ports.update(&model.ports, snapshot);
+        for ListenerUpdate { name, old, new } in listeners.update(changes, snapshot) {
+            let (old, new) = (old.as_deref(), new.as_deref());
+            routes.replace_listener(&name, old, new);
+            secrets.replace_listener(&name.id, old, new);
+            let [old, new] = [old, new].map(|listener| listener.into_iter().flat_map(listener_clusters));
+            upstreams.replace_uses(old, new);
+        }
+        routes.update(upstreams, snapshot);
+        upstreams.set_tls_defaults(listeners.tls_defaults());
+        let changes = upstreams.update(model, secrets, snapshot);
+        secrets.update(snapshot);
+        localities.update(&changes, upstreams, snapshot);
         &self.snapshot
     }
 
-    /// Invalidates the TLS clusters if the listeners' TLS defaults have changed.
-    fn update_tls_defaults(&mut self) {
-        let mut distinct = ListenerDefaults::new();
-        for listener in self.frontends.listeners() {
-            if !distinct.contains(&listener.backend_tls) {
-                distinct.push(listener.backend_tls.clone());
-            }
-        }
-        if distinct != self.tls_defaults {
-            self.clusters.retain(|_, cached| cached.source.tls.is_none());
-            self.tls_defaults = distinct;
-        }
+    /// Sets where the proxies run. Each locality that is new costs a pass over all backends.
+    pub fn set_localities<'l>(&mut self, localities: impl IntoIterator<Item = &'l Locality>) {
+        self.localities.set(localities, &self.upstreams, &self.snapshot);
     }
 
-    /// Updates the used clusters and their endpoints. A variant (a cluster with policy settings) is accompanied by
-    /// the plain cluster without them, which proxies of older releases use.
-    fn update_upstreams(&mut self, model: &Model) {
-        let (mut clusters, mut endpoints) = (BTreeMap::new(), BTreeMap::new());
-        for key in self.frontends.clusters() {
-            let Some(cluster) = model.clusters.get(key) else { continue };
-            let plain_key = older_proxies::plain_key(key)
-                .filter(|plain| !self.frontends.clusters().contains(plain) && !clusters.contains_key(plain));
-            let plain = plain_key.map(|key| Arc::new(Cluster::new(key, cluster.tls.clone())));
-            for cluster in plain.iter().chain([cluster]) {
-                let cached = CachedResource::update(
-                    self.clusters.remove(&cluster.key),
-                    cluster,
-                    || ClusterBody::from_model(cluster, &self.tls_defaults),
-                    |body| encode_cluster(cluster, body),
-                );
-                clusters.insert(cluster.key.clone(), cached);
-            }
-            let key = &key.endpoints;
-            let Some(current) = model.endpoints.get(key).filter(|_| !endpoints.contains_key(key)) else {
-                continue;
-            };
-            let previous = self.endpoints.remove(key);
-            let cached = CachedResource::update(previous, current, || Arc::clone(current), encode_endpoints);
-            endpoints.insert(key.clone(), cached);
-        }
-        self.snapshot.renew(ResourceType::NativeCluster, clusters.values().map(CachedResource::resource));
-        self.snapshot.renew(ResourceType::NativeEndpoints, endpoints.values().map(CachedResource::resource));
-        (self.clusters, self.endpoints) = (clusters, endpoints);
-    }
-
-    /// Updates the used certificates and CA bundles.
-    fn update_secrets(&mut self) {
-        let mut secrets = Secrets(BTreeMap::new());
-        self.frontends.listeners().for_each(|listener| secrets.add_listener(listener));
-        self.clusters.values().for_each(|cluster| secrets.add_cluster(&cluster.source));
-        let cached = |(name, secret): (Reference, Secret)| {
-            let previous = self.secrets.remove(&name).filter(|(previous, _)| *previous == secret);
-            let resource = previous.map_or_else(|| encode_secret(&name, &secret), |(_, resource)| resource);
-            (name, (secret, resource))
-        };
-        let secrets: BTreeMap<_, _> = secrets.0.into_iter().map(cached).collect();
-        let resources = secrets.values().map(|(_, resource)| Arc::clone(resource));
-        self.snapshot.renew(ResourceType::NativeSecret, resources);
-        self.secrets = secrets;
-    }
-}
-
-/// Whether both models have the same ports, by allocation.
-fn has_same_ports(previous: &Model, current: &Model) -> bool {
-    previous.ports.len() == current.ports.len()
-        && previous
-            .ports
-            .iter()
-            .zip(&current.ports)
-            .all(|(one, other)| one.0 == other.0 && Arc::ptr_eq(one.1, other.1))
-}
-
-fn encode_cluster(cluster: &Cluster, body: &ClusterBody) -> Arc<Resource> {
-    let policy = cluster.tls.as_ref().map(|tls| tls.origin.clone());
-    let origins = [cluster.key.endpoints.origin.clone()].into_iter().chain(policy).collect();
-    let (kind, name) = (ResourceType::NativeCluster, cluster.key.to_string().into());
-    let resource = if older_proxies::may_downgrade_cluster(body) {
-        cbor::resource_with_filters(
-            kind,
-            name,
-            Arc::new(body.clone()),
-            origins,
-            older_proxies::downgrade_cluster,
-        )
-    } else {
-        cbor::resource(kind, name, body, origins)
-    };
-    match cluster.key.variant {
-        Some(_) => Arc::new(Arc::unwrap_or_clone(resource).only_for(older_proxies::knows_policies)),
-        None => resource,
-    }
-}
-
-fn encode_endpoints(endpoints: &Arc<Endpoints>) -> Arc<Resource> {
-    let origins = vec![endpoints.key.origin.clone()];
-    cbor::resource(ResourceType::NativeEndpoints, names::endpoints(&endpoints.key), endpoints, origins)
-}
-
-fn encode_secret(name: &Reference, secret: &Secret) -> Arc<Resource> {
-    let body = match secret {
-        Secret::Certificate(certificate) => SecretBody::certificate(certificate),
-        Secret::Authorities(bundle) => Some(SecretBody::authorities(bundle)),
-    };
-    let origins = vec![secret.origin().clone()];
-    cbor::resource(ResourceType::NativeSecret, Arc::clone(name), &body, origins)
-}
-
-/// Secrets by name.
-struct Secrets(BTreeMap<Reference, Secret>);
-
-impl Secrets {
-    fn add_listener(&mut self, listener: &Listener) {
-        listener.client_certificate.iter().for_each(|certificate| self.certificate(certificate));
-        if let Some(server) = listener.protocol.tls() {
-            server.certificates.iter().for_each(|certificate| self.certificate(certificate));
-            server.clients.iter().for_each(|clients| self.authorities(&clients.authorities));
-        }
-    }
-
-    fn add_cluster(&mut self, cluster: &Cluster) {
-        let Some(tls) = &cluster.tls else { return };
-        tls.identity.iter().for_each(|certificate| self.certificate(certificate));
-        if let Trust::Given(set) = &tls.trust {
-            self.authorities(set);
-        }
-    }
-
-    fn certificate(&mut self, certificate: &Arc<Certificate>) {
-        let name = names::certificate(certificate.origin());
-        self.0.insert(name, Secret::Certificate(Arc::clone(certificate)));
-    }
-
-    fn authorities(&mut self, set: &CaSet) {
-        for bundle in set.bundles() {
-            self.0.insert(names::authorities(bundle.origin()), Secret::Authorities(Arc::clone(bundle)));
-        }
+    /// The resources of the last model for a proxy in one of those localities. `None` if they are the common ones.
+    ///
+    /// They differ in backends with topology hints, whose endpoints are selected for the proxy, and in the clusters of
+    /// backends with zone-aware routing, which tell the proxy where it runs.
+    #[must_use]
+    pub fn snapshot_in(&self, locality: &Locality) -> Option<Snapshot> {
+        self.localities.snapshot_in(locality, &self.snapshot)
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use envoy_types::pb::envoy::service::discovery::v3::{DeltaDiscoveryResponse, Resource};
 use envoy_types::pb::google::protobuf::Any;
+use portcullis_model::SharedMap;
 use prost::Message;
 use sha2::{Digest, Sha256};
 
@@ -45,12 +46,12 @@ struct Content {
 }
 
 /// Resources of a type by name.
-type Contents = BTreeMap<Arc<str>, Content>;
+type Contents = SharedMap<Arc<str>, Content>;
 
-/// Resources by type and name. Clones share the types that have not changed.
+/// Resources by type and name. Clones share what has not changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResourceCache {
-    types: BTreeMap<ResourceType, Arc<Contents>>,
+    types: BTreeMap<ResourceType, Contents>,
 }
 
 impl ResourceCache {
@@ -58,26 +59,27 @@ impl ResourceCache {
     pub fn put(&mut self, kind: ResourceType, resource: &ReceivedResource) {
         let content =
             Content { version: resource.version.as_str().into(), body: resource.body.as_slice().into() };
-        Arc::make_mut(self.types.entry(kind).or_default()).insert(resource.name.as_str().into(), content);
+        self.types.entry(kind).or_default().insert(resource.name.as_str().into(), content);
     }
 
     /// Inserts or replaces all resources of another cache.
     pub fn extend(&mut self, other: ResourceCache) {
         for (kind, resources) in other.types.into_iter().filter(|(_, resources)| !resources.is_empty()) {
-            Arc::make_mut(self.types.entry(kind).or_default()).extend(Arc::unwrap_or_clone(resources));
+            let resources = resources.iter().map(|(name, content)| (Arc::clone(name), content.clone()));
+            self.types.entry(kind).or_default().extend(resources);
         }
     }
 
     /// Removes a resource.
     pub fn remove(&mut self, kind: ResourceType, name: &str) {
-        if let Some(resources) = self.types.get_mut(&kind).filter(|resources| resources.contains_key(name)) {
-            Arc::make_mut(resources).remove(name);
+        if let Some(resources) = self.types.get_mut(&kind) {
+            resources.update(name.into(), |_| None);
         }
     }
 
     /// All resources of a type.
     pub fn of(&self, kind: ResourceType) -> impl Iterator<Item = ReceivedResource> {
-        let resources = self.types.get(&kind).into_iter().flat_map(|resources| resources.iter());
+        let resources = self.types.get(&kind).into_iter().flat_map(SharedMap::iter);
         resources.map(|(name, content)| ReceivedResource {
             name: name.to_string(),
             version: content.version.to_string(),

@@ -7,7 +7,6 @@ use envoy_types::pb::envoy::service::discovery::v3::aggregated_discovery_service
 use envoy_types::pb::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use envoy_types::pb::google::rpc;
 use portcullis_model::FilterKinds;
-use prost::Message;
 use tokio::sync::mpsc::unbounded_channel;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Channel;
@@ -15,7 +14,7 @@ use tonic::{Code, Status};
 
 use super::connection::ConnectError;
 use super::{Client, Update, UpdateHandler, Versions};
-use crate::received::{ReceivedResource, RejectedResource, nack_message};
+use crate::received::{RejectedResource, nack_message};
 use crate::resource::ResourceType;
 use crate::server::Node;
 use crate::{features, limits};
@@ -73,7 +72,7 @@ pub(super) async fn run_stream(
 }
 
 /// A wildcard subscription for each type, with the versions that the proxy has.
-fn first_requests(node: core::Node, mut versions: Versions) -> Vec<DeltaDiscoveryRequest> {
+pub(crate) fn first_requests(node: core::Node, mut versions: Versions) -> Vec<DeltaDiscoveryRequest> {
     let request = |kind: ResourceType| DeltaDiscoveryRequest {
         type_url: kind.url().to_owned(),
         resource_names_subscribe: vec![WILDCARD.to_owned()],
@@ -104,16 +103,9 @@ async fn handle_response(
     response: DeltaDiscoveryResponse,
     handler: &mut impl UpdateHandler,
 ) -> DeltaDiscoveryRequest {
-    let bytes = response.encoded_len();
-    let DeltaDiscoveryResponse { type_url, nonce, resources, removed_resources, .. } = response;
-    let message = match ResourceType::of_url(&type_url) {
-        Some(kind) => {
-            let changed = resources.into_iter().map(|resource| ReceivedResource {
-                name: resource.name,
-                version: resource.version,
-                body: resource.resource.map(|body| body.value).unwrap_or_default(),
-            });
-            let update = Update { kind, changed: changed.collect(), removed: removed_resources, bytes };
+    let (type_url, nonce) = (response.type_url.clone(), response.nonce.clone());
+    let message = match Update::from_response(response) {
+        Some(update) => {
             // `take` applies the update.
             let rejected: Vec<RejectedResource> = handler.take(update).await;
             (!rejected.is_empty()).then(|| nack_message(&rejected))

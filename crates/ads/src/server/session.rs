@@ -38,7 +38,8 @@ use super::subscription::{Batch, ChangeKind, Lookup, Nonce, Quarantined, Tables,
 use super::version::VersionedSnapshot;
 use crate::limits;
 use crate::recovery::DroppedRulesReport;
-use crate::resource::{Engine, Resource, ResourceMap, ResourceType};
+use crate::resource::{Engine, Resource, ResourceType};
+use crate::resource_map::ResourceMap;
 use types::Subscriptions;
 
 /// A result of a request or of a round, which becomes an event.

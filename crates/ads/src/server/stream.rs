@@ -130,7 +130,7 @@ fn retire_removed_tables(mut response: DeltaDiscoveryResponse) -> DeltaDiscovery
     response
 }
 
-fn forward_snapshot(
+pub(super) fn forward_snapshot(
     published: &mut watch::Receiver<PublishedSnapshots>,
     node: &Node,
     session: &mut Session,
@@ -145,7 +145,7 @@ fn forward_snapshot(
     Ok(())
 }
 
-fn handle_request(session: &mut Session, request: &DeltaDiscoveryRequest) -> Result<(), Status> {
+pub(super) fn handle_request(session: &mut Session, request: &DeltaDiscoveryRequest) -> Result<(), Status> {
     let kind = kind(request)?;
     if !session.serves(kind) {
         return Err(Status::invalid_argument("a stream cannot mix Envoy and native resource types"));

@@ -35,7 +35,6 @@ use crate::nacks::{NackMessages, Nacks, object_key};
 use crate::reconciler::DataPlane;
 use acks::FleetAckState;
 pub(super) use acks::RECONNECT_GRACE;
-use localities::LocalSnapshots;
 pub(super) use objects::FleetObjects;
 use peer_nacks::PeerNackStore;
 use server_tls::{CaManager, TlsReceiver};
@@ -66,7 +65,6 @@ struct State {
 struct PublishedFleet {
     name: Arc<str>,
     translator: FleetTranslator,
-    local_snapshots: LocalSnapshots,
     ports: Arc<Ports>,
     model: Arc<Model>,
 }
@@ -243,7 +241,6 @@ impl Fleets {
             PublishedFleet {
                 name: identity::name(&owner).into(),
                 translator: self.translation.new_translator(),
-                local_snapshots: LocalSnapshots::default(),
                 ports: Arc::clone(ports),
                 model: Arc::clone(model),
             }
@@ -269,7 +266,7 @@ impl State {
         let snapshot = Arc::new(published.translator.update(&model));
         let no_pods = PodLocations::new();
         let pods = self.pods.get(&owner).unwrap_or(&no_pods);
-        let variants = published.local_snapshots.update(&published.translator, (&model, &snapshot), pods);
+        let variants = published.translator.variants((&model, &snapshot), pods);
         let name = Arc::clone(&published.name);
         let audience = Audience::Cluster(Arc::clone(&name));
         let generation = server.publish_with_variants(audience, Arc::clone(&snapshot), variants);

@@ -63,7 +63,7 @@ fn an_update_equals_a_rebuild() {
     assert!(missed.is_empty(), "never reached: {missed:?}");
 }
 
-fn runner_for(cases: u32) -> TestRunner {
+pub(crate) fn runner_for(cases: u32) -> TestRunner {
     let config = Config { cases, failure_persistence: None, max_shrink_iters: 2000, ..Config::default() };
     TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha))
 }

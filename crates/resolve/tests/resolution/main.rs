@@ -36,6 +36,8 @@ mod policy_fields;
 #[cfg(test)]
 mod reached;
 #[cfg(test)]
+mod remote_updates;
+#[cfg(test)]
 mod route_filter_effects;
 mod served;
 #[cfg(test)]

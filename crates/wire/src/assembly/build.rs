@@ -1,6 +1,6 @@
 //! On the proxy: builds ports, listeners and the whole model from the resources that the controller sent.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use portcullis_ads::ResourceType;
@@ -9,10 +9,12 @@ use portcullis_model::{
 };
 
 use super::CompleteModel;
-use super::routes::{AttachedRoute, Routes, routes_by_listener};
+use super::incremental::UpstreamUses;
+use super::routes::{Routes, routes_by_listener};
 use super::store::{MissingResource, ResourceStore};
-use super::upstreams::Upstreams;
+use super::upstreams::{Upstreams, Used};
 use crate::body::{ListenerBody, PortBody, ProtocolBody, Reference, ServerBody};
+use crate::references::AnyRoute;
 
 /// Builds a model from the received resources.
 pub(super) struct Builder<'a> {
@@ -65,22 +67,14 @@ impl<'a> Builder<'a> {
             equal_ports.entry(&body.listeners).or_insert_with(|| Arc::clone(&port));
             ports.insert(*address, port);
         }
-        let (clusters, endpoints) = self.upstreams.take_used();
-        let model = self.model(ports, clusters, endpoints);
-        Ok(CompleteModel {
-            model,
-            listeners: self.listeners,
-            routes: self.routes.attached(),
-            looked_up: self.upstreams.looked_up,
-        })
+        let used = self.upstreams.take_used();
+        let model = self.model(ports, used);
+        let (listeners, routes) = (self.listeners, self.routes.attached());
+        let uses = UpstreamUses::count(&listeners, &routes);
+        Ok(CompleteModel { model, listeners, routes, looked_up: self.upstreams.looked_up, uses })
     }
 
-    fn model(
-        &self,
-        ports: Ports,
-        clusters: BTreeMap<portcullis_model::ClusterKey, Arc<portcullis_model::Cluster>>,
-        endpoints: BTreeMap<portcullis_model::EndpointsKey, Arc<portcullis_model::Endpoints>>,
-    ) -> Arc<Model> {
+    fn model(&self, ports: Ports, Used { clusters, endpoints }: Used) -> Arc<Model> {
         let previous = self.previous.map(|complete| &complete.model);
         let clusters = reuse(previous.map(|model| &model.clusters), clusters.into());
         let endpoints = reuse(previous.map(|model| &model.endpoints), endpoints.into());
@@ -124,15 +118,15 @@ impl<'a> Builder<'a> {
     fn listener(
         &mut self,
         body: &ListenerBody,
-        attached: Vec<AttachedRoute>,
+        attached: Vec<AnyRoute>,
         previous: Option<&Arc<Listener>>,
     ) -> Result<Listener, MissingResource> {
         let (mut routes, mut grpc_routes, mut l4_routes) = (Vec::new(), Vec::new(), Vec::new());
         for attached in attached {
             match attached {
-                AttachedRoute::Http(route) => routes.push(route),
-                AttachedRoute::Grpc(route) => grpc_routes.push(route),
-                AttachedRoute::L4(route) => l4_routes.push(route),
+                AnyRoute::Http(route) => routes.push(route),
+                AnyRoute::Grpc(route) => grpc_routes.push(route),
+                AnyRoute::L4(route) => l4_routes.push(route),
             }
         }
         routes.sort_by(|one, other| one.origin.cmp(&other.origin));

@@ -12,13 +12,13 @@ use super::build::reuse;
 use super::store::{MissingResource, ResourceStore};
 use super::upstreams::Upstreams;
 use crate::body::{Reference, RouteBody, RouteTraffic};
+use crate::references::AnyRoute;
 
 /// A route of the model.
-#[derive(Clone, PartialEq, Eq)]
-pub(super) enum AttachedRoute {
-    Http(Arc<Route>),
-    Grpc(Arc<Route>),
-    L4(Arc<L4Route>),
+pub(super) struct AttachedRoute {
+    pub(super) route: AnyRoute,
+    /// The names of its listeners, some of which the model may lack.
+    pub(super) listeners: Vec<Reference>,
 }
 
 /// Builds the routes that are attached to listeners.
@@ -65,23 +65,23 @@ impl<'a> Routes<'a> {
         &mut self,
         name: &Reference,
         upstreams: &mut Upstreams<'_>,
-    ) -> Result<Option<AttachedRoute>, MissingResource> {
+    ) -> Result<Option<AnyRoute>, MissingResource> {
         if let Some(existing) = self.attached.get(name) {
-            return Ok(Some(existing.clone()));
+            return Ok(Some(existing.route.clone()));
         }
         let Some(body) = self.store.routes.get(ResourceType::NativeRoute, name)? else { return Ok(None) };
-        let previous = self.previous.and_then(|previous| previous.get(name));
-        let attached = match &body.carries {
+        let previous = self.previous.and_then(|previous| previous.get(name)).map(|attached| &attached.route);
+        let route = match &body.carries {
             RouteTraffic::Requests(rules) => {
-                let previous = previous.and_then(AttachedRoute::as_http);
-                AttachedRoute::Http(reuse(previous, self.route(name, body, *rules, upstreams)?))
+                let previous = previous.and_then(AnyRoute::as_http);
+                AnyRoute::Http(reuse(previous, self.route(name, body, *rules, upstreams)?))
             }
             RouteTraffic::Calls(rules) => {
-                let previous = previous.and_then(AttachedRoute::as_grpc);
-                AttachedRoute::Grpc(reuse(previous, self.route(name, body, *rules, upstreams)?))
+                let previous = previous.and_then(AnyRoute::as_grpc);
+                AnyRoute::Grpc(reuse(previous, self.route(name, body, *rules, upstreams)?))
             }
             RouteTraffic::Connections(backends) => {
-                let previous = previous.and_then(AttachedRoute::as_l4);
+                let previous = previous.and_then(AnyRoute::as_l4);
                 let authorization = body.authorized.as_ref().map(|authorized| Arc::clone(&authorized.rules));
                 let backends = body.authorized.as_ref().map_or(backends, |authorized| &authorized.backends);
                 let backends = fail_unusable_backends(backends, upstreams)?;
@@ -97,11 +97,12 @@ impl<'a> Routes<'a> {
                     effective_policy,
                     security_policy,
                 };
-                AttachedRoute::L4(reuse(previous, route))
+                AnyRoute::L4(reuse(previous, route))
             }
         };
-        self.attached.insert(Arc::clone(name), attached.clone());
-        Ok(Some(attached))
+        let attached = AttachedRoute { route: route.clone(), listeners: body.listeners.clone() };
+        self.attached.insert(Arc::clone(name), attached);
+        Ok(Some(route))
     }
 
     fn route(
@@ -124,20 +125,6 @@ impl<'a> Routes<'a> {
         rules.sort_by_key(|rule| rule.id.index);
         let (origin, hostnames) = (body.origin.clone(), body.hostnames.clone());
         Ok(Route { origin, age: body.age, hostnames, rules })
-    }
-}
-
-impl AttachedRoute {
-    fn as_http(&self) -> Option<&Arc<Route>> {
-        if let AttachedRoute::Http(route) = self { Some(route) } else { None }
-    }
-
-    fn as_grpc(&self) -> Option<&Arc<Route>> {
-        if let AttachedRoute::Grpc(route) = self { Some(route) } else { None }
-    }
-
-    fn as_l4(&self) -> Option<&Arc<L4Route>> {
-        if let AttachedRoute::L4(route) = self { Some(route) } else { None }
     }
 }
 

@@ -234,16 +234,7 @@ fn check_name<B>(
 }
 
 fn secret(name: &str, body: &[u8]) -> Result<Secret, String> {
-    let secret = cbor::read::<SecretBody>(body)?.read()?;
-    let expected_name = match &secret {
-        Secret::Certificate(certificate) => names::certificate(certificate.origin()),
-        Secret::Authorities(bundle) => names::authorities(bundle.origin()),
-    };
-    if *expected_name == *name {
-        Ok(secret)
-    } else {
-        Err("the content does not match the resource name".to_owned())
-    }
+    check_name(name, cbor::read::<SecretBody>(body)?.read()?, |secret: &Secret| Some(secret.name()))
 }
 
 fn cluster(name: &str, body: &[u8]) -> Result<ClusterBody, String> {

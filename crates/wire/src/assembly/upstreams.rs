@@ -33,7 +33,10 @@ pub(super) struct LookedUp {
 }
 
 /// All used clusters and their endpoints.
-type Used = (BTreeMap<ClusterKey, Arc<Cluster>>, BTreeMap<EndpointsKey, Arc<Endpoints>>);
+pub(super) struct Used {
+    pub(super) clusters: BTreeMap<ClusterKey, Arc<Cluster>>,
+    pub(super) endpoints: BTreeMap<EndpointsKey, Arc<Endpoints>>,
+}
 
 impl<'a> Upstreams<'a> {
     pub(super) fn new(store: &'a ResourceStore, previous: Option<&'a Model>) -> Upstreams<'a> {
@@ -49,7 +52,7 @@ impl<'a> Upstreams<'a> {
     /// Takes the clusters and endpoints that were used.
     pub(super) fn take_used(&mut self) -> Used {
         let clusters = self.clusters.drain().filter_map(|(key, cluster)| Some((key, cluster?)));
-        (clusters.collect(), std::mem::take(&mut self.endpoints))
+        Used { clusters: clusters.collect(), endpoints: std::mem::take(&mut self.endpoints) }
     }
 
     /// A cluster. `None` if it is unusable.

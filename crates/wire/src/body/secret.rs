@@ -8,7 +8,9 @@ use rustls::pki_types::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::Reference;
 use crate::cbor::Bytes;
+use crate::names;
 
 /// The body of a secret.
 #[derive(Deserialize, Serialize)]
@@ -111,6 +113,14 @@ fn ders(bytes: Vec<Bytes>) -> Vec<CertificateDer<'static>> {
 }
 
 impl Secret {
+    /// The name of its resource.
+    pub(crate) fn name(&self) -> Reference {
+        match self {
+            Secret::Certificate(certificate) => names::certificate(certificate.origin()),
+            Secret::Authorities(bundle) => names::authorities(bundle.origin()),
+        }
+    }
+
     /// The object that it came from.
     pub(crate) fn origin(&self) -> &Origin {
         match self {

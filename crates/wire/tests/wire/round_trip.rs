@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_ads::ResourceType;
+use portcullis_ads::{ResourceType, Snapshot};
 use portcullis_model::{
-    Certificate, Cluster, HashKey, HeaderName, LoadBalancer, Locality, Model, Route, Rule, TrafficPolicy,
-    ZoneAwareness,
+    Certificate, Cluster, Endpoint, EndpointAddress, Endpoints, HashKey, HeaderName, Hints, LoadBalancer,
+    Locality, Model, Route, Rule, TrafficPolicy, ZoneAwareness,
 };
 use portcullis_wire::{ModelAssembler, NativeTranslator};
 
@@ -166,23 +166,27 @@ fn a_zone_aware_backend_keeps_all_endpoints_and_tells_the_proxy_its_locality() {
     let locality = Locality { zone: Some("east".into()), node: Some("n1".into()) };
     let mut model = Model::clone(&example("quickstart"));
     let key = used_clusters(&model)[0].clone();
+    let endpoint = |port, zone: &str| Endpoint {
+        hints: Hints { zones: vec![zone.into()], nodes: Vec::new() },
+        ..Endpoint::ready(EndpointAddress::Socket(([192, 0, 2, 1], port).into()))
+    };
+    let all = vec![endpoint(1, "east"), endpoint(2, "west")];
+    let hinted = Endpoints { key: key.endpoints.clone(), endpoints: all.clone() };
+    Arc::make_mut(&mut model.endpoints).insert(key.endpoints.clone(), Arc::new(hinted));
+    let received = |snapshot: &Snapshot| {
+        let model = assembler_with(&all_resources(snapshot)).model().unwrap();
+        let proxy_locality = model.clusters.get(&key).unwrap().proxy_locality.as_deref().cloned();
+        (model.endpoints.get(&key.endpoints).unwrap().endpoints.clone(), proxy_locality)
+    };
     let mut translator = NativeTranslator::new();
+    translator.set_localities([&locality]);
     translator.update(&Arc::new(model.clone()));
-    assert!(translator.clusters_in(&locality).is_empty());
-    assert!(translator.endpoints().any(|all| all.key == key.endpoints));
+    assert_eq!(received(&translator.snapshot_in(&locality).unwrap()), (vec![endpoint(1, "east")], None));
 
     let zones = Some(ZoneAwareness::PreferLocal { min_endpoints: 1, percent: 100, force_from: None });
     let policy = Arc::new(TrafficPolicy { zones, ..TrafficPolicy::default() });
     let cluster = Cluster { policy, ..Cluster::new(key.clone(), None) };
     Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::new(cluster));
-    let mut assembler = assembler_with(&all_resources(translator.update(&Arc::new(model))));
-    assert!(translator.endpoints().all(|all| all.key != key.endpoints), "they are not filtered by hints");
-    assert_eq!(assembler.model().unwrap().clusters.get(&key).unwrap().proxy_locality, None);
-
-    let located = translator.clusters_in(&locality).iter().map(|resource| (&**resource).into()).collect();
-    assert_eq!(assembler.apply(ResourceType::NativeCluster, located, &[]), []);
-    assert_eq!(
-        assembler.model().unwrap().clusters.get(&key).unwrap().proxy_locality.as_deref(),
-        Some(&locality)
-    );
+    assert_eq!(received(translator.update(&Arc::new(model))), (all.clone(), None));
+    assert_eq!(received(&translator.snapshot_in(&locality).unwrap()), (all, Some(locality)));
 }

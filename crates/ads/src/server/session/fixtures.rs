@@ -10,7 +10,8 @@ use envoy_types::pb::envoy::config::listener::v3::Listener;
 use envoy_types::pb::envoy::config::route::v3::RouteConfiguration;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::Secret;
 
-use crate::resource::{Resource, ResourceMap, ResourceType, Snapshot};
+use crate::resource::{Resource, ResourceType, Snapshot};
+use crate::resource_map::ResourceMap;
 
 /// The variant that every client rejects.
 pub(super) const POISON: u8 = 9;

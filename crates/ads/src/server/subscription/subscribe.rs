@@ -8,7 +8,8 @@ use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 
 use super::{SentVersion, Subscription, TooManyNames};
 use crate::limits;
-use crate::resource::{Engine, ResourceMap, ResourceType};
+use crate::resource::{Engine, ResourceType};
+use crate::resource_map::ResourceMap;
 
 /// The name that stands for every resource of a type.
 const WILDCARD: &str = "*";

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use portcullis_ads::{Resource, ResourceType, Snapshot, Variants};
 use portcullis_cluster::{PodLocation, PodLocations};
 use portcullis_model::{EndpointState, Endpoints, Hints, Locality, Model, Selection};
-
-use super::translation::FleetTranslator;
+use portcullis_wire::NativeTranslator;
+use portcullis_xds::Translator;
 
 /// The memory address of an [`Endpoints`] allocation, whether they are selected by node, and that node or the zone.
 type CacheKey = (usize, bool, Option<Arc<str>>);
@@ -18,54 +18,65 @@ type CacheKey = (usize, bool, Option<Arc<str>>);
 /// Each entry keeps its endpoints alive, so that their memory address is not reused.
 type Cache = HashMap<CacheKey, (Arc<Endpoints>, Arc<Resource>)>;
 
-/// Derives the snapshots of one fleet's pods. Unchanged endpoints are not encoded again.
+/// The snapshots of a native fleet's pods that differ from the translator's last one.
+pub(super) fn native_variants(translator: &mut NativeTranslator, pods: &PodLocations) -> Variants {
+    let localities: Vec<Locality> = pods.values().map(locality_of).collect();
+    translator.set_localities(&localities);
+    by_pod(pods, |locality| translator.snapshot_in(locality))
+}
+
+/// Gives each pod the snapshot of its location, if that has one. Pods in the same location share it.
+fn by_pod(pods: &PodLocations, mut snapshot_in: impl FnMut(&Locality) -> Option<Snapshot>) -> Variants {
+    let mut by_location: HashMap<&PodLocation, Option<Arc<Snapshot>>> = HashMap::new();
+    let mut variants = Variants::new();
+    for (pod, location) in pods {
+        let snapshot =
+            by_location.entry(location).or_insert_with(|| snapshot_in(&locality_of(location)).map(Arc::new));
+        variants.extend(snapshot.clone().map(|snapshot| (Arc::clone(pod), snapshot)));
+    }
+    variants
+}
+
+fn locality_of(location: &PodLocation) -> Locality {
+    Locality { zone: location.zone.clone(), node: location.node.clone() }
+}
+
+/// Derives the snapshots of an Envoy fleet's pods. Unchanged endpoints are not encoded again.
 #[derive(Default)]
-pub(super) struct LocalSnapshots {
+pub(super) struct EnvoyVariants {
     /// During an update: the last update's resources. Those still needed move to `current`, the rest are dropped.
     previous: Cache,
     /// The resources that the latest update used.
     current: Cache,
 }
 
-impl LocalSnapshots {
+impl EnvoyVariants {
     /// The snapshots that differ from `common`, which `translator` last built from `model`.
     pub(super) fn update(
         &mut self,
-        translator: &FleetTranslator,
+        translator: &Translator,
         (model, common): (&Model, &Snapshot),
         pods: &PodLocations,
     ) -> Variants {
         self.previous = std::mem::take(&mut self.current);
         let hinted: Vec<&Arc<Endpoints>> = translator.endpoints().filter(|all| has_hints(all)).collect();
-        // Pods in the same location share a snapshot. `None` means that `common` suits them.
-        let mut by_location: HashMap<&PodLocation, Option<Arc<Snapshot>>> = HashMap::new();
-        let mut variants = Variants::new();
-        for (pod, location) in pods {
-            let snapshot = by_location.entry(location).or_insert_with(|| {
-                let locality = Locality { zone: location.zone.clone(), node: location.node.clone() };
-                let endpoints = hinted.iter().filter_map(|all| self.preferred(translator, all, &locality));
-                let replacements = [
-                    (
-                        translator.endpoints_type(),
-                        endpoints.chain(translator.cluster_endpoints_in(&locality)).collect(),
-                    ),
-                    (translator.clusters_type(), translator.clusters_in(model, &locality)),
-                ];
-                with_replaced(common, replacements).map(Arc::new)
-            });
-            variants.extend(snapshot.clone().map(|snapshot| (Arc::clone(pod), snapshot)));
-        }
+        let variants = by_pod(pods, |locality| {
+            let endpoints = hinted.iter().filter_map(|all| self.preferred(all, locality));
+            let replacements = [
+                (
+                    ResourceType::Endpoints,
+                    endpoints.chain(translator.cluster_endpoints_in(locality)).collect(),
+                ),
+                (ResourceType::Cluster, translator.inline_clusters_in(model, locality)),
+            ];
+            with_replaced(common, replacements)
+        });
         self.previous.clear();
         variants
     }
 
     /// The resource with the endpoints that are preferred in a locality, or `None` if none are.
-    fn preferred(
-        &mut self,
-        translator: &FleetTranslator,
-        all: &Arc<Endpoints>,
-        locality: &Locality,
-    ) -> Option<Arc<Resource>> {
+    fn preferred(&mut self, all: &Arc<Endpoints>, locality: &Locality) -> Option<Arc<Resource>> {
         let address = Arc::as_ptr(all).addr();
         let key = match Selection::of(all, locality) {
             Selection::SameNode => (address, true, locality.node.clone()),
@@ -73,7 +84,7 @@ impl LocalSnapshots {
             Selection::Ready | Selection::Draining => return None,
         };
         let (_, resource) = self.current.entry(key).or_insert_with_key(|key| {
-            let encode = || (Arc::clone(all), translator.endpoints_in(all, locality));
+            let encode = || (Arc::clone(all), Translator::endpoints_in(all, locality));
             self.previous.remove(key).unwrap_or_else(encode)
         });
         Some(Arc::clone(resource))
@@ -93,12 +104,11 @@ fn with_replaced(
     replacements: [(ResourceType, Vec<Arc<Resource>>); 2],
 ) -> Option<Snapshot> {
     let mut snapshot = None;
-    for (kind, mut resources) in replacements {
-        resources.retain(|new| common.get(kind, &new.name).is_some_and(|old| old.version != new.version));
-        if let Some(all) = common.all(kind).filter(|_| !resources.is_empty()) {
-            let mut all = Arc::clone(all);
-            Arc::make_mut(&mut all).extend(resources.into_iter().map(|new| (Arc::clone(&new.name), new)));
-            snapshot.get_or_insert_with(|| common.clone()).put(kind, all);
+    for (kind, resources) in replacements {
+        for new in resources {
+            if common.get(kind, &new.name).is_some_and(|old| old.version != new.version) {
+                snapshot.get_or_insert_with(|| common.clone()).insert(kind, new);
+            }
         }
     }
     snapshot

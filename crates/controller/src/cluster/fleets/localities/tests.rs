@@ -79,7 +79,7 @@ fn each_pod_gets_the_endpoints_of_its_node_or_zone() {
         (FleetEngine::Native, Engine::native_fleets),
     ];
     for (fleet_engine, engine) in engines {
-        let (mut translator, mut local) = (fleet_engine.new_translator(), LocalSnapshots::default());
+        let mut translator = fleet_engine.new_translator();
         // The endpoints that each of the four pods gets. `None` means the common snapshot.
         for (distribution, expected) in [
             ("PreferSameZone", [Some(vec![1, 2]), Some(vec![1, 2]), Some(vec![3]), None]),
@@ -89,7 +89,7 @@ fn each_pod_gets_the_endpoints_of_its_node_or_zone() {
             let model = model(engine(UpstreamScope::Anywhere), distribution);
             let common = translator.update(&model);
             assert_eq!(endpoints(&common), [1, 2, 3]);
-            let variants = local.update(&translator, (&model, &common), &pods);
+            let variants = translator.variants((&model, &common), &pods);
             let found =
                 places.each_ref().map(|(pod, _)| variants.get(*pod).map(|snapshot| endpoints(snapshot)));
             assert_eq!(found, expected, "{distribution} on {fleet_engine:?}");

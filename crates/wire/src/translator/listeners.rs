@@ -1,0 +1,121 @@
+//! On the controller: encodes listeners. One that is on several ports is one resource.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use portcullis_ads::{Resource, ResourceType, Snapshot};
+use portcullis_model::{BackendTlsDefaults, BindAddress, Listener, ListenerChange, ListenerId};
+
+use crate::body::{ListenerBody, ListenerDefaults, Reference};
+use crate::{cbor, names, older_proxies};
+
+/// A listener's ID and the name of its resource.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ListenerName {
+    pub(super) id: ListenerId,
+    pub(super) resource: Reference,
+}
+
+/// A listener that was added, changed or removed.
+pub(super) struct ListenerUpdate {
+    pub(super) name: Arc<ListenerName>,
+    pub(super) old: Option<Arc<Listener>>,
+    pub(super) new: Option<Arc<Listener>>,
+}
+
+/// The listeners of the last model.
+#[derive(Default)]
+pub(super) struct ListenerIndex {
+    by_id: HashMap<ListenerId, IndexedListener>,
+    /// The listeners that have each distinct TLS default. Normally all have the same.
+    by_tls_defaults: Vec<(Option<Arc<BackendTlsDefaults>>, BTreeSet<ListenerId>)>,
+}
+
+struct IndexedListener {
+    name: Arc<ListenerName>,
+    by_address: BTreeMap<BindAddress, Arc<Listener>>,
+}
+
+impl IndexedListener {
+    fn new(id: &ListenerId) -> IndexedListener {
+        let name = ListenerName { id: id.clone(), resource: names::listener_id(id).into() };
+        IndexedListener { name: Arc::new(name), by_address: BTreeMap::new() }
+    }
+
+    /// The version that is encoded: that of its first address.
+    fn current(&self) -> Option<Arc<Listener>> {
+        self.by_address.values().next().cloned()
+    }
+}
+
+impl ListenerIndex {
+    /// Applies the changes at each address, and updates the listeners' resources.
+    pub(super) fn update(
+        &mut self,
+        changes: Vec<(BindAddress, ListenerChange)>,
+        snapshot: &mut Snapshot,
+    ) -> Vec<ListenerUpdate> {
+        let mut updates: BTreeMap<Arc<ListenerName>, ListenerUpdate> = BTreeMap::new();
+        for (address, change) in changes {
+            let Some(id) = change.id().cloned() else { continue };
+            let indexed = self.by_id.entry(id).or_insert_with_key(IndexedListener::new);
+            let update = updates.entry(Arc::clone(&indexed.name)).or_insert_with_key(|name| ListenerUpdate {
+                name: Arc::clone(name),
+                old: indexed.current(),
+                new: None,
+            });
+            match change.new {
+                Some(new) => indexed.by_address.insert(address, new),
+                None => indexed.by_address.remove(&address),
+            };
+            update.new = indexed.current();
+        }
+        for update in updates.values() {
+            self.track_tls_defaults(update);
+            let old_body = update.old.as_deref().map(ListenerBody::from_model);
+            match update.new.as_deref().map(ListenerBody::from_model) {
+                Some(body) if old_body.as_ref() == Some(&body) => {}
+                Some(body) => snapshot.insert(ResourceType::NativeListener, encode(&update.name, body)),
+                None => {
+                    snapshot.remove(ResourceType::NativeListener, &update.name.resource);
+                    self.by_id.remove(&update.name.id);
+                }
+            }
+        }
+        updates.into_values().collect()
+    }
+
+    /// The distinct TLS defaults, in the order of the first listener that has each.
+    pub(super) fn tls_defaults(&self) -> ListenerDefaults {
+        self.by_tls_defaults.iter().map(|(defaults, _)| defaults.clone()).collect()
+    }
+
+    fn track_tls_defaults(&mut self, ListenerUpdate { name, old, new }: &ListenerUpdate) {
+        let [old, new] = [old, new].map(|listener| listener.as_ref().map(|listener| &listener.backend_tls));
+        if old == new {
+            return;
+        }
+        let groups = &mut self.by_tls_defaults;
+        groups.retain_mut(|(_, ids)| {
+            ids.remove(&name.id);
+            !ids.is_empty()
+        });
+        if let Some(new) = new {
+            match groups.iter_mut().find(|(defaults, _)| defaults == new) {
+                Some((_, ids)) => drop(ids.insert(name.id.clone())),
+                None => groups.push((new.clone(), [name.id.clone()].into())),
+            }
+        }
+        groups.sort_by(|(_, one), (_, other)| one.first().cmp(&other.first()));
+    }
+}
+
+fn encode(name: &ListenerName, body: ListenerBody) -> Arc<Resource> {
+    cbor::resource_with_filters(
+        ResourceType::NativeListener,
+        Arc::clone(&name.resource),
+        Arc::new(body),
+        vec![name.id.owner.clone()],
+        older_proxies::downgrade_listener,
+    )
+}
