@@ -2,13 +2,14 @@
 
 use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead};
 use portcullis_model::Reason;
 
 use crate::body::{BodyFilters, BodySource};
 use crate::filter::{BodyChunk, Response, ResponseContext, ResponseHooks, Stop};
 use crate::header_edits::HeaderEdits;
+use crate::limits::RESPONSE_BATCH_BYTES;
 use crate::passed::PassedFilter;
 use crate::registry::FilterState;
 use crate::response_override::InternalRedirect;
@@ -54,6 +55,8 @@ struct BodyStage {
     filters: BodyFilters,
     /// The largest chunk that its body hook wants, in bytes. `None` if that hook is not called.
     chunk_limit: Option<usize>,
+    /// Whether that hook wants all that has arrived in one chunk.
+    wants_batches: bool,
     /// The chunk for which that hook returned `Pending`.
     pending: Option<BodyChunk>,
 }
@@ -136,10 +139,19 @@ impl ActiveFilters {
         let Some(states) = &mut self.0 else { return Poll::Ready(Ok(())) };
         let follows_redirect = states.redirect.is_some();
         ready!(states.poll_each(|Entry { state, body: stage }, body| {
-            let BodyStage { filters: body_filters, chunk_limit, .. } = stage;
+            let BodyStage { filters: body_filters, chunk_limit, wants_batches, .. } = stage;
             state.poll_response_head(
                 cx,
-                &mut Response { head, context, follows_redirect, framing, chunk_limit, body, body_filters },
+                &mut Response {
+                    head,
+                    context,
+                    follows_redirect,
+                    framing,
+                    chunk_limit,
+                    wants_batches,
+                    body,
+                    body_filters,
+                },
             )
         }))?;
         if let Some(redirect) = &states.redirect {
@@ -185,9 +197,24 @@ impl ActiveFilters {
         self.0.as_ref().is_some_and(|states| states.received.is_wanted)
     }
 
-    /// Supplies the next bytes of the response body, after the filters have taken the previous ones.
-    pub fn receive_response_data(&mut self, data: Bytes) {
+    /// Whether the proxy should supply more of the response body before the filters run, if more has already arrived.
+    #[must_use]
+    pub fn batches_response_body(&self) -> bool {
+        let Some(states) = self.0.as_ref().filter(|states| !states.received.is_ended) else { return false };
+        let supplied = states.received.chunk.as_ref().map_or(0, |chunk| chunk.data.len());
+        supplied < RESPONSE_BATCH_BYTES
+            && self.response_chunk_limit() == usize::MAX
+            && states.entries.iter().any(|entry| entry.body.wants_batches)
+    }
+
+    /// Supplies the next bytes of the response body. They join those that the filters have not taken.
+    pub fn receive_response_data(&mut self, mut data: Bytes) {
         let received = &mut self.states().received;
+        if let Some(earlier) = received.chunk.take() {
+            let mut joined = BytesMut::from(earlier.data);
+            joined.extend_from_slice(&data);
+            data = joined.freeze();
+        }
         (received.chunk, received.is_wanted) = (Some(BodyChunk { data, ..BodyChunk::default() }), false);
     }
 

@@ -19,6 +19,7 @@ use crate::context::CompileContext;
 use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
+use crate::metadata::DeferredEntry;
 
 /// The body that Envoy sends.
 const MESSAGE: &str = "RBAC: access denied";
@@ -56,8 +57,11 @@ impl HttpFilter for AuthorizationFilter {
             }
         }
         let is_allowed = action == AuthorizationAction::Allow;
-        let result = if is_allowed { "allowed" } else { "denied" };
-        host.metadata().set(METADATA_NAMESPACE, "enforced_engine_result", result.into());
+        host.metadata().set_deferred(DeferredEntry::Text {
+            namespace: METADATA_NAMESPACE,
+            key: "enforced_engine_result",
+            text: if is_allowed { "allowed" } else { "denied" },
+        });
         if is_allowed {
             return Ok(Next::Continue);
         }
@@ -79,10 +83,10 @@ fn matches(rule: &AuthorizationRule, host: &mut impl Host) -> bool {
 
 fn matches_head(rule: &AuthorizationRule, request: &RequestHead) -> bool {
     let is_method = |method: &Arc<str>| method.as_bytes().eq_ignore_ascii_case(request.method_name());
-    let path = String::from_utf8_lossy(request.path());
-    let query = String::from_utf8_lossy(request.query().unwrap_or_default());
+    let text = String::from_utf8_lossy;
     (rule.methods.is_empty() || rule.methods.iter().any(is_method))
-        && rule.matches_path(&path, &query)
+        && (rule.path.is_none()
+            || rule.matches_path(&text(request.path()), &text(request.query().unwrap_or_default())))
         && rule.headers.iter().all(|principal| {
             let header = attributes::header(request, principal.name.as_str());
             header.is_some_and(|header| principal.matches(&header, rule.action))
@@ -90,18 +94,15 @@ fn matches_head(rule: &AuthorizationRule, request: &RequestHead) -> bool {
 }
 
 fn matches_token(principal: &JwtPrincipal, host: &mut impl Host) -> bool {
-    host.metadata().read(|namespaces| {
-        let payloads = namespaces.get(JWT_METADATA_NAMESPACE);
-        let Some(payload) = payloads.and_then(|payloads| payloads.get(&*principal.provider)) else {
-            return false;
-        };
+    let matches = |payload: &Value| {
         let has_scope = |scope: &Arc<str>| {
             let mut lists = JwtPrincipal::SCOPE_CLAIMS.iter().filter_map(|claim| payload.get(claim));
             lists.any(|list| has_item(list, scope))
         };
         principal.scopes.iter().all(has_scope)
             && principal.claims.iter().all(|claim| has_claim(payload, claim))
-    })
+    };
+    host.metadata().read_entry(JWT_METADATA_NAMESPACE, &principal.provider, matches).unwrap_or(false)
 }
 
 fn has_claim(payload: &Value, condition: &ClaimCondition) -> bool {

@@ -54,8 +54,20 @@ pub(crate) struct Compressor {
     coding: Option<ContentCoding>,
     /// In bytes.
     min_length: u64,
-    /// Set while a body is being compressed.
-    encoder: Option<Encoder>,
+    body: BodyState,
+}
+
+#[derive(Default)]
+enum BodyState {
+    /// No body is being compressed.
+    #[default]
+    Inactive,
+    /// The first chunk is awaited, which may be the whole body. `length` is the one that the head stated.
+    Expected {
+        coding: ContentCoding,
+        length: Option<u64>,
+    },
+    Streaming(Box<Encoder>),
 }
 
 impl HttpFilter for CompressionFilter {
@@ -78,7 +90,11 @@ impl HttpFilter for CompressionFilter {
         headers.remove_known(Known::AcceptEncoding);
         let selected = self.config.compressors.iter().find(|compressor| Some(compressor.coding) == coding);
         let min_length = selected.map_or(Compression::DEFAULT_MIN_LENGTH, |compressor| compressor.min_length);
-        Ok(Next::ContinueWith(Compressor { coding, min_length: min_length.into(), encoder: None }))
+        Ok(Next::ContinueWith(Compressor {
+            coding,
+            min_length: min_length.into(),
+            body: BodyState::Inactive,
+        }))
     }
 }
 
@@ -95,29 +111,43 @@ impl ResponseHooks for Compressor {
         add_vary(&mut response.head.fields);
         let has_body = !matches!(response.framing(), Framing::None | Framing::Length(0));
         if let Some(coding) = self.coding.filter(|_| has_body) {
-            self.encoder = Some(Encoder::new(coding).map_err(|_| ENCODER_FAILED)?);
+            let length = if let Framing::Length(length) = response.framing() { Some(length) } else { None };
+            self.body = BodyState::Expected { coding, length };
             let headers = &mut response.head.fields;
             headers.push_known(Known::ContentEncoding, coding.token().as_bytes());
             // A strong validator promises identical bytes (RFC 9110 §8.8.1).
             if headers.get(b"etag").is_some_and(|etag| !matches!(etag, [b'W' | b'w', b'/', ..])) {
                 headers.remove(b"etag");
             }
-            response.filter_body();
+            response.filter_body_in_batches();
         }
         Poll::Ready(Ok(()))
     }
 
     fn poll_response_body(&mut self, _: &mut Context<'_>, chunk: &mut BodyChunk) -> Poll<Result<(), Stop>> {
-        let compressed = match chunk.is_last {
-            true => self.encoder.take().map(|encoder| encoder.finish(&chunk.data)),
-            false => self.encoder.as_mut().map(|encoder| encoder.compress(&chunk.data)),
-        };
-        chunk.data = compressed.and_then(Result::ok).ok_or(ENCODER_FAILED)?.into();
+        chunk.data = self.encode(chunk).ok_or(ENCODER_FAILED)?.into();
         Poll::Ready(Ok(()))
     }
 }
 
 impl Compressor {
+    fn encode(&mut self, chunk: &BodyChunk) -> Option<Vec<u8>> {
+        let mut encoder = match std::mem::take(&mut self.body) {
+            BodyState::Inactive => return None,
+            BodyState::Expected { coding, length } => {
+                let length = if chunk.is_last { Some(chunk.data.len() as u64) } else { length };
+                Box::new(Encoder::new(coding, length).ok()?)
+            }
+            BodyState::Streaming(encoder) => encoder,
+        };
+        if chunk.is_last {
+            return encoder.finish(&chunk.data).ok();
+        }
+        let compressed = encoder.compress(&chunk.data).ok();
+        self.body = BodyState::Streaming(encoder);
+        compressed
+    }
+
     /// Whether the response would be compressed for a client that accepts it, if it had a body.
     fn is_compressible(&self, response: &Response<'_>) -> bool {
         let headers = &response.head.fields;

@@ -118,6 +118,8 @@ pub(crate) struct Response<'r> {
     pub(crate) framing: &'r mut Framing,
     /// The largest chunk that this filter's body hook wants, in bytes. `None` if the hook is not called.
     pub(crate) chunk_limit: &'r mut Option<usize>,
+    /// Whether this filter wants all that has arrived of the body in one chunk.
+    pub(crate) wants_batches: &'r mut bool,
     /// The body, as the filters nearer to the backend leave it.
     pub(crate) body: &'r mut dyn BodySource,
     /// What this filter does to it.
@@ -146,6 +148,13 @@ impl Response<'_> {
             self.remove_length();
             self.chunk_limit.get_or_insert(usize::MAX);
         }
+    }
+
+    /// Like [`filter_body`](Response::filter_body), for a hook that costs less with few, large chunks. The proxy joins
+    /// what has already arrived, and never waits for more.
+    pub(crate) fn filter_body_in_batches(&mut self) {
+        self.filter_body();
+        *self.wants_batches = self.has_body();
     }
 
     /// Changes the status. The body is dropped if the new one allows none. Has no effect on the start of a tunnel.

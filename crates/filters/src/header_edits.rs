@@ -35,18 +35,25 @@ impl HeaderAction {
     }
 }
 
+/// Room for the usual edits, those of a rate limit or of CORS, so that the buffers need not grow.
+const INITIAL_TEXT_BYTES: usize = 256;
+
 /// An ordered list of header changes.
 #[derive(Debug, Default)]
 pub(crate) struct HeaderEdits {
-    /// One per line of `headers`.
-    actions: Vec<HeaderAction>,
-    headers: Fields,
+    /// Each action, with the lengths of its name and value in `text`.
+    actions: Vec<(HeaderAction, usize, usize)>,
+    text: Vec<u8>,
 }
 
 impl HeaderEdits {
     pub(crate) fn push(&mut self, action: HeaderAction, name: &[u8], value: &[u8]) {
-        self.actions.push(action);
-        self.headers.push(name, value);
+        if self.is_empty() {
+            self.text.reserve(INITIAL_TEXT_BYTES);
+        }
+        self.actions.push((action, name.len(), value.len()));
+        self.text.extend_from_slice(name);
+        self.text.extend_from_slice(value);
     }
 
     pub(crate) fn remove(&mut self, name: &[u8]) {
@@ -58,8 +65,10 @@ impl HeaderEdits {
     }
 
     pub(crate) fn apply(&self, fields: &mut Fields) {
-        for (action, (name, value, _)) in self.actions.iter().zip(self.headers.iter()) {
-            action.apply(fields, name, value);
+        let mut text = self.text.as_slice();
+        let mut take = |length| text.split_off(..length).unwrap_or_default();
+        for &(action, name, value) in &self.actions {
+            action.apply(fields, take(name), take(value));
         }
     }
 }

@@ -1,8 +1,10 @@
 //! JWT authentication. Statuses, messages and the order of checks are those of Envoy's `jwt_authn` filter.
 //!
-//! Read in this order: [`token`] (parsing), [`provider`] (finding and checking tokens), [`verifier`] (signatures and
-//! their cache), [`remote`] (fetched keys).
+//! Read in this order: [`token`] (parsing), [`provider`] (finding and checking tokens), [`verifier`] (signatures),
+//! [`accepted`] (what is passed on), [`cache`] (accepted tokens), [`remote`] (fetched keys).
 
+mod accepted;
+mod cache;
 mod error;
 mod provider;
 mod remote;
@@ -11,40 +13,42 @@ mod verifier;
 
 use std::convert::Infallible;
 use std::future::poll_fn;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use portcullis_http1::RequestHead;
 use portcullis_model::{JWT_METADATA_NAMESPACE, JwtAuthentication, JwtProvider, JwtRequirement};
 
+use self::accepted::AcceptedToken;
 use self::error::TokenError;
-use self::provider::ProviderKeys;
-use self::token::Claims;
+use self::provider::CompiledProvider;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::filter::{HttpFilter, Next, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
 use crate::limits::JWKS_WAIT;
+use crate::metadata::DeferredEntry;
 use crate::request_values::set_trusted_header;
 
 #[derive(Debug)]
 pub(crate) struct JwtFilter {
     config: Arc<JwtAuthentication>,
-    /// In the order of the providers.
-    keys: Box<[ProviderKeys]>,
+    /// In the order of the configuration.
+    providers: Box<[CompiledProvider]>,
 }
 
-/// The provider that accepted a request, with the token's claims, or else the error of each provider in order.
-type Outcome<'f> = Result<(&'f JwtProvider, Claims), Vec<TokenError>>;
+/// The provider that accepted a request, with its token, or else the error of each provider in order.
+type Outcome<'f> = Result<(&'f JwtProvider, Rc<AcceptedToken>), Vec<TokenError>>;
 
 impl HttpFilter for JwtFilter {
     type Config = Arc<JwtAuthentication>;
     type State = Infallible;
 
     fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        let keys = config.providers.iter().map(|provider| ProviderKeys::compile(&provider.jwks, context));
-        Ok(JwtFilter { config: Arc::clone(config), keys: keys.collect::<Result<_, _>>()? })
+        let providers = config.providers.iter().map(|provider| CompiledProvider::new(provider, context));
+        Ok(JwtFilter { config: Arc::clone(config), providers: providers.collect::<Result<_, _>>()? })
     }
 
     async fn on_request_head(
@@ -67,7 +71,7 @@ impl HttpFilter for JwtFilter {
         }
         let outcome = outcome
             .map_err(TokenError::most_specific)
-            .and_then(|(provider, claims)| publish(host, provider, claims));
+            .and_then(|(provider, token)| publish(host, provider, &token));
         match (outcome, self.config.requirement) {
             (Ok(()), _)
             | (Err(_), JwtRequirement::FailOpen)
@@ -85,9 +89,9 @@ impl JwtFilter {
     fn authenticate(&self, request: &RequestHead) -> Outcome<'_> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let mut errors = Vec::new();
-        for (provider, keys) in self.config.providers.iter().zip(&self.keys) {
-            match provider::authenticate(provider, keys, request, now) {
-                Ok(claims) => return Ok((provider, claims)),
+        for (config, provider) in self.config.providers.iter().zip(&self.providers) {
+            match provider.authenticate(config, request, now) {
+                Ok(token) => return Ok((config, token)),
                 Err(error) => errors.push(error),
             }
         }
@@ -96,8 +100,8 @@ impl JwtFilter {
 
     /// Waits a short time for the fetches that may bring a missing key. Returns whether there were any.
     async fn await_keys(&self, host: &mut impl Host, errors: &[TokenError]) -> Result<bool, Stop> {
-        let lacking = self.keys.iter().zip(errors).filter(|(_, error)| error.lacks_key());
-        let remotes = lacking.filter_map(|(keys, _)| keys.remote());
+        let lacking = self.providers.iter().zip(errors).filter(|(_, error)| error.lacks_key());
+        let remotes = lacking.filter_map(|(provider, _)| provider.remote_keys());
         let pending: Vec<_> = remotes.filter(|remote| remote.request_fetch()).collect();
         let (timer, deadline) = (host.timer(), Instant::now() + JWKS_WAIT);
         for remote in &pending {
@@ -114,15 +118,14 @@ impl JwtFilter {
 }
 
 /// Passes verified claims on: to the backend in headers, and to later filters in dynamic metadata.
-fn publish(host: &mut impl Host, provider: &JwtProvider, claims: Claims) -> Result<(), TokenError> {
-    let values = provider.claim_headers.iter().map(|copied| claims.header_value(&copied.claim));
-    let values: Vec<_> = values.collect::<Result<_, _>>()?;
+fn publish(host: &mut impl Host, provider: &JwtProvider, token: &AcceptedToken) -> Result<(), TokenError> {
+    let values = token.headers.as_deref().map_err(|error| *error)?;
     for (copied, value) in provider.claim_headers.iter().zip(values) {
         if let Some(value) = value {
             host.request().fields.push(copied.header.as_str().as_bytes(), value.as_bytes());
         }
     }
-    host.metadata().set(JWT_METADATA_NAMESPACE, &provider.name, claims.into_metadata());
+    host.metadata().set_deferred(DeferredEntry::Shared(Rc::clone(&token.claims)));
     Ok(())
 }
 
@@ -130,7 +133,7 @@ fn publish(host: &mut impl Host, provider: &JwtProvider, claims: Claims) -> Resu
 #[doc(hidden)]
 pub fn fuzz_token(input: &[u8]) {
     if let Ok(token::Token { claims, .. }) = token::Token::parse(input) {
-        let _ = (claims.check_time(0), claims.audiences().count(), claims.header_value("a.b"));
-        drop(claims.into_metadata());
+        let _ = (claims.validity().check(0), claims.audiences().count(), claims.header_value("a.b"));
+        let _ = AcceptedToken::new("", &[], claims).estimated_bytes();
     }
 }

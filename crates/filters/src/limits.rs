@@ -13,6 +13,14 @@ pub(crate) const MAX_REWRITE_BYTES: usize = 64 << 10;
 /// rounded up.
 pub(crate) const MAX_GRPC_WEB_TEXT_BYTES: usize = 6 << 20;
 
+/// Parts of a response body that have already arrived are joined for compression until they reach this many bytes. It
+/// keeps a worker busy for about a millisecond.
+pub(crate) const RESPONSE_BATCH_BYTES: usize = 64 << 10;
+
+/// The encoders of each coding that a worker keeps for later responses: 0.4 MB each for gzip, up to 1.3 MB for Zstandard.
+/// Most responses need one only for a moment.
+pub(crate) const MAX_IDLE_ENCODERS: usize = 2;
+
 /// How often a bandwidth limit releases a part of a body. It is the default `fill_interval` of Envoy's filter.
 pub(crate) const BANDWIDTH_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -54,8 +62,15 @@ pub(crate) const MAX_COOKIE_PARTS: usize = 6;
 /// The longest realm of a Basic or Bearer challenge, in bytes before escaping. The realm is the request's URL.
 pub(crate) const MAX_REALM_BYTES: usize = 512;
 
-/// The verified JSON Web Tokens that a proxy remembers, 40 bytes each. They are allocated when a rule first needs them.
-pub(crate) const JWT_CACHE_ENTRIES: usize = 1 << 15;
+/// The verified signatures of JSON Web Tokens that a proxy remembers, 40 bytes each. They are allocated when a rule first
+/// needs them.
+pub(crate) const SIGNATURE_CACHE_ENTRIES: usize = 1 << 15;
+
+/// The memory of the accepted JSON Web Tokens that a worker keeps with their claims, in bytes. A typical one takes 2 KB.
+pub(crate) const TOKEN_CACHE_BYTES: usize = 8 << 20;
+
+/// The memory that one of those tokens may take, in bytes. A larger one is parsed for every request.
+pub(crate) const MAX_CACHED_TOKEN_BYTES: usize = 64 << 10;
 
 /// The largest remote key set, in bytes. Those of large providers have some 15 KiB.
 pub(crate) const MAX_JWKS_BYTES: usize = 1 << 20;

@@ -30,13 +30,14 @@ struct Quota {
 impl Quota {
     /// Source: draft-polli-ratelimit-headers-03, with Envoy's `x-` prefix. `policies` is appended to the limit.
     fn add_headers(self, policies: &str, response_edits: &mut HeaderEdits) {
-        for (name, value) in [
-            ("x-ratelimit-limit", format!("{}{policies}", self.limit)),
-            ("x-ratelimit-remaining", self.remaining.to_string()),
-            ("x-ratelimit-reset", self.reset.to_string()),
-        ] {
-            response_edits.push(Set, name.as_bytes(), value.as_bytes());
+        let mut number = itoa::Buffer::new();
+        let mut set = |name: &str, value: &str| response_edits.push(Set, name.as_bytes(), value.as_bytes());
+        match policies {
+            "" => set("x-ratelimit-limit", number.format(self.limit)),
+            _ => set("x-ratelimit-limit", &format!("{}{policies}", self.limit)),
         }
+        set("x-ratelimit-remaining", number.format(self.remaining));
+        set("x-ratelimit-reset", number.format(self.reset));
     }
 }
 

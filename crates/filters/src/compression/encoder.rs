@@ -1,72 +1,251 @@
 //! Streaming encoders that write to memory.
 
-use std::io::{self, Write};
-use std::mem::take;
+use std::cell::RefCell;
+use std::io;
 
+use brotli::enc::StandardAlloc;
+use brotli::enc::encode::{BrotliEncoderOperation, BrotliEncoderStateStruct};
+use flate2::{FlushCompress, Status};
 use portcullis_model::ContentCoding;
+use zstd::zstd_safe::zstd_sys::ZSTD_EndDirective;
+use zstd::zstd_safe::{CCtx, CParameter, ErrorCode, InBuffer, OutBuffer};
 
+use crate::limits::MAX_IDLE_ENCODERS;
+
+/// On HTML, the output is within 0.5 % of level 6, for 5 to 10 % less time.
+const GZIP_LEVEL: u32 = 5;
+/// 32 KiB, the most that the format allows.
+const GZIP_WINDOW_BITS: u8 = 15;
 // Envoy's defaults, which favour speed over size.
-const BROTLI_QUALITY: u32 = 3;
+const BROTLI_QUALITY: i32 = 3;
 const BROTLI_WINDOW_BITS: u32 = 18;
 const ZSTD_LEVEL: i32 = 3;
 /// 256 KiB, like Brotli's. The level's default of 2 MiB would be allocated for every open response.
 const ZSTD_WINDOW_BITS: u32 = 18;
-/// The size of Brotli's output buffer.
-const BUFFER_BYTES: usize = 4096;
+/// RFC 7932 §9.1: a window has at least 10 bits, and is 16 bytes smaller than they say.
+const BROTLI_MIN_WINDOW_BITS: u32 = 10;
+const BROTLI_WINDOW_GAP: u64 = 16;
+/// The least room for output that an encoder is called with, in bytes.
+const MIN_OUTPUT_BYTES: usize = 256;
+
+type BrotliState = BrotliEncoderStateStruct<StandardAlloc>;
+
+// Encoders whose stream has ended. Brotli's cannot be reset.
+thread_local! {
+    static IDLE_GZIP: RefCell<Vec<flate2::Compress>> = const { RefCell::new(Vec::new()) };
+    static IDLE_ZSTD: RefCell<Vec<CCtx<'static>>> = const { RefCell::new(Vec::new()) };
+}
 
 pub(super) enum Encoder {
-    Gzip(Box<flate2::write::GzEncoder<Vec<u8>>>),
-    Brotli(Box<brotli::CompressorWriter<Vec<u8>>>),
-    Zstd(Box<zstd::Encoder<'static, Vec<u8>>>),
+    Gzip(flate2::Compress),
+    Brotli(Box<BrotliState>),
+    Zstd(CCtx<'static>),
 }
 
 impl Encoder {
-    pub(super) fn new(coding: ContentCoding) -> io::Result<Encoder> {
-        let output = Vec::new();
+    /// `length` is that of the whole body, if it is known. A short body needs a smaller window and smaller tables.
+    pub(super) fn new(coding: ContentCoding, length: Option<u64>) -> io::Result<Encoder> {
         Ok(match coding {
-            ContentCoding::Gzip => {
-                Encoder::Gzip(Box::new(flate2::write::GzEncoder::new(output, flate2::Compression::default())))
-            }
-            ContentCoding::Brotli => Encoder::Brotli(Box::new(brotli::CompressorWriter::new(
-                output,
-                BUFFER_BYTES,
-                BROTLI_QUALITY,
-                BROTLI_WINDOW_BITS,
-            ))),
-            ContentCoding::Zstd => {
-                let mut encoder = zstd::Encoder::new(output, ZSTD_LEVEL)?;
-                encoder.window_log(ZSTD_WINDOW_BITS)?;
-                Encoder::Zstd(Box::new(encoder))
-            }
+            ContentCoding::Gzip => Encoder::Gzip(new_gzip()),
+            ContentCoding::Brotli => Encoder::Brotli(new_brotli(length)),
+            ContentCoding::Zstd => Encoder::Zstd(new_zstd(length)?),
         })
     }
 
     /// Compresses a chunk and flushes, so that a streamed response is not held back.
     pub(super) fn compress(&mut self, data: &[u8]) -> io::Result<Vec<u8>> {
-        self.writer().write_all(data)?;
-        self.writer().flush()?;
-        Ok(take(match self {
-            Encoder::Gzip(encoder) => encoder.get_mut(),
-            Encoder::Brotli(encoder) => encoder.get_mut(),
-            Encoder::Zstd(encoder) => encoder.get_mut(),
-        }))
+        self.encode(data, false)
     }
 
     /// Compresses the last chunk and ends the stream.
     pub(super) fn finish(mut self, data: &[u8]) -> io::Result<Vec<u8>> {
-        self.writer().write_all(data)?;
+        let output = self.encode(data, true)?;
         match self {
-            Encoder::Gzip(encoder) => encoder.finish(),
-            Encoder::Brotli(encoder) => Ok(encoder.into_inner()),
-            Encoder::Zstd(encoder) => encoder.finish(),
+            Encoder::Gzip(encoder) => IDLE_GZIP.with_borrow_mut(|idle| keep(idle, encoder)),
+            Encoder::Brotli(_) => {}
+            Encoder::Zstd(encoder) => IDLE_ZSTD.with_borrow_mut(|idle| keep(idle, encoder)),
+        }
+        Ok(output)
+    }
+
+    fn encode(&mut self, mut data: &[u8], is_last: bool) -> io::Result<Vec<u8>> {
+        // Text shrinks to less than half.
+        let mut output = Vec::with_capacity(data.len() / 2 + MIN_OUTPUT_BYTES);
+        loop {
+            let is_done = match self {
+                Encoder::Gzip(encoder) => step_gzip(encoder, &mut data, &mut output, is_last)?,
+                Encoder::Brotli(encoder) => step_brotli(encoder, &mut data, &mut output, is_last)?,
+                Encoder::Zstd(encoder) => step_zstd(encoder, &mut data, &mut output, is_last)?,
+            };
+            if is_done {
+                return Ok(output);
+            }
+            output.reserve(MIN_OUTPUT_BYTES);
+        }
+    }
+}
+
+fn keep<T>(idle: &mut Vec<T>, encoder: T) {
+    if idle.len() < MAX_IDLE_ENCODERS {
+        idle.push(encoder);
+    }
+}
+
+fn new_gzip() -> flate2::Compress {
+    let Some(mut encoder) = IDLE_GZIP.with_borrow_mut(Vec::pop) else {
+        return flate2::Compress::new_gzip(flate2::Compression::new(GZIP_LEVEL), GZIP_WINDOW_BITS);
+    };
+    encoder.reset();
+    encoder
+}
+
+fn new_brotli(length: Option<u64>) -> Box<BrotliState> {
+    let needed = length.and_then(|length| length.checked_add(BROTLI_WINDOW_GAP)?.checked_next_power_of_two());
+    let bits =
+        needed.map_or(BROTLI_WINDOW_BITS, u64::ilog2).clamp(BROTLI_MIN_WINDOW_BITS, BROTLI_WINDOW_BITS);
+    let mut encoder = Box::new(BrotliState::new(StandardAlloc::default()));
+    (encoder.params.quality, encoder.params.lgwin) = (BROTLI_QUALITY, bits.cast_signed());
+    encoder
+}
+
+fn new_zstd(length: Option<u64>) -> io::Result<CCtx<'static>> {
+    let idle = IDLE_ZSTD.with_borrow_mut(Vec::pop);
+    let mut encoder = idle.or_else(CCtx::try_create).ok_or(io::ErrorKind::OutOfMemory)?;
+    encoder.set_parameter(CParameter::CompressionLevel(ZSTD_LEVEL)).map_err(zstd_error)?;
+    encoder.set_parameter(CParameter::WindowLog(ZSTD_WINDOW_BITS)).map_err(zstd_error)?;
+    encoder.set_pledged_src_size(length).map_err(zstd_error)?;
+    Ok(encoder)
+}
+
+fn zstd_error(code: ErrorCode) -> io::Error {
+    io::Error::other(zstd::zstd_safe::get_error_name(code))
+}
+
+// Each step takes from `input` and fills the spare capacity of `output`. It returns whether all has been written.
+
+fn step_gzip(
+    encoder: &mut flate2::Compress,
+    input: &mut &[u8],
+    output: &mut Vec<u8>,
+    is_last: bool,
+) -> io::Result<bool> {
+    let before = encoder.total_in();
+    let flush = if is_last { FlushCompress::Finish } else { FlushCompress::Sync };
+    let status = encoder.compress_vec(input, output, flush)?;
+    *input = input.get((encoder.total_in() - before) as usize..).unwrap_or_default();
+    Ok(if is_last {
+        status == Status::StreamEnd
+    } else {
+        input.is_empty() && output.len() < output.capacity()
+    })
+}
+
+fn step_brotli(
+    encoder: &mut BrotliState,
+    input: &mut &[u8],
+    output: &mut Vec<u8>,
+    is_last: bool,
+) -> io::Result<bool> {
+    use BrotliEncoderOperation::{BROTLI_OPERATION_FINISH, BROTLI_OPERATION_FLUSH};
+    let (mut read, mut written, mut room) = (0, output.len(), output.capacity() - output.len());
+    output.resize(output.capacity(), 0);
+    let succeeded = encoder.compress_stream(
+        if is_last { BROTLI_OPERATION_FINISH } else { BROTLI_OPERATION_FLUSH },
+        &mut input.len(),
+        input,
+        &mut read,
+        &mut room,
+        output,
+        &mut written,
+        &mut None,
+        &mut |_, _, _, _| {},
+    );
+    output.truncate(written);
+    *input = input.get(read..).unwrap_or_default();
+    match succeeded {
+        // It stops early only when the output is full.
+        true => Ok(if is_last { encoder.is_finished() } else { room > 0 }),
+        false => Err(io::ErrorKind::InvalidData.into()),
+    }
+}
+
+fn step_zstd(
+    encoder: &mut CCtx<'static>,
+    input: &mut &[u8],
+    output: &mut Vec<u8>,
+    is_last: bool,
+) -> io::Result<bool> {
+    let directive = if is_last { ZSTD_EndDirective::ZSTD_e_end } else { ZSTD_EndDirective::ZSTD_e_flush };
+    // With room for the worst case, it compresses a last chunk in place of copying it to its own buffers.
+    output.reserve(zstd::zstd_safe::compress_bound(input.len()));
+    let (mut source, written) = (InBuffer::around(input), output.len());
+    let pending =
+        encoder.compress_stream2(&mut OutBuffer::around_pos(output, written), &mut source, directive);
+    *input = input.get(source.pos()..).unwrap_or_default();
+    Ok(pending.map_err(zstd_error)? == 0 && input.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+
+    use portcullis_model::ContentCoding::{Brotli, Gzip, Zstd};
+
+    use super::*;
+
+    fn decode(coding: ContentCoding, encoded: &[u8]) -> Vec<u8> {
+        let mut decoder: Box<dyn Read> = match coding {
+            Gzip => Box::new(flate2::read::MultiGzDecoder::new(encoded)),
+            Brotli => Box::new(brotli::Decompressor::new(encoded, 4096)),
+            Zstd => Box::new(zstd::Decoder::new(encoded).unwrap()),
+        };
+        let mut decoded = Vec::new();
+        decoder.read_to_end(&mut decoded).unwrap();
+        decoded
+    }
+
+    /// Bytes that do not shrink, and so outgrow the first output buffer.
+    fn noise(length: usize) -> Vec<u8> {
+        let next = |state: &u64| Some(state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1));
+        std::iter::successors(Some(length as u64), next)
+            .take(length)
+            .map(|state| (state >> 56) as u8)
+            .collect()
+    }
+
+    #[test]
+    fn a_reused_encoder_round_trips_any_chunks_whether_or_not_the_length_is_known() {
+        let cases: [&[usize]; 6] = [&[70_000], &[0], &[1], &[1_008], &[20_000, 0, 0, 1, 40_000, 0], &[1_009]];
+        for coding in [Gzip, Brotli, Zstd] {
+            for (lengths, is_known) in cases.iter().flat_map(|lengths| [(lengths, true), (lengths, false)]) {
+                let chunks: Vec<_> = lengths.iter().copied().map(noise).collect();
+                let (body, (last, others)) = (chunks.concat(), chunks.split_last().unwrap());
+                let mut encoder = Encoder::new(coding, is_known.then_some(body.len() as u64)).unwrap();
+                let mut encoded: Vec<u8> =
+                    others.iter().flat_map(|chunk| encoder.compress(chunk).unwrap()).collect();
+                encoded.extend(encoder.finish(last).unwrap());
+                assert!(decode(coding, &encoded) == body, "{coding:?} {lengths:?} {is_known}");
+            }
         }
     }
 
-    fn writer(&mut self) -> &mut dyn Write {
-        match self {
-            Encoder::Gzip(encoder) => encoder,
-            Encoder::Brotli(encoder) => encoder,
-            Encoder::Zstd(encoder) => encoder,
+    #[test]
+    fn a_response_does_not_depend_on_earlier_ones_and_few_encoders_are_kept() {
+        let body = b"the same secret, the same secret".repeat(20);
+        for coding in [Gzip, Zstd] {
+            let encode = || Encoder::new(coding, None).unwrap().finish(&body).unwrap();
+            let first = encode();
+            assert_eq!(encode(), first, "{coding:?} after a finished response");
+            Encoder::new(coding, None).unwrap().compress(&body).unwrap();
+            assert_eq!(encode(), first, "{coding:?} after an abandoned response");
+
+            let open = [(); MAX_IDLE_ENCODERS + 1].map(|()| Encoder::new(coding, None).unwrap());
+            assert_eq!(
+                open.map(|encoder| encoder.finish(&body).unwrap() == first),
+                [true; MAX_IDLE_ENCODERS + 1]
+            );
         }
+        let idle = [IDLE_GZIP.with_borrow(Vec::len), IDLE_ZSTD.with_borrow(Vec::len)];
+        assert_eq!(idle, [MAX_IDLE_ENCODERS; 2]);
     }
 }

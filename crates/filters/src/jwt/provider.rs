@@ -1,11 +1,14 @@
 //! Finds a provider's tokens in a request, and checks them.
 
 use std::borrow::Cow;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use portcullis_http1::RequestHead;
 use portcullis_model::{HeaderName, JwksSource, JwtProvider, TokenLocation};
 
+use super::accepted::AcceptedToken;
+use super::cache::{self, CacheScope};
 use super::error::TokenError;
 use super::remote::{RemoteKeys, SharedFetch};
 use super::token::{Claims, Token};
@@ -13,19 +16,98 @@ use super::verifier::{SharedVerifier, Verifier};
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::request_values::{cookie, query_parameter};
+use crate::state::{SharedState, StateKey};
+
+/// A provider, ready for use. Its methods take the configuration that it was compiled from.
+#[derive(Debug)]
+pub(super) struct CompiledProvider {
+    settings_id: Arc<SharedState<ClaimSettings>>,
+    keys: ProviderKeys,
+}
+
+/// The settings that decide whether claims are accepted, and what is passed on of them. Providers that agree in these
+/// and in their keys share cached tokens, across rules and reloads.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct ClaimSettings {
+    name: Arc<str>,
+    issuer: Option<Arc<str>>,
+    audiences: Vec<Arc<str>>,
+    header_claims: Vec<Arc<str>>,
+}
+
+impl StateKey for ClaimSettings {
+    /// Their [`unique_id`](cache::unique_id).
+    type State = u64;
+}
 
 /// A provider's keys. All rules that use the same keys share them.
 #[derive(Debug)]
-pub(super) enum ProviderKeys {
+enum ProviderKeys {
     Local(SharedVerifier),
     Remote(SharedFetch),
 }
 
+impl CompiledProvider {
+    pub(super) fn new(config: &JwtProvider, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        // Without `..`, so that a new field has to be considered for the cache.
+        let JwtProvider { name, issuer, audiences, claim_headers, jwks, locations: _, recompute_route: _ } =
+            config;
+        let settings = ClaimSettings {
+            name: Arc::clone(name),
+            issuer: issuer.clone(),
+            audiences: audiences.clone(),
+            header_claims: claim_headers.iter().map(|copied| Arc::clone(&copied.claim)).collect(),
+        };
+        Ok(CompiledProvider {
+            settings_id: context.scope.registry.get_or_insert(settings, cache::unique_id),
+            keys: ProviderKeys::compile(jwks, context)?,
+        })
+    }
+
+    pub(super) fn remote_keys(&self) -> Option<&RemoteKeys> {
+        match &self.keys {
+            ProviderKeys::Local(_) => None,
+            ProviderKeys::Remote(fetch) => Some(fetch.keys()),
+        }
+    }
+
+    /// The request's first token. All its tokens must be valid, because the backend may read any of them.
+    pub(super) fn authenticate(
+        &self,
+        config: &JwtProvider,
+        request: &RequestHead,
+        now: u64,
+    ) -> Result<Rc<AcceptedToken>, TokenError> {
+        let mut first = None;
+        for location in &config.locations {
+            if let Some(text) = extract(location, request)? {
+                first.get_or_insert(self.accept(config, &text, now)?);
+            }
+        }
+        first.ok_or(TokenError::Missing)
+    }
+
+    fn accept(&self, config: &JwtProvider, text: &[u8], now: u64) -> Result<Rc<AcceptedToken>, TokenError> {
+        let settings = **self.settings_id;
+        let current = CacheScope { settings, keys: self.keys.id() };
+        if let Some(token) = cache::find(text, |scope| scope == current) {
+            return token.validity.check(now).map(|()| token);
+        }
+        // So that the token of a later provider is not parsed by each one before it.
+        if let Some(token) = cache::find(text, |_| true) {
+            check_issuer(config, token.issuer())?;
+        }
+        let token = Token::parse(text)?;
+        check_claims(config, &token.claims, now)?;
+        let keys = self.keys.verify(&token)?;
+        let token = Rc::new(AcceptedToken::new(&config.name, &config.claim_headers, token.claims));
+        cache::insert(text, CacheScope { settings, keys }, Rc::clone(&token), now);
+        Ok(token)
+    }
+}
+
 impl ProviderKeys {
-    pub(super) fn compile(
-        source: &JwksSource,
-        context: &mut CompileContext<'_>,
-    ) -> Result<Self, CompileError> {
+    fn compile(source: &JwksSource, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
         Ok(match source {
             JwksSource::Local(keys) => ProviderKeys::Local(Verifier::shared(keys, context.scope.registry)),
             JwksSource::Remote(remote) => {
@@ -37,39 +119,24 @@ impl ProviderKeys {
         })
     }
 
-    pub(super) fn remote(&self) -> Option<&RemoteKeys> {
+    /// The id of the current key set, or 0 if there is none.
+    fn id(&self) -> u64 {
         match self {
-            ProviderKeys::Local(_) => None,
-            ProviderKeys::Remote(fetch) => Some(fetch.keys()),
+            ProviderKeys::Local(verifier) => verifier.id,
+            ProviderKeys::Remote(fetch) => fetch.keys().verifier_id(),
         }
     }
 
-    fn verify(&self, token: &Token<'_>) -> Result<(), TokenError> {
+    /// Returns the id of the key set that verified the token. A fetch may have replaced it meanwhile.
+    fn verify(&self, token: &Token<'_>) -> Result<u64, TokenError> {
+        let verify = |verifier: &Verifier| verifier.verify(token).map(|()| verifier.id);
         match self {
-            ProviderKeys::Local(verifier) => verifier.verify(token),
+            ProviderKeys::Local(verifier) => verify(verifier),
             ProviderKeys::Remote(fetch) => {
-                fetch.keys().verifier().ok_or(TokenError::KeysUnavailable)?.verify(token)
+                verify(&*fetch.keys().verifier().ok_or(TokenError::KeysUnavailable)?)
             }
         }
     }
-}
-
-/// The claims of the request's first token. All its tokens must be valid, because the backend may read any of them.
-pub(super) fn authenticate(
-    provider: &JwtProvider,
-    keys: &ProviderKeys,
-    request: &RequestHead,
-    now: u64,
-) -> Result<Claims, TokenError> {
-    let mut first = None;
-    for location in &provider.locations {
-        let Some(text) = extract(location, request)? else { continue };
-        let token = Token::parse(&text)?;
-        check_claims(provider, &token.claims, now)?;
-        keys.verify(&token)?;
-        first.get_or_insert(token.claims);
-    }
-    first.ok_or(TokenError::Missing)
 }
 
 fn extract<'r>(
@@ -89,9 +156,12 @@ fn header_token<'r>(
     name: &HeaderName,
     prefix: &str,
 ) -> Result<Option<&'r [u8]>, TokenError> {
-    let values = || request.fields.get_all(name.as_str().as_bytes());
-    match values().find_map(|value| after(value, prefix.as_bytes())) {
-        Some(_) if values().count() > 1 => Err(TokenError::NotThreeParts),
+    let (mut token, mut lines) = (None, 0);
+    for value in request.fields.get_all(name.as_str().as_bytes()) {
+        (token, lines) = (token.or_else(|| after(value, prefix.as_bytes())), lines + 1);
+    }
+    match token {
+        Some(_) if lines > 1 => Err(TokenError::NotThreeParts),
         token => Ok(token.map(<[u8]>::trim_ascii)),
     }
 }
@@ -101,11 +171,14 @@ fn after<'v>(value: &'v [u8], prefix: &[u8]) -> Option<&'v [u8]> {
     (0..=value.len()).find_map(|start| value.get(start..)?.strip_prefix(prefix))
 }
 
+fn check_issuer(provider: &JwtProvider, issuer: Option<&str>) -> Result<(), TokenError> {
+    let is_known = provider.issuer.is_none() || provider.issuer.as_deref() == issuer;
+    is_known.then_some(()).ok_or(TokenError::UnknownIssuer)
+}
+
 fn check_claims(provider: &JwtProvider, claims: &Claims, now: u64) -> Result<(), TokenError> {
-    if provider.issuer.as_deref().is_some_and(|issuer| claims.issuer() != Some(issuer)) {
-        return Err(TokenError::UnknownIssuer);
-    }
-    claims.check_time(now)?;
+    check_issuer(provider, claims.issuer())?;
+    claims.validity().check(now)?;
     let is_allowed =
         |audience: &str| provider.audiences.iter().any(|allowed| normalized(allowed) == normalized(audience));
     if !provider.audiences.is_empty() && !claims.audiences().any(is_allowed) {
@@ -119,3 +192,6 @@ fn normalized(audience: &str) -> &str {
     let bare = audience.strip_prefix("https://").or(audience.strip_prefix("http://")).unwrap_or(audience);
     bare.strip_suffix('/').unwrap_or(bare)
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,13 +1,14 @@
 //! Key sets that are fetched in the background. The last good one stays in use until another replaces it.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use portcullis_http1::{HeadError, HeadLimits, PseudoFields, RequestHead, Version};
 use portcullis_model::{ClusterKey, KeySet, RemoteJwks};
 use tokio::sync::{Notify, watch};
 
-use super::verifier::{SharedCache, TokenCache, Verifier};
+use super::verifier::{SharedCache, SignatureCache, Verifier};
 use crate::background::{BackgroundFetch, FetchSettings};
 use crate::chain::CompileError;
 use crate::limits::MAX_JWKS_BYTES;
@@ -44,6 +45,8 @@ impl StateKey for JwksAddress {
 /// The keys that were last fetched from an address.
 pub(super) struct RemoteKeys {
     state: watch::Sender<KeysState>,
+    /// The id of the verifier in `state`, or 0. Requests with a cached token read only this, and take no lock.
+    verifier_id: AtomicU64,
     wanted: Notify,
     cache: SharedCache,
 }
@@ -72,9 +75,10 @@ pub(super) fn shared_fetch(
         interval: remote.cache_duration,
         failure_interval: remote.failed_refetch_duration,
     };
-    let cache = TokenCache::shared(registry);
+    let cache = SignatureCache::shared(registry);
     let keys = registry.get_or_insert(JwksAddress { cluster, authority, target }, || RemoteKeys {
         state: watch::Sender::new(KeysState { verifier: None, is_awaited: true, requested_at: None }),
+        verifier_id: AtomicU64::new(0),
         wanted: Notify::new(),
         cache,
     });
@@ -104,6 +108,11 @@ impl RemoteKeys {
     /// `None` until a fetch has succeeded.
     pub(super) fn verifier(&self) -> Option<Arc<Verifier>> {
         self.state.borrow().verifier.clone()
+    }
+
+    /// The id of the current [`verifier`](Self::verifier), or 0.
+    pub(super) fn verifier_id(&self) -> u64 {
+        self.verifier_id.load(Ordering::Acquire)
     }
 
     /// Asks for a fetch because a token's key is unknown, and returns whether there is one to wait for. Anyone can send
@@ -137,8 +146,15 @@ impl BackgroundFetch for SharedState<FetchKey> {
 
     fn on_success(&self, body: &[u8]) -> Result<(), String> {
         let keys = KeySet::parse(body).map_err(|error| error.to_string())?;
-        let verifier = Arc::new(Verifier::new(keys, Arc::clone(&self.keys.cache)));
-        self.keys.state.send_modify(|state| (state.verifier, state.is_awaited) = (Some(verifier), false));
+        self.keys.state.send_modify(|state| {
+            state.is_awaited = false;
+            // Cached tokens outlast a fetch that changes nothing.
+            if state.verifier.as_ref().is_none_or(|current| current.keys != keys) {
+                let verifier = Verifier::new(keys, Arc::clone(&self.keys.cache));
+                self.keys.verifier_id.store(verifier.id, Ordering::Release);
+                state.verifier = Some(Arc::new(verifier));
+            }
+        });
         Ok(())
     }
 

@@ -25,6 +25,13 @@ pub(super) struct Token<'t> {
 /// A payload whose registered claims have the right types.
 pub(super) struct Claims(Map<String, Value>);
 
+/// A token's `nbf` and `exp`, in seconds since the epoch.
+#[derive(Clone, Copy)]
+pub(super) struct Validity {
+    not_before: Option<f64>,
+    expires: Option<f64>,
+}
+
 impl<'t> Token<'t> {
     pub(super) fn parse(text: &'t [u8]) -> Result<Token<'t>, TokenError> {
         let text = str::from_utf8(text).map_err(|_| TokenError::NotThreeParts)?;
@@ -78,16 +85,9 @@ impl Claims {
         audiences.iter().filter_map(Value::as_str)
     }
 
-    /// Checks `nbf` and `exp`, which are both optional. `now` is in seconds since the epoch.
-    pub(super) fn check_time(&self, now: u64) -> Result<(), TokenError> {
-        let seconds_until = |claim: &str| Some(self.0.get(claim)?.as_f64()? - now as f64);
-        if seconds_until("nbf").is_some_and(|seconds| seconds > CLOCK_SKEW_SECONDS) {
-            return Err(TokenError::NotYetValid);
-        }
-        if seconds_until("exp").is_some_and(|seconds| seconds < -CLOCK_SKEW_SECONDS) {
-            return Err(TokenError::Expired);
-        }
-        Ok(())
+    pub(super) fn validity(&self) -> Validity {
+        let time = |claim: &str| self.0.get(claim)?.as_f64();
+        Validity { not_before: time("nbf"), expires: time("exp") }
     }
 
     /// The claim at a dotted path, as Envoy writes it in a header. `None` if it is absent, null or empty.
@@ -115,6 +115,19 @@ impl Claims {
             }
         }
         self.0.into()
+    }
+}
+
+impl Validity {
+    /// `now` is in seconds since the epoch.
+    pub(super) fn check(self, now: u64) -> Result<(), TokenError> {
+        if self.not_before.is_some_and(|time| time - now as f64 > CLOCK_SKEW_SECONDS) {
+            return Err(TokenError::NotYetValid);
+        }
+        if self.expires.is_some_and(|time| time - (now as f64) < -CLOCK_SKEW_SECONDS) {
+            return Err(TokenError::Expired);
+        }
+        Ok(())
     }
 }
 
@@ -162,7 +175,7 @@ mod tests {
     fn clocks_may_differ_by_sixty_seconds() {
         let claims = claims(&json!({"nbf": 1000, "exp": 2000}));
         let expected = [Err(TokenError::NotYetValid), Ok(()), Ok(()), Err(TokenError::Expired)];
-        assert_eq!([939, 940, 2060, 2061].map(|now| claims.check_time(now)), expected);
+        assert_eq!([939, 940, 2060, 2061].map(|now| claims.validity().check(now)), expected);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Verifies signatures with a key set, and remembers the tokens that passed.
+//! Verifies signatures with a key set, and remembers for all workers those that passed.
 
 use std::sync::{Arc, Mutex};
 
@@ -9,16 +9,19 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, DecodingKey};
 use portcullis_model::{KeyMaterial, KeySet, SignatureAlgorithm};
 
+use super::cache::unique_id;
 use super::error::TokenError;
 use super::token::Token;
-use crate::limits::JWT_CACHE_ENTRIES;
+use crate::limits::SIGNATURE_CACHE_ENTRIES;
 use crate::state::{SharedState, StateKey, StateRegistry, lock};
 
 type Digest = [u8; digest::SHA256_OUTPUT_LEN];
 
 /// A key set, ready for use.
 pub(super) struct Verifier {
-    keys: KeySet,
+    /// Its [`unique_id`].
+    pub(super) id: u64,
+    pub(super) keys: KeySet,
     /// Part of every cache entry, so that a token is verified again when the key set changes.
     keys_digest: digest::Digest,
     cache: SharedCache,
@@ -36,11 +39,12 @@ impl StateKey for VerifierKey {
 
 impl Verifier {
     pub(super) fn new(keys: KeySet, cache: SharedCache) -> Verifier {
-        Verifier { keys_digest: digest::digest(&digest::SHA256, keys.expose().as_bytes()), keys, cache }
+        let keys_digest = digest::digest(&digest::SHA256, keys.expose().as_bytes());
+        Verifier { id: unique_id(), keys, keys_digest, cache }
     }
 
     pub(super) fn shared(keys: &KeySet, registry: &StateRegistry) -> SharedVerifier {
-        let cache = TokenCache::shared(registry);
+        let cache = SignatureCache::shared(registry);
         registry.get_or_insert(VerifierKey(keys.clone()), || Verifier::new(keys.clone(), cache))
     }
 
@@ -106,23 +110,23 @@ fn is_signed_by(token: &Token<'_>, key: &KeyMaterial) -> Option<bool> {
 }
 
 /// The digests of tokens with a valid signature. It holds no tokens or claims, and needs no expiry, because claims
-/// are checked on every request. A digest has one possible slot, and evicts what was there.
-pub(super) struct TokenCache(Box<[Mutex<Digest>]>);
+/// are checked first. A digest has one possible slot, and evicts what was there.
+pub(super) struct SignatureCache(Box<[Mutex<Digest>]>);
 
-/// The key of the proxy's only [`TokenCache`].
+/// The key of the proxy's only [`SignatureCache`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct TokenCacheKey;
+pub(super) struct SignatureCacheKey;
 
-pub(super) type SharedCache = Arc<SharedState<TokenCacheKey>>;
+pub(super) type SharedCache = Arc<SharedState<SignatureCacheKey>>;
 
-impl StateKey for TokenCacheKey {
-    type State = TokenCache;
+impl StateKey for SignatureCacheKey {
+    type State = SignatureCache;
 }
 
-impl TokenCache {
+impl SignatureCache {
     pub(super) fn shared(registry: &StateRegistry) -> SharedCache {
-        let empty = || TokenCache((0..JWT_CACHE_ENTRIES).map(|_| Mutex::default()).collect());
-        registry.get_or_insert(TokenCacheKey, empty)
+        let empty = || SignatureCache((0..SIGNATURE_CACHE_ENTRIES).map(|_| Mutex::default()).collect());
+        registry.get_or_insert(SignatureCacheKey, empty)
     }
 
     fn contains(&self, entry: &Digest) -> bool {
@@ -137,7 +141,7 @@ impl TokenCache {
     }
 
     fn slot(&self, entry: &Digest) -> Option<&Mutex<Digest>> {
-        self.0.get(usize::from_le_bytes(*entry.first_chunk()?) % JWT_CACHE_ENTRIES)
+        self.0.get(usize::from_le_bytes(*entry.first_chunk()?) % SIGNATURE_CACHE_ENTRIES)
     }
 }
 

@@ -1,25 +1,30 @@
 //! Token buckets with continuous refill.
 //!
-//! A bucket is one number, the time at which it will be full again (the generic cell rate algorithm). Times are counted
-//! in ticks of `1 / requests` nanoseconds, so that a token takes a whole number of ticks and nothing is lost to
-//! rounding.
+//! A bucket is one number, the time at which it will be full again (the generic cell rate algorithm). The time that a
+//! token takes to refill is rounded up to whole nanoseconds, which lowers a rate of 100,000 a second by at most 0.01 %.
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::Mutex;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use super::Quota;
 use crate::limits::MAX_DISTINCT_BUCKETS;
 use crate::state::lock;
 
-type Ticks = u128;
+/// Enough for 584 years.
+type Nanos = u64;
 
 /// The buckets of one rule: one for each combination of `Distinct` values, or a single one.
 pub(crate) struct TokenBuckets {
     requests: u32,
-    unit: Duration,
+    /// The time that one token takes to refill. Without any tokens, it is the unit.
+    token: Nanos,
     epoch: Instant,
+    /// When the single bucket will be full.
+    full_at: AtomicU64,
     /// Values are kept only as keyed hashes, so that their length costs no memory and collisions cannot be chosen.
     hasher: RandomState,
     used: Mutex<UsedBuckets>,
@@ -28,50 +33,73 @@ pub(crate) struct TokenBuckets {
 /// The buckets that tokens were taken from, by the hash of their values. A bucket that is not listed is full.
 #[derive(Default)]
 struct UsedBuckets {
-    full_at: HashMap<u64, Ticks>,
+    full_at: HashMap<u64, Nanos>,
     /// The same entries, the fullest first.
-    by_fullness: BTreeSet<(Ticks, u64)>,
+    by_fullness: BTreeSet<(Nanos, u64)>,
 }
 
 impl TokenBuckets {
     pub(super) fn new(requests: u32, unit: Duration, now: Instant) -> TokenBuckets {
-        TokenBuckets { requests, unit, epoch: now, hasher: RandomState::new(), used: Mutex::default() }
+        TokenBuckets {
+            requests,
+            token: nanos(unit).div_ceil(requests.max(1).into()).max(1),
+            epoch: now,
+            full_at: AtomicU64::new(0),
+            hasher: RandomState::new(),
+            used: Mutex::default(),
+        }
+    }
+
+    /// Takes a token from the single bucket, if it has one.
+    pub(super) fn take(&self, now: Instant) -> Quota {
+        let now = nanos(now.saturating_duration_since(self.epoch));
+        let (Ok(full_at) | Err(full_at)) =
+            self.full_at.fetch_update(Relaxed, Relaxed, |full_at| self.after_taking(full_at, now));
+        self.quota(full_at, now)
     }
 
     /// Takes a token from the bucket of these values, if it has one.
-    pub(super) fn take(&self, values: &impl Hash, now: Instant) -> Quota {
-        // A token takes `unit / requests` to refill, which in ticks is the unit's nanoseconds.
-        let (requests, token) = (Ticks::from(self.requests), self.unit.as_nanos());
-        if requests == 0 {
-            return Quota { limit: 0, remaining: 0, reset: self.unit.as_secs(), is_exceeded: true };
-        }
-        let (key, capacity) = (self.hasher.hash_one(values), requests * token);
-        let now = now.saturating_duration_since(self.epoch).as_nanos() * requests;
-
+    pub(super) fn take_distinct(&self, values: &impl Hash, now: Instant) -> Quota {
+        let (key, now) = (self.hasher.hash_one(values), nanos(now.saturating_duration_since(self.epoch)));
         let mut used = lock(&self.used);
-        // `missing` and `level` are amounts of tokens, measured in the ticks that they take to refill.
-        let missing = used.full_at.get(&key).map_or(0, |full_at| full_at.saturating_sub(now));
-        let mut level = capacity.saturating_sub(missing);
-        let is_exceeded = level < token;
-        if !is_exceeded {
-            level -= token;
-            used.update(key, now + missing + token, now);
+        let full_at = used.full_at.get(&key).copied().unwrap_or(0);
+        if let Some(later) = self.after_taking(full_at, now) {
+            used.update(key, later, now);
         }
         drop(used);
+        self.quota(full_at, now)
+    }
 
-        // Rounded down, as Envoy Gateway's tests expect. Envoy 1.40 rounds up.
-        let reset = token.saturating_sub(level) / (requests * Duration::from_secs(1).as_nanos());
+    /// The tokens in a bucket, measured in the time that they take to refill.
+    fn level(&self, full_at: Nanos, now: Nanos) -> Nanos {
+        (Nanos::from(self.requests) * self.token).saturating_sub(full_at.saturating_sub(now))
+    }
+
+    /// When a bucket will be full once a token is taken from it. `None` if it has none.
+    fn after_taking(&self, full_at: Nanos, now: Nanos) -> Option<Nanos> {
+        (self.level(full_at, now) >= self.token).then(|| full_at.max(now) + self.token)
+    }
+
+    /// The outcome for a request that found a bucket in this state.
+    fn quota(&self, full_at: Nanos, now: Nanos) -> Quota {
+        let after = self.after_taking(full_at, now);
+        let level = self.level(after.unwrap_or(full_at), now);
         Quota {
             limit: self.requests,
-            remaining: u32::try_from(level / token).unwrap_or(u32::MAX),
-            reset: u64::try_from(reset).unwrap_or(u64::MAX),
-            is_exceeded,
+            remaining: u32::try_from(level / self.token).unwrap_or(u32::MAX),
+            // Rounded down, as Envoy Gateway's tests expect. Envoy 1.40 rounds up.
+            reset: Duration::from_nanos(self.token.saturating_sub(level)).as_secs(),
+            is_exceeded: after.is_none(),
         }
     }
 }
 
+fn nanos(duration: Duration) -> Nanos {
+    Nanos::try_from(duration.as_nanos()).unwrap_or(Nanos::MAX)
+}
+
 impl UsedBuckets {
-    fn update(&mut self, key: u64, full_at: Ticks, now: Ticks) {
+    fn update(&mut self, key: u64, full_at: Nanos, now: Nanos) {
         if let Some(previous) = self.full_at.insert(key, full_at) {
             self.by_fullness.remove(&(previous, key));
         } else {
@@ -82,7 +110,7 @@ impl UsedBuckets {
 
     /// Drops the fullest buckets, if they are full or there are too many. A flood of new values thus cannot reset the
     /// bucket of a client that is being limited. Two at a time let the table shrink without holding the lock for long.
-    fn evict(&mut self, now: Ticks) {
+    fn evict(&mut self, now: Nanos) {
         for _ in 0..2 {
             let Some(&(full_at, key)) = self.by_fullness.first() else { return };
             if full_at > now && self.full_at.len() <= MAX_DISTINCT_BUCKETS {
@@ -115,33 +143,47 @@ mod tests {
             (70_000, 1, 0, false),
             (9_000_000, 2, 0, false),
         ] {
-            let quota = buckets.take(&(), start + Duration::from_millis(millis));
-            assert_eq!(quota, Quota { limit: 3, remaining, reset, is_exceeded }, "after {millis} ms");
+            let now = start + Duration::from_millis(millis);
+            let quotas = [buckets.take(now), buckets.take_distinct(&"value", now)];
+            assert_eq!(quotas, [Quota { limit: 3, remaining, reset, is_exceeded }; 2], "after {millis} ms");
         }
     }
 
     #[test]
     fn the_smallest_and_the_largest_limit_work() {
         let (now, year) = (Instant::now(), Duration::from_secs(365 * 86_400));
-        let none = TokenBuckets::new(0, MINUTE, now).take(&(), now);
+        let none = TokenBuckets::new(0, MINUTE, now).take(now);
         assert_eq!(none, Quota { limit: 0, remaining: 0, reset: 60, is_exceeded: true });
-        let most = TokenBuckets::new(u32::MAX, year, now).take(&(), now + year * 10);
+        let most = TokenBuckets::new(u32::MAX, year, now).take(now + year * 10);
         assert_eq!(most, Quota { limit: u32::MAX, remaining: u32::MAX - 1, reset: 0, is_exceeded: false });
+    }
+
+    #[test]
+    fn threads_that_share_a_bucket_take_each_token_once() {
+        let now = Instant::now();
+        let buckets = TokenBuckets::new(70_001, MINUTE, now);
+        let take = || (0..50_000).filter(|_| !buckets.take(now).is_exceeded).count();
+        let taken =
+            std::thread::scope(|scope| [(); 2].map(|()| scope.spawn(take)).map(|it| it.join().unwrap()));
+        assert_eq!(taken[0] + taken[1], 70_001);
     }
 
     #[test]
     fn a_flood_of_values_is_bounded_and_does_not_reset_an_empty_bucket() {
         let now = Instant::now();
         let buckets = TokenBuckets::new(2, MINUTE, now);
-        assert_eq!([(); 3].map(|()| buckets.take(&"limited", now).is_exceeded), [false, false, true]);
+        assert_eq!(
+            [(); 3].map(|()| buckets.take_distinct(&"limited", now).is_exceeded),
+            [false, false, true]
+        );
         for value in 0..MAX_DISTINCT_BUCKETS * 2 {
-            assert_eq!(buckets.take(&value, now).remaining, 1);
+            assert_eq!(buckets.take_distinct(&value, now).remaining, 1);
         }
         let sizes = |used: &UsedBuckets| (used.full_at.len(), used.by_fullness.len());
         assert_eq!(sizes(&lock(&buckets.used)), (MAX_DISTINCT_BUCKETS, MAX_DISTINCT_BUCKETS));
-        assert!(buckets.take(&"limited", now).is_exceeded);
+        assert!(buckets.take_distinct(&"limited", now).is_exceeded);
 
-        buckets.take(&"later", now + MINUTE);
+        buckets.take_distinct(&"later", now + MINUTE);
         assert_eq!(sizes(&lock(&buckets.used)), (MAX_DISTINCT_BUCKETS - 1, MAX_DISTINCT_BUCKETS - 1));
     }
 }

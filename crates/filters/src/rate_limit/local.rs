@@ -141,7 +141,10 @@ impl CompiledLimit {
     }
 
     fn count(&self, values: &DistinctValues<'_>, now: Instant) -> Decision {
-        let quota = self.buckets.take(values, now);
+        let quota = match values.is_empty() {
+            true => self.buckets.take(now),
+            false => self.buckets.take_distinct(values, now),
+        };
         Decision {
             is_rejected: quota.is_exceeded && !self.shadow_mode,
             is_shadow_denied: quota.is_exceeded && self.shadow_mode,

@@ -19,9 +19,12 @@ pub(super) fn select<'r>(
     client: IpAddr,
 ) -> Option<DistinctValues<'r>> {
     let text = |bytes| str::from_utf8(bytes).unwrap_or_default();
-    let (method, client) = (text(request.method_name()), client.to_canonical());
+    let client = client.to_canonical();
     let is_selected = (selector.methods.is_empty()
-        || selector.methods.iter().any(|expected| holds(expected, |name| **name == *method)))
+        || selector
+            .methods
+            .iter()
+            .any(|expected| holds(expected, |name| name.as_bytes() == request.method_name())))
         && selector.path.iter().all(|expected| holds(expected, |path| path.matches(text(request.path()))))
         && selector.source.is_none_or(|source| source.network.contains(&client) != source.invert);
     if !is_selected {

@@ -386,8 +386,12 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             return Ok(Some(WaitingFor::Response));
         }
         let capacity = READ_BUFFER_BYTES.min(active.response_chunk_limit());
-        let received = self.endpoint.poll_body(cx, self.scratch, capacity, active)?;
-        Ok(received.is_pending().then_some(WaitingFor::Response))
+        while self.endpoint.poll_body(cx, self.scratch, capacity, active)?.is_ready() {
+            if !active.batches_response_body() {
+                return Ok(None);
+            }
+        }
+        Ok(active.wants_response_body().then_some(WaitingFor::Response))
     }
 
     /// The listener's deadline for the rest of the request, while the response has not started.

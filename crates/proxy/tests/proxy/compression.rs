@@ -293,6 +293,18 @@ fn each_chunk_can_be_decoded_before_the_next_is_sent() {
 }
 
 #[test]
+fn chunks_that_arrive_together_are_compressed_as_one() {
+    let chunks = "5\r\nfirst\r\n".repeat(100);
+    let (_backend, setup) =
+        serving(format!("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n{chunks}0\r\n\r\n"));
+    let (_backend, whole) = serving(response(200, "", &"first".repeat(100)));
+    for coding in ["gzip", "br", "zstd"] {
+        let [joined, whole] = [&setup, &whole].map(|setup| setup.fetch(Protocol::Http1, "GET", coding));
+        assert_eq!((joined.text(), joined.body), ("first".repeat(100), whole.body), "{coding}");
+    }
+}
+
+#[test]
 fn an_event_stream_is_not_compressed_and_each_event_is_forwarded_at_once() {
     let backend = Backend::scripted(|connection| {
         connection.request();

@@ -1,0 +1,71 @@
+//! What requests need of a token that a provider has accepted.
+
+use std::rc::Rc;
+
+use portcullis_model::{ClaimHeader, HeaderValue, JWT_METADATA_NAMESPACE};
+use serde_json::Value;
+
+use super::error::TokenError;
+use super::token::{Claims, Validity};
+use crate::metadata::MetadataEntry;
+
+/// What a small allocation takes beyond its contents, on average, in bytes.
+const ALLOCATION_OVERHEAD: usize = 16;
+/// The size of a node of a JSON object, which is a B-tree, in bytes.
+const OBJECT_NODE_BYTES: usize = 640;
+/// The members of such a node: it has room for 11, and is split into halves.
+const OBJECT_NODE_MEMBERS: usize = 8;
+
+/// A token with a valid signature, issuer and audience.
+pub(super) struct AcceptedToken {
+    pub(super) validity: Validity,
+    /// The value for each of the provider's claim headers.
+    pub(super) headers: Result<Box<[Option<HeaderValue>]>, TokenError>,
+    /// Its claims, for dynamic metadata.
+    pub(super) claims: Rc<MetadataEntry>,
+}
+
+impl AcceptedToken {
+    pub(super) fn new(provider: &str, claim_headers: &[ClaimHeader], claims: Claims) -> AcceptedToken {
+        AcceptedToken {
+            validity: claims.validity(),
+            headers: claim_headers.iter().map(|copied| claims.header_value(&copied.claim)).collect(),
+            claims: Rc::new(MetadataEntry {
+                namespace: JWT_METADATA_NAMESPACE,
+                key: provider.into(),
+                value: claims.into_metadata(),
+            }),
+        }
+    }
+
+    pub(super) fn issuer(&self) -> Option<&str> {
+        self.claims.value.get("iss")?.as_str()
+    }
+
+    /// The memory that it takes. Parsed claims can be a hundred times as large as their text.
+    pub(super) fn estimated_bytes(&self) -> usize {
+        let header = |value: &Option<HeaderValue>| {
+            size_of_val(value)
+                + value.as_ref().map_or(0, |value| value.as_bytes().len() + ALLOCATION_OVERHEAD)
+        };
+        let headers: usize = self.headers.iter().flatten().map(header).sum();
+        let fixed = size_of::<AcceptedToken>() + size_of::<MetadataEntry>() + 3 * ALLOCATION_OVERHEAD;
+        fixed + headers + self.claims.key.len() + heap_bytes(&self.claims.value)
+    }
+}
+
+/// The parser limits the depth.
+fn heap_bytes(value: &Value) -> usize {
+    let text = |text: &String| text.capacity() + ALLOCATION_OVERHEAD;
+    match value {
+        Value::Null | Value::Bool(_) | Value::Number(_) => 0,
+        Value::String(string) => text(string),
+        Value::Array(items) => {
+            items.capacity() * size_of::<Value>() + items.iter().map(heap_bytes).sum::<usize>()
+        }
+        Value::Object(members) => {
+            let contents: usize = members.iter().map(|(name, value)| text(name) + heap_bytes(value)).sum();
+            members.len().div_ceil(OBJECT_NODE_MEMBERS) * OBJECT_NODE_BYTES + contents
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! The tokens that a worker has accepted, so that it neither parses nor verifies them again.
+//!
+//! An entry applies only to the same bytes under the same [`CacheScope`]. The caller checks the time on every use. Only
+//! verified tokens are inserted, so a client without credentials cannot evict any.
+
+use std::cell::RefCell;
+use std::hash::BuildHasher;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use aws_lc_rs::constant_time::verify_slices_are_equal;
+use foldhash::quality::RandomState;
+use hashbrown::HashTable;
+
+use super::accepted::AcceptedToken;
+use super::error::TokenError;
+use crate::limits::{MAX_CACHED_TOKEN_BYTES, TOKEN_CACHE_BYTES};
+
+/// The random buckets in which each insertion looks for expired tokens.
+const EXPIRY_SAMPLES: usize = 8;
+
+thread_local! {
+    static CACHE: RefCell<TokenCache> = RefCell::default();
+}
+
+/// Everything but the time that decides whether a token is accepted, and what is passed on of it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct CacheScope {
+    /// The [`unique_id`] of the provider's settings.
+    pub(super) settings: u64,
+    /// The [`unique_id`] of its key set.
+    pub(super) keys: u64,
+}
+
+/// A number that is not 0, and that this process never gets again.
+pub(super) fn unique_id() -> u64 {
+    static NEXT: AtomicU64 = AtomicU64::new(1);
+    NEXT.fetch_add(1, Ordering::Relaxed)
+}
+
+/// This token, if the worker has accepted it in a scope for which `applies` is true.
+pub(super) fn find(text: &[u8], applies: impl Fn(CacheScope) -> bool) -> Option<Rc<AcceptedToken>> {
+    CACHE.with_borrow(|cache| cache.find(text, applies))
+}
+
+/// Adds a token that is not cached in this scope. `now` is in seconds since the epoch.
+pub(super) fn insert(text: &[u8], scope: CacheScope, token: Rc<AcceptedToken>, now: u64) {
+    CACHE.with_borrow_mut(|cache| cache.insert(text, scope, token, now));
+}
+
+#[derive(Default)]
+struct TokenCache {
+    entries: HashTable<CacheEntry>,
+    hasher: RandomState,
+    /// The sum of the entries' `bytes`.
+    bytes: usize,
+    /// A counter whose hashes are the random buckets.
+    samples: u64,
+}
+
+struct CacheEntry {
+    text: Box<[u8]>,
+    scope: CacheScope,
+    token: Rc<AcceptedToken>,
+    /// An estimate of its memory.
+    bytes: usize,
+}
+
+impl TokenCache {
+    fn find(&self, text: &[u8], applies: impl Fn(CacheScope) -> bool) -> Option<Rc<AcceptedToken>> {
+        // In constant time, because the entry may be another client's credential.
+        let matches =
+            |entry: &CacheEntry| applies(entry.scope) && verify_slices_are_equal(&entry.text, text).is_ok();
+        self.entries.find(self.hasher.hash_one(text), matches).map(|entry| Rc::clone(&entry.token))
+    }
+
+    fn insert(&mut self, text: &[u8], scope: CacheScope, token: Rc<AcceptedToken>, now: u64) {
+        // About half of a table's buckets are empty.
+        let bytes = 2 * size_of::<CacheEntry>() + text.len() + token.estimated_bytes();
+        if bytes > MAX_CACHED_TOKEN_BYTES {
+            return;
+        }
+        for _ in 0..EXPIRY_SAMPLES {
+            self.evict_random_if(|token| token.validity.check(now) == Err(TokenError::Expired));
+        }
+        // Not the least recently used: that would miss every time if too many tokens came in turn.
+        while self.bytes + bytes > TOKEN_CACHE_BYTES {
+            self.evict_random_if(|_| true);
+        }
+        self.bytes += bytes;
+        let entry = CacheEntry { text: text.into(), scope, token, bytes };
+        let hash = |entry: &CacheEntry| self.hasher.hash_one(&*entry.text);
+        self.entries.insert_unique(hash(&entry), entry, hash);
+    }
+
+    /// Looks at one bucket, which may be empty.
+    fn evict_random_if(&mut self, condition: impl FnOnce(&AcceptedToken) -> bool) {
+        self.samples += 1;
+        let bucket = self.hasher.hash_one(self.samples) as usize % self.entries.num_buckets().max(1);
+        if let Ok(entry) = self.entries.get_bucket_entry(bucket)
+            && condition(&entry.get().token)
+        {
+            self.bytes -= entry.remove().0.bytes;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portcullis_testkit::jwt::base64url;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::jwt::token::Token;
+
+    const SCOPE: CacheScope = CacheScope { settings: 1, keys: 2 };
+
+    /// Inserts a token with typical claims and a signature as long as one of RS256.
+    fn insert(cache: &mut TokenCache, subject: &Value, expires: u64, now: u64) -> String {
+        let claims = json!({
+            "iss": "https://idp.example.com", "aud": "api", "sub": subject, "iat": 1, "exp": expires,
+            "scope": "read write",
+        });
+        let parts = [br#"{"alg":"RS256"}"#.to_vec(), claims.to_string().into_bytes(), vec![7; 256]];
+        let text = parts.map(base64url).join(".");
+        let token = AcceptedToken::new("idp", &[], Token::parse(text.as_bytes()).unwrap().claims);
+        cache.insert(text.as_bytes(), SCOPE, Rc::new(token), now);
+        text
+    }
+
+    fn fill(cache: &mut TokenCache, subjects: std::ops::Range<u32>, expires: u64, now: u64) {
+        for subject in subjects {
+            insert(cache, &json!(format!("user-{subject:05}")), expires, now);
+        }
+    }
+
+    #[test]
+    fn four_thousand_tokens_fit_and_more_stay_within_the_budget() {
+        let mut cache = TokenCache::default();
+        fill(&mut cache, 0..4_000, 2_000, 1_000);
+        assert_eq!(cache.entries.len(), 4_000);
+
+        let each = cache.bytes / 4_000;
+        fill(&mut cache, 4_000..10_000, 2_000, 1_000);
+        assert_eq!(cache.entries.len(), TOKEN_CACHE_BYTES / each);
+        assert_eq!(cache.bytes, cache.entries.len() * each);
+    }
+
+    #[test]
+    fn expired_tokens_make_way_before_the_budget_is_spent() {
+        let mut cache = TokenCache::default();
+        fill(&mut cache, 0..20, 2_000, 1_000);
+        fill(&mut cache, 20..3_000, 2_000, 3_000);
+        assert!(cache.entries.len() < 100, "{} are left", cache.entries.len());
+    }
+
+    #[test]
+    fn an_oversized_token_is_not_cached() {
+        let mut cache = TokenCache::default();
+        let small = insert(&mut cache, &json!("ann"), 2_000, 1_000);
+        let large = insert(&mut cache, &json!("a".repeat(MAX_CACHED_TOKEN_BYTES / 2)), 2_000, 1_000);
+        assert_eq!([small, large].map(|text| cache.find(text.as_bytes(), |_| true).is_some()), [true, false]);
+    }
+}
