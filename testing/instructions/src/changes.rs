@@ -6,6 +6,7 @@ use portcullis_model::Filter;
 use portcullis_store::Change;
 
 use crate::counter::{self, ensure};
+use crate::fleet::Fleet;
 use crate::objects::{self, Layout};
 use crate::product::{Product, listen};
 use crate::{Outcome, lookups};
@@ -33,14 +34,16 @@ pub(crate) fn measure_routes(layout: Layout, size: usize) -> Outcome {
         (edits(size, &route)?, removals_and_additions(size, &route)?, edits(services, &slice)?);
     let mut product = Product::start(all, None)?;
     let lookups = lookups::Lookups::new(product.model(), layout, size)?;
+    let mut fleet = Fleet::start(product.model())?;
     counter::begin()?;
     lookups.count(&format!("lookup, {layout_name}"))?;
     if size > 1 {
-        product.count(&format!("route edited, {layout_name}"), edited)?;
-        product.count(&format!("route removed or added, {layout_name}"), removed_and_added)?;
+        product.count(&format!("route edited, {layout_name}"), edited, Some(&mut fleet))?;
+        let name = format!("route removed or added, {layout_name}");
+        product.count(&name, removed_and_added, Some(&mut fleet))?;
     }
     if services > 1 {
-        product.count("endpoint of a Service replaced", endpoint_edits)?;
+        product.count("endpoint of a Service replaced", endpoint_edits, Some(&mut fleet))?;
     }
     exit_now()
 }
@@ -64,8 +67,9 @@ pub(crate) fn measure_policies(layout: Layout, size: usize) -> Outcome {
         filters.filter(|filter| matches!(filter, Filter::LocalRateLimit(_))).count() == size,
         "not all policies apply",
     )?;
+    let mut fleet = Fleet::start(product.model())?;
     counter::begin()?;
-    product.count(&format!("route's policy edited, {layout_name}"), edited)?;
+    product.count(&format!("route's policy edited, {layout_name}"), edited, Some(&mut fleet))?;
     exit_now()
 }
 
@@ -91,10 +95,13 @@ pub(crate) fn measure_listener_sets(size: usize) -> Outcome {
         listeners.filter_map(|listener| listener.protocol.tls()).count() == size,
         "not all sets are served",
     )?;
+    let mut fleet = Fleet::start(product.model())?;
     counter::begin()?;
-    product.count("ListenerSet edited", edited)?;
-    product.count("ListenerSet removed or added", removed_and_added)?;
-    product.count("ListenerSet's route edited", route_edits)?;
+    product.count("ListenerSet edited", edited, Some(&mut fleet))?;
+    // A port's resource names all its listeners, so publishing these changes grows with their number.
+    product.count("ListenerSet removed or added", removed_and_added, None)?;
+    fleet.publish(product.model())?;
+    product.count("ListenerSet's route edited", route_edits, Some(&mut fleet))?;
     exit_now()
 }
 

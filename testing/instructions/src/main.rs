@@ -1,12 +1,13 @@
 //! The workloads that `cargo xtask instructions` measures. It runs `instructions SCENARIO SIZE` under callgrind.
 //!
-//! Read in this order: `counter` (controls callgrind), `product` (store, resolver and proxy), `objects` (their
+//! Read in this order: `counter` (controls callgrind), `product` (store, resolver and proxy), `fleet`, `objects` (their
 //! input), and the scenarios: `codec`, `lookups`, `requests`, `changes`.
 #![forbid(unsafe_code)]
 
 mod changes;
 mod codec;
 mod counter;
+mod fleet;
 mod lookups;
 mod objects;
 mod product;
@@ -28,6 +29,8 @@ fn main() -> Outcome {
     match scenario.as_str() {
         "codec" => codec::run(),
         "requests" => requests::run(),
+        "requests-logged" => requests::run_logged(),
+        "requests-compressed" => requests::run_compressed(),
         "paths" => changes::measure_routes(Layout::Paths, size),
         "hosts" => changes::measure_routes(Layout::Hosts, size),
         "policies-paths" => changes::measure_policies(Layout::Paths, size),

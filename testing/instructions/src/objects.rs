@@ -32,7 +32,7 @@ pub(crate) fn name(number: usize) -> String {
     format!("app-{number:05}")
 }
 
-fn admitted(object: Value) -> Outcome<Object> {
+pub(crate) fn admitted(object: Value) -> Outcome<Object> {
     let admission = admit(object);
     admission.object.ok_or_else(|| format!("{:?}", admission.diagnostics).into())
 }

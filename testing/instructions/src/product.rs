@@ -1,8 +1,9 @@
 //! The system whose instructions callgrind counts: a store, a resolver and a single-worker proxy in one process,
 //! with a client connection to the proxy.
 //!
-//! A configuration change is counted in two stages: "resolve" (from the changed object to a new model) and "swap"
-//! (from that model to the worker's new tables). `toggled` counts its closure, and `report` ends a measurement.
+//! A configuration change is counted in three stages: "resolve" (from the changed object to a new model), "publish"
+//! (from that model to the responses for a remote proxy) and "swap" (from that model to the worker's new tables).
+//! `toggled` counts its closure, and `report` ends a measurement.
 
 use std::io::Write;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -15,6 +16,7 @@ use portcullis_resolve::{Engine, Resolver};
 use portcullis_store::{Change, Store};
 
 use crate::counter::{ensure, report, toggled};
+use crate::fleet::Fleet;
 use crate::{Outcome, objects, wire};
 
 pub(crate) struct Product {
@@ -35,11 +37,20 @@ impl Product {
     /// Serves a Gateway with these objects. `reserved` holds a port for them and is closed just before the proxy
     /// binds it.
     pub(crate) fn start(objects: Vec<Object>, reserved: Option<TcpListener>) -> Outcome<Product> {
+        Product::start_with(ProxyOptions::default(), objects, reserved)
+    }
+
+    /// The same with these options, apart from the workers and the admin address.
+    pub(crate) fn start_with(
+        options: ProxyOptions,
+        objects: Vec<Object>,
+        reserved: Option<TcpListener>,
+    ) -> Outcome<Product> {
         let (socket, port) = listen()?;
         let mut store = Store::new();
         store.apply(objects::gateway(port)?.into_iter().chain(objects).map(Change::Put));
         let resolver = Resolver::new(Engine::native_from_files().assuming_bound(), &store);
-        let options = ProxyOptions { workers: 1, admin: None, ..ProxyOptions::default() };
+        let options = ProxyOptions { workers: 1, admin: None, ..options };
         let (proxy, reports) = Proxy::start(options, InheritedFds::default())?;
         drop((socket, reserved));
         proxy.apply(&resolver.resolved().model);
@@ -54,9 +65,9 @@ impl Product {
         &self.resolver.resolved().model
     }
 
-    /// Counts the cost of applying changes one at a time: first in the resolver, then in the proxy, which drops
-    /// each old model.
-    pub(crate) fn count(&mut self, name: &str, changes: Vec<Change>) -> Outcome {
+    /// Counts the cost of applying changes one at a time: first in the resolver, then in the fleet, if there is
+    /// one, and last in the proxy, which drops each old model.
+    pub(crate) fn count(&mut self, name: &str, changes: Vec<Change>, fleet: Option<&mut Fleet>) -> Outcome {
         let times = changes.len();
         let (mut changes, mut models) = (changes.into_iter(), Vec::with_capacity(times));
         toggled(&mut || {
@@ -68,6 +79,10 @@ impl Product {
             })
         })?;
         report(&format!("{name}: resolve"), times);
+        if let Some(fleet) = fleet {
+            toggled(&mut || models.iter().try_for_each(|model| fleet.publish(model)))?;
+            report(&format!("{name}: publish"), times);
+        }
         self.client = TcpStream::connect(self.client.peer_addr()?)?; // the previous connection may have timed out
         self.await_worker()?;
         for model in models {

@@ -2,7 +2,7 @@
 //!
 //! Callgrind is steered by function names. It counts only inside the program's `counter::toggled` and a worker's
 //! table swap. The Nth call of `counter::report` makes it dump `profile.N` and prints the Nth line of output,
-//! `TIMES NAME`, which says what that profile measured. The `requests` scenario counts from the start instead, so
+//! `TIMES NAME`, which says what that profile measured. The `requests` scenarios count from the start instead, so
 //! there `toggled` excludes code.
 
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ pub(super) fn count(program: &Path, scenario: &str, size: u64) -> Result<Vec<(St
     valgrind
         .arg("--toggle-collect=instructions::counter::toggled")
         .arg(format!("--toggle-collect={TABLE_SWAP_FUNCTION}"));
-    valgrind.args((scenario == "requests").then_some("--collect-atstart=yes"));
+    valgrind.args(scenario.starts_with("requests").then_some("--collect-atstart=yes"));
     // The allocator purges on a timer, which would be charged to whatever runs at that moment.
     valgrind.env("MIMALLOC_PURGE_DELAY", "-1");
     let reports = process::output(valgrind.arg(program).arg(scenario).arg(size.to_string()))?;
