@@ -5,6 +5,7 @@ mod builtin_l4;
 pub(crate) mod conditions;
 mod configured;
 pub(crate) mod format;
+mod line;
 mod values;
 
 pub use builtin::{AccessLogFormat, AccessLogOptions, BuiltinLog, OpenLogError, json_fields};

@@ -2,9 +2,10 @@
 //! logged or traced.
 
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::time::Instant;
 
-use portcullis_http1::{RequestHead, Version};
+use portcullis_http1::{Known, RequestHead, Version};
 use portcullis_model::{ClusterKey, Listener, Origin, Reason, RuleId, SecretParameters};
 
 /// A finished HTTP request.
@@ -51,45 +52,65 @@ impl RequestEntry<'_> {
 /// The parts of a request head that the built-in access log prints, as they were received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestSummary {
-    pub(crate) method: String,
-    pub(crate) authority: String,
-    pub(crate) path: String,
-    pub(crate) user_agent: String,
+    /// Method, authority, path with query, and User-Agent, in one allocation.
+    text: String,
+    /// Where each of the first three ends.
+    ends: [usize; 3],
 }
 
 impl RequestSummary {
     /// Copies them from a head, before filters change it.
     #[must_use]
     pub fn of(head: &RequestHead) -> RequestSummary {
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let mut path = text(head.path());
-        if let Some(query) = head.query() {
-            path.push('?');
-            path.push_str(&String::from_utf8_lossy(query));
-        }
-        RequestSummary {
-            method: text(head.method_name()),
-            authority: text(head.authority().unwrap_or_default()),
-            path,
-            user_agent: text(head.fields.get(b"user-agent").unwrap_or_default()),
-        }
+        let parts = [head.method_name(), head.authority().unwrap_or_default(), head.path()];
+        RequestSummary::new(
+            parts,
+            head.query(),
+            head.fields.known_value(Known::UserAgent).unwrap_or_default(),
+        )
+    }
+
+    /// All but the User-Agent must be ASCII, as they are in a valid head.
+    pub(crate) fn new(
+        [method, authority, path]: [&[u8]; 3],
+        query: Option<&[u8]>,
+        user_agent: &[u8],
+    ) -> Self {
+        let separator: &[u8] = if query.is_some() { b"?" } else { b"" };
+        let text = [method, authority, path, separator, query.unwrap_or_default(), user_agent].concat();
+        let ends = [method.len(), method.len() + authority.len(), text.len() - user_agent.len()];
+        let text = String::from_utf8(text)
+            .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());
+        RequestSummary { text, ends }
+    }
+
+    /// Method, authority, path with query, and User-Agent.
+    pub(crate) fn parts(&self) -> [&str; 4] {
+        let [method, authority, target] = self.ends;
+        let ranges = [0..method, method..authority, authority..target, target..self.text.len()];
+        ranges.map(|range: Range<usize>| self.text.get(range).unwrap_or_default())
     }
 
     /// The authority, with its port if the client sent one.
     #[must_use]
     pub fn authority(&self) -> &str {
-        &self.authority
+        let [_, authority, ..] = self.parts();
+        authority
     }
 
     /// The path, without the query.
     #[must_use]
     pub fn path(&self) -> &str {
-        self.path.split_once('?').map_or(&self.path, |(path, _)| path)
+        let [.., target, _] = self.parts();
+        target.split_once('?').map_or(target, |(path, _)| path)
     }
 
     /// Cuts the query off at the first credential.
     pub fn redact(&mut self, secrets: &SecretParameters) {
-        self.path.truncate(secrets.loggable_length(self.path.as_bytes())); // the cut follows ASCII
+        let [method, authority, target, user_agent] = self.parts().map(str::as_bytes);
+        if let Some((kept, [_, ..])) = target.split_at_checked(secrets.loggable_length(target)) {
+            *self = RequestSummary::new([method, authority, kept], None, user_agent);
+        }
     }
 }
 

@@ -1,23 +1,31 @@
-//! [`LogWriter`]: a bounded queue of log lines and the thread that writes them. Logging never blocks.
+//! [`LogWriter`]: a bounded queue of log lines and the thread that writes them. Logging never waits for I/O.
 
 mod destination;
 mod losses;
+mod queue;
 #[cfg(test)]
 mod tests;
 
+use std::cell::Cell;
 use std::io;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc::channel;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 pub use self::destination::Destination;
 use self::destination::Output;
 use self::losses::Losses;
+use self::queue::{Batch, LineQueue};
 
-/// The memory cost of a queued line in addition to its bytes: its slot in the channel and the allocator's rounding.
-const LINE_OVERHEAD: usize = 64;
+/// How long a busy access log collects lines before it writes them. A line after a pause is written at once.
+const ACCESS_LOG_DELAY: Duration = Duration::from_millis(20);
+
+thread_local! {
+    /// The buffer in which this thread formats its lines.
+    static LINE: Cell<String> = const { Cell::new(String::new()) };
+}
 
 /// Lost lines of the process log. There is one such log, however many proxies the process runs.
 static PROCESS_LOG_LOST: LazyLock<Arc<AtomicU64>> = LazyLock::new(Arc::default);
@@ -26,24 +34,14 @@ static PROCESS_LOG_LOST: LazyLock<Arc<AtomicU64>> = LazyLock::new(Arc::default);
 /// and reported in the process's log.
 pub struct LogWriter {
     shared: Arc<WriterState>,
-    queue: Sender<Message>,
-    /// In bytes.
-    capacity: usize,
 }
 
 struct WriterState {
     output: Output,
     losses: Losses,
-    /// The cost of the lines that are queued or being written, in bytes.
-    queued: AtomicUsize,
+    queue: LineQueue,
     /// The writer was dropped, so the thread stops waiting for a stalled output.
     closed: AtomicBool,
-}
-
-enum Message {
-    Line(Vec<u8>),
-    /// Acknowledged when all lines before it are written or dropped.
-    Flush(Sender<()>),
 }
 
 impl LogWriter {
@@ -58,7 +56,7 @@ impl LogWriter {
     /// Fails if the thread cannot be started.
     pub fn process_log(destination: Destination) -> io::Result<LogWriter> {
         let losses = Losses::for_process_log(&destination, &PROCESS_LOG_LOST);
-        LogWriter::start(Output::new(destination), losses, LogWriter::PROCESS_LOG_BYTES)
+        LogWriter::start(Output::new(destination), losses, LogWriter::PROCESS_LOG_BYTES, Duration::ZERO)
     }
 
     /// A writer for an access log, which queues at most `capacity` bytes and adds its losses to `lost`. A file is
@@ -68,41 +66,43 @@ impl LogWriter {
     pub fn access_log(path: Option<&Path>, capacity: usize, lost: &Arc<AtomicU64>) -> io::Result<LogWriter> {
         let destination = Destination::of(path);
         let losses = Losses::for_access_log(&destination, lost);
-        LogWriter::start(Output::new(destination), losses, capacity)
+        LogWriter::start(Output::new(destination), losses, capacity, ACCESS_LOG_DELAY)
     }
 
-    fn start(output: Output, losses: Losses, capacity: usize) -> io::Result<LogWriter> {
-        let shared = Arc::new(WriterState {
-            output,
-            losses,
-            queued: AtomicUsize::new(0),
-            closed: AtomicBool::new(false),
-        });
-        let (queue, messages) = channel();
+    fn start(output: Output, losses: Losses, capacity: usize, delay: Duration) -> io::Result<LogWriter> {
+        let (queue, closed) = (LineQueue::new(capacity), AtomicBool::new(false));
+        let shared = Arc::new(WriterState { output, losses, queue, closed });
         let thread = Arc::clone(&shared);
-        std::thread::Builder::new()
-            .name("log-writer".into())
-            .spawn(move || thread.write_queued(&messages))?;
-        Ok(LogWriter { shared, queue, capacity })
+        std::thread::Builder::new().name("log-writer".into()).spawn(move || thread.write_queued(delay))?;
+        Ok(LogWriter { shared })
     }
 
     /// Queues a line, which must end in a line break. An empty queue accepts a line of any length.
+    #[expect(clippy::needless_pass_by_value, reason = "a released signature")]
     pub fn write(&self, line: Vec<u8>) {
-        let cost = cost(&line);
-        let before = self.shared.queued.fetch_add(cost, Ordering::Relaxed);
-        let has_capacity = before == 0 || before.saturating_add(cost) <= self.capacity;
-        if !has_capacity || self.queue.send(Message::Line(line)).is_err() {
-            self.shared.queued.fetch_sub(cost, Ordering::Relaxed);
+        self.push(&line);
+    }
+
+    fn push(&self, line: &[u8]) {
+        if !self.shared.queue.push(line) {
             self.shared.losses.add(1, None);
         }
+    }
+
+    /// Like [`LogWriter::write`], for a line that `format` writes into an empty, reused buffer.
+    pub(crate) fn write_with(&self, format: impl FnOnce(&mut String)) {
+        let mut line = LINE.take();
+        format(&mut line);
+        self.push(line.as_bytes());
+        line.clear();
+        LINE.set(line);
     }
 
     /// Waits until the lines queued so far are written, but not past the deadline.
     pub fn flush(&self, deadline: Instant) {
         let (done, is_done) = channel();
-        if self.queue.send(Message::Flush(done)).is_ok() {
-            let _ = is_done.recv_timeout(deadline.saturating_duration_since(Instant::now()));
-        }
+        self.shared.queue.request_flush(done);
+        let _ = is_done.recv_timeout(deadline.saturating_duration_since(Instant::now()));
     }
 
     /// Reopens the file after rotation. Returns false for a standard stream. On error the previous file stays in
@@ -115,6 +115,7 @@ impl LogWriter {
 impl Drop for LogWriter {
     fn drop(&mut self) {
         self.shared.closed.store(true, Ordering::Relaxed);
+        self.shared.queue.close();
     }
 }
 
@@ -123,60 +124,35 @@ pub(crate) fn process_log_lost() -> u64 {
     PROCESS_LOG_LOST.load(Ordering::Relaxed)
 }
 
-fn cost(line: &Vec<u8>) -> usize {
-    line.capacity() + LINE_OVERHEAD
-}
-
-/// Lines that are written together.
-#[derive(Default)]
-struct Batch {
-    bytes: Vec<u8>,
-    /// Where each line ends in `bytes`.
-    ends: Vec<usize>,
-    cost: usize,
-}
-
 impl WriterState {
     /// Writes what is queued, until the writer is dropped.
-    fn write_queued(&self, messages: &Receiver<Message>) {
-        let mut batch = Batch::default();
-        while let Ok(first) = messages.recv() {
-            for message in std::iter::once(first).chain(messages.try_iter()) {
-                match message {
-                    Message::Line(line) => {
-                        if batch.bytes.len() + line.len() > self.output.batch_bytes() {
-                            self.write(&mut batch);
-                        }
-                        batch.bytes.extend_from_slice(&line);
-                        batch.ends.push(batch.bytes.len());
-                        batch.cost += cost(&line);
-                    }
-                    Message::Flush(done) => {
-                        self.write(&mut batch);
-                        let _ = done.send(()); // its deadline may have passed
-                    }
-                }
+    fn write_queued(&self, delay: Duration) {
+        while let Some(work) = self.queue.take(delay) {
+            for batch in work.batches {
+                self.write_batch(&batch);
+                self.queue.release(batch);
             }
-            self.write(&mut batch);
-            batch.bytes.shrink_to(self.output.batch_bytes());
+            for done in work.flushes {
+                let _ = done.send(()); // its deadline may have passed
+            }
             self.losses.report_after_recovery();
         }
     }
 
-    fn write(&self, batch: &mut Batch) {
-        if batch.ends.is_empty() {
-            return;
-        }
-        let written = self.output.write(&batch.bytes, &self.closed);
-        self.queued.fetch_sub(std::mem::take(&mut batch.cost), Ordering::Relaxed);
-        match written {
-            Ok(()) => self.losses.note_success(),
-            Err(failure) => {
-                let lost = batch.ends.iter().filter(|end| **end > failure.written).count();
-                self.losses.add(lost as u64, Some(&failure.error));
+    /// Writes as many whole lines at a time as the output takes in one piece.
+    fn write_batch(&self, batch: &Batch) {
+        let (mut start, mut rest) = (0, batch.ends.as_slice());
+        loop {
+            let count = rest.partition_point(|end| end - start <= self.output.batch_bytes()).max(1);
+            let Some((ends @ [.., end], later)) = rest.split_at_checked(count) else { return };
+            match self.output.write(batch.bytes.get(start..*end).unwrap_or_default(), &self.closed) {
+                Ok(()) => self.losses.note_success(),
+                Err(failure) => {
+                    let lost = ends.iter().filter(|end| **end - start > failure.written).count();
+                    self.losses.add(lost as u64, Some(&failure.error));
+                }
             }
+            (start, rest) = (*end, later);
         }
-        batch.bytes.clear();
-        batch.ends.clear();
     }
 }

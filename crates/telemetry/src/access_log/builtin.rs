@@ -3,11 +3,9 @@
 use std::borrow::Cow;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
-use jiff::Timestamp;
-use serde_json::json;
-
+use super::line::{JsonMillis, JsonString, OrElse, QuotedText, append, lossy, or_dash, string_or_null};
 use super::{ConfiguredLogs, builtin_l4};
 use crate::entry::{RequestEntry, RequestSummary, SessionEntry};
 use crate::escape;
@@ -72,28 +70,31 @@ impl BuiltinLog {
 
     /// Logs a request.
     pub fn write(&self, entry: &RequestEntry<'_>) {
-        self.line(match self.format {
-            AccessLogFormat::Text => text(entry),
-            AccessLogFormat::Json => json(entry),
-        });
+        self.write_line(entry, text, json);
     }
 
     /// Logs an L4 connection or UDP flow.
     pub fn write_session(&self, entry: &SessionEntry<'_>) {
-        self.line(match self.format {
-            AccessLogFormat::Text => builtin_l4::text(entry),
-            AccessLogFormat::Json => builtin_l4::json(entry),
-        });
+        self.write_line(entry, builtin_l4::text, builtin_l4::json);
     }
 
-    fn line(&self, line: String) {
-        let escaped = match self.format {
-            AccessLogFormat::Text => escape::line(&line),
-            AccessLogFormat::Json => escape::json(&line),
-        };
-        let mut line = if let Cow::Owned(escaped) = escaped { escaped } else { line };
-        line.push('\n');
-        self.writer.write(line.into_bytes());
+    fn write_line<E>(&self, entry: &E, text: fn(&E, &mut String), json: fn(&E, &mut String)) {
+        self.writer.write_with(|line| {
+            let escaped = match self.format {
+                AccessLogFormat::Text => {
+                    text(entry, line);
+                    escape::line(line)
+                }
+                AccessLogFormat::Json => {
+                    json(entry, line);
+                    escape::json(line)
+                }
+            };
+            if let Cow::Owned(escaped) = escaped {
+                *line = escaped;
+            }
+            line.push('\n');
+        });
     }
 
     /// Waits until the queued lines are written, or until the deadline.
@@ -102,99 +103,75 @@ impl BuiltinLog {
     }
 }
 
-fn or_dash(value: Option<impl ToString>) -> String {
-    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
-}
-
-fn millis(entry: &RequestEntry<'_>) -> f64 {
-    (entry.started.elapsed().as_micros() as f64) / 1000.0
-}
-
 /// Fields in a fixed order. Those that the client controls are quoted and escaped.
-fn text(entry: &RequestEntry<'_>) -> String {
-    let none = RequestSummary {
-        method: "-".into(),
-        authority: "-".into(),
-        path: "-".into(),
-        user_agent: "-".into(),
-    };
-    let summary = entry.summary.unwrap_or(&none);
-    let request = format!("{} {}{}", summary.method, summary.authority, summary.path);
-    let rule = or_dash(entry.rule.map(|rule| rule.index));
-    format!(
-        "{:.3} {} {request:?} {} {} received={} sent={} ms={:.3} listener={} route={} rule={rule} endpoint={} \
-         attempts={} id={} agent={:?}",
-        Timestamp::now(),
-        entry.client,
-        entry.status,
-        entry.reason.as_str(),
-        entry.received,
-        entry.sent,
-        millis(entry),
-        or_dash(entry.listener.map(|listener| &listener.id)),
-        or_dash(entry.route),
-        entry.endpoint.unwrap_or("-"),
-        entry.attempts,
-        request_id(entry.request_id),
-        summary.user_agent,
-    )
-}
-
-/// A listener may keep the client's own ID, so one that could pass for further fields is quoted.
-fn request_id(id: &[u8]) -> String {
-    let text = String::from_utf8_lossy(id);
-    if id.iter().all(|byte| byte.is_ascii_graphic() && *byte != b'"') {
-        text.into_owned()
+fn text(entry: &RequestEntry<'_>, line: &mut String) {
+    let [method, authority, target, user_agent] = entry.summary.map_or(["-"; 4], RequestSummary::parts);
+    append!(line, SystemTime::now(), " ", entry.client, " ", QuotedText([method, " ", authority, target]));
+    append!(line, " ", u64::from(entry.status), " ", entry.reason.as_str());
+    append!(line, " received=", entry.received, " sent=", entry.sent, " ms=", entry.started.elapsed());
+    append!(line, " listener=", or_dash(entry.listener.map(|listener| &listener.id)));
+    append!(line, " route=", or_dash(entry.route), " rule=", or_dash(rule_index(entry)));
+    append!(line, " endpoint=", or_dash(entry.endpoint), " attempts=", u64::from(entry.attempts), " id=");
+    // A listener may keep the client's own ID, so one that could pass for further fields is quoted.
+    let id = &*lossy(entry.request_id);
+    if id.bytes().fold(true, |all, byte| all & byte.is_ascii_graphic() & (byte != b'"')) {
+        append!(line, id);
     } else {
-        format!("{text:?}")
+        append!(line, QuotedText(id));
     }
+    append!(line, " agent=", QuotedText(user_agent));
 }
 
-fn json(entry: &RequestEntry<'_>) -> String {
-    json_fields(entry).to_string()
+/// Fields in alphabetical order.
+fn json(entry: &RequestEntry<'_>, line: &mut String) {
+    let parts = entry.summary.map_or([None; 4], |summary| summary.parts().map(Some));
+    let [method, authority, target, user_agent] = parts.map(string_or_null);
+    append!(line, r#"{"attempts":"#, u64::from(entry.attempts), r#","authority":"#, authority);
+    append!(line, r#","bytes_received":"#, entry.received, r#","bytes_sent":"#, entry.sent);
+    append!(line, r#","client":"#, JsonString(entry.client));
+    append!(line, r#","duration_ms":"#, JsonMillis(entry.started.elapsed()));
+    append!(line, r#","endpoint":"#, string_or_null(entry.endpoint));
+    append!(line, r#","listener":"#, string_or_null(entry.listener.map(|listener| &listener.id)));
+    append!(line, r#","method":"#, method, r#","path":"#, target);
+    append!(line, r#","protocol":"#, JsonString(entry.protocol()));
+    append!(line, r#","reason":"#, JsonString(entry.reason.as_str()));
+    append!(line, r#","request_id":"#, JsonString(&*lossy(entry.request_id)));
+    append!(line, r#","route":"#, string_or_null(entry.route));
+    append!(line, r#","rule":"#, OrElse(rule_index(entry), "null"));
+    append!(line, r#","status":"#, u64::from(entry.status));
+    append!(line, r#","time":"#, JsonString(SystemTime::now()), r#","user_agent":"#, user_agent, "}");
+}
+
+fn rule_index(entry: &RequestEntry<'_>) -> Option<u64> {
+    entry.rule.map(|rule| rule.index as u64)
 }
 
 /// The object that the JSON access log has for a request.
 #[must_use]
 pub fn json_fields(entry: &RequestEntry<'_>) -> serde_json::Value {
-    let summary = entry.summary;
-    json!({
-        "time": format!("{:.3}", Timestamp::now()),
-        "client": entry.client.to_string(),
-        "method": summary.map(|summary| &summary.method),
-        "authority": summary.map(|summary| &summary.authority),
-        "path": summary.map(|summary| &summary.path),
-        "user_agent": summary.map(|summary| &summary.user_agent),
-        "protocol": entry.protocol(),
-        "status": entry.status,
-        "reason": entry.reason.as_str(),
-        "bytes_received": entry.received,
-        "bytes_sent": entry.sent,
-        "duration_ms": millis(entry),
-        "listener": entry.listener.map(|listener| listener.id.to_string()),
-        "route": entry.route.map(ToString::to_string),
-        "rule": entry.rule.map(|rule| rule.index),
-        "endpoint": entry.endpoint,
-        "attempts": entry.attempts,
-        "request_id": String::from_utf8_lossy(entry.request_id),
-    })
+    let mut line = String::new();
+    json(entry, &mut line);
+    serde_json::from_str(&line).unwrap_or_default() // it is always an object
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::LazyLock;
 
+    use jiff::Timestamp;
     use portcullis_http1::Version;
     use portcullis_model::Reason;
 
     use super::*;
 
-    static SUMMARY: LazyLock<RequestSummary> = LazyLock::new(|| RequestSummary {
-        method: "GET".into(),
-        authority: "a.test".into(),
-        path: "/\u{1b}\"x".into(),
-        user_agent: "curl \u{7}".into(),
-    });
+    static SUMMARY: LazyLock<RequestSummary> =
+        LazyLock::new(|| RequestSummary::new([b"GET", b"a.test", b"/\x1b\"x"], None, b"curl \x07"));
+
+    fn line(format: fn(&RequestEntry<'_>, &mut String)) -> String {
+        let mut line = String::new();
+        format(&entry(), &mut line);
+        line
+    }
 
     fn entry() -> RequestEntry<'static> {
         RequestEntry {
@@ -219,7 +196,7 @@ mod tests {
     /// Client input can neither break a line nor reach a terminal unescaped.
     #[test]
     fn client_input_is_escaped() {
-        let line = text(&entry());
+        let line = line(text);
         assert!(line.contains(r#"192.0.2.1:5000 "GET a.test/\u{1b}\"x" 404 no_rule"#), "{line}");
         assert!(!line.contains(['\u{1b}', '\u{7}', '\n']));
     }
@@ -227,7 +204,7 @@ mod tests {
     /// RFC 3339 in milliseconds, always three digits of them, so that lines sort and columns align.
     #[test]
     fn timestamps_have_millisecond_precision() {
-        let (text, json) = (text(&entry()), json(&entry()));
+        let (text, json) = (line(text), line(json));
         let json: serde_json::Value = serde_json::from_str(&json).unwrap();
         for time in [text.split(' ').next().unwrap(), json["time"].as_str().unwrap()] {
             assert!(time.parse::<Timestamp>().is_ok(), "{time}");
@@ -241,7 +218,7 @@ mod tests {
 
     #[test]
     fn json_has_the_expected_fields() {
-        let line: serde_json::Value = serde_json::from_str(&json(&entry())).unwrap();
+        let line: serde_json::Value = serde_json::from_str(&line(json)).unwrap();
         assert_eq!(line["protocol"], "HTTP/2");
         assert_eq!(line["reason"], "no_rule");
         assert_eq!(line["route"], serde_json::Value::Null);

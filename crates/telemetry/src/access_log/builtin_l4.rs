@@ -1,49 +1,32 @@
 //! The built-in access log's lines for L4 connections and UDP flows.
 
-use jiff::Timestamp;
-use serde_json::json;
+use std::time::SystemTime;
 
+use super::line::{JsonMillis, JsonString, QuotedText, append, or_dash, string_or_null};
 use crate::entry::SessionEntry;
 
-fn millis(entry: &SessionEntry<'_>) -> f64 {
-    (entry.started.elapsed().as_micros() as f64) / 1000.0
-}
-
 /// Fields in a fixed order. The server name, which the client controls, is quoted and escaped.
-pub(super) fn text(entry: &SessionEntry<'_>) -> String {
-    format!(
-        "{:.3} {} {:?} - {} received={} sent={} ms={:.3} listener={} route={} endpoint={} attempts={}",
-        Timestamp::now(),
-        entry.client,
-        format!("{} {}", entry.protocol.as_str(), entry.server_name.unwrap_or("-")),
-        entry.reason.as_str(),
-        entry.received,
-        entry.sent,
-        millis(entry),
-        entry.listener.id,
-        entry.route.map_or_else(|| "-".to_owned(), ToString::to_string),
-        entry.endpoint.unwrap_or("-"),
-        entry.attempts,
-    )
+pub(super) fn text(entry: &SessionEntry<'_>, line: &mut String) {
+    let session = QuotedText([entry.protocol.as_str(), " ", entry.server_name.unwrap_or("-")]);
+    append!(line, SystemTime::now(), " ", entry.client, " ", session, " - ", entry.reason.as_str());
+    append!(line, " received=", entry.received, " sent=", entry.sent, " ms=", entry.started.elapsed());
+    append!(line, " listener=", entry.listener.id, " route=", or_dash(entry.route));
+    append!(line, " endpoint=", or_dash(entry.endpoint), " attempts=", u64::from(entry.attempts));
 }
 
 /// The fields of a request's line that apply at L4, plus the server name.
-pub(super) fn json(entry: &SessionEntry<'_>) -> String {
-    json!({
-        "time": format!("{:.3}", Timestamp::now()),
-        "client": entry.client.to_string(),
-        "protocol": entry.protocol.as_str(),
-        "server_name": entry.server_name,
-        "reason": entry.reason.as_str(),
-        "bytes_received": entry.received,
-        "bytes_sent": entry.sent,
-        "duration_ms": millis(entry),
-        "listener": entry.listener.id.to_string(),
-        "route": entry.route.map(ToString::to_string),
-        "endpoint": entry.endpoint,
-        "attempts": entry.attempts,
-    })
-    .to_string()
+pub(super) fn json(entry: &SessionEntry<'_>, line: &mut String) {
+    append!(line, r#"{"attempts":"#, u64::from(entry.attempts));
+    append!(line, r#","bytes_received":"#, entry.received, r#","bytes_sent":"#, entry.sent);
+    append!(line, r#","client":"#, JsonString(entry.client));
+    append!(line, r#","duration_ms":"#, JsonMillis(entry.started.elapsed()));
+    append!(line, r#","endpoint":"#, string_or_null(entry.endpoint));
+    append!(line, r#","listener":"#, JsonString(&entry.listener.id));
+    append!(line, r#","protocol":"#, JsonString(entry.protocol.as_str()));
+    append!(line, r#","reason":"#, JsonString(entry.reason.as_str()));
+    append!(line, r#","route":"#, string_or_null(entry.route));
+    append!(line, r#","server_name":"#, string_or_null(entry.server_name));
+    append!(line, r#","time":"#, JsonString(SystemTime::now()), "}");
 }
 
 #[cfg(test)]
@@ -82,10 +65,16 @@ mod tests {
         }
     }
 
+    fn line(format: fn(&SessionEntry<'_>, &mut String)) -> String {
+        let mut line = String::new();
+        format(&entry(&listener()), &mut line);
+        line
+    }
+
     /// Client input can neither break a line nor reach a terminal unescaped.
     #[test]
     fn a_server_name_is_escaped() {
-        let line = text(&entry(&listener()));
+        let line = line(text);
         assert!(line.contains(r#"192.0.2.1:5000 "tls a\u{1b}\n\"b" - no_rule received=0 sent=0"#), "{line}");
         assert!(line.ends_with("listener=Gateway/n/g/tls route=- endpoint=- attempts=0"), "{line}");
         assert!(!line.contains(['\u{1b}', '\n']));
@@ -93,7 +82,7 @@ mod tests {
 
     #[test]
     fn json_has_the_expected_fields() {
-        let line: serde_json::Value = serde_json::from_str(&json(&entry(&listener()))).unwrap();
+        let line: serde_json::Value = serde_json::from_str(&line(json)).unwrap();
         assert_eq!(line["protocol"], "tls");
         assert_eq!(line["server_name"], "a\u{1b}\n\"b");
         assert_eq!(line["reason"], "no_rule");

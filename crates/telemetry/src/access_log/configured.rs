@@ -120,7 +120,7 @@ impl ConfiguredLogs {
         {
             log.services.iter().for_each(|service| exporter.log(service, values));
             for writer in log.files.iter().filter_map(|path| files.get(path)) {
-                writer.write(format::line(&log.format, values));
+                writer.write_with(|line| format::line(&log.format, values, line));
             }
         }
     }

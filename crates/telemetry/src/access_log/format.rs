@@ -4,36 +4,29 @@ use std::borrow::Cow;
 
 use portcullis_model::{FormatString, LogFormat, Part};
 
+use super::line::{JsonString, append};
 use super::values::Values;
 use crate::escape;
 
 /// The placeholder for a missing value.
 pub(crate) const ABSENT: &str = "-";
 
-/// A log line, including its line break.
-pub(super) fn line(format: &LogFormat, values: &Values<'_>) -> Vec<u8> {
+/// Writes a log line, including its line break, into an empty buffer.
+pub(super) fn line(format: &LogFormat, values: &Values<'_>, line: &mut String) {
     match format {
-        LogFormat::Text(format) => {
-            let mut line = String::with_capacity(256);
-            text(format, values, &mut line, ABSENT, escape_from);
-            line.into_bytes()
-        }
+        LogFormat::Text(format) => text(format, values, line, ABSENT, escape_from),
         LogFormat::Json(fields) => {
-            let mut line = Vec::with_capacity(1024);
-            let mut value = String::new();
+            let mut value = String::with_capacity(256);
             for (key, format) in fields {
-                line.push(if line.is_empty() { b'{' } else { b',' });
-                quoted(key, &mut line);
-                line.push(b':');
+                append!(line, if line.is_empty() { "{" } else { "," }, JsonString(&**key), ":");
                 value.clear();
-                json(format, values, &mut value, &mut line);
+                json(format, values, &mut value, line);
             }
-            line.extend_from_slice(if line.is_empty() { b"{}" } else { b"}" });
-            if !line.is_ascii() || line.contains(&0x7f) {
-                line = escape::json(&String::from_utf8_lossy(&line)).into_owned().into_bytes();
+            line.push_str(if line.is_empty() { "{}" } else { "}" });
+            if let Cow::Owned(escaped) = escape::json(line) {
+                *line = escaped;
             }
-            line.push(b'\n');
-            line
+            line.push('\n');
         }
     }
 }
@@ -84,19 +77,19 @@ fn escape_from(line: &mut String, start: usize) {
 }
 
 /// A format that is a single operator keeps its type; any other is a string. Only JSON escaping applies.
-fn json(format: &FormatString, values: &Values<'_>, value: &mut String, line: &mut Vec<u8>) {
+fn json(format: &FormatString, values: &Values<'_>, value: &mut String, line: &mut String) {
     if let [Part::Operator { operator, length }] = format.parts() {
         if !values.write(operator, value) {
-            line.extend_from_slice(b"null");
+            line.push_str("null");
         } else if operator.is_number() && length.is_none() {
-            line.extend_from_slice(value.as_bytes());
+            line.push_str(value);
         } else {
             truncate_from(value, 0, *length);
-            quoted(value, line);
+            append!(line, JsonString(&**value));
         }
     } else {
         text(format, values, value, ABSENT, |_, _| {});
-        quoted(value, line);
+        append!(line, JsonString(&**value));
     }
 }
 
@@ -105,9 +98,4 @@ fn truncate_from(text: &mut String, start: usize, length: Option<usize>) {
     if let Some(length) = length.filter(|length| start.saturating_add(*length) < text.len()) {
         text.truncate(text.floor_char_boundary(start.saturating_add(length)));
     }
-}
-
-fn quoted(text: &str, line: &mut Vec<u8>) {
-    // Writing into memory does not fail.
-    let _ = serde_json::to_writer(line, text);
 }

@@ -8,6 +8,7 @@ use std::time::Instant;
 use jiff::Timestamp;
 use portcullis_model::{Operator, Reason};
 
+use super::line::{self, LogValue};
 use crate::capture::CapturedValues;
 use crate::entry::{RequestEntry, SessionEntry, TlsFingerprints};
 use crate::in_flight::InFlightRequest;
@@ -134,21 +135,23 @@ fn display(into: &mut String, value: &impl std::fmt::Display) -> bool {
 }
 
 fn number(into: &mut String, value: u64) -> bool {
-    write!(into, "{value}").is_ok()
+    value.append_to(into);
+    true
 }
 
 /// Appends bytes from a client or backend, which may be invalid UTF-8.
 fn lossy(into: &mut String, value: &[u8]) -> bool {
-    text(into, &String::from_utf8_lossy(value))
+    text(into, &line::lossy(value))
 }
 
 fn client(into: &mut String, client: SocketAddr, operator: &Operator) -> bool {
     let address = SocketAddr::new(client.ip().to_canonical(), client.port());
     match operator {
-        Operator::ClientIp | Operator::PeerIp => display(into, &address.ip()),
-        Operator::ClientPort | Operator::PeerPort => display(into, &address.port()),
-        _ => display(into, &address),
+        Operator::ClientIp | Operator::PeerIp => address.ip().append_to(into),
+        Operator::ClientPort | Operator::PeerPort => u64::from(address.port()).append_to(into),
+        _ => address.append_to(into),
     }
+    true
 }
 
 fn fingerprint(into: &mut String, fingerprints: Option<&TlsFingerprints>, operator: &Operator) -> bool {

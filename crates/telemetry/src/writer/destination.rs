@@ -15,8 +15,6 @@ use rustix::fs::{FileType, OFlags};
 use rustix::io::Errno;
 use rustix::pipe::PIPE_BUF;
 
-/// The most that is written to a regular file at once, in bytes.
-const FILE_BATCH: usize = 64 * 1024;
 /// How long an output may stall before the thread checks whether its writer was dropped.
 const STALL_POLL_INTERVAL: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
 
@@ -108,9 +106,9 @@ impl Output {
         Ok(file)
     }
 
-    /// The batch size in bytes. Writes to a pipe are atomic only up to `PIPE_BUF`.
+    /// The most bytes for one write. Writes to a pipe are atomic only up to `PIPE_BUF`.
     pub(super) fn batch_bytes(&self) -> usize {
-        if self.is_regular.load(Ordering::Relaxed) { FILE_BATCH } else { PIPE_BUF }
+        if self.is_regular.load(Ordering::Relaxed) { usize::MAX } else { PIPE_BUF }
     }
 
     /// Writes lines. Waits while the output has no room, until `closed` is set.

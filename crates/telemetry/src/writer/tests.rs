@@ -42,7 +42,7 @@ fn a_full_disk_loses_every_line_and_each_is_counted() {
     (0..100).for_each(|_| writer.write(b"line\n".to_vec()));
     flush(&writer);
     assert_eq!(lost.load(Ordering::Relaxed), 100);
-    assert_eq!(writer.shared.queued.load(Ordering::Relaxed), 0);
+    assert_eq!(writer.shared.queue.cost(), 0);
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn an_unread_pipe_holds_no_more_than_the_capacity_and_every_line_is_whole_or_cou
     let line = "x".repeat(60_000);
     for _ in 0..1000 {
         writer.write(format!("{line}\n").into_bytes());
-        assert!(writer.shared.queued.load(Ordering::Relaxed) <= CAPACITY);
+        assert!(writer.shared.queue.cost() <= CAPACITY);
     }
     let reading = std::thread::spawn(move || reader.lines().map(Result::unwrap).collect::<Vec<_>>());
     flush(&writer);
@@ -88,7 +88,7 @@ fn the_thread_of_a_stalled_log_ends_when_its_writer_is_dropped() {
     let (writer, _) = writer(&path);
     (0..200).for_each(|_| writer.write([&[b'x'; 4000][..], b"\n"].concat()));
     let (done, is_done) = channel();
-    writer.queue.send(Message::Flush(done)).ok().unwrap();
+    writer.shared.queue.request_flush(done);
     drop(writer);
     // It is acknowledged, or dropped with the queue.
     assert_ne!(
@@ -109,4 +109,50 @@ fn a_file_that_cannot_be_opened_is_tried_again_for_later_lines() {
     writer.write(b"kept\n".to_vec());
     flush(&writer);
     assert_eq!((fs::read_to_string(path).unwrap().as_str(), lost.load(Ordering::Relaxed)), ("kept\n", 1));
+}
+
+#[test]
+fn lines_of_several_threads_arrive_whole_and_in_order_without_a_flush() {
+    const LINES: usize = 5000;
+    let (_folder, path) = fifo();
+    let reader = reader(&path);
+    let lost = Arc::default();
+    let writer = LogWriter::access_log(Some(&path), 16 << 20, &lost).unwrap();
+    writer.reopen().unwrap();
+    let line = |thread: usize, number: usize| format!("{thread} {number} {}", "x".repeat(number % 300));
+    std::thread::scope(|scope| {
+        for thread in 0..2 {
+            let writer = &writer;
+            scope.spawn(move || {
+                (0..LINES)
+                    .for_each(|number| writer.write(format!("{}\n", line(thread, number)).into_bytes()));
+            });
+        }
+    });
+    let read: Vec<String> = reader.lines().take(2 * LINES).map(Result::unwrap).collect();
+    for thread in 0..2 {
+        let own = read.iter().filter(|read| read.starts_with(&format!("{thread} "))).cloned();
+        assert!(own.eq((0..LINES).map(|number| line(thread, number))));
+    }
+}
+
+/// The delay is an hour here, so only the other reasons to write can end these waits.
+#[test]
+fn collecting_ends_when_a_batch_is_full_the_queue_is_half_full_or_a_flush_waits() {
+    let hour = Duration::from_secs(3600);
+    for (capacity, lines, flushes) in [(16 << 20, 140, 0), (4000, 2, 0), (16 << 20, 1, 1)] {
+        let queue = LineQueue::new(capacity);
+        let work = std::thread::scope(|scope| {
+            let taking = scope.spawn(|| queue.take(hour).unwrap());
+            (0..lines).for_each(|_| assert!(queue.push(&[b'x'; 1000])));
+            (0..flushes).for_each(|_| queue.request_flush(channel().0));
+            taking.join().unwrap()
+        });
+        queue.close();
+        let batches = work.batches.into_iter().chain(queue.take(hour).into_iter().flat_map(|it| it.batches));
+        assert_eq!(
+            (batches.map(|batch| batch.ends.len()).sum::<usize>(), work.flushes.len()),
+            (lines, flushes)
+        );
+    }
 }
