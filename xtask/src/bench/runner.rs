@@ -31,6 +31,10 @@ impl RunLength {
         Duration::from_secs(self.seconds)
     }
 
+    pub(super) fn with_default_runs(self) -> RunLength {
+        RunLength { runs: None, ..self }
+    }
+
     /// Whether `--runs` asks for too few to publish.
     pub(super) fn is_too_short(self) -> bool {
         self.runs.is_some_and(|runs| runs < RUNS_FOR_TARGET)

@@ -6,8 +6,9 @@ mod requests;
 mod routing;
 mod traffic;
 
-use super::case::Scenario;
+use super::case::{Case, Scenario};
 use super::site::{Key, Protocol, Site};
+use super::workload::Workload;
 
 const HTTP1: Site = Site::new(Protocol::Http1);
 const HTTPS: Site = HTTP1.with_tls(Key::P256);
@@ -47,9 +48,22 @@ pub(super) fn all() -> Vec<Scenario> {
     ]
 }
 
+/// A short case that shows whether the machine is disturbed, and the name of its scenario.
+pub(super) fn reference() -> (&'static str, Case) {
+    ("http1", Case::new("GET 12 B", HTTP1, Workload::Wrk).with_nginx())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Otherwise it would have no baseline, and never find a disturbance.
+    #[test]
+    fn the_reference_is_a_case_of_its_scenario() {
+        let (name, reference) = reference();
+        let mut cases = all().into_iter().filter(|it| it.name == name).flat_map(|it| it.cases);
+        assert!(cases.any(|case| case.name == reference.name));
+    }
 
     #[test]
     fn a_target_names_exactly_one_proxy() {

@@ -60,6 +60,9 @@ impl Suite {
         let mut baselines = Baselines::read()?;
         let mut outcomes = Vec::new();
         for scenario in chosen {
+            if self.learn == Some(Learning::Missing) {
+                self.check_machine(&harness, &mut baselines)?;
+            }
             let outcome = self.measure(&harness, &mut baselines, scenario)?;
             if self.learn.is_some() {
                 baselines.write()?;
@@ -77,6 +80,22 @@ impl Suite {
             0 => Ok(()),
             cases => Err(Failure::Other(format!(
                 "cases that did not meet a target, were invalid or failed: {cases}"
+            ))),
+        }
+    }
+
+    /// A new case has no baseline that could show a disturbed machine, so one that has a baseline is run first.
+    fn check_machine(&self, harness: &Harness, baselines: &mut Baselines) -> Result<(), Failure> {
+        let (scenario, case) = scenarios::reference();
+        let run =
+            Outcome { scenario: scenario.to_owned(), machine: baselines::machine(), ..Outcome::default() };
+        let mut measured = measure_case(harness, &case, self.run_length.with_default_runs());
+        baselines.review(&run, &mut measured, None);
+        match measured.validity {
+            Validity::Valid | Validity::Unchecked => Ok(()),
+            Validity::Invalid(cause) | Validity::Failed(cause) => Err(Failure::Other(format!(
+                "cannot learn baselines now: in {scenario}, {}, {cause}",
+                case.name
             ))),
         }
     }
@@ -112,7 +131,7 @@ impl Suite {
                 None => case,
             };
             let mut attempt = || {
-                let mut measured = self.measure_case(harness, &case);
+                let mut measured = measure_case(harness, &case, self.run_length);
                 baselines.review(&outcome, &mut measured, self.learn);
                 println!("{}", page::case(&measured));
                 measured
@@ -127,11 +146,11 @@ impl Suite {
         println!("{} took {} s.\n", scenario.name, start.elapsed().as_secs());
         Ok(outcome)
     }
+}
 
-    fn measure_case(&self, harness: &Harness, case: &Case) -> CaseOutcome {
-        match runner::run(harness, case, self.run_length) {
-            Ok(runs) => CaseOutcome::new(case, &runs),
-            Err(failure) => CaseOutcome::failed(case, &failure),
-        }
+fn measure_case(harness: &Harness, case: &Case, run_length: RunLength) -> CaseOutcome {
+    match runner::run(harness, case, run_length) {
+        Ok(runs) => CaseOutcome::new(case, &runs),
+        Err(failure) => CaseOutcome::failed(case, &failure),
     }
 }
