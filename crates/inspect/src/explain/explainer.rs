@@ -74,7 +74,7 @@ impl Explainer {
         self.explain_in(query, Detail::Outcome)
     }
 
-    /// The Gateways that would serve a request, each at an address of its own. Of several, it is explained for the first.
+    /// The Gateways that would serve a request, each at an address of its own.
     pub(crate) fn gateways(&self, query: &RequestQuery) -> BTreeSet<&Origin> {
         let ports = self.ports.iter().filter(|port| port.accepts(query));
         ports.filter_map(|port| Some(&port.tables().listener_for_host(query)?.id.gateway)).collect()
@@ -99,15 +99,25 @@ impl Explainer {
         explanation
     }
 
-    /// The port that the client reaches. Of several addresses it prefers the first with a listener for the host.
+    /// The port that the client reaches. Of several addresses it prefers the first with a rule for the request, and then
+    /// the first with a listener for its host.
     fn port(&self, query: &RequestQuery) -> Result<&BoundPort, Rejection> {
         let ports = || self.ports.iter().filter(|port| port.accepts(query));
-        let with_host = ports().find(|port| port.tables().listener_for_host(query).is_some());
-        with_host.or_else(|| ports().next()).ok_or_else(|| {
+        let with_host = || ports().filter(|port| port.tables().listener_for_host(query).is_some());
+        let is_ambiguous = with_host().nth(1).is_some();
+        let with_rule = with_host().find(|port| !is_ambiguous || self.has_rule(port, query));
+        with_rule.or_else(|| with_host().chain(ports()).next()).ok_or_else(|| {
             let owner =
                 query.gateway.as_ref().map(|(namespace, name)| format!(" of Gateway {namespace}/{name}"));
             let message = format!("no listener{} is bound to port {}", owner.unwrap_or_default(), query.port);
             Rejection::closed(Reason::NoListener, message)
         })
+    }
+
+    fn has_rule(&self, port: &BoundPort, query: &RequestQuery) -> bool {
+        let mut explanation = Explanation::new(query);
+        // A rule that rejects the request is still its rule.
+        let _ = trace(&self.model, port.tables(), query, Detail::Outcome, &mut explanation);
+        explanation.route.is_some()
     }
 }

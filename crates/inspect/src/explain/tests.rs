@@ -132,6 +132,20 @@ fn http_model(routes: Vec<Arc<Route>>) -> Model {
     model(vec![listener("web", 80, "", ListenerProtocol::Http, routes)])
 }
 
+/// In a cluster, every Gateway has port 80 at an address of its own, and most listeners have no hostname.
+#[test]
+fn of_several_addresses_the_one_with_a_rule_for_the_request_is_explained() {
+    let mut model = model(Vec::new());
+    for (last, host) in [(1, "one.test"), (2, "two.test")] {
+        let routes = vec![route(host, &[host], vec![rule(prefix("/"), forward_to(&[("a", 1)]))])];
+        let address = BindAddress::tcp(Ipv4Addr::new(192, 0, 2, last).into(), 80);
+        model.ports.insert(address, http_model(routes).ports.into_values().next().unwrap());
+    }
+    for (host, address) in [("one", "192.0.2.1:80"), ("two", "192.0.2.2:80"), ("neither", "192.0.2.1:80")] {
+        assert_eq!(explain_json(&model, &format!("http://{host}.test/"), &[])["address"], address, "{host}");
+    }
+}
+
 #[test]
 fn a_forwarded_request_shows_listener_route_filters_and_endpoints() {
     let rewrite = RewriteUrl {
