@@ -136,10 +136,7 @@ impl Fields {
 
     /// Like [`Fields::push_known`], with a span of the text as the value.
     pub(crate) fn push_span(&mut self, known: Known, value: Span) {
-        let name = self.begin_line(known.name().as_bytes());
-        let start = self.text.len();
-        self.append_span(value);
-        let line = self.end_line(name, start, Some(known));
+        let line = self.append_span_line(known.name().as_bytes(), value, known);
         self.entries.push(line);
     }
 
@@ -153,10 +150,7 @@ impl Fields {
 
     /// Like [`Fields::set`] for Host, with a span of the text as the value.
     pub(crate) fn set_host(&mut self, authority: Span) {
-        let name = self.begin_line(b"Host");
-        let start = self.text.len();
-        self.append_span(authority);
-        let line = self.end_line(name, start, Some(Known::Host));
+        let line = self.append_span_line(b"Host", authority, Known::Host);
         self.replace_or_append(line, |e, _| e.known == Some(Known::Host));
     }
 
@@ -271,6 +265,14 @@ impl Fields {
         let start = self.text.len();
         self.text.extend_from_slice(value);
         self.end_line(name, start, known)
+    }
+
+    /// Like [`Fields::append_line`] for a known name, with a span of the text as the value.
+    fn append_span_line(&mut self, name: &[u8], value: Span, known: Known) -> Entry {
+        let name = self.begin_line(name);
+        let start = self.text.len();
+        self.append_span(value);
+        self.end_line(name, start, Some(known))
     }
 
     fn begin_line(&mut self, name: &[u8]) -> Span {
