@@ -35,7 +35,7 @@ pub(super) const NO_TIMEOUT: Duration = Duration::from_secs(100 * 24 * 3600);
 const SMALL_BODY_BYTES: u64 = 2048;
 
 /// Why [`serve_requests`] returned a connection that is still open.
-enum Paused {
+enum PausedStream {
     /// No request has arrived.
     Idle(Stream, InBuf),
     /// The HTTP/2 preface has, with whatever was read with it.
@@ -54,8 +54,8 @@ pub(super) fn serve(
     async move {
         let switched = loop {
             match Box::pin(serve_requests(&connection, stream, input, &mut wait)).await {
-                Some(Paused::Idle(idle, empty)) => (stream, input) = (idle, empty),
-                Some(Paused::Http2(stream, prefix)) => {
+                Some(PausedStream::Idle(idle, empty)) => (stream, input) = (idle, empty),
+                Some(PausedStream::Http2(stream, prefix)) => {
                     break Box::pin(http2::serve(connection, stream, prefix));
                 }
                 None => return,
@@ -78,7 +78,7 @@ async fn serve_requests(
     stream: Stream,
     input: InBuf,
     wait: &mut HeadWait,
-) -> Option<Paused> {
+) -> Option<PausedStream> {
     let active_permit = connection.worker.active_connections.try_acquire();
     let mut http1 = Http1::new(connection, stream, input);
     loop {
@@ -86,9 +86,9 @@ async fn serve_requests(
             Next::Request(scratch) => scratch,
             Next::Idle => {
                 let (stream, input) = http1.into_parts();
-                return Some(Paused::Idle(stream, input));
+                return Some(PausedStream::Idle(stream, input));
             }
-            Next::Http2(prefix) => return Some(Paused::Http2(http1.into_stream(), prefix)),
+            Next::Http2(prefix) => return Some(PausedStream::Http2(http1.into_stream(), prefix)),
             Next::Rejected(rejection) => {
                 reject(connection, &mut http1, rejection).await;
                 break;
