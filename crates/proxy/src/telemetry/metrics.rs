@@ -8,7 +8,7 @@ use crate::tables::StatName;
 
 /// The body of `/metrics`.
 pub(crate) fn render(shared: &ProxyState) -> String {
-    encode_prometheus(collect(shared))
+    encode_prometheus(&collect(shared))
 }
 
 /// The current value of every metric, summed over the workers.

@@ -1,6 +1,7 @@
 //! A snapshot of the metrics, summed over the workers and independent of the output format.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use super::Durations;
 
@@ -31,14 +32,14 @@ impl MetricFamily {
     }
 }
 
-/// Names and values of labels.
-pub(crate) type Labels = Vec<(&'static str, String)>;
+/// Names and values of labels. The metrics of one route share the values.
+pub(crate) type Labels = Vec<(&'static str, Arc<str>)>;
 
 /// Labels and a value.
 pub(crate) type Series<T = u64> = (Labels, T);
 
 pub(super) fn series<T>(labels: &[(&'static str, &str)], value: T) -> Series<T> {
-    (labels.iter().map(|&(name, value)| (name, value.to_owned())).collect(), value)
+    (labels.iter().map(|&(name, value)| (name, value.into())).collect(), value)
 }
 
 /// The type and current value of a metric.

@@ -1,58 +1,100 @@
 //! Prometheus exposition. It uses text format 0.0.4 rather than OpenMetrics, which spells `le` labels and the `TYPE`
 //! lines of counters differently.
+//!
+//! Most of a page is histograms, whose 15 lines have the same labels. `prometheus-client` encodes them for each line,
+//! which is too slow for thousands of routes, so it is only the oracle of the tests.
 
-use std::fmt;
-
-use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::registry::Registry;
-
-use super::{Durations, MetricFamily, MetricValue};
+use super::{Durations, Labels, MetricFamily, MetricValue};
 
 /// The body of `/metrics`.
 #[must_use]
-pub fn encode_prometheus(families: Vec<MetricFamily>) -> String {
-    let mut registry = Registry::default();
-    registry.register_collector(Box::new(Snapshot(families)));
-    let mut page = String::new();
-    let _ = prometheus_text::encode(&mut page, &registry); // writing to a String does not fail
-    page
+pub fn encode_prometheus(families: &[MetricFamily]) -> String {
+    let mut page = Page::default();
+    families.iter().for_each(|family| page.family(family));
+    page.text
 }
 
-#[derive(Debug)]
-struct Snapshot(Vec<MetricFamily>);
+#[derive(Default)]
+struct Page {
+    text: String,
+    /// The labels of the current series, encoded, without the braces.
+    labels: String,
+}
 
-impl Collector for Snapshot {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|family| encode_family(family, &mut encoder))
+impl Page {
+    fn family(&mut self, family: &MetricFamily) {
+        let name = family.full_name();
+        let kind = match family.value {
+            MetricValue::Counter(_) => "counter",
+            MetricValue::Gauge(_) => "gauge",
+            MetricValue::Durations(_) => "histogram",
+        };
+        let help = family.help.replace('\\', r"\\").replace('\n', r"\n");
+        self.text.extend(["# HELP ", &name, " ", &help, "\n# TYPE ", &name, " ", kind, "\n"]);
+        match &family.value {
+            MetricValue::Counter(series) | MetricValue::Gauge(series) => {
+                for (labels, value) in series {
+                    self.set_labels(labels);
+                    self.sample(&name, "", itoa::Buffer::new().format(*value));
+                }
+            }
+            MetricValue::Durations(series) => self.histograms(&name, series),
+        }
+    }
+
+    fn histograms(&mut self, name: &str, series: &[(Labels, Durations)]) {
+        let [bucket, sum, count] = ["bucket", "sum", "count"].map(|suffix| format!("{name}_{suffix}"));
+        let bounds = Durations::bounds().map(|bound| bound.to_string()).chain(["+Inf".to_owned()]);
+        let bounds: Vec<String> = bounds.map(|bound| format!("le=\"{bound}\"")).collect();
+        for (labels, durations) in series {
+            self.set_labels(labels);
+            let mut cumulative = 0;
+            for (bound, observations) in bounds.iter().zip(durations.buckets) {
+                cumulative += observations;
+                self.sample(&bucket, bound, itoa::Buffer::new().format(cumulative));
+            }
+            self.sample(&sum, "", &durations.seconds().to_string());
+            self.sample(&count, "", itoa::Buffer::new().format(cumulative));
+        }
+    }
+
+    fn set_labels(&mut self, labels: &Labels) {
+        self.labels.clear();
+        for (name, value) in labels {
+            let separator = if self.labels.is_empty() { "" } else { "," };
+            self.labels.extend([separator, name, "=\""]);
+            push_escaped(&mut self.labels, value);
+            self.labels.push('"');
+        }
+    }
+
+    /// A line of the current series. `extra_label` is encoded, or empty.
+    fn sample(&mut self, name: &str, extra_label: &str, value: &str) {
+        let (open, separator, close) = match (self.labels.is_empty(), extra_label.is_empty()) {
+            (true, true) => ("", "", " "),
+            (false, false) => ("{", ",", "} "),
+            _ => ("{", "", "} "),
+        };
+        self.text.extend([name, open, &self.labels, separator, extra_label, close, value, "\n"]);
     }
 }
 
-fn encode_family(family: &MetricFamily, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-    let MetricFamily { name, help, value } = family;
-    match value {
-        MetricValue::Counter(series) => {
-            let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
-            series.iter().try_for_each(|(labels, count)| {
-                metric.encode_family(labels)?.encode_counter::<NoLabelSet, _, u64>(count, None)
-            })
-        }
-        MetricValue::Gauge(series) => {
-            let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            series.iter().try_for_each(|(labels, value)| metric.encode_family(labels)?.encode_gauge(value))
-        }
-        MetricValue::Durations(series) => {
-            let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
-            series.iter().try_for_each(|(labels, durations)| {
-                let bounds = Durations::bounds().chain([f64::INFINITY]);
-                let buckets: Vec<(f64, u64)> = bounds.zip(durations.buckets).collect();
-                let (sum, count) = (durations.seconds(), durations.count());
-                metric.encode_family(labels)?.encode_histogram::<NoLabelSet>(sum, count, &buckets, None)
-            })
+fn push_escaped(text: &mut String, value: &str) {
+    // Unlike `any`, a fold is vectorized.
+    if !value.bytes().fold(false, |found, byte| found | matches!(byte, b'\\' | b'"' | b'\n')) {
+        return text.push_str(value);
+    }
+    for character in value.chars() {
+        match character {
+            '\n' => text.push_str(r"\n"),
+            '\\' | '"' => text.extend(['\\', character]),
+            _ => text.push(character),
         }
     }
 }
+
+#[cfg(test)]
+mod oracle;
 
 #[cfg(test)]
 mod tests {
@@ -75,7 +117,7 @@ mod tests {
             ejected: Vec::new(),
             certificate_expiries: Default::default(),
         };
-        encode_prometheus(sources.collect())
+        encode_prometheus(&sources.collect())
     }
 
     #[test]

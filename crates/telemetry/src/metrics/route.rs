@@ -31,7 +31,7 @@ impl MetricFamily {
             let counts =
                 STATUS_CLASSES.iter().zip(counters.iter().map(|counter| counter.load(Ordering::Relaxed)));
             for (class, count) in counts.filter(|(_, count)| *count > 0) {
-                series.push((vec![("route", name.to_owned()), ("class", (*class).to_owned())], count));
+                series.push((vec![("route", name.into()), ("class", (*class).into())], count));
             }
         }
         series.sort();

@@ -98,7 +98,7 @@ fn number_points(series: Vec<Series>, start: u64, now: u64) -> Option<Vec<Number
         start_time_unix_nano: start,
         time_unix_nano: now,
         value: Some(Value::AsInt(i64::try_from(value).unwrap_or(i64::MAX))),
-        attributes: labels.into_iter().map(|(name, value)| attribute(name, value)).collect(),
+        attributes: labels.into_iter().map(|(name, value)| attribute(name, &*value)).collect(),
         ..NumberDataPoint::default()
     };
     (!series.is_empty()).then(|| series.into_iter().map(point).collect())
@@ -110,7 +110,7 @@ fn histogram_point((labels, durations): Series<Durations>, start: u64, now: u64)
         time_unix_nano: now,
         count: durations.count(),
         sum: Some(durations.seconds()),
-        attributes: labels.into_iter().map(|(name, value)| attribute(name, value)).collect(),
+        attributes: labels.into_iter().map(|(name, value)| attribute(name, &*value)).collect(),
         bucket_counts: durations.buckets.into(),
         explicit_bounds: Durations::bounds().collect(),
         ..HistogramDataPoint::default()

@@ -73,7 +73,7 @@ impl Readings<'_> {
     ) -> MetricValue {
         let series = self.0.iter().flat_map(|(labels, totals)| {
             let occurred = values.into_iter().zip(read(totals)).filter(|(_, count)| *count > 0);
-            occurred.map(move |(value, count)| ([labels, &[(label, value.to_owned())][..]].concat(), count))
+            occurred.map(move |(value, count)| ([labels, &[(label, value.into())][..]].concat(), count))
         });
         MetricValue::Counter(series.collect())
     }
@@ -98,7 +98,7 @@ fn labels(key: &TrafficKey) -> Labels {
             [format!("{}/{}", gateway.namespace, gateway.name), route.to_string(), backend]
         }
     };
-    ["gateway", "route", "backend"].into_iter().zip(values).collect()
+    ["gateway", "route", "backend"].into_iter().zip(values.map(Into::into)).collect()
 }
 
 #[cfg(test)]
@@ -118,7 +118,7 @@ mod tests {
             backend: Some((origin("Service", "a\"} 1\nb\\"), None)),
         };
         let totals = TrafficTotals { responses: [0, 0, 0, 0, 0, 7], ..TrafficTotals::default() };
-        let page = encode_prometheus(MetricFamily::of_traffic(&[Traffic { key, totals }], 1));
+        let page = encode_prometheus(&MetricFamily::of_traffic(&[Traffic { key, totals }], 1));
         let lines: Vec<&str> =
             page.lines().filter(|line| line.starts_with("portcullis_http_requests")).collect();
         let expected = r#"portcullis_http_requests_total{gateway="n/g",route="HTTPRoute/n/r",backend="Service/n/a\"} 1\nb\\",class="5xx"} 7"#;
