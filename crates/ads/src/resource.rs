@@ -273,8 +273,14 @@ impl Snapshot {
     }
 
     /// Replaces the resources of a type.
-    pub fn put(&mut self, kind: ResourceType, resources: Arc<ResourceMap>) {
+    pub fn replace(&mut self, kind: ResourceType, resources: Arc<ResourceMap>) {
         self.resources.insert(kind, resources);
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `replace`")]
+    pub fn put(&mut self, kind: ResourceType, resources: Arc<BTreeMap<Arc<str>, Arc<Resource>>>) {
+        self.replace(kind, Arc::new(Arc::unwrap_or_clone(resources).into()));
     }
 
     /// Inserts or replaces one resource. The rest stays shared with the snapshot's clones.
@@ -308,7 +314,7 @@ impl Snapshot {
             }
         }
         if !(same && previous.as_ref().is_some_and(|previous| previous.len() == resources.len())) {
-            self.put(kind, Arc::new(resources.into()));
+            self.replace(kind, Arc::new(resources.into()));
         }
     }
 

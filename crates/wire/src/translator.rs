@@ -40,7 +40,7 @@ pub struct NativeTranslator {
 impl Default for NativeTranslator {
     fn default() -> NativeTranslator {
         let mut snapshot = Snapshot::default();
-        ResourceType::NATIVE.into_iter().for_each(|kind| snapshot.put(kind, Arc::default()));
+        ResourceType::NATIVE.into_iter().for_each(|kind| snapshot.replace(kind, Arc::default()));
         NativeTranslator {
             model: Arc::default(),
             snapshot,

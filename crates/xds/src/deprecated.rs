@@ -1,14 +1,21 @@
 //! Items that this crate exported in 0.1.0 and that have moved.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 #[doc(hidden)]
 #[deprecated(note = "moved to `portcullis_ads::names`")]
 pub use portcullis_ads::names::{address_of, listener as name_of};
 #[doc(hidden)]
 #[deprecated(note = "moved to `portcullis_ads`")]
 pub use portcullis_ads::{
-    Audience, Client, DroppedRule, Event, Generation, JsonError, Node, Peer, REDACTED, Resource, ResourceMap,
+    Audience, Client, DroppedRule, Event, Generation, JsonError, Node, Peer, REDACTED, Resource,
     ResourceType, ServeError, Server, Snapshot, Update, Versions, check_json,
 };
+
+#[doc(hidden)]
+#[deprecated(note = "replaced by `portcullis_ads::ResourceMap`, which converts from it")]
+pub type ResourceMap = BTreeMap<Arc<str>, Arc<Resource>>;
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `portcullis_ads::NodeAuthorizer`")]

@@ -98,6 +98,6 @@ pub(crate) fn clusters(names: &[&str], padding: usize) -> Arc<Snapshot> {
         (Arc::from(*name), Arc::new(Resource::new((*name).into(), &cluster, Vec::new())))
     };
     let mut snapshot = Snapshot::default();
-    snapshot.put(ResourceType::Cluster, Arc::new(names.iter().map(resource).collect()));
+    snapshot.replace(ResourceType::Cluster, Arc::new(names.iter().map(resource).collect()));
     Arc::new(snapshot)
 }

@@ -62,7 +62,7 @@ fn echo(port: u16) -> Snapshot {
     };
     let resource = Arc::new(Resource::new("echo".into(), &listener, Vec::new()));
     let mut snapshot = Snapshot::default();
-    snapshot.put(ResourceType::Listener, Arc::new([("echo".into(), resource)].into()));
+    snapshot.replace(ResourceType::Listener, Arc::new([("echo".into(), resource)].into()));
     snapshot
 }
 

@@ -78,7 +78,7 @@ impl LocalityIndex {
         let mut snapshot = None;
         for Overlay { kind, resources, .. } in [&local.clusters, &local.endpoints] {
             if let Some(resources) = resources {
-                snapshot.get_or_insert_with(|| common.clone()).put(*kind, Arc::clone(resources));
+                snapshot.get_or_insert_with(|| common.clone()).replace(*kind, Arc::clone(resources));
             }
         }
         snapshot

@@ -42,7 +42,7 @@ impl SnapshotBuilder {
     pub(crate) fn build(&self) -> Snapshot {
         let mut snapshot = Snapshot::default();
         for (kind, resources) in &self.resources {
-            snapshot.put(*kind, Arc::new(resources.clone().into()));
+            snapshot.replace(*kind, Arc::new(resources.clone().into()));
         }
         snapshot
     }

@@ -210,6 +210,16 @@ mod xds {
         ServeError, Server, Settings, Snapshot, Taker, Translator, Unreadable, Update, Versions, address_of,
         changed_bootstrap, check_json, name_of, static_cluster,
     };
+
+    #[test]
+    fn a_snapshot_takes_a_resource_map_that_is_a_btree_map() {
+        let kind = ResourceType::Cluster;
+        let resource = std::sync::Arc::new(Resource::encoded(kind, "a".into(), vec![1], Vec::new()));
+        let resources: ResourceMap = std::collections::BTreeMap::from([("a".into(), resource.clone())]);
+        let mut snapshot = Snapshot::default();
+        snapshot.put(kind, resources.into());
+        assert_eq!(snapshot.of(kind).collect::<Vec<_>>(), [&resource]);
+    }
 }
 
 mod xds_native {

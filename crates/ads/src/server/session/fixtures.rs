@@ -72,7 +72,7 @@ pub(super) fn snapshot(resources: &Resources) -> Arc<Snapshot> {
     }
     let mut snapshot = Snapshot::default();
     for (kind, map) in maps {
-        snapshot.put(kind, Arc::new(map));
+        snapshot.replace(kind, Arc::new(map));
     }
     Arc::new(snapshot)
 }

@@ -16,7 +16,7 @@ fn resource(variant: &str) -> Arc<Resource> {
 fn snapshot(variant: &str) -> Snapshot {
     let mut snapshot = Snapshot::default();
     let resource = resource(variant);
-    snapshot.put(ResourceType::Listener, Arc::new([(Arc::clone(&resource.name), resource)].into()));
+    snapshot.replace(ResourceType::Listener, Arc::new([(Arc::clone(&resource.name), resource)].into()));
     snapshot
 }
 
