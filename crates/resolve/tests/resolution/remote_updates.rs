@@ -110,21 +110,32 @@ impl Proxy {
             assert_eq!(self.assembler.apply(kind, changed.clone(), &removed), []);
             self.oracle.apply(ResourceType::NativeSecret, Vec::new(), &[]); // forces the rebuild
             self.oracle.apply(kind, changed, &removed);
-            let [model, rebuilt] = [&mut self.assembler, &mut self.oracle].map(|assembler| {
-                let model = assembler.model()?;
-                Some((model.ports.clone(), Arc::clone(&model.clusters), Arc::clone(&model.endpoints)))
-            });
-            assert_eq!(model, rebuilt, "after a response of {kind:?}");
+            assert_same_model(
+                &mut self.assembler,
+                &mut self.oracle,
+                &format!("after a response of {kind:?}"),
+            );
         }
     }
 
-    fn assert_has(&self, snapshot: &Snapshot) {
+    fn assert_has(&mut self, snapshot: &Snapshot) {
+        let mut fresh = ModelAssembler::default();
         for kind in ResourceType::NATIVE {
             let published = snapshot.of(kind).map(|resource| ReceivedResource::from(&**resource));
             assert_eq!(self.cache.of(kind).collect::<Vec<_>>(), published.collect::<Vec<_>>(), "{kind:?}");
+            assert_eq!(fresh.apply(kind, self.cache.of(kind).collect(), &[]), []);
         }
         assert_eq!(self.assembler.awaits(), None);
+        assert_same_model(&mut self.assembler, &mut fresh, "beside a proxy that has just started");
     }
+}
+
+fn assert_same_model(one: &mut ModelAssembler, other: &mut ModelAssembler, when: &str) {
+    let [one, other] = [one, other].map(|assembler| {
+        let model = assembler.model()?;
+        Some((model.ports.clone(), Arc::clone(&model.clusters), Arc::clone(&model.endpoints)))
+    });
+    assert_eq!(one, other, "{when}");
 }
 
 /// The model of the first fleet, if there is one, with a topology.
