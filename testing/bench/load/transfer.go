@@ -11,14 +11,18 @@ import (
 	"time"
 )
 
-// halfway notes when half of a body has been read.
+// halfway notes when a body is first read, and when half of it has been.
 type halfway struct {
 	io.Reader
 	left    int
+	began   time.Time
 	reached chan time.Time
 }
 
 func (h *halfway) Read(buffer []byte) (int, error) {
+	if h.began.IsZero() {
+		h.began = time.Now()
+	}
 	size, err := h.Reader.Read(buffer)
 	if h.left > 0 && size >= h.left {
 		h.reached <- time.Now()
@@ -37,6 +41,7 @@ func transfer() {
 		progress.Reader = bytes.NewReader(body(*upload))
 		asked.Method, asked.Body, asked.ContentLength = http.MethodPost, io.NopCloser(progress), int64(*upload)
 	}
+	dialled := time.Now()
 	client := newStreamClient()
 	// The last acknowledgements and the close are delayed too. Without them the server would keep the connection.
 	defer time.Sleep(*roundTrip * 3 / 2)
@@ -52,10 +57,12 @@ func transfer() {
 		progress.Reader, received = response.Body, progress
 	}
 	check(compare(bufio.NewReaderSize(received, 64<<10), wanted))
-	if time.Since(start) < *roundTrip {
+	half := <-progress.reached
+	// No body starts before the handshake has ended, which takes a round trip.
+	if progress.began.Sub(dialled) < *roundTrip {
 		log.Fatal("the connection was not delayed")
 	}
 	check(json.NewEncoder(os.Stdout).Encode(map[string]float64{
-		"seconds": time.Since(start).Seconds(), "rate": float64(size/2) / time.Since(<-progress.reached).Seconds(),
+		"seconds": time.Since(start).Seconds(), "rate": float64(size/2) / time.Since(half).Seconds(),
 	}))
 }

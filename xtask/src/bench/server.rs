@@ -1,7 +1,7 @@
 //! Running proxy and backend processes.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -148,10 +148,13 @@ pub(super) fn get(port: u16, host: &str, path: &str) -> io::Result<String> {
 }
 
 /// Sends a GET with these header lines and returns the whole response.
-pub(super) fn exchange(mut stream: TcpStream, path: &str, fields: &str) -> io::Result<String> {
+pub(super) fn exchange(stream: TcpStream, path: &str, fields: &str) -> io::Result<String> {
+    io::read_to_string(send_get(stream, path, fields)?)
+}
+
+/// Sends a GET with these header lines. The response ends with the connection.
+pub(super) fn send_get(mut stream: TcpStream, path: &str, fields: &str) -> io::Result<TcpStream> {
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.write_all(format!("GET {path} HTTP/1.1\r\n{fields}\r\nConnection: close\r\n\r\n").as_bytes())?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response)?;
-    Ok(response)
+    Ok(stream)
 }
