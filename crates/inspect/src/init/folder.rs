@@ -1,5 +1,6 @@
 //! Writes a set of new files: all of them or none, and never over an existing one.
 
+use std::ffi::OsString;
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -55,10 +56,11 @@ fn first_obstacle(directory: &Path, files: &[NewFile]) -> io::Result<Option<Path
         entries => entries?,
     };
     let names = entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
-    let obstacles = names.into_iter().filter(|name| {
-        !name.as_encoded_bytes().starts_with(b".") || files.iter().any(|file| *name == file.name)
-    });
-    Ok(obstacles.min().map(|name| directory.join(name)))
+    let is_hidden = |name: &OsString| name.as_encoded_bytes().starts_with(b".");
+    let obstacles =
+        names.iter().filter(|name| !is_hidden(name) || files.iter().any(|file| *name == file.name));
+    // The user can see that a visible one is there.
+    Ok(obstacles.min_by_key(|name| (is_hidden(name), *name)).map(|name| directory.join(name)))
 }
 
 /// What has been created so far, in order.
@@ -109,6 +111,14 @@ fn stage(directory: &Path, file: &NewFile) -> io::Result<NamedTempFile> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_visible_obstacle_is_named_before_a_hidden_one() {
+        let root = tempfile::tempdir().unwrap();
+        let files = [".gitignore", "a.yaml"].map(|name| NewFile::public(name, "", String::new()));
+        write(root.path(), &files).unwrap();
+        assert_eq!(first_obstacle(root.path(), &files).unwrap(), Some(root.path().join("a.yaml")));
+    }
 
     #[test]
     fn a_failure_removes_the_files_and_directories_written_before_it() {
