@@ -168,6 +168,10 @@ fn hostile_text_stays_text_on_every_page_at_any_width() {
         }
     }
 
+    session.open("/ui/routes");
+    let lines = "Math.max(...[...document.querySelectorAll('[data-label=Backends] a')].map((link) => link.getClientRects().length))";
+    assert_eq!(session.evaluate(lines), json!(1), "the long name squeezes the backends' column");
+
     session.open("/ui/tap?status=2xx");
     wait_for("the tap to start", || session.texts("#tap-state")[0].starts_with("Live"));
     let path = "/cart/\"'><svg/id=injected>";
