@@ -1,6 +1,6 @@
 //! The read-only dashboard under `/ui/` on the admin address.
 //!
-//! It renders an [`Overview`](portcullis_inspect::overview::Overview) as HTML, and decides nothing about health or routing.
+//! It renders an [`Overview`] as HTML, and decides nothing about health or routing.
 //! It has no sockets: the caller checks who may see it. Templates escape every value, and the Content-Security-Policy
 //! allows only the embedded style sheet and script. Every list is paged or cut, so a page's size does not grow with the
 //! configuration.
@@ -24,7 +24,7 @@ use std::time::Instant;
 
 use http::StatusCode;
 use portcullis_inspect::AcmeReport;
-use portcullis_inspect::overview::Observer;
+use portcullis_inspect::overview::{Observer, Overview};
 
 use pages::PageContext;
 use parameters::Parameters;
@@ -62,6 +62,10 @@ impl Dashboard {
             "/ui/traffic.json" => self.chart_data(&parameters),
             AcmeReport::PATH => match self.observer.overview() {
                 Some(overview) => response::json(&overview.acme_report()),
+                None => pages::message::loading(),
+            },
+            Overview::ENDPOINTS_PATH => match self.observer.overview() {
+                Some(overview) => response::json(&overview.endpoints_report()),
                 None => pages::message::loading(),
             },
             _ => self.page(path, &parameters),

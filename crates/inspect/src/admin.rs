@@ -17,13 +17,13 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
 use crate::AcmeReport;
+use crate::overview::Overview;
 
 /// How long to wait for the response head, and for each part of a body that is no stream. The proxy responds from
 /// memory.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-const ENDPOINTS_HINT: &str = "use the --admin address of a running native proxy; Envoy has no /endpoints";
-const ACME_HINT: &str =
+const ADDRESS_HINT: &str =
     "use the --admin address of portcullis run; from another machine, run needs --admin-allow-from";
 
 /// A response, whose body is read as it arrives.
@@ -83,16 +83,28 @@ async fn send(admin: SocketAddr, target: &str) -> io::Result<http::Response<Inco
     sender.send_request(request.map_err(io::Error::other)?).await.map_err(io::Error::other)
 }
 
-/// Fetches `/endpoints`.
-pub(crate) fn endpoints(admin: SocketAddr) -> Result<EndpointsReport, FatalError> {
+/// Fetches the live state of endpoints. `None` if the process does not know it.
+pub(crate) fn known_endpoints(admin: SocketAddr) -> Result<Option<EndpointsReport>, FatalError> {
     let failed =
-        |error| FatalError::new(format!("cannot query the proxy at {admin}: {error}")).hint(ENDPOINTS_HINT);
-    let (mut response, mut body) = (AdminResponse::get(admin, "/endpoints").map_err(failed)?, Vec::new());
-    if response.status() == 200 {
-        response.read_to_end(&mut body).map_err(failed)?;
+        |error| FatalError::new(format!("cannot query the proxy at {admin}: {error}")).hint(ADDRESS_HINT);
+    // Only the native proxy has the first, which needs no access to the dashboard.
+    for path in ["/endpoints", Overview::ENDPOINTS_PATH] {
+        let (mut response, mut body) = (AdminResponse::get(admin, path).map_err(failed)?, Vec::new());
+        if response.status() == 200 {
+            response.read_to_end(&mut body).map_err(failed)?;
+        }
+        if let Ok(report) = serde_json::from_slice(&body) {
+            return Ok(report);
+        }
     }
-    serde_json::from_slice(&body).map_err(|_| {
-        FatalError::new(format!("{admin} is not the admin endpoint of a native proxy")).hint(ENDPOINTS_HINT)
+    Err(FatalError::new(format!("{admin} does not report the state of endpoints")).hint(ADDRESS_HINT))
+}
+
+/// Like [`known_endpoints`], for a command that is of no use without them.
+pub(crate) fn endpoints(admin: SocketAddr) -> Result<EndpointsReport, FatalError> {
+    known_endpoints(admin)?.ok_or_else(|| {
+        FatalError::new(format!("{admin} does not know the state of endpoints"))
+            .hint("the controller of fleets never does, and a local Envoy is only asked about 1,000 backends or fewer")
     })
 }
 
@@ -106,6 +118,6 @@ pub(crate) fn acme(admin: SocketAddr) -> Result<AcmeReport, FatalError> {
         }
     };
     fetch().map_err(|error| {
-        FatalError::new(format!("cannot query {admin} for its ACME certificates: {error}")).hint(ACME_HINT)
+        FatalError::new(format!("cannot query {admin} for its ACME certificates: {error}")).hint(ADDRESS_HINT)
     })
 }

@@ -35,17 +35,18 @@ impl Report {
     }
 
     /// Like [`Self::for_files`], and also reports the backends that are down, the ACME orders that have failed and the
-    /// listeners without a valid certificate, for the native proxy with this admin address.
+    /// listeners without a valid certificate, for the process with this admin address.
     ///
     /// # Errors
     /// If the admin endpoint cannot be queried.
     pub fn for_running(
         paths: &[PathBuf],
+        envoy: bool,
         admin: SocketAddr,
         options: ServingOptions,
     ) -> Result<Self, FatalError> {
         let live = admin::endpoints(admin)?;
-        let mut offline = Offline::read(paths, false, options);
+        let mut offline = Offline::read(paths, envoy, options);
         offline.read_acme_states(admin)?;
         let now = Timestamp::now().as_second();
         let mut found = findings(&offline, now);

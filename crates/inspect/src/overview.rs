@@ -19,6 +19,7 @@ mod tests;
 use std::collections::HashMap;
 use std::fmt;
 use std::net::SocketAddr;
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -70,6 +71,9 @@ pub struct Overview {
 }
 
 impl Overview {
+    /// Where [`Self::endpoints_report`] is on the admin address.
+    pub const ENDPOINTS_PATH: &str = "/ui/endpoints.json";
+
     /// The overview of manifests, as if every port could be bound and every endpoint reached.
     pub fn of_files(paths: &[PathBuf]) -> Overview {
         Overview::of_offline(&Offline::read(paths, false, ServingOptions::default()))
@@ -80,14 +84,12 @@ impl Overview {
         Overview::with_endpoints(offline, None)
     }
 
-    /// Like [`Self::of_offline`], with the endpoint states of the proxy with this admin address, unless that is Envoy.
+    /// Like [`Self::of_offline`], with the endpoint states of the process with this admin address, if it knows them.
     ///
     /// # Errors
     /// If the admin endpoint cannot be queried.
     pub fn of_running(offline: &Offline, admin: SocketAddr) -> Result<Overview, FatalError> {
-        let live = (!offline.resolver.engine().is_envoy()).then(|| admin::endpoints(admin)).transpose();
-        let hint = "use the --admin address of portcullis run, and add --envoy if that serves with Envoy";
-        Ok(Overview::with_endpoints(offline, live.map_err(|error| error.hint(hint))?))
+        Ok(Overview::with_endpoints(offline, admin::known_endpoints(admin)?))
     }
 
     fn with_endpoints(offline: &Offline, live: Option<EndpointsReport>) -> Overview {
@@ -150,6 +152,12 @@ impl Overview {
     /// The state of its automatic certificates.
     pub fn acme_report(&self) -> AcmeReport {
         AcmeReport::of(&self.configuration.snapshot)
+    }
+
+    /// What the native proxy has at `/endpoints`, for either engine. `None` without live health.
+    pub fn endpoints_report(&self) -> Option<EndpointsReport> {
+        let port_offset = NonZeroU16::new(self.port_offset);
+        self.live.clone().map(|live| EndpointsReport { port_offset, ..live })
     }
 
     /// A route, if it is managed here.

@@ -38,9 +38,9 @@ pub(crate) struct Check {
     /// Where the manifests will be used
     #[arg(long = "for", value_name = "TARGET", default_value = "files")]
     target: Target,
-    /// Admin address of the native proxy that serves these files, to also report backends that are down,
+    /// Admin address of the process that serves these files, to also report backends that are down,
     /// failed ACME orders and listeners without a valid certificate
-    #[arg(long, value_name = "ADDR", value_parser = values::resolved_address, conflicts_with_all = ["envoy", "target"])]
+    #[arg(long, value_name = "ADDR", value_parser = values::resolved_address, conflicts_with = "target")]
     admin: Option<SocketAddr>,
     #[command(flatten)]
     resolution: ResolutionOptions,
@@ -65,7 +65,9 @@ enum Format {
 impl Check {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let report = progress::show_load(|| match (self.target, self.admin) {
-            (_, Some(admin)) => Report::for_running(&self.paths, admin, self.resolution.settings()),
+            (_, Some(admin)) => {
+                Report::for_running(&self.paths, self.envoy, admin, self.resolution.settings())
+            }
             (Target::Files, None) => {
                 Ok(Report::for_files(&self.paths, self.envoy, self.resolution.settings()))
             }

@@ -1,16 +1,17 @@
 //! `portcullis status`: the conditions of each object.
 
+use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use portcullis_controller::{FatalError, conditions};
-use portcullis_inspect::EffectivePolicies;
 use portcullis_inspect::overview::Overview;
 use portcullis_inspect::render::{
     Paint, diagnostics_text, status_table, statuses_json_with_policies, statuses_text_with_policies,
 };
+use portcullis_inspect::{EffectivePolicies, Offline};
 
 use crate::exit::{self, Outcome};
 use crate::options::{AccessOptions, ResolutionOptions, values};
@@ -31,7 +32,7 @@ pub(crate) struct Status {
     /// Resolve files for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
     #[arg(long, conflicts_with_all = ["kubeconfig", "context"])]
     envoy: bool,
-    /// Admin address of the process that serves these files, to show the state of its ACME certificates and, in the table,
+    /// Admin address of the process that serves these files, to show the state of its ACME certificates and the
     /// backends that are down
     #[arg(long, value_name = "ADDR", value_parser = values::resolved_address, conflicts_with_all = ["kubeconfig", "context"])]
     admin: Option<SocketAddr>,
@@ -63,27 +64,47 @@ impl Status {
         let policies = EffectivePolicies::of(&offline.resolver.resolved().model);
         let default = if std::io::stdout().is_terminal() { Format::Table } else { Format::Text };
         let format = self.output.unwrap_or(default);
+        let look = || {
+            progress::show("Looking for problems", || match self.admin {
+                Some(admin) => Overview::of_running(&offline, admin),
+                None => Ok(Overview::of_offline(&offline)),
+            })
+        };
+        let running = self.admin.map(|_| look()).transpose()?;
         match format {
             Format::Table => {
-                let overview = progress::show("Looking for problems", || match self.admin {
-                    Some(admin) => Overview::of_running(&offline, admin),
-                    None => Ok(Overview::of_offline(&offline)),
-                })?;
+                let overview = running.clone().map_or_else(look, Ok)?;
                 output::print(&status_table(&items, &overview, Paint::stdout()))?;
             }
             Format::Text => output::print(&statuses_text_with_policies(&items, &policies, Paint::stdout()))?,
             Format::Json => output::print_json(&statuses_json_with_policies(&items, &policies))?,
             Format::Yaml => output::print_yaml(&statuses_json_with_policies(&items, &policies))?,
         }
-        if self.admin.is_some() && format != Format::Table {
-            output::print_error(&diagnostics_text(&offline.acme_warnings(), Paint::stderr()));
-        }
-        if self.admin.is_none() && offline.uses_acme() {
+        print_notes(&offline, running.as_ref(), format);
+        Ok(exit::report_rejected(offline))
+    }
+}
+
+/// Says on standard error what the output leaves out.
+fn print_notes(offline: &Offline, running: Option<&Overview>, format: Format) {
+    let Some(running) = running else {
+        if offline.uses_acme() {
             output::print_error(
                 "note: ACME certificates are assumed to be valid; add --admin ADDR to see their state\n",
             );
         }
-        Ok(exit::report_rejected(offline))
+        return;
+    };
+    if !running.has_live_health {
+        output::print_error("note: that process does not know which endpoints are down\n");
+    }
+    if format != Format::Table && !running.problems.is_empty() {
+        output::print_error(&diagnostics_text(&offline.acme_warnings(), Paint::stderr()));
+        let codes: BTreeSet<&str> = running.problems.iter().map(|problem| problem.code).collect();
+        output::print_error(&format!(
+            "note: conditions do not show every problem; -o table explains {}\n",
+            Vec::from_iter(codes).join(", ")
+        ));
     }
 }
 

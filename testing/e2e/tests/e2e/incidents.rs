@@ -59,22 +59,33 @@ impl Incidents {
         });
     }
 
-    /// The exit code and output of a command line, in which `FILE` and `ADMIN` stand for those of the native proxy.
-    fn command(&self, line: &str) -> (Option<i32>, String) {
-        let (file, admin) = (self.engines.file(Engine::Native), self.admin(Engine::Native).to_string());
-        let output = program::output(line.split(' ').map(|word| match word {
+    /// The exit code, standard output and standard error of a command line, in which `FILE` and `ADMIN` stand for the engine's.
+    fn command(&self, engine: Engine, line: &str) -> (Option<i32>, String, String) {
+        let (file, admin) = (self.engines.file(engine), self.admin(engine).to_string());
+        let words = line.split(' ').map(|word| match word {
             "FILE" => file.to_str().unwrap(),
             "ADMIN" => &admin,
             word => word,
-        }));
-        (output.status.code(), String::from_utf8(output.stdout).unwrap())
+        });
+        let output = program::output(words.chain((engine == Engine::Envoy).then_some("--envoy")));
+        let [stdout, stderr] = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
+        (output.status.code(), stdout, stderr)
     }
 }
 
 #[test]
 fn the_command_line_shows_each_incident() {
-    let incidents = Incidents::stage(&[Engine::Native]).unwrap();
-    assert_eq!(incidents.request_shop(Engine::Native), 503);
+    command_line_shows_each_incident(Engine::Native);
+}
+
+#[test]
+fn the_command_line_shows_each_incident_on_envoy() {
+    command_line_shows_each_incident(Engine::Envoy);
+}
+
+fn command_line_shows_each_incident(engine: Engine) {
+    let Some(incidents) = Incidents::stage(&[engine]) else { return };
+    assert_eq!(incidents.request_shop(engine), 503);
     let (port, https_port, dead) = (incidents.engines.port, incidents.https_port, incidents.dead_port);
     let down = format!(
         "Service/default/shop:80 is down: 127.0.0.1:{dead} is unreachable; HTTPRoute/default/shop uses it"
@@ -100,13 +111,18 @@ fn the_command_line_shows_each_incident() {
             &["it has expired, so clients reject it"],
         ),
     ] {
-        let (exit, text) = incidents.command(line);
+        let (exit, text, _) = incidents.command(engine, line);
         assert_eq!(exit, Some(code), "{line}: {text}");
         for part in expected {
             assert!(text.contains(part), "{line} lacks {part:?}: {text}");
         }
     }
-    assert_eq!(incidents.command(&format!("check FILE --admin 127.0.0.1:{dead}")), (Some(1), String::new()));
+    assert_eq!(
+        incidents.command(engine, "status FILE --admin ADMIN").2,
+        "note: conditions do not show every problem; -o table explains PC0701, PC0710, PC0730\n"
+    );
+    let (exit, text, _) = incidents.command(engine, &format!("check FILE --admin 127.0.0.1:{dead}"));
+    assert_eq!((exit, &*text), (Some(1), ""));
 }
 
 #[test]
