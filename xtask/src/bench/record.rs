@@ -77,6 +77,14 @@ mod tests {
     }
 
     #[test]
+    fn the_recorded_verdicts_follow_from_the_recorded_figures() {
+        let recorded: Vec<Outcome> = read_json(&source(RESULTS)).unwrap();
+        for case in recorded.into_iter().flat_map(|outcome| outcome.cases) {
+            assert_eq!(case.results, case.clone().published().results, "{}", case.name);
+        }
+    }
+
+    #[test]
     fn a_scenario_replaces_only_itself() {
         let outcome = |name: &str, date: &str| Outcome {
             scenario: name.into(),
