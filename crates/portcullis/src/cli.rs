@@ -52,6 +52,9 @@ pub fn main() -> ExitCode {
     #[cfg(target_os = "linux")]
     crate::capabilities::raise_net_bind_service();
     let cli = Cli::parse();
+    if matches!(cli.command, Command::Run(_) | Command::Controller(_) | Command::Proxy(_)) {
+        crate::memory::release_periodically();
+    }
     exit::code(match cli.command {
         Command::Init(command) => command.run(),
         Command::Run(command) => command.run(),

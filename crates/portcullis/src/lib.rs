@@ -12,6 +12,7 @@ mod commands;
 mod dashboard;
 mod exit;
 mod logs;
+mod memory;
 mod options;
 mod output;
 mod progress;
