@@ -1,7 +1,8 @@
 //! The live state of a local Envoy's endpoints, from its `/clusters`, as the native proxy would report it.
 
 use std::collections::{BTreeMap, HashMap};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::time::{Duration, Instant};
 
 use portcullis_fleet::host::Admin;
 use portcullis_model::{ClusterKey, EndpointsKey, Model};
@@ -11,6 +12,10 @@ use tokio::runtime::Handle;
 
 /// The most clusters that Envoy is asked about. It lists them on the thread that also responds to `/readyz`.
 const MAX_CLUSTERS: usize = 1_000;
+/// How long a probe waits for its connection.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+/// A reading starts no probes after this long.
+const PROBING_TIME: Duration = Duration::from_secs(1);
 
 /// Reads the endpoints of a local Envoy.
 pub(crate) struct EnvoyEndpoints {
@@ -33,8 +38,15 @@ impl EnvoyEndpoints {
         let (admin, (reply, response)) = (self.admin.clone(), std::sync::mpsc::channel());
         self.runtime.spawn(async move { drop(reply.send(admin.get("/clusters?format=json").await)) });
         let (_, body) = response.recv().ok()?.ok()?;
-        Some(self.history.report(serde_json::from_slice(&body).ok()?))
+        let started = Instant::now();
+        let is_down = |address: &str| started.elapsed() < PROBING_TIME && probe_fails(address);
+        Some(self.history.report(serde_json::from_slice(&body).ok()?, is_down))
     }
+}
+
+/// Whether a TCP endpoint accepts no connection. Unix sockets are not probed.
+fn probe_fails(address: &str) -> bool {
+    address.parse().is_ok_and(|address| TcpStream::connect_timeout(&address, PROBE_TIMEOUT).is_err())
 }
 
 /// The part of `envoy.admin.v3.Clusters` that is used.
@@ -131,12 +143,12 @@ impl HostTotals {
 }
 
 /// The totals and consecutive failures of each endpoint at the previous reading. Envoy has only totals, so failures count as
-/// consecutive if nothing succeeded between two readings.
+/// consecutive if nothing succeeded between two readings. If something did, a probe tells which came last.
 #[derive(Default)]
 struct History(HashMap<(EndpointsKey, String), (HostTotals, u64)>);
 
 impl History {
-    fn report(&mut self, clusters: Clusters) -> EndpointsReport {
+    fn report(&mut self, clusters: Clusters, is_down: impl Fn(&str) -> bool) -> EndpointsReport {
         let mut backends: BTreeMap<EndpointsKey, BTreeMap<String, HostTotals>> = BTreeMap::new();
         for cluster in clusters.cluster_statuses {
             let Some(key) = cluster.backend() else { continue };
@@ -151,7 +163,8 @@ impl History {
         let backends = backends.into_iter().map(|(key, hosts)| {
             let endpoints = hosts.into_iter().map(|(address, totals)| {
                 let host = (key.clone(), address.clone());
-                let failures = consecutive_failures(previous.get(&host).copied().unwrap_or_default(), totals);
+                let before = previous.get(&host).copied().unwrap_or_default();
+                let failures = consecutive_failures(before, totals, || is_down(&address));
                 self.0.insert(host, (totals, failures));
                 endpoint(address, totals, failures)
             });
@@ -161,10 +174,20 @@ impl History {
     }
 }
 
-fn consecutive_failures((before, failures): (HostTotals, u64), now: HostTotals) -> u64 {
+fn consecutive_failures(
+    (before, failures): (HostTotals, u64),
+    now: HostTotals,
+    is_down: impl FnOnce() -> bool,
+) -> u64 {
     let new_failures = now.connect_failures.saturating_sub(before.connect_failures);
     let has_succeeded = now.successes > before.successes || (new_failures == 0 && now.open_connections > 0);
-    if has_succeeded { 0 } else { failures + new_failures }
+    if !has_succeeded {
+        failures + new_failures
+    } else if new_failures > 0 && is_down() {
+        new_failures
+    } else {
+        0
+    }
 }
 
 fn endpoint(address: String, totals: HostTotals, failures: u64) -> ReportedEndpoint {
@@ -191,14 +214,15 @@ mod tests {
     #[test]
     fn failures_are_consecutive_until_something_succeeds() {
         let mut history = History::default();
-        // Connection attempts, those that failed, those that are open, and responses.
-        for ([total, failed, open, responses], expected) in [
-            ([2, 2, 0, 0], Some(2)),
-            ([2, 2, 0, 0], Some(2)),
-            ([5, 5, 0, 0], Some(5)),
-            ([6, 5, 1, 0], None),
-            ([7, 6, 0, 9], None),
-            ([8, 7, 0, 9], Some(1)),
+        // Connection attempts, those that failed, those that are open, and responses; then whether a probe is due and fails.
+        for ([total, failed, open, responses], probe, expected) in [
+            ([2, 2, 0, 0], None, Some(2)),
+            ([2, 2, 0, 0], None, Some(2)),
+            ([5, 5, 0, 0], None, Some(5)),
+            ([6, 5, 1, 0], None, None),
+            ([7, 6, 0, 9], Some(false), None),
+            ([8, 7, 0, 9], None, Some(1)),
+            ([12, 10, 0, 11], Some(true), Some(3)),
         ] {
             let stats = [
                 ("cx_total", total),
@@ -212,7 +236,7 @@ mod tests {
                 {"name": "portcullis_admin", "host_statuses": [{"address": {"pipe": {"path": "/admin.sock"}}}]},
                 {"name": "http1:Service/default/shop:80?retries", "host_statuses": hosts},
             ]});
-            let report = history.report(serde_json::from_value(clusters).unwrap());
+            let report = history.report(serde_json::from_value(clusters).unwrap(), |_| probe.unwrap());
             let [backend] = &report.backends[..] else { panic!("{report:?}") };
             let [endpoint] = &backend.endpoints[..] else { panic!("{report:?}") };
             assert_eq!((&*backend.name, &*endpoint.address), ("shop", "[::1]:81"));

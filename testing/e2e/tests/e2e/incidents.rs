@@ -126,6 +126,23 @@ fn command_line_shows_each_incident(engine: Engine) {
 }
 
 #[test]
+fn a_backend_that_has_served_and_then_died_is_down_at_the_first_look() {
+    let Some(incidents) = Incidents::stage(&Engine::ALL) else { return };
+    let backend = TcpListener::bind(("127.0.0.1", incidents.dead_port)).unwrap();
+    let respond = |_: &_| echo::response(200, "connection: close\r\n", "");
+    let serve = move |stream| drop(thread::spawn(move || echo::serve(stream, respond)));
+    let accepting =
+        thread::spawn(move || backend.incoming().flatten().take(Engine::ALL.len()).for_each(serve));
+    assert_eq!(Engine::ALL.map(|engine| incidents.request_shop(engine)), [200, 200]);
+    accepting.join().unwrap();
+    for engine in Engine::ALL {
+        assert_eq!(incidents.request_shop(engine), 503, "{engine:?}");
+        let (_, text, _) = incidents.command(engine, "check FILE --admin ADMIN");
+        assert!(text.contains("error[PC0730]"), "{engine:?}: {text}");
+    }
+}
+
+#[test]
 fn the_dashboard_shows_each_incident_until_it_is_over() {
     let Some(incidents) = Incidents::stage(&Engine::ALL) else { return };
     for engine in Engine::ALL {
