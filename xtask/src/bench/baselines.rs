@@ -86,14 +86,15 @@ fn peer_cpu(case: &CaseOutcome) -> Vec<(String, f64)> {
     rows.filter_map(|row| Some((row.label.clone(), row.figures.get(&Metric::Cpu)?.median))).collect()
 }
 
-/// The machine type: the processor's model name.
+/// The machine type: the processor's model name. It keeps the clock rate, because hypervisors give all generations of
+/// a processor one name.
 pub(super) fn machine() -> String {
     let info = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     processor_name(&info).unwrap_or_else(|| std::env::consts::ARCH.to_owned())
 }
 
 fn processor_name(info: &str) -> Option<String> {
-    let name = info.lines().find(|line| line.starts_with("model name"))?.split([':', '@']).nth(1)?;
+    let name = info.lines().find(|line| line.starts_with("model name"))?.split(':').nth(1)?;
     let name = ["(R)", "(TM)", "Processor", "CPU"]
         .iter()
         .fold(name.to_owned(), |name, noise| name.replace(noise, ""));
@@ -142,8 +143,9 @@ mod tests {
     }
 
     #[test]
-    fn machine_type_is_the_bare_processor_name() {
-        let info = "model\t: 85\nmodel name\t: Intel(R) Xeon(R) Processor @ 2.80GHz\n";
-        assert_eq!(processor_name(info).unwrap(), "Intel Xeon");
+    fn machine_type_is_the_processor_name_and_clock_rate() {
+        let names = ["Intel(R) Xeon(R) Processor @ 2.80GHz", "AMD EPYC Processor"]
+            .map(|name| processor_name(&format!("model\t: 85\nmodel name\t: {name}\n")).unwrap());
+        assert_eq!(names, ["Intel Xeon @ 2.80GHz", "AMD EPYC"]);
     }
 }
