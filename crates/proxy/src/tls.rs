@@ -15,6 +15,7 @@ mod revocation;
 pub(crate) mod schemes;
 mod sessions;
 mod subject;
+mod tickets;
 pub(crate) mod unsupported;
 pub(crate) mod x509_v1;
 

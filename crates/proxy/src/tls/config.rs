@@ -1,6 +1,6 @@
 //! A listener's TLS settings, converted for rustls.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use portcullis_model::{
     Alpn, CipherSuite, Curve, ListenerId, NamedTlsValue, TlsOptions, TlsServer, TlsVersion, Transport,
@@ -46,10 +46,9 @@ impl TlsListener {
             .map(|clients| ClientValidator::new(clients, &server.options))
             .transpose()?;
         let by_group = server.options.curves.iter().map(|curve| {
-            let group = group_of(*curve);
             let config =
-                config(&server.options, transport, group, &certificates, validator.as_ref(), resumption);
-            config.map(|config| (group.name(), config))
+                config(&server.options, transport, *curve, &certificates, validator.as_ref(), resumption);
+            config.map(|config| (group_of(*curve).name(), config))
         });
         let sole_alpn = match *server.options.alpn.as_slice() {
             [sole_alpn] => Some(sole_alpn),
@@ -80,14 +79,12 @@ impl TlsListener {
 fn config(
     options: &TlsOptions,
     transport: Transport,
-    group: &'static dyn SupportedKxGroup,
+    curve: Curve,
     certificates: &Arc<Certificates>,
     validator: Option<&ClientValidator>,
     resumption: &ResumptionState,
 ) -> Result<Arc<ServerConfig>, rustls::Error> {
-    let provider =
-        CryptoProvider { cipher_suites: suites(options), kx_groups: vec![group], ..default_provider() };
-    let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
+    let mut config = ServerConfig::builder_with_provider(provider(options, curve))
         .with_protocol_versions(match transport {
             Transport::Tcp => versions(options),
             Transport::Udp => &ONLY_13, // QUIC requires TLS 1.3 (RFC 9001 §4.2)
@@ -104,6 +101,24 @@ fn config(
     config.max_early_data_size = 0; // 0-RTT data can be replayed
     resumption.install(&mut config);
     Ok(Arc::new(config))
+}
+
+/// The algorithms for one key exchange group. Listeners with the default ones share them.
+fn provider(options: &TlsOptions, curve: Curve) -> Arc<CryptoProvider> {
+    static DEFAULTS: LazyLock<Vec<Arc<CryptoProvider>>> = LazyLock::new(|| {
+        let options = TlsOptions::default();
+        options.curves.iter().map(|curve| Arc::new(new_provider(&options, *curve))).collect()
+    });
+    let new = new_provider(options, curve);
+    let is_same = |known: &&Arc<CryptoProvider>| {
+        let groups = known.kx_groups.iter().map(|group| group.name());
+        known.cipher_suites == new.cipher_suites && groups.eq([group_of(curve).name()])
+    };
+    DEFAULTS.iter().find(is_same).cloned().unwrap_or_else(|| Arc::new(new))
+}
+
+fn new_provider(options: &TlsOptions, curve: Curve) -> CryptoProvider {
+    CryptoProvider { cipher_suites: suites(options), kx_groups: vec![group_of(curve)], ..default_provider() }
 }
 
 static ONLY_13: [&SupportedProtocolVersion; 1] = [&rustls::version::TLS13];

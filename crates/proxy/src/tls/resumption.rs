@@ -1,12 +1,13 @@
-//! What a listener keeps so that TLS sessions can resume: ticket keys, a session cache, both or neither.
+//! What a listener keeps so that TLS sessions can resume: a ticket issuer, a session cache, both or neither.
 
 use std::sync::Arc;
 
 use portcullis_model::SessionResumption;
-use rustls::crypto::aws_lc_rs::Ticketer;
 use rustls::server::{
     NoServerSessionStorage, ProducesTickets, ServerConfig, ServerSessionMemoryCache, StoresServerSessions,
 };
+
+use super::tickets::TicketKeys;
 
 /// The sessions in a listener's cache. The oldest is evicted first.
 const CACHED_SESSIONS: usize = 4096;
@@ -17,23 +18,26 @@ const DEFAULT_KINDS: SessionResumption = SessionResumption { stateful: false, st
 /// A listener's resumption state, shared by all workers.
 #[derive(Clone)]
 pub(super) struct ResumptionState {
-    ticket_keys: Option<Arc<dyn ProducesTickets>>,
+    tickets: Option<Arc<dyn ProducesTickets>>,
     cache: Option<Arc<dyn StoresServerSessions>>,
 }
 
 impl ResumptionState {
-    pub(super) fn new(kinds: Option<SessionResumption>) -> Result<ResumptionState, rustls::Error> {
+    pub(super) fn new(
+        kinds: Option<SessionResumption>,
+        keys: &mut TicketKeys,
+    ) -> Result<ResumptionState, rustls::Error> {
         let SessionResumption { stateful, stateless } = kinds.unwrap_or(DEFAULT_KINDS);
         Ok(ResumptionState {
-            ticket_keys: stateless.then(Ticketer::new).transpose()?,
+            tickets: stateless.then(|| keys.new_issuer()).transpose()?,
             cache: stateful.then(|| ServerSessionMemoryCache::new(CACHED_SESSIONS) as _),
         })
     }
 
     pub(super) fn install(&self, config: &mut ServerConfig) {
         config.session_storage = self.cache.clone().unwrap_or_else(|| Arc::new(NoServerSessionStorage {}));
-        match &self.ticket_keys {
-            Some(keys) => config.ticketer = Arc::clone(keys),
+        match &self.tickets {
+            Some(issuer) => config.ticketer = Arc::clone(issuer),
             None if self.cache.is_none() => config.send_tls13_tickets = 0,
             None => {}
         }

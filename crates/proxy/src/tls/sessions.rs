@@ -2,7 +2,7 @@
 //! with the same options and client validation.
 //!
 //! A ticket that worked on another listener would bypass its client validation. So each listener has its own ticket
-//! keys and session cache per address. They are shared by workers and kept across configurations, until the listener is
+//! issuer and session cache per address. They are shared by workers and kept across configurations, until the listener is
 //! removed or its options or client validation change.
 
 use std::sync::Arc;
@@ -14,13 +14,17 @@ use portcullis_routing::ByListener;
 
 use super::config::TlsListener;
 use super::resumption::ResumptionState;
+use super::tickets::TicketKeys;
 
 /// The `Alt-Svc` max age, in seconds: one day, like other servers.
 const ALT_SVC_AGE: u32 = 86_400;
 
 /// The TLS listeners of one address and port.
 #[derive(Default)]
-pub(crate) struct TlsPort(ByListener<ListenerTlsState>);
+pub(crate) struct TlsPort {
+    listeners: ByListener<ListenerTlsState>,
+    ticket_keys: TicketKeys,
+}
 
 /// A listener's prepared TLS state.
 struct ListenerTlsState {
@@ -38,33 +42,32 @@ struct ListenerTlsState {
 impl TlsPort {
     /// A listener's TLS settings. `None` if it has no usable certificate.
     pub(crate) fn listener(&self, id: &ListenerId) -> Option<&Arc<TlsListener>> {
-        self.0.get(id).and_then(|prepared| prepared.tls.as_ref())
+        self.listeners.get(id).and_then(|prepared| prepared.tls.as_ref())
     }
 
     /// The `Alt-Svc` value, if the listener also serves HTTP/3 (RFC 7838 §3).
     pub(crate) fn alt_svc(&self, id: &ListenerId) -> Option<&[u8]> {
-        self.0.get(id)?.alt_svc.as_deref()
+        self.listeners.get(id)?.alt_svc.as_deref()
     }
 
     /// The outer `None` means no such TLS listener, the inner one that its handshakes fail.
     pub(super) fn get(&self, id: &ListenerId) -> Option<Option<&TlsListener>> {
-        self.0.get(id).map(|prepared| prepared.tls.as_deref())
+        self.listeners.get(id).map(|prepared| prepared.tls.as_deref())
     }
 
     /// Whether the port has no listener that terminates TLS.
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.listeners.is_empty()
     }
 
-    /// Applies changes. Listeners with unchanged TLS are shared with the previous version; the keys of removed ones
-    /// are dropped.
+    /// Applies changes. Listeners with unchanged TLS are shared with the previous version.
     pub(crate) fn update(
         &self,
         changes: &[ListenerChange],
         transport: Transport,
         port_offset: u16,
     ) -> TlsPort {
-        let mut next = self.0.clone();
+        let (mut next, mut ticket_keys) = (self.listeners.clone(), self.ticket_keys.clone());
         for change in changes {
             let Some(id) = change.id() else { continue };
             let terminating =
@@ -75,17 +78,20 @@ impl TlsPort {
             };
             let (kinds, alt_svc) =
                 (listener.client.tls.resumption, alt_svc(listener, transport, port_offset));
-            let old = self.0.get(id).filter(|old| old.kinds == kinds);
+            let old = self.listeners.get(id).filter(|old| old.kinds == kinds);
             let same =
                 old.filter(|old| old.server.as_ref().map(Arc::as_ptr) == server.as_ref().map(Arc::as_ptr));
             let (tls, resumption) = match same {
                 Some(same) if same.alt_svc == alt_svc => continue,
                 Some(same) => (same.tls.clone(), same.resumption.clone()),
-                None => server.as_ref().and_then(|server| prepare(id, server, kinds, transport, old)).unzip(),
+                None => server
+                    .as_ref()
+                    .and_then(|server| prepare(id, server, kinds, transport, old, &mut ticket_keys))
+                    .unzip(),
             };
             next.set(id, Some(ListenerTlsState { server: server.clone(), tls, kinds, resumption, alt_svc }));
         }
-        TlsPort(next)
+        TlsPort { listeners: next, ticket_keys }
     }
 }
 
@@ -115,11 +121,12 @@ fn prepare(
     kinds: Option<SessionResumption>,
     transport: Transport,
     old: Option<&ListenerTlsState>,
+    ticket_keys: &mut TicketKeys,
 ) -> Option<(Arc<TlsListener>, ResumptionState)> {
     let same = |old: &TlsServer| old.options == server.options && old.clients == server.clients;
     let kept =
         old.filter(|old| old.server.as_deref().is_some_and(same)).and_then(|old| old.resumption.clone());
-    let state = kept.map_or_else(|| ResumptionState::new(kinds), Ok);
+    let state = kept.map_or_else(|| ResumptionState::new(kinds, ticket_keys), Ok);
     let prepared =
         state.and_then(|state| Ok((Arc::new(TlsListener::new(server, transport, &state)?), state)));
     prepared.inspect_err(|error| tracing::error!(listener = %id, %error, "TLS cannot be set up")).ok()

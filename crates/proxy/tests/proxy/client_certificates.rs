@@ -165,7 +165,7 @@ fn a_session_does_not_outlive_its_ca() {
     assert_eq!(kind(&running), Some(HandshakeKind::Full));
     assert_eq!(kind(&running), Some(HandshakeKind::Resumed));
     running.apply(&gateway(listener(&[&ca, &other]), &backend).model());
-    assert_eq!(kind(&running), Some(HandshakeKind::Full), "ticket keys change with the CAs");
+    assert_eq!(kind(&running), Some(HandshakeKind::Full), "tickets expire when the CAs change");
     running.apply(&gateway(listener(&[&other]), &backend).model());
     assert_eq!(status(connect(running.address(), "a.test", config.clone())), None);
 }
