@@ -7,32 +7,40 @@ use super::NodeId;
 
 /// The number of readers that fit inline in the space of a pointer.
 const INLINE_CAPACITY: usize = 3;
+/// The number of readers that fit in an allocation of 32 bytes. The smallest hash set for four takes 112.
+const BOXED_CAPACITY: usize = 8;
 
 /// A set of nodes.
 pub(super) enum Readers {
-    /// A length and an inline array.
-    Inline(u8, [NodeId; INLINE_CAPACITY]),
-    Heap(Box<HashSet<NodeId, FixedState>>),
+    Inline(ArraySet<INLINE_CAPACITY>),
+    Boxed(Box<ArraySet<BOXED_CAPACITY>>),
+    Hashed(Box<HashSet<NodeId, FixedState>>),
 }
 
 impl Readers {
-    pub(super) const NONE: Readers = Readers::Inline(0, [NodeId(0); INLINE_CAPACITY]);
+    pub(super) const NONE: Readers = Readers::Inline(ArraySet::EMPTY);
 
     pub(super) fn is_empty(&self) -> bool {
-        matches!(self, Readers::Inline(0, _))
+        match self {
+            Readers::Inline(set) => set.ids().is_empty(),
+            Readers::Boxed(set) => set.ids().is_empty(),
+            Readers::Hashed(set) => set.is_empty(),
+        }
     }
 
     pub(super) fn contains(&self, id: NodeId) -> bool {
         match self {
-            Readers::Inline(len, array) => array.iter().take((*len).into()).any(|reader| *reader == id),
-            Readers::Heap(set) => set.contains(&id),
+            Readers::Inline(set) => set.ids().contains(&id),
+            Readers::Boxed(set) => set.ids().contains(&id),
+            Readers::Hashed(set) => set.contains(&id),
         }
     }
 
     pub(super) fn to_vec(&self) -> Vec<NodeId> {
         match self {
-            Readers::Inline(len, array) => array.iter().take((*len).into()).copied().collect(),
-            Readers::Heap(set) => set.iter().copied().collect(),
+            Readers::Inline(set) => set.ids().to_vec(),
+            Readers::Boxed(set) => set.ids().to_vec(),
+            Readers::Hashed(set) => set.iter().copied().collect(),
         }
     }
 
@@ -41,30 +49,64 @@ impl Readers {
         if self.contains(id) {
             return false;
         }
-        match self {
-            Readers::Inline(len, array) => match array.get_mut(usize::from(*len)) {
-                Some(free) => (*free, *len) = (id, *len + 1),
-                None => *self = Readers::Heap(Box::new(array.iter().copied().chain([id]).collect())),
-            },
-            Readers::Heap(set) => drop(set.insert(id)),
+        while !self.try_push(id) {
+            self.grow();
         }
         true
     }
 
     pub(super) fn remove(&mut self, id: NodeId) {
         match self {
-            Readers::Inline(len, array) => {
-                if let Some(place) = array.iter().take((*len).into()).position(|reader| *reader == id) {
-                    *len -= 1;
-                    array.swap(place, (*len).into());
-                }
-            }
-            Readers::Heap(set) => {
-                if set.remove(&id) && set.is_empty() {
-                    *self = Readers::NONE;
-                }
-            }
+            Readers::Inline(set) => set.remove(id),
+            Readers::Boxed(set) => set.remove(id),
+            Readers::Hashed(set) => drop(set.remove(&id)),
         }
+        if self.is_empty() {
+            *self = Readers::NONE;
+        }
+    }
+
+    /// Adds a node that is not in the set. Returns whether there was room.
+    fn try_push(&mut self, id: NodeId) -> bool {
+        match self {
+            Readers::Inline(set) => set.try_push(id),
+            Readers::Boxed(set) => set.try_push(id),
+            Readers::Hashed(set) => set.insert(id),
+        }
+    }
+
+    /// Moves to the next larger representation.
+    fn grow(&mut self) {
+        let larger = match self {
+            Readers::Inline(_) => Readers::Boxed(Box::new(ArraySet::EMPTY)),
+            Readers::Boxed(_) | Readers::Hashed(_) => Readers::Hashed(Box::default()),
+        };
+        for id in std::mem::replace(self, larger).to_vec() {
+            self.try_push(id);
+        }
+    }
+}
+
+/// Up to `N` nodes in no particular order, followed by [`VACANT`] slots. A length would not fit inline.
+pub(super) struct ArraySet<const N: usize>([NodeId; N]);
+
+/// No graph has this many nodes.
+const VACANT: NodeId = NodeId(u32::MAX);
+
+impl<const N: usize> ArraySet<N> {
+    const EMPTY: Self = ArraySet([VACANT; N]);
+
+    fn ids(&self) -> &[NodeId] {
+        self.0.split(|id| *id == VACANT).next().unwrap_or_default()
+    }
+
+    fn try_push(&mut self, id: NodeId) -> bool {
+        self.0.iter_mut().find(|slot| **slot == VACANT).map(|slot| *slot = id).is_some()
+    }
+
+    fn remove(&mut self, id: NodeId) {
+        let kept = self.0.into_iter().filter(|reader| *reader != id).chain(std::iter::repeat(VACANT));
+        self.0.iter_mut().zip(kept).for_each(|(slot, reader)| *slot = reader);
     }
 }
 
@@ -78,7 +120,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn readers_are_a_set(edits in prop::collection::vec((any::<bool>(), (0..8_u32).prop_map(NodeId)), 0..200)) {
+        fn readers_are_a_set(edits in prop::collection::vec((any::<bool>(), (0..24_u32).prop_map(NodeId)), 0..200)) {
             let (mut readers, mut oracle) = (Readers::NONE, BTreeSet::new());
             for (is_insert, id) in edits {
                 if is_insert {
