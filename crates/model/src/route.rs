@@ -42,7 +42,7 @@ pub struct Rule {
     #[serde(default)]
     pub timeouts: Timeouts,
     /// The retry policy. Without one, a failed connection is retried once, on another endpoint.
-    pub retry: Option<Retry>,
+    pub retry: Option<Box<Retry>>,
     /// Further settings from a policy.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: Option<Arc<RuleOptions>>,

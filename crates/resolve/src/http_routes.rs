@@ -52,7 +52,7 @@ pub(crate) fn resolve(
         termination_error: None,
         route: served(Arc::new(route)),
         blocked: None,
-        rejection,
+        rejection: rejection.map(Box::new),
         dropped,
         unresolved: rules.iter().flat_map(|rule| rule.unresolved.iter().cloned()).collect(),
         findings,

@@ -48,6 +48,7 @@ mod origin;
 mod outcome;
 mod pattern_budget;
 mod policies;
+mod recent;
 mod rejected;
 mod resolver;
 mod route_filters;

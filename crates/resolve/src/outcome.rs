@@ -1,7 +1,5 @@
 //! The status and diagnostics of an object.
 
-use std::cell::RefCell;
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use portcullis_api::backend::BackendStatus;
@@ -13,6 +11,7 @@ use portcullis_api::status::{PolicyStatus, RouteStatus};
 use portcullis_api::{Diagnostic, ObjectKey};
 
 use crate::finding::Finding;
+use crate::recent::Recent;
 
 /// A status as it would be written, without transition times and without other controllers' entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,19 +55,11 @@ impl Outcome {
 
 /// Interns recent route statuses, because the routes of one parent mostly have equal ones.
 fn intern_status(status: Status) -> Arc<Status> {
-    const CACHE_SIZE: usize = 8;
     thread_local! {
-        static RECENT: RefCell<VecDeque<Arc<Status>>> = const { RefCell::new(VecDeque::new()) };
+        static RECENT: Recent<Status> = const { Recent::new() };
     }
-    if !matches!(status, Status::Route(_)) {
-        return Arc::new(status);
+    match status {
+        Status::Route(_) => RECENT.with(|recent| recent.intern(Arc::new(status))),
+        _ => Arc::new(status),
     }
-    RECENT.with_borrow_mut(|recent| {
-        recent.iter().find(|known| ***known == status).cloned().unwrap_or_else(|| {
-            let status = Arc::new(status);
-            recent.push_front(Arc::clone(&status));
-            recent.truncate(CACHE_SIZE);
-            status
-        })
-    })
 }

@@ -16,6 +16,7 @@ use crate::{HeaderSource, Request};
 /// The matches of all GRPCRoutes that have one hostname.
 pub(crate) struct CallTable<T> {
     hostname: HostPattern,
+    order: RouteOrder,
     /// By `/service/method`.
     calls: KeyedMap<Leaf<T>>,
     /// By service, for any method.
@@ -30,6 +31,7 @@ impl<T> Clone for CallTable<T> {
     fn clone(&self) -> Self {
         CallTable {
             hostname: self.hostname.clone(),
+            order: self.order,
             calls: self.calls.clone(),
             services: self.services.clone(),
             methods: self.methods.clone(),
@@ -75,10 +77,10 @@ impl<T> CallTable<T> {
 impl<T> Table for CallTable<T> {
     type Compiled = T;
 
-    /// The order is not needed here, because each candidate carries it.
-    fn new(hostname: HostPattern, _: RouteOrder) -> CallTable<T> {
+    fn new(hostname: HostPattern, order: RouteOrder) -> CallTable<T> {
         CallTable {
             hostname,
+            order,
             calls: KeyedMap::default(),
             services: KeyedMap::default(),
             methods: KeyedMap::default(),
@@ -108,6 +110,7 @@ impl<T> Table for CallTable<T> {
                 entry: Arc::clone(entry),
                 specificity: Specificity::new(matched, &PathKey::Call(call)),
                 match_index: u32::try_from(index).unwrap_or(u32::MAX),
+                order: self.order,
             };
             match Index::new(call) {
                 Index::Call(path) => insert_leaf(&mut self.calls, &path, candidate),

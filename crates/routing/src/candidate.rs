@@ -15,8 +15,6 @@ pub struct Entry<T> {
     pub(crate) route: Arc<Route>,
     pub(crate) rule: Arc<Rule>,
     pub(crate) compiled: T,
-    /// The listener's rule order.
-    pub(crate) order: RouteOrder,
 }
 
 impl<T> Entry<T> {
@@ -45,6 +43,8 @@ pub(crate) struct Candidate<T> {
     pub(crate) entry: Arc<Entry<T>>,
     pub(crate) specificity: Specificity,
     pub(crate) match_index: u32,
+    /// The listener's rule order. It fits in padding here, and would make an [`Entry`] larger.
+    pub(crate) order: RouteOrder,
 }
 
 impl<T> Clone for Candidate<T> {
@@ -84,7 +84,7 @@ impl<T> Candidate<T> {
 impl<T> Ranked for Candidate<T> {
     fn rank(&self) -> Rank<'_> {
         Rank {
-            specificity: (self.entry.order == RouteOrder::BySpecificity).then_some(self.specificity),
+            specificity: (self.order == RouteOrder::BySpecificity).then_some(self.specificity),
             age: self.entry.route.age,
             name: self.entry.route.origin.qualified_name(),
             rule: self.entry.rule.id.index,

@@ -159,8 +159,7 @@ fn count_protected<'r>(routes: impl IntoIterator<Item = &'r Arc<Route>>) -> usiz
 fn entries<T>(listener: &Listener, route: &Arc<Route>, compile: Compile<'_, T>) -> Vec<Arc<Entry<T>>> {
     let compiled = |rule: &Arc<Rule>| {
         let compiled = compile(listener, route, rule);
-        let order = listener.route_order;
-        Arc::new(Entry { route: Arc::clone(route), rule: Arc::clone(rule), compiled, order })
+        Arc::new(Entry { route: Arc::clone(route), rule: Arc::clone(rule), compiled })
     };
     route.rules.iter().map(compiled).collect()
 }

@@ -135,6 +135,7 @@ impl<T> Table for PathTable<T> {
                 entry: Arc::clone(entry),
                 specificity: Specificity::new(matched, &key),
                 match_index: u32::try_from(index).unwrap_or(u32::MAX),
+                order: self.order,
             };
             match &key {
                 PathKey::Pattern(pattern) => {
@@ -248,7 +249,7 @@ mod tests {
         let routes = [route("one", &["/a/b/c", "/a", "/a"]), route("two", &["/a"])];
         for route in &routes {
             let (route, rule) = (Arc::clone(route), Arc::clone(&route.rules[0]));
-            table.insert(&Arc::new(Entry { route, rule, compiled: (), order }));
+            table.insert(&Arc::new(Entry { route, rule, compiled: () }));
         }
         assert_eq!([1, 2, 3].map(|depth| table.depths.has(depth)), [true, false, true]);
         table.remove(&routes[0]);

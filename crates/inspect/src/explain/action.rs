@@ -41,7 +41,7 @@ pub(super) fn record<H: HeaderSource + ?Sized>(
     let url = Url { authority: query.authority(), path: request.path, prefix_len: matched.prefix_len() };
     explanation.filters = url.views(&listener.filter_chain(rule, None).rule, query);
     explanation.timeouts = timeouts(&rule.timeouts);
-    explanation.retry = rule.retry.as_ref().map(retry);
+    explanation.retry = rule.retry.as_deref().map(retry);
     let policies = rule.options.iter().flat_map(|options| options.effective_policies());
     explanation.policies.extend(policies.map(|policy| PolicyView::new(policy)));
     match &rule.action {

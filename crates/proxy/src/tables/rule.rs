@@ -153,7 +153,7 @@ impl CompiledRule {
             filters,
             request_timeout: rule.timeouts.request,
             backend_timeout: rule.timeouts.backend_request,
-            retry: rule.retry.clone().map(Box::new),
+            retry: rule.retry.clone(),
         };
         let telemetry = RuleTelemetry::compile(rule, registry);
         CompiledRule { policy, action, telemetry, series: RuleSeries::default() }
@@ -350,6 +350,15 @@ mod tests {
     #[test]
     fn a_rule_with_its_backend_fits_in_two_cache_lines() {
         assert!(size_of::<CompiledRule>() <= 128, "{} bytes", size_of::<CompiledRule>());
+    }
+
+    /// The allocator rounds up to size classes, so one more word in either would cost over 1 MB at 40,000 routes.
+    #[test]
+    fn a_rule_and_its_table_entry_stay_in_their_size_classes() {
+        let reference_counts = 2 * size_of::<usize>();
+        let rule = reference_counts + size_of::<Rule>();
+        let entry = reference_counts + size_of::<portcullis_routing::Entry<CompiledRule>>();
+        assert!(rule <= 256 && entry <= 160, "{rule} and {entry} bytes");
     }
 
     /// Weights are exact over time per worker.

@@ -7,6 +7,7 @@ use portcullis_api::ObjectKey;
 use super::{Attachment, Attachments};
 use crate::memo::Query;
 use crate::policies::RouteVariants;
+use crate::recent::Recent;
 use crate::routes::{ResolvedRoute, ResolvedRouteOf, ServedRoute};
 use crate::view::View;
 
@@ -19,7 +20,7 @@ pub(crate) struct AttachedRouteOf {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct AttachedRoute {
     pub(crate) resolved_route: Arc<Option<ResolvedRoute>>,
-    pub(crate) attachments: Vec<Attachment>,
+    pub(crate) attachments: Arc<[Attachment]>,
     /// What each listener serves in place of the resolved route, if a policy governs it on any.
     pub(crate) variants: Option<Box<RouteVariants>>,
 }
@@ -32,7 +33,7 @@ impl Query for AttachedRouteOf {
             resolved_route: view.get(&ResolvedRouteOf { route: self.route.clone() }),
             // Computed inline: only policies query attachments separately, and a memo node would cost memory for
             // every route.
-            attachments: Attachments { route: self.route.clone() }.compute(view),
+            attachments: intern(Attachments { route: self.route.clone() }.compute(view)),
             variants: None,
         };
         attached.variants = attached
@@ -46,6 +47,14 @@ impl Query for AttachedRouteOf {
             new.reuse(old);
         }
     }
+}
+
+/// The routes of one parent mostly attach in the same way.
+fn intern(attachments: Vec<Attachment>) -> Arc<[Attachment]> {
+    thread_local! {
+        static RECENT: Recent<[Attachment]> = const { Recent::new() };
+    }
+    RECENT.with(|recent| recent.intern(attachments.into()))
 }
 
 impl AttachedRoute {

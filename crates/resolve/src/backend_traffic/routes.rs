@@ -71,7 +71,7 @@ impl TrafficApplier<'_> {
             rule.timeouts.request = settings.request_timeout;
         }
         if let Some(policy) = settings.retry.as_ref().filter(|_| rule.retry.is_none()) {
-            rule.retry = Some(policy.retry.clone());
+            rule.retry = Some(Box::new(policy.retry.clone()));
             if written.is_none_or(|written| written.backend_request.is_none()) {
                 rule.timeouts.backend_request = policy.timeout;
             }

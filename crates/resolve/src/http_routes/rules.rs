@@ -125,7 +125,7 @@ impl RuleRef<'_> {
                 filters: filters.filters,
                 action,
                 timeouts: timeouts(rule.timeouts.as_deref()),
-                retry: rule.retry.as_deref().map(retry),
+                retry: rule.retry.as_deref().map(retry).map(Box::new),
                 options: None,
             }));
         }

@@ -26,7 +26,7 @@ pub(crate) struct ResolvedRoute {
     /// What blocks its traffic, if anything.
     pub(crate) blocked: Option<Box<RouteBlock>>,
     /// Why the route is not accepted: all of its rules are invalid. They keep their matches and respond with 500.
-    pub(crate) rejection: Option<RouteRejection>,
+    pub(crate) rejection: Option<Box<RouteRejection>>,
     /// Describes the invalid rules, if other rules are valid.
     pub(crate) dropped: Option<Arc<str>>,
     /// References that do not resolve, the most severe first.

@@ -93,7 +93,7 @@ fn conditions(
     engine_errors: &[Finding],
 ) -> Vec<Condition> {
     let mut conditions = Conditions::for_generation(generation);
-    match (&attachment.listeners, &resolved_route.rejection) {
+    match (&attachment.listeners, resolved_route.rejection.as_deref()) {
         (Err(cause), _) => conditions.set_false(condition::ACCEPTED, cause.reason, cause.rule.summary),
         (Ok(_), Some((cause, message))) => {
             conditions.set_false(condition::ACCEPTED, cause.reason, message.clone());

@@ -48,7 +48,7 @@ pub(crate) fn default_policy() -> RetryPolicy {
 
 /// The policy to set on a rule's routes. `None` for the default policy, which is set on the clusters.
 pub(super) fn route_policy(rule: &Rule) -> Option<RetryPolicy> {
-    (!is_default(rule)).then(|| policy(rule.retry.as_ref(), &rule.timeouts))
+    (!is_default(rule)).then(|| policy(rule.retry.as_deref(), &rule.timeouts))
 }
 
 /// The policy for the requests that a filter sends to a service. It has no list of statuses.

@@ -59,7 +59,9 @@ async fn retries_move_to_the_fallback_after_the_attempts_per_priority() {
     let routes = cases.map(|(path, attempts, attempts_per_priority, _)| {
         let options = RetryOptions { attempts_per_priority, ..RetryOptions::default() };
         let retry = Retry { codes: vec![503], attempts, backoff: Duration::from_millis(1), options };
-        edited(path, |rule| (rule.action, rule.retry) = (with_fallback(Vec::new(), Vec::new()), Some(retry)))
+        edited(path, |rule| {
+            (rule.action, rule.retry) = (with_fallback(Vec::new(), Vec::new()), Some(Box::new(retry)));
+        })
     });
     gateway.serve(routes.into()).await;
     for (path, _, _, expected) in cases {

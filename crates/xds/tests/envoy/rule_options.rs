@@ -63,7 +63,7 @@ async fn only_the_listed_triggers_are_retried() {
             attempts_per_priority: 0,
         };
         let retry = Retry { codes: vec![418], attempts: 2, backoff: Duration::from_secs(3600), options };
-        edited(&format!("/{number}"), |rule| rule.retry = Some(retry))
+        edited(&format!("/{number}"), |rule| rule.retry = Some(Box::new(retry)))
     });
     gateway.serve(routes.collect()).await;
     for (number, (trigger, path, expected)) in cases.into_iter().enumerate() {

@@ -149,7 +149,7 @@ impl Rules {
 
     /// The retry policy of the last rule.
     pub(crate) fn retry(mut self, retry: Retry) -> Rules {
-        self.rules.last_mut().unwrap().retry = Some(retry);
+        self.rules.last_mut().unwrap().retry = Some(Box::new(retry));
         self
     }
 

@@ -1,0 +1,43 @@
+//! Interning of recent results. The routes of one parent are mostly resolved together, and many results are equal.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// How many distinct values are remembered.
+const CAPACITY: usize = 8;
+
+/// The last few distinct values, newest first.
+pub(crate) struct Recent<T: ?Sized>(RefCell<VecDeque<Arc<T>>>);
+
+impl<T: PartialEq + ?Sized> Recent<T> {
+    pub(crate) const fn new() -> Self {
+        Recent(RefCell::new(VecDeque::new()))
+    }
+
+    /// A recent value that is equal to `value`, or else `value`.
+    pub(crate) fn intern(&self, value: Arc<T>) -> Arc<T> {
+        let mut recent = self.0.borrow_mut();
+        recent.iter().find(|known| **known == value).cloned().unwrap_or_else(|| {
+            recent.truncate(CAPACITY - 1);
+            recent.push_front(Arc::clone(&value));
+            value
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_is_shared_until_newer_ones_displace_it() {
+        let recent = Recent::new();
+        let first = recent.intern(Arc::new(0));
+        for number in 1..=CAPACITY {
+            assert!(Arc::ptr_eq(&recent.intern(Arc::new(0)), &first));
+            assert_eq!(*recent.intern(Arc::new(number)), number);
+        }
+        assert_eq!(Arc::strong_count(&first), 1);
+    }
+}
