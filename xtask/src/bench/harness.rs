@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 
@@ -54,8 +54,10 @@ impl Harness {
         process::run(&mut process::command("prlimit", &["--pid", &pid, OPEN_FILES]))?;
         let (sources, output) = (source("load"), Output::Package("."));
         let load = Program { sources, name: "load", toolchain: "auto", linker_flags: "-s -w", output };
+        let portcullis = portcullis_cluster_testing::controller::program()?;
+        evict_from_page_cache(&portcullis)?;
         Ok(Harness {
-            portcullis: portcullis_cluster_testing::controller::program()?,
+            portcullis,
             load: load.build().map_err(Failure::other)?,
             // On tmpfs, so that disk latency does not count towards a change.
             folder: format!("/dev/shm/portcullis-bench-{pid}").into(),
@@ -101,6 +103,14 @@ impl Harness {
         }
         command
     }
+}
+
+/// Makes the kernel read a program on demand, as after a boot. A file that was just written or read whole is cached in
+/// large folios, which are mapped whole. That adds up to 10 MB to RSS, depending on which tool last touched the file.
+fn evict_from_page_cache(program: &Path) -> Result<(), Failure> {
+    fs::File::open(program).and_then(|file| file.sync_data()).map_err(Failure::file(program))?;
+    let input = format!("if={}", program.display());
+    process::run(&mut process::command("dd", &[&input, "iflag=nocache", "count=0", "status=none"]))
 }
 
 impl Drop for Harness {
