@@ -28,7 +28,8 @@ A target is met only if the whole interval is within it. It is inconclusive if i
 
 const LEGEND: &str = "\
 In the tables below, **CPU µs** is the proxy's CPU time per request. Figures are medians, and ± is half the range of the runs. A target
-is an upper limit unless it has ≥. The machine is a shared two-core VM, so small differences are within the noise.
+is an upper limit unless it has ≥. Each scenario names its processor. The machines are shared two-core VMs, so small differences are
+within the noise.
 ";
 
 pub(super) fn render(outcomes: &[Outcome]) -> String {

@@ -68,7 +68,8 @@ pub(super) fn balancing() -> Scenario {
     Scenario {
         name: "balancing",
         description: "Least request at 2,000 requests per second. Three endpoints take 4 ms and one 40 ms. Each serves eight requests at\n\
-                once and queues the others. Portcullis and Envoy compare two random endpoints, and nginx and HAProxy all four.",
+                once and queues the others. Portcullis and Envoy compare two random endpoints, and nginx and HAProxy all four.\n\
+                The p99 shows only whether the slow endpoint has a queue, so also compare its share of the requests.",
         cases: vec![case.with_peers().at_most_times(P99, 1.0, ENVOY)],
     }
 }
@@ -104,7 +105,7 @@ pub(super) fn workers() -> Scenario {
         name: "workers",
         description: "Small requests to one route, whose rate limit and metrics all workers share. Contention would show as more CPU time\n\
                 per request. **Two workers share the two cores with the load generator and the backend**, so the request rate does not\n\
-                show how the proxy scales, and switching between them adds to its CPU time. \"No limit\" has the same handicap.",
+                show how the proxy scales, and the workers contend less than on cores of their own. Compare with \"no limit\".",
         cases: vec![case.with_rounds(RUNS_FOR_TARGET)],
     }
 }
