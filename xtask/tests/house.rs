@@ -102,10 +102,11 @@ const MAY_USE: &[(&str, &[&str])] = &[
 ];
 
 /// Test-only crates.
-const TESTS: [&str; 9] = [
+const TESTS: [&str; 10] = [
     "portcullis-cluster-testing",
     "portcullis-e2e",
     "portcullis-envoy",
+    "portcullis-features",
     "portcullis-fuzzing",
     "portcullis-golang",
     "portcullis-instructions",
