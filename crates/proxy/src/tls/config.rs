@@ -105,16 +105,14 @@ fn config(
 
 /// The algorithms for one key exchange group. Listeners with the default ones share them.
 fn provider(options: &TlsOptions, curve: Curve) -> Arc<CryptoProvider> {
-    static DEFAULTS: LazyLock<Vec<Arc<CryptoProvider>>> = LazyLock::new(|| {
-        let options = TlsOptions::default();
-        options.curves.iter().map(|curve| Arc::new(new_provider(&options, *curve))).collect()
+    static DEFAULTS: LazyLock<TlsOptions> = LazyLock::new(TlsOptions::default);
+    static SHARED: LazyLock<Vec<(Curve, Arc<CryptoProvider>)>> = LazyLock::new(|| {
+        DEFAULTS.curves.iter().map(|curve| (*curve, Arc::new(new_provider(&DEFAULTS, *curve)))).collect()
     });
-    let new = new_provider(options, curve);
-    let is_same = |known: &&Arc<CryptoProvider>| {
-        let groups = known.kx_groups.iter().map(|group| group.name());
-        known.cipher_suites == new.cipher_suites && groups.eq([group_of(curve).name()])
-    };
-    DEFAULTS.iter().find(is_same).cloned().unwrap_or_else(|| Arc::new(new))
+    match SHARED.iter().find(|(known, _)| *known == curve) {
+        Some((_, shared)) if options.cipher_suites == DEFAULTS.cipher_suites => Arc::clone(shared),
+        _ => Arc::new(new_provider(options, curve)),
+    }
 }
 
 fn new_provider(options: &TlsOptions, curve: Curve) -> CryptoProvider {
@@ -175,5 +173,21 @@ pub(crate) fn group_of(curve: Curve) -> &'static dyn SupportedKxGroup {
         Curve::P256 => kx_group::SECP256R1,
         Curve::P384 => kx_group::SECP384R1,
         Curve::P521 => &Secp521r1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_default_cipher_suites_share_a_provider() {
+        let defaults = TlsOptions::default();
+        let shared = provider(&defaults, Curve::P256);
+        assert!(Arc::ptr_eq(&shared, &provider(&defaults, Curve::P256)));
+        assert!(!Arc::ptr_eq(&shared, &provider(&defaults, Curve::X25519)));
+
+        let custom = TlsOptions { cipher_suites: [CipherSuite::EcdheRsaAes128GcmSha256].into(), ..defaults };
+        assert_eq!(provider(&custom, Curve::P256).cipher_suites, suites(&custom));
     }
 }
