@@ -1,6 +1,7 @@
 //! An *exchange*: one request and its response, for any HTTP version of the client.
 //!
-//! Its heads, parsers and buffers are in a `Scratch`, which comes from the worker's pool to avoid allocations.
+//! [`Exchange`] holds its state. The heads, parsers and buffers are in a `Scratch`, which comes from the worker's pool
+//! to avoid allocations.
 //!
 //! Read in this order: [`client_options`] (the listener's settings), [`identity`] (forwarding headers),
 //! [`route`] (route matching), [`filters`] (the request hooks), [`reroute`] (recomputed routes),
@@ -27,7 +28,7 @@ mod route;
 mod session;
 mod stream_options;
 mod streaming_call;
-mod subrequest;
+mod subrequest_client;
 mod upgrades;
 pub(crate) mod websocket;
 
@@ -45,8 +46,8 @@ pub(crate) use call::{call, send};
 pub(crate) use identity::Client;
 pub(crate) use outgoing::Outgoing;
 
-use self::filters::{HooksOutcome, RequestFilters, RequestHooks, run_request_hooks};
-use self::response::{LocalResponse, send_local};
+use self::filters::{HooksOutcome, RequestFilters, RequestHooks};
+use self::response::LocalResponse;
 use self::route::RouteMatch;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
@@ -161,42 +162,24 @@ pub(crate) async fn run<D: Downstream>(
     } else if ctx.worker.shared.access_log.is_some() {
         record.summary = Some(RequestSummary::of(&scratch.request));
     }
-    let (filters, mut matched) = (&mut RequestFilters::default(), None);
+    let mut exchange = Exchange::new(ctx, scratch, down, record);
+    let mut matched = None;
     // This repeats at most once: the response to an internal redirect is not overridden.
     loop {
-        let ended = match handle(ctx, scratch, down, record, filters, &mut matched).await {
+        let ended = match exchange.handle(&mut matched).await {
             Ok(ended) => Ok(ended),
-            Err(failure) => Err(send_error(ctx, scratch, down, record, filters, failure).await),
+            Err(failure) => Err(exchange.send_error(failure).await),
         };
-        if record.is_logged() {
-            record.redact_for_other_rules(ctx.worker);
+        if exchange.record.is_logged() {
+            exchange.record.redact_for_other_rules(ctx.worker);
         }
-        if !filters.wants_redirect() || down.response_started() {
-            record.count_routed(ctx.worker, matched.map(|matched| (&**matched.listener, &**matched.entry)));
+        if !exchange.filters.wants_redirect() || exchange.down.response_started() {
+            let route = matched.map(|matched| (&**matched.listener, &**matched.entry));
+            exchange.record.count_routed(ctx.worker, route);
             return ended;
         }
-        filters.follow_redirect(scratch, record);
+        exchange.follow_redirect();
     }
-}
-
-/// Sends the response for a failed request, if one is still possible. Returns the error that ended the request.
-async fn send_error<D: Downstream>(
-    ctx: &ConnectionContext<'_>,
-    scratch: &mut Scratch,
-    down: &mut D,
-    record: &mut Record,
-    filters: &mut RequestFilters,
-    RequestError { mut error, status }: RequestError,
-) -> ProxyError {
-    record.reason = error.reason;
-    if !down.response_started() && error.reason != Reason::ClientClosed && !filters.wants_redirect() {
-        let local = filters.take_response().unwrap_or(LocalResponse::Error { status, reason: error.reason });
-        error = send_local(ctx, scratch, down, record, filters, local).await.err().unwrap_or(error);
-    }
-    if !down.response_started() {
-        record.status = 0; // no response was sent after all
-    }
-    error
 }
 
 /// An error, and the status to respond with.
@@ -217,72 +200,128 @@ impl From<&DirectResponse> for RequestError {
     }
 }
 
-/// Routes a request and responds to it. `matched` is left with the last rule that it was matched to.
-async fn handle<'s, D: Downstream>(
-    ctx: &'s ConnectionContext<'s>,
-    scratch: &mut Scratch,
-    down: &mut D,
-    record: &mut Record,
-    filters: &mut RequestFilters,
-    matched: &mut Option<RouteMatch<'s>>,
-) -> Result<ExchangeOutcome, RequestError> {
-    if !filters.active.follows_redirect()
-        && let Some(reply) = prepare(ctx, &mut scratch.request, record)?
-    {
-        send_local(ctx, scratch, down, record, filters, LocalResponse::Reply(reply)).await?;
-        return Ok(ExchangeOutcome::Responded);
+/// The state of one request. Each module adds the methods of its stage.
+///
+/// Most of it is borrowed, because the connection also needs it to parse the head, to run a tunnel and to log.
+struct Exchange<'a, D> {
+    ctx: &'a ConnectionContext<'a>,
+    scratch: &'a mut Scratch,
+    /// The client's side.
+    down: &'a mut D,
+    /// What logs and metrics report about the request.
+    record: &'a mut Record,
+    filters: RequestFilters,
+}
+
+impl<'a, D: Downstream> Exchange<'a, D> {
+    fn new(
+        ctx: &'a ConnectionContext<'a>,
+        scratch: &'a mut Scratch,
+        down: &'a mut D,
+        record: &'a mut Record,
+    ) -> Self {
+        Exchange { ctx, scratch, down, record, filters: RequestFilters::default() }
     }
-    // The hooks' futures are boxed, so that they do not enlarge the task of every connection.
-    if let Some(bound) = listener_chain(ctx, scratch, record)? {
-        let hooks = RequestHooks { bound, matched: None };
-        if let HooksOutcome::Replied =
-            Box::pin(run_request_hooks(ctx, scratch, down, record, filters, hooks)).await?
+
+    /// Routes a request and responds to it. `matched` is left with the last rule that it was matched to.
+    async fn handle(
+        &mut self,
+        matched: &mut Option<RouteMatch<'a>>,
+    ) -> Result<ExchangeOutcome, RequestError> {
+        if !self.filters.active.follows_redirect()
+            && let Some(reply) = prepare(self.ctx, &mut self.scratch.request, self.record)?
+        {
+            self.send_local(LocalResponse::Reply(reply)).await?;
+            return Ok(ExchangeOutcome::Responded);
+        }
+        // The hooks' futures are boxed, so that they do not enlarge the task of every connection.
+        if let Some(bound) = self.listener_chain()? {
+            let hooks = RequestHooks { bound, matched: None };
+            if let HooksOutcome::Replied = Box::pin(self.run_request_hooks(hooks)).await? {
+                return Ok(ExchangeOutcome::Responded);
+            }
+        }
+        let matched = matched.insert(route::route(self.ctx, &mut self.scratch.request, self.record)?);
+        // CONNECT is checked first, so that an Upgrade header cannot take it past a rule that does not allow it.
+        if self.scratch.request.form() == TargetForm::Authority {
+            self.filters.terminates_connect =
+                upgrades::check_connect(matched.entry.rule(), &mut self.scratch.request)?;
+        } else if let Some(protocols) = self.scratch.request.upgrade() {
+            upgrades::check_upgrade(matched.entry.rule(), protocols)?;
+        }
+        if matched.entry.compiled().policy.filters.request_hooks().is_some()
+            && Box::pin(self.run_rule_hooks(matched)).await?.is_break()
         {
             return Ok(ExchangeOutcome::Responded);
         }
+        let RouteMatch { entry, prefix_len, .. } = *matched;
+        let CompiledRule { policy, action, .. } = entry.compiled();
+        let router = policy.filters.router();
+        let local = match action {
+            CompiledAction::Fail(response) => return Err(response.into()),
+            CompiledAction::Redirect(redirect) => LocalResponse::Redirect { redirect, prefix_len, router },
+            CompiledAction::Respond(response) => {
+                LocalResponse::direct(response, self.ctx.client, self.scratch, self.record, router)
+            }
+            CompiledAction::Forward(backends) => {
+                if let Some(hooks) = RequestHooks::grpc_web(self.ctx, &self.scratch.request) {
+                    Box::pin(self.run_request_hooks(hooks)).await?;
+                }
+                let ConnectionContext { client, worker, .. } = self.ctx;
+                let backend = backends.pinned(&client.pinned).or_else(|| backends.next(worker.index));
+                let backend = backend.ok_or(ProxyError::internal(Stage::Route))?;
+                if let (Some(bound), CompiledTarget::Cluster(_)) = (policy.filters.chain(), &backend.target) {
+                    mirror::spawn_all(self.ctx, self.scratch, bound, prefix_len);
+                }
+                match self.forward(policy, backend, prefix_len).await {
+                    Ok(_) if self.filters.is_stopped() => {}
+                    ended => return ended,
+                }
+                let Some(replacement) = self.filters.take_response() else {
+                    return Ok(ExchangeOutcome::Responded); // the caller follows the redirect
+                };
+                replacement.with_router(router)
+            }
+        };
+        self.send_local(local).await?;
+        Ok(ExchangeOutcome::Responded)
     }
-    let matched = matched.insert(route::route(ctx, &mut scratch.request, record)?);
-    // CONNECT is checked first, so that an Upgrade header cannot take it past a rule that does not allow it.
-    if scratch.request.form() == TargetForm::Authority {
-        filters.terminates_connect = upgrades::check_connect(matched.entry.rule(), &mut scratch.request)?;
-    } else if let Some(protocols) = scratch.request.upgrade() {
-        upgrades::check_upgrade(matched.entry.rule(), protocols)?;
-    }
-    if matched.entry.compiled().policy.filters.request_hooks().is_some()
-        && Box::pin(reroute::run_rule_hooks(ctx, scratch, down, record, filters, matched)).await?.is_break()
-    {
-        return Ok(ExchangeOutcome::Responded);
-    }
-    let RouteMatch { entry, prefix_len, .. } = *matched;
-    let CompiledRule { policy, action, .. } = entry.compiled();
-    let router = policy.filters.router();
-    let local = match action {
-        CompiledAction::Fail(response) => return Err(response.into()),
-        CompiledAction::Redirect(redirect) => LocalResponse::Redirect { redirect, prefix_len, router },
-        CompiledAction::Respond(response) => {
-            LocalResponse::direct(response, ctx.client, scratch, record, router)
+
+    /// The filters of the request's listener, if it has any.
+    ///
+    /// Source: `Gateway.spec.listeners.filters.requests`: they run in list order, and rules are matched once, on the
+    /// result. They cannot change the host, so the listener stays the same.
+    fn listener_chain(&mut self) -> Result<Option<&'a BoundChain>, RequestError> {
+        let Some(served) = self.ctx.served.filter(|served| !served.listener_filters.is_empty()) else {
+            return Ok(None);
+        };
+        let listener = route::find_listener(self.ctx, &mut self.scratch.request, self.record)?;
+        match served.listener_filters.get(listener) {
+            None => Ok(None),
+            Some(Ok(filters)) => Ok(filters.request_hooks()),
+            Some(Err(response)) => {
+                self.record.redact_query(&SecretParameters::All);
+                Err(response.into())
+            }
         }
-        CompiledAction::Forward(backends) => {
-            if let Some(hooks) = RequestHooks::grpc_web(ctx, &scratch.request) {
-                Box::pin(run_request_hooks(ctx, scratch, down, record, filters, hooks)).await?;
-            }
-            let backend = backends.pinned(&ctx.client.pinned).or_else(|| backends.next(ctx.worker.index));
-            let backend = backend.ok_or(ProxyError::internal(Stage::Route))?;
-            if let (Some(bound), CompiledTarget::Cluster(_)) = (policy.filters.chain(), &backend.target) {
-                mirror::spawn_all(ctx, scratch, bound, prefix_len);
-            }
-            match forward::forward(ctx, scratch, down, record, filters, (policy, backend), prefix_len).await {
-                Ok(_) if filters.is_stopped() => {}
-                ended => return ended,
-            }
-            let Some(replacement) = filters.take_response() else {
-                return Ok(ExchangeOutcome::Responded); // the caller follows the redirect
-            };
-            replacement.with_router(router)
+    }
+
+    /// Sends the response for a failed request, if one is still possible. Returns the error that ended the request.
+    async fn send_error(&mut self, RequestError { mut error, status }: RequestError) -> ProxyError {
+        self.record.reason = error.reason;
+        if !self.down.response_started()
+            && error.reason != Reason::ClientClosed
+            && !self.filters.wants_redirect()
+        {
+            let local =
+                self.filters.take_response().unwrap_or(LocalResponse::Error { status, reason: error.reason });
+            error = self.send_local(local).await.err().unwrap_or(error);
         }
-    };
-    send_local(ctx, scratch, down, record, filters, local).await?;
-    Ok(ExchangeOutcome::Responded)
+        if !self.down.response_started() {
+            self.record.status = 0; // no response was sent after all
+        }
+        error
+    }
 }
 
 /// Prepares a request for filters and route matching. Returns a reply if the listener responds itself.
@@ -311,28 +350,5 @@ fn start_logging(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &m
     if let Some(logs) = ctx.served.and_then(|served| served.logs.as_ref()) {
         record.log_context = Some(Box::new(LogContext::new(logs, head, ctx.client, ctx.worker)));
         record.refresh_request_id(head);
-    }
-}
-
-/// The filters of the request's listener, if it has any.
-///
-/// Source: `Gateway.spec.listeners.filters.requests`: they run in list order, and rules are matched once, on the
-/// result. They cannot change the host, so the listener stays the same.
-fn listener_chain<'s>(
-    ctx: &ConnectionContext<'s>,
-    scratch: &mut Scratch,
-    record: &mut Record,
-) -> Result<Option<&'s BoundChain>, RequestError> {
-    let Some(served) = ctx.served.filter(|served| !served.listener_filters.is_empty()) else {
-        return Ok(None);
-    };
-    let listener = route::find_listener(ctx, &mut scratch.request, record)?;
-    match served.listener_filters.get(listener) {
-        None => Ok(None),
-        Some(Ok(filters)) => Ok(filters.request_hooks()),
-        Some(Err(response)) => {
-            record.redact_query(&SecretParameters::All);
-            Err(response.into())
-        }
     }
 }

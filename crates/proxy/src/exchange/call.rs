@@ -7,10 +7,8 @@ use bytes::Bytes;
 use portcullis_filters::{Subresponse, grpc};
 use portcullis_http1::{RequestHead, Version};
 
-use super::filters::RequestFilters;
-use super::forward::forward;
-use super::subrequest::SubrequestClient;
-use super::{Client, ConnectionContext};
+use super::subrequest_client::SubrequestClient;
+use super::{Client, ConnectionContext, Exchange};
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::tables::rule::{Backend, RoutePolicy};
 use crate::telemetry::Record;
@@ -20,7 +18,7 @@ use crate::worker::Worker;
 /// message for the log.
 pub(crate) async fn send(
     worker: &Rc<Worker>,
-    route: (&RoutePolicy, &Backend),
+    (policy, backend): (&RoutePolicy, &Backend),
     (head, body): (RequestHead, Bytes),
     limit: usize,
 ) -> Result<Subresponse, &'static str> {
@@ -30,8 +28,8 @@ pub(crate) async fn send(
     scratch.request = head;
     let mut caller = SubrequestClient::new(None, body, limit);
     let mut record = Record::new(client.address, Version::Http2);
-    let filters = &mut RequestFilters::default();
-    let forwarded = forward(&ctx, &mut scratch, &mut caller, &mut record, filters, route, None).await;
+    let mut exchange = Exchange::new(&ctx, &mut scratch, &mut caller, &mut record);
+    let forwarded = exchange.forward(policy, backend, None).await;
     forwarded.map_err(|failed| failed.error.reason.as_str())?;
     worker.scratches.give_back(scratch);
     caller.into_response().ok_or("no response")

@@ -16,161 +16,137 @@ use portcullis_http1::RequestHead;
 use super::attempts::{Attempts, Next};
 use super::deadlines::Deadlines;
 use super::endpoint::{Endpoint, Http1, Http2};
-use super::filters::RequestFilters;
 use super::relay::{Relay, RelayOutcome};
-use super::upgrades::accept_connect;
-use super::{ConnectionContext, Downstream, ExchangeOutcome, RequestError};
+use super::{ConnectionContext, Downstream, Exchange, ExchangeOutcome, RequestError};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
-use crate::scratch::Scratch;
-use crate::tables::rule::RoutePolicy;
-use crate::tables::rule::{Backend, CompiledTarget};
-use crate::telemetry::Record;
+use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
 use crate::timer::with_timeout;
 use crate::tunnel::TunnelStart;
 use crate::upstream::{
-    Cluster, ConnectionSlot, LocalTarget, ProtocolRequirement, Upstream, UpstreamConnection, UpstreamStream,
+    ConnectionSlot, LocalTarget, ProtocolRequirement, Upstream, UpstreamConnection, UpstreamStream,
     authenticates_connection,
 };
 
-/// Sends a request to a backend and relays its response.
-pub(super) async fn forward<D: Downstream>(
-    ctx: &ConnectionContext<'_>,
-    scratch: &mut Scratch,
-    down: &mut D,
-    record: &mut Record,
-    filters: &mut RequestFilters,
-    (rule, backend): (&RoutePolicy, &Backend),
-    prefix_len: Option<usize>,
-) -> Result<ExchangeOutcome, RequestError> {
-    record.backend = Some(backend.index);
-    let cluster = match &backend.target {
-        CompiledTarget::Cluster(cluster) => cluster,
-        CompiledTarget::Fail(response) => {
-            let error = ProxyError::configuration(response.reason);
-            return Err(RequestError { error, status: response.status });
-        }
-    };
-    let routers = [rule.filters.router(), backend.filters.router()];
-    if routers.iter().any(Option::is_some) {
-        RouterStep::on_request(routers, &mut scratch.request, prefix_len)
-            .map_err(|_| ProxyError::downstream(Stage::Route, Reason::BadRequest))?;
-    }
-    if !scratch.outgoing.is_buffered() {
-        scratch.outgoing.start(&scratch.request)?;
-    }
-    record.set_cluster(cluster);
-    let mut attempts = Attempts::new(ctx, &scratch.request, (rule, backend, cluster), record)?;
-    loop {
-        let outcome = attempt(ctx, scratch, down, record, filters, &attempts).await;
-        if let Some(trace) = record.trace() {
-            trace.attempt_ends(match &outcome {
-                Ok(ended) => ended.is_none().then_some("retried"),
-                Err(error) => Some(error.reason.as_str()),
-            });
-        }
-        let next = match outcome {
-            Ok(Some(ended)) => return Ok(ended),
-            Ok(None) => {
-                record.note_retry(scratch.response.status(), Reason::Ok);
-                attempts.next_retry(false)
-            }
-            Err(error) => {
-                let has_response = down.response_started() || filters.active.holds_response();
-                let next = attempts.after_failure(error, &scratch.outgoing, has_response);
-                report_failure(ctx, record, filters, attempts.cluster, error.reason, next.ok());
-                next.map_err(|error| attempts.final_error(error))?
-            }
+impl<D: Downstream> Exchange<'_, D> {
+    /// Sends a request to a backend and relays its response.
+    pub(super) async fn forward(
+        &mut self,
+        rule: &RoutePolicy,
+        backend: &Backend,
+        prefix_len: Option<usize>,
+    ) -> Result<ExchangeOutcome, RequestError> {
+        self.record.backend = Some(backend.index);
+        let cluster = match &backend.target {
+            CompiledTarget::Cluster(cluster) => cluster,
+            CompiledTarget::Fail(response) => return Err(response.into()),
         };
-        if let Some(options) = &attempts.options {
-            options.restore_host(&mut scratch.request);
+        let routers = [rule.filters.router(), backend.filters.router()];
+        if routers.iter().any(Option::is_some) {
+            RouterStep::on_request(routers, &mut self.scratch.request, prefix_len)
+                .map_err(|_| ProxyError::downstream(Stage::Route, Reason::BadRequest))?;
         }
-        match next {
-            Next::Reconnect => {
-                record.attempts -= 1;
-                ctx.worker.metrics.replays.add(1);
+        if !self.scratch.outgoing.is_buffered() {
+            self.scratch.outgoing.start(&self.scratch.request)?;
+        }
+        self.record.set_cluster(cluster);
+        let mut attempts =
+            Attempts::new(self.ctx, &self.scratch.request, (rule, backend, cluster), self.record)?;
+        loop {
+            let outcome = self.attempt(&attempts).await;
+            if let Some(trace) = self.record.trace() {
+                trace.attempt_ends(match &outcome {
+                    Ok(ended) => ended.is_none().then_some("retried"),
+                    Err(error) => Some(error.reason.as_str()),
+                });
             }
-            Next::Retry => {
-                ctx.worker.metrics.retries.add(1);
-                record.retries += 1;
-                attempts.backoff(ctx, down).await.map_err(|error| attempts.final_error(error))?;
-                if attempts.fail_over(ctx, &scratch.request, record).is_some() {
-                    record.backend = Some(attempts.backend.index);
-                    record.set_cluster(attempts.cluster);
+            let next = match outcome {
+                Ok(Some(ended)) => return Ok(ended),
+                Ok(None) => {
+                    self.record.note_retry(self.scratch.response.status(), Reason::Ok);
+                    attempts.next_retry(false)
+                }
+                Err(error) => self.on_failure(&mut attempts, error)?,
+            };
+            if let Some(options) = &attempts.options {
+                options.restore_host(&mut self.scratch.request);
+            }
+            match next {
+                Next::Reconnect => {
+                    self.record.attempts -= 1;
+                    self.ctx.worker.metrics.replays.add(1);
+                }
+                Next::Retry => {
+                    self.ctx.worker.metrics.retries.add(1);
+                    self.record.retries += 1;
+                    let waited = attempts.backoff(self.ctx, self.down).await;
+                    waited.map_err(|error| attempts.final_error(error))?;
+                    if attempts.fail_over(self.ctx, &self.scratch.request, self.record).is_some() {
+                        self.record.backend = Some(attempts.backend.index);
+                        self.record.set_cluster(attempts.cluster);
+                    }
                 }
             }
         }
     }
-}
 
-/// Reports a failed attempt to the log and to taps. `next` is `None` if it was the last.
-fn report_failure(
-    ctx: &ConnectionContext<'_>,
-    record: &mut Record,
-    filters: &RequestFilters,
-    cluster: &Cluster,
-    reason: Reason,
-    next: Option<Next>,
-) {
-    // Neither a stale pooled connection nor a filter's decision is a failure of the backend.
-    if next != Some(Next::Reconnect) && !filters.is_stopped() {
-        let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
-        cluster.log_failure(target, reason, &ctx.worker.shared.options);
-    }
-    if next == Some(Next::Retry) {
-        record.note_retry(0, reason);
-    }
-}
-
-/// Makes one attempt. `None` if the retry policy rejects its response.
-async fn attempt<D: Downstream>(
-    ctx: &ConnectionContext<'_>,
-    scratch: &mut Scratch,
-    down: &mut D,
-    record: &mut Record,
-    filters: &mut RequestFilters,
-    attempts: &Attempts<'_>,
-) -> Result<Option<ExchangeOutcome>, ProxyError> {
-    if attempts.policy().is_some() {
-        scratch.outgoing.keep_for_replay();
-    }
-    let target = attempts.target(ctx, &scratch.request)?;
-    if let Some(options) = &attempts.options {
-        options.rewrite_host(&mut scratch.request, &target.target);
-    }
-    record.endpoint = Some(Rc::clone(&target));
-    record.attempts += 1;
-    if let Some(trace) = record.trace() {
-        trace.attempt_begins(ctx.worker.random(), &target, &mut scratch.request);
-    }
-    let deadlines = attempts.deadlines();
-    let reused = if attempts.bypass_pool || filters.terminates_connect {
-        None
-    } else {
-        reuse(ctx, &target, attempts.requirement)
-    };
-    if let Some(policy) = attempts.picker.policy() {
-        policy.start_attempt(&target);
-        ctx.worker.preconnect(&attempts.picker, &target, attempts.requirement);
-    }
-    let connected = match reused {
-        Some(pooled) => {
-            ctx.worker.metrics.upstream_reuses.add(1);
-            pooled
+    /// Decides what follows a failed attempt, and reports it to the log and to taps.
+    fn on_failure(&mut self, attempts: &mut Attempts<'_>, error: ProxyError) -> Result<Next, RequestError> {
+        let has_response = self.down.response_started() || self.filters.active.holds_response();
+        let next = attempts.after_failure(error, &self.scratch.outgoing, has_response);
+        // Neither a stale pooled connection nor a filter's decision is a failure of the backend.
+        if !matches!(next, Ok(Next::Reconnect)) && !self.filters.is_stopped() {
+            let target = self.record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
+            attempts.cluster.log_failure(target, error.reason, &self.ctx.worker.shared.options);
         }
-        // Boxed, so that it does not enlarge the task of every connection.
-        None => Box::pin(connect(ctx, down, &target, attempts, &deadlines)).await?,
-    };
-    let exchange = Exchange {
-        ctx,
-        routers: [attempts.rule.filters.router(), attempts.backend.filters.router()],
-        attempts,
-        target,
-        deadlines,
-    };
-    let ended = exchange.run(scratch, down, record, filters, connected).await;
-    ended.inspect_err(|error| exchange.target.target.health.note_failure(error))
+        if matches!(next, Ok(Next::Retry)) {
+            self.record.note_retry(0, error.reason);
+        }
+        next.map_err(|error| attempts.final_error(error))
+    }
+
+    /// Makes one attempt. `None` if the retry policy rejects its response.
+    async fn attempt(&mut self, attempts: &Attempts<'_>) -> Result<Option<ExchangeOutcome>, ProxyError> {
+        if attempts.policy().is_some() {
+            self.scratch.outgoing.keep_for_replay();
+        }
+        let target = attempts.target(self.ctx, &self.scratch.request)?;
+        if let Some(options) = &attempts.options {
+            options.rewrite_host(&mut self.scratch.request, &target.target);
+        }
+        self.record.endpoint = Some(Rc::clone(&target));
+        self.record.attempts += 1;
+        if let Some(trace) = self.record.trace() {
+            trace.attempt_begins(self.ctx.worker.random(), &target, &mut self.scratch.request);
+        }
+        let deadlines = attempts.deadlines();
+        let reused = if attempts.bypass_pool || self.filters.terminates_connect {
+            None
+        } else {
+            reuse(self.ctx, &target, attempts.requirement)
+        };
+        if let Some(policy) = attempts.picker.policy() {
+            policy.start_attempt(&target);
+            self.ctx.worker.preconnect(&attempts.picker, &target, attempts.requirement);
+        }
+        let connected = match reused {
+            Some(pooled) => {
+                self.ctx.worker.metrics.upstream_reuses.add(1);
+                pooled
+            }
+            // Boxed, so that it does not enlarge the task of every connection.
+            None => Box::pin(connect(self.ctx, self.down, &target, attempts, &deadlines)).await?,
+        };
+        let attempt = Attempt {
+            routers: [attempts.rule.filters.router(), attempts.backend.filters.router()],
+            attempts,
+            target,
+            deadlines,
+        };
+        let ended = attempt.run(self, connected).await;
+        ended.inspect_err(|error| attempt.target.target.health.note_failure(error))
+    }
 }
 
 /// An open connection: the client's pinned one, or else one from the pool.
@@ -186,52 +162,48 @@ fn reuse(
 }
 
 /// One attempt at one endpoint.
-struct Exchange<'a> {
-    ctx: &'a ConnectionContext<'a>,
+struct Attempt<'a> {
     routers: [Option<&'a RouterStep>; 2],
     attempts: &'a Attempts<'a>,
     target: Rc<LocalTarget>,
     deadlines: Deadlines,
 }
 
-impl Exchange<'_> {
+impl Attempt<'_> {
     /// Runs the attempt in the endpoint's protocol. `None` if it is to be retried.
     async fn run<D: Downstream>(
         &self,
-        scratch: &mut Scratch,
-        down: &mut D,
-        record: &mut Record,
-        filters: &mut RequestFilters,
+        exchange: &mut Exchange<'_, D>,
         connected: UpstreamConnection,
     ) -> Result<Option<ExchangeOutcome>, ProxyError> {
-        let worker = self.ctx.worker;
-        let limits = &worker.shared.options.limits;
+        let ctx = exchange.ctx;
+        let limits = &ctx.worker.shared.options.limits;
         match connected {
-            UpstreamConnection::Http1(upstream) if filters.terminates_connect => {
-                Box::pin(accept_connect(self.ctx, scratch, down, record, filters, self.routers)).await?;
-                return Ok(Some(self.switched(upstream.stream, InBuf::new(&worker.buffers))));
+            UpstreamConnection::Http1(upstream) if exchange.filters.terminates_connect => {
+                Box::pin(exchange.accept_connect(self.routers)).await?;
+                return Ok(Some(self.switched(ctx, upstream.stream, InBuf::new(&ctx.worker.buffers))));
             }
             UpstreamConnection::Http1(upstream) => {
                 let endpoint = Http1::new(upstream, limits);
-                let (endpoint, outcome) = self.relay(scratch, down, record, filters, endpoint).await?;
+                let (endpoint, outcome) = self.relay(exchange, endpoint).await?;
                 if outcome.retry {
                     return Ok(None); // the connection is dropped, so the response need not be drained
                 }
+                let scratch = &mut *exchange.scratch;
                 if outcome.switched {
-                    let received = std::mem::replace(&mut scratch.input, InBuf::new(&worker.buffers));
-                    return Ok(Some(self.switched(endpoint.upstream.stream, received)));
+                    let received = std::mem::replace(&mut scratch.input, InBuf::new(&ctx.worker.buffers));
+                    return Ok(Some(self.switched(ctx, endpoint.upstream.stream, received)));
                 }
                 let is_clean = scratch.input.is_empty() && !scratch.decoder.was_repaired();
                 if outcome.request_complete && is_clean && scratch.response.keep_alive() {
-                    self.release(endpoint.upstream, &scratch.request);
+                    self.release(ctx, endpoint.upstream, &scratch.request);
                 }
             }
             UpstreamConnection::Http2(slot) => {
                 let endpoint =
                     Http2::new(slot, Rc::clone(&self.target), self.attempts.picker.policy().cloned(), limits);
                 // Boxed, so that it does not enlarge the task of every connection.
-                let (endpoint, outcome) =
-                    Box::pin(self.relay(scratch, down, record, filters, endpoint)).await?;
+                let (endpoint, outcome) = Box::pin(self.relay(exchange, endpoint)).await?;
                 if outcome.retry {
                     endpoint.abandon(true);
                     return Ok(None);
@@ -239,22 +211,27 @@ impl Exchange<'_> {
                 if outcome.switched {
                     let no_tunnel = ProxyError::internal(Stage::RelayResponse);
                     let stream = endpoint.into_tunnel().ok_or(no_tunnel)?;
-                    return Ok(Some(self.switched(stream, InBuf::new(&worker.buffers))));
+                    return Ok(Some(self.switched(ctx, stream, InBuf::new(&ctx.worker.buffers))));
                 }
             }
         }
         Ok(Some(ExchangeOutcome::Responded))
     }
 
-    fn switched(&self, stream: UpstreamStream, from_endpoint: InBuf) -> ExchangeOutcome {
-        let timeouts = self.attempts.options.as_ref().map(|options| options.tunnel_timeouts(self.ctx));
+    fn switched(
+        &self,
+        ctx: &ConnectionContext<'_>,
+        stream: UpstreamStream,
+        from_endpoint: InBuf,
+    ) -> ExchangeOutcome {
+        let timeouts = self.attempts.options.as_ref().map(|options| options.tunnel_timeouts(ctx));
         ExchangeOutcome::Switched(stream, TunnelStart { from_endpoint, timeouts })
     }
 
     /// Keeps a connection for reuse. Once it has carried a client's NTLM or Negotiate credentials, it is pinned to
     /// that client.
-    fn release(&self, upstream: Upstream, request: &RequestHead) {
-        let ConnectionContext { worker, client, .. } = self.ctx;
+    fn release(&self, ctx: &ConnectionContext<'_>, upstream: Upstream, request: &RequestHead) {
+        let ConnectionContext { worker, client, .. } = ctx;
         if upstream.pinned || authenticates_connection(request) {
             let limit = worker.shared.options.limits.pinned_connections;
             client.pinned.insert(self.attempts.cluster.id, self.target.target.id, upstream.stream, limit);
@@ -265,26 +242,16 @@ impl Exchange<'_> {
 
     async fn relay<D: Downstream, E: Endpoint>(
         &self,
-        scratch: &mut Scratch,
-        down: &mut D,
-        record: &mut Record,
-        filters: &mut RequestFilters,
+        exchange: &mut Exchange<'_, D>,
         endpoint: E,
     ) -> Result<(E, RelayOutcome), ProxyError> {
-        if !scratch.outgoing.rewind(&scratch.request, E::WIRE) {
+        if !exchange.scratch.outgoing.rewind(&exchange.scratch.request, E::WIRE) {
             return Err(ProxyError::internal(Stage::SendRequest));
         }
-        let mut relay = Relay::new(
-            self.ctx,
-            scratch,
-            down,
-            record,
-            (filters, self.routers, self.attempts),
-            endpoint,
-            self.deadlines,
-        );
+        let timer = exchange.ctx.timer;
+        let mut relay = Relay::new(exchange, self.routers, self.attempts, endpoint, self.deadlines);
         let relayed = poll_fn(|cx| relay.poll(cx)).await;
-        self.ctx.timer.clear();
+        timer.clear();
         match relayed {
             Ok(()) => Ok(relay.into_endpoint()),
             Err(error) => {

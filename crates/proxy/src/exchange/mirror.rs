@@ -11,9 +11,7 @@ use portcullis_http1::{Fields, Framing, RequestHead, ResponseHead, Version};
 
 pub(super) use self::queue::MirrorSender;
 use self::queue::Queue;
-use super::filters::RequestFilters;
-use super::forward::forward;
-use super::{Client, ConnectionContext, Downstream, Outgoing};
+use super::{Client, ConnectionContext, Downstream, Exchange, Outgoing};
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
@@ -69,18 +67,9 @@ async fn send(worker: &Rc<Worker>, mirror: &Backend, head: RequestHead, queue: R
         progress: 0,
     };
     let mut record = Record::new(client.address, Version::Http11);
-    let backend = (&RoutePolicy::default(), mirror);
-    match forward(
-        &ctx,
-        &mut scratch,
-        &mut client_side,
-        &mut record,
-        &mut RequestFilters::default(),
-        backend,
-        None,
-    )
-    .await
-    {
+    let policy = RoutePolicy::default();
+    let mut exchange = Exchange::new(&ctx, &mut scratch, &mut client_side, &mut record);
+    match exchange.forward(&policy, mirror, None).await {
         Ok(_) => worker.scratches.give_back(scratch),
         Err(_) => worker.metrics.mirrors_lost.add(1),
     }

@@ -15,24 +15,15 @@ use super::attempts::{Attempts, DISCONNECT_POLL};
 use super::client_options::receive_deadline;
 use super::deadlines::{Deadlines, IdleTimeout};
 use super::endpoint::{BodyProgress, Endpoint};
-use super::filters::RequestFilters;
-use super::response::{BodyWriter, HeadOptions, poll_send_head};
-use super::{ConnectionContext, Downstream, retry_triggers, websocket};
+use super::response::{BodyWriter, HeadOptions};
+use super::{Downstream, Exchange, retry_triggers, websocket};
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
-use crate::scratch::Scratch;
-use crate::telemetry::Record;
 
-/// An exchange with one endpoint.
-pub(super) struct Relay<'a, D, E> {
-    ctx: &'a ConnectionContext<'a>,
-    scratch: &'a mut Scratch,
-    /// The client's side.
-    down: &'a mut D,
-    /// What logs and metrics report about the request.
-    record: &'a mut Record,
-    filters: &'a mut RequestFilters,
+/// The transfer of an exchange's request and response, with one endpoint.
+pub(super) struct Relay<'a, 'e, D, E> {
+    exchange: &'a mut Exchange<'e, D>,
     head: HeadOptions<'a>,
     /// Only for a body that filters want to see.
     body: Option<Box<BodyWriter>>,
@@ -96,16 +87,15 @@ enum WaitingFor {
     Response,
 }
 
-impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
+impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
     pub(super) fn new(
-        ctx: &'a ConnectionContext<'a>,
-        scratch: &'a mut Scratch,
-        down: &'a mut D,
-        record: &'a mut Record,
-        (filters, routers, attempts): (&'a mut RequestFilters, [Option<&'a RouterStep>; 2], &'a Attempts<'a>),
+        exchange: &'a mut Exchange<'e, D>,
+        routers: [Option<&'a RouterStep>; 2],
+        attempts: &'a Attempts<'a>,
         endpoint: E,
         deadlines: Deadlines,
-    ) -> Relay<'a, D, E> {
+    ) -> Self {
+        let Exchange { ctx, scratch, down, .. } = exchange;
         scratch.input.clear();
         scratch.parser.restart();
         let is_grpc_call = scratch.request.fields.known_value(Known::ContentType).is_some_and(is_grpc);
@@ -113,11 +103,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         let client_idle = IdleTimeout::new(limits.body_timeout, down.progress());
         let endpoint_idle = IdleTimeout::new(limits.upstream_send_timeout, ((0, 0), 0));
         Relay {
-            ctx,
-            scratch,
-            down,
-            record,
-            filters,
+            exchange,
             head: HeadOptions {
                 framing: Framing::None,
                 routers: Some(routers),
@@ -173,7 +159,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
     /// If a filter of the request body has ended the request, its response replaces the endpoint's.
     #[cold]
     fn on_request_error(&mut self, error: ProxyError) -> Result<(), ProxyError> {
-        if !self.filters.is_stopped() || self.down.response_started() {
+        if !self.exchange.filters.is_stopped() || self.exchange.down.response_started() {
             return Err(error);
         }
         self.state = State::Replaced;
@@ -182,20 +168,20 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
 
     /// Sends the part of the request that has arrived.
     fn poll_request(&mut self, cx: &mut Context<'_>) -> Result<WaitingFor, ProxyError> {
-        if self.scratch.outgoing.should_coalesce_body() {
+        if self.exchange.scratch.outgoing.should_coalesce_body() {
             // Kept until it is written, because the connection may turn out to be stale.
-            self.scratch.outgoing.keep_for_replay();
+            self.exchange.scratch.outgoing.keep_for_replay();
             let _ = self.poll_request_body(cx)?; // the head does not wait for a body that has not arrived
         }
         while !self.request_sent && !self.send_failed {
-            if self.filters.active.poll_request_progress(cx, self.scratch.outgoing.body_bytes()).is_pending()
-            {
+            let body_bytes = self.exchange.scratch.outgoing.body_bytes();
+            if self.exchange.filters.active.poll_request_progress(cx, body_bytes).is_pending() {
                 return self.poll_client(cx, WaitingFor::Response);
             }
-            match self.endpoint.poll_send(cx, self.scratch)? {
+            match self.endpoint.poll_send(cx, self.exchange.scratch)? {
                 // All is sent so far. Without a retry left, the copy for a replay may no longer be needed.
                 Poll::Ready(true) if self.attempts.policy().is_none() => {
-                    self.scratch.outgoing.commit_if_written();
+                    self.exchange.scratch.outgoing.commit_if_written();
                 }
                 Poll::Ready(true) => {}
                 Poll::Ready(false) => {
@@ -204,12 +190,12 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
                 }
                 Poll::Pending => return self.poll_client(cx, WaitingFor::Endpoint),
             }
-            if self.scratch.outgoing.ended() {
+            if self.exchange.scratch.outgoing.ended() {
                 self.request_sent = true;
                 break;
             }
             if self.poll_request_body(cx)?.is_pending() {
-                if self.filters.request_body.as_ref().is_some_and(|body| !body.waits_for_client()) {
+                if self.exchange.filters.request_body.as_ref().is_some_and(|body| !body.waits_for_client()) {
                     break;
                 }
                 return Ok(WaitingFor::Client);
@@ -219,30 +205,31 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
     }
 
     fn poll_request_body(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
-        if self.filters.request_body.is_some() {
+        if self.exchange.filters.request_body.is_some() {
             return self.poll_filtered_request_body(cx);
         }
-        let moved = self.down.poll_body(cx, &mut self.scratch.outgoing);
-        self.record.received = self.scratch.outgoing.body_bytes();
+        let moved = self.exchange.down.poll_body(cx, &mut self.exchange.scratch.outgoing);
+        self.exchange.record.received = self.exchange.scratch.outgoing.body_bytes();
         moved
     }
 
     #[inline(never)]
     fn poll_filtered_request_body(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
-        let Some(body) = &mut self.filters.request_body else { return Poll::Pending };
-        let chunk = ready!(body.poll_chunk(cx, self.down, self.record));
+        let Exchange { scratch, down, record, filters, .. } = self.exchange;
+        let Some(body) = &mut filters.request_body else { return Poll::Pending };
+        let chunk = ready!(body.poll_chunk(cx, *down, record));
         let client_error = body.client_error();
-        let chunk = chunk.map_err(|stop| client_error.unwrap_or_else(|| self.filters.stop(stop)))?;
-        self.scratch.outgoing.shared_data(chunk.data)?;
+        let chunk = chunk.map_err(|stop| client_error.unwrap_or_else(|| filters.stop(stop)))?;
+        scratch.outgoing.shared_data(chunk.data)?;
         if chunk.is_last {
-            self.scratch.outgoing.end(&chunk.trailers.unwrap_or_default());
+            scratch.outgoing.end(&chunk.trailers.unwrap_or_default());
         }
         Poll::Ready(Ok(()))
     }
 
     /// While waiting for the endpoint, a client's disconnect cancels the request.
     fn poll_client(&mut self, cx: &mut Context<'_>, waiting: WaitingFor) -> Result<WaitingFor, ProxyError> {
-        match self.down.poll_disconnected(cx) {
+        match self.exchange.down.poll_disconnected(cx) {
             Poll::Ready(client_closed) => Err(client_closed),
             Poll::Pending => Ok(waiting),
         }
@@ -257,15 +244,19 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
                 State::Body => self.poll_body(cx)?,
                 State::FilteredBody => self.poll_filtered_body(cx)?,
                 State::Retry | State::Replaced => return Ok(None),
-                State::Flush | State::FlushReplacement | State::Switch => match self.down.poll_flush(cx)? {
-                    Poll::Ready(()) => return Ok(None),
-                    Poll::Pending => return Ok(Some(WaitingFor::Client)),
-                },
+                State::Flush | State::FlushReplacement | State::Switch => {
+                    match self.exchange.down.poll_flush(cx)? {
+                        Poll::Ready(()) => return Ok(None),
+                        Poll::Pending => return Ok(Some(WaitingFor::Client)),
+                    }
+                }
             };
             // Flush what is buffered before waiting for more.
             match waiting {
                 None => {}
-                Some(_) if self.down.poll_flush(cx)?.is_pending() => return Ok(Some(WaitingFor::Client)),
+                Some(_) if self.exchange.down.poll_flush(cx)?.is_pending() => {
+                    return Ok(Some(WaitingFor::Client));
+                }
                 Some(waiting) => return Ok(Some(waiting)),
             }
         }
@@ -273,28 +264,29 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
 
     /// Reads a response head. Returns what it waits for, if it is blocked.
     fn poll_head(&mut self, cx: &mut Context<'_>) -> Result<Option<WaitingFor>, ProxyError> {
-        let Poll::Ready(framing) = self.endpoint.poll_head(cx, self.scratch)? else {
+        let Exchange { ctx, scratch, down, .. } = self.exchange;
+        let Poll::Ready(framing) = self.endpoint.poll_head(cx, scratch)? else {
             return Ok(Some(WaitingFor::Response));
         };
-        if !self.scratch.response.is_interim() {
+        if !scratch.response.is_interim() {
             self.on_final_head(framing)?;
             return Ok(None);
         }
         self.interim_count += 1;
-        if self.interim_count > self.ctx.worker.shared.options.limits.interim_responses {
+        if self.interim_count > ctx.worker.shared.options.limits.interim_responses {
             return Err(protocol_error(Stage::ReceiveResponse));
         }
-        self.scratch.response.strip_hop_by_hop();
-        self.down.send_interim(&self.scratch.response);
+        scratch.response.strip_hop_by_hop();
+        down.send_interim(&scratch.response);
         Ok(None)
     }
 
     /// Decides whether the final response head is rejected, retried or sent to the client.
     fn on_final_head(&mut self, framing: Framing) -> Result<(), ProxyError> {
-        if let Some(endpoint) = &self.record.endpoint {
+        if let Some(endpoint) = &self.exchange.record.endpoint {
             endpoint.target.health.succeeded();
             if let Some(policy) = self.attempts.picker.policy() {
-                policy.on_response(&endpoint.target, &mut self.scratch.response);
+                policy.on_response(&endpoint.target, &mut self.exchange.scratch.response);
             }
         }
         if framing == Framing::Tunnel && !self.request_sent {
@@ -302,7 +294,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             return Err(protocol_error(Stage::ReceiveResponse));
         }
         if framing == Framing::Tunnel
-            && !websocket::is_accepted(&self.scratch.request, &self.scratch.response)
+            && !websocket::is_accepted(&self.exchange.scratch.request, &self.exchange.scratch.response)
         {
             return Err(protocol_error(Stage::ReceiveResponse));
         }
@@ -312,21 +304,21 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             self.state = State::Retry;
             return Ok(());
         }
-        self.scratch.outgoing.commit();
-        self.scratch.response.strip_hop_by_hop();
-        self.attempts.on_final_response(self.ctx, &mut self.scratch.response);
-        self.scratch.decoder.start(framing);
+        let scratch = &mut *self.exchange.scratch;
+        scratch.outgoing.commit();
+        scratch.response.strip_hop_by_hop();
+        self.attempts.on_final_response(self.exchange.ctx, &mut scratch.response);
+        scratch.decoder.start(framing);
         (self.head.framing, self.state) = (framing, State::SendHead);
         Ok(())
     }
 
     fn poll_send_head(&mut self, cx: &mut Context<'_>) -> Result<Option<WaitingFor>, ProxyError> {
         self.head.request_ended = self.request_sent;
-        match poll_send_head(cx, self.ctx, self.scratch, self.down, self.record, self.filters, &mut self.head)
-        {
+        match self.exchange.poll_send_head(cx, &mut self.head) {
             Poll::Pending => return self.poll_body_for_filters(cx),
             // This is no failure of the endpoint, so it must be neither retried nor logged.
-            Poll::Ready(Err(_)) if self.filters.is_stopped() => {
+            Poll::Ready(Err(_)) if self.exchange.filters.is_stopped() => {
                 self.state = State::Replaced;
                 return Ok(None);
             }
@@ -334,7 +326,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         }
         self.state = match self.head.framing {
             Framing::Tunnel => State::Switch,
-            _ if self.filters.active.filters_response_body() => State::FilteredBody,
+            _ if self.exchange.filters.active.filters_response_body() => State::FilteredBody,
             _ => State::Body,
         };
         Ok(None)
@@ -342,20 +334,21 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
 
     /// Whether the response can and should be retried.
     fn should_retry(&self, policy: &Retry) -> bool {
-        retry_triggers::covers_response(policy, &self.scratch.response)
-            && self.scratch.outgoing.can_rewind()
+        retry_triggers::covers_response(policy, &self.exchange.scratch.response)
+            && self.exchange.scratch.outgoing.can_rewind()
             && !self.deadlines.expired()
     }
 
     /// Relays some of the response body. Returns what it waits for, if it is blocked.
     fn poll_body(&mut self, cx: &mut Context<'_>) -> Result<Option<WaitingFor>, ProxyError> {
-        let capacity = match self.down.poll_capacity(cx)? {
+        let Exchange { scratch, down, record, .. } = self.exchange;
+        let capacity = match down.poll_capacity(cx)? {
             Poll::Ready(capacity) => capacity,
-            Poll::Pending if self.endpoint.is_at_end(self.scratch) => 0,
+            Poll::Pending if self.endpoint.is_at_end(scratch) => 0,
             Poll::Pending => return Ok(Some(WaitingFor::Client)),
         };
-        match self.endpoint.poll_body(cx, self.scratch, capacity, self.down)? {
-            Poll::Ready(BodyProgress::Data(len)) => self.record.sent += len as u64,
+        match self.endpoint.poll_body(cx, scratch, capacity, *down)? {
+            Poll::Ready(BodyProgress::Data(len)) => record.sent += len as u64,
             Poll::Ready(BodyProgress::End) => self.state = State::Flush,
             Poll::Pending => return Ok(Some(WaitingFor::Response)),
         }
@@ -366,27 +359,27 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
     #[inline(never)]
     fn poll_filtered_body(&mut self, cx: &mut Context<'_>) -> Result<Option<WaitingFor>, ProxyError> {
         let body = &mut **self.body.get_or_insert_default();
-        if body.poll_write(cx, self.down, self.record, self.filters)?.is_pending() {
+        if body.poll_write(cx, self.exchange)?.is_pending() {
             return if body.is_filtering() {
                 self.poll_body_for_filters(cx)
             } else {
                 Ok(Some(WaitingFor::Client))
             };
         }
-        self.state =
-            if self.filters.active.has_response_end() { State::Flush } else { State::FlushReplacement };
+        let was_read = self.exchange.filters.active.has_response_end();
+        self.state = if was_read { State::Flush } else { State::FlushReplacement };
         Ok(None)
     }
 
     /// Reads a chunk of the response body, if that is what the filters wait for.
     #[inline(never)]
     fn poll_body_for_filters(&mut self, cx: &mut Context<'_>) -> Result<Option<WaitingFor>, ProxyError> {
-        let active = &mut self.filters.active;
+        let active = &mut self.exchange.filters.active;
         if !active.wants_response_body() {
             return Ok(Some(WaitingFor::Response));
         }
         let capacity = READ_BUFFER_BYTES.min(active.response_chunk_limit());
-        while self.endpoint.poll_body(cx, self.scratch, capacity, active)?.is_ready() {
+        while self.endpoint.poll_body(cx, self.exchange.scratch, capacity, active)?.is_ready() {
             if !active.batches_response_body() {
                 return Ok(None);
             }
@@ -396,8 +389,9 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
 
     /// The listener's deadline for the rest of the request, while the response has not started.
     fn receive_deadline(&self) -> Option<Instant> {
-        let is_receiving = !self.scratch.outgoing.ended() && !self.down.response_started();
-        is_receiving.then(|| receive_deadline(self.ctx, self.record)).flatten()
+        let Exchange { ctx, scratch, down, record, .. } = &*self.exchange;
+        let is_receiving = !scratch.outgoing.ended() && !down.response_started();
+        is_receiving.then(|| receive_deadline(ctx, record)).flatten()
     }
 
     /// Fails the exchange when a deadline passes, or when one side has been idle for too long: a client that should
@@ -408,30 +402,31 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         waits_for_client: bool,
         waits_for_endpoint: bool,
     ) -> Poll<Result<(), ProxyError>> {
-        let progress = (self.scratch.outgoing.progress(), self.endpoint.received());
+        let Exchange { ctx, scratch, down, .. } = &*self.exchange;
+        let progress = (scratch.outgoing.progress(), self.endpoint.received());
         let idle_timeouts = match self.attempts.options.as_ref().filter(|options| options.has_idle_timeout())
         {
             None => {
-                let client = self.client_idle.until(waits_for_client, self.down.progress());
+                let client = self.client_idle.until(waits_for_client, down.progress());
                 let client = client.into_iter().chain(self.receive_deadline()).min();
                 let endpoint = self.endpoint_idle.until(waits_for_endpoint, progress);
                 [client.map(|at| (at, Reason::ClientTimeout)), endpoint.map(|at| (at, Reason::SendTimeout))]
             }
             Some(options) => {
-                let until = options.idle_until(Some((self.down.progress(), progress.0, progress.1)));
+                let until = options.idle_until(Some((down.progress(), progress.0, progress.1)));
                 let reason = if waits_for_client { Reason::ClientTimeout } else { Reason::Idle };
                 [self.receive_deadline().map(|at| (at, Reason::ClientTimeout)), until.map(|at| (at, reason))]
             }
         };
         let earliest =
             idle_timeouts.into_iter().chain([self.deadlines.first()]).flatten().min_by_key(|(at, _)| *at);
-        let next_poll = self.down.reads_paused().then(|| Instant::now() + DISCONNECT_POLL);
+        let next_poll = down.reads_paused().then(|| Instant::now() + DISCONNECT_POLL);
         let Some(at) = earliest.map(|(at, _)| at).into_iter().chain(next_poll).min() else {
-            self.ctx.timer.clear();
+            ctx.timer.clear();
             return Poll::Pending;
         };
-        self.ctx.timer.set_at(at);
-        ready!(self.ctx.timer.poll_expired(cx));
+        ctx.timer.set_at(at);
+        ready!(ctx.timer.poll_expired(cx));
         Poll::Ready(Err(match earliest {
             Some((_, Reason::ClientTimeout)) => {
                 ProxyError::downstream(Stage::ReceiveBody, Reason::ClientTimeout)

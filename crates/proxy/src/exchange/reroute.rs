@@ -8,34 +8,32 @@ use std::sync::Arc;
 
 use portcullis_http1::{RequestHead, TargetForm};
 
-use super::filters::{HooksOutcome, RequestFilters, RequestHooks, run_request_hooks};
+use super::filters::{HooksOutcome, RequestHooks};
 use super::route::{RouteMatch, route};
-use super::{ConnectionContext, Downstream, RequestError, upgrades};
+use super::{ConnectionContext, Downstream, Exchange, RequestError, upgrades};
 use crate::error::ProxyError;
 use crate::reason::Reason;
-use crate::scratch::Scratch;
 use crate::telemetry::Record;
 
 const INVALID_CHANGE: ProxyError = ProxyError::configuration(Reason::RouteRecomputation);
 
-/// Leaves `matched` with the rule that the request ends up with, which may change once. Breaks if a filter has replied.
-pub(super) async fn run_rule_hooks<'s, D: Downstream>(
-    ctx: &'s ConnectionContext<'s>,
-    scratch: &mut Scratch,
-    down: &mut D,
-    record: &mut Record,
-    filters: &mut RequestFilters,
-    matched: &mut RouteMatch<'s>,
-) -> Result<ControlFlow<()>, RequestError> {
-    for _ in 0..2 {
-        let Some(hooks) = RequestHooks::of_rule(*matched) else { return Ok(ControlFlow::Continue(())) };
-        match run_request_hooks(ctx, scratch, down, record, filters, hooks).await? {
-            HooksOutcome::Passed => return Ok(ControlFlow::Continue(())),
-            HooksOutcome::Replied => return Ok(ControlFlow::Break(())),
-            HooksOutcome::Rerouted(other) => *matched = other,
+impl<'a, D: Downstream> Exchange<'a, D> {
+    /// Leaves `matched` with the rule that the request ends up with, which may change once.
+    /// Breaks if a filter has replied.
+    pub(super) async fn run_rule_hooks(
+        &mut self,
+        matched: &mut RouteMatch<'a>,
+    ) -> Result<ControlFlow<()>, RequestError> {
+        for _ in 0..2 {
+            let Some(hooks) = RequestHooks::of_rule(*matched) else { return Ok(ControlFlow::Continue(())) };
+            match self.run_request_hooks(hooks).await? {
+                HooksOutcome::Passed => return Ok(ControlFlow::Continue(())),
+                HooksOutcome::Replied => return Ok(ControlFlow::Break(())),
+                HooksOutcome::Rerouted(other) => *matched = other,
+            }
         }
+        Err(INVALID_CHANGE.into())
     }
-    Err(INVALID_CHANGE.into())
 }
 
 /// Matches the request again. `None` if it still has the same match.

@@ -1,4 +1,4 @@
-//! Sending responses to the client. Every response, forwarded or local, is started by [`poll_send_head`].
+//! Sending responses to the client. [`Exchange::poll_send_head`] starts every response, forwarded or local.
 
 use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
@@ -13,9 +13,8 @@ use portcullis_model::ListenerProtocol;
 use portcullis_routing::is_grpc;
 
 use super::endpoint::BodySink;
-use super::filters::RequestFilters;
 use super::operators::{RequestFormatter, mutate_response};
-use super::{Client, ConnectionContext, Downstream, has_body};
+use super::{Client, ConnectionContext, Downstream, Exchange, has_body};
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
@@ -34,43 +33,86 @@ pub(super) struct HeadOptions<'a> {
     pub(super) request_ended: bool,
 }
 
-/// Passes the response head through the filters and hands it to the client. `Pending` while a filter waits.
-#[inline]
-pub(super) fn poll_send_head<D: Downstream>(
-    cx: &mut Context<'_>,
-    ctx: &ConnectionContext<'_>,
-    scratch: &mut Scratch,
-    down: &mut D,
-    record: &mut Record,
-    filters: &mut RequestFilters,
-    options: &mut HeadOptions<'_>,
-) -> Poll<Result<(), ProxyError>> {
-    let head = &mut scratch.response;
-    if let Some(routers) = options.routers.take() {
-        filters.active.edit_response(head);
-        routers.into_iter().flatten().for_each(|router| router.on_response(head));
+impl<D: Downstream> Exchange<'_, D> {
+    /// Passes the response head through the filters and hands it to the client. `Pending` while a filter waits.
+    #[inline]
+    pub(super) fn poll_send_head(
+        &mut self,
+        cx: &mut Context<'_>,
+        options: &mut HeadOptions<'_>,
+    ) -> Poll<Result<(), ProxyError>> {
+        let Exchange { ctx, scratch, down, record, filters } = self;
+        let head = &mut scratch.response;
+        if let Some(routers) = options.routers.take() {
+            filters.active.edit_response(head);
+            routers.into_iter().flatten().for_each(|router| router.on_response(head));
+        }
+        if !filters.active.is_empty() {
+            let formatter = &RequestFormatter { client: ctx.client, request: &scratch.request, record };
+            let context = ResponseContext { is_local: options.is_local, reason: record.reason, formatter };
+            ready!(filters.active.poll_response_head(cx, head, &mut options.framing, context))
+                .map_err(|stop| filters.stop(stop))?;
+        }
+        if options.is_local {
+            head.fields.push(b"date", http_date().as_bytes());
+        }
+        if let Some(name) =
+            ctx.worker.shared.options.debug_header.as_ref().filter(|_| record.wants_debug_header)
+        {
+            head.fields.set(name.as_str().as_bytes(), record.debug_header().as_bytes());
+        }
+        advertise_http3(head, ctx);
+        if let Some(listener) = ctx.options()
+            && !filters.active.applies_late_headers()
+        {
+            mutate_response(&listener.headers.late_response, ctx.client, scratch, record);
+        }
+        record.set_response(&scratch.response);
+        Poll::Ready(down.send_head(&scratch.response, options.framing, options.request_ended))
     }
-    if !filters.active.is_empty() {
-        let formatter = &RequestFormatter { client: ctx.client, request: &scratch.request, record };
-        let context = ResponseContext { is_local: options.is_local, reason: record.reason, formatter };
-        ready!(filters.active.poll_response_head(cx, head, &mut options.framing, context))
-            .map_err(|stop| filters.stop(stop))?;
+
+    /// Sends a local response, or the one that a response hook replaces it with.
+    /// It fails if a hook redirects the request.
+    pub(super) async fn send_local(&mut self, mut local: LocalResponse<'_>) -> Result<(), ProxyError> {
+        let router = match local {
+            LocalResponse::Custom { router, .. } | LocalResponse::Redirect { router, .. } => router,
+            LocalResponse::Reply(_) | LocalResponse::Error { .. } => None,
+        };
+        loop {
+            let data;
+            (self.record.reason, data) = local.render(self.scratch)?;
+            let has_body = has_body(self.scratch.request.method(), self.scratch.response.status());
+            let mut options = HeadOptions {
+                framing: if has_body { Framing::Length(data.len() as u64) } else { Framing::None },
+                routers: Some([router, None]),
+                is_local: true,
+                request_ended: self.scratch.request.framing() == Framing::None
+                    || self.scratch.outgoing.ended(),
+            };
+            self.filters.active.discard_response();
+            let mut body =
+                BodyWriter::local(if has_body { data } else { Bytes::new() }, &mut self.filters.active);
+            let timer = self.ctx.timer;
+            timer.set(self.ctx.worker.shared.options.limits.body_timeout);
+            let send = poll_fn(|cx| {
+                if !self.down.response_started() {
+                    ready!(self.poll_send_head(cx, &mut options))?;
+                }
+                ready!(body.poll_write(cx, self))?;
+                self.down.poll_flush(cx)
+            });
+            let sent = with_timeout(timer, send).await;
+            timer.clear();
+            // This repeats at most once: after a hook has stopped a request, responses bypass the hooks.
+            match self.filters.take_response().filter(|_| !self.down.response_started()) {
+                Some(replacement) => local = replacement,
+                None => {
+                    let timeout = ProxyError::downstream(Stage::RelayResponse, Reason::ClientTimeout);
+                    return sent.unwrap_or(Err(timeout));
+                }
+            }
+        }
     }
-    if options.is_local {
-        head.fields.push(b"date", http_date().as_bytes());
-    }
-    if let Some(name) = ctx.worker.shared.options.debug_header.as_ref().filter(|_| record.wants_debug_header)
-    {
-        head.fields.set(name.as_str().as_bytes(), record.debug_header().as_bytes());
-    }
-    advertise_http3(head, ctx);
-    if let Some(listener) = ctx.options()
-        && !filters.active.applies_late_headers()
-    {
-        mutate_response(&listener.headers.late_response, ctx.client, scratch, record);
-    }
-    record.set_response(&scratch.response);
-    Poll::Ready(down.send_head(&scratch.response, options.framing, options.request_ended))
 }
 
 /// Adds Alt-Svc for clients that reached an HTTP/3 listener over TCP (RFC 7838 §3).
@@ -165,52 +207,6 @@ impl<'a> LocalResponse<'a> {
     }
 }
 
-/// Sends a local response, or the one that a response hook replaces it with. It fails if a hook redirects the request.
-pub(super) async fn send_local<D: Downstream>(
-    ctx: &ConnectionContext<'_>,
-    scratch: &mut Scratch,
-    down: &mut D,
-    record: &mut Record,
-    filters: &mut RequestFilters,
-    mut local: LocalResponse<'_>,
-) -> Result<(), ProxyError> {
-    let router = match local {
-        LocalResponse::Custom { router, .. } | LocalResponse::Redirect { router, .. } => router,
-        LocalResponse::Reply(_) | LocalResponse::Error { .. } => None,
-    };
-    loop {
-        let data;
-        (record.reason, data) = local.render(scratch)?;
-        let has_body = has_body(scratch.request.method(), scratch.response.status());
-        let mut options = HeadOptions {
-            framing: if has_body { Framing::Length(data.len() as u64) } else { Framing::None },
-            routers: Some([router, None]),
-            is_local: true,
-            request_ended: scratch.request.framing() == Framing::None || scratch.outgoing.ended(),
-        };
-        filters.active.discard_response();
-        let mut body = BodyWriter::local(if has_body { data } else { Bytes::new() }, &mut filters.active);
-        ctx.timer.set(ctx.worker.shared.options.limits.body_timeout);
-        let send = poll_fn(|cx| {
-            if !down.response_started() {
-                ready!(poll_send_head(cx, ctx, scratch, down, record, filters, &mut options))?;
-            }
-            ready!(body.poll_write(cx, down, record, filters))?;
-            down.poll_flush(cx)
-        });
-        let sent = with_timeout(ctx.timer, send).await;
-        ctx.timer.clear();
-        // This repeats at most once: after a hook has stopped a request, responses bypass the hooks.
-        match filters.take_response().filter(|_| !down.response_started()) {
-            Some(replacement) => local = replacement,
-            None => {
-                return sent
-                    .unwrap_or(Err(ProxyError::downstream(Stage::RelayResponse, Reason::ClientTimeout)));
-            }
-        }
-    }
-}
-
 /// Passes a response body through the filters and on to the client, one chunk at a time.
 #[derive(Default)]
 pub(super) struct BodyWriter {
@@ -247,10 +243,9 @@ impl BodyWriter {
     pub(super) fn poll_write<D: Downstream>(
         &mut self,
         cx: &mut Context<'_>,
-        down: &mut D,
-        record: &mut Record,
-        filters: &mut RequestFilters,
+        exchange: &mut Exchange<'_, D>,
     ) -> Poll<Result<(), ProxyError>> {
+        let Exchange { down, record, filters, .. } = exchange;
         while self.phase != Phase::Ended {
             if self.phase == Phase::Filtering {
                 self.chunk =

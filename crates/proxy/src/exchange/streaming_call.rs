@@ -16,9 +16,7 @@ use bytes::Bytes;
 use portcullis_filters::{CallFailed, StreamingCall};
 use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead, Version};
 
-use super::filters::RequestFilters;
-use super::forward::forward;
-use super::{Client, ConnectionContext, Downstream, Outgoing};
+use super::{Client, ConnectionContext, Downstream, Exchange, Outgoing};
 use crate::error::ProxyError;
 use crate::reason::Reason;
 use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
@@ -149,11 +147,10 @@ async fn run(worker: &Rc<Worker>, backend: &Backend, head: RequestHead, state: &
     let body_limit = scratch.outgoing.replace_body_limit(u64::MAX); // a call may carry two bodies
     let mut caller = CallClient { state, head: None, progress: 0 };
     let mut record = Record::new(client.address, Version::Http2);
-    let (policy, mut filters) = (RoutePolicy::default(), RequestFilters::default());
+    let policy = RoutePolicy::default();
+    let mut exchange = Exchange::new(&ctx, &mut scratch, &mut caller, &mut record);
     let is_forwarded = {
-        let route = (&policy, backend);
-        let mut forwarding =
-            pin!(forward(&ctx, &mut scratch, &mut caller, &mut record, &mut filters, route, None));
+        let mut forwarding = pin!(exchange.forward(&policy, backend, None));
         let mut is_closing = false;
         let ended = poll_fn(|cx| {
             let mut state = state.borrow_mut();

@@ -9,13 +9,10 @@ use portcullis_filters::RouterStep;
 use portcullis_http1::{Framing, Method, RequestHead, Version};
 use portcullis_model::{FilterKind, Rule, Upgrade};
 
-use super::filters::RequestFilters;
-use super::response::{HeadOptions, poll_send_head};
-use super::{ConnectionContext, Downstream, RequestError};
+use super::response::HeadOptions;
+use super::{Downstream, Exchange, RequestError};
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
-use crate::scratch::Scratch;
-use crate::telemetry::Record;
 use crate::timer::with_timeout;
 
 /// The error for a CONNECT request that no rule accepts (501).
@@ -58,26 +55,29 @@ pub(super) fn check_connect(rule: &Rule, request: &mut RequestHead) -> Result<bo
     Ok(terminate)
 }
 
-/// Responds to a terminated CONNECT request, once the endpoint has accepted the connection.
-pub(super) async fn accept_connect<D: Downstream>(
-    ctx: &ConnectionContext<'_>,
-    scratch: &mut Scratch,
-    down: &mut D,
-    record: &mut Record,
-    filters: &mut RequestFilters,
-    routers: [Option<&RouterStep>; 2],
-) -> Result<(), ProxyError> {
-    scratch.response.start(Version::Http11, 200);
-    let mut options =
-        HeadOptions { framing: Framing::Tunnel, routers: Some(routers), is_local: true, request_ended: true };
-    ctx.timer.set(ctx.worker.shared.options.limits.body_timeout);
-    let send = poll_fn(|cx| {
-        if !down.response_started() {
-            ready!(poll_send_head(cx, ctx, scratch, down, record, filters, &mut options))?;
-        }
-        down.poll_flush(cx)
-    });
-    let sent = with_timeout(ctx.timer, send).await;
-    ctx.timer.clear();
-    sent.unwrap_or(Err(ProxyError::downstream(Stage::RelayResponse, Reason::ClientTimeout)))
+impl<D: Downstream> Exchange<'_, D> {
+    /// Responds to a terminated CONNECT request, once the endpoint has accepted the connection.
+    pub(super) async fn accept_connect(
+        &mut self,
+        routers: [Option<&RouterStep>; 2],
+    ) -> Result<(), ProxyError> {
+        self.scratch.response.start(Version::Http11, 200);
+        let mut options = HeadOptions {
+            framing: Framing::Tunnel,
+            routers: Some(routers),
+            is_local: true,
+            request_ended: true,
+        };
+        let timer = self.ctx.timer;
+        timer.set(self.ctx.worker.shared.options.limits.body_timeout);
+        let send = poll_fn(|cx| {
+            if !self.down.response_started() {
+                ready!(self.poll_send_head(cx, &mut options))?;
+            }
+            self.down.poll_flush(cx)
+        });
+        let sent = with_timeout(timer, send).await;
+        timer.clear();
+        sent.unwrap_or(Err(ProxyError::downstream(Stage::RelayResponse, Reason::ClientTimeout)))
+    }
 }

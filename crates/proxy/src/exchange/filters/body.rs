@@ -1,0 +1,188 @@
+//! The request body as hooks handle it: buffered, replaced, or taken in chunks.
+
+use std::future::poll_fn;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use portcullis_filters::{BodyBuffer, BodyChunk, BodyFilter, BodySource, Stop};
+use portcullis_http1::{Framing, Known, ResponseHead, Version};
+
+use super::host::FilterHost;
+use crate::error::{ProxyError, Stage};
+use crate::exchange::request_body::FilteredRequestBody;
+use crate::exchange::{Downstream, Exchange};
+use crate::reason::Reason;
+use crate::scratch::Scratch;
+
+const TOO_LARGE: ProxyError = ProxyError::downstream(Stage::ReceiveBody, Reason::BodyTooLarge);
+const TIMEOUT: ProxyError = ProxyError::downstream(Stage::ReceiveBody, Reason::ClientTimeout);
+
+/// Buffers the whole body, and fails if it exceeds `limit` bytes.
+pub(super) async fn receive<D: Downstream>(
+    host: &mut FilterHost<'_, '_, D>,
+    limit: usize,
+) -> Result<(), Stop> {
+    if host.exchange.scratch.request.framing() == Framing::None {
+        return Ok(());
+    }
+    if host.exchange.filters.request_body.is_some() {
+        let mut collected = BodyBuffer::with_limit(&*host, limit);
+        let body = poll_fn(|cx| collected.poll_fill(cx, host)).await?;
+        drop(collected);
+        if !body.is_last {
+            return Err(host.client_failed(TOO_LARGE));
+        }
+        replace(host, body)?;
+    } else if !host.exchange.scratch.outgoing.is_buffered() {
+        let buffered = host.exchange.buffer_body(limit).await;
+        host.exchange.record.received = host.exchange.scratch.outgoing.body_bytes();
+        buffered.map_err(|error| host.client_failed(error))?;
+    }
+    if host.exchange.scratch.outgoing.body_bytes() > limit as u64 {
+        return Err(host.client_failed(TOO_LARGE)); // an earlier filter buffered it, with a higher limit
+    }
+    Ok(())
+}
+
+/// Like [`receive`], and returns the body.
+pub(super) async fn to_bytes<D: Downstream>(
+    host: &mut FilterHost<'_, '_, D>,
+    limit: usize,
+) -> Result<Bytes, Stop> {
+    receive(host, limit).await?;
+    if host.exchange.scratch.request.framing() == Framing::None {
+        return Ok(Bytes::new());
+    }
+    host.exchange.scratch.outgoing.buffered().ok_or_else(|| host.client_failed(TOO_LARGE))
+}
+
+/// Replaces the whole body with a last chunk. Any other chunk goes before the rest of the body.
+pub(super) fn replace<D: Downstream>(host: &mut FilterHost<'_, '_, D>, chunk: BodyChunk) -> Result<(), Stop> {
+    if !chunk.is_last {
+        host.filtered_body()?.filters.prepend(chunk);
+        host.exchange.scratch.request.set_chunked_body();
+        return Ok(());
+    }
+    host.exchange.filters.request_body = None;
+    let Scratch { request, outgoing, .. } = &mut *host.exchange.scratch;
+    request.fields.remove_known(Known::Expect);
+    match chunk.whole_length() {
+        Some(0) if request.framing() == Framing::None => return Ok(()),
+        Some(length) => request.set_body_length(length),
+        None => request.set_chunked_body(),
+    }
+    let replaced =
+        outgoing.start_buffering(request, chunk.data.len()).and_then(|()| outgoing.shared_data(chunk.data));
+    outgoing.end(&chunk.trailers.unwrap_or_default());
+    let replaced = if outgoing.can_rewind() { replaced } else { Err(TOO_LARGE) };
+    replaced.map_err(|error| host.client_failed(error))
+}
+
+/// Passes the body through `filter` while it streams.
+pub(super) fn add_filter<D: Downstream>(
+    host: &mut FilterHost<'_, '_, D>,
+    filter: Box<dyn BodyFilter>,
+) -> Result<(), Stop> {
+    if host.exchange.scratch.request.framing() != Framing::None {
+        let keeps_length = filter.keeps_length();
+        host.filtered_body()?.filters.push(filter);
+        if !keeps_length {
+            host.exchange.scratch.request.set_chunked_body();
+        }
+    }
+    Ok(())
+}
+
+impl<D: Downstream> BodySource for FilterHost<'_, '_, D> {
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
+        let progress = self.exchange.down.progress();
+        self.exchange.send_continue();
+        if let Poll::Ready(Err(error)) = self.exchange.down.poll_flush(cx) {
+            return Poll::Ready(Err(self.client_failed(error)));
+        }
+        self.filtered_body()?;
+        let Exchange { ctx, down, record, filters, .. } = self.exchange;
+        let Some(body) = filters.request_body.as_mut() else {
+            return Poll::Ready(Ok(BodyChunk::last(Bytes::new())));
+        };
+        let was_waiting = body.waits_for_client();
+        let chunk = body.poll_chunk(cx, *down, record);
+        self.client_error = self.client_error.or(body.client_error());
+        if chunk.is_ready() || !body.waits_for_client() {
+            ctx.timer.clear();
+            return chunk;
+        }
+        if !was_waiting || progress != down.progress() {
+            ctx.timer.set(ctx.worker.shared.options.limits.body_timeout);
+        }
+        ready!(ctx.timer.poll_expired(cx));
+        Poll::Ready(Err(self.client_failed(TIMEOUT)))
+    }
+}
+
+impl<D: Downstream> FilterHost<'_, '_, D> {
+    /// The request body, which filters handle from now on.
+    fn filtered_body(&mut self) -> Result<&mut FilteredRequestBody, Stop> {
+        let body = match self.exchange.filters.request_body.take() {
+            Some(body) => body,
+            None => {
+                let Scratch { request, outgoing, .. } = self.exchange.scratch;
+                FilteredRequestBody::new(self.exchange.ctx.worker, request, outgoing)
+                    .map(Box::new)
+                    .map_err(|error| self.client_failed(error))?
+            }
+        };
+        Ok(self.exchange.filters.request_body.insert(body))
+    }
+}
+
+impl<D: Downstream> Exchange<'_, D> {
+    /// Reads a body of at most `limit` bytes, before any of the request is forwarded.
+    async fn buffer_body(&mut self, limit: usize) -> Result<(), ProxyError> {
+        if matches!(self.scratch.request.framing(), Framing::Length(length) if length > limit as u64) {
+            return Err(TOO_LARGE);
+        }
+        self.scratch.outgoing.start_buffering(&self.scratch.request, limit)?;
+        self.send_continue();
+        let idle_timeout = self.ctx.worker.shared.options.limits.body_timeout;
+        self.ctx.timer.set(idle_timeout);
+        let mut progress = self.down.progress();
+        let buffered = poll_fn(|cx| {
+            if progress != self.down.progress() {
+                progress = self.down.progress();
+                self.ctx.timer.set(idle_timeout);
+            }
+            self.poll_buffer(cx)
+        });
+        let buffered = buffered.await;
+        self.ctx.timer.clear();
+        buffered
+    }
+
+    fn poll_buffer(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
+        while !self.scratch.outgoing.ended() {
+            let _pending = self.down.poll_flush(cx)?; // sends 100 Continue
+            match self.down.poll_body(cx, &mut self.scratch.outgoing) {
+                Poll::Ready(moved) => moved?,
+                Poll::Pending => {
+                    ready!(self.ctx.timer.poll_expired(cx));
+                    return Poll::Ready(Err(TIMEOUT));
+                }
+            }
+            if !self.scratch.outgoing.can_rewind() {
+                return Poll::Ready(Err(TOO_LARGE));
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// Asks for the body, if the client waits for that.
+    fn send_continue(&mut self) {
+        if self.scratch.request.expects_continue() {
+            let mut interim = ResponseHead::new();
+            interim.start(Version::Http11, 100);
+            self.down.send_interim(&interim);
+            self.scratch.request.fields.remove_known(Known::Expect);
+        }
+    }
+}

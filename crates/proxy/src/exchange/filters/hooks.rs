@@ -1,0 +1,81 @@
+//! Runs the request hooks of a chain, and acts on their decision.
+
+use std::pin::pin;
+
+use portcullis_filters::{Stop, is_grpc_web};
+use portcullis_http1::RequestHead;
+
+use super::host::{FilterHost, RouteState};
+use crate::error::{ProxyError, Stage};
+use crate::exchange::client_options::{receive_deadline, receive_timeout, until};
+use crate::exchange::response::LocalResponse;
+use crate::exchange::route::RouteMatch;
+use crate::exchange::{ConnectionContext, Downstream, Exchange, RequestError};
+use crate::tables::BoundChain;
+
+/// A chain, and what its request hooks need to know about the route.
+pub(in crate::exchange) struct RequestHooks<'a> {
+    pub(in crate::exchange) bound: &'a BoundChain,
+    /// `None` unless the chain is a rule's.
+    pub(in crate::exchange) matched: Option<RouteMatch<'a>>,
+}
+
+/// How a request leaves the request hooks of a chain.
+pub(in crate::exchange) enum HooksOutcome<'a> {
+    Passed,
+    /// A filter's reply has been sent.
+    Replied,
+    /// A filter had the route recomputed, with this result.
+    Rerouted(RouteMatch<'a>),
+}
+
+impl<'a> RequestHooks<'a> {
+    /// The hooks of a rule, if it has any.
+    pub(in crate::exchange) fn of_rule(matched: RouteMatch<'a>) -> Option<RequestHooks<'a>> {
+        let bound = matched.entry.compiled().policy.filters.request_hooks()?;
+        Some(RequestHooks { bound, matched: Some(matched) })
+    }
+
+    /// The hooks that translate a gRPC-Web call, if this is one and the listener has them. They never reply.
+    #[inline]
+    pub(in crate::exchange) fn grpc_web(
+        ctx: &ConnectionContext<'_>,
+        request: &RequestHead,
+    ) -> Option<RequestHooks<'static>> {
+        (ctx.options()?.grpc_web && is_grpc_web(request))
+            .then(|| RequestHooks { bound: BoundChain::grpc_web(), matched: None })
+    }
+}
+
+impl<'a, D: Downstream> Exchange<'a, D> {
+    /// Runs the request hooks of a chain.
+    pub(in crate::exchange) async fn run_request_hooks(
+        &mut self,
+        hooks: RequestHooks<'a>,
+    ) -> Result<HooksOutcome<'a>, RequestError> {
+        let (ctx, chain) = (self.ctx, &hooks.bound.chain);
+        let deadline = receive_deadline(ctx, self.record);
+        // Taken out, because the chain adds to it while the host borrows the exchange.
+        let mut active = std::mem::take(&mut self.filters.active);
+        let mut host = FilterHost::new(self, hooks);
+        let outcome = until(ctx, deadline, pin!(chain.on_request(&mut host, &mut active))).await;
+        host.exchange.filters.active = active;
+        let Some(outcome) = outcome else { return Err(receive_timeout(self.scratch).into()) };
+        match outcome {
+            Ok(()) => match host.route {
+                RouteState::Changed(matched) => Ok(HooksOutcome::Rerouted(matched)),
+                RouteState::Unchanged | RouteState::Stale => Ok(HooksOutcome::Passed),
+            },
+            Err(Stop::Reply(reply)) => {
+                self.send_local(LocalResponse::Reply(reply)).await?;
+                Ok(HooksOutcome::Replied)
+            }
+            Err(Stop::Error { status, reason }) => {
+                Err(RequestError { status, error: ProxyError::configuration(reason) })
+            }
+            Err(Stop::ClientFailed | Stop::Redirect(_)) => {
+                Err(host.client_error.unwrap_or(ProxyError::internal(Stage::Route)).into())
+            }
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! The [`Host`] through which request hooks reach the exchange.
+
+use std::future::poll_fn;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use portcullis_filters::{
+    BodyChunk, BodyFilter, ConnectionInfo, DeferredSubrequest, DynamicMetadata, FilterOutcomes, Host,
+    ServiceId, Stop, StreamingCall, Subrequest, Subresponse, TrustedHeaders,
+};
+use portcullis_http1::RequestHead;
+use portcullis_model::FilterKind;
+
+use super::{RequestHooks, body, subrequest};
+use crate::budget::Reservation;
+use crate::error::ProxyError;
+use crate::exchange::attempts::DISCONNECT_POLL;
+use crate::exchange::reroute::rematch;
+use crate::exchange::route::RouteMatch;
+use crate::exchange::streaming_call::CallHandle;
+use crate::exchange::{Downstream, Exchange, RequestError};
+use crate::reason::Reason;
+use crate::shared::Phase;
+use crate::timer::Timer;
+
+/// The bytes of a body that a filter may buffer, unless `connection.bufferLimit` is set. It is Envoy's default.
+const DEFAULT_BUFFER_LIMIT: usize = 1 << 20;
+
+pub(super) enum RouteState<'a> {
+    Unchanged,
+    /// A filter has asked for it to be recomputed.
+    Stale,
+    Changed(RouteMatch<'a>),
+}
+
+/// An exchange while the request hooks of one chain run.
+pub(super) struct FilterHost<'a, 'e, D> {
+    pub(super) exchange: &'a mut Exchange<'e, D>,
+    pub(super) hooks: RequestHooks<'e>,
+    pub(super) route: RouteState<'e>,
+    trusted_headers: TrustedHeaders,
+    /// The details of [`Stop::ClientFailed`].
+    pub(super) client_error: Option<ProxyError>,
+}
+
+impl<'a, 'e, D> FilterHost<'a, 'e, D> {
+    pub(super) fn new(exchange: &'a mut Exchange<'e, D>, hooks: RequestHooks<'e>) -> Self {
+        let trusted_headers = TrustedHeaders::default();
+        FilterHost { exchange, hooks, route: RouteState::Unchanged, trusted_headers, client_error: None }
+    }
+
+    pub(super) fn client_failed(&mut self, error: ProxyError) -> Stop {
+        self.client_error = Some(error);
+        Stop::ClientFailed
+    }
+}
+
+impl<D: Downstream> Host for FilterHost<'_, '_, D> {
+    fn request(&mut self) -> &mut RequestHead {
+        &mut self.exchange.scratch.request
+    }
+
+    fn client_address(&self) -> SocketAddr {
+        self.exchange.record.client
+    }
+
+    fn connection(&self) -> ConnectionInfo<'_> {
+        let client = self.exchange.ctx.client;
+        ConnectionInfo {
+            port: client.destination.port(),
+            peer: client.address,
+            is_tls: client.tls_listener.is_some(),
+            server_name: client.server_name.as_deref(),
+            is_mutual_tls: client.client_auth.as_ref().is_some_and(|auth| auth.is_verified()),
+        }
+    }
+
+    fn is_preflight(&self) -> bool {
+        self.hooks.matched.is_some_and(|matched| matched.preflight)
+    }
+
+    fn metadata(&mut self) -> DynamicMetadata {
+        self.exchange.filters.metadata.get_or_insert_default().clone()
+    }
+
+    fn trusted_headers(&mut self) -> &mut TrustedHeaders {
+        &mut self.trusted_headers
+    }
+
+    fn recompute_route(&mut self) {
+        self.route = RouteState::Stale;
+    }
+
+    fn has_route_changed(&mut self) -> Result<bool, Stop> {
+        let (RouteState::Stale, Some(earlier)) = (&self.route, self.hooks.matched) else { return Ok(false) };
+        let Exchange { ctx, scratch, record, .. } = self.exchange;
+        let changed = rematch(ctx, &mut scratch.request, record, earlier)
+            .map_err(|RequestError { error, status }| Stop::Error { status, reason: error.reason })?;
+        self.route = changed.map_or(RouteState::Unchanged, RouteState::Changed);
+        Ok(changed.is_some())
+    }
+
+    fn outcomes(&mut self) -> Option<&mut FilterOutcomes> {
+        self.exchange.record.tap.as_mut().map(|tap| &mut tap.filters)
+    }
+
+    fn on_filter_result(&mut self, kind: FilterKind, stop: Option<&Stop>) {
+        // A listener's filters run before there is a route to count their denials for.
+        if self.hooks.matched.is_some() {
+            let reason = |stop: &Stop| self.client_error.map_or(stop.reason(), |_| Reason::ClientClosed);
+            self.exchange.record.decisions.record(kind, stop.map(reason));
+        }
+    }
+
+    fn is_draining(&self) -> bool {
+        self.exchange.ctx.worker.shared.phase() > Phase::Serving
+    }
+
+    fn random(&self) -> u64 {
+        self.exchange.ctx.worker.random()
+    }
+
+    fn timer(&self) -> Box<dyn portcullis_filters::Timer> {
+        Box::new(self.exchange.ctx.worker.timer())
+    }
+
+    async fn sleep(&mut self, duration: Duration) -> Result<(), Stop> {
+        let timer = self.exchange.ctx.worker.timer();
+        timer.set(duration.max(Duration::from_nanos(1))); // zero would be no deadline
+        self.wait_for(poll_fn(|cx| timer.poll_expired(cx))).await
+    }
+
+    async fn wait_for<T>(&mut self, future: impl Future<Output = T>) -> Result<T, Stop> {
+        let (mut future, timer) = (pin!(future), self.exchange.ctx.worker.timer());
+        let output = poll_fn(|cx| {
+            loop {
+                if let Poll::Ready(client_closed) = self.exchange.down.poll_disconnected(cx) {
+                    return Poll::Ready(Err(client_closed));
+                }
+                if let Poll::Ready(output) = future.as_mut().poll(cx) {
+                    return Poll::Ready(Ok(output));
+                }
+                timer.set(DISCONNECT_POLL);
+                ready!(timer.poll_expired(cx));
+            }
+        });
+        output.await.map_err(|error| self.client_failed(error))
+    }
+
+    async fn run_blocking<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Stop> {
+        let output = self.wait_for(tokio::task::spawn_blocking(work)).await?;
+        output.map_err(|_| Stop::Error { status: 500, reason: Reason::Internal })
+    }
+
+    fn receive_body(&mut self, limit: usize) -> impl Future<Output = Result<(), Stop>> {
+        body::receive(self, limit)
+    }
+
+    fn buffer_body(&mut self, limit: usize) -> impl Future<Output = Result<Bytes, Stop>> {
+        body::to_bytes(self, limit)
+    }
+
+    fn declare_body_length(&mut self) {
+        self.exchange.scratch.outgoing.declare_length(&mut self.exchange.scratch.request);
+    }
+
+    fn set_body(&mut self, chunk: BodyChunk) -> Result<(), Stop> {
+        body::replace(self, chunk)
+    }
+
+    fn stream_body(&mut self, filter: Box<dyn BodyFilter>) -> Result<(), Stop> {
+        body::add_filter(self, filter)
+    }
+
+    fn buffer_limit(&self) -> usize {
+        let configured = self.exchange.ctx.served.and_then(|served| served.clients.socket.buffer_bytes);
+        configured.map_or(DEFAULT_BUFFER_LIMIT, |bytes| bytes as usize)
+    }
+
+    fn reservation(&self) -> Box<dyn portcullis_filters::Reservation> {
+        Box::new(Reservation::new(&self.exchange.ctx.worker.body_budget))
+    }
+
+    fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
+        self.exchange.down.poll_disconnected(cx).map(|error| self.client_failed(error))
+    }
+
+    fn streaming_call(&self, service: ServiceId, head: RequestHead) -> Box<dyn StreamingCall> {
+        Box::new(CallHandle::new(self.exchange.ctx.worker, self.hooks.bound.service(service), head))
+    }
+
+    async fn send(&mut self, subrequest: Subrequest) -> Result<Subresponse, Stop> {
+        let reason = subrequest.failure_reason;
+        // Boxed, so that filters that send nothing do not pay for the size of this future.
+        Box::pin(subrequest::forward(self, subrequest)).await.map_err(|RequestError { error, status }| {
+            if error.is_client_fault() { self.client_failed(error) } else { Stop::Error { status, reason } }
+        })
+    }
+
+    fn defer(&self, subrequest: Subrequest) -> DeferredSubrequest {
+        subrequest::defer(self.exchange.ctx.worker, self.hooks.bound, subrequest)
+    }
+}
+
+impl portcullis_filters::Reservation for Reservation {
+    fn grow(&mut self, bytes: usize) -> bool {
+        Reservation::grow(self, bytes)
+    }
+}
+
+impl portcullis_filters::Timer for Timer {
+    fn poll_until(&self, cx: &mut Context<'_>, at: Instant) -> Poll<()> {
+        self.set_at(at);
+        self.poll_expired(cx)
+    }
+}

@@ -1,0 +1,66 @@
+//! The requests that filters send to their services.
+
+use std::rc::Rc;
+
+use portcullis_filters::{DeferredSubrequest, Subrequest, Subresponse};
+use portcullis_http1::Version;
+
+use super::host::FilterHost;
+use crate::error::{ProxyError, Stage};
+use crate::exchange::subrequest_client::SubrequestClient;
+use crate::exchange::{ConnectionContext, Downstream, Exchange, RequestError, call};
+use crate::tables::BoundChain;
+use crate::tables::rule::{CompiledTarget, RoutePolicy};
+use crate::telemetry::Record;
+use crate::timer::with_timeout;
+use crate::worker::Worker;
+
+/// Forwards a subrequest in an exchange of its own, which the client's disconnect cancels.
+pub(super) async fn forward<D: Downstream>(
+    host: &mut FilterHost<'_, '_, D>,
+    subrequest: Subrequest,
+) -> Result<Subresponse, RequestError> {
+    let Subrequest { service, head, body, timeout, failure_reason } = subrequest;
+    let backend = host.hooks.bound.service(service).ok_or(ProxyError::internal(Stage::Route))?;
+    let worker = host.exchange.ctx.worker;
+    let limits = &worker.shared.options.limits;
+    let mut scratch = worker.scratches.take();
+    scratch.request = head;
+    let mut client = SubrequestClient::new(Some(host.exchange.down), body, limits.auth_answer_bytes.0);
+    let (timer, deadline) = (worker.timer(), worker.timer());
+    let ctx = ConnectionContext { worker, timer: &timer, client: host.exchange.ctx.client, served: None };
+    let mut record = Record::new(host.exchange.record.client, Version::Http11);
+    record.started = host.exchange.record.started;
+    // The rule's `timeouts.request` includes the time of subrequests.
+    let request_timeout =
+        host.hooks.matched.and_then(|matched| matched.entry.compiled().policy.request_timeout);
+    let retry = host.hooks.bound.chain.retry(service).cloned().map(Box::new);
+    let policy = RoutePolicy { request_timeout, retry, ..RoutePolicy::default() };
+    let mut exchange = Exchange::new(&ctx, &mut scratch, &mut client, &mut record);
+    deadline.set(timeout.unwrap_or(limits.auth_timeout));
+    let forwarding = exchange.forward(&policy, backend, None);
+    let Some(forwarded) = with_timeout(&deadline, forwarding).await else {
+        if let CompiledTarget::Cluster(cluster) = &backend.target {
+            let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
+            cluster.log_failure(target, failure_reason, &worker.shared.options);
+        }
+        return Err(RequestError { status: 504, error: ProxyError::configuration(failure_reason) });
+    };
+    forwarded?;
+    worker.scratches.give_back(scratch);
+    Ok(client.into_response().ok_or(ProxyError::internal(Stage::ReceiveResponse))?)
+}
+
+/// Prepares a gRPC call that runs in its own task, so that it can outlive the request.
+pub(super) fn defer(worker: &Rc<Worker>, bound: &BoundChain, subrequest: Subrequest) -> DeferredSubrequest {
+    let Subrequest { service, head, timeout, failure_reason, .. } = subrequest;
+    let (worker, backend) = (Rc::clone(worker), bound.service(service).cloned());
+    let timeout = timeout.unwrap_or(worker.shared.options.limits.auth_timeout);
+    let send = move |body| async move {
+        let Some(backend) = backend else { return };
+        if let Err(error) = call(&worker, &backend, (head, body), timeout).await {
+            tracing::debug!(reason = failure_reason.as_str(), error, "a call after the response failed");
+        }
+    };
+    Box::new(move |body| drop(tokio::task::spawn_local(send(body))))
+}
