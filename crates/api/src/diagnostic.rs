@@ -54,6 +54,9 @@ pub struct Rule {
     pub hint: &'static str,
 }
 
+/// The code of an expired certificate, which both the lint and the controller's log report.
+pub const CERTIFICATE_EXPIRED_CODE: &str = "PC0710";
+
 /// A position in the user's files.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {

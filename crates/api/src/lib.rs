@@ -68,7 +68,7 @@ pub mod xtelemetry_policy;
 
 pub use admission::{AdmissionResult, admit, admit_stored};
 pub use deprecated::{admission::*, recent, unread};
-pub use diagnostic::{Diagnostic, Position, Rule, Severity};
+pub use diagnostic::{CERTIFICATE_EXPIRED_CODE, Diagnostic, Position, Rule, Severity};
 pub use field_path::FieldPath;
 pub use kind::Kind;
 pub use names::ObjectKey;

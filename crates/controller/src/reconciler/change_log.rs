@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use portcullis_api::{Diagnostic, Kind, ObjectKey, Severity};
+use portcullis_api::{CERTIFICATE_EXPIRED_CODE, Diagnostic, Kind, ObjectKey, Severity};
 use portcullis_files::SourceMap;
 use portcullis_store::{Change, Store};
 
@@ -15,8 +15,6 @@ const MAX_LINES: usize = 10;
 const MAX_NAMES: usize = 3;
 /// Reasons that only summarize the conditions of an object's listeners.
 const SUMMARY_REASONS: [&str; 3] = ["ListenersNotValid", "ListenersNotResolved", "Invalid"];
-/// The code with which `check` reports an expired certificate.
-const CERTIFICATE_EXPIRED: &str = "PC0710";
 
 /// Counts the lines of one change by category.
 #[derive(Debug, Default)]
@@ -73,8 +71,9 @@ impl ChangeLog {
 
     /// Logs that a Secret's certificate has expired.
     pub(super) fn expiry(&mut self, object: &ObjectKey, not_after: Timestamp) {
-        if count_line(&mut self.problems, CERTIFICATE_EXPIRED) {
-            tracing::warn!(%object, code = CERTIFICATE_EXPIRED, "the certificate expired at {not_after}, so clients reject it");
+        let code = CERTIFICATE_EXPIRED_CODE;
+        if count_line(&mut self.problems, code) {
+            tracing::warn!(%object, code, "the certificate expired at {not_after}, so clients reject it");
         }
     }
 

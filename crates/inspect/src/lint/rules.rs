@@ -1,11 +1,11 @@
 //! The lint rules.
 
-use portcullis_api::{Rule, Severity};
+use portcullis_api::{CERTIFICATE_EXPIRED_CODE, Rule, Severity};
 
 /// Declares each rule as a static, and lists them in `RULES`. An entry is `NAME = "code" Severity: "summary",
 /// "hint";`.
 macro_rules! rules {
-    ($($(#[$meta:meta])* $name:ident = $code:literal $severity:ident: $summary:literal, $hint:literal;)+) => {
+    ($($(#[$meta:meta])* $name:ident = $code:tt $severity:ident: $summary:literal, $hint:literal;)+) => {
         $(
             $(#[$meta])*
             pub(crate) static $name: Rule =
@@ -20,7 +20,7 @@ macro_rules! rules {
 rules! {
     SHADOWED = "PC0701" Warning: "a match is shadowed, so no request reaches it",
         "remove it, or make it more specific than the one that the message names";
-    CERTIFICATE_EXPIRED = "PC0710" Warning: "a certificate that has expired",
+    CERTIFICATE_EXPIRED = CERTIFICATE_EXPIRED_CODE Warning: "a certificate that has expired",
         "renew it: it is still served, and clients will reject it";
     CERTIFICATE_EXPIRES_SOON = "PC0711" Warning: "a certificate that expires soon",
         "renew it";
