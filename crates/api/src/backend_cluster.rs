@@ -11,9 +11,6 @@ use crate::{
     schema::object,
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 object! {
     /// The backends of a service, and the settings for connections to them.
     pub struct BackendCluster {

@@ -13,11 +13,6 @@ use crate::{
     text::{TextLimits, text},
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= RequiredField` makes a field mandatory even if its type could be empty, `rules` names
-// the object's CEL rules. An `open_enum!` with `limits` accepts any string within them. In `resource!`, the name
-// after the colon is the `Kind`.
-
 resource! {
     /// Configures TLS to backends. Source: GEP-1897.
     pub struct BackendTlsPolicy: BackendTlsPolicy {

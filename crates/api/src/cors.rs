@@ -10,9 +10,6 @@ use crate::{
     text::text,
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default.
-
 object! {
     /// A cross-origin resource sharing policy.
     #[derive(Eq)]

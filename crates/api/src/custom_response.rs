@@ -11,9 +11,6 @@ use crate::{
     schema::{object, open_enum},
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 /// The key of a ConfigMap that holds a response body. If it is absent, the first key is used.
 pub const BODY_KEY: &str = "response.body";
 

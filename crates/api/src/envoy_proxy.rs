@@ -28,10 +28,6 @@ use crate::{
     text::TextLimits,
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules. An `open_enum!` with
-// `limits` accepts any string within them. In `resource!`, the name after the colon is the `Kind`.
-
 resource! {
     /// The settings for the proxies of a GatewayClass or Gateway.
     pub struct EnvoyProxy: EnvoyProxy {

@@ -13,9 +13,6 @@ use crate::{
     schema::object,
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 object! {
     /// The spec of an EnvoyExtensionPolicy. The entries of each list run in order.
     pub struct EnvoyExtensionPolicySpec {

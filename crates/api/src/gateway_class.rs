@@ -11,9 +11,6 @@ use crate::{
     status::{Condition, ControllerName, MAX_CONDITIONS, pending_conditions},
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default. In `resource!`, the name after the colon is the `Kind`.
-
 resource! {
     /// Which controller serves the Gateways of a class, and how.
     pub struct GatewayClass: GatewayClass {

@@ -22,10 +22,6 @@ use crate::{
     text::text,
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules. In `resource!`, the
-// name after the colon is the `Kind`.
-
 resource! {
     /// Routes HTTP requests.
     pub struct HttpRoute: HttpRoute {

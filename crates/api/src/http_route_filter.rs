@@ -15,9 +15,6 @@ use crate::{
     text::text,
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 /// The key of a Secret that holds a credential to inject.
 pub const CREDENTIAL_KEY: &str = "credential";
 

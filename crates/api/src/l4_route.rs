@@ -11,10 +11,6 @@ use crate::{
     status::RouteStatus,
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= RequiredField` makes a field mandatory even if its type could be empty. In
-// `resource!`, the name after the colon is the `Kind`.
-
 resource! {
     /// Routes TCP connections.
     pub struct TcpRoute: TcpRoute {

@@ -6,9 +6,6 @@ use thiserror::Error;
 
 use crate::schema::{object, open_enum};
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name. An
-// `open_enum!` with `limits` accepts any string within them.
-
 object! {
     /// Selects objects by their labels. All requirements must hold, and an empty selector matches everything.
     ///

@@ -6,6 +6,9 @@
 //! Read in this order: [`kind`] and [`names`] (kinds and keys), [`gateway`], [`listener`] and [`http_route`] (the
 //! main types), [`object`] (an object of any kind), [`diagnostic`] (how problems are reported), [`admission`] (from
 //! JSON to an object, with every error that an API server with the upstream CRDs would report).
+//!
+//! The types are written with the macros `object!`, `open_enum!` and `resource!`. Their syntax is described in
+//! `schema/object.rs`, `schema/open_enum.rs` and `resource.rs`.
 #![forbid(unsafe_code)]
 
 pub mod admission;

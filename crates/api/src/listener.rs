@@ -21,11 +21,6 @@ use crate::{
 /// The maximum number of listeners per Gateway or ListenerSet.
 pub const MAX_LISTENERS: usize = 64;
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `= RequiredField` makes a field mandatory even if its type
-// could be empty, `rules` names the object's CEL rules. An `open_enum!` with `limits` accepts any string within
-// them.
-
 object! {
     /// A listener of a Gateway or of a ListenerSet, whose API calls it a `ListenerEntry`.
     ///

@@ -11,10 +11,6 @@ use crate::{
     status::{Condition, MAX_CONDITIONS, pending_conditions},
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `= RequiredField` makes a field mandatory even if its type
-// could be empty. In `resource!`, the name after the colon is the `Kind`.
-
 resource! {
     /// Additional listeners for a Gateway, possibly from another namespace.
     pub struct ListenerSet: ListenerSet {

@@ -10,8 +10,6 @@ use crate::{
     schema::{SchemaType, object, open_enum},
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name.
-
 object! {
     /// Patches to the xDS resources of a Gateway.
     pub struct EnvoyPatchPolicySpec {

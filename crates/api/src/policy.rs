@@ -25,9 +25,6 @@ use crate::{
     status::PolicyStatus,
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `= value`
-// is the default. In `resource!`, the name after the colon is the `Kind`.
-
 resource! {
     /// Authentication, authorization and CORS for routes or listeners.
     pub struct SecurityPolicy: SecurityPolicy {

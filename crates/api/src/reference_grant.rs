@@ -6,10 +6,6 @@ use crate::{
     schema::{RequiredField, object},
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `[..]` lists the CRD's constraints, `=
-// RequiredField` makes a field mandatory even if its type could be empty. In `resource!`, the name after the colon is
-// the `Kind`.
-
 resource! {
     /// Allows references from other namespaces to objects in the grant's namespace. Grants are additive.
     pub struct ReferenceGrant: ReferenceGrant {

@@ -10,9 +10,6 @@ use crate::{
 };
 use serde_json::json;
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 object! {
     /// What a route or ListenerSet attaches to.
     #[derive(Eq, PartialOrd, Ord, Hash)]

@@ -15,9 +15,6 @@ use crate::{
 /// The maximum number of conditions in one list.
 pub const MAX_CONDITIONS: usize = 8;
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= RequiredField` makes a field mandatory even if its type could be empty.
-
 text! {
     /// The type of a condition, such as `Accepted`.
     pub struct ConditionType { max_length: 316, pattern: &CONDITION_TYPE }

@@ -15,10 +15,6 @@ use crate::{
 /// The maximum number of server names per TLSRoute.
 pub const MAX_SERVER_NAMES: usize = 1024;
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= RequiredField` makes a field mandatory even if its type could be empty. In
-// `resource!`, the name after the colon is the `Kind`.
-
 resource! {
     /// Routes TLS connections by server name (SNI).
     pub struct TlsRoute: TlsRoute {

@@ -18,9 +18,6 @@ use crate::{
     status::{Condition, ControllerName},
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 resource! {
     /// An external hostname or a set of pods.
     pub struct XBackend: XBackend {

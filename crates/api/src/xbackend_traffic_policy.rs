@@ -12,9 +12,6 @@ use crate::{
     status::PolicyStatus,
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 resource! {
     /// Retry budgets and session persistence for backends.
     pub struct XBackendTrafficPolicy: XBackendTrafficPolicy {

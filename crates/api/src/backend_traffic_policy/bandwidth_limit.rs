@@ -8,9 +8,6 @@ use crate::{
     text::text,
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 object! {
     /// Limits the transfer rate of bodies.
     #[derive(Eq)]

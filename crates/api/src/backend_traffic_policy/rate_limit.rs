@@ -10,9 +10,6 @@ use crate::{
     schema::{RequiredField, object, open_enum},
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 object! {
     /// Local and global rate limits.
     #[derive(Eq)]

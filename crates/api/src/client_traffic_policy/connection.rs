@@ -4,9 +4,6 @@ use serde_json::json;
 
 use crate::{cel::client_traffic as rules, duration::Duration, quantity::ByteQuantity, schema::object};
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 object! {
     /// Connection and buffer limits.
     #[derive(Eq)]

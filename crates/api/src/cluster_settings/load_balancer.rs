@@ -14,10 +14,6 @@ use crate::{
     text::text,
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `= RequiredField` makes a field mandatory even if its type
-// could be empty, `rules` names the object's CEL rules.
-
 object! {
     /// A load balancing policy.
     pub struct LoadBalancer {

@@ -7,9 +7,6 @@ use crate::{
     schema::{object, open_enum},
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default.
-
 object! {
     /// When a request is retried, and how often.
     #[derive(Eq)]

@@ -9,9 +9,6 @@ use crate::{
     schema::{object, open_enum},
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `= value`
-// is the default, `rules` names the object's CEL rules.
-
 object! {
     /// An override for Envoy's bootstrap.
     pub struct Bootstrap {

@@ -5,8 +5,6 @@ use crate::{
     schema::{object, open_enum},
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `rules` names the object's CEL rules.
-
 object! {
     /// A filter and its new position.
     #[derive(Eq)]

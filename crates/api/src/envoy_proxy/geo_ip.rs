@@ -7,9 +7,6 @@ use crate::{
     text::text,
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `rules`
-// names the object's CEL rules.
-
 object! {
     /// GeoIP settings.
     #[derive(Eq)]

@@ -6,8 +6,6 @@ use serde_json::json;
 
 use crate::schema::{object, open_enum};
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `= value` is the default.
-
 object! {
     /// The proxies' log levels.
     #[derive(Eq)]

@@ -2,8 +2,6 @@
 
 use crate::{duration::Duration, schema::object};
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name.
-
 object! {
     /// Graceful shutdown: the proxy fails its health check, then drains its connections.
     #[derive(Eq)]

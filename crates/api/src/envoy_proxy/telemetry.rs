@@ -10,8 +10,6 @@ use crate::{
     schema::{object, open_enum},
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name.
-
 object! {
     /// Access logs, metrics and traces.
     pub struct Telemetry {

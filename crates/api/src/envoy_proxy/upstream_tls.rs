@@ -9,9 +9,6 @@ use crate::{
     schema::object,
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `rules`
-// names the object's CEL rules.
-
 object! {
     /// The TLS settings for backends that a BackendTLSPolicy or Backend configures for TLS.
     #[derive(Eq)]

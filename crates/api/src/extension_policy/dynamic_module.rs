@@ -6,9 +6,6 @@ use serde_json::{Value, json};
 
 use crate::{cluster_settings::load_balancer::ModuleName, schema::object};
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 object! {
     /// A filter in a dynamic module.
     #[derive(Eq)]

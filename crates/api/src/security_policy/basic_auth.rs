@@ -4,9 +4,6 @@ use std::sync::Arc;
 
 use crate::{references::SecretObjectRef, schema::object};
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 object! {
     /// HTTP Basic authentication.
     #[derive(Eq)]

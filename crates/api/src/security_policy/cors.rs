@@ -4,9 +4,6 @@ use std::sync::Arc;
 
 use crate::{duration::Duration, patterns::POLICY_ORIGIN, schema::object, text::text};
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 object! {
     /// Which cross-origin requests browsers may make.
     #[derive(Eq)]

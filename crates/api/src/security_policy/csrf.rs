@@ -2,9 +2,6 @@
 
 use crate::{http_filter::Fraction, schema::object, security_policy::cors::Origin};
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 object! {
     /// Requires mutating requests to come from an allowed origin.
     #[derive(Eq)]

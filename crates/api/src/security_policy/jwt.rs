@@ -13,9 +13,6 @@ use crate::{
     value_source::ValueSource,
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 object! {
     /// Authentication by JSON Web Token.
     pub struct Jwt {

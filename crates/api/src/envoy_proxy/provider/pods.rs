@@ -13,9 +13,6 @@ use k8s_openapi::api::{
 use super::Patch;
 use crate::{cel::envoy_proxies as rules, core_shapes::EmbeddedValue, schema::object};
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `rules` names the object's CEL rules.
-
 object! {
     /// The Deployment of proxies.
     pub struct DeploymentSettings {

@@ -7,9 +7,6 @@ use k8s_openapi::api::autoscaling::v2::{HorizontalPodAutoscalerBehavior, MetricS
 use super::Patch;
 use crate::{cel::envoy_proxies as rules, core_shapes::EmbeddedValue, quantity::IntOrText, schema::object};
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `rules` names the object's CEL rules.
-
 object! {
     /// The HorizontalPodAutoscaler of proxies.
     pub struct ScalingSettings {

@@ -12,9 +12,6 @@ use crate::{
     schema::{ReadError, Schema, SchemaType, object, open_enum, serde_by_value},
 };
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
-
 object! {
     /// Metrics settings.
     pub struct Metrics {

@@ -5,8 +5,6 @@ use std::sync::Arc;
 pub use crate::backend_cluster::{ClusterBackendRef as SinkBackend, SingleBackendRef as SinkBackendRef};
 use crate::{header::HeaderName, schema::object};
 
-// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `[..]` lists the CRD's constraints.
-
 object! {
     /// An additional request header.
     #[derive(Eq)]
