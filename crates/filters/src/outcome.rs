@@ -1,6 +1,6 @@
 //! What each filter decided about a request, and which policy configured it. Kept only while the request is tapped.
 
-use portcullis_model::{Filter, FilterKind, Origin, Origins, Reason, Rule};
+use portcullis_model::{Filter, FilterKind, Origin, Reason, Rule};
 
 use crate::host::Host;
 
@@ -93,41 +93,9 @@ impl FilterOutcomes {
 
 /// The most specific of the rule's policies that sets a field of this filter.
 fn policy_of<'r>(rule: &'r Rule, filter: &Filter) -> Option<&'r Origin> {
-    let prefix = policy_field(filter)?;
+    let prefix = filter.policy_field()?;
     rule.options.as_ref()?.effective_policies().find_map(|effective| {
         let fields = effective.fields.iter().filter(|field| field.path.starts_with(prefix));
         effective.policies.iter().find(|policy| fields.clone().any(|field| field.origin == **policy))
-    })
-}
-
-/// How the paths begin of the policy fields that configure a filter. `None` if it comes from no policy.
-fn policy_field(filter: &Filter) -> Option<&'static str> {
-    Some(match filter {
-        Filter::ApiKeyAuth(_) => "apiKeyAuth",
-        Filter::Auth(auth) => auth.options.as_ref().map(|_| "extAuth")?, // a route's own has no options
-        Filter::Authorization(_) => "authorization",
-        Filter::BandwidthLimit(_) => "bandwidthLimit",
-        Filter::BasicAuth(_) => "basicAuth",
-        Filter::Compression(_) => "compress", // `compression` or `compressor`
-        Filter::Cors(cors) => matches!(cors.origins, Origins::Globs(_)).then_some("cors")?, // only policies have globs
-        Filter::Csrf(_) => "csrf",
-        Filter::DynamicModule(_) => "dynamicModule",
-        Filter::ExtProc(_) => "extProc",
-        Filter::Fault(_) => "faultInjection",
-        Filter::GlobalRateLimit(_) => "rateLimit.global",
-        Filter::Jwt(_) => "jwt",
-        Filter::LocalRateLimit(_) => "rateLimit.local",
-        Filter::Lua(_) => "lua",
-        Filter::Oidc(_) => "oidc",
-        Filter::RequestBuffer(_) => "requestBuffer",
-        Filter::ResponseOverride(_) => "responseOverride",
-        Filter::Wasm(_) => "wasm",
-        Filter::Credential(_)
-        | Filter::DynamicRewrite(_)
-        | Filter::Mirror(_)
-        | Filter::RequestHeaders(_)
-        | Filter::ResponseHeaders(_)
-        | Filter::Rewrite(_)
-        | Filter::Session(_) => return None,
     })
 }

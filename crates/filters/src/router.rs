@@ -42,25 +42,7 @@ impl RouterStep {
             Filter::Mirror(mirror) => self.mirrors.push((services.add(&mirror.cluster), mirror.share)),
             Filter::Credential(injection) => self.credentials.push(injection.clone()),
             Filter::Session(_) => {} // the proxy applies it when it selects an endpoint
-            Filter::Auth(_)
-            | Filter::BandwidthLimit(_)
-            | Filter::Compression(_)
-            | Filter::Cors(_)
-            | Filter::Fault(_)
-            | Filter::GlobalRateLimit(_)
-            | Filter::LocalRateLimit(_)
-            | Filter::RequestBuffer(_)
-            | Filter::ResponseOverride(_)
-            | Filter::Csrf(_)
-            | Filter::ApiKeyAuth(_)
-            | Filter::BasicAuth(_)
-            | Filter::Oidc(_)
-            | Filter::Jwt(_)
-            | Filter::Lua(_)
-            | Filter::ExtProc(_)
-            | Filter::Wasm(_)
-            | Filter::DynamicModule(_)
-            | Filter::Authorization(_) => return Err(CompileError::NotForBackends(filter.kind())),
+            _ => return Err(CompileError::NotForBackends(filter.kind())),
         }
         Ok(())
     }

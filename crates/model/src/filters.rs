@@ -1,4 +1,4 @@
-//! HTTP filters: one module per filter, and the order in which they run ([`FilterChain`]).
+//! HTTP filters: one module per filter, the table of all filters, and the order in which they run ([`FilterChain`]).
 
 mod api_key_auth;
 mod authorization;
@@ -28,6 +28,7 @@ mod rate_limit_descriptor;
 mod redirect;
 mod rewrite;
 mod session;
+mod table;
 mod wasm;
 
 use std::sync::Arc;
@@ -60,7 +61,7 @@ pub use jwt::{
     JwtAuthentication, JwtProvider, JwtRequirement, KeyMaterial, KeySet, KeySetError, RemoteJwks,
     SignatureAlgorithm, TokenLocation,
 };
-pub use kind::{FilterKind, FilterKinds};
+pub use kind::{FilterKinds, ProtectionKind};
 pub use listener::ListenerFilters;
 pub use lua::{LuaScript, ScriptAccess};
 pub use mirror::{Mirror, MirrorShare};
@@ -76,98 +77,161 @@ pub use rewrite::{PathRewrite, RewriteUrl};
 pub use session::{SessionCarrier, SessionPersistence};
 pub use wasm::WasmModule;
 
+use self::table::filter_table;
 use crate::{ClusterKey, Hostname};
 
-/// A filter of a rule or of a backend. A rule has at most one of each kind that comes from a policy, except that
-/// merged policies each add a global rate limit, and that extensions are lists.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Filter {
+// `table.rs` describes the columns. New filters go at the end.
+filter_table! {
     /// Modifies request headers.
-    RequestHeaders(HeaderModifier),
+    RequestHeaders(HeaderModifier) {
+        name: "requestHeaders", stage: router(), policy_field: None,
+        protection: None, optional: false,
+    }
     /// Modifies response headers.
-    ResponseHeaders(HeaderModifier),
+    ResponseHeaders(HeaderModifier) {
+        name: "responseHeaders", stage: router(), policy_field: None,
+        protection: None, optional: false,
+    }
     /// Rewrites the request's host and path.
-    Rewrite(RewriteUrl),
+    Rewrite(RewriteUrl) {
+        name: "rewrite", stage: router(), policy_field: None,
+        protection: None, optional: false,
+    }
     /// Allows cross-origin requests from browsers. At most one per rule, and none on a backend.
-    Cors(Cors),
+    Cors(Cors) {
+        name: "cors", stage: chain(40, "cors"), policy_field: Some("cors"),
+        protection: None, optional: false,
+    }
     /// Sends a copy of some requests, as modified by the rule's filters, to another backend.
-    Mirror(Mirror),
+    Mirror(Mirror) {
+        name: "mirror", stage: router(), policy_field: None,
+        protection: None, optional: false,
+    }
     /// Has an external service authorize the request.
-    Auth(ExternalAuth),
+    Auth(ExternalAuth) {
+        name: "auth", stage: chain(70, "ext_authz"), policy_field: Some("extAuth"),
+        protection: Some(Auth), optional: false,
+    }
     /// Compresses response bodies. At most one per rule, and none on a backend.
-    Compression(Compression),
+    Compression(Compression) {
+        name: "compression", stage: chain(260, "compressor"), policy_field: Some("compress"),
+        protection: None, optional: true,
+    }
     /// Replaces some responses.
-    ResponseOverride(ResponseOverride),
+    ResponseOverride(ResponseOverride) {
+        name: "responseOverride", stage: chain(10, "custom_response"), policy_field: Some("responseOverride"),
+        protection: None, optional: true,
+    }
     /// Delays or aborts some requests.
-    Fault(FaultInjection),
+    Fault(FaultInjection) {
+        name: "fault", stage: chain(30, "fault"), policy_field: Some("faultInjection"),
+        protection: None, optional: true,
+    }
     /// Keeps a client on one endpoint.
-    Session(SessionPersistence),
+    Session(SessionPersistence) {
+        name: "session", stage: chain(120, "stateful_session"), policy_field: None,
+        protection: None, optional: true,
+    }
     /// Buffers the request body, up to a limit.
-    RequestBuffer(RequestBuffer),
+    RequestBuffer(RequestBuffer) {
+        name: "requestBuffer", stage: chain(130, "buffer"), policy_field: Some("requestBuffer"),
+        protection: None, optional: true,
+    }
     /// Limits the rate of requests in each proxy.
-    LocalRateLimit(LocalRateLimit),
+    LocalRateLimit(LocalRateLimit) {
+        name: "localRateLimit", stage: chain(200, "local_ratelimit"), policy_field: Some("rateLimit.local"),
+        protection: Some(RateLimit), optional: true,
+    }
     /// Limits the rate of requests over all proxies.
-    GlobalRateLimit(Box<GlobalRateLimit>),
+    GlobalRateLimit(Box<GlobalRateLimit>) {
+        name: "globalRateLimit", stage: chain(210, "ratelimit"), policy_field: Some("rateLimit.global"),
+        protection: Some(RateLimit), optional: true,
+    }
     /// Limits the speed of bodies.
-    BandwidthLimit(BandwidthLimit),
+    BandwidthLimit(BandwidthLimit) {
+        name: "bandwidthLimit", stage: chain(220, "bandwidth_limit"), policy_field: Some("bandwidthLimit"),
+        protection: None, optional: true,
+    }
     /// Adds a credential to the request.
-    Credential(CredentialInjection),
+    Credential(CredentialInjection) {
+        name: "credential", stage: chain(250, "credential_injector"), policy_field: None,
+        protection: None, optional: false,
+    }
     /// Rewrites the request's host and path, depending on the request.
-    DynamicRewrite(Box<DynamicRewrite>),
+    DynamicRewrite(Box<DynamicRewrite>) {
+        name: "dynamicRewrite", stage: router(), policy_field: None,
+        protection: None, optional: false,
+    }
     /// Rejects mutating requests from other origins.
-    Csrf(Arc<CsrfProtection>),
+    Csrf(Arc<CsrfProtection>) {
+        name: "csrf", stage: chain(50, "csrf"), policy_field: Some("csrf"),
+        protection: Some(RequestCheck), optional: false,
+    }
     /// Requires an API key.
-    ApiKeyAuth(Arc<ApiKeyAuthentication>),
+    ApiKeyAuth(Arc<ApiKeyAuthentication>) {
+        name: "apiKeyAuth", stage: chain(80, "api_key_auth"), policy_field: Some("apiKeyAuth"),
+        protection: Some(Auth), optional: false,
+    }
     /// Requires a user name and password.
-    BasicAuth(Arc<BasicAuthentication>),
+    BasicAuth(Arc<BasicAuthentication>) {
+        name: "basicAuth", stage: chain(90, "basic_auth"), policy_field: Some("basicAuth"),
+        protection: Some(Auth), optional: false,
+    }
     /// Requires a login with an OpenID Connect provider.
-    Oidc(Arc<OidcAuthentication>),
+    Oidc(Arc<OidcAuthentication>) {
+        name: "oidc", stage: chain(100, "oauth2"), policy_field: Some("oidc"),
+        protection: Some(Auth), optional: false,
+    }
     /// Requires a JSON Web Token.
-    Jwt(Arc<JwtAuthentication>),
+    Jwt(Arc<JwtAuthentication>) {
+        name: "jwt", stage: chain(110, "jwt_authn"), policy_field: Some("jwt"),
+        protection: Some(Auth), optional: false,
+    }
     /// Runs a Lua script.
-    Lua(Arc<LuaScript>),
+    Lua(Arc<LuaScript>) {
+        name: "lua", stage: chain(140, "lua"), policy_field: Some("lua"),
+        protection: Some(Extension), optional: false,
+    }
     /// Has an external service process the request and response.
-    ExtProc(Arc<ExternalProcessor>),
+    ExtProc(Arc<ExternalProcessor>) {
+        name: "extProc", stage: chain(150, "ext_proc"), policy_field: Some("extProc"),
+        protection: Some(Extension), optional: false,
+    }
     /// Runs a Wasm module.
-    Wasm(Arc<WasmModule>),
+    Wasm(Arc<WasmModule>) {
+        name: "wasm", stage: chain(160, "wasm"), policy_field: Some("wasm"),
+        protection: Some(Extension), optional: false,
+    }
     /// Runs a filter of one of Envoy's dynamic modules.
-    DynamicModule(Arc<DynamicModuleFilter>),
+    DynamicModule(Arc<DynamicModuleFilter>) {
+        name: "dynamicModule", stage: chain(170, "dynamic_modules"), policy_field: Some("dynamicModule"),
+        protection: Some(Extension), optional: false,
+    }
     /// Allows or denies the request by rules.
-    Authorization(Arc<AuthorizationRules>),
+    Authorization(Arc<AuthorizationRules>) {
+        name: "authorization", stage: chain(190, "rbac"), policy_field: Some("authorization"),
+        protection: Some(Auth), optional: false,
+    }
 }
 
 impl Filter {
-    /// Its kind.
-    #[must_use]
-    pub const fn kind(&self) -> FilterKind {
+    /// Whether it decides who has access: it is a protection other than a rate limit, and may deny a request.
+    pub(crate) fn is_access_control(&self) -> bool {
         match self {
-            Filter::RequestHeaders(_) => FilterKind::RequestHeaders,
-            Filter::ResponseHeaders(_) => FilterKind::ResponseHeaders,
-            Filter::Rewrite(_) => FilterKind::Rewrite,
-            Filter::Cors(_) => FilterKind::Cors,
-            Filter::Mirror(_) => FilterKind::Mirror,
-            Filter::Auth(_) => FilterKind::Auth,
-            Filter::Compression(_) => FilterKind::Compression,
-            Filter::ResponseOverride(_) => FilterKind::ResponseOverride,
-            Filter::Fault(_) => FilterKind::Fault,
-            Filter::Session(_) => FilterKind::Session,
-            Filter::RequestBuffer(_) => FilterKind::RequestBuffer,
-            Filter::LocalRateLimit(_) => FilterKind::LocalRateLimit,
-            Filter::GlobalRateLimit(_) => FilterKind::GlobalRateLimit,
-            Filter::BandwidthLimit(_) => FilterKind::BandwidthLimit,
-            Filter::Credential(_) => FilterKind::Credential,
-            Filter::DynamicRewrite(_) => FilterKind::DynamicRewrite,
-            Filter::Csrf(_) => FilterKind::Csrf,
-            Filter::ApiKeyAuth(_) => FilterKind::ApiKeyAuth,
-            Filter::BasicAuth(_) => FilterKind::BasicAuth,
-            Filter::Oidc(_) => FilterKind::Oidc,
-            Filter::Jwt(_) => FilterKind::Jwt,
-            Filter::Lua(_) => FilterKind::Lua,
-            Filter::ExtProc(_) => FilterKind::ExtProc,
-            Filter::Wasm(_) => FilterKind::Wasm,
-            Filter::DynamicModule(_) => FilterKind::DynamicModule,
-            Filter::Authorization(_) => FilterKind::Authorization,
+            Filter::Authorization(rules) => !rules.allows_everything(),
+            Filter::Csrf(csrf) => csrf.is_enforced(),
+            _ => self.kind().is_access_control(),
+        }
+    }
+
+    /// The common prefix of the paths of the policy fields that configure it. `None` if it comes from no policy.
+    #[must_use]
+    pub fn policy_field(&self) -> Option<&'static str> {
+        // Routes have these two filters too, but without options and globs.
+        match self {
+            Filter::Auth(auth) if auth.options.is_none() => None,
+            Filter::Cors(cors) if !matches!(cors.origins, Origins::Globs(_)) => None,
+            _ => self.kind().policy_field(),
         }
     }
 
@@ -220,30 +284,43 @@ impl Filter {
                 let (_, host) = modifier.set.iter().find(|(name, _)| name.as_str() == "host")?;
                 std::str::from_utf8(host.as_bytes()).ok()
             }
-            Filter::ResponseHeaders(_)
-            | Filter::Cors(_)
-            | Filter::Mirror(_)
-            | Filter::Auth(_)
-            | Filter::Compression(_)
-            | Filter::ResponseOverride(_)
-            | Filter::Fault(_)
-            | Filter::Session(_)
-            | Filter::RequestBuffer(_)
-            | Filter::LocalRateLimit(_)
-            | Filter::GlobalRateLimit(_)
-            | Filter::BandwidthLimit(_)
-            | Filter::Credential(_)
-            | Filter::DynamicRewrite(_)
-            | Filter::Csrf(_)
-            | Filter::ApiKeyAuth(_)
-            | Filter::BasicAuth(_)
-            | Filter::Oidc(_)
-            | Filter::Jwt(_)
-            | Filter::Lua(_)
-            | Filter::ExtProc(_)
-            | Filter::Wasm(_)
-            | Filter::DynamicModule(_)
-            | Filter::Authorization(_) => None,
+            _ => None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(is_selected: impl Fn(FilterKind) -> bool) -> String {
+        let kinds = FilterKind::ALL.into_iter().filter(|kind| is_selected(*kind));
+        kinds.map(FilterKind::name).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn the_default_order_is_that_of_envoy_gateway() {
+        let order: Vec<_> = FilterOrder::default().kinds().into_iter().map(FilterKind::name).collect();
+        assert_eq!(
+            order.join(" "),
+            "responseOverride fault cors csrf auth apiKeyAuth basicAuth oidc jwt session requestBuffer lua extProc \
+             wasm dynamicModule authorization localRateLimit globalRateLimit bandwidthLimit credential compression"
+        );
+    }
+
+    #[test]
+    fn security_filters_and_extensions_are_access_controls() {
+        assert_eq!(
+            names(FilterKind::is_access_control),
+            "auth csrf apiKeyAuth basicAuth oidc jwt lua extProc wasm dynamicModule authorization"
+        );
+    }
+
+    #[test]
+    fn only_filters_that_neither_authorize_nor_modify_requests_are_optional() {
+        assert_eq!(
+            names(FilterKind::is_optional),
+            "compression responseOverride fault session requestBuffer localRateLimit globalRateLimit bandwidthLimit"
+        );
     }
 }

@@ -54,33 +54,7 @@ impl Rule {
         let filters = self.filters.iter().chain(backends.iter().flat_map(|backend| &backend.filters));
         let from_filters = filters.filter_map(|filter| match filter {
             Filter::Auth(auth) => Some(Protection::ExternalAuth(auth)),
-            Filter::RequestHeaders(_)
-            | Filter::ResponseHeaders(_)
-            | Filter::Rewrite(_)
-            | Filter::Cors(_)
-            | Filter::Mirror(_)
-            | Filter::Compression(_)
-            | Filter::ResponseOverride(_)
-            | Filter::Fault(_)
-            | Filter::Session(_)
-            | Filter::RequestBuffer(_)
-            | Filter::LocalRateLimit(_)
-            | Filter::GlobalRateLimit(_)
-            | Filter::BandwidthLimit(_)
-            | Filter::Credential(_)
-            | Filter::DynamicRewrite(_) => None,
-            Filter::Authorization(rules) => {
-                (!rules.allows_everything()).then_some(Protection::Filter(filter))
-            }
-            Filter::Csrf(csrf) => csrf.is_enforced().then_some(Protection::Filter(filter)),
-            Filter::ApiKeyAuth(_)
-            | Filter::BasicAuth(_)
-            | Filter::Oidc(_)
-            | Filter::Jwt(_)
-            | Filter::Lua(_)
-            | Filter::ExtProc(_)
-            | Filter::Wasm(_)
-            | Filter::DynamicModule(_) => Some(Protection::Filter(filter)),
+            _ => filter.is_access_control().then_some(Protection::Filter(filter)),
         });
         self.denies_every_request().then_some(Protection::Closed).into_iter().chain(from_filters)
     }

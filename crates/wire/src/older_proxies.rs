@@ -10,7 +10,7 @@
 mod telemetry;
 
 use portcullis_model::{
-    Action, ClientMode, ClusterKey, Filter, FilterKind, FilterKinds, ListenerFilters, Origins, Rule, Target,
+    Action, ClientMode, ClusterKey, Filter, FilterKind, FilterKinds, ListenerFilters, Rule, Target,
     UpstreamName, WeightedBackend,
 };
 
@@ -25,44 +25,10 @@ pub(crate) fn knows_policies(supported: FilterKinds) -> bool {
 /// Whether a proxy with these filters would misread one of the rule's. A SecurityPolicy's `extAuth` and `cors` use kinds that the
 /// first release has, with settings that were added together with Basic authentication.
 fn lacks_settings(rule: &Rule, supported: FilterKinds) -> bool {
-    let is_from_policy = |filter: &Filter| match filter {
-        Filter::Auth(auth) => auth.options.is_some(),
-        Filter::Cors(cors) => matches!(cors.origins, Origins::Globs(_)),
-        _ => false,
+    let is_from_policy = |filter: &Filter| {
+        matches!(filter, Filter::Auth(_) | Filter::Cors(_)) && filter.policy_field().is_some()
     };
     !supported.contains(FilterKind::BasicAuth) && rule.filters.iter().any(is_from_policy)
-}
-
-/// Whether a rule may be served without a filter of this kind: it neither authorizes nor modifies requests.
-fn is_optional(kind: FilterKind) -> bool {
-    match kind {
-        FilterKind::Compression
-        | FilterKind::ResponseOverride
-        | FilterKind::Fault
-        | FilterKind::Session
-        | FilterKind::RequestBuffer
-        | FilterKind::LocalRateLimit
-        | FilterKind::GlobalRateLimit
-        | FilterKind::BandwidthLimit => true,
-        FilterKind::RequestHeaders
-        | FilterKind::ResponseHeaders
-        | FilterKind::Rewrite
-        | FilterKind::Cors
-        | FilterKind::Mirror
-        | FilterKind::Auth
-        | FilterKind::Credential
-        | FilterKind::DynamicRewrite
-        | FilterKind::Csrf
-        | FilterKind::ApiKeyAuth
-        | FilterKind::BasicAuth
-        | FilterKind::Oidc
-        | FilterKind::Jwt
-        | FilterKind::Lua
-        | FilterKind::ExtProc
-        | FilterKind::Wasm
-        | FilterKind::DynamicModule
-        | FilterKind::Authorization => false,
-    }
 }
 
 /// Whether some proxy may need another version of the rule.
@@ -89,7 +55,7 @@ pub(crate) fn downgrade_rule(rule: &Rule, supported: FilterKinds) -> Option<Rule
         return None;
     }
     let (route, index) = (&rule.id.route, rule.id.index);
-    if !missing.iter().all(is_optional) || lacks_feature {
+    if !missing.iter().all(FilterKind::is_optional) || lacks_feature {
         tracing::warn!(%route, index, ?missing, "a proxy lacks a feature of this rule and responds 500; upgrade it");
         return Some(failing_rule(rule.id.clone(), rule.matches.clone()));
     }

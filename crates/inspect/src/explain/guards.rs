@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use portcullis_api::Kind;
 use portcullis_model::{
     EffectivePolicy, ExternalAuth, Filter, JwtRequirement, Listener, ListenerFilters, Origin, Protection,
-    Rule,
+    ProtectionKind, Rule,
 };
 
 /// The guards of a rule on a listener: the policies that can deny a request access, and for each ExternalAuth filter the
@@ -26,38 +26,19 @@ pub(super) fn of(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option
 
 /// Where a filter comes from, if it is a guard.
 fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
-    let (kind, block) = match filter {
+    // Any client can pass an optional JWT or a request check, by sending no token or the right headers.
+    match filter {
         Filter::Auth(auth) if auth.options.is_none() => return vec![auth_service(auth)],
-        Filter::Auth(_) => (Kind::SecurityPolicy, "extAuth"),
-        Filter::ApiKeyAuth(_) => (Kind::SecurityPolicy, "apiKeyAuth"),
-        Filter::BasicAuth(_) => (Kind::SecurityPolicy, "basicAuth"),
-        Filter::Oidc(_) => (Kind::SecurityPolicy, "oidc"),
-        Filter::Jwt(jwt) if jwt.requirement == JwtRequirement::Required => (Kind::SecurityPolicy, "jwt"),
-        Filter::Authorization(rules) if !rules.allows_everything() => (Kind::SecurityPolicy, "authorization"),
-        Filter::Lua(_) => (Kind::EnvoyExtensionPolicy, "lua"),
-        Filter::ExtProc(_) => (Kind::EnvoyExtensionPolicy, "extProc"),
-        Filter::Wasm(_) => (Kind::EnvoyExtensionPolicy, "wasm"),
-        Filter::DynamicModule(_) => (Kind::EnvoyExtensionPolicy, "dynamicModule"),
-        // Any client can pass the first three, by sending no token or the right Origin.
-        Filter::Jwt(_)
-        | Filter::Authorization(_)
-        | Filter::Csrf(_)
-        | Filter::RequestHeaders(_)
-        | Filter::ResponseHeaders(_)
-        | Filter::Rewrite(_)
-        | Filter::DynamicRewrite(_)
-        | Filter::Cors(_)
-        | Filter::Mirror(_)
-        | Filter::Compression(_)
-        | Filter::ResponseOverride(_)
-        | Filter::Fault(_)
-        | Filter::Session(_)
-        | Filter::RequestBuffer(_)
-        | Filter::LocalRateLimit(_)
-        | Filter::GlobalRateLimit(_)
-        | Filter::BandwidthLimit(_)
-        | Filter::Credential(_) => return Vec::new(),
+        Filter::Jwt(jwt) if jwt.requirement != JwtRequirement::Required => return Vec::new(),
+        Filter::Authorization(rules) if rules.allows_everything() => return Vec::new(),
+        _ => {}
+    }
+    let kind = match filter.kind().protection() {
+        Some(ProtectionKind::Auth) => Kind::SecurityPolicy,
+        Some(ProtectionKind::Extension) => Kind::EnvoyExtensionPolicy,
+        Some(ProtectionKind::RequestCheck | ProtectionKind::RateLimit) | None => return Vec::new(),
     };
+    let Some(block) = filter.policy_field() else { return Vec::new() };
     let policies = rule.options.iter().flat_map(|options| &options.filter_policies);
     let of_kind = policies.filter(|policy| policy.policies.iter().any(|one| &*one.kind == kind.as_str()));
     of_kind.flat_map(|policy| authors(policy, block)).collect()

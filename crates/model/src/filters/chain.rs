@@ -1,6 +1,6 @@
 //! The order in which filters run.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use serde::{Deserialize, Serialize};
 
@@ -9,35 +9,35 @@ use crate::{Filter, FilterKind, Listener, ListenerFilters, Rule, WeightedBackend
 /// The default order of the filters that run before the router, which is the last step of every chain.
 ///
 /// Source: `EnvoyProxy.spec.filterOrder` field documentation.
-const DEFAULT_ORDER: [Slot; 27] = [
-    Slot::Kind(FilterKind::ResponseOverride),
-    Slot::Implied(ImpliedFilter::HealthCheck),
-    Slot::Kind(FilterKind::Fault),
-    Slot::Kind(FilterKind::Cors),
-    Slot::Kind(FilterKind::Csrf),
-    Slot::Implied(ImpliedFilter::HeaderMutation),
-    Slot::Kind(FilterKind::Auth),
-    Slot::Kind(FilterKind::ApiKeyAuth),
-    Slot::Kind(FilterKind::BasicAuth),
-    Slot::Kind(FilterKind::Oidc),
-    Slot::Kind(FilterKind::Jwt),
-    Slot::Kind(FilterKind::Session),
-    Slot::Kind(FilterKind::RequestBuffer),
-    Slot::Kind(FilterKind::Lua),
-    Slot::Kind(FilterKind::ExtProc),
-    Slot::Kind(FilterKind::Wasm),
-    Slot::Kind(FilterKind::DynamicModule),
-    Slot::Implied(ImpliedFilter::GeoIp),
-    Slot::Kind(FilterKind::Authorization),
-    Slot::Kind(FilterKind::LocalRateLimit),
-    Slot::Kind(FilterKind::GlobalRateLimit),
-    Slot::Kind(FilterKind::BandwidthLimit),
-    Slot::Implied(ImpliedFilter::GrpcWeb),
-    Slot::Implied(ImpliedFilter::GrpcStats),
-    Slot::Kind(FilterKind::Credential),
-    Slot::Kind(FilterKind::Compression),
-    Slot::Implied(ImpliedFilter::DynamicForwardProxy),
+static DEFAULT_ORDER: LazyLock<[Slot; SLOTS]> = LazyLock::new(|| {
+    let kinds = FilterKind::ALL.into_iter().filter_map(|kind| Some((kind.rank()?, Slot::Kind(kind))));
+    let implied = IMPLIED_RANKS.map(|(rank, filter)| (rank, Slot::Implied(filter)));
+    let mut ranked: Vec<_> = kinds.chain(implied).collect();
+    ranked.sort_by_key(|(rank, _)| *rank);
+    let mut order = [Slot::Implied(ImpliedFilter::HealthCheck); SLOTS];
+    order.iter_mut().zip(ranked).for_each(|(place, (_, slot))| *place = slot);
+    order
+});
+
+/// The ranks of the implied filters among those of the filter table.
+const IMPLIED_RANKS: [(u16, ImpliedFilter); 6] = [
+    (20, ImpliedFilter::HealthCheck),
+    (60, ImpliedFilter::HeaderMutation),
+    (180, ImpliedFilter::GeoIp),
+    (230, ImpliedFilter::GrpcWeb),
+    (240, ImpliedFilter::GrpcStats),
+    (270, ImpliedFilter::DynamicForwardProxy),
 ];
+
+/// The number of filters that have a rank.
+const SLOTS: usize = {
+    let (mut count, mut kinds) = (IMPLIED_RANKS.len(), FilterKind::ALL.as_slice());
+    while let [kind, rest @ ..] = kinds {
+        count += kind.rank().is_some() as usize;
+        kinds = rest;
+    }
+    count
+};
 
 /// A filter that `filterOrder` can name, but that is not a [`Filter`] of a rule: other settings imply it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -151,11 +151,11 @@ impl Listener {
 ///
 /// Header modifiers, rewrites, redirects and mirrors are the router's step. It cannot be moved, so it always follows authorization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct FilterOrder([Slot; DEFAULT_ORDER.len()]);
+pub struct FilterOrder([Slot; SLOTS]);
 
 impl Default for FilterOrder {
     fn default() -> FilterOrder {
-        FilterOrder(DEFAULT_ORDER)
+        FilterOrder(*DEFAULT_ORDER)
     }
 }
 
@@ -309,6 +309,12 @@ mod tests {
         let filters = [ImpliedFilter::GrpcWeb, ImpliedFilter::HealthCheck, ImpliedFilter::GrpcStats];
         assert_eq!(filters.map(|filter| filter.is_named_in(&entries)), [true, true, false]);
         assert_eq!(filters.map(|filter| FilterOrder::new(&entries).implied_position(filter)), [1, 2, 23]);
+    }
+
+    #[test]
+    fn implied_filters_have_the_default_positions_of_envoy_gateway() {
+        let positions = IMPLIED_RANKS.map(|(_, filter)| FilterOrder::default().implied_position(filter));
+        assert_eq!(positions, [1, 5, 17, 22, 23, 26]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portcullis_model::{FilterKind, Reason};
+use portcullis_model::{FilterKind, ProtectionKind, Reason};
 
 use super::TrafficTotals;
 use crate::metrics::Counter;
@@ -63,13 +63,10 @@ impl Decisions {
     /// Records the result of a filter's request hooks. `ending` is the reason with which it ended the request, if it did.
     #[inline]
     pub fn record(&mut self, filter: FilterKind, ending: Option<Reason>) {
-        use FilterKind::{
-            ApiKeyAuth, Auth, Authorization, BasicAuth, GlobalRateLimit, Jwt, LocalRateLimit, Oidc,
-        };
-        let decision = match filter {
-            ApiKeyAuth | Auth | Authorization | BasicAuth | Jwt | Oidc => &mut self.auth,
-            LocalRateLimit | GlobalRateLimit => &mut self.rate_limit,
-            _ => return,
+        let decision = match filter.protection() {
+            Some(ProtectionKind::Auth) => &mut self.auth,
+            Some(ProtectionKind::RateLimit) => &mut self.rate_limit,
+            Some(ProtectionKind::RequestCheck | ProtectionKind::Extension) | None => return,
         };
         *decision = ending.map_or(Some(Decision::Allowed), Decision::of_ending);
     }
