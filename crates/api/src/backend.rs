@@ -37,7 +37,7 @@ object! {
         /// Whether it is used only when the rule's other backends are unhealthy.
         pub fallback: Option<bool>,
         /// Upstream TLS settings.
-        pub tls: Option<BackendTls>,
+        pub tls: Option<BackendTls> [.security_block()],
     }
     rules backends::BACKEND
 }
@@ -141,7 +141,7 @@ object! {
         /// The client certificate.
         pub client_certificate_ref as "clientCertificateRef": Option<SecretObjectRef>,
         /// The minimum TLS version.
-        pub min_version as "minVersion": Option<TlsVersion>,
+        pub min_version as "minVersion": Option<TlsVersion> [.security_setting()],
         /// The maximum TLS version.
         pub max_version as "maxVersion": Option<TlsVersion>,
         /// Cipher suites, by OpenSSL's names, for TLS 1.2 and below.

@@ -42,6 +42,7 @@ object! {
         /// Whether it is used only when others are unhealthy.
         pub fallback: Option<bool>,
     }
+    reference namespaced;
     rules &[&references::SERVICE_HAS_PORT]
 }
 
@@ -60,6 +61,7 @@ object! {
         /// The port of the backend.
         pub port: Option<PortNumber>,
     }
+    reference namespaced;
     rules &[&references::SERVICE_HAS_PORT]
 }
 

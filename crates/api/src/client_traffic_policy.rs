@@ -55,7 +55,7 @@ object! {
         /// Timeouts.
         pub timeout: Option<ClientTimeouts>,
         /// TLS settings.
-        pub tls: Option<ClientTls>,
+        pub tls: Option<ClientTls> [.security_block()],
     }
     inline {
         /// What the policy applies to.

@@ -40,7 +40,7 @@ object! {
     /// The settings for proxies. Every field is optional.
     pub struct EnvoyProxySpec {
         /// Upstream TLS settings, for backends that use TLS.
-        pub backend_tls as "backendTLS": Option<upstream_tls::UpstreamTls>,
+        pub backend_tls as "backendTLS": Option<upstream_tls::UpstreamTls> [.security_block()],
         /// Overrides Envoy's bootstrap.
         pub bootstrap: Option<bootstrap::Bootstrap>,
         /// The number of worker threads; one per CPU if absent.

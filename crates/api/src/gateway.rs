@@ -44,11 +44,11 @@ object! {
             .max_items(16).addresses().rules(gateways::ADDRESSES)
         ],
         /// Settings for the infrastructure that is created for it.
-        pub infrastructure: Option<Infrastructure>,
+        pub infrastructure: Option<Infrastructure> [.security_setting()],
         /// Which namespaces' ListenerSets may attach.
         pub allowed_listeners as "allowedListeners": Option<AllowedListeners>,
         /// Frontend and backend TLS settings.
-        pub tls: Option<GatewayTls>,
+        pub tls: Option<GatewayTls> [.security_block()],
         /// Whether it is a default Gateway, which routes attach to without naming it.
         pub default_scope as "defaultScope": Option<DefaultScope>,
     }
@@ -128,7 +128,7 @@ object! {
             .max_properties(16).max_length(4096).rules(gateways::LABEL_KEYS)
         ],
         /// Implementation-specific parameters.
-        pub parameters_ref as "parametersRef": Option<LocalObjectRef>,
+        pub parameters_ref as "parametersRef": Option<LocalObjectRef> [.security_setting()],
     }
 }
 
@@ -159,7 +159,7 @@ object! {
         /// TLS to backends.
         pub backend: Option<GatewayBackendTls>,
         /// TLS from clients.
-        pub frontend: Option<FrontendTls>,
+        pub frontend: Option<FrontendTls> [.security_setting()],
     }
 }
 
@@ -192,7 +192,7 @@ object! {
         /// The port.
         pub port: PortNumber,
         /// Its settings.
-        pub tls: PortTls,
+        pub tls: PortTls [.security_block()],
     }
 }
 

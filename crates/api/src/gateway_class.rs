@@ -26,7 +26,7 @@ object! {
         /// The controller.
         pub controller_name as "controllerName": ControllerName,
         /// Implementation-specific parameters. The reference has a namespace only if their kind is namespaced.
-        pub parameters_ref as "parametersRef": Option<ObjectRef>,
+        pub parameters_ref as "parametersRef": Option<ObjectRef> [.security_setting()],
         /// A human-readable description.
         pub description: Option<Arc<str>> [.max_length(64)],
     }

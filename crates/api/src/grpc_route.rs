@@ -36,12 +36,12 @@ object! {
     pub struct GrpcRouteSpec {
         /// The Gateways, ListenerSets or Services it attaches to.
         pub parent_refs as "parentRefs": Vec<ParentRef> [
-            .max_items(MAX_PARENTS).rules(references::PARENTS)
-        ],
+            .route_scope().max_items(MAX_PARENTS).rules(references::PARENTS)
+        ] => parents,
         /// Whether it also attaches to default Gateways.
         pub use_default_gateways as "useDefaultGateways": Option<DefaultScope>,
         /// The hosts it serves. If empty, those of the listener.
-        pub hostnames: Vec<Hostname> [.max_items(MAX_HOSTNAMES)],
+        pub hostnames: Vec<Hostname> [.route_scope().max_items(MAX_HOSTNAMES)],
         /// Its rules.
         pub rules: Vec<GrpcRouteRule> [
             .max_items(MAX_RULES).rules(&[&routes::GRPC_MATCHES, &routes::RULE_NAMES])
@@ -56,10 +56,10 @@ object! {
         /// Its name, unique within the route.
         pub name: Option<SectionName>,
         /// A call must satisfy any one of these. If empty, every call matches.
-        pub matches: Vec<GrpcRouteMatch> [.max_items(MAX_MATCHES)],
+        pub matches: Vec<GrpcRouteMatch> [.route_scope().max_items(MAX_MATCHES)],
         /// Filters, in order.
         pub filters: Vec<GrpcFilter> [
-            .max_items(MAX_FILTERS).rules(filters::GRPC_FILTERS)
+            .security_block().max_items(MAX_FILTERS).rules(filters::GRPC_FILTERS)
         ],
         /// The backends.
         pub backend_refs as "backendRefs": Vec<GrpcBackendRef> [.max_items(MAX_BACKENDS)],
@@ -90,6 +90,10 @@ object! {
         /// The method; any if absent.
         pub method: Option<Arc<str>> [.max_length(1024)],
     }
+    patterns |this| [&this.service, &this.method]
+        .into_iter()
+        .filter_map(Option::as_deref)
+        .filter(|_| this.match_type == ValueMatchType::RegularExpression);
     rules grpc::GRPC_METHOD_MATCH
 }
 
@@ -109,6 +113,7 @@ object! {
         /// What its value is compared with.
         pub value: GrpcHeaderValue,
     }
+    patterns |this| (this.match_type == ValueMatchType::RegularExpression).then_some(this.value.as_str());
 }
 
 object! {
@@ -124,7 +129,7 @@ object! {
         /// Sends a copy of the call elsewhere.
         pub request_mirror as "requestMirror": Option<RequestMirror>,
         /// An implementation-specific filter.
-        pub extension_ref as "extensionRef": Option<LocalObjectRef>,
+        pub extension_ref as "extensionRef": Option<LocalObjectRef> [.security_filter()],
     }
     rules filters::GRPC_FILTER
 }
@@ -161,9 +166,10 @@ object! {
         pub weight: u32 [.range(0, 1_000_000)] = json!(1),
         /// Filters for calls to this backend alone.
         pub filters: Vec<GrpcFilter> [
-            .max_items(MAX_FILTERS).rules(filters::GRPC_FILTERS)
+            .security_block().max_items(MAX_FILTERS).rules(filters::GRPC_FILTERS)
         ],
     }
+    reference namespaced;
     rules references::BACKEND_REF
 }
 

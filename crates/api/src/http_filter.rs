@@ -34,9 +34,9 @@ object! {
         /// Cross-origin resource sharing.
         pub cors: Option<Cors>,
         /// External authorization.
-        pub external_auth as "externalAuth": Option<ExternalAuth>,
+        pub external_auth as "externalAuth": Option<ExternalAuth> [.security_filter()],
         /// An implementation-specific filter.
-        pub extension_ref as "extensionRef": Option<LocalObjectRef>,
+        pub extension_ref as "extensionRef": Option<LocalObjectRef> [.security_filter()],
     }
     rules filters::HTTP_FILTER
 }
@@ -60,6 +60,21 @@ open_enum! {
         Cors = "CORS",
         /// `external_auth` applies.
         ExternalAuth = "ExternalAuth",
+    }
+}
+
+impl HttpFilterType {
+    /// Whether it is a security filter, or an unknown type that might be one.
+    pub fn may_protect(&self) -> bool {
+        match self {
+            Self::ExternalAuth | Self::ExtensionRef | Self::Other(_) => true,
+            Self::RequestHeaderModifier
+            | Self::ResponseHeaderModifier
+            | Self::RequestMirror
+            | Self::RequestRedirect
+            | Self::UrlRewrite
+            | Self::Cors => false,
+        }
     }
 }
 

@@ -36,12 +36,12 @@ object! {
     pub struct HttpRouteSpec {
         /// The Gateways, ListenerSets or Services it attaches to.
         pub parent_refs as "parentRefs": Vec<ParentRef> [
-            .max_items(MAX_PARENTS).rules(references::PARENTS)
-        ],
+            .route_scope().max_items(MAX_PARENTS).rules(references::PARENTS)
+        ] => parents,
         /// Whether it also attaches to default Gateways.
         pub use_default_gateways as "useDefaultGateways": Option<DefaultScope>,
         /// The hosts it serves. If empty, those of the listener.
-        pub hostnames: Vec<Hostname> [.max_items(MAX_HOSTNAMES)],
+        pub hostnames: Vec<Hostname> [.route_scope().max_items(MAX_HOSTNAMES)],
         /// Its rules; by default one that matches every request.
         pub rules: Vec<HttpRouteRule> [
             .items(1, MAX_RULES)
@@ -59,12 +59,12 @@ object! {
         pub name: Option<SectionName>,
         /// A request must satisfy any one of these. By default, every request matches.
         pub matches: Vec<HttpRouteMatch> [
-            .max_items(MAX_MATCHES)
+            .route_scope().max_items(MAX_MATCHES)
 
         ] = json!([{"path": {"type": "PathPrefix", "value": "/"}}]),
         /// Filters, in order.
         pub filters: Vec<HttpFilter> [
-            .max_items(MAX_FILTERS).rules(filters::HTTP_FILTERS)
+            .security_block().max_items(MAX_FILTERS).rules(filters::HTTP_FILTERS)
         ],
         /// The backends.
         pub backend_refs as "backendRefs": Vec<HttpBackendRef> [.max_items(MAX_BACKENDS)],
@@ -103,6 +103,7 @@ object! {
         /// What it is compared with.
         pub value: Arc<str> [.max_length(1024)] = json!("/"),
     }
+    patterns |this| (this.match_type == PathMatchType::RegularExpression).then_some(&*this.value);
     rules paths::PATH_MATCH
 }
 
@@ -139,6 +140,7 @@ object! {
         /// What its value is compared with.
         pub value: HeaderValue,
     }
+    patterns |this| (this.match_type == ValueMatchType::RegularExpression).then_some(this.value.as_str());
 }
 
 text! {
@@ -157,6 +159,7 @@ object! {
         /// What its value is compared with.
         pub value: QueryParamValue,
     }
+    patterns |this| (this.match_type == ValueMatchType::RegularExpression).then_some(this.value.as_str());
 }
 
 open_enum! {
@@ -201,9 +204,10 @@ object! {
         pub weight: u32 [.range(0, 1_000_000)] = json!(1),
         /// Filters for requests to this backend alone.
         pub filters: Vec<HttpFilter> [
-            .max_items(MAX_FILTERS).rules(filters::HTTP_FILTERS)
+            .security_block().max_items(MAX_FILTERS).rules(filters::HTTP_FILTERS)
         ],
     }
+    reference namespaced;
     rules references::BACKEND_REF
 }
 

@@ -36,7 +36,7 @@ object! {
         /// Adds a credential to requests.
         pub credential_injection as "credentialInjection": Option<CredentialInjection>,
         /// Further matches, of which one must hold as well as one of the rule's.
-        pub matches: Vec<FilterMatch> [.max_items(8).min_properties(1)],
+        pub matches: Vec<FilterMatch> [.route_scope().max_items(8).min_properties(1)],
     }
 }
 
@@ -93,6 +93,7 @@ object! {
         /// The replacement of each match; `\1` is the first group.
         pub substitution: HostSubstitution,
     }
+    patterns |this| [&*this.pattern];
 }
 
 object! {
@@ -124,6 +125,7 @@ object! {
         /// The replacement of each match; `\1` is the first group.
         pub substitution: Arc<str>,
     }
+    patterns |this| [&*this.pattern];
 }
 
 object! {
@@ -168,4 +170,5 @@ object! {
         /// The value or regular expression.
         pub value: Arc<str> [.lengths(1, 4096)],
     }
+    patterns |this| (this.match_type == ValueMatchType::RegularExpression).then_some(&*this.value);
 }

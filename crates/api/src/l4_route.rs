@@ -33,8 +33,8 @@ object! {
     pub struct L4RouteSpec {
         /// The Gateways, ListenerSets or Services it attaches to.
         pub parent_refs as "parentRefs": Vec<ParentRef> [
-            .max_items(MAX_PARENTS).rules(references::PARENTS)
-        ],
+            .route_scope().max_items(MAX_PARENTS).rules(references::PARENTS)
+        ] => parents,
         /// Whether it also attaches to default Gateways.
         pub use_default_gateways as "useDefaultGateways": Option<DefaultScope>,
         /// Its rule. Only v1alpha2 has several.

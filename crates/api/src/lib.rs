@@ -37,6 +37,7 @@ pub mod hostname;
 pub mod http_filter;
 pub mod http_route;
 pub mod http_route_filter;
+pub mod indexed;
 pub mod intern;
 pub mod kind;
 pub mod l4_route;
@@ -77,7 +78,7 @@ pub use kind::Kind;
 pub use names::ObjectKey;
 pub use object::Object;
 pub use resource::Resource;
-pub use schema::{Constraint, ReadError, constraints};
+pub use schema::{Constraint, ReadError, constraints, is_sensitive};
 pub use text::InvalidText;
 
 pub use k8s_openapi;

@@ -36,11 +36,11 @@ object! {
         /// Its protocol.
         pub protocol: Protocol,
         /// Its TLS settings, if the protocol uses TLS.
-        pub tls: Option<ListenerTls>,
+        pub tls: Option<ListenerTls> [.security_block()],
         /// Which routes may attach; by default those of its own namespace.
         pub allowed_routes as "allowedRoutes": AllowedRoutes = json!({"namespaces": {"from": "Same"}}),
         /// Filters for all requests.
-        pub filters: Option<ListenerFilters>,
+        pub filters: Option<ListenerFilters> [.security_block()],
     }
 }
 
@@ -147,9 +147,9 @@ object! {
         /// Which of the fields applies.
         pub filter_type as "type": ListenerFilterType,
         /// External authorization.
-        pub external_auth as "externalAuth": Option<ExternalAuth>,
+        pub external_auth as "externalAuth": Option<ExternalAuth> [.security_filter()],
         /// An implementation-specific filter.
-        pub extension_ref as "extensionRef": Option<LocalObjectRef>,
+        pub extension_ref as "extensionRef": Option<LocalObjectRef> [.security_filter()],
     }
     rules filters::LISTENER_FILTER
 }

@@ -24,7 +24,7 @@ object! {
     #[derive(Eq)]
     pub struct ListenerSetSpec {
         /// The Gateway.
-        pub parent_ref as "parentRef": ParentGatewayRef,
+        pub parent_ref as "parentRef": ParentGatewayRef => parents,
         /// Its listeners.
         pub listeners: Vec<Listener> [
             .items(1, MAX_LISTENERS)

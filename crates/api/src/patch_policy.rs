@@ -20,7 +20,7 @@ object! {
         /// Policies apply by priority, the lowest first. If absent, 0.
         pub priority: Option<i32>,
         /// A Gateway, or a GatewayClass that merges its Gateways.
-        pub target_ref as "targetRef": LocalObjectRef,
+        pub target_ref as "targetRef": LocalObjectRef => parents,
     }
 }
 

@@ -27,6 +27,7 @@ object! {
         /// The listeners of the parent on this port.
         pub port: Option<PortNumber>,
     }
+    reference namespaced;
 }
 
 object! {
@@ -42,6 +43,7 @@ object! {
         /// The namespace of the parent; that of the ListenerSet if absent.
         pub namespace: Option<Namespace>,
     }
+    reference namespaced;
 }
 
 object! {
@@ -59,6 +61,7 @@ object! {
         /// The port of the backend: for a Service that of the Service, not of its pods.
         pub port: Option<PortNumber>,
     }
+    reference namespaced;
     rules references::BACKEND_REF
 }
 
@@ -79,6 +82,7 @@ object! {
         /// Its weight within the rule: 0 to 1,000,000, and 1 by default.
         pub weight: u32 [.range(0, 1_000_000)] = json!(1),
     }
+    reference namespaced;
     rules references::BACKEND_REF
 }
 
@@ -95,6 +99,7 @@ object! {
         /// The namespace of the object; that of the referring object if absent.
         pub namespace: Option<Namespace>,
     }
+    reference namespaced;
 }
 
 object! {
@@ -110,6 +115,7 @@ object! {
         /// The namespace of the object; that of the referring object if absent.
         pub namespace: Option<Namespace>,
     }
+    reference namespaced;
 }
 
 object! {
@@ -123,6 +129,7 @@ object! {
         /// The name of the object.
         pub name: ObjectName,
     }
+    reference local;
 }
 
 object! {
@@ -138,6 +145,7 @@ object! {
         /// The key in its data.
         pub key: Arc<str>,
     }
+    reference local;
 }
 
 object! {

@@ -5,6 +5,7 @@
 
 mod constraints;
 mod earlier_releases;
+mod field_role;
 mod object;
 mod open_enum;
 mod schema_type;
@@ -16,6 +17,8 @@ use std::sync::Arc;
 use serde_json::Value;
 
 pub use constraints::{Constraint, constraints};
+pub use field_role::is_sensitive;
+pub(crate) use field_role::{FieldRole, field_names};
 pub(crate) use object::object;
 pub(crate) use open_enum::open_enum;
 pub use schema_type::ReadError;
@@ -122,6 +125,7 @@ pub(crate) struct Field {
     pub(crate) step: Step,
     pub(crate) required: bool,
     pub(crate) default: Option<Value>,
+    pub(crate) role: Option<FieldRole>,
     pub(crate) schema: Schema,
 }
 
@@ -202,7 +206,7 @@ impl Field {
 
     /// An optional field with this schema.
     pub(crate) fn with_schema(name: &'static str, schema: Schema) -> Self {
-        Self { name, step: Step::Field(Arc::from(name)), required: false, default: None, schema }
+        Self { name, step: Step::Field(Arc::from(name)), required: false, default: None, role: None, schema }
     }
 
     pub(crate) fn optional(mut self) -> Self {

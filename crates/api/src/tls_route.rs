@@ -29,13 +29,13 @@ object! {
     pub struct TlsRouteSpec {
         /// The Gateways, ListenerSets or Services it attaches to.
         pub parent_refs as "parentRefs": Vec<ParentRef> [
-            .max_items(MAX_PARENTS).rules(references::PARENTS)
-        ],
+            .route_scope().max_items(MAX_PARENTS).rules(references::PARENTS)
+        ] => parents,
         /// Whether it also attaches to default Gateways.
         pub use_default_gateways as "useDefaultGateways": Option<DefaultScope>,
         /// The server names it serves. Only v1alpha2 may leave them out.
         pub hostnames: Vec<Hostname> [
-            .items(1, MAX_SERVER_NAMES).rules(routes::TLS_HOSTNAMES)
+            .route_scope().items(1, MAX_SERVER_NAMES).rules(routes::TLS_HOSTNAMES)
         ] = RequiredField,
         /// Its rule. Only v1alpha2 has several.
         pub rules: Vec<L4RouteRule> [.items(1, 1)] = RequiredField,

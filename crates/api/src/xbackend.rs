@@ -41,7 +41,7 @@ object! {
         /// The protocol of the endpoints. If absent, it follows from the route.
         pub protocol: Option<XBackendProtocol>,
         /// Upstream TLS settings.
-        pub tls: XBackendTls = json!({"mode": "None"}),
+        pub tls: XBackendTls [.security_block()] = json!({"mode": "None"}),
         /// Session persistence, for `EndpointSelector` only.
         pub session_persistence as "sessionPersistence": Option<SessionPersistence>,
     }

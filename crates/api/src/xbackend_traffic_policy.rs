@@ -26,7 +26,7 @@ object! {
     pub struct XBackendTrafficPolicySpec {
         /// The backends, in the policy's namespace.
         pub target_refs as "targetRefs":
-            Vec<LocalObjectRef> [.items(1, 16).unique_by(&["group", "kind", "name"])] = RequiredField,
+            Vec<LocalObjectRef> [.items(1, 16).unique_by(&["group", "kind", "name"])] = RequiredField => parents,
         /// The retry budget.
         pub retry_constraint as "retryConstraint": Option<RetryConstraint>,
         /// Session persistence. A route rule's own takes precedence.

@@ -29,7 +29,7 @@ object! {
     #[derive(Eq)]
     pub struct XTelemetryPolicySpec {
         /// The Gateways, in the policy's namespace.
-        pub target_refs as "targetRefs": Vec<LocalObjectRef> [.items(1, 16)] = RequiredField,
+        pub target_refs as "targetRefs": Vec<LocalObjectRef> [.items(1, 16)] = RequiredField => parents,
         /// Tracing settings. Admission requires them.
         pub tracing: Option<TracingConfig>,
     }

@@ -237,12 +237,6 @@ impl Filters {
     }
 }
 
-/// Whether a filter is a security filter, or of an unknown type that might be one.
-pub(crate) fn may_protect(filter: &HttpFilter) -> bool {
-    use HttpFilterType::{ExtensionRef, ExternalAuth, Other};
-    matches!(filter.filter_type, ExternalAuth | ExtensionRef | Other(_))
-}
-
 /// Whether a rewrite replaces the matched path prefix.
 pub(crate) fn replaces_prefix(filters: &[Filter]) -> bool {
     let replaces = |filter: &Filter| matches!(filter, Filter::Rewrite(one) if is_prefix(one.path.as_ref()));

@@ -1,9 +1,10 @@
 //! The secondary index: each bucket's members.
 
 use crate::bucket::{Bucket, By};
-use crate::{AdmissionError, each_regular_expression, references};
+use crate::{AdmissionError, references};
 use hashbrown::{HashMap, HashSet};
 use portcullis_api::admission::salvage::salvage;
+use portcullis_api::indexed::IndexedValue;
 use portcullis_api::{Object, ObjectKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -101,16 +102,16 @@ fn buckets(key: &ObjectKey, object: &Object) -> HashSet<Bucket, foldhash::fast::
     if object.uses_default_gateways() {
         buckets.insert(Bucket::attached(kind, references::any_default_gateway()));
     }
-    references::visit_parents(object, &key.namespace, &mut |parent| {
+    references::visit_parents_by_kind(object, &key.namespace, &mut |parent| {
         buckets.insert(Bucket::attached(kind, parent));
     });
-    references::visit_references(object, &key.namespace, &mut |target| {
-        buckets.insert(Bucket::referring(kind, target));
-    });
-    each_regular_expression(object, &mut |text| {
-        if text.contains('{') {
-            buckets.insert(Bucket { kind, by: By::Repetitions });
-        }
+    let namespace = references::default_namespace(key);
+    object.visit_indexed(&mut |value| {
+        buckets.extend(match value {
+            IndexedValue::Parent(parent) => parent.target(namespace).map(|key| Bucket::attached(kind, key)),
+            IndexedValue::Reference(to) => to.target(namespace).map(|key| Bucket::referring(kind, key)),
+            IndexedValue::Pattern(text) => text.contains('{').then_some(Bucket { kind, by: By::Repetitions }),
+        });
     });
     buckets
 }

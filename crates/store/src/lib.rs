@@ -17,7 +17,6 @@ mod deprecated;
 mod download;
 mod index;
 mod references;
-mod regular_expressions;
 mod report;
 mod store;
 #[cfg(test)]
@@ -33,9 +32,8 @@ pub use download::{
 };
 pub use references::{
     CONTROLLER_ANNOTATION, PARAMETERS_NAMESPACE, SERVICE_NAME, any_default_gateway, each_reference,
-    each_target,
+    each_regular_expression, each_target,
 };
-pub use regular_expressions::each_regular_expression;
 pub use report::{
     AdmissionError, AncestorEntry, BindFailure, BindOutcome, BindPoint, OidcKey, PublishedAddress, Report,
     ReportKey, Transport,

@@ -133,6 +133,46 @@ fn references_to_and_from_an_envoy_proxy_are_indexed() {
     }
 }
 
+fn admitted(kind: Kind, spec: &Value) -> Object {
+    let metadata = json!({"namespace": "web", "name": "x"});
+    let written =
+        json!({"apiVersion": kind.api_version(), "kind": kind.as_str(), "metadata": metadata, "spec": spec});
+    portcullis_api::admit(written).object.expect("it is admitted")
+}
+
+#[test]
+fn a_parent_is_a_target_but_not_a_reference() {
+    let mirror =
+        json!({"type": "RequestMirror", "requestMirror": {"backendRef": {"name": "copy", "port": 80}}});
+    let backend = json!({"name": "app", "namespace": "apps", "port": 80, "filters": [mirror]});
+    let route = json!({"parentRefs": [{"name": "g"}], "rules": [{"backendRefs": [backend]}]});
+    let patch = json!({"type": "JSONPatch", "targetRef": {"group": GROUP, "kind": "Gateway", "name": "g"}});
+    for (kind, spec, expected) in [
+        (Kind::HttpRoute, route, &["Gateway/web/g", "Service/apps/app", "Service/web/copy"][..]),
+        (Kind::EnvoyPatchPolicy, patch, &["Gateway/web/g"]),
+    ] {
+        let (object, mut targets, mut references) = (admitted(kind, &spec), Vec::new(), Vec::new());
+        each_target(&object, &mut |key| targets.push(key.to_string()));
+        each_reference(&object, &mut |key| references.push(key.to_string()));
+        assert_eq!(targets, expected, "{kind}");
+        assert_eq!(references, expected[1..], "{kind}");
+    }
+}
+
+#[test]
+fn only_regular_expressions_that_the_control_plane_compiles_are_listed() {
+    let regex = "RegularExpression";
+    let headers = json!([{"name": "a", "value": "exact"}, {"type": regex, "name": "b", "value": "b+"}]);
+    let method = json!({"type": regex, "service": "s+", "method": "m+"});
+    let route = json!({"rules": [{"matches": [{"method": method, "headers": headers}]}]});
+    let proxy = json!({"telemetry": {"metrics": {"matches": [{"type": regex, "value": "a+"}]}}});
+    for (kind, spec, expected) in [(Kind::GrpcRoute, route, "s+ m+ b+"), (Kind::EnvoyProxy, proxy, "")] {
+        let (object, mut patterns) = (admitted(kind, &spec), Vec::new());
+        each_regular_expression(&object, &mut |text| patterns.push(text));
+        assert_eq!(patterns.join(" "), expected, "{kind}");
+    }
+}
+
 #[test]
 fn a_reference_with_the_group_v1_is_indexed_as_one_to_the_core_group() {
     let script =

@@ -4,34 +4,26 @@
 //! An API server silently prunes unknown fields. These ones are errors here, since otherwise a typo would serve
 //! traffic unprotected.
 
+use std::sync::LazyLock;
+
 use serde_json::{Map, Value};
 
 use crate::{
     field_path::{FieldPath, Step},
     kind::Kind,
+    schema::{
+        FieldRole::{RouteScope, SecurityBlock, SecurityFilter, SecuritySetting},
+        field_names,
+    },
     spelling::nearest_within,
 };
 
-/// Any unknown field below one of these is an error.
-const SECURITY_BLOCKS: [&str; 3] = ["filters", "tls", "backendTLS"];
-/// Fields that hold a security setting, or refer to parameters that hold one.
-const SECURITY_FIELDS: [&str; 10] = [
-    "filters",
-    "tls",
-    "backendTLS",
-    "externalAuth",
-    "extensionRef",
-    "clientValidation",
-    "minVersion",
-    "frontend",
-    "parametersRef",
-    "infrastructure",
-];
-
-/// The filters that protect a rule.
-const PROTECTING_FILTERS: [&str; 2] = ["externalAuth", "extensionRef"];
-/// Fields that decide which requests a route matches.
-const ROUTE_SCOPE: [&str; 3] = ["parentRefs", "hostnames", "matches"];
+// Fields are recognized by name alone, because a misplaced one has no position in the schema.
+static SECURITY_BLOCKS: LazyLock<Vec<&str>> = LazyLock::new(|| field_names(&[SecurityBlock]));
+static SECURITY_FIELDS: LazyLock<Vec<&str>> =
+    LazyLock::new(|| field_names(&[SecurityBlock, SecuritySetting, SecurityFilter]));
+pub(super) static SECURITY_FILTERS: LazyLock<Vec<&str>> = LazyLock::new(|| field_names(&[SecurityFilter]));
+static ROUTE_SCOPE: LazyLock<Vec<&str>> = LazyLock::new(|| field_names(&[RouteScope]));
 
 /// An object's role in protecting the traffic that it covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -50,7 +42,7 @@ impl Role {
             Self::ProtectingPolicy
         } else if kind == Kind::HttpRouteFilter
             || kind.is_route()
-                && object.get("spec").is_some_and(|spec| contains_field(spec, &PROTECTING_FILTERS))
+                && object.get("spec").is_some_and(|spec| contains_field(spec, &SECURITY_FILTERS))
         {
             Self::ProtectedRoute
         } else {
@@ -89,7 +81,7 @@ impl UnknownField<'_> {
             || steps.iter().any(|step| is_field(step, &SECURITY_BLOCKS));
         let is_misspelling = match self.intended {
             Some(intended) => SECURITY_FIELDS.contains(&intended),
-            None => nearest_within(1, self.name, SECURITY_FIELDS.into_iter()).is_some(),
+            None => nearest_within(1, self.name, SECURITY_FIELDS.iter().copied()).is_some(),
         };
         let is_scope = |intended| {
             ROUTE_SCOPE.contains(&intended) || steps.iter().any(|step| is_field(step, &ROUTE_SCOPE))

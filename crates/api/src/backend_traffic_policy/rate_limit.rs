@@ -201,6 +201,7 @@ object! {
         /// Whether the condition is negated.
         pub invert: bool = json!(false),
     }
+    patterns |this| this.value.as_deref().filter(|_| this.match_type == ValueSelectorType::RegularExpression);
 }
 
 open_enum! {
@@ -237,6 +238,7 @@ object! {
         /// Whether the condition is negated.
         pub invert: bool = json!(false),
     }
+    patterns |this| (this.match_type == PathMatchType::RegularExpression).then_some(&*this.value);
 }
 
 object! {

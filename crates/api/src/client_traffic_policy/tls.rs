@@ -17,7 +17,7 @@ object! {
     #[derive(Eq)]
     pub struct ClientTls {
         /// The minimum TLS version.
-        pub min_version as "minVersion": Option<TlsVersion>,
+        pub min_version as "minVersion": Option<TlsVersion> [.security_setting()],
         /// The maximum TLS version.
         pub max_version as "maxVersion": Option<TlsVersion>,
         /// Cipher suites, by OpenSSL's names, for TLS 1.2 and below.
@@ -31,7 +31,7 @@ object! {
         /// The TLS fingerprints to compute.
         pub fingerprints: Vec<TlsFingerprint>,
         /// Client certificate validation.
-        pub client_validation as "clientValidation": Option<ClientCertificateValidation>,
+        pub client_validation as "clientValidation": Option<ClientCertificateValidation> [.security_setting()],
         /// Session settings.
         pub session: Option<TlsSession>,
     }
@@ -104,6 +104,7 @@ object! {
         /// The string, prefix, suffix or regular expression.
         pub value: Arc<str> [.lengths(1, 1024)],
     }
+    patterns |this| (this.match_type == Some(StringMatchType::RegularExpression)).then_some(&*this.value);
 }
 
 object! {

@@ -16,7 +16,7 @@ object! {
         /// The client certificate.
         pub client_certificate_ref as "clientCertificateRef": Option<SecretObjectRef>,
         /// The minimum TLS version.
-        pub min_version as "minVersion": Option<TlsVersion>,
+        pub min_version as "minVersion": Option<TlsVersion> [.security_setting()],
         /// The maximum TLS version.
         pub max_version as "maxVersion": Option<TlsVersion>,
         /// Cipher suites, by OpenSSL's names, for TLS 1.2 and below.

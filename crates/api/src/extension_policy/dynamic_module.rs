@@ -15,7 +15,7 @@ object! {
         /// Selects one of the module's filters.
         pub filter_name as "filterName": Option<Arc<str>> [.max_length(253)],
         /// The filter's configuration.
-        pub config: Option<Value>,
+        pub config: Option<Value> [.sensitive()],
         /// Whether the filter responds to every request itself.
         pub terminal_filter as "terminalFilter": Option<bool> = json!(false),
     }

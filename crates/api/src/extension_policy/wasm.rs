@@ -23,7 +23,7 @@ object! {
         /// Where it is downloaded from.
         pub code: WasmCodeSource,
         /// Its configuration, which it gets as JSON.
-        pub config: Option<Value>,
+        pub config: Option<Value> [.sensitive()],
         /// Whether requests pass when the module fails.
         pub fail_open as "failOpen": Option<bool> = json!(false),
         /// Its environment variables.
@@ -71,11 +71,11 @@ object! {
     #[derive(Eq)]
     pub struct HttpWasmCodeSource {
         /// The URL.
-        pub url: WasmUrl,
+        pub url: WasmUrl [.sensitive()],
         /// The module's expected SHA-256 digest, in hexadecimal.
         pub sha256: Option<Arc<str>>,
         /// How the server's certificate is verified; by the system's CAs if absent.
-        pub tls: Option<WasmCodeSourceTls>,
+        pub tls: Option<WasmCodeSourceTls> [.security_block()],
     }
 }
 
@@ -95,7 +95,7 @@ object! {
         /// A Secret of type `kubernetes.io/dockerconfigjson`.
         pub pull_secret_ref as "pullSecretRef": Option<SecretObjectRef> [.rules(&[&rules::PULL_SECRET_KIND])],
         /// How the registry's certificate is verified; by the system's CAs if absent.
-        pub tls: Option<WasmCodeSourceTls>,
+        pub tls: Option<WasmCodeSourceTls> [.security_block()],
     }
 }
 

@@ -7,16 +7,24 @@
 ///
 /// - `as "jsonName"`: its name in JSON, if that differs from the Rust name.
 /// - `Type`: an `Option`, list or map may be absent; any other type is required.
-/// - `[.limit(..)]`: further constraints, as method calls on [`Field`](super::Field).
+/// - `[.limit(..)]`: further constraints, as method calls on [`Field`](super::Field). They also give the field its
+///   [`FieldRole`](super::FieldRole), such as `.sensitive()`.
 /// - `= json!(..)`: the default for an absent field.
 /// - `= RequiredField`: the field must be present although its type is optional; see
 ///   [`RequiredField`](super::RequiredField).
+/// - `=> parents`, at the end: its references name what the object attaches to.
+/// - `=> unindexed`, at the end: the control plane does not use its references and regular expressions.
 ///
 /// A field with `=` is encoded even if it is an empty list. CEL rules for the whole object follow the struct, after
 /// the keyword `rules`.
 ///
 /// Between the two, `inline { pub name: Type, }` adds members whose fields appear directly in this object's JSON,
 /// like Go's embedded structs. Their own rules do not apply.
+///
+/// Right before the rules, a type declares the [`IndexedValue`](crate::indexed::IndexedValue)s that it is made of:
+///
+/// - `reference namespaced;` or `reference local;`: it names another object, with or without a `namespace` field.
+/// - `patterns |this| ..;`: its regular expressions, as an `IntoIterator` of `&str`.
 macro_rules! object {
     (
         $(#[$meta:meta])*
@@ -24,10 +32,12 @@ macro_rules! object {
             $(
                 $(#[$field_meta:meta])*
                 pub $field:ident $(as $json:literal)? : $type:ty
-                    $([ $($limits:tt)* ])? $(= $if_absent:expr)?
+                    $([ $($limits:tt)* ])? $(= $if_absent:expr)? $(=> $indexing:ident)?
             ),* $(,)?
         }
         $(inline { $($(#[$inline_meta:meta])* pub $inline:ident : $inline_type:ty,)+ })?
+        $(reference $scope:ident;)?
+        $(patterns |$this:ident| $patterns:expr;)?
         $(rules $rules:expr)?
     ) => {
         $(#[$meta])*
@@ -52,6 +62,10 @@ macro_rules! object {
         }
 
         impl $crate::schema::SchemaType for $name {
+            const IS_INDEXED: bool = $crate::schema::object!(@any $($scope)? $($this)?)
+                $(| <$type as $crate::schema::SchemaType>::IS_INDEXED)*
+                $($(| <$inline_type as $crate::schema::SchemaType>::IS_INDEXED)+)?;
+
             fn schema() -> $crate::schema::Schema {
                 $crate::schema::Schema::object(
                     vec![$(
@@ -82,6 +96,21 @@ macro_rules! object {
                 })+)?
                 Some(serde_json::Value::Object(fields))
             }
+
+            fn visit_indexed<'a>(&'a self, visit: &mut dyn FnMut($crate::indexed::IndexedValue<'a>)) {
+                $(visit($crate::indexed::IndexedValue::Reference($crate::indexed::Reference {
+                    group: &self.group,
+                    kind: &self.kind,
+                    namespace: $crate::schema::object!(@namespace self $scope),
+                    name: &self.name,
+                }));)?
+                $(
+                    let $this = self;
+                    $patterns.into_iter().map($crate::indexed::IndexedValue::Pattern).for_each(&mut *visit);
+                )?
+                $($crate::schema::object!(@visit visit, self.$field, $type $(, $indexing)?);)*
+                $($($crate::schema::object!(@visit visit, self.$inline, $inline_type);)+)?
+            }
         }
 
         $crate::schema::serde_by_value!($name);
@@ -92,6 +121,17 @@ macro_rules! object {
     (@write $fields:ident, $value:expr, $name:expr, $if_absent:expr) => {
         $crate::schema::write_field(&mut $fields, $name, $value.write_present())
     };
+    (@visit $visit:ident, $value:expr, $type:ty) => {
+        if <$type as $crate::schema::SchemaType>::IS_INDEXED {
+            $value.visit_indexed($visit);
+        }
+    };
+    (@visit $visit:ident, $value:expr, $type:ty, parents) => { $crate::indexed::visit_parents(&$value, $visit) };
+    (@visit $visit:ident, $value:expr, $type:ty, unindexed) => {};
+    (@namespace $reference:ident namespaced) => { $reference.namespace.as_ref() };
+    (@namespace $reference:ident local) => { None };
+    (@any) => { false };
+    (@any $($token:tt)+) => { true };
     (@rules) => { &[] };
     (@rules $rules:expr) => { $rules };
     (@name $field:ident) => { stringify!($field) };

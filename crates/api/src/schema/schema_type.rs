@@ -10,12 +10,16 @@ use super::type_errors::type_error_message;
 use super::{Integer, List, Schema, Shape, Text, TextFormat, Unique};
 use crate::{
     field_path::{FieldPath, Step},
+    indexed::IndexedValue,
     intern::intern,
     text::TextLimits,
 };
 
 /// A type with a schema, convertible from and to JSON.
 pub(crate) trait SchemaType: Sized {
+    /// Whether it can hold an [`IndexedValue`]. For other types, no code is generated to look for one.
+    const IS_INDEXED: bool = false;
+
     fn schema() -> Schema;
 
     /// Decodes a value.
@@ -33,6 +37,9 @@ pub(crate) trait SchemaType: Sized {
     fn write_present(&self) -> Option<Value> {
         self.write()
     }
+
+    /// Calls `visit` with each [`IndexedValue`] that it holds.
+    fn visit_indexed<'a>(&'a self, _visit: &mut dyn FnMut(IndexedValue<'a>)) {}
 }
 
 /// A struct that is a JSON object, and so can be inlined in another.
@@ -130,6 +137,8 @@ macro_rules! serde_by_value {
 pub(crate) use serde_by_value;
 
 impl<T: SchemaType> SchemaType for Option<T> {
+    const IS_INDEXED: bool = T::IS_INDEXED;
+
     fn schema() -> Schema {
         T::schema()
     }
@@ -146,9 +155,17 @@ impl<T: SchemaType> SchemaType for Option<T> {
     fn write(&self) -> Option<Value> {
         self.as_ref().and_then(T::write_present)
     }
+
+    fn visit_indexed<'a>(&'a self, visit: &mut dyn FnMut(IndexedValue<'a>)) {
+        if let Some(value) = self {
+            value.visit_indexed(visit);
+        }
+    }
 }
 
 impl<T: SchemaType> SchemaType for Box<T> {
+    const IS_INDEXED: bool = T::IS_INDEXED;
+
     fn schema() -> Schema {
         T::schema()
     }
@@ -160,9 +177,15 @@ impl<T: SchemaType> SchemaType for Box<T> {
     fn write(&self) -> Option<Value> {
         (**self).write()
     }
+
+    fn visit_indexed<'a>(&'a self, visit: &mut dyn FnMut(IndexedValue<'a>)) {
+        (**self).visit_indexed(visit);
+    }
 }
 
 impl<T: SchemaType> SchemaType for Vec<T> {
+    const IS_INDEXED: bool = T::IS_INDEXED;
+
     fn schema() -> Schema {
         Schema::of(Shape::List(List {
             items: Box::new(T::schema()),
@@ -195,9 +218,17 @@ impl<T: SchemaType> SchemaType for Vec<T> {
     fn write_present(&self) -> Option<Value> {
         Some(self.iter().filter_map(T::write).collect())
     }
+
+    fn visit_indexed<'a>(&'a self, visit: &mut dyn FnMut(IndexedValue<'a>)) {
+        for item in self {
+            item.visit_indexed(visit);
+        }
+    }
 }
 
 impl<T: SchemaType> SchemaType for BTreeMap<Arc<str>, T> {
+    const IS_INDEXED: bool = T::IS_INDEXED;
+
     fn schema() -> Schema {
         Schema::of(Shape::Map { values: Box::new(T::schema()), max_properties: None })
     }
@@ -229,6 +260,12 @@ impl<T: SchemaType> SchemaType for BTreeMap<Arc<str>, T> {
     fn write_present(&self) -> Option<Value> {
         let entries = self.iter().filter_map(|(key, value)| Some((key.to_string(), value.write()?)));
         Some(Value::Object(entries.collect()))
+    }
+
+    fn visit_indexed<'a>(&'a self, visit: &mut dyn FnMut(IndexedValue<'a>)) {
+        for value in self.values() {
+            value.visit_indexed(visit);
+        }
     }
 }
 

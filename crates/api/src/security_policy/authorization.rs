@@ -37,7 +37,7 @@ object! {
         /// Who sends it.
         pub principal: Option<Principal>,
         /// A CEL expression over Envoy's request attributes.
-        pub cel: Option<Arc<str>> [.lengths(1, 4096)],
+        pub cel: Option<Arc<str>> [.sensitive().lengths(1, 4096)],
     }
     rules &[&rules::PRINCIPAL_OR_CEL]
 }
@@ -75,6 +75,7 @@ object! {
         /// Whether the result is inverted.
         pub invert: Option<bool> = json!(false),
     }
+    patterns |this| (this.match_type == PathMatchType::RegularExpression).then_some(&*this.value);
 }
 
 object! {
@@ -100,7 +101,7 @@ object! {
         /// Its name.
         pub name: Arc<str> [.lengths(1, 256)],
         /// Its value is any one of these.
-        pub values: Vec<Arc<str>> [.items(1, 256)] = RequiredField,
+        pub values: Vec<Arc<str>> [.sensitive().items(1, 256)] = RequiredField,
     }
 }
 

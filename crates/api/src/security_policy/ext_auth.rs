@@ -84,7 +84,7 @@ object! {
         /// Which of the fields applies.
         pub value_type as "type": ContextExtensionValueType = json!("Value"),
         /// The value itself.
-        pub value: Option<Arc<str>>,
+        pub value: Option<Arc<str>> [.sensitive()],
         /// The key of a ConfigMap or Secret that holds it.
         pub value_ref as "valueRef": Option<LocalObjectKeyRef> [.rules(&[&rules::CONFIG_MAP_OR_SECRET])],
     }

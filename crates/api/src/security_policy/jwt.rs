@@ -53,7 +53,7 @@ object! {
     /// A JSON Web Key Set that is fetched over HTTP.
     pub struct RemoteJwks {
         /// Its URL.
-        pub uri: Arc<str> [.lengths(1, 253)],
+        pub uri: Arc<str> [.sensitive().lengths(1, 253)],
         /// The time between fetches.
         pub cache_duration as "cacheDuration": Option<Duration> = json!("300s"),
         /// The time until a failed fetch is repeated.
@@ -73,7 +73,7 @@ object! {
         /// Which of the fields applies.
         pub source_type as "type": ValueSource = json!("Inline"),
         /// The key set itself.
-        pub inline: Option<Arc<str>>,
+        pub inline: Option<Arc<str>> [.sensitive()],
         /// The ConfigMap that holds it, under the key `jwks` or else its first key.
         pub value_ref as "valueRef": Option<LocalObjectRef>,
     }

@@ -144,6 +144,7 @@ object! {
         /// The string, prefix, suffix or regular expression.
         pub value: Arc<str> [.lengths(1, 1024)],
     }
+    patterns |this| (this.match_type == Some(StringMatchType::RegularExpression)).then_some(&*this.value);
 }
 
 object! {

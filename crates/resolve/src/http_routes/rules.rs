@@ -22,7 +22,7 @@ use crate::causes::{
     INCOMPATIBLE_RULE_FILTERS, RULE_FILTER_UNUSED_BY_REDIRECT, RULE_NO_BACKENDS, RULE_ZERO_WEIGHT,
     UNSUPPORTED_RULE_VALUE,
 };
-use crate::filters::{Filters, Scope, may_protect, replaces_prefix, rewrite_conflict};
+use crate::filters::{Filters, Scope, replaces_prefix, rewrite_conflict};
 use crate::finding::{Finding, messages};
 use crate::grpc_routes;
 use crate::origin::origin;
@@ -81,7 +81,7 @@ impl RuleRef<'_> {
     fn is_protected(&self, rule: &HttpRouteRule) -> bool {
         let backend_filters = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
         let mut policies = self.blocked.iter().flat_map(|blocked| &blocked.policies);
-        rule.filters.iter().chain(backend_filters).any(may_protect)
+        rule.filters.iter().chain(backend_filters).any(|filter| filter.filter_type.may_protect())
             || policies.any(|block| block.covers(rule.name.as_ref()))
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use portcullis_api::field_path::leaves;
-use portcullis_api::{FieldPath, Kind, Object, ObjectKey, constraints};
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey, constraints, is_sensitive};
 use portcullis_model::{EffectiveField, EffectivePolicy};
 use serde_json::Value;
 
@@ -64,25 +64,11 @@ pub(crate) fn provenance(
     }
 }
 
-/// Fields whose values may be secret or long. `[]` stands for every item of a list.
-const HIDDEN_FIELDS: &[&str] = &[
-    "authorization.rules[].cel",
-    "authorization.rules[].principal.headers[].values",
-    "dynamicModule[].config",
-    "extAuth.contextExtensions[].value",
-    "jwt.providers[].localJWKS.inline",
-    "jwt.providers[].remoteJWKS.uri",
-    "lua[].filterContext",
-    "lua[].inline",
-    "wasm[].code.http.url",
-    "wasm[].config",
-];
-
-/// A value without its hidden fields, and without the defaults in the items of its lists.
+/// A value without its sensitive fields, and without the defaults in the items of its lists.
 fn shown_value(kind: Kind, path: &FieldPath, value: &Value) -> Value {
     fn shown(kind: Kind, path: &str, value: &Value) -> Value {
         match value {
-            _ if HIDDEN_FIELDS.contains(&path) => "(hidden)".into(),
+            _ if is_sensitive(kind, path) => "(hidden)".into(),
             Value::Array(items) => items.iter().map(|item| shown(kind, &format!("{path}[]"), item)).collect(),
             Value::Object(fields) => {
                 let fields = fields.iter().map(|(name, value)| (name, format!("{path}.{name}"), value));

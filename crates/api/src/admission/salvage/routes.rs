@@ -5,25 +5,16 @@ use serde_json::{Value, json};
 
 use super::{field, items, pick_fields, readable_items};
 use crate::{
-    admission::{ValidationContext, structure, validate_cel},
+    admission::{ValidationContext, protections::SECURITY_FILTERS, structure, validate_cel},
     grpc_route::{GrpcHeaderMatch, GrpcMethodMatch},
     hostname::Hostname,
+    http_filter::HttpFilterType,
     http_route::{HttpHeaderMatch, HttpMethod, HttpPathMatch, HttpQueryParamMatch},
     kind::Kind,
     names::SectionName,
     references::ParentRef,
     schema::SchemaType,
 };
-
-/// Filter types that are not security filters. Any other type, even an unknown one, may be one.
-const NON_SECURITY_FILTERS: [&str; 6] = [
-    "RequestHeaderModifier",
-    "ResponseHeaderModifier",
-    "RequestMirror",
-    "RequestRedirect",
-    "URLRewrite",
-    "CORS",
-];
 
 /// The maximum number of segments of an invalid path that are tried as its prefix. Each costs a validation.
 const MAX_SEGMENTS: usize = 8;
@@ -59,11 +50,14 @@ fn rule(written: &Value, read_match: fn(&Value) -> Value) -> Value {
 
 fn mentions_protection(value: &Value) -> bool {
     let is_plain = |filter: &Value| {
-        filter.get("type").and_then(Value::as_str).is_some_and(|name| NON_SECURITY_FILTERS.contains(&name))
+        filter
+            .get("type")
+            .and_then(Value::as_str)
+            .is_some_and(|name| !HttpFilterType::from(name).may_protect())
     };
     match value {
         Value::Object(fields) => {
-            ["externalAuth", "extensionRef"].iter().any(|name| fields.contains_key(*name))
+            SECURITY_FILTERS.iter().any(|name| fields.contains_key(*name))
                 || !items(value, "filters").all(is_plain)
                 || fields.values().any(mentions_protection)
         }

@@ -111,7 +111,7 @@ object! {
     /// Envoy's gRPC access log service (ALS).
     pub struct AlsSink {
         /// The deprecated single backend, which is no longer accepted.
-        pub backend_ref as "backendRef": Option<SinkBackendRef>,
+        pub backend_ref as "backendRef": Option<SinkBackendRef> => unindexed,
         /// The service's backends.
         pub backend_refs as "backendRefs": Vec<SinkBackend> [.max_items(16)],
         /// The settings for connections to it.
@@ -153,7 +153,7 @@ object! {
     /// An OTLP collector for access logs.
     pub struct OpenTelemetryLog {
         /// The deprecated single backend, which is no longer accepted.
-        pub backend_ref as "backendRef": Option<SinkBackendRef>,
+        pub backend_ref as "backendRef": Option<SinkBackendRef> => unindexed,
         /// The collector's backends.
         pub backend_refs as "backendRefs": Vec<SinkBackend> [.max_items(16)],
         /// The settings for connections to it.

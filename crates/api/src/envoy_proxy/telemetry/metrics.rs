@@ -20,7 +20,7 @@ object! {
         /// Where metrics are sent.
         pub sinks: Vec<MetricSink> [.max_items(16)],
         /// Additional Envoy stats to keep.
-        pub matches: Vec<StringMatch>,
+        pub matches: Vec<StringMatch> => unindexed,
         /// Whether to keep stats per virtual host.
         pub enable_virtual_host_stats as "enableVirtualHostStats": Option<bool>,
         /// Whether to keep stats per endpoint.
@@ -120,7 +120,7 @@ object! {
     /// An OTLP collector for metrics.
     pub struct OpenTelemetryMetrics {
         /// The deprecated single backend, which is no longer accepted.
-        pub backend_ref as "backendRef": Option<SinkBackendRef>,
+        pub backend_ref as "backendRef": Option<SinkBackendRef> => unindexed,
         /// The collector's backends.
         pub backend_refs as "backendRefs": Vec<SinkBackend> [.max_items(16)],
         /// The settings for connections to it.
@@ -150,6 +150,7 @@ object! {
         /// The string, prefix, suffix or regular expression.
         pub value: Arc<str> [.lengths(1, 1024)],
     }
+    patterns |this| (this.match_type == Some(StringMatchType::RegularExpression)).then_some(&*this.value);
 }
 
 open_enum! {

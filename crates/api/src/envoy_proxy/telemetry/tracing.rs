@@ -99,7 +99,7 @@ object! {
         /// Its protocol.
         pub provider_type as "type": TracingProviderType = json!("OpenTelemetry"),
         /// The deprecated single backend, which is no longer accepted.
-        pub backend_ref as "backendRef": Option<SinkBackendRef>,
+        pub backend_ref as "backendRef": Option<SinkBackendRef> => unindexed,
         /// The collector's backends.
         pub backend_refs as "backendRefs": Vec<SinkBackend> [.max_items(16)],
         /// The settings for connections to it.
