@@ -1,9 +1,11 @@
-//! The filter kinds that a native proxy supports, announced in `Node.client_features` of its first request.
+//! The filters and features that a native proxy supports, announced by name in `Node.client_features` of its first request.
 
 use portcullis_model::{FilterKind, FilterKinds};
 
-/// A feature is this prefix and the name of a filter kind.
+/// Precedes the name of a filter kind.
 const FILTER_PREFIX: &str = "portcullis.dev/filter/";
+/// Precedes the name of a [`ProxyFeature`].
+const FEATURE_PREFIX: &str = "portcullis.dev/feature/";
 
 /// The filters of the first release, whose proxies announce nothing.
 pub const FIRST_RELEASE_FILTERS: FilterKinds = FilterKinds::of(&[
@@ -15,17 +17,128 @@ pub const FIRST_RELEASE_FILTERS: FilterKinds = FilterKinds::of(&[
     FilterKind::Auth,
 ]);
 
-/// The features that announce these kinds.
-pub(crate) fn announce(kinds: FilterKinds) -> Vec<String> {
-    kinds.iter().map(|kind| format!("{FILTER_PREFIX}{kind}")).collect()
+/// A part of the model, other than a filter kind, that the proxies of some release cannot decode or would ignore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProxyFeature {
+    /// What traffic policies and HTTPRouteFilters added: cluster variants, direct responses, cookie matches, an SNI for each
+    /// request, and further options for client validation and telemetry.
+    TrafficPolicies,
+    /// A SecurityPolicy's settings for the ExternalAuth and CORS filters.
+    SecurityPolicies,
 }
 
-/// The kinds that a proxy with these features supports. Those of a later release are ignored.
-pub(crate) fn supported_filters(features: &[String]) -> FilterKinds {
-    let mut names = features.iter().filter_map(|feature| feature.strip_prefix(FILTER_PREFIX)).peekable();
-    if names.peek().is_none() {
-        FIRST_RELEASE_FILTERS
-    } else {
-        names.filter_map(FilterKind::from_name).collect()
+/// Each feature and its name, which never changes. No proxy is taken to have a feature that is missing here.
+const FEATURES: [(ProxyFeature, &str); 2] = [
+    (ProxyFeature::TrafficPolicies, "trafficPolicies"),
+    (ProxyFeature::SecurityPolicies, "securityPolicies"),
+];
+
+/// Proxies of the second release announce only filters. They have each of these features if they have the filter that was added
+/// with it. Later features do not belong here.
+const IMPLIED_FEATURES: [(ProxyFeature, FilterKind); 2] = [
+    (ProxyFeature::TrafficPolicies, FilterKind::LocalRateLimit),
+    (ProxyFeature::SecurityPolicies, FilterKind::BasicAuth),
+];
+
+/// What a native proxy supports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProxySupport {
+    /// The filter kinds that it enforces.
+    pub filters: FilterKinds,
+    /// One bit for each [`ProxyFeature`].
+    features: u64,
+}
+
+impl ProxySupport {
+    fn new(filters: FilterKinds, features: impl Iterator<Item = ProxyFeature>) -> ProxySupport {
+        ProxySupport { filters, features: features.fold(0, |bits, feature| bits | 1 << feature as u32) }
+    }
+
+    /// A proxy of this release with these filters. It has every feature, except those that go with a filter that it lacks.
+    #[must_use]
+    pub fn with_filters(filters: FilterKinds) -> ProxySupport {
+        let is_lacking = |feature| {
+            IMPLIED_FEATURES.iter().any(|&(implied, kind)| implied == feature && !filters.contains(kind))
+        };
+        let features = FEATURES.into_iter().map(|(feature, _)| feature);
+        ProxySupport::new(filters, features.filter(|feature| !is_lacking(*feature)))
+    }
+
+    /// Reads an announcement. Names of a later release are ignored.
+    pub(crate) fn from_announcement(announced: &[String]) -> ProxySupport {
+        let names = |prefix| announced.iter().filter_map(move |name| name.strip_prefix(prefix));
+        let filters = match names(FILTER_PREFIX).next() {
+            Some(_) => names(FILTER_PREFIX).filter_map(FilterKind::from_name).collect(),
+            None => FIRST_RELEASE_FILTERS,
+        };
+        if names(FEATURE_PREFIX).next().is_none() {
+            let implied = IMPLIED_FEATURES.into_iter().filter(|(_, kind)| filters.contains(*kind));
+            return ProxySupport::new(filters, implied.map(|(feature, _)| feature));
+        }
+        let named =
+            FEATURES.into_iter().filter(|(_, known)| names(FEATURE_PREFIX).any(|name| name == *known));
+        ProxySupport::new(filters, named.map(|(feature, _)| feature))
+    }
+
+    /// The names that announce it.
+    pub(crate) fn announcement(self) -> Vec<String> {
+        let filters = self.filters.iter().map(|kind| format!("{FILTER_PREFIX}{kind}"));
+        let features = FEATURES.into_iter().filter(|(feature, _)| self.has(*feature));
+        filters.chain(features.map(|(_, name)| format!("{FEATURE_PREFIX}{name}"))).collect()
+    }
+
+    /// Whether the proxy has a feature.
+    #[must_use]
+    pub const fn has(self, feature: ProxyFeature) -> bool {
+        self.features & 1 << feature as u32 != 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ProxyFeature::{SecurityPolicies, TrafficPolicies};
+    use super::*;
+
+    fn second_release() -> Vec<String> {
+        include_str!("../tests/announcements/fba4d0eb.txt").lines().map(str::to_owned).collect()
+    }
+
+    fn features(announced: &[String]) -> Vec<ProxyFeature> {
+        let support = ProxySupport::from_announcement(announced);
+        FEATURES.into_iter().map(|(feature, _)| feature).filter(|feature| support.has(*feature)).collect()
+    }
+
+    /// That is commit 6d70b6d, whose controller reads no announcement either.
+    #[test]
+    fn a_proxy_of_the_first_release_announces_nothing_and_has_no_features() {
+        assert_eq!(ProxySupport::from_announcement(&[]).filters, FIRST_RELEASE_FILTERS);
+        assert_eq!(features(&[]), []);
+    }
+
+    #[test]
+    fn a_proxy_of_the_second_release_has_the_features_that_its_filters_imply() {
+        let filters = ProxySupport::from_announcement(&second_release()).filters;
+        assert_eq!(filters, FilterKinds::of(&FilterKind::ALL[..26]));
+        assert_eq!(features(&second_release()), [TrafficPolicies, SecurityPolicies]);
+    }
+
+    /// That controller ignores the other names.
+    #[test]
+    fn the_announcement_has_every_name_that_a_controller_of_the_second_release_reads() {
+        let announced = ProxySupport::with_filters(FilterKinds::ALL).announcement();
+        let (known, ignored): (Vec<_>, Vec<_>) =
+            announced.into_iter().partition(|name| second_release().contains(name));
+        assert_eq!(known, second_release());
+        assert_eq!(
+            ignored,
+            ["portcullis.dev/feature/trafficPolicies", "portcullis.dev/feature/securityPolicies"]
+        );
+    }
+
+    #[test]
+    fn a_proxy_that_names_features_has_only_the_known_ones_that_it_names() {
+        let mut announced = second_release();
+        announced.extend(["securityPolicies", "later"].map(|name| format!("{FEATURE_PREFIX}{name}")));
+        assert_eq!(features(&announced), [SecurityPolicies]);
     }
 }

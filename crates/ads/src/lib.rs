@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 mod client;
+mod deprecated;
 mod features;
 mod json;
 mod limits;
@@ -19,10 +20,11 @@ mod resource_map;
 mod server;
 
 pub use client::{CacheFileError, Client, ResourceCache, Update, UpdateHandler, Versions};
-pub use features::FIRST_RELEASE_FILTERS;
+pub use deprecated::*;
+pub use features::{FIRST_RELEASE_FILTERS, ProxyFeature, ProxySupport};
 pub use json::{JsonError, REDACTED, check_json, descriptor};
 pub use received::{ReceivedResource, RejectedResource, nack_message};
-pub use resource::{Downgrade, ModuleMap, Resource, ResourceType, Snapshot};
+pub use resource::{ModuleMap, Resource, ResourceType, Snapshot};
 pub use resource_map::ResourceMap;
 pub use server::{
     Audience, DUMP_MARKER, DroppedRule, Event, Generation, LocalStream, NackReason, Node, NodeAuthorizer,

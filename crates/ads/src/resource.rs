@@ -5,10 +5,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use envoy_types::pb::google::protobuf::Any;
-use portcullis_model::{FilterKinds, ModuleCode, Origin};
+use portcullis_model::{ModuleCode, Origin};
 use prost::{Message, Name};
 use sha2::{Digest, Sha256};
 
+use crate::features::ProxySupport;
 use crate::recovery::{ListenerRecovery, RouteTableRecovery};
 use crate::resource_map::ResourceMap;
 
@@ -128,14 +129,14 @@ pub struct Resource {
     pub(crate) table: Option<Arc<dyn RouteTableRecovery>>,
     /// How to rebuild it with changes, if it is an Envoy listener.
     pub(crate) listener: Option<Arc<dyn ListenerRecovery>>,
-    /// How to adapt it to a native proxy that lacks one of its filters.
-    downgrade: Option<Downgrade>,
-    /// Whether a native proxy with these filters can decode it at all. `None` if every proxy can.
-    is_decodable_by: Option<fn(FilterKinds) -> bool>,
+    /// Builds its replacement for a native proxy that lacks one of its filters or features.
+    downgrade: Option<PerProxy<Option<Arc<Resource>>>>,
+    /// Whether a native proxy can decode it at all. `None` if every proxy can.
+    is_decodable_by: Option<PerProxy<bool>>,
 }
 
-/// Builds the replacement of a resource for a proxy that supports these filters. `None` if the proxy needs no replacement.
-pub type Downgrade = Arc<dyn Fn(FilterKinds) -> Option<Arc<Resource>> + Send + Sync>;
+/// A value that depends on what a native proxy supports.
+type PerProxy<T> = Arc<dyn Fn(ProxySupport) -> T + Send + Sync>;
 
 impl PartialEq for Resource {
     /// Ignores the recovery data, which follows from the content.
@@ -186,28 +187,34 @@ impl Resource {
         Resource { listener: Some(recovery), ..self }
     }
 
-    /// Lets the server adapt this resource to the filters that each native proxy supports.
+    /// Lets the server adapt this resource to each native proxy. `downgrade` returns `None` if a proxy needs no replacement.
     #[must_use]
-    pub fn with_downgrade(self, downgrade: Downgrade) -> Resource {
-        Resource { downgrade: Some(downgrade), ..self }
+    pub fn downgraded_by(
+        self,
+        downgrade: impl Fn(ProxySupport) -> Option<Arc<Resource>> + Send + Sync + 'static,
+    ) -> Resource {
+        Resource { downgrade: Some(Arc::new(downgrade)), ..self }
     }
 
-    /// Sends this resource only to native proxies whose filters pass a test.
+    /// Sends this resource only to the native proxies that pass a test.
     #[must_use]
-    pub fn only_for(self, is_decodable_by: fn(FilterKinds) -> bool) -> Resource {
-        Resource { is_decodable_by: Some(is_decodable_by), ..self }
+    pub fn sent_only_if(
+        self,
+        is_decodable_by: impl Fn(ProxySupport) -> bool + Send + Sync + 'static,
+    ) -> Resource {
+        Resource { is_decodable_by: Some(Arc::new(is_decodable_by)), ..self }
     }
 
-    /// Whether it is sent to a proxy that supports these filters.
+    /// Whether it is sent to a proxy.
     #[must_use]
-    pub fn is_for_proxy(&self, supported: FilterKinds) -> bool {
-        self.is_decodable_by.is_none_or(|is_decodable_by| is_decodable_by(supported))
+    pub fn is_sent_to(&self, proxy: ProxySupport) -> bool {
+        self.is_decodable_by.as_ref().is_none_or(|is_decodable_by| is_decodable_by(proxy))
     }
 
-    /// The resource as it is sent to a proxy that supports these filters.
+    /// The resource as it is sent to a proxy.
     #[must_use]
-    pub fn for_proxy(self: Arc<Resource>, supported: FilterKinds) -> Arc<Resource> {
-        self.downgrade.as_ref().and_then(|downgrade| downgrade(supported)).unwrap_or(self)
+    pub fn adapted_to(self: Arc<Resource>, proxy: ProxySupport) -> Arc<Resource> {
+        self.downgrade.as_ref().and_then(|downgrade| downgrade(proxy)).unwrap_or(self)
     }
 
     /// What [`Resource::with_table_recovery`] attached, if it is a `T`.

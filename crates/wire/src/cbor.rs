@@ -3,8 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use portcullis_ads::{Resource, ResourceType};
-use portcullis_model::{FilterKinds, Origin};
+use portcullis_ads::{ProxySupport, Resource, ResourceType};
+use portcullis_model::Origin;
 use serde::de::{DeserializeOwned, Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -33,7 +33,7 @@ pub(crate) fn resource<B: Serialize>(
     Arc::new(Resource::encoded(kind, name, value, origins))
 }
 
-/// Like [`resource`], for a body that some proxies cannot use. `downgrade` adapts it to a proxy that supports only some filter kinds.
+/// Like [`resource`], for a body that some proxies cannot use. `downgrade` adapts it to what a proxy supports.
 pub(crate) fn resource_with_filters<B, D>(
     kind: ResourceType,
     name: Arc<str>,
@@ -43,12 +43,12 @@ pub(crate) fn resource_with_filters<B, D>(
 ) -> Arc<Resource>
 where
     B: Serialize + Send + Sync + 'static,
-    D: Fn(&B, FilterKinds) -> Option<B> + Send + Sync + 'static,
+    D: Fn(&B, ProxySupport) -> Option<B> + Send + Sync + 'static,
 {
     let complete = Arc::unwrap_or_clone(resource(kind, Arc::clone(&name), &body, origins.clone()));
-    Arc::new(complete.with_downgrade(Arc::new(move |supported| {
+    Arc::new(complete.downgraded_by(move |supported| {
         Some(resource(kind, Arc::clone(&name), &downgrade(&body, supported)?, origins.clone()))
-    })))
+    }))
 }
 
 /// Decodes a body. The error messages written here do not quote it.

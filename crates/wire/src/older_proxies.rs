@@ -1,7 +1,7 @@
 //! What is sent to a proxy that lacks a feature of this release.
 //!
-//! A proxy announces its filter kinds. Those of the first release announce none, and know no traffic policies: they
-//! ignore unknown fields, but cannot decode unknown enum values, command operators or cluster variants.
+//! A proxy announces its filter kinds and features. Those of the first release announce none, and know no traffic policies:
+//! they ignore unknown fields, but cannot decode unknown enum values, command operators or cluster variants.
 //!
 //! What they served before the controller was upgraded, they keep serving: rules and listeners without their traffic
 //! policies, and so without rate limits. What they refused stays refused: a rule that needs an HTTPRouteFilter responds
@@ -9,6 +9,8 @@
 
 mod telemetry;
 
+use portcullis_ads::ProxyFeature::{SecurityPolicies, TrafficPolicies};
+use portcullis_ads::ProxySupport;
 use portcullis_model::{
     Action, ClientMode, ClusterKey, Filter, FilterKind, FilterKinds, ListenerFilters, Rule, Target,
     UpstreamName, WeightedBackend,
@@ -17,18 +19,18 @@ use portcullis_model::{
 use crate::body::{ClusterBody, ListenerBody, ProtocolBody, RouteBody, RouteTraffic, TrustBody};
 use crate::unsupported::{failing_rule, failure};
 
-/// Whether a proxy with these filters knows traffic policies. They were added together with local rate limits.
-pub(crate) fn knows_policies(supported: FilterKinds) -> bool {
-    supported.contains(FilterKind::LocalRateLimit)
+/// Whether a proxy can decode cluster variants.
+pub(crate) fn decodes_variants(proxy: ProxySupport) -> bool {
+    proxy.has(TrafficPolicies)
 }
 
-/// Whether a proxy with these filters would misread one of the rule's. A SecurityPolicy's `extAuth` and `cors` use kinds that the
-/// first release has, with settings that were added together with Basic authentication.
-fn lacks_settings(rule: &Rule, supported: FilterKinds) -> bool {
+/// Whether a proxy would misread one of the rule's filters. A SecurityPolicy's `extAuth` and `cors` use kinds that the first
+/// release has, with settings that it lacks.
+fn lacks_settings(rule: &Rule, proxy: ProxySupport) -> bool {
     let is_from_policy = |filter: &Filter| {
         matches!(filter, Filter::Auth(_) | Filter::Cors(_)) && filter.policy_field().is_some()
     };
-    !supported.contains(FilterKind::BasicAuth) && rule.filters.iter().any(is_from_policy)
+    !proxy.has(SecurityPolicies) && rule.filters.iter().any(is_from_policy)
 }
 
 /// Whether some proxy may need another version of the rule.
@@ -46,12 +48,13 @@ pub(crate) fn has_variants(backends: &[WeightedBackend]) -> bool {
     backends.iter().filter_map(WeightedBackend::cluster).any(|key| key.variant.is_some())
 }
 
-/// The rule to send to a proxy that supports only these filters. `None` if the rule needs no change.
-pub(crate) fn downgrade_rule(rule: &Rule, supported: FilterKinds) -> Option<Rule> {
-    let missing: FilterKinds = rule.filter_kinds().iter().filter(|kind| !supported.contains(*kind)).collect();
+/// The rule to send to a proxy. `None` if the rule needs no change.
+pub(crate) fn downgrade_rule(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
+    let missing: FilterKinds =
+        rule.filter_kinds().iter().filter(|kind| !proxy.filters.contains(*kind)).collect();
     let lacks_feature =
-        lacks_settings(rule, supported) || (!knows_policies(supported) && uses_route_filter_features(rule));
-    if missing.is_empty() && knows_policies(supported) && !lacks_feature {
+        lacks_settings(rule, proxy) || (!proxy.has(TrafficPolicies) && uses_route_filter_features(rule));
+    if missing.is_empty() && proxy.has(TrafficPolicies) && !lacks_feature {
         return None;
     }
     let (route, index) = (&rule.id.route, rule.id.index);
@@ -60,12 +63,12 @@ pub(crate) fn downgrade_rule(rule: &Rule, supported: FilterKinds) -> Option<Rule
         return Some(failing_rule(rule.id.clone(), rule.matches.clone()));
     }
     let mut downgraded = rule.clone();
-    let is_supported = |filter: &Filter| supported.contains(filter.kind());
+    let is_supported = |filter: &Filter| proxy.filters.contains(filter.kind());
     downgraded.filters.retain(is_supported);
     if let Action::Forward(forward) = &mut downgraded.action {
         forward.backends.iter_mut().for_each(|backend| backend.filters.retain(is_supported));
     }
-    if !knows_policies(supported) {
+    if !proxy.has(TrafficPolicies) {
         use_plain_clusters_in(&mut downgraded);
     }
     (downgraded != *rule).then(|| {
@@ -95,25 +98,25 @@ fn use_plain_clusters(backends: &mut [WeightedBackend]) {
     }
 }
 
-/// The L4 route to send to a proxy that supports only these filters. `None` if it needs no change.
-pub(crate) fn downgrade_route(route: &RouteBody, supported: FilterKinds) -> Option<RouteBody> {
-    let mut route = (!knows_policies(supported)).then(|| route.clone())?;
+/// The L4 route to send to a proxy. `None` if it needs no change.
+pub(crate) fn downgrade_route(route: &RouteBody, proxy: ProxySupport) -> Option<RouteBody> {
+    let mut route = (!proxy.has(TrafficPolicies)).then(|| route.clone())?;
     if let RouteTraffic::Connections(backends) = &mut route.carries {
         use_plain_clusters(backends);
     }
     Some(route)
 }
 
-/// The listener to send to a proxy that supports only these filters. `None` if the listener needs no change.
-pub(crate) fn downgrade_listener(listener: &ListenerBody, supported: FilterKinds) -> Option<ListenerBody> {
+/// The listener to send to a proxy. `None` if the listener needs no change.
+pub(crate) fn downgrade_listener(listener: &ListenerBody, proxy: ProxySupport) -> Option<ListenerBody> {
     // `Ask` holds the listener's ExternalAuth filters.
-    let lacks_filter = matches!(&listener.filters, ListenerFilters::Ask(auths) if !auths.is_empty() && !supported.contains(FilterKind::Auth));
-    if !lacks_filter && knows_policies(supported) {
+    let lacks_filter = matches!(&listener.filters, ListenerFilters::Ask(auths) if !auths.is_empty() && !proxy.filters.contains(FilterKind::Auth));
+    if !lacks_filter && proxy.has(TrafficPolicies) {
         return None;
     }
     let mut downgraded = listener.clone();
     let mut fails = lacks_filter;
-    if !knows_policies(supported) {
+    if !proxy.has(TrafficPolicies) {
         fails |= disable_unsupported_tls(&mut downgraded.protocol);
         telemetry::downgrade(&mut downgraded);
     }
@@ -142,12 +145,12 @@ pub(crate) fn may_downgrade_cluster(cluster: &ClusterBody) -> bool {
     cluster.tls.as_ref().is_some_and(|tls| tls.server_name == UpstreamName::OfRequest)
 }
 
-/// The cluster to send to a proxy that supports only these filters. `None` if it needs no change.
+/// The cluster to send to a proxy. `None` if it needs no change.
 ///
 /// It trusts no CA, which makes the proxy fail its requests with 500. Withholding it would make the proxy wait for it.
-pub(crate) fn downgrade_cluster(cluster: &ClusterBody, supported: FilterKinds) -> Option<ClusterBody> {
+pub(crate) fn downgrade_cluster(cluster: &ClusterBody, proxy: ProxySupport) -> Option<ClusterBody> {
     let mut cluster =
-        (!knows_policies(supported) && may_downgrade_cluster(cluster)).then(|| cluster.clone())?;
+        (!proxy.has(TrafficPolicies) && may_downgrade_cluster(cluster)).then(|| cluster.clone())?;
     let tls = cluster.tls.as_mut()?;
     (tls.server_name, tls.trust) = (UpstreamName::OfEndpoints([].into()), TrustBody::Given(Vec::new()));
     Some(cluster)

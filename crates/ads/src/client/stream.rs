@@ -17,7 +17,7 @@ use super::{Client, Update, UpdateHandler, Versions};
 use crate::received::{RejectedResource, nack_message};
 use crate::resource::ResourceType;
 use crate::server::Node;
-use crate::{features, limits};
+use crate::{ProxySupport, limits};
 
 /// The name that stands for every resource of a type.
 const WILDCARD: &str = "*";
@@ -91,7 +91,7 @@ fn node_message(node: &Node, filters: FilterKinds) -> core::Node {
     core::Node {
         id: node.id.to_string(),
         cluster: node.cluster.to_string(),
-        client_features: features::announce(filters),
+        client_features: ProxySupport::with_filters(filters).announcement(),
         user_agent_name: "portcullis".to_owned(),
         user_agent_version_type: Some(UserAgentVersionType::UserAgentVersion(node.version.to_string())),
         ..core::Node::default()

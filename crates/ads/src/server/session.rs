@@ -36,6 +36,7 @@ use super::nack_message::without_configuration;
 use super::references::{Reference, references};
 use super::subscription::{Batch, ChangeKind, Lookup, Nonce, Quarantined, Tables, TooManyNames};
 use super::version::VersionedSnapshot;
+use crate::features::ProxySupport;
 use crate::limits;
 use crate::recovery::DroppedRulesReport;
 use crate::resource::{Engine, Resource, ResourceType};
@@ -64,8 +65,8 @@ enum Step {
 /// The state of one stream.
 pub(crate) struct Session {
     subscriptions: Subscriptions,
-    /// The filter kinds that the proxy supports, if it is a native one.
-    pub(crate) filters: FilterKinds,
+    /// What the proxy supports, if it is a native one.
+    pub(crate) support: ProxySupport,
     /// The nonce of the last response.
     nonce: Nonce,
     /// The last published snapshot.
@@ -100,7 +101,7 @@ impl Session {
         *subscriptions.get_mut(ResourceType::Routes).tables_mut() = rejected.tables;
         Session {
             subscriptions,
-            filters: FilterKinds::ALL,
+            support: ProxySupport::with_filters(FilterKinds::ALL),
             nonce: 0,
             newest: VersionedSnapshot::default(),
             target: VersionedSnapshot::default(),
@@ -263,11 +264,11 @@ impl Session {
         now: Instant,
     ) -> Option<DeltaDiscoveryResponse> {
         let nonce = self.nonce + 1;
-        let (newest, target, filters) = (&self.newest, &self.target, self.filters);
+        let (newest, target, support) = (&self.newest, &self.target, self.support);
         let batch = self
             .subscriptions
             .get_mut(kind)
-            .next_batch(change_kind, nonce, |name| look_up(kind, name, newest, target, filters));
+            .next_batch(change_kind, nonce, |name| look_up(kind, name, newest, target, support));
         self.report_dropped_rules(kind); // the proxy may turn out to have the right variant already
         let batch = batch?;
         self.nonce = nonce;
@@ -335,7 +336,7 @@ fn look_up(
     name: &str,
     newest: &VersionedSnapshot,
     target: &VersionedSnapshot,
-    filters: FilterKinds,
+    support: ProxySupport,
 ) -> Lookup {
     let found = match kind {
         // A cluster of the target snapshot may need endpoints that the newest one has removed.
@@ -343,8 +344,8 @@ fn look_up(
         _ => target.get(kind, name),
     };
     match found {
-        Some(resource) if !resource.is_for_proxy(filters) => Lookup::Absent,
-        Some(resource) => Lookup::Found(resource.for_proxy(filters)),
+        Some(resource) if !resource.is_sent_to(support) => Lookup::Absent,
+        Some(resource) => Lookup::Found(resource.adapted_to(support)),
         None if newest.get(kind, name).is_some() => Lookup::NextRound,
         None => Lookup::Absent,
     }

@@ -15,7 +15,7 @@ use super::event::{Event, Node};
 use super::peer::{NodeAuthorizer, Peer};
 use super::published::PublishedSnapshots;
 use super::session::{Session, SessionEvent, to_discovery_resource};
-use crate::features;
+use crate::features::ProxySupport;
 use crate::recovery::misdirected_table;
 use crate::resource::{Resource, ResourceType};
 
@@ -39,7 +39,7 @@ impl Stream {
                 self.emit(Event::Connected { node: Arc::clone(&node) });
                 let mut session = Session::new(kind.engine(), self.shared.nack_history.restore(&node));
                 if let Some(announced) = &first.node {
-                    session.filters = features::supported_filters(&announced.client_features);
+                    session.support = ProxySupport::from_announcement(&announced.client_features);
                 }
                 let ended = self.serve(&mut session, &node, &first).await;
                 self.shared.nack_history.save(&node, session.take_rejected());

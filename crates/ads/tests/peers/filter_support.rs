@@ -203,9 +203,9 @@ async fn a_proxy_that_lacks_a_protection_is_sent_500_while_its_peer_is_sent_the_
     assert_eq!(received_by(&server, FilterKinds::ALL).await, listener_with_all_filters());
 }
 
-#[tokio::test]
-async fn a_proxy_that_announces_nothing_is_sent_the_filters_of_the_first_release() {
-    let (server, folder) = (server(), tempfile::tempdir().unwrap());
+/// What a proxy receives whose first request has exactly these `client_features`.
+async fn received_after_announcing(server: Server, announced: &[&str]) -> Option<Arc<Listener>> {
+    let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("ads.sock");
     let socket = UnixListener::bind(&path).unwrap();
     tokio::spawn(async move { server.serve_unix(socket).await });
@@ -213,7 +213,8 @@ async fn a_proxy_that_announces_nothing_is_sent_the_filters_of_the_first_release
         type_url: kind.url().to_owned(),
         ..first_request("old")
     };
-    let [opening, others @ ..] = ResourceType::NATIVE.map(request);
+    let [mut opening, others @ ..] = ResourceType::NATIVE.map(request);
+    opening.node.as_mut().unwrap().client_features = announced.iter().copied().map(str::to_owned).collect();
     let mut client = Client::open_with(connect_unix(&path).await, opening).await.unwrap();
     others.into_iter().for_each(|request| client.send(request));
     let mut assembler = ModelAssembler::new();
@@ -231,7 +232,21 @@ async fn a_proxy_that_announces_nothing_is_sent_the_filters_of_the_first_release
             []
         );
     }
-    assert_eq!(served(&mut assembler), Some(listener(vec![Filter::Auth(auth())])));
+    served(&mut assembler)
+}
+
+#[tokio::test]
+async fn a_proxy_that_announces_nothing_is_sent_the_filters_of_the_first_release() {
+    assert_eq!(received_after_announcing(server(), &[]).await, Some(listener(vec![Filter::Auth(auth())])));
+}
+
+#[tokio::test]
+async fn a_proxy_of_the_second_release_is_sent_policies_although_it_announces_only_filters() {
+    let announced: Vec<&str> = include_str!("../announcements/fba4d0eb.txt").lines().collect();
+    let variant = ClusterKey { variant: Some("BackendTrafficPolicy/default/p".into()), ..cluster() };
+    let published = listener_with_policies(&variant);
+    let server = server_with(Arc::clone(&published), variant);
+    assert_eq!(received_after_announcing(server, &announced).await, Some(published));
 }
 
 /// A rule whose backend has a cluster variant, and a rule with a direct response.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portcullis_ads::{FIRST_RELEASE_FILTERS, ReceivedResource};
+use portcullis_ads::{FIRST_RELEASE_FILTERS, ProxySupport, ReceivedResource};
 use portcullis_model::{
     AccessLog, CaBundle, CaSet, ClientMode, ClientValidation, FilterKinds, Hostname, ListenerProtocol,
     LogFormat, LogSubject, TlsOptions, TlsServer, Trust, UpstreamName, UpstreamTls,
@@ -33,10 +33,10 @@ struct OldCluster {
 }
 
 fn sent(model: &Model, kind: ResourceType, supported: FilterKinds) -> Vec<ReceivedResource> {
+    let proxy = ProxySupport::with_filters(supported);
     let mut translator = NativeTranslator::new();
-    let resources =
-        translator.update(&Arc::new(model.clone())).of(kind).filter(|one| one.is_for_proxy(supported));
-    let resources = resources.map(|one| Arc::clone(one).for_proxy(supported));
+    let resources = translator.update(&Arc::new(model.clone())).of(kind).filter(|one| one.is_sent_to(proxy));
+    let resources = resources.map(|one| Arc::clone(one).adapted_to(proxy));
     resources
         .map(|one| ReceivedResource {
             name: one.name.to_string(),

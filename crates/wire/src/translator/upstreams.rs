@@ -205,7 +205,7 @@ pub(super) fn encode_cluster(body: ClusterBody) -> Arc<Resource> {
         cbor::resource(kind, name, &body, origins)
     };
     match is_variant {
-        true => Arc::new(Arc::unwrap_or_clone(resource).only_for(older_proxies::knows_policies)),
+        true => Arc::new(Arc::unwrap_or_clone(resource).sent_only_if(older_proxies::decodes_variants)),
         false => resource,
     }
 }
