@@ -26,7 +26,11 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-downloads", &["portcullis-store", "portcullis-model"]),
     ("portcullis-acme", &["portcullis-downloads", "portcullis-store", "portcullis-model"]),
     ("portcullis-routing", &["portcullis-model"]),
-    ("portcullis-telemetry", &["portcullis-cel", "portcullis-model", "portcullis-http1"]),
+    // `routing` only so that a tap parses hosts as the router does.
+    (
+        "portcullis-telemetry",
+        &["portcullis-cel", "portcullis-model", "portcullis-routing", "portcullis-http1"],
+    ),
     (
         "portcullis-filters",
         &["portcullis-cel", "portcullis-lua", "portcullis-model", "portcullis-routing", "portcullis-http1"],
@@ -57,12 +61,28 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "portcullis-controller-core",
+        &[
+            "portcullis-ads",
+            "portcullis-api",
+            "portcullis-cluster",
+            "portcullis-files",
+            "portcullis-fleet",
+            "portcullis-model",
+            "portcullis-resolve",
+            "portcullis-store",
+            "portcullis-telemetry",
+            "portcullis-xds",
+        ],
+    ),
+    (
         "portcullis-controller",
         &[
             "portcullis-ads",
             "portcullis-acme",
             "portcullis-api",
             "portcullis-cluster",
+            "portcullis-controller-core",
             "portcullis-downloads",
             "portcullis-files",
             "portcullis-fleet",
@@ -76,18 +96,18 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "portcullis-xds",
         ],
     ),
-    // `inspect` resolves with the controller's own engine definitions.
+    // Neither `controller` nor `proxy`, so that an edit there does not rebuild the views.
     (
         "portcullis-inspect",
         &[
             "portcullis-ads",
             "portcullis-api",
             "portcullis-cluster",
-            "portcullis-controller",
+            "portcullis-controller-core",
             "portcullis-files",
+            "portcullis-filters",
             "portcullis-fleet",
             "portcullis-model",
-            "portcullis-proxy",
             "portcullis-resolve",
             "portcullis-routing",
             "portcullis-store",
@@ -97,7 +117,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     (
         "portcullis-dashboard",
-        &["portcullis-api", "portcullis-inspect", "portcullis-model", "portcullis-proxy"],
+        &["portcullis-api", "portcullis-inspect", "portcullis-model", "portcullis-telemetry"],
     ),
 ];
 

@@ -11,9 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_cluster::{
-    Batch, Candidate, Client, ClusterWatcher, ConnectError, ConnectOptions, FleetStatus, LeaderElection,
-    ProblemSubject, ReadProblem, WriteCounts, XBackendServiceWriter,
+    Batch, Candidate, Client, ClusterWatcher, ConnectOptions, FleetStatus, LeaderElection, ProblemSubject,
+    ReadProblem, WriteCounts, XBackendServiceWriter,
 };
+use portcullis_controller_core::{bootstrap, connect};
 use portcullis_files::SourceMap;
 use portcullis_model::Locality;
 use portcullis_proxy::{ClusterSync, Drain, InheritedFds, ProxyHandle, ProxyOptions, Report};
@@ -23,8 +24,7 @@ use portcullis_telemetry::{MetricFamily, StatusWriteMetrics};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::dashboard::{DashboardFactory, PageHandler, ProcessReader};
-use crate::envoy::bootstrap;
+use crate::dashboard::{DashboardFactory, PageHandler, fleets_reader, native_reader};
 use crate::native;
 use crate::oidc_key::{KeySecret, KeySource, KeyUpdates};
 use crate::reconciler::{ApplyResult, DataPlane, Reconciler};
@@ -57,23 +57,6 @@ pub struct ClusterController {
     pub controller_names: Vec<Arc<str>>,
 }
 
-/// Creates a client for the API server: the in-cluster one if `access` names none.
-///
-/// # Errors
-/// If there is no usable kubeconfig or ServiceAccount.
-pub async fn connect(access: &ConnectOptions) -> Result<Client, FatalError> {
-    portcullis_cluster::connect(access).await.map_err(|error| {
-        let failure = FatalError::new(error.to_string());
-        if matches!(error, ConnectError::Credentials(_) | ConnectError::Proxy(_)) {
-            return failure;
-        }
-        match access.kubeconfig.is_some() || access.context.is_some() {
-            true => failure.hint("`kubectl config get-contexts` lists the available contexts"),
-            false => failure.hint("outside a pod, select the cluster with --kubeconfig or --context"),
-        }
-    })
-}
-
 impl ClusterController {
     /// Serves the Gateways with a proxy in this process until SIGTERM or SIGINT, then drains.
     ///
@@ -95,7 +78,7 @@ impl ClusterController {
         let zone_lookup = spawn_zone_lookup(locality, &client, &proxy);
         let mut control_loop =
             ControlLoop::new(self, false, engine, data_plane, client, watcher, election.leading());
-        let reader = ProcessReader::native(control_loop.reconciler.snapshot_reader(), &proxy);
+        let reader = native_reader(control_loop.reconciler.snapshot_reader(), &proxy);
         proxy.serve_ui(PageHandler::new(self.dashboard, reader));
         proxy.report_controller_metrics(control_loop.metrics_reader());
         let mut engines = Engines::Embedded(Arc::clone(&proxy), reports);
@@ -140,7 +123,7 @@ impl ClusterController {
         let mut control_loop =
             ControlLoop::new(self, true, engine, data_plane, client, watcher, election.leading());
         control_loop.objects = Some(objects);
-        let reader = ProcessReader::fleets(control_loop.reconciler.snapshot_reader());
+        let reader = fleets_reader(control_loop.reconciler.snapshot_reader());
         health.serve_ui(PageHandler::new(self.dashboard, reader));
         health.report_controller_metrics(control_loop.metrics_reader());
         let mut engines = Engines::Fleets { health, fleets: Arc::clone(&fleets), changes };

@@ -7,12 +7,13 @@ pub(crate) mod forwarded;
 
 use std::sync::Arc;
 
+use portcullis_controller_core::ProcessReader;
 use portcullis_http_server::{Handler, Request, Response, response};
-use portcullis_proxy::{EndpointsReader, EndpointsReport, ProxyHandle, TrafficReader};
+use portcullis_proxy::ProxyHandle;
 use tokio::sync::Semaphore;
 
 use crate::envoy::EnvoyEndpoints;
-use crate::snapshot::{Snapshot, SnapshotReader};
+use crate::snapshot::SnapshotReader;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 
@@ -22,54 +23,24 @@ pub type PageRenderer = dyn Fn(&str, &str) -> Response + Send + Sync;
 /// Creates the dashboard of a process.
 pub type DashboardFactory = fn(ProcessReader) -> Arc<PageRenderer>;
 
-/// Reads the state of this process. Its methods block, so they are for a [`PageRenderer`] only.
-pub struct ProcessReader {
-    snapshots: SnapshotReader,
-    data_plane: DataPlaneReader,
+/// Reads a process with the native proxy.
+pub(crate) fn native_reader(mut snapshots: SnapshotReader, proxy: &ProxyHandle) -> ProcessReader {
+    let endpoints = proxy.endpoints();
+    ProcessReader::new(move || snapshots.read(), move |_| endpoints.read(), Some(proxy.traffic()))
 }
 
-/// What can be read of the proxies.
-enum DataPlaneReader {
-    Native(EndpointsReader, TrafficReader),
-    Envoy(EnvoyEndpoints),
-    /// They are other pods.
-    Fleets,
+/// Reads a process with a local Envoy.
+pub(crate) fn envoy_reader(mut snapshots: SnapshotReader, mut endpoints: EnvoyEndpoints) -> ProcessReader {
+    ProcessReader::new(
+        move || snapshots.read(),
+        move |snapshot| endpoints.read(&snapshot.resolved.model),
+        None,
+    )
 }
 
-impl ProcessReader {
-    pub(crate) fn native(snapshots: SnapshotReader, proxy: &ProxyHandle) -> Self {
-        Self { snapshots, data_plane: DataPlaneReader::Native(proxy.endpoints(), proxy.traffic()) }
-    }
-
-    pub(crate) fn envoy(snapshots: SnapshotReader, endpoints: EnvoyEndpoints) -> Self {
-        Self { snapshots, data_plane: DataPlaneReader::Envoy(endpoints) }
-    }
-
-    pub(crate) fn fleets(snapshots: SnapshotReader) -> Self {
-        Self { snapshots, data_plane: DataPlaneReader::Fleets }
-    }
-
-    /// The current configuration: the same allocation while nothing changes. `None` until the first is loaded.
-    pub fn snapshot(&mut self) -> Option<Arc<Snapshot>> {
-        self.snapshots.read()
-    }
-
-    /// The live state of the endpoints in `snapshot`. `None` for fleets, and if Envoy cannot report it.
-    pub fn endpoints(&mut self, snapshot: &Snapshot) -> Option<EndpointsReport> {
-        match &mut self.data_plane {
-            DataPlaneReader::Native(endpoints, _) => endpoints.read(),
-            DataPlaneReader::Envoy(endpoints) => endpoints.read(&snapshot.resolved.model),
-            DataPlaneReader::Fleets => None,
-        }
-    }
-
-    /// The reader of per-route figures, if requests pass through this process.
-    pub fn traffic(&self) -> Option<TrafficReader> {
-        match &self.data_plane {
-            DataPlaneReader::Native(_, traffic) => Some(traffic.clone()),
-            DataPlaneReader::Envoy(_) | DataPlaneReader::Fleets => None,
-        }
-    }
+/// Reads a controller whose proxies are other pods.
+pub(crate) fn fleets_reader(mut snapshots: SnapshotReader) -> ProcessReader {
+    ProcessReader::new(move || snapshots.read(), |_| None, None)
 }
 
 /// Renders pages on another thread than health probes and the control loop, and one at a time, so that viewers never use more

@@ -1,10 +1,8 @@
 //! A local Envoy as the engine of `run --envoy`: models are translated to xDS, and its ACKs and NACKs become
 //! reports.
 
-pub mod bootstrap;
 mod endpoints;
 pub(crate) mod log_relay;
-pub mod metric_sinks;
 mod process;
 pub(crate) mod system_ca;
 

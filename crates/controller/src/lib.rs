@@ -11,12 +11,10 @@
 mod active_reports;
 mod address;
 mod cluster;
-pub mod conditions;
 mod dashboard;
 mod duration;
 pub mod echo;
 mod envoy;
-mod error;
 mod mtls;
 mod nacks;
 mod native;
@@ -25,25 +23,22 @@ mod overrides;
 mod rate_limits;
 mod reconciler;
 mod remote_proxy;
-
 mod signals;
 mod snapshot;
 mod standalone;
 mod systemd;
 mod takeover;
 
-pub use address::reachable;
-pub use cluster::{AddressConfig, ClusterController, FleetConfig, FleetEngine, NamespacedName, connect};
-pub use dashboard::{DashboardFactory, PageRenderer, ProcessReader};
+pub use cluster::{AddressConfig, ClusterController, FleetConfig, FleetEngine, NamespacedName};
+pub use dashboard::{DashboardFactory, PageRenderer};
 pub use duration::parse_duration;
 pub use envoy::log_relay::QUEUE_BYTES as ENVOY_LOG_QUEUE_BYTES;
-pub use envoy::{bootstrap, metric_sinks};
-pub use error::FatalError;
-pub use nacks::object_key;
 pub use overrides::{MAX_WORKERS, ProcessOverrides};
+pub use portcullis_controller_core::{
+    FatalError, ProcessReader, Snapshot, Startup, bootstrap, conditions, connect, metric_sinks, object_key,
+    reachable, runtime,
+};
 pub use portcullis_resolve::RateLimitService;
 pub use rate_limits::GlobalRateLimits;
 pub use remote_proxy::RemoteProxy;
-pub use signals::runtime;
-pub use snapshot::Snapshot;
-pub use standalone::{Manifests, Standalone, Startup};
+pub use standalone::{Manifests, Standalone};

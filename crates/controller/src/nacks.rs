@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use portcullis_ads::{DroppedRule, Event, NackReason, ResourceType, Snapshot};
-use portcullis_api::{Kind, ObjectKey};
+use portcullis_controller_core::object_key;
 use portcullis_model::Origin;
 use portcullis_store::{Change, Report};
 use portcullis_xds::{PatchFailure, PatchFailureKind, RuleOverLimit};
@@ -173,12 +173,6 @@ fn dropped(dropped: &DroppedRule) -> (Origin, Arc<str>) {
     let DroppedRule { rule, message } = dropped;
     let messages = format!("Dropped Rule: Envoy rejected spec.rules[{}]: {message}", rule.index);
     (rule.route.clone(), messages.into())
-}
-
-/// The key of the object that an origin names, if its kind is known.
-pub fn object_key(origin: &Origin) -> Option<ObjectKey> {
-    let kind = Kind::ALL.iter().find(|kind| kind.as_str() == &*origin.kind)?;
-    Some(ObjectKey::new(*kind, &origin.namespace, Arc::clone(&origin.name)))
 }
 
 #[cfg(test)]

@@ -13,6 +13,8 @@ use std::sync::Arc;
 
 use portcullis_acme::CertificateManager;
 use portcullis_api::{Diagnostic, ObjectKey};
+use portcullis_controller_core::Snapshot;
+use portcullis_controller_core::condition_tracker::{self, ConditionTracker};
 use portcullis_downloads::Downloader;
 use portcullis_downloads::limits::STARTUP_WAIT;
 use portcullis_files::{SourceMap, Update};
@@ -22,10 +24,9 @@ use portcullis_store::{BindOutcome, BindPoint, Change, ChangeSet, Report, Report
 use tokio::time::Instant;
 
 use crate::FatalError;
-use crate::conditions::ConditionTracker;
 use crate::echo::EchoBackends;
 use crate::oidc_key::KeySource;
-use crate::snapshot::{Snapshot, SnapshotReader, SnapshotRequests};
+use crate::snapshot::{SnapshotReader, SnapshotRequests};
 pub(crate) use bind_errors::{cause, message as bind_message};
 use change_log::{ChangeLog, should_log};
 use deferred_edits::DeferredEdits;
@@ -328,7 +329,7 @@ impl Reconciler {
 
     /// Logs condition transitions, and new diagnostics that no condition reports.
     fn log_changes(&mut self, objects: &BTreeSet<ObjectKey>) {
-        let now = crate::conditions::now();
+        let now = condition_tracker::now();
         let resolved = self.resolver.resolved();
         let logged_bind_errors: Vec<&str> = self.bind_errors.values().map(String::as_str).collect();
         let mut change_log = ChangeLog::default();

@@ -1,17 +1,8 @@
-//! Signal handling, and the control plane's runtime.
+//! Signal handling.
 
-use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::FatalError;
-
-/// A single-threaded runtime for everything except the data plane. Fails if file descriptors have run out.
-pub fn runtime() -> Result<Runtime, FatalError> {
-    Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| FatalError::new(format!("cannot start: {error}")).hint("raise the open file limit"))
-}
 
 /// What a signal asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +58,7 @@ mod tests {
     /// Log rotation sends either one; neither may terminate the process.
     #[test]
     fn sighup_and_sigusr1_request_a_reload() {
-        runtime().unwrap().block_on(async {
+        crate::runtime().unwrap().block_on(async {
             let mut signals = Signals::listen().unwrap();
             for name in ["HUP", "USR1"] {
                 let script = format!("kill -{name} $PPID");

@@ -3,36 +3,14 @@
 //! A copy is made only when a reader asks for one and something has changed since its last. While nobody reads, a change
 //! costs one increment.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use portcullis_api::Diagnostic;
-use portcullis_files::SourceMap;
-use portcullis_resolve::{Engine, Resolved};
-use portcullis_store::{AcmeKey, Store};
+use portcullis_controller_core::Snapshot;
 
 /// How long a reader waits for a busy control loop, before it makes do with its previous copy.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A configuration and what it resolves to, at one moment. It includes Secrets, so it has no `Debug`.
-pub struct Snapshot {
-    /// The objects, and the engines' reports.
-    pub store: Store,
-    /// The positions of objects in their files.
-    pub sources: SourceMap,
-    /// The parse and admission diagnostics of the files.
-    pub admission: Arc<[Diagnostic]>,
-    /// What is served, with statuses and diagnostics.
-    pub resolved: Resolved,
-    /// The automatic certificates that listeners ask for. Their states are in the store.
-    pub acme_requests: Arc<BTreeSet<AcmeKey>>,
-    /// The engine that it is resolved for.
-    pub engine: Engine,
-    /// Added to the port of every listener.
-    pub port_offset: u16,
-}
 
 /// Where a snapshot is sent.
 pub(crate) type Reply = mpsc::Sender<Snapshot>;
@@ -97,6 +75,10 @@ impl SnapshotReader {
 
 #[cfg(test)]
 mod tests {
+    use portcullis_files::SourceMap;
+    use portcullis_resolve::{Engine, Resolved};
+    use portcullis_store::Store;
+
     use super::*;
 
     fn empty() -> Snapshot {

@@ -3,7 +3,6 @@
 mod envoy;
 mod files;
 
-use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::pin::pin;
@@ -12,16 +11,16 @@ use std::time::Duration;
 
 use portcullis_api::Diagnostic;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
+use portcullis_controller_core::Startup;
 use portcullis_files::{LoadResult, Watcher};
 use portcullis_fleet::cluster::native_log_level;
-use portcullis_model::{BindAddress, Model};
 use portcullis_proxy::{Drain, InheritedFds, ProxyHandle, ProxyOptions, Report};
 use portcullis_resolve::{Engine, process_settings};
 use portcullis_store::{self as store, Change, Store};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::address::default_addresses;
-use crate::dashboard::{DashboardFactory, PageHandler, ProcessReader};
+use crate::dashboard::{DashboardFactory, PageHandler, native_reader};
 use crate::echo::EchoBackends;
 use crate::native;
 use crate::oidc_key::KeySource;
@@ -65,21 +64,6 @@ pub struct Manifests {
     watcher: Watcher,
     /// The objects without routes, which are many and do not affect process settings.
     store: Store,
-}
-
-/// What is served once every listener address has been bound or has failed to bind.
-#[derive(Debug)]
-pub struct Startup {
-    /// The configuration.
-    pub model: Arc<Model>,
-    /// The addresses of `model` that are bound.
-    pub bound: BTreeSet<BindAddress>,
-    /// Added to the port of every listener.
-    pub port_offset: u16,
-    /// The number of echo backends.
-    pub echo_backends: usize,
-    /// The address of the admin endpoint.
-    pub admin: Option<SocketAddr>,
 }
 
 impl Manifests {
@@ -134,7 +118,7 @@ impl Standalone {
         let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;
         let mut reconciler = self.reconciler(Engine::native_from_files(), data_plane, loaded).await?;
         proxy.report_controller_metrics(reconciler.metrics().reader());
-        let reader = ProcessReader::native(reconciler.snapshot_reader(), &proxy);
+        let reader = native_reader(reconciler.snapshot_reader(), &proxy);
         proxy.serve_ui(PageHandler::new(self.dashboard, reader));
         on_startup(&self.wait_for_binds(&mut reconciler, &mut reports, proxy.admin()).await?)?;
         let takeover_listener = self.complete_takeover(predecessor, &proxy).await?;

@@ -7,7 +7,7 @@ use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use portcullis_model::Origin;
-use portcullis_proxy::{Traffic, TrafficKey, TrafficTotals};
+use portcullis_telemetry::{Traffic, TrafficKey, TrafficTotals};
 use serde::Serialize;
 
 use crate::limits::{CHART_WINDOW, MAX_CHARTED_ROUTES, MAX_SAMPLE_INTERVAL, MIN_SAMPLE_INTERVAL};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, Kind, Object, ObjectKey, Severity};
-use portcullis_controller::{FatalError, Snapshot};
+use portcullis_controller_core::{FatalError, Snapshot};
 use portcullis_model::Certificate;
 use portcullis_resolve::Resolved;
 use portcullis_store::{AcmeChallenge, AcmeRequest, AcmeState, Change, KeyedChain, Report, Store};

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use portcullis_controller::Startup;
+use portcullis_controller_core::Startup;
 use portcullis_model::Model;
 use portcullis_telemetry::{Destination, escape};
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, Severity};
-use portcullis_controller::FatalError;
+use portcullis_controller_core::FatalError;
 
 use crate::offline::{ForCluster, Offline, ServingOptions};
 use crate::overview::backend_diagnostics;

@@ -166,7 +166,7 @@ impl EffectivePolicies {
 
 #[cfg(test)]
 mod tests {
-    use portcullis_controller::conditions;
+    use portcullis_controller_core::conditions;
 
     use super::*;
     use crate::explain::{ConnectionQuery, Query, RequestQuery};

@@ -27,8 +27,7 @@ mod security_filters;
 mod tests;
 mod text;
 
-use portcullis_model::{Action, ListenerFilters, Model};
-use portcullis_proxy::Reason;
+use portcullis_model::{Action, ListenerFilters, Model, Reason};
 use portcullis_routing::{AmbiguousPath, ListenerTable, Matched, Preflight, Request, Scheme};
 
 pub use crate::effective_policies::PolicyView;

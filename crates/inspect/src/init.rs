@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, Severity};
-use portcullis_controller::FatalError;
+use portcullis_controller_core::FatalError;
 
 pub use addresses::{BackendAddress, SiteHost};
 use folder::NewFile;

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object};
 use portcullis_cluster::ConnectOptions;
-use portcullis_controller::{FatalError, Snapshot, bootstrap};
+use portcullis_controller_core::{FatalError, Snapshot, bootstrap};
 use portcullis_files::limits::MAX_DIAGNOSTICS_PER_RULE;
 use portcullis_files::{LoadResult, SourceMap};
 use portcullis_resolve::{ENVOY_CONTROLLER, Engine, RateLimitService, Resolved, Resolver};

@@ -25,10 +25,10 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use portcullis_api::ObjectKey;
-use portcullis_controller::FatalError;
+use portcullis_controller_core::FatalError;
 use portcullis_model::Origin;
-use portcullis_proxy::EndpointsReport;
 use portcullis_resolve::{Engine, Placement, Source};
+use portcullis_telemetry::EndpointsReport;
 
 use crate::explain::{Query, Report};
 use crate::{AcmeReport, Offline, ServingOptions, admin};

@@ -5,8 +5,8 @@ mod table;
 use std::io::{BufRead, BufReader, ErrorKind, Read};
 use std::net::SocketAddr;
 
-use portcullis_controller::FatalError;
-use portcullis_proxy::TapFilter;
+use portcullis_controller_core::FatalError;
+use portcullis_telemetry::TapFilter;
 use serde::Deserialize;
 
 pub use self::table::{TapTable, TappedRequest};

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use portcullis_ads::{JsonError, ResourceType, Snapshot};
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
-use portcullis_controller::{FatalError, bootstrap, metric_sinks};
+use portcullis_controller_core::{FatalError, bootstrap, metric_sinks};
 use portcullis_fleet::bootstrap::MetricSink;
 use portcullis_resolve::{Engine, process_metric_collectors, process_settings};
 use portcullis_xds::{Settings, Translator};

@@ -67,15 +67,13 @@ pub use portcullis_filters::grpc::error_status as grpc_answer;
 pub use portcullis_filters::{CompiledRedirect, rewritten};
 pub use portcullis_http_server::AdminAccess;
 pub use portcullis_telemetry::{
-    AccessLogFormat, AccessLogOptions, Destination, Durations, LogWriter, Traffic, TrafficKey, TrafficTotals,
-    escape,
+    AccessLogFormat, AccessLogOptions, Destination, Durations, EndpointsReport, LogWriter, ReportedBackend,
+    ReportedEndpoint, TapFilter, TapFilterError, Traffic, TrafficKey, TrafficReader, TrafficTotals, escape,
 };
 pub use proxy::{Proxy, ProxyHandle, Report, StartError};
 pub use quic::{DrainingRelays, HandoverError, HandoverState, Identity};
 pub use reason::Reason;
 pub use shared::ClusterSync;
-pub use tap::{TapFilter, TapFilterError};
-pub use telemetry::endpoints::{EndpointsReader, EndpointsReport, ReportedBackend, ReportedEndpoint};
-pub use telemetry::traffic::TrafficReader;
+pub use telemetry::endpoints::EndpointsReader;
 pub use tls::x509_v1::x509_v1_is_valid;
 pub use upstream::orca_weight;

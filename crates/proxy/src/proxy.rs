@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 
 use portcullis_http_server::Handler;
 use portcullis_model::{BindAddress, Locality, Model};
-use portcullis_telemetry::{BuiltinLog, ConfiguredLogs, LogWriter, MetricFamily, OpenLogError};
+use portcullis_telemetry::{
+    BuiltinLog, ConfiguredLogs, LogWriter, MetricFamily, OpenLogError, TrafficReader,
+};
 
 use crate::admin;
 use crate::control::{Control, ControlThread};
@@ -20,7 +22,7 @@ use crate::options::{Drain, ProxyOptions, SessionKey};
 use crate::quic::{DrainingRelays, HandoverState};
 use crate::shared::{ClusterSync, Phase, ProxyState};
 use crate::tap::TapEnd;
-use crate::telemetry::traffic::TrafficReader;
+use crate::telemetry::traffic;
 
 /// How often a draining proxy checks for open connections.
 const DRAIN_POLL: Duration = Duration::from_millis(20);
@@ -162,7 +164,7 @@ impl ProxyHandle {
     /// A reader of the counts by Gateway, route and backend, as `/metrics` reports them.
     #[must_use]
     pub fn traffic(&self) -> TrafficReader {
-        TrafficReader::new(&self.shared)
+        traffic::reader(&self.shared)
     }
 
     /// Where the admin endpoint listens.

@@ -3,8 +3,6 @@
 //! Each tap has a [`TapFilter`] and a bounded queue of JSON lines. Workers never wait for a reader: a line that finds
 //! the queue full is counted instead. `telemetry::tap` writes the lines, and `admin::tap` serves them.
 
-mod filter;
-
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -12,9 +10,8 @@ use std::task::{Context, Poll, Waker};
 
 use arc_swap::ArcSwap;
 use futures::Stream;
-use portcullis_telemetry::RequestEntry;
+use portcullis_telemetry::{RequestEntry, TapFilter};
 
-pub use self::filter::{TapFilter, TapFilterError};
 use crate::limits::Limits;
 
 /// The taps of a proxy.

@@ -6,11 +6,13 @@
 //!
 //! Read in this order: `entry` (what is reported about a request), `access_log` and `writer` (log lines), `metrics`
 //! (counters and exposition), `capture` and `trace` (headers and spans), `sinks` and `otlp` (export), `in_flight`
-//! (format operators outside of logs).
+//! (format operators outside of logs). `endpoints`, `tap_filter` and `traffic_reader` are what the proxy shares with
+//! its views.
 #![forbid(unsafe_code)]
 
 mod access_log;
 mod capture;
+mod endpoints;
 mod entry;
 pub mod escape;
 mod in_flight;
@@ -18,13 +20,16 @@ mod metrics;
 mod otlp;
 mod request_id;
 mod sinks;
+mod tap_filter;
 mod trace;
+mod traffic_reader;
 mod writer;
 
 pub use access_log::{
     AccessLogFormat, AccessLogOptions, BuiltinLog, ConfiguredLogs, OpenLogError, json_fields,
 };
 pub use capture::{CapturePlan, RequestCapture};
+pub use endpoints::{EndpointsReport, ReportedBackend, ReportedEndpoint};
 pub use entry::{L4Protocol, RequestEntry, RequestSummary, SessionEntry, TlsFingerprints};
 pub use in_flight::InFlightRequest;
 pub use metrics::{
@@ -35,5 +40,7 @@ pub use metrics::{
 pub use otlp::{Batch, Collector, ExportQueue, ExportTarget, Exporter, MetricReader};
 pub use request_id::RequestId;
 pub use sinks::Sinks;
+pub use tap_filter::{TapFilter, TapFilterError};
 pub use trace::{RuleTracer, Trace};
+pub use traffic_reader::TrafficReader;
 pub use writer::{Destination, LogWriter};

@@ -13,11 +13,11 @@ use std::time::Duration;
 use portcullis_api::ObjectKey;
 use portcullis_api::status::{Condition, ConditionStatus, condition_status};
 use portcullis_cluster::{Client, Observation, PackedJson, StatusWriter, WriteCounts};
+use portcullis_controller_core::condition_tracker::status_json;
 use portcullis_resolve::Status;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::conditions::status_json;
 use crate::reconciler::Reconciler;
 use deferred::DeferredStatuses;
 

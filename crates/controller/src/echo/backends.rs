@@ -7,6 +7,7 @@ use portcullis_api::k8s_openapi::api::core::v1::Service;
 use portcullis_api::k8s_openapi::api::discovery::v1::{Endpoint, EndpointPort, EndpointSlice};
 use portcullis_api::k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_controller_core::reachable;
 use portcullis_model::Transport;
 use portcullis_store::{Bucket, Change, ChangeSet, SERVICE_NAME, Store};
 use tokio::task::AbortHandle;
@@ -14,7 +15,6 @@ use tokio::task::AbortHandle;
 use super::handler::{EchoHandler, ServiceIdentity};
 use super::udp;
 use crate::FatalError;
-use crate::address::reachable;
 
 /// The label that marks the EndpointSlices created here, and its value.
 const MANAGED_BY: (&str, &str) = ("endpointslice.kubernetes.io/managed-by", "echo.portcullis.dev");

@@ -8,13 +8,14 @@ use std::path::{Path, PathBuf};
 
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::logging::{LogLevel, Logging};
+use portcullis_controller_core::bootstrap;
 use portcullis_fleet::bootstrap::{MetricSink, Metrics};
 use portcullis_fleet::cluster::{DrainConfig, envoy_log_levels};
 use portcullis_fleet::host::{Envoy, Options, ShutdownTimeouts};
 use tempfile::TempDir;
 use tokio::net::UnixListener;
 
-use super::{EnvoyEndpoints, LocalEnvoy, bootstrap};
+use super::{EnvoyEndpoints, LocalEnvoy};
 use crate::FatalError;
 
 /// The hidden subcommand of this binary that executes Envoy, tied to the lifetime of this process.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use portcullis_api::{CERTIFICATE_EXPIRED_CODE, Diagnostic, Kind, ObjectKey, Severity};
+use portcullis_controller_core::condition_tracker::Transition;
+use portcullis_controller_core::conditions::is_healthy;
 use portcullis_files::SourceMap;
 use portcullis_store::{Change, Store};
-
-use crate::conditions::{Transition, is_healthy};
 
 /// The most lines of one category that a change may log.
 const MAX_LINES: usize = 10;

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use portcullis_api::{Kind, ObjectKey};
+use portcullis_controller_core::object_key;
 use portcullis_model::Model;
 use portcullis_store::ChangeSet;
 
 use super::change_log::ChangeLog;
-use crate::nacks::object_key;
 
 /// The Secrets that were logged, each with its expiry in seconds since the Unix epoch.
 #[derive(Debug, Default)]

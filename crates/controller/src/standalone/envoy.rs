@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portcullis_controller_core::{Startup, bootstrap, metric_sinks};
 use portcullis_fleet::cluster::DrainConfig;
 use portcullis_fleet::host::ShutdownTimeouts;
 use portcullis_http_server::AdminAccess;
@@ -12,13 +13,11 @@ use portcullis_resolve::{process_metric_collectors, process_settings};
 use portcullis_xds::Settings;
 
 use super::files::Files;
-use super::{Manifests, Standalone, Startup};
+use super::{Manifests, Standalone};
 use crate::FatalError;
 use crate::dashboard::forwarded::ForwardedPort;
-use crate::dashboard::{PageHandler, ProcessReader};
-use crate::envoy::{
-    EnvoyProcess, EnvoyReports, LocalEnvoy, StartOptions, bootstrap, metric_sinks, system_ca,
-};
+use crate::dashboard::{PageHandler, envoy_reader};
+use crate::envoy::{EnvoyProcess, EnvoyReports, LocalEnvoy, StartOptions, system_ca};
 use crate::reconciler::{DataPlane, Reconciler};
 use crate::signals::{SignalAction, Signals};
 use crate::systemd;
@@ -60,7 +59,7 @@ impl Standalone {
         };
         let running = EnvoyProcess::start(&start, &local_envoy).await?;
         if let Some(port) = dashboard_port {
-            let reader = ProcessReader::envoy(reconciler.snapshot_reader(), running.endpoints());
+            let reader = envoy_reader(reconciler.snapshot_reader(), running.endpoints());
             port.serve(admin_access, PageHandler::new(self.dashboard, reader));
         }
         tokio::select! {

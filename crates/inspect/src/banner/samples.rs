@@ -7,7 +7,7 @@ use std::fmt::Write;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portcullis_controller::reachable;
+use portcullis_controller_core::reachable;
 use portcullis_model::{
     Action, BindAddress, ClusterKey, HeaderValue, HostPattern, Listener, ListenerProtocol, Match, Model,
     PathMatch, Route, Rule, RuleId, Target, Transport, ValueMatch,

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use portcullis_filters::{CompiledRedirect, rewritten};
 use portcullis_model::{
     Action, AuthProtocol, Compression, Cors, DynamicRewrite, Endpoint, EndpointState, Endpoints,
     ExternalAuth, Failure, Filter, FilterChain, HeaderModifier, HostSource, ListOrWildcard, Listener,
-    Locality, Model, Origins, PathRewrite, Redirect, RedirectPortTooHigh, Retry, RewriteUrl, Rule, Selection,
-    Substitution, Target, Timeouts, WeightedBackend,
+    Locality, Model, Origins, PathRewrite, Reason, Redirect, RedirectPortTooHigh, Retry, RewriteUrl, Rule,
+    Selection, Substitution, Target, Timeouts, WeightedBackend,
 };
-use portcullis_proxy::{CompiledRedirect, Reason, rewritten};
 use portcullis_routing::{HeaderSource, Matched, Request};
 
 use super::explanation::{

@@ -1,6 +1,6 @@
 //! Live endpoint states from the admin endpoint of a running proxy.
 
-use portcullis_proxy::{EndpointsReport, ReportedBackend};
+use portcullis_telemetry::{EndpointsReport, ReportedBackend};
 
 use super::explanation::{EndpointView, Object};
 pub(crate) use crate::admin::endpoints as fetch;

@@ -1,9 +1,9 @@
 //! What a listener's ClientTrafficPolicy does to a request before route matching.
 
 use portcullis_model::{
-    ClientOptions, FormatString, HeaderMutations, HeaderName, HeaderValue, NormalizedPath, UnderscoreAction,
+    ClientOptions, FormatString, HeaderMutations, HeaderName, HeaderValue, NormalizedPath, Reason,
+    UnderscoreAction,
 };
-use portcullis_proxy::Reason;
 
 use super::action::respond;
 use super::explanation::{Explanation, Outcome, Rejection};

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
-use portcullis_model::{Model, Origin, Port, Transport};
-use portcullis_proxy::Reason;
+use portcullis_model::{Model, Origin, Port, Reason, Transport};
 
 use super::explanation::{Explanation, Rejection};
 use super::listeners::{PortTables, binds};

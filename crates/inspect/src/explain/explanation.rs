@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use portcullis_model::{Listener, Origin, Rule};
-use portcullis_proxy::{EndpointsReport, Reason, grpc_answer};
+use portcullis_filters::grpc;
+use portcullis_model::{Listener, Origin, Reason, Rule};
 use portcullis_routing::Matched;
+use portcullis_telemetry::EndpointsReport;
 use serde::Serialize;
 
 use super::candidates::{Candidate, MatchView};
@@ -536,7 +537,7 @@ impl Explanation {
     /// Converts a local error reply to a gRPC trailers-only response.
     pub(super) fn convert_to_grpc(&mut self) {
         if let Some(status) = self.status.filter(|status| *status >= 400) {
-            let (status, grpc_status) = grpc_answer(status);
+            let (status, grpc_status) = grpc::error_status(status);
             (self.status, self.grpc_status) = (Some(status), Some(grpc_status));
         }
     }

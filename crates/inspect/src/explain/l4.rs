@@ -12,9 +12,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portcullis_model::{
-    Failure, HostPattern, L4Route, Listener, ListenerProtocol, Locality, Model, Port, Target, WeightedBackend,
+    Failure, HostPattern, L4Route, Listener, ListenerProtocol, Locality, Model, Port, Reason, Target,
+    WeightedBackend,
 };
-use portcullis_proxy::Reason;
 use portcullis_routing::{L4Table, PortTable};
 
 use super::action::endpoint_views;

@@ -5,8 +5,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
-use portcullis_model::{Certificate, ClientOptions, HostPattern, Listener, ListenerId, Port};
-use portcullis_proxy::Reason;
+use portcullis_model::{Certificate, ClientOptions, HostPattern, Listener, ListenerId, Port, Reason};
 use portcullis_routing::{ListenerTable, PortTable, Scheme, Shadowed, shadowed};
 
 use super::explanation::{

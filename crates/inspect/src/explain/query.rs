@@ -3,8 +3,7 @@
 use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName, HeaderValue, Locality};
-use portcullis_proxy::Reason;
+use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName, HeaderValue, Locality, Reason};
 use portcullis_routing::{Authority, Scheme, canonical_path, is_grpc};
 
 use super::explanation::Rejection;

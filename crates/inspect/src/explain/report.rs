@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 use std::num::NonZeroU16;
 
-use portcullis_controller::FatalError;
+use portcullis_controller_core::FatalError;
 use portcullis_model::Model;
-use portcullis_proxy::EndpointsReport;
 use portcullis_resolve::Resolved;
 use portcullis_store::Store;
+use portcullis_telemetry::EndpointsReport;
 use serde::Serialize;
 
 use super::{Explainer, Explanation, RequestQuery, admin, l4};

@@ -115,7 +115,7 @@ impl BackendHost {
         };
         match ip {
             // Servers print `0.0.0.0:3000` as their address, which means every address of this machine.
-            Some(ip) => Some(Self::Ip(portcullis_controller::reachable(ip))),
+            Some(ip) => Some(Self::Ip(portcullis_controller_core::reachable(ip))),
             None if text.is_empty() => Some(Self::Name("localhost".to_owned())),
             None => dns_name(text).map(Self::Name),
         }

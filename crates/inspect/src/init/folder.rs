@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use portcullis_controller::FatalError;
+use portcullis_controller_core::FatalError;
 use portcullis_files::describe_io_error;
 use tempfile::NamedTempFile;
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use pem::{EncodeConfig, LineEnding, Pem};
-use portcullis_controller::FatalError;
+use portcullis_controller_core::FatalError;
 use portcullis_files::{decode_text, describe_io_error};
 use portcullis_model::{CaBundle, Certificate, CertificateError, HostPattern, Origin};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey, Rule};
-use portcullis_controller::object_key;
+use portcullis_controller_core::object_key;
 use portcullis_model::{Certificate, HostPattern, Listener, Model, Origin, Port};
 
 use super::rules::{

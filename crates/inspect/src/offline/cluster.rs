@@ -6,7 +6,7 @@ use std::time::Duration;
 use portcullis_api::Kind;
 use portcullis_cluster::addresses::status_addresses;
 use portcullis_cluster::{Batch, ClusterWatcher, ConnectOptions, Observation, ProblemSubject, ReadProblem};
-use portcullis_controller::{FatalError, bootstrap, connect, runtime};
+use portcullis_controller_core::{FatalError, bootstrap, connect, runtime};
 use portcullis_files::SourceMap;
 use portcullis_model::UpstreamScope;
 use portcullis_resolve::{ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER, Placement, Source};

@@ -15,7 +15,7 @@ use std::path::PathBuf;
 
 use portcullis_api::listener::FromNamespaces;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
-use portcullis_controller::{FatalError, bootstrap};
+use portcullis_controller_core::{FatalError, bootstrap};
 use portcullis_model::UpstreamScope;
 use portcullis_resolve::{Engine, Source};
 use portcullis_store::{Change, Store};

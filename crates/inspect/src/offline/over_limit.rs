@@ -4,7 +4,7 @@
 //! a limit on such copies, the expression is replaced by a broader match that responds with 500.
 
 use portcullis_api::{Diagnostic, FieldPath, Rule, Severity};
-use portcullis_controller::object_key;
+use portcullis_controller_core::object_key;
 use portcullis_model::Model;
 use portcullis_xds::rules_over_limit;
 

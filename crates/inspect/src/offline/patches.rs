@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_controller::object_key;
+use portcullis_controller_core::object_key;
 use portcullis_model::Model;
 use portcullis_store::{Change, Report};
 use portcullis_xds::{PatchFailureKind, Settings, Translator};

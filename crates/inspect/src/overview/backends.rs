@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, FieldPath};
-use portcullis_controller::object_key;
+use portcullis_controller_core::object_key;
 use portcullis_files::SourceMap;
 use portcullis_model::{ClusterKey, Endpoint, EndpointState, Model, Origin, WeightedBackend};
-use portcullis_proxy::{EndpointsReport, ReportedBackend, ReportedEndpoint};
+use portcullis_telemetry::{EndpointsReport, ReportedBackend, ReportedEndpoint};
 
 use super::configuration::ServedListeners;
 use super::{BackendId, BackendSummary, EndpointHealth, EndpointSummary, Health};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use portcullis_controller::Snapshot;
+use portcullis_controller_core::Snapshot;
 use portcullis_model::{Listener, ListenerId, Port};
 
 use super::backends::{self, BackendUses};

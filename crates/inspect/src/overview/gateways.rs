@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use portcullis_api::listener::{Listener, ListenerStatus};
 use portcullis_api::status::Condition;
 use portcullis_api::{Kind, Object, ObjectKey};
-use portcullis_controller::Snapshot;
-use portcullis_controller::conditions::is_healthy;
+use portcullis_controller_core::Snapshot;
+use portcullis_controller_core::conditions::is_healthy;
 use portcullis_model::{ListenerId, Origin};
 use portcullis_resolve::Status;
 

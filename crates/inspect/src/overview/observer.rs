@@ -4,8 +4,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use portcullis_controller::{ProcessReader, Snapshot};
-use portcullis_proxy::{Traffic, TrafficReader};
+use portcullis_controller_core::{ProcessReader, Snapshot};
+use portcullis_telemetry::{Traffic, TrafficReader};
 
 use super::{Configuration, Overview};
 use crate::Offline;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use portcullis_api::{FieldPath, Object};
-use portcullis_controller::Snapshot;
+use portcullis_controller_core::Snapshot;
 use portcullis_model::{Action, HostPattern, Listener, Origin, Rule, Target, WeightedBackend};
 
 use super::configuration::ServedListeners;

@@ -117,7 +117,8 @@ fn the_status_table_gives_a_route_the_health_of_its_backends() {
         (vec![refusing], format!("Failing   {forwards} is down\n")),
     ] {
         let overview = overview(&shop(HTTP, endpoints.len()), Some(report(&endpoints)), day("2030-01-01"));
-        let items = portcullis_controller::conditions::snapshot(&overview.configuration.snapshot.resolved);
+        let items =
+            portcullis_controller_core::conditions::snapshot(&overview.configuration.snapshot.resolved);
         let table = status_table(&items, &overview, Paint::PLAIN);
         assert!(table.contains(&expected), "{table}");
     }
@@ -180,7 +181,8 @@ fn the_status_table_marks_the_users_of_a_certificate_and_hints_only_at_what_it_s
         [("2030-03-10", "Degraded", "PC0711", "expires"), ("2030-03-21", "Failing ", "PC0710", "expired")]
     {
         let overview = overview(&manifests, None, day(date));
-        let items = portcullis_controller::conditions::snapshot(&overview.configuration.snapshot.resolved);
+        let items =
+            portcullis_controller_core::conditions::snapshot(&overview.configuration.snapshot.resolved);
         let table = status_table(&items, &overview, Paint::PLAIN);
         let details =
             format!("{code} listener https serves Secret/default/cert, which {verb} at 2030-03-20T00:00:00Z");

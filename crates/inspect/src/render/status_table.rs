@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-use portcullis_controller::conditions::{ObjectStatus, is_healthy};
+use portcullis_controller_core::conditions::{ObjectStatus, is_healthy};
 use portcullis_telemetry::escape;
 use serde_json::Value;
 

@@ -1,6 +1,6 @@
 //! YAML output.
 
-use portcullis_controller::FatalError;
+use portcullis_controller_core::FatalError;
 use portcullis_telemetry::escape;
 use serde::{Serialize, Serializer};
 use serde_json::Value;

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use portcullis_model::Origin;
-use portcullis_proxy::Reason;
+use portcullis_model::{Origin, Reason};
 
 use super::reference::Reference;
 use crate::explain::{BackendView, Explanation, Object, Outcome, RuleView};

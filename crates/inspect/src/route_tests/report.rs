@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use portcullis_api::{Diagnostic, Kind, ObjectKey, Position};
-use portcullis_controller::FatalError;
+use portcullis_controller_core::FatalError;
 use portcullis_files::rules::MISSING;
 
 use super::coverage::{Coverage, ReachedRules};

@@ -3,10 +3,11 @@
 use http::HeaderValue;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use portcullis_http_server::{Body, Request, StreamingResponse, check_same_origin, response};
+use portcullis_telemetry::TapFilter;
 
 use super::TEXT;
 use crate::shared::ProxyState;
-use crate::tap::{TapError, TapFilter};
+use crate::tap::TapError;
 
 /// Opens a tap for a request that the access rule has admitted.
 pub(super) fn respond(request: &Request, shared: &ProxyState) -> StreamingResponse {

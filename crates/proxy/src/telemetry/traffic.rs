@@ -1,13 +1,13 @@
 //! Metrics by Gateway, route and backend: finding a request's series, reading them, and freeing those of routes that
 //! are gone.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::HashMap;
 use portcullis_model::{Listener, Origin, Route};
 use portcullis_routing::Entry;
-use portcullis_telemetry::{Traffic, TrafficCounters, TrafficKey};
+use portcullis_telemetry::{Traffic, TrafficCounters, TrafficKey, TrafficReader};
 
 use crate::shared::ProxyState;
 use crate::tables::{self, CompiledRule, Config};
@@ -17,21 +17,10 @@ use crate::worker::Worker;
 /// every route.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Reads the traffic of a proxy in this process. It does not keep the proxy alive.
-#[derive(Clone, Debug)]
-pub struct TrafficReader(Weak<ProxyState>);
-
-impl TrafficReader {
-    pub(crate) fn new(shared: &Arc<ProxyState>) -> Self {
-        Self(Arc::downgrade(shared))
-    }
-
-    /// The counts of each Gateway, route and backend that has had a request, in the order of their keys. Empty once the
-    /// proxy has stopped.
-    #[must_use]
-    pub fn read(&self) -> Vec<Traffic> {
-        self.0.upgrade().map_or_else(Vec::new, |shared| read(&shared))
-    }
+/// A reader that does not keep the proxy alive.
+pub(crate) fn reader(shared: &Arc<ProxyState>) -> TrafficReader {
+    let shared = Arc::downgrade(shared);
+    TrafficReader::new(move || shared.upgrade().map_or_else(Vec::new, |shared| read(&shared)))
 }
 
 /// This worker's counters for a rule's backend. Only the first request reads the listener and the route.

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use portcullis_api::envoy_proxy::{EnvoyProxySpec, IpFamily};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_cluster::{Client, EffectiveEnvoyProxy, FleetServiceTracker, FleetStatus, FleetWriter};
+use portcullis_controller_core::{bootstrap, metric_sinks};
 use portcullis_fleet::bootstrap::{Bootstrap, Discovery, MetricSink, Metrics, RemoteDiscovery};
 use portcullis_fleet::cluster::{
     self, ADMIN_SOCKET, BOOTSTRAP_FOLDER, CERTIFICATES, Fleet, PodInputs, Program, STATE_FOLDER,
@@ -24,7 +25,6 @@ use super::certificates::{Certificates, DesiredSecrets};
 use super::server_tls::TlsReceiver;
 use super::{FleetConfig, FleetEngine, Fleets};
 use crate::cluster::gateways::is_accepted;
-use crate::envoy::metric_sinks;
 use crate::reconciler::Reconciler;
 
 /// The kinds that determine which fleets exist and how they are deployed.
@@ -263,7 +263,7 @@ impl PodSettings {
         let custom_bootstrap = fleet.settings.as_ref().and_then(|settings| settings.bootstrap.as_ref());
         // An invalid bootstrap is reported on its EnvoyProxy, which then applies to no fleet.
         let changed = custom_bootstrap
-            .and_then(|custom_bootstrap| crate::envoy::bootstrap::changed(&bootstrap, custom_bootstrap).ok());
+            .and_then(|custom_bootstrap| bootstrap::changed(&bootstrap, custom_bootstrap).ok());
         cluster::Envoy {
             image: self.image.clone(),
             own_image: self.own_image.clone(),

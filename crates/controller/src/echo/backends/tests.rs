@@ -42,7 +42,7 @@ async fn apply_and_sync(
 
 #[test]
 fn an_echo_backend_exists_only_while_a_service_has_no_endpoints() {
-    crate::signals::runtime().unwrap().block_on(async {
+    crate::runtime().unwrap().block_on(async {
         let mut store = Store::new();
         let mut echo_backends = EchoBackends::new(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)));
         let cart = service("cart", &json!({"ports": [{"port": 80}]}));
@@ -63,7 +63,7 @@ fn an_echo_backend_exists_only_while_a_service_has_no_endpoints() {
 
 #[test]
 fn each_port_gets_a_server_and_external_name_services_get_none() {
-    crate::signals::runtime().unwrap().block_on(async {
+    crate::runtime().unwrap().block_on(async {
         let mut store = Store::new();
         let mut echo_backends = EchoBackends::new(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)));
         let ports = json!({"ports": [

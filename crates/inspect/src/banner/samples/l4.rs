@@ -1,6 +1,6 @@
 //! Sample commands for TCP, TLS and UDP listeners.
 
-use portcullis_controller::reachable;
+use portcullis_controller_core::reachable;
 use portcullis_model::{BindAddress, HostPattern, L4Route, Listener, ListenerProtocol};
 
 use super::Sample;

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use portcullis_ads::ResourceType;
+use portcullis_controller_core::bootstrap;
 use portcullis_model::{Model, UpstreamScope};
 use portcullis_resolve::{Engine, Resolver, process_metric_collectors, process_settings};
 use portcullis_store::Store;
@@ -11,7 +12,6 @@ use portcullis_xds::{BootstrapChange, Translator, changed_bootstrap};
 use serde_json::Value;
 
 use super::*;
-use crate::envoy::bootstrap;
 
 /// A Gateway whose telemetry is entirely set by an EnvoyProxy.
 const OBJECTS: &str = include_str!("telemetry.yaml");

@@ -4,7 +4,8 @@ use std::ops::RangeInclusive;
 
 use portcullis_model::{HostPattern, Origin};
 use portcullis_routing::Authority;
-use portcullis_telemetry::RequestEntry;
+
+use crate::RequestEntry;
 
 /// Selects requests by host, route, path and status. A request must match one value of each parameter that has any.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -73,7 +74,8 @@ impl TapFilter {
         Ok(())
     }
 
-    pub(super) fn matches(&self, entry: &RequestEntry<'_>) -> bool {
+    /// Whether the filter selects this request.
+    pub fn matches(&self, entry: &RequestEntry<'_>) -> bool {
         let has_host = |pattern: &HostPattern| {
             let authority = entry.summary.and_then(|summary| Authority::parse(summary.authority()).ok());
             authority.is_some_and(|authority| pattern.matches(&authority.host))

@@ -6,42 +6,19 @@ use jiff::{Timestamp, Unit};
 use portcullis_api::ObjectKey;
 use portcullis_api::status::{Condition, ConditionStatus};
 use portcullis_cluster::PackedJson;
-use portcullis_resolve::{Resolved, Status};
+use portcullis_resolve::Status;
 use serde_json::Value;
 
-/// The status of an object, as it would be written to a cluster.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ObjectStatus {
-    /// The object.
-    pub object: ObjectKey,
-    /// Its status.
-    pub status: Value,
-}
-
-/// Whether a condition is healthy. Conditions with negative polarity, such as `Conflicted`, are healthy when
-/// `False`.
-pub fn is_healthy(kind: &str, status: &str) -> bool {
-    let has_negative_polarity = matches!(
-        kind,
-        "Conflicted"
-            | "OverlappingTLSConfig"
-            | "PartiallyInvalid"
-            | "InsecureFrontendValidationMode"
-            | "portcullis.dev/PolicyNotApplied"
-            | "portcullis.dev/LoadBalancerError"
-            | "portcullis.dev/Refused"
-    );
-    status == if has_negative_polarity { "False" } else { "True" }
-}
+use crate::conditions::{ObjectStatus, is_healthy};
 
 /// The current time as conditions store it, in whole seconds.
-pub(crate) fn now() -> String {
+pub fn now() -> String {
     let now = Timestamp::now();
     now.round(Unit::Second).unwrap_or(now).to_string()
 }
 
 /// A status in the API's JSON form.
-pub(crate) fn status_json(status: &Status) -> Value {
+pub fn status_json(status: &Status) -> Value {
     let json = match status {
         Status::GatewayClass(status) => serde_json::to_value(status),
         Status::Gateway(status) => serde_json::to_value(status),
@@ -54,22 +31,13 @@ pub(crate) fn status_json(status: &Status) -> Value {
     json.unwrap_or_default()
 }
 
-/// The status of every resolved object as it would be written to a cluster now, ordered by kind, namespace and name.
-pub fn snapshot(resolved: &Resolved) -> Vec<ObjectStatus> {
-    let (mut statuses, now) = (ConditionTracker::default(), now());
-    for (object, status) in &resolved.statuses {
-        statuses.update(object, Some(status_json(status)), &now);
-    }
-    statuses.items()
-}
-
 /// The status lists whose entries have their own conditions, each with the field that identifies an entry.
 const PARTS: [(&str, &str); 3] =
     [("listeners", "name"), ("parents", "parentRef"), ("ancestors", "ancestorRef")];
 
 /// The latest status of each object.
 #[derive(Debug, Default)]
-pub(crate) struct ConditionTracker {
+pub struct ConditionTracker {
     /// Packed, because there can be thousands: a listener without a hostname overlaps with every ListenerSet on its
     /// port.
     latest: BTreeMap<ObjectKey, PackedJson>,
@@ -79,21 +47,21 @@ pub(crate) struct ConditionTracker {
 
 /// A condition that is new, or whose status or reason changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Transition {
+pub struct Transition {
     /// The object.
-    pub(crate) object: ObjectKey,
+    pub object: ObjectKey,
     /// The part of the object, such as a listener's name; empty for the object itself.
-    pub(crate) part: String,
+    pub part: String,
     /// The condition's type.
-    pub(crate) condition: String,
+    pub condition: String,
     /// `True`, `False` or `Unknown`.
-    pub(crate) status: String,
+    pub status: String,
     /// The condition's reason.
-    pub(crate) reason: String,
+    pub reason: String,
     /// The condition's message.
-    pub(crate) message: String,
+    pub message: String,
     /// Its last `True` or `False`, if it has existed ever since.
-    pub(crate) before: Option<String>,
+    pub before: Option<String>,
 }
 
 impl ConditionTracker {
@@ -125,14 +93,9 @@ impl ConditionTracker {
         transitions
     }
 
-    /// Like [`Self::update`], for callers that only need failures and recoveries. Routes and ListenerSets are
+    /// Sets or removes an object's status, for callers that only need failures and recoveries. Routes and ListenerSets are
     /// numerous, so they are only stored while unhealthy.
-    pub(crate) fn track(
-        &mut self,
-        object: &ObjectKey,
-        status: Option<&Status>,
-        now: &str,
-    ) -> Vec<Transition> {
+    pub fn track(&mut self, object: &ObjectKey, status: Option<&Status>, now: &str) -> Vec<Transition> {
         let is_ok = |condition: &Condition| is_healthy(&condition.condition_type, condition.status.as_str());
         let is_ok_or_unknown =
             |condition: &Condition| is_ok(condition) || condition.status == ConditionStatus::Unknown;

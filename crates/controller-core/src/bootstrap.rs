@@ -38,7 +38,7 @@ pub fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -
 }
 
 /// Applies an EnvoyProxy's `spec.bootstrap` to a bootstrap.
-pub(crate) fn changed(default: &Value, custom: &Bootstrap) -> Result<Value, String> {
+pub fn changed(default: &Value, custom: &Bootstrap) -> Result<Value, String> {
     changed_bootstrap(default, &change(custom)?).map_err(|error| error.to_string())
 }
 

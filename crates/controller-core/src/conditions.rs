@@ -1,0 +1,41 @@
+//! Statuses as a cluster would store them, and which of their conditions are healthy.
+
+use portcullis_api::ObjectKey;
+use portcullis_resolve::Resolved;
+use serde_json::Value;
+
+use crate::condition_tracker::{ConditionTracker, now, status_json};
+
+/// The status of an object, as it would be written to a cluster.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ObjectStatus {
+    /// The object.
+    pub object: ObjectKey,
+    /// Its status.
+    pub status: Value,
+}
+
+/// Whether a condition is healthy. Conditions with negative polarity, such as `Conflicted`, are healthy when
+/// `False`.
+pub fn is_healthy(kind: &str, status: &str) -> bool {
+    let has_negative_polarity = matches!(
+        kind,
+        "Conflicted"
+            | "OverlappingTLSConfig"
+            | "PartiallyInvalid"
+            | "InsecureFrontendValidationMode"
+            | "portcullis.dev/PolicyNotApplied"
+            | "portcullis.dev/LoadBalancerError"
+            | "portcullis.dev/Refused"
+    );
+    status == if has_negative_polarity { "False" } else { "True" }
+}
+
+/// The status of every resolved object as it would be written to a cluster now, ordered by kind, namespace and name.
+pub fn snapshot(resolved: &Resolved) -> Vec<ObjectStatus> {
+    let (mut statuses, now) = (ConditionTracker::default(), now());
+    for (object, status) in &resolved.statuses {
+        statuses.update(object, Some(status_json(status)), &now);
+    }
+    statuses.items()
+}

@@ -1,0 +1,23 @@
+//! What the control loop shares with the views of a configuration, so that they agree without the views depending on the
+//! loop or on the proxy.
+//!
+//! Start with [`Snapshot`] and [`ProcessReader`] (what a view reads of a process). Then [`conditions`] and
+//! [`condition_tracker`] (statuses as a cluster stores them), [`bootstrap`] and [`metric_sinks`] (how Envoy is started), and
+//! [`FatalError`] (how a command fails).
+#![forbid(unsafe_code)]
+
+mod address;
+pub mod bootstrap;
+pub mod condition_tracker;
+pub mod conditions;
+mod error;
+pub mod metric_sinks;
+mod origin;
+mod process;
+mod setup;
+
+pub use address::reachable;
+pub use error::FatalError;
+pub use origin::object_key;
+pub use process::{ProcessReader, Snapshot, Startup};
+pub use setup::{connect, runtime};

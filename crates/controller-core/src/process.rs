@@ -1,0 +1,81 @@
+//! What a running process shows to its views.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use portcullis_api::Diagnostic;
+use portcullis_files::SourceMap;
+use portcullis_model::{BindAddress, Model};
+use portcullis_resolve::{Engine, Resolved};
+use portcullis_store::{AcmeKey, Store};
+use portcullis_telemetry::{EndpointsReport, TrafficReader};
+
+/// What is served once every listener address has been bound or has failed to bind.
+#[derive(Debug)]
+pub struct Startup {
+    /// The configuration.
+    pub model: Arc<Model>,
+    /// The addresses of `model` that are bound.
+    pub bound: BTreeSet<BindAddress>,
+    /// Added to the port of every listener.
+    pub port_offset: u16,
+    /// The number of echo backends.
+    pub echo_backends: usize,
+    /// The address of the admin endpoint.
+    pub admin: Option<SocketAddr>,
+}
+
+/// A configuration and what it resolves to, at one moment. It includes Secrets, so it has no `Debug`.
+pub struct Snapshot {
+    /// The objects, and the engines' reports.
+    pub store: Store,
+    /// The positions of objects in their files.
+    pub sources: SourceMap,
+    /// The parse and admission diagnostics of the files.
+    pub admission: Arc<[Diagnostic]>,
+    /// What is served, with statuses and diagnostics.
+    pub resolved: Resolved,
+    /// The automatic certificates that listeners ask for. Their states are in the store.
+    pub acme_requests: Arc<BTreeSet<AcmeKey>>,
+    /// The engine that it is resolved for.
+    pub engine: Engine,
+    /// Added to the port of every listener.
+    pub port_offset: u16,
+}
+
+type ReadSnapshot = dyn FnMut() -> Option<Arc<Snapshot>> + Send + Sync;
+type ReadEndpoints = dyn FnMut(&Snapshot) -> Option<EndpointsReport> + Send + Sync;
+
+/// Reads the state of this process. Its methods block, so they must not be called on an async runtime's own threads.
+pub struct ProcessReader {
+    snapshot: Box<ReadSnapshot>,
+    endpoints: Box<ReadEndpoints>,
+    traffic: Option<TrafficReader>,
+}
+
+impl ProcessReader {
+    /// Each argument provides the result of the method with its name.
+    pub fn new(
+        snapshot: impl FnMut() -> Option<Arc<Snapshot>> + Send + Sync + 'static,
+        endpoints: impl FnMut(&Snapshot) -> Option<EndpointsReport> + Send + Sync + 'static,
+        traffic: Option<TrafficReader>,
+    ) -> Self {
+        Self { snapshot: Box::new(snapshot), endpoints: Box::new(endpoints), traffic }
+    }
+
+    /// The current configuration: the same allocation while nothing changes. `None` until the first is loaded.
+    pub fn snapshot(&mut self) -> Option<Arc<Snapshot>> {
+        (self.snapshot)()
+    }
+
+    /// The live state of the endpoints in `snapshot`. `None` for fleets, and if Envoy cannot report it.
+    pub fn endpoints(&mut self, snapshot: &Snapshot) -> Option<EndpointsReport> {
+        (self.endpoints)(snapshot)
+    }
+
+    /// The reader of per-route figures, if requests pass through this process.
+    pub fn traffic(&self) -> Option<TrafficReader> {
+        self.traffic.clone()
+    }
+}

@@ -1,0 +1,31 @@
+//! The control plane's runtime and its client for the API server.
+
+use portcullis_cluster::{Client, ConnectError, ConnectOptions};
+use tokio::runtime::{Builder, Runtime};
+
+use crate::FatalError;
+
+/// A single-threaded runtime for everything except the data plane. Fails if file descriptors have run out.
+pub fn runtime() -> Result<Runtime, FatalError> {
+    Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| FatalError::new(format!("cannot start: {error}")).hint("raise the open file limit"))
+}
+
+/// Creates a client for the API server: the in-cluster one if `access` names none.
+///
+/// # Errors
+/// If there is no usable kubeconfig or ServiceAccount.
+pub async fn connect(access: &ConnectOptions) -> Result<Client, FatalError> {
+    portcullis_cluster::connect(access).await.map_err(|error| {
+        let failure = FatalError::new(error.to_string());
+        if matches!(error, ConnectError::Credentials(_) | ConnectError::Proxy(_)) {
+            return failure;
+        }
+        match access.kubeconfig.is_some() || access.context.is_some() {
+            true => failure.hint("`kubectl config get-contexts` lists the available contexts"),
+            false => failure.hint("outside a pod, select the cluster with --kubeconfig or --context"),
+        }
+    })
+}
