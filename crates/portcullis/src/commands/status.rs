@@ -17,6 +17,9 @@ use crate::exit::{self, Outcome};
 use crate::options::{AccessOptions, ResolutionOptions, values};
 use crate::{output, progress};
 
+/// Shown while the overview is made.
+const PROGRESS: &str = "Looking for problems";
+
 /// Show the status that each object would get in a cluster, assuming that every port can be bound
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
@@ -64,17 +67,17 @@ impl Status {
         let policies = EffectivePolicies::of(&offline.resolver.resolved().model);
         let default = if std::io::stdout().is_terminal() { Format::Table } else { Format::Text };
         let format = self.output.unwrap_or(default);
-        let look = || {
-            progress::show("Looking for problems", || match self.admin {
-                Some(admin) => Overview::of_running(&offline, admin),
-                None => Ok(Overview::of_offline(&offline)),
-            })
-        };
-        let running = self.admin.map(|_| look()).transpose()?;
+        let running = self
+            .admin
+            .map(|admin| progress::show(PROGRESS, || Overview::of_running(&offline, admin)))
+            .transpose()?;
         match format {
             Format::Table => {
-                let overview = running.clone().map_or_else(look, Ok)?;
-                output::print(&status_table(&items, &overview, Paint::stdout()))?;
+                let overview = match &running {
+                    Some(running) => running,
+                    None => &progress::show(PROGRESS, || Overview::of_offline(&offline)),
+                };
+                output::print(&status_table(&items, overview, Paint::stdout()))?;
             }
             Format::Text => output::print(&statuses_text_with_policies(&items, &policies, Paint::stdout()))?,
             Format::Json => output::print_json(&statuses_json_with_policies(&items, &policies))?,
