@@ -122,7 +122,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
 ];
 
 /// Test-only crates.
-const TESTS: [&str; 10] = [
+const TESTS: [&str; 11] = [
     "portcullis-cluster-testing",
     "portcullis-e2e",
     "portcullis-envoy",
@@ -132,6 +132,7 @@ const TESTS: [&str; 10] = [
     "portcullis-instructions",
     "portcullis-oidc-provider",
     "portcullis-referee",
+    "portcullis-resolution-testing",
     "portcullis-testkit",
 ];
 

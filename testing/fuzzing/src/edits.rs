@@ -1,26 +1,13 @@
 //! Fuzzes incremental resolution: after each edit of a Kubernetes object, the result must equal a resolution from
 //! scratch, and the reported changes must be right.
 //!
-//! The objects come from the generator of the resolver's property test (`shared/resolve/universe.rs`). The input
+//! The objects come from the generator of the resolver's property test (`testing/resolution`). The input
 //! replaces its random choices, so that coverage guides which objects are generated. Each edit is one byte that
 //! selects the object from a small fixed set (`subject`), one for the number of choices, and the choices (`picks`).
 
-#[path = "../shared/resolve"]
-#[allow(dead_code, reason = "the tests do more with these than this target")]
-mod resolution {
-    pub(crate) mod agreement;
-    pub(crate) mod expect;
-    pub(crate) mod given;
-    pub(crate) mod policy_effects;
-    pub(crate) mod route_filter_effects;
-    pub(crate) mod served;
-    pub(crate) mod tuned;
-    pub(crate) mod universe;
-}
-
+use portcullis_resolution_testing::agreement;
+use portcullis_resolution_testing::universe::Edit;
 use portcullis_resolve::Engine;
-use resolution::agreement;
-use resolution::universe::Edit;
 
 /// A resolution takes milliseconds here, and short sequences find most of what long ones do.
 const MAX_EDITS: usize = 8;

@@ -5,13 +5,12 @@
 
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey, Rule, Severity};
 use portcullis_model::{EndpointsKey, Origin, Transport, UpstreamScope};
+use portcullis_resolution_testing::given::{defaults, key_of, objects};
+use portcullis_resolution_testing::{expect, served};
 use portcullis_resolve::{Engine, Resolver, Status, resolve};
 use portcullis_store::{AdmissionError, Change, Report, ReportKey, Store};
 use serde_json::{Value, json};
 use std::sync::Arc;
-
-use crate::given::{defaults, key_of, objects};
-use crate::{expect, served};
 
 static RULE: Rule = Rule { code: "PC0203", severity: Severity::Error, summary: "", hint: "" };
 

@@ -10,11 +10,10 @@ use portcullis_api::k8s_openapi::api::core::v1::Service;
 use portcullis_api::k8s_openapi::api::discovery::v1::EndpointSlice;
 use portcullis_api::names::ObjectName;
 use portcullis_api::policy::BackendTrafficPolicy;
+use portcullis_resolution_testing::given;
 use portcullis_resolve::{Engine, Resolver};
 use portcullis_store::{Change, Store};
 use serde_json::json;
-
-use crate::given;
 
 const ROUTES: usize = 10_000;
 /// Edits over which a cost is averaged.

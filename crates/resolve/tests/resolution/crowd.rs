@@ -1,5 +1,6 @@
 //! An incremental update equals a full resolution when several of many ListenerSets and routes change at once.
 
+use portcullis_resolution_testing::{expect, given, universe};
 use portcullis_resolve::{Engine, Resolver, resolve};
 use portcullis_store::{Change, ChangeSet, Store};
 use proptest::collection::vec;
@@ -7,8 +8,6 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use serde_json::{Value, json};
-
-use crate::{expect, given, universe};
 
 /// More objects than fit in one tree node of the model's `SharedList`.
 const MANY: usize = 40;

@@ -9,11 +9,10 @@ use std::path::{Path, PathBuf};
 
 use portcullis_api::{Kind, Object, ObjectKey, admit};
 use portcullis_golang::GATEWAY_API;
+use portcullis_resolution_testing::{expect, given, invariants};
 use portcullis_resolve::{Engine, Resolved, Status, resolve};
 use portcullis_store::{Change, Report, Store};
 use serde_json::{Value, json};
-
-use crate::{expect, invariants};
 
 /// Every example is admitted and gets the specified status. A route without a parent in its file gets none.
 #[test]
@@ -95,12 +94,8 @@ fn missing_classes(store: &Store) -> Vec<Change> {
 
 /// Statuses that the table does not list. It lists no classes, and a route without managed parents has no status.
 fn unexpected(resolved: &Resolved, expected: &Value) -> Vec<String> {
-    let named: BTreeSet<ObjectKey> = expected
-        .as_object()
-        .into_iter()
-        .flatten()
-        .filter_map(|(name, _)| crate::given::key_of(name).ok())
-        .collect();
+    let named: BTreeSet<ObjectKey> =
+        expected.as_object().into_iter().flatten().filter_map(|(name, _)| given::key_of(name).ok()).collect();
     let output = resolved.statuses.iter().filter(|(key, status)| {
         let empty = match &***status {
             Status::GatewayClass(_) | Status::Backend(_) => true,

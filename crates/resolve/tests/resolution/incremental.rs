@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_model::UpstreamScope;
+use portcullis_resolution_testing::agreement;
+use portcullis_resolution_testing::universe::{self, Edit, runner_for};
 use portcullis_resolve::{CAUSES, Engine, Placement, Resolver};
 use portcullis_store::{Change, Store};
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngAlgorithm, TestError, TestRng, TestRunner};
+use proptest::test_runner::TestError;
 
-use crate::agreement;
 use crate::reached::Coverage;
-use crate::universe::{self, Edit};
 
 /// The number of edit sequences and their length. `RESOLVE_RUNS` overrides the number.
 const RUNS: u32 = 240;
@@ -61,11 +61,6 @@ fn an_update_equals_a_rebuild() {
     println!("{reached}");
     let missed = reached.missed();
     assert!(missed.is_empty(), "never reached: {missed:?}");
-}
-
-pub(crate) fn runner_for(cases: u32) -> TestRunner {
-    let config = Config { cases, failure_persistence: None, max_shrink_iters: 2000, ..Config::default() };
-    TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha))
 }
 
 /// The engine for a cluster, where some backend addresses are blocked.

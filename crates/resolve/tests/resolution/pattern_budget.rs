@@ -3,13 +3,12 @@
 
 use portcullis_api::ObjectKey;
 use portcullis_model::Pattern;
+use portcullis_resolution_testing::{expect, given, served};
 use portcullis_resolve::{Engine, PATTERN_BUDGET_BYTES, Resolved, Resolver, resolve};
 use portcullis_store::{Change, Store};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use serde_json::{Value, json};
-
-use crate::{expect, given, served};
 
 fn put(entry: &Value) -> Vec<Change> {
     given::objects(entry).unwrap().into_iter().map(Change::Put).collect()

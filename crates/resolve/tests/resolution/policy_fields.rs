@@ -8,14 +8,14 @@ use std::path::Path;
 
 use portcullis_api::{Kind, constraints};
 use portcullis_model::Model;
+use portcullis_resolution_testing::given;
+use portcullis_resolution_testing::policy_effects::pruned;
 use portcullis_resolve::{Engine, RateLimitService, Resolver};
 use portcullis_store::{Change, Store};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::every_field::paths::{found, is_within, leaves};
-use crate::given;
-use crate::policy_effects::pruned;
 
 /// The fields of attachment, which the cases cover.
 const ATTACHMENT_FIELDS: [&str; 4] = ["targetRef", "targetRefs", "targetSelectors", "mergeType"];

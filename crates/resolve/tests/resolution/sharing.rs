@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portcullis_api::Kind;
+use portcullis_resolution_testing::given;
 use portcullis_resolve::{Engine, Resolver};
 use portcullis_store::{Change, Store};
 use serde_json::{Value, json};
-
-use crate::given;
 
 fn fixture() -> (Store, Resolver) {
     let mut store = Store::new();

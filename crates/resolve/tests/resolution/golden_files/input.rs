@@ -4,10 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey, admit};
+use portcullis_resolution_testing::given;
 use portcullis_store::{AdmissionError, Change, Report, Store};
 use serde_json::{Value, json};
-
-use crate::given;
 
 pub(super) const CONTROLLER: &str = "gateway.envoyproxy.io/gatewayclass-controller";
 

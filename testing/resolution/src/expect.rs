@@ -7,11 +7,11 @@ use portcullis_api::status::Condition;
 use portcullis_resolve::{Resolved, Status};
 use serde_json::{Map, Value};
 
-use super::given::key_of;
-use super::served;
+use crate::given::key_of;
+use crate::served;
 
 /// Where two resolutions differ, in any part.
-pub(crate) fn difference(one: &Resolved, other: &Resolved) -> Option<String> {
+pub fn difference(one: &Resolved, other: &Resolved) -> Option<String> {
     for (key, status) in &other.statuses {
         if one.statuses.get(key) != Some(status) {
             return Some(format!("the status of {key}: {:?} and {status:?}", one.statuses.get(key)));
@@ -40,7 +40,7 @@ pub(crate) fn difference(one: &Resolved, other: &Resolved) -> Option<String> {
 }
 
 /// Returns the expectations that fail.
-pub(crate) fn check(expect: &Value, resolved: &Resolved) -> Vec<String> {
+pub fn check(expect: &Value, resolved: &Resolved) -> Vec<String> {
     let mut failures = Vec::new();
     for (name, expected) in expect.as_object().into_iter().flatten() {
         match name.as_str() {

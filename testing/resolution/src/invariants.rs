@@ -9,7 +9,7 @@ use portcullis_store::Store;
 /// Sources: the field documentation of the conditions. Each listener has Accepted, Programmed and ResolvedRefs, and
 /// each parent of a route has Accepted and ResolvedRefs. `observedGeneration` is the object's generation in all
 /// conditions, and each type occurs once. Messages are one line, because tables and logs print them.
-pub(crate) fn violations(resolved: &Resolved, store: &Store) -> Vec<String> {
+pub fn violations(resolved: &Resolved, store: &Store) -> Vec<String> {
     let mut violations = Vec::new();
     for (key, status) in &resolved.statuses {
         let generation = store.get(key).and_then(|object| object.metadata().generation).unwrap_or(1);

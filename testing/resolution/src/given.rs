@@ -1,4 +1,4 @@
-//! Expands the short form of objects in cases (see `tests/cases/README.md`) to what an API server would store.
+//! Expands the short form of objects in cases (see `crates/resolve/tests/cases/README.md`) to what an API server would store.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,7 +14,7 @@ use portcullis_testkit::{CertificateBuilder, KeyAlgorithm};
 use serde_json::{Map, Value, json};
 
 /// The default class and the default address of Gateways.
-pub(crate) fn defaults() -> Vec<Change> {
+pub fn defaults() -> Vec<Change> {
     let class = json!({"GatewayClass": "portcullis"});
     let mut changes: Vec<Change> = objects(&class).unwrap().into_iter().map(Change::Put).collect();
     changes.push(Change::Report(Report::DefaultAddresses(["10.0.0.1".parse().unwrap()].into())));
@@ -22,7 +22,7 @@ pub(crate) fn defaults() -> Vec<Change> {
 }
 
 /// The store changes for a step's objects, removals and reports.
-pub(crate) fn changes(given: &Value, reports: &Value, remove: &[String]) -> Result<Vec<Change>, String> {
+pub fn changes(given: &Value, reports: &Value, remove: &[String]) -> Result<Vec<Change>, String> {
     let mut changes = Vec::new();
     for key in remove {
         changes.extend([Change::Remove(key_of(key)?), Change::Retract(ReportKey::Refused(key_of(key)?))]);
@@ -43,7 +43,7 @@ pub(crate) fn changes(given: &Value, reports: &Value, remove: &[String]) -> Resu
 }
 
 /// Parses `Kind/name` (in the namespace `default`) or `Kind/namespace/name`.
-pub(crate) fn key_of(text: &str) -> Result<ObjectKey, String> {
+pub fn key_of(text: &str) -> Result<ObjectKey, String> {
     let (kind, name) = text.split_once('/').ok_or_else(|| format!("{text} must be Kind/name"))?;
     let kind = kind_of(kind)?;
     let (namespace, name) = name.split_once('/').unwrap_or(("default", name));
@@ -229,7 +229,7 @@ fn bind(point: &str, outcome: &Value) -> Result<(BindPoint, BindOutcome), String
 /// The objects for an entry such as `{Gateway: other/gw, created: 2026-01-01, listeners: […]}`. The first key is
 /// the kind. `created`, `labels`, `generation`, `uid`, `annotations` and `owners` are metadata, `apiVersion` overrides
 /// the default version, and the rest is the spec.
-pub(crate) fn objects(entry: &Value) -> Result<Vec<Object>, String> {
+pub fn objects(entry: &Value) -> Result<Vec<Object>, String> {
     documents(entry)?.into_iter().map(admitted).collect()
 }
 

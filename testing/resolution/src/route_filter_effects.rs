@@ -6,7 +6,7 @@ use portcullis_model::{
 };
 use serde_json::{Map, Value};
 
-use super::served::{by_route, filter, named_backend};
+use crate::served::{by_route, filter, named_backend};
 
 /// Such as `rewrite path ^/a -> /b, host from header x-host, forwarded`.
 pub(super) fn rewrite(rewrite: &DynamicRewrite) -> String {

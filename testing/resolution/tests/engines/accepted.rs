@@ -1,4 +1,4 @@
-//! Envoy accepts the configuration of every YAML test case in `tests/cases/`.
+//! Envoy accepts the configuration of every YAML test case in `crates/resolve/tests/cases/`.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -7,11 +7,10 @@ use portcullis_ads::ResourceType;
 use portcullis_envoy::{Snapshot, refused};
 use portcullis_fleet::bootstrap::runtime;
 use portcullis_model::Model;
+use portcullis_resolution_testing::case;
 use portcullis_testkit::geo_ip;
 use portcullis_xds::{Settings, Translator};
 use serde_json::Value;
-
-use super::cases;
 
 /// A real Envoy accepts the resources generated from every step of every case.
 #[test]
@@ -21,7 +20,7 @@ fn envoy_accepts_the_configuration_of_every_case() {
     // Envoy opens the GeoIP database that the cases name.
     let database = format!("{}/accepted.mmdb", env!("CARGO_TARGET_TMPDIR"));
     std::fs::write(&database, geo_ip::database(&[("192.0.2.1", serde_json::json!({}))])).unwrap();
-    for (file, case) in cases::all() {
+    for (file, case) in case::all() {
         for (step, model) in case.models_for_envoy().iter().enumerate() {
             let Some(resources) = resources(model) else {
                 unserialisable += 1;

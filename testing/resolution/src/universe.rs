@@ -16,16 +16,18 @@ use std::fmt;
 
 use portcullis_store::Change;
 use proptest::prelude::*;
+use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use serde_json::{Value, json};
 
-use super::given;
+use crate::given;
 
 /// One edit.
 #[derive(Clone, Debug)]
-pub(crate) struct Edit {
+pub struct Edit {
     /// An index into the subjects, modulo their number.
-    pub(crate) subject: usize,
-    pub(crate) picks: Vec<u8>,
+    pub subject: usize,
+    /// The choices that generate the object.
+    pub picks: Vec<u8>,
 }
 
 /// Random choices, consumed one by one.
@@ -130,7 +132,14 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "ConfigMap/ca", make: combinations::automatic_certificate, weight: 0 },
 ];
 
-pub(crate) fn edit() -> impl Strategy<Value = Edit> {
+/// A runner that generates the same `cases` inputs every time.
+pub fn runner_for(cases: u32) -> TestRunner {
+    let config = Config { cases, failure_persistence: None, max_shrink_iters: 2000, ..Config::default() };
+    TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha))
+}
+
+/// A random edit.
+pub fn edit() -> impl Strategy<Value = Edit> {
     let subjects: Vec<usize> =
         SUBJECTS.iter().enumerate().flat_map(|(index, subject)| vec![index; subject.weight]).collect();
     (prop::sample::select(subjects), prop::collection::vec(any::<u8>(), 0..48))
@@ -138,13 +147,13 @@ pub(crate) fn edit() -> impl Strategy<Value = Edit> {
 }
 
 /// Like [`edit`], but every other one is about an automatic certificate.
-pub(crate) fn edit_with_acme() -> impl Strategy<Value = Edit> {
+pub fn edit_with_acme() -> impl Strategy<Value = Edit> {
     (edit(), any::<bool>())
         .prop_map(|(edit, is_acme)| if is_acme { Edit { subject: SUBJECTS.len() - 1, ..edit } } else { edit })
 }
 
 /// The initial objects: a Gateway with HTTP and HTTPS, a ListenerSet, routes and their backends.
-pub(crate) fn initial_objects() -> Vec<Change> {
+pub fn initial_objects() -> Vec<Change> {
     let mut changes = given::defaults();
     let plain = [
         "Gateway/gw",
@@ -184,7 +193,7 @@ impl Edit {
     }
 
     /// The store changes. `None` if admission would reject them.
-    pub(crate) fn changes(&self) -> Option<Vec<Change>> {
+    pub fn changes(&self) -> Option<Vec<Change>> {
         match self.short_form() {
             None => given::changes(&Value::Null, &Value::Null, &[self.subject().key.to_owned()]).ok(),
             Some(report) if self.subject().key == "report" => given::changes(&Value::Null, &report, &[]).ok(),

@@ -1,20 +1,23 @@
 //! Parses and runs one YAML test case: a sequence of steps, each with objects and expectations.
-//! `tests/cases/README.md` describes the format.
+//! `crates/resolve/tests/cases/README.md` describes the format.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use portcullis_model::{FilterKinds, Model, UpstreamScope};
 use portcullis_resolve::{
-    Engine, NATIVE_CONTROLLER, Placement, Protocol, RateLimitService, Resolver, Source, resolve,
+    Engine, NATIVE_CONTROLLER, Placement, Protocol, RateLimitService, Resolved, Resolver, Source, resolve,
 };
 use portcullis_store::Store;
+use portcullis_testkit::workspace;
 use serde_json::Value;
 
-use crate::wire::RemoteProxies;
 use crate::{expect, given, invariants};
 
-pub(crate) struct Case {
-    pub(crate) name: String,
+/// One YAML document.
+pub struct Case {
+    /// What it shows.
+    pub name: String,
     engine: Engine,
     steps: Vec<Step>,
 }
@@ -29,8 +32,23 @@ struct Step {
 /// The fields allowed in a case or step. `then` lists the steps after the first.
 const FIELDS: [&str; 7] = ["name", "engine", "given", "reports", "remove", "expect", "then"];
 
+/// Every case, with the name of its file.
+pub fn all() -> Vec<(String, Case)> {
+    let folder = workspace::root().join("crates/resolve/tests/cases");
+    let mut files: Vec<_> = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    files.retain(|path| path.extension().is_some_and(|extension| extension == "yaml"));
+    files.sort();
+    let read = |file: PathBuf| {
+        let text = std::fs::read_to_string(&file).unwrap();
+        let name = file.file_name().unwrap().to_string_lossy().into_owned();
+        let cases = Case::read_all(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
+        cases.into_iter().map(move |case| (name.clone(), case))
+    };
+    files.into_iter().flat_map(read).collect()
+}
+
 impl Case {
-    pub(crate) fn read_all(text: &str) -> Result<Vec<Case>, String> {
+    fn read_all(text: &str) -> Result<Vec<Case>, String> {
         let documents: Vec<Value> = serde_saphyr::from_multiple(text).map_err(|error| error.to_string())?;
         documents.iter().filter(|document| !document.is_null()).map(Case::read).collect()
     }
@@ -46,11 +64,27 @@ impl Case {
     }
 
     /// Runs the case and returns its failures.
-    pub(crate) fn run(&self) -> Vec<String> {
+    pub fn run(&self) -> Vec<String> {
+        self.check_steps(|step, store, updated| {
+            let rebuilt = resolve(store, &self.engine);
+            let difference = expect::difference(updated, &rebuilt)
+                .map(|difference| format!("update differs from a rebuild: {difference}"));
+            let unmet = expect::check(&step.expect, &rebuilt);
+            difference.into_iter().chain(unmet).chain(invariants::violations(&rebuilt, store)).collect()
+        })
+    }
+
+    /// The failures that `check` finds in the model of each step. Successive models share their unchanged parts.
+    pub fn check_models(&self, mut check: impl FnMut(&Arc<Model>) -> Vec<String>) -> Vec<String> {
+        self.check_steps(|_, _, updated| check(&updated.model))
+    }
+
+    /// Resolves the steps incrementally, and collects the failures that `check` finds after each.
+    fn check_steps(&self, mut check: impl FnMut(&Step, &Store, &Resolved) -> Vec<String>) -> Vec<String> {
         let mut store = Store::new();
         store.apply(given::defaults());
         let mut resolver = Resolver::new(self.engine.clone(), &store);
-        let (mut failures, mut proxies) = (Vec::new(), RemoteProxies::default());
+        let mut failures = Vec::new();
         for (index, step) in self.steps.iter().enumerate() {
             let changes = match given::changes(&step.given, &step.reports, &step.remove) {
                 Ok(changes) => changes,
@@ -60,21 +94,14 @@ impl Case {
             resolver.update(&store, &changes);
             let changes = store.apply(resolver.last_good_parameters(&store, &changes));
             resolver.update(&store, &changes);
-            let rebuilt = resolve(&store, &self.engine);
-            if let Some(difference) = expect::difference(resolver.resolved(), &rebuilt) {
-                failures.push(format!("step {index}: update differs from a rebuild: {difference}"));
-            }
-            let unmet = expect::check(&step.expect, &rebuilt);
-            let violations = invariants::violations(&rebuilt, &store);
-            let round_trip_errors = proxies.round_trip_errors(&resolver.resolved().model);
-            let step_failures = unmet.into_iter().chain(violations).chain(round_trip_errors);
-            failures.extend(step_failures.map(|failure| format!("step {index}: {failure}")));
+            let step_failures = check(step, &store, resolver.resolved());
+            failures.extend(step_failures.iter().map(|failure| format!("step {index}: {failure}")));
         }
         failures
     }
 
     /// The model of each step for the Envoy engine.
-    pub(crate) fn models_for_envoy(&self) -> Vec<Arc<Model>> {
+    pub fn models_for_envoy(&self) -> Vec<Arc<Model>> {
         let engine = Engine { capabilities: Engine::envoy_from_files().capabilities, ..self.engine.clone() };
         let mut store = Store::new();
         store.apply(given::defaults());
@@ -87,7 +114,7 @@ impl Case {
     }
 
     /// The model of each step.
-    pub(crate) fn models(&self) -> Vec<Arc<Model>> {
+    pub fn models(&self) -> Vec<Arc<Model>> {
         let mut store = Store::new();
         store.apply(given::defaults());
         let model = |step: &Step| {

@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use portcullis_ads::{ReceivedResource, ResourceType};
 use portcullis_model::{Certificate, Cluster, Model, Origin, Trust};
+use portcullis_resolution_testing::case;
 use portcullis_wire::{ModelAssembler, NativeTranslator};
 
 /// A simulated xDS stream for each fleet, and one (`None`) for the proxy outside any fleet.
 #[derive(Default)]
-pub(crate) struct RemoteProxies(BTreeMap<Option<Origin>, Proxy>);
+struct RemoteProxies(BTreeMap<Option<Origin>, Proxy>);
 
 /// Both ends of an xDS stream: the controller's translator and the proxy's assembler.
 #[derive(Default)]
@@ -25,7 +26,7 @@ struct Proxy {
 
 impl RemoteProxies {
     /// Sends the model to every proxy, and reports where the decoded one differs.
-    pub(crate) fn round_trip_errors(&mut self, model: &Arc<Model>) -> Vec<String> {
+    fn round_trip_errors(&mut self, model: &Arc<Model>) -> Vec<String> {
         let local_model = Model { fleets: Arc::default(), ..(**model).clone() };
         let fleets =
             model.fleets.keys().filter_map(|fleet| Some((Some(fleet.clone()), model.of_fleet(fleet)?)));
@@ -140,13 +141,23 @@ fn keys(model: &Model) -> BTreeMap<Origin, Vec<u8>> {
     served.map(key).collect()
 }
 
+#[test]
+fn every_case_survives_the_round_trip() {
+    let (cases, mut failures) = (case::all(), Vec::new());
+    assert!(!cases.is_empty());
+    for (file, case) in cases {
+        let mut proxies = RemoteProxies::default();
+        let errors = case.check_models(|model| proxies.round_trip_errors(model));
+        failures.extend(errors.iter().map(|error| format!("{file}: {}: {error}", case.name)));
+    }
+    assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
+}
+
 /// CA bundles keep their origins.
 #[test]
 fn ca_bundles_keep_their_origins() {
-    let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cases/backend_tls.yaml");
-    let cases = crate::case::Case::read_all(&std::fs::read_to_string(file).unwrap()).unwrap();
     let mut seen = 0;
-    for case in cases {
+    for (_, case) in case::all().into_iter().filter(|(file, _)| file == "backend_tls.yaml") {
         for model in case.models() {
             let mut proxy = Proxy::default();
             assert_eq!(proxy.round_trip(Arc::clone(&model)), Vec::<String>::new(), "{}", case.name);

@@ -11,14 +11,14 @@ use portcullis_model::{
 };
 use serde_json::{Map, Value, json};
 
-use super::expect::expect_equal;
-use super::{policy_effects, route_filter_effects, tuned};
+use crate::expect::expect_equal;
+use crate::{policy_effects, route_filter_effects, tuned};
 
 /// The parts of the model of which cases list only some entries.
 const PARTIAL_PARTS: [&str; 3] = ["options", "tuning", "backend options"];
 
 /// Reports the expectations about the model that fail.
-pub(crate) fn check(expected: &Value, model: &Model, failures: &mut Vec<String>) {
+pub fn check(expected: &Value, model: &Model, failures: &mut Vec<String>) {
     for (part, expected) in expected.as_object().into_iter().flatten() {
         let found = match part.as_str() {
             "ports" => ports(&model.ports),

@@ -3,7 +3,7 @@
 use portcullis_model::{LogFormat, LogService, LogServiceKind, Model};
 use serde_json::{Map, Value, json};
 
-use super::served::{listener_name, named_backend};
+use crate::served::{listener_name, named_backend};
 
 /// `owner/listener: {filterOrder, statistics, tracing, requestId}` as the model serialises them, for listeners
 /// whose options (`Listener::tuning`) are not the defaults.

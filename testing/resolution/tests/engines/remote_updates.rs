@@ -8,13 +8,11 @@ use portcullis_ads::{
 use portcullis_model::{
     Endpoint, EndpointAddress, Hints, Locality, Model, TrafficPolicy, UpstreamScope, ZoneAwareness,
 };
+use portcullis_resolution_testing::universe::{self, Edit, runner_for};
 use portcullis_resolve::{Engine, Resolver};
 use portcullis_store::Store;
 use portcullis_wire::{ModelAssembler, NativeTranslator};
 use proptest::prelude::*;
-
-use crate::incremental::runner_for;
-use crate::universe::{self, Edit};
 
 /// The number of edit sequences and their length.
 const RUNS: u32 = 64;

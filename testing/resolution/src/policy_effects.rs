@@ -3,7 +3,7 @@
 use portcullis_model::{EffectivePolicy, L4Route, Model, Origin, Route, Rule};
 use serde_json::{Map, Value, json};
 
-use super::served::{by_route, listener_name};
+use crate::served::{by_route, listener_name};
 
 /// The fields of the serialised model that hold provenance.
 const PROVENANCE: [&str; 2] = ["effectivePolicy", "filterPolicies"];
@@ -78,7 +78,7 @@ pub(super) fn clusters(model: &Model) -> Map<String, Value> {
 }
 
 /// Without provenance, and without the fields that are null, false or an empty list or object.
-pub(super) fn pruned(value: Value) -> Value {
+pub fn pruned(value: Value) -> Value {
     let is_empty = |value: &Value| [Value::Null, json!(false), json!([]), json!({})].contains(value);
     match value {
         Value::Object(fields) => {

@@ -6,12 +6,12 @@ use portcullis_api::Kind;
 use portcullis_resolve::{Engine, Resolved, Resolver, resolve};
 use portcullis_store::{Bucket, Store};
 
-use super::expect;
-use super::universe::{self, Edit};
+use crate::expect;
+use crate::universe::{self, Edit};
 
 /// Applies edits, and reports where incremental and full resolution differ or a change went unreported. `observe` is
 /// called with the result of each edit.
-pub(crate) fn check_edits(
+pub fn check_edits(
     engine: &Engine,
     edits: &[Edit],
     mut observe: impl FnMut(&Store, &Resolved),

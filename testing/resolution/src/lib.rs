@@ -1,0 +1,25 @@
+//! Fixtures and checks for resolution, shared by the tests of `resolve`, its fuzz target and `tests/engines`.
+//!
+//! The tests that need `xds`, `ads`, `wire` or `fleet` are in `tests/engines`, so that those of `resolve` build without them.
+//!
+//! Read in this order: [`case`] (the YAML cases), [`given`] (their objects), [`expect`] and [`served`] (their expectations),
+//! [`invariants`] (what every resolution satisfies), [`universe`] (random edits), [`agreement`] (an update equals a rebuild).
+#![forbid(unsafe_code)]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test fails by panicking"
+)]
+
+pub mod agreement;
+pub mod case;
+pub mod expect;
+pub mod given;
+pub mod invariants;
+pub mod policy_effects;
+mod route_filter_effects;
+pub mod served;
+mod tuned;
+pub mod universe;
