@@ -1,4 +1,7 @@
 //! CBOR encoding and decoding of bodies.
+//!
+//! The serde derives of the whole model are instantiated here, and are over half of this crate's machine code. Another reader or
+//! writer type, or `Value::deserialized`, would compile them all again.
 
 use std::fmt;
 use std::sync::Arc;
