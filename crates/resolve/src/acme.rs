@@ -20,7 +20,8 @@ use crate::causes::{
 use crate::engine::Source;
 use crate::finding::Finding;
 use crate::gateways::is_eligible;
-use crate::listeners::{Decision, Decisions, DeclaredListener, DeclaredListeners, Protocol, parent_of};
+use crate::listeners::{Decision, Decisions, DeclaredListener, DeclaredListeners, parent_of};
+use crate::protocol::Protocol;
 use crate::tls_options::AcmeOptions;
 use crate::view::View;
 

@@ -1,8 +1,6 @@
 //! Which routes attach to which listeners.
 
 mod default_gateways;
-mod listener_routes;
-mod route;
 
 use std::sync::Arc;
 
@@ -19,10 +17,8 @@ use crate::namespaces::AllowedNamespaces;
 use crate::origin::namespace_or;
 use crate::routes::CommonRouteSpec;
 use crate::view::View;
-pub(crate) use default_gateways::is_default_gateway;
-pub(crate) use default_gateways::with_default_gateways;
-pub(crate) use listener_routes::{ListenerRoutes, RouteCount};
-pub(crate) use route::{AttachedRoute, AttachedRouteOf};
+
+pub(crate) use default_gateways::{is_default_gateway, with_default_gateways};
 
 /// Query: the listeners that a Gateway or ListenerSet offers to routes. `None` if it is missing, rejected, of
 /// another kind or managed by another controller.

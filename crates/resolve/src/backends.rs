@@ -30,16 +30,17 @@ use crate::grants::{Referrer, permits};
 use crate::memo::Query;
 use crate::origin::{namespace_or, origin};
 use crate::view::View;
-pub(crate) use endpoints::{EndpointsOf, address};
-pub(crate) use external::backend_outcome;
+
+pub(crate) use endpoints::{EndpointsOf, address, is_address_allowed, may_reach_blocked_addresses};
+pub(crate) use external::{describe_address, has_only_blocked_addresses};
 pub(crate) use groups::{can_group, group_cluster};
 pub(crate) use protocols::RouteProtocol;
 pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};
 pub(crate) use services::cannot_check_l4_names;
 pub(crate) use slices::slice_outcome;
-pub(crate) use traffic_policy::traffic_policy_outcome;
+pub(crate) use traffic_policy::BackendPolicyOf;
 pub(crate) use url_hosts::url_cluster;
-pub(crate) use xbackend::xbackend_outcome;
+pub(crate) use xbackend::{ResolvedXBackend, XBackendOf};
 
 /// The kinds that a backendRef may name.
 const BACKEND_KINDS: [Kind; 3] = [Kind::Service, Kind::Backend, Kind::XBackend];

@@ -7,16 +7,19 @@ mod connections;
 mod health_checks;
 mod load_balancing;
 mod overload;
+mod retry;
 pub(crate) mod service_settings;
 
 use portcullis_api::FieldPath;
 use portcullis_api::cluster_settings::ClusterSettings;
 use portcullis_model::{TrafficPolicy, UpstreamConnectionOptions, UpstreamProtocol};
 
-use crate::policies::Validator;
+use crate::validator::Validator;
+
 pub(crate) use connections::{http2, tcp_keepalive};
 pub(crate) use health_checks::{health_check_log, set_default_host};
 pub(crate) use overload::admission_control;
+pub(crate) use retry::{PolicyRetry, retry, service_retry};
 
 /// The settings at `path` that belong to a cluster. Those of requests (`retry`, and three of the timeouts) are left
 /// to the caller, and so is [`set_default_host`].

@@ -10,7 +10,7 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{CustomResponse, FormatString, HeaderMutations, ResponseBody};
 
 use crate::causes::POLICY_FIELD_IGNORED;
-use crate::policies::Validator;
+use crate::validator::Validator;
 
 /// A ConfigMap that the response refers to is in `namespace`.
 pub(crate) fn custom_response(

@@ -3,11 +3,10 @@
 use portcullis_api::ObjectKey;
 use portcullis_store::Store;
 
-use crate::{BootstrapValidator, Engine, FleetSettings, Resolver};
+use crate::engine::BootstrapValidator;
+use crate::{Engine, FleetSettings, Resolver};
 
 #[doc(hidden)]
-pub use crate::BootstrapValidator as BootstrapJudge;
-
 #[doc(hidden)]
 #[deprecated(note = "renamed to `FleetSettings`")]
 pub type Governance = FleetSettings;

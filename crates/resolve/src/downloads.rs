@@ -12,7 +12,7 @@ use portcullis_store::{Content, DownloadOutcome, DownloadRequest, DownloadSource
 use url::{Host, Url};
 
 use crate::causes::{DOWNLOAD_FAILED, DOWNLOAD_PENDING, DOWNLOAD_SKIPPED};
-use crate::policies::Validator;
+use crate::validator::Validator;
 
 /// A download that does not make its policy invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,5 +1,9 @@
 //! The inputs of resolution that are not objects: the engine's capabilities, and which GatewayClasses we manage.
 
+mod bootstrap;
+mod field_effects;
+mod ignored_fields;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,9 +14,13 @@ use portcullis_model::{
     TlsVersion, UpstreamScope,
 };
 
-use crate::envoy_proxy::{self, BootstrapValidator, FieldEffect};
-use crate::listeners::Protocol;
-use crate::policies::{IGNORED_BY_ENVOY, IGNORED_BY_NATIVE, IgnoredField};
+use crate::protocol::Protocol;
+use ignored_fields::{IGNORED_BY_ENVOY, IGNORED_BY_NATIVE};
+
+pub use bootstrap::BootstrapValidator;
+pub(crate) use field_effects::FIELDS;
+pub use field_effects::FieldEffect;
+pub use ignored_fields::IgnoredField;
 
 /// The `controllerName` of GatewayClasses that the native data plane serves.
 pub const NATIVE_CONTROLLER: &str = "portcullis.dev/gateway-controller";
@@ -236,7 +244,7 @@ impl Capabilities {
             whole_lua_api: false,
             every_telemetry_format: false,
             bootstrap: None,
-            envoy_proxy: envoy_proxy::native(),
+            envoy_proxy: field_effects::native(),
             ignored_policy_fields: IGNORED_BY_NATIVE,
         }
     }
@@ -261,7 +269,7 @@ impl Capabilities {
         envoy.envoy_log_operators = true;
         envoy.whole_lua_api = true;
         envoy.every_telemetry_format = true;
-        envoy.envoy_proxy = envoy_proxy::envoy();
+        envoy.envoy_proxy = field_effects::envoy();
         envoy.ignored_policy_fields = IGNORED_BY_ENVOY;
         envoy
     }
@@ -272,7 +280,7 @@ impl Engine {
     #[must_use]
     pub fn envoy_from_files() -> Engine {
         let mut capabilities = Capabilities::envoy();
-        envoy_proxy::adjust_for_single_process(&mut capabilities.envoy_proxy);
+        field_effects::adjust_for_single_process(&mut capabilities.envoy_proxy);
         Engine { capabilities, ..Engine::native_from_files() }
     }
 
@@ -280,7 +288,7 @@ impl Engine {
     #[must_use]
     pub fn native_from_files() -> Engine {
         let mut capabilities = Capabilities::native();
-        envoy_proxy::adjust_for_single_process(&mut capabilities.envoy_proxy);
+        field_effects::adjust_for_single_process(&mut capabilities.envoy_proxy);
         Engine {
             capabilities,
             source: Source::Files,
@@ -305,7 +313,7 @@ impl Engine {
     pub fn envoy_fleets(upstreams: UpstreamScope) -> Engine {
         let source = Source::Cluster(vec![ENVOY_CONTROLLER.into()]);
         let mut capabilities = Capabilities::envoy();
-        capabilities.envoy_proxy = envoy_proxy::adjust_for_fleets(capabilities.envoy_proxy);
+        capabilities.envoy_proxy = field_effects::adjust_for_fleets(capabilities.envoy_proxy);
         Engine { capabilities, source, upstreams, placement: Placement::Fleets, ..Engine::envoy_from_files() }
     }
 
@@ -314,7 +322,7 @@ impl Engine {
     pub fn native_fleets(upstreams: UpstreamScope) -> Engine {
         let source = Source::Cluster(vec![NATIVE_CONTROLLER.into()]);
         let mut capabilities = Capabilities::native();
-        capabilities.envoy_proxy = envoy_proxy::adjust_for_fleets(capabilities.envoy_proxy);
+        capabilities.envoy_proxy = field_effects::adjust_for_fleets(capabilities.envoy_proxy);
         Engine {
             capabilities,
             source,

@@ -1,5 +1,5 @@
 //! Converts an EnvoyExtensionPolicy's settings to filters, with one module for each kind of extension. Attachment,
-//! merging and status are in [`policies`](crate::policies).
+//! merging and status are in [`filter_policy`](crate::filter_policy).
 
 mod dynamic_module;
 mod ext_proc;
@@ -10,7 +10,7 @@ use portcullis_api::FieldPath;
 use portcullis_api::extension_policy::EnvoyExtensionPolicySpec;
 use portcullis_model::Filter;
 
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 
 /// The filters for HTTP and gRPC rules. Those of one kind run in this order, and the model orders the kinds.
 pub(crate) fn filters(

@@ -6,8 +6,9 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use portcullis_api::intern::intern;
 use portcullis_api::status::{Condition, ConditionReason, ConditionStatus, ConditionType};
-use portcullis_api::{Diagnostic, FieldPath, ObjectKey, Severity, intern::intern};
+use portcullis_api::{Diagnostic, FieldPath, ObjectKey, Severity};
 
 use crate::causes::Cause;
 
@@ -156,4 +157,15 @@ pub(crate) mod condition {
     /// Our own type, for errors of the load balancer in front of a fleet.
     pub(crate) const LOAD_BALANCER_ERROR: &str = "portcullis.dev/LoadBalancerError";
     pub(crate) const INSECURE_FRONTEND: &str = "InsecureFrontendValidationMode";
+}
+
+/// Joins the admission errors, each with its field path.
+pub(crate) fn admission_message(diagnostics: &[Diagnostic]) -> String {
+    let text = |error: &Diagnostic| match error.path.is_root() {
+        true => error.message.clone(),
+        false => format!("{}: {}", error.path, error.message),
+    };
+    let errors = diagnostics.iter().filter(|diagnostic| diagnostic.is_error());
+    let errors: Vec<String> = errors.map(text).collect();
+    format!("the object is invalid: {}", errors.join("; "))
 }

@@ -1,11 +1,10 @@
-//! Gateways: which ones we manage, their addresses and parameters, and their status.
+//! Gateways: which ones we manage, and their addresses and parameters.
 
 mod addresses;
 mod client_certificate;
 mod fleet;
 mod fleet_settings;
 mod groups;
-mod status;
 
 use portcullis_api::gateway::Gateway;
 use portcullis_api::{FieldPath, ObjectKey};
@@ -19,13 +18,13 @@ use crate::listeners::{Decision, Decisions};
 use crate::memo::Query;
 use crate::namespaces::AllowedNamespaces;
 use crate::view::View;
-pub(crate) use addresses::{Addresses, BindState, BindStateOf};
+
+pub(crate) use addresses::{AddressLocation, AddressPlan, Addresses, BindState, BindStateOf};
 pub(crate) use client_certificate::ClientCertificate;
 pub(crate) use fleet::FleetOf;
 pub use fleet_settings::FleetSettings;
 pub(crate) use fleet_settings::FleetSettingsOf;
 pub(crate) use groups::{Group, GroupOf, Relation};
-pub(crate) use status::{GatewayProgrammed, ProgrammedState, outcome};
 
 /// Query: a managed Gateway, without its listeners. `None` if it does not exist or we do not manage its class.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

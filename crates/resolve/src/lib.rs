@@ -3,17 +3,36 @@
 //! Pure: no I/O, no clock, no async. The same store always gives the same [`Resolved`], and
 //! [`Resolver::update`] gives what [`resolve`] would give from scratch (checked by `tests/resolution/incremental.rs`).
 //!
-//! Read in this order: `resolver` (the entry points), `gateway_classes` and `gateways` (what we manage), `listeners` and
-//! `listener_sets` (which listeners are accepted), `attachment` (which routes attach to them), `routes` with
-//! `http_routes`, `grpc_routes` and `l4_routes` (rules), `filters` (one module per filter), `backends` (clusters and
-//! endpoints), `policies` (attachment of every policy kind), `backend_tls`, `backend_traffic` with `cluster_settings`,
-//! `grants`, `certificates`, `tls_options` and `envoy_proxy`.
-//! `causes` is the table of all diagnostics. `memo` and `aggregate` make resolution incremental.
+//! Start with `resolver`, which has the entry points. The modules form layers, and a module imports only from its own
+//! layer and lower ones (checked by `layer_tests.rs`):
+//!
+//! 1. Core
+//!    - Inputs: `engine`, `protocol`, `view`
+//!    - Incremental computation: `aggregate`, `memo`, `recent`
+//!    - Diagnostics: `causes`, `engine_rejections`, `finding`, `outcome`, `status_size`, `validator`
+//!    - Values: `age`, `json_paths`, `origin`, `pattern_budget`, `tls_options`
+//! 2. References, which resolve the same wherever a route attaches
+//!    - What may be referred to: `grants`, `namespaces`, `policy_targets`
+//!    - Secrets and other data: `ca_bundles`, `certificates`, `client_validation`, `downloads`
+//!    - Backends: `backend_tls`, `backends`, `cluster_settings`, `sessions`
+//!    - The parameters of a Gateway: `envoy_proxy`, `gateway_classes`, `telemetry_policy`
+//!    - Filters: `custom_response`, `filters`, `route_filters`
+//! 3. Attachment
+//!    - Parents: `acme`, `gateways`, `listener_sets`, `listeners`
+//!    - Routes: `attachment`, `grpc_routes`, `http_routes`, `l4_routes`, `routes`
+//!    - What all policy kinds share: `policies`
+//! 4. Policy kinds
+//!    - Traffic and patches: `backend_traffic`, `client_traffic`, `patch_policy`
+//!    - Filters: `extension_policy`, `policy_context`, `security_policy`
+//! 5. Assembly
+//!    - The model: `attached_routes`, `filter_policy`, `served_listeners`
+//!    - Statuses and the public API: `deprecated`, `resolver`, `status`
 #![forbid(unsafe_code)]
 
 mod acme;
 mod age;
 mod aggregate;
+mod attached_routes;
 mod attachment;
 mod backend_tls;
 mod backend_traffic;
@@ -31,6 +50,7 @@ mod engine;
 mod engine_rejections;
 mod envoy_proxy;
 mod extension_policy;
+mod filter_policy;
 mod filters;
 mod finding;
 mod gateway_classes;
@@ -40,38 +60,44 @@ mod grpc_routes;
 mod http_routes;
 mod json_paths;
 mod l4_routes;
+#[cfg(test)]
+mod layer_tests;
 mod listener_sets;
 mod listeners;
 mod memo;
 mod namespaces;
 mod origin;
 mod outcome;
+mod patch_policy;
 mod pattern_budget;
 mod policies;
+mod policy_context;
+mod policy_targets;
+mod protocol;
 mod recent;
-mod rejected;
 mod resolver;
 mod route_filters;
 mod routes;
 mod security_policy;
+mod served_listeners;
 mod sessions;
+mod status;
 mod status_size;
 mod telemetry_policy;
 mod tls_options;
+mod validator;
 mod view;
 
 pub use causes::{CAUSES, Cause};
 pub use deprecated::*;
 pub use engine::{
-    Capabilities, ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER, Placement, RateLimitService, Source,
+    BootstrapValidator, Capabilities, ENVOY_CONTROLLER, Engine, FieldEffect, IgnoredField, NATIVE_CONTROLLER,
+    Placement, RateLimitService, Source,
 };
-pub use envoy_proxy::{
-    BootstrapValidator, FieldEffect, MetricCollector, process_metric_collectors, process_settings,
-};
+pub use envoy_proxy::{MetricCollector, process_metric_collectors, process_settings};
 pub use gateways::FleetSettings;
-pub use listeners::Protocol;
 pub use outcome::Status;
 pub use pattern_budget::PATTERN_BUDGET_BYTES;
-pub use policies::IgnoredField;
+pub use protocol::Protocol;
 pub use resolver::{Changed, Resolved, Resolver, resolve};
 pub use status_size::{MAX_MESSAGE_BYTES, MAX_STATUS_MESSAGE_BYTES};

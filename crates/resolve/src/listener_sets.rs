@@ -1,19 +1,14 @@
-//! ListenerSets: whether they attach to their Gateway, their precedence, and their status.
-
-mod status;
+//! ListenerSets: whether they attach to their Gateway, and their precedence.
 
 use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
 
 use crate::age::CreationOrder;
-use crate::aggregate::Aggregate;
 use crate::gateways::{AllowedSets, IsServed, ManagedGateway};
 use crate::listeners::parent_of;
 use crate::memo::Query;
 use crate::view::View;
-use status::CountsAsAttached;
-pub(crate) use status::outcome;
 
 /// Whether a ListenerSet is attached to its Gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,32 +80,5 @@ impl Query for RankOf {
         };
         let creation_order = CreationOrder::new(&self.owner, &view.listener_set(&self.owner)?.metadata);
         Some(Arc::new(Rank { is_set: true, creation_order, gateway }))
-    }
-}
-
-/// How many ListenerSets of a Gateway count as attached.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct AttachedSetCount {
-    pub(crate) gateway: ObjectKey,
-}
-
-impl Aggregate for AttachedSetCount {
-    type Part = CountsAsAttached;
-    type Combined = i32;
-
-    fn parents(&self) -> &[ObjectKey] {
-        std::slice::from_ref(&self.gateway)
-    }
-
-    fn part(set: ObjectKey) -> CountsAsAttached {
-        CountsAsAttached { set }
-    }
-
-    fn object(part: &CountsAsAttached) -> &ObjectKey {
-        &part.set
-    }
-
-    fn replace(&self, combined: &mut i32, old: Option<&bool>, new: Option<&bool>) {
-        *combined += i32::from(new == Some(&true)) - i32::from(old == Some(&true));
     }
 }

@@ -1,32 +1,24 @@
-//! Listeners: validation, conflicts, status and their form in the model.
+//! Listeners: validation and conflicts.
 //!
 //! A listener goes through these steps: [`declared`] (parsing and validation on its own), [`conflicts`] by the rule
-//! in [`claim`] (which listeners keep a shared port), [`certificates`](crate::certificates), [`filters`], the
-//! engine's reports ([`state`]), [`overlaps`] in TLS names, and finally [`status`], [`served`] and [`ports`].
+//! in [`claim`] (which listeners keep a shared port) and [`filters`]. [`served_listeners`](crate::served_listeners) then adds
+//! its certificates, routes and policies.
 
-mod blocked_backends;
 mod claim;
 mod conflicts;
 mod contenders;
 mod decisions;
 mod declared;
 mod filters;
+mod http3;
 mod kinds;
-mod name_counts;
-mod overlaps;
-mod ports;
-mod served;
-mod state;
-mod status;
-#[cfg(test)]
-mod tests;
-mod unserved;
 
-pub use claim::Protocol;
+pub(crate) use claim::Conflict;
+pub(crate) use conflicts::Loss;
 pub(crate) use decisions::{Decision, Decisions};
-pub(crate) use declared::{DeclaredListener, DeclaredListeners, Termination, parent_of};
-pub(crate) use filters::ListenerClusters;
-pub(crate) use served::AllBoundPorts;
-pub(crate) use state::{ListenerState, ListenerStates, Programmed};
-pub(crate) use status::{findings, statuses};
-pub(crate) use unserved::{UnservedListener, UnservedListeners};
+pub(crate) use declared::{DeclaredListener, DeclaredListeners, Termination, parent_of, required_validation};
+pub(crate) use filters::{FilterOutcome, FiltersOf, ListenerClusters, is_supported_on as supports_filters};
+pub(crate) use http3::http3_ports;
+
+#[cfg(test)]
+pub(crate) use decisions::Losses;

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use portcullis_api::names::Namespace;
-use portcullis_api::{Kind, ObjectKey, intern::intern};
+use portcullis_api::intern::intern;
+use portcullis_api::names::{Group, KindName, Namespace, ObjectName};
+use portcullis_api::references::ParentRef;
+use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::Origin;
 
 /// The model's name for an object.
@@ -18,4 +20,16 @@ fn kind_name(kind: Kind) -> Arc<str> {
 /// The namespace of a reference, which defaults to that of the referring object.
 pub(crate) fn namespace_or(named: Option<&Namespace>, default: &Arc<str>) -> Arc<str> {
     named.map_or_else(|| Arc::clone(default), Namespace::shared)
+}
+
+/// The `ancestorRef` that names a Gateway API object.
+pub(crate) fn ancestor_reference(object: &ObjectKey) -> Option<ParentRef> {
+    Some(ParentRef {
+        group: Group::gateway_api(),
+        kind: KindName::new(object.kind.as_str()).ok()?,
+        namespace: Namespace::new(Arc::clone(&object.namespace)).ok(),
+        name: ObjectName::new(Arc::clone(&object.name)).ok()?,
+        section_name: None,
+        port: None,
+    })
 }

@@ -17,13 +17,13 @@ use portcullis_store::{AcmeKey, Bucket, Change, ChangeSet, DownloadKey, ReportKe
 
 use crate::backends::EndpointsOf;
 use crate::causes::DOWNLOAD_PENDING;
-use crate::client_traffic;
 use crate::engine::Engine;
 use crate::gateway_classes;
 use crate::gateways::{FleetSettings, FleetSettingsOf};
-use crate::listeners::AllBoundPorts;
+use crate::listeners::http3_ports;
 use crate::memo::{Memo, NodeId};
 use crate::outcome::{Outcome, Status};
+use crate::served_listeners::AllBoundPorts;
 use crate::view::View;
 use backends::Backends;
 use object_result::{Admission, ObjectResult, ObjectResultOf, REPORTED_KINDS};
@@ -124,7 +124,7 @@ impl Resolver {
     /// last resolved.
     #[must_use]
     pub fn http3_ports(&self, store: &Store, owner: &ObjectKey) -> Vec<u16> {
-        client_traffic::http3_ports(&View::new(store, &self.engine, &self.memo), owner)
+        http3_ports(&View::new(store, &self.engine, &self.memo), owner)
     }
 
     /// Store changes that record each GatewayClass's valid parameters, so that its Gateways keep these settings

@@ -22,7 +22,7 @@ use crate::grants::{Referrer, permits};
 use crate::memo::Query;
 use crate::origin::{namespace_or, origin};
 use crate::outcome::Outcome;
-use crate::policies::Validator;
+use crate::validator::Validator;
 use crate::view::View;
 
 /// The settings of a valid HTTPRouteFilter.

@@ -1,5 +1,5 @@
 //! Converts a SecurityPolicy's settings to filters, with one module for each. Attachment, merging and status are in
-//! [`policies`](crate::policies).
+//! [`filter_policy`](crate::filter_policy).
 
 mod api_key_auth;
 mod authorization;
@@ -16,8 +16,9 @@ use portcullis_model::{Filter, L4Route};
 
 use crate::causes::POLICY_REMOVES_PROTECTION;
 use crate::finding::Finding;
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 use crate::view::View;
+
 pub(crate) use ext_auth::describe_route;
 
 /// The filters for HTTP and gRPC rules. The model decides their order.

@@ -15,8 +15,8 @@ use portcullis_model::{
 };
 
 use crate::backends::{self, RouteProtocol};
-use crate::outcome::Outcome;
-use crate::policies::{PolicyUse, Target, Validator, policy_outcome, winner};
+use crate::policy_targets::{Target, winner};
+use crate::validator::Validator;
 use crate::view::View;
 
 /// The attributes of OpenTelemetry's semantic conventions that a span can copy, each with its command operator.
@@ -45,16 +45,11 @@ pub(crate) fn tracing_override(view: &View<'_>, gateway: &ObjectKey) -> Option<T
     resolve(&mut validator, &policy, gateway).filter(|_| !validator.has_errors())
 }
 
-/// The status and diagnostics of a policy.
-pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
-    policy_outcome(view, key, &|policy_use: &PolicyUse<'_>| {
-        let mut validator = Validator::new(view);
-        resolve(&mut validator, key, policy_use.ancestor);
-        validator.finish()
-    })
-}
-
-fn resolve(validator: &mut Validator<'_>, key: &ObjectKey, gateway: &ObjectKey) -> Option<TracingOverride> {
+pub(crate) fn resolve(
+    validator: &mut Validator<'_>,
+    key: &ObjectKey,
+    gateway: &ObjectKey,
+) -> Option<TracingOverride> {
     let Some(Object::XTelemetryPolicy(policy)) = validator.view.object(key) else { return None };
     let (source, path) = (policy.spec.tracing.as_ref()?, FieldPath::of("spec").field("tracing"));
     match &source.mode {

@@ -15,9 +15,10 @@ use portcullis_api::spelling::nearest_within;
 use portcullis_model::{Alpn, CipherSuite, NamedTlsValue, TlsOptions, TlsVersion};
 
 use crate::engine::Capabilities;
-use crate::listeners::Protocol;
-pub(crate) use acme::AcmeOptions;
+use crate::protocol::Protocol;
 use names::{OptionValue, version};
+
+pub(crate) use acme::AcmeOptions;
 
 /// The option prefixes that we recognise. They are equivalent.
 const PREFIXES: [&str; 2] = ["portcullis.dev/", "microgateway.airlock.com/"];

@@ -12,7 +12,8 @@ use portcullis_model::{
 };
 use portcullis_store::HttpChallenge;
 
-use crate::listeners::{DeclaredListener, Protocol};
+use crate::listeners::DeclaredListener;
+use crate::protocol::Protocol;
 use crate::view::View;
 
 /// A listener's routes, and one more for each challenge that it can respond to.

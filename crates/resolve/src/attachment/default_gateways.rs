@@ -11,7 +11,7 @@ use portcullis_api::{Kind, ObjectKey};
 use super::parent_key;
 use crate::gateways::ManagedGateway;
 use crate::memo::Query;
-use crate::policies::ancestor_reference;
+use crate::origin::ancestor_reference;
 use crate::view::View;
 
 /// Whether an object is a default Gateway.

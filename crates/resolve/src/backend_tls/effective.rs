@@ -9,7 +9,7 @@ use super::inline::InlineTlsOf;
 use super::policy::PolicyTlsOf;
 use super::xbackend::XBackendTlsOf;
 use crate::memo::Query;
-use crate::policies::{Target, effective_policy, mistargeted_policy};
+use crate::policy_targets::{Target, effective_policy, mistargeted_policy};
 use crate::view::View;
 
 /// Query: the TLS settings for a backend's port, given by name. `None` if neither a policy nor the backend requires

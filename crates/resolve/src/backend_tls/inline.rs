@@ -23,7 +23,7 @@ use crate::finding::Finding;
 use crate::grants::Referrer;
 use crate::memo::Query;
 use crate::origin::origin;
-use crate::policies::{Target, effective_policy};
+use crate::policy_targets::{Target, effective_policy};
 use crate::tls_options::{self, of_backend};
 use crate::view::View;
 

@@ -25,20 +25,20 @@ use crate::view::View;
 
 /// Query: the TLS settings of a BackendTLSPolicy, independent of its targets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct PolicyTlsOf {
-    pub(super) policy: ObjectKey,
+pub(crate) struct PolicyTlsOf {
+    pub(crate) policy: ObjectKey,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct PolicyTls {
+pub(crate) struct PolicyTls {
     /// `None` if the policy cannot be enforced.
     pub(super) tls: Option<Arc<UpstreamTls>>,
     /// Why it cannot be enforced.
-    pub(super) errors: Vec<Finding>,
+    pub(crate) errors: Vec<Finding>,
     /// References that do not resolve.
-    pub(super) unresolved: Vec<Finding>,
+    pub(crate) unresolved: Vec<Finding>,
     /// Warnings and informational findings.
-    pub(super) notes: Vec<Finding>,
+    pub(crate) notes: Vec<Finding>,
 }
 
 impl Query for PolicyTlsOf {

@@ -12,7 +12,7 @@ use portcullis_model::{
 };
 
 use super::combined_spec::CombinedSpec;
-use crate::policies::Validator;
+use crate::validator::Validator;
 
 pub(super) fn fault(
     validator: &mut Validator<'_>,

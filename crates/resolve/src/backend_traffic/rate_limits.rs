@@ -19,7 +19,7 @@ use super::combined_spec::CombinedSpec;
 use crate::backends::rate_limit_cluster;
 use crate::causes::RATE_LIMIT_SERVICE_MISSING;
 use crate::origin::origin;
-use crate::policies::Validator;
+use crate::validator::Validator;
 
 /// The highest cost that Envoy accepts.
 const MAX_COST: u64 = 1_000_000_000;

@@ -13,7 +13,7 @@ use portcullis_model::{
 
 use super::combined_spec::CombinedSpec;
 use crate::custom_response::custom_response;
-use crate::policies::Validator;
+use crate::validator::Validator;
 
 /// An inherited list refers to ConfigMaps in the namespace of the policy that it is written in.
 pub(super) fn filter(

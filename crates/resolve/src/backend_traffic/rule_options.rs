@@ -8,7 +8,7 @@ use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_model::{RuleId, RuleOptions, RuleTracing, SpanNames, Tag, Upgrade};
 
 use crate::envoy_proxy::{custom_tag, sampling_fraction_of};
-use crate::policies::Validator;
+use crate::validator::Validator;
 
 /// The operators of `routeStatName`.
 const STAT_OPERATORS: [&str; 4] = ["%ROUTE_KIND%", "%ROUTE_NAMESPACE%", "%ROUTE_NAME%", "%ROUTE_RULE_NAME%"];

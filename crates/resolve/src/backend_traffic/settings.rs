@@ -10,37 +10,37 @@ use portcullis_api::envoy_proxy::RoutingType;
 use portcullis_model::{Failure, Filter, RuleOptions, TrafficPolicy};
 
 use super::combined_spec::CombinedSpec;
-use super::retry::{PolicyRetry, retry};
 use super::rule_options::rule_options;
 use super::{filters, rate_limits, response_override};
 use crate::backends::Routing;
-use crate::cluster_settings::{admission_control, traffic_policy};
+use crate::cluster_settings::{PolicyRetry, admission_control, retry, traffic_policy};
 use crate::finding::Finding;
 use crate::memo::Query;
-use crate::policies::{PolicyStack, Validator};
+use crate::policies::PolicyStack;
+use crate::validator::Validator;
 use crate::view::View;
 
 /// Query: the settings of a stack of policies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct SettingsOf {
-    pub(super) stack: PolicyStack,
+pub(crate) struct SettingsOf {
+    pub(crate) stack: PolicyStack,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct ResolvedSettings {
+pub(crate) struct ResolvedSettings {
     /// If the policy is invalid, the response of the rules that it governs.
-    pub(super) settings: Result<Arc<Settings>, Failure>,
-    pub(super) findings: Vec<Finding>,
+    pub(crate) settings: Result<Arc<Settings>, Failure>,
+    pub(crate) findings: Vec<Finding>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Settings {
+pub(crate) struct Settings {
     pub(super) filters: Vec<Filter>,
     /// Without provenance, and with the operators of `stat_name` not yet expanded.
     pub(super) options: RuleOptions,
     pub(super) request_timeout: Option<Duration>,
     pub(super) retry: Option<PolicyRetry>,
-    pub(super) traffic: TrafficPolicy,
+    pub(crate) traffic: TrafficPolicy,
     pub(super) routing: Option<Routing>,
 }
 

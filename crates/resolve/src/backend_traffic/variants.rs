@@ -7,13 +7,11 @@
 use std::fmt;
 use std::sync::Arc;
 
-use portcullis_api::{FieldPath, Kind, ObjectKey};
-use portcullis_model::{
-    Cluster, ClusterKey, EndpointsKey, HealthCheckLog, LoadBalancer, Probe, TrafficPolicy,
-};
+use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_model::{Cluster, ClusterKey, HealthCheckLog, LoadBalancer, Probe, TrafficPolicy};
 
 use super::settings::{Settings, SettingsOf};
-use crate::backends::{ClusterOf, EndpointsOf, cannot_check_l4_names, with_routing};
+use crate::backends::{ClusterOf, may_reach_blocked_addresses, with_routing};
 use crate::causes::POLICY_INVALID;
 use crate::cluster_settings::{for_protocol, health_check_log, set_default_host};
 use crate::envoy_proxy::ProxyConfigOf;
@@ -129,18 +127,6 @@ impl Query for VariantCluster {
     }
 }
 
-/// Whether health checks could reach a blocked address through a DNS name, which Envoy does not check for them. As with
-/// L4 routes, only a Backend may have such names.
-pub(crate) fn may_reach_blocked_addresses(view: &View<'_>, key: &EndpointsKey) -> bool {
-    let has_names = || {
-        view.get(&EndpointsOf { key: key.clone() })
-            .endpoints
-            .iter()
-            .any(|endpoint| endpoint.address.dns_name().is_some())
-    };
-    cannot_check_l4_names(view) && &*key.origin.kind != Kind::Backend.as_str() && has_names()
-}
-
 /// The `telemetry.healthCheckLog` of a Gateway's EnvoyProxy.
 fn default_log(view: &View<'_>, gateway: &ObjectKey) -> Option<HealthCheckLog> {
     let config = view.get(&ProxyConfigOf { gateway: gateway.clone() });
@@ -157,7 +143,7 @@ fn module_path(view: &View<'_>, gateway: &ObjectKey, name: &str) -> Option<Arc<s
 }
 
 /// Envoy may only load the modules that the Gateway's EnvoyProxy lists. The native proxy loads none.
-pub(super) fn module_error(view: &View<'_>, traffic: &TrafficPolicy, gateway: &ObjectKey) -> Option<Finding> {
+pub(crate) fn module_error(view: &View<'_>, traffic: &TrafficPolicy, gateway: &ObjectKey) -> Option<Finding> {
     let LoadBalancer::DynamicModule(module) = &traffic.load_balancer else { return None };
     (view.engine().is_envoy() && module_path(view, gateway, &module.name).is_none()).then(|| {
         let path = FieldPath::of("spec").fields("loadBalancer.dynamicModule.name");

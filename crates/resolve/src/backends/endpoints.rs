@@ -15,7 +15,7 @@ use portcullis_model::{
 
 use super::hints::Distribution;
 use super::routing::{RATE_LIMIT_SERVICE, Routing};
-use super::services::{find_port, uses_transport};
+use super::services::{cannot_check_l4_names, find_port, uses_transport};
 use super::{groups, url_hosts};
 use crate::memo::Query;
 use crate::view::View;
@@ -64,7 +64,7 @@ impl Query for EndpointsOf {
 }
 
 /// Whether backends are allowed at this address. DNS names are checked later, after resolution.
-pub(super) fn is_address_allowed(view: &View<'_>, address: &EndpointAddress) -> bool {
+pub(crate) fn is_address_allowed(view: &View<'_>, address: &EndpointAddress) -> bool {
     let scope = &view.engine().upstreams;
     match address {
         EndpointAddress::Socket(address) => scope.admits(address.ip()),
@@ -209,4 +209,16 @@ pub(crate) fn address(endpoint: &BackendEndpoint) -> Option<EndpointAddress> {
         return EndpointAddress::from_dns_name(fqdn.hostname.as_str(), fqdn.port).filter(|_| fqdn.port != 0);
     }
     endpoint.unix.as_ref().map(|unix| EndpointAddress::Unix(Arc::clone(&unix.path)))
+}
+
+/// Whether health checks could reach a blocked address through a DNS name, which Envoy does not check for them. As with
+/// L4 routes, only a Backend may have such names.
+pub(crate) fn may_reach_blocked_addresses(view: &View<'_>, key: &EndpointsKey) -> bool {
+    let has_names = || {
+        view.get(&EndpointsOf { key: key.clone() })
+            .endpoints
+            .iter()
+            .any(|endpoint| endpoint.address.dns_name().is_some())
+    };
+    cannot_check_l4_names(view) && &*key.origin.kind != Kind::Backend.as_str() && has_names()
 }

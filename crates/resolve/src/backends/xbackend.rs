@@ -17,30 +17,28 @@ use portcullis_store::CONTROLLER_ANNOTATION;
 use super::endpoints::{HasFqdnSlice, endpoints_at_port};
 use super::services::{cannot_check_l4_names, is_external_name};
 use super::{RouteProtocol, UnresolvedBackend, missing, protocols};
-use crate::backend_tls::{BackendTls, XBackendTlsOf};
+use crate::backend_tls::BackendTls;
 use crate::causes::{
     BACKEND_ADDRESS_BLOCKED, BACKEND_TLS_UNUSABLE, UNSUPPORTED_BACKEND_PROTOCOL, XBACKEND_INVALID,
     XBACKEND_NO_SERVICE,
 };
 use crate::engine::{Placement, Source};
-use crate::finding::{Conditions, Finding, condition, messages};
+use crate::finding::Finding;
 use crate::memo::Query;
-use crate::outcome::{Outcome, Status};
-use crate::policies::{is_backend_used, xbackend_status};
 use crate::sessions;
 use crate::view::View;
 
 /// Query: the settings of an XBackend other than TLS. `None` if it does not exist.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct XBackendOf {
-    key: ObjectKey,
+pub(crate) struct XBackendOf {
+    pub(crate) key: ObjectKey,
 }
 
 #[derive(Debug, PartialEq)]
-struct ResolvedXBackend {
+pub(crate) struct ResolvedXBackend {
     /// Its settings, or why it cannot be used.
     settings: Result<XBackendSettings, Finding>,
-    notes: Vec<Finding>,
+    pub(crate) notes: Vec<Finding>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -56,6 +54,17 @@ enum EndpointSource {
     Service(ObjectKey, u16),
     /// None, until the controller has created a Service.
     PendingService,
+}
+
+impl ResolvedXBackend {
+    pub(crate) fn error(&self) -> Option<&Finding> {
+        self.settings.as_ref().err()
+    }
+
+    /// Whether it waits for the controller to create its Service.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.settings.as_ref().is_ok_and(|settings| settings.source == EndpointSource::PendingService)
+    }
 }
 
 impl Query for XBackendOf {
@@ -216,36 +225,4 @@ pub(super) fn endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
         Some(EndpointSource::Name(address)) => vec![Endpoint::ready(address.clone())],
         Some(EndpointSource::Service(service, port)) => endpoints_at_port(view, service, *port),
     }
-}
-
-/// The status of an XBackend, with an entry for each managed Gateway that uses it.
-pub(crate) fn xbackend_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
-    let resolved = view.get(&XBackendOf { key: key.clone() });
-    let (Some(backend), Some(resolved)) = (view.xbackend(key), resolved.as_ref()) else {
-        return Outcome::default();
-    };
-    let tls = view.get(&XBackendTlsOf { backend: key.clone() });
-    let errors: Vec<&Finding> = resolved.settings.as_ref().err().into_iter().chain(&tls.errors).collect();
-    let mut conditions = Conditions::for_generation(backend.metadata.generation.unwrap_or(1));
-    match errors.is_empty() {
-        true => conditions.set_true(condition::ACCEPTED, "Accepted", "the backend is accepted"),
-        false => conditions.set_false(condition::ACCEPTED, "Invalid", messages(errors.iter().copied())),
-    }
-    let all_resolved = "all references are resolved";
-    let unresolved: Vec<Finding> =
-        tls.unresolved.iter().cloned().chain(pending_service(view, key, resolved)).collect();
-    conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", all_resolved, &unresolved);
-    let findings: Vec<Finding> =
-        errors.into_iter().chain(&unresolved).chain(&resolved.notes).cloned().collect();
-    Outcome::new(key, Some(Status::Policy(xbackend_status(view, key, &conditions.finish()))), &findings)
-}
-
-/// Reports a Service that the controller should have created, which lasts only if the API server refuses it.
-fn pending_service(view: &View<'_>, key: &ObjectKey, resolved: &ResolvedXBackend) -> Option<Finding> {
-    let is_pending =
-        resolved.settings.as_ref().is_ok_and(|settings| settings.source == EndpointSource::PendingService);
-    (is_pending && view.engine().source != Source::Files && is_backend_used(view, key)).then(|| {
-        let path = FieldPath::of("spec").field("endpointSelector");
-        Finding::new(&XBACKEND_NO_SERVICE, path, "the controller has not created its Service yet")
-    })
 }

@@ -1,8 +1,7 @@
 //! Converts a ClientTrafficPolicy's socket settings, connection limits, timeouts and client IP detection.
 
 use portcullis_api::FieldPath;
-use portcullis_api::client_traffic_policy::ClientTrafficPolicySpec;
-use portcullis_api::client_traffic_policy::client_ip as api;
+use portcullis_api::client_traffic_policy::{ClientTrafficPolicySpec, client_ip as api};
 use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_model::{
     ClientConnectionOptions, ClientIpDetection, ClientIpSource, ClientTimeouts, ProxyProtocolMode,
@@ -11,7 +10,7 @@ use portcullis_model::{
 
 use crate::causes::PROXY_PROTOCOL_OPTIONAL;
 use crate::cluster_settings::tcp_keepalive;
-use crate::policies::Validator;
+use crate::validator::Validator;
 
 /// The range of `maxRequestHeaderLimit` in bytes. The upper end is Envoy's.
 const HEAD_SIZES: std::ops::RangeInclusive<u32> = 1024..=8192 * 1024;

@@ -15,7 +15,7 @@ use portcullis_model::{
     RequestIdMode, StringMatch, UnderscoreAction, XfccMode, XfccOptions,
 };
 
-use crate::policies::Validator;
+use crate::validator::Validator;
 
 /// Headers that mutations leave alone, because routing depends on them.
 const FIXED_HEADERS: [&str; 7] =

@@ -1,29 +1,28 @@
 //! A ClientTrafficPolicy as it applies to one listener.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
-use portcullis_model::{ClientMode, ClientOptions, ClientValidation, HostPattern, Hostname, TlsOptions};
+use portcullis_model::{ClientMode, ClientOptions, ClientValidation, TlsOptions};
 
 use super::settings::{ClientSettings, ClientSettingsOf};
 use super::shared_ports::shared_port_finding;
 use super::tls::TlsSettings;
-use crate::attachment::ListenerRoutes;
-use crate::certificates::required_validation;
 use crate::finding::Finding;
-use crate::listeners::{DeclaredListener, DeclaredListeners, Protocol, Termination};
+use crate::listeners::{DeclaredListener, DeclaredListeners, Termination, required_validation};
 use crate::memo::Query;
 use crate::policies::{
-    AppliedPolicy, AttachedPolicy, PolicyBlock, Validator, any_exists, listener_policies, provenance,
+    AppliedPolicy, AttachedPolicy, PolicyBlock, any_exists, listener_policies, provenance,
 };
+use crate::protocol::Protocol;
 use crate::tls_options::{self, of_backend};
+use crate::validator::Validator;
 use crate::view::View;
 
 /// The policy that applies to a listener.
 #[derive(Debug, PartialEq)]
 pub(crate) struct ListenerClientPolicy {
-    pub(super) policy: ObjectKey,
+    pub(crate) policy: ObjectKey,
     /// The listener's options. If it is blocked they are those of its Gateway, because they may govern a shared port.
     pub(crate) options: Arc<ClientOptions>,
     /// Replaces the listener's own TLS options.
@@ -32,8 +31,12 @@ pub(crate) struct ListenerClientPolicy {
     pub(crate) clients: Option<Arc<ClientValidation>>,
     /// Set if the policy is invalid, in itself or for this listener.
     pub(crate) block: Option<PolicyBlock>,
+    /// Whether HTTP/1.0 requests without a host get a default. It depends on routes, so `options` lacks it.
+    pub(crate) uses_default_host: bool,
     /// The findings that depend on this listener.
-    pub(super) findings: Vec<Finding>,
+    pub(crate) findings: Vec<Finding>,
+    /// The finding that depends on the other listeners of its port.
+    pub(crate) port_finding: Option<Finding>,
 }
 
 /// The policy of the listener with this index, if it has one.
@@ -45,38 +48,6 @@ pub(crate) fn client_policy(
     let query = any_exists(view, Kind::ClientTrafficPolicy)
         .then(|| ClientPolicyOf { owner: owner.clone(), index })?;
     Option::clone(&view.get(&query))
-}
-
-/// Whether the policy of an HTTPS listener adds HTTP/3, which makes it claim the UDP port too.
-pub(crate) fn enables_http3(view: &View<'_>, owner: &ObjectKey, name: &Arc<str>) -> bool {
-    if !any_exists(view, Kind::ClientTrafficPolicy) {
-        return false;
-    }
-    let policies = listener_policies(view, Kind::ClientTrafficPolicy, owner, name);
-    policies.first().is_some_and(|winner| {
-        view.get(&ClientSettingsOf { policy: winner.policy.clone() }).iter().any(|settings| settings.http3)
-    })
-}
-
-/// The ports of the HTTPS listeners of a Gateway or ListenerSet whose policy has `http3`, whether or not it is valid.
-pub(crate) fn http3_ports(view: &View<'_>, owner: &ObjectKey) -> Vec<u16> {
-    if !any_exists(view, Kind::ClientTrafficPolicy) {
-        return Vec::new();
-    }
-    let has_http3 = |attached: &AttachedPolicy| {
-        let Some(Object::ClientTrafficPolicy(policy)) = view.object(&attached.policy) else { return false };
-        policy.spec.http3.is_some()
-    };
-    let mut ports = Vec::new();
-    let declared = view.get(&DeclaredListeners { owner: owner.clone() });
-    for listener in declared.iter() {
-        let policies = listener_policies(view, Kind::ClientTrafficPolicy, owner, &listener.name.shared());
-        let is_https = matches!(listener.protocol, Some(Protocol::Https | Protocol::Http3));
-        if is_https && policies.first().is_some_and(has_http3) {
-            ports.push(listener.port);
-        }
-    }
-    ports
 }
 
 /// The options of a policy that do not depend on the listener. An invalid policy has none.
@@ -134,12 +105,15 @@ impl Query for ClientPolicyOf {
             tls_options: None,
             clients: None,
             block: None,
+            uses_default_host: false,
             findings: Vec::new(),
+            port_finding: None,
         };
         if let Some(settings) = settings.as_ref() {
             self.apply(view, listener, settings, &precedence, &mut applied);
         }
-        if !settings.iter().any(ClientSettings::is_valid) || applied.findings.iter().any(Finding::is_error) {
+        let has_errors = applied.findings.iter().chain(&applied.port_finding).any(Finding::is_error);
+        if !settings.iter().any(ClientSettings::is_valid) || has_errors {
             // The settings of a rejected policy are unknown, so it may have TLS settings.
             let fails_handshakes =
                 listener.tls.is_some() && settings.iter().all(|settings| settings.tls.is_some());
@@ -167,9 +141,7 @@ impl ClientPolicyOf {
             applied.clients = tls.clients.clone().filter(|_| listener.tls.is_some());
         }
         let mut options = settings.options.clone();
-        if settings.uses_default_host {
-            options.http1.default_host = self.default_host(&mut validator, listener);
-        }
+        applied.uses_default_host = settings.uses_default_host;
         if let Some(Object::ClientTrafficPolicy(policy)) = view.object(&precedence.policy) {
             let in_effect = std::slice::from_ref(&precedence.policy);
             options.effective_policy =
@@ -177,35 +149,7 @@ impl ClientPolicyOf {
         }
         applied.options = Arc::new(options);
         applied.findings = validator.finish();
-        applied.findings.extend(shared_port_finding(view, &self.owner, self.index, listener.port));
-    }
-
-    /// The listener's hostname, or else the only exact hostname of its routes.
-    ///
-    /// Source: `HTTP10Settings.useDefaultHost`. Where there is none, Envoy Gateway makes the policy invalid. Here that is
-    /// a warning, since adding a route must not block a listener.
-    fn default_host(&self, validator: &mut Validator<'_>, listener: &DeclaredListener) -> Option<Hostname> {
-        if let HostPattern::Exact(hostname) = &listener.hostname {
-            return Some(hostname.clone());
-        }
-        let routes =
-            validator.view.get(&ListenerRoutes { owner: self.owner.clone(), name: listener.name.shared() });
-        let patterns = routes.http.iter().flat_map(|route| &route.hostnames);
-        let mut hostnames: BTreeSet<&Hostname> = patterns
-            .filter_map(
-                |pattern| if let HostPattern::Exact(hostname) = pattern { Some(hostname) } else { None },
-            )
-            .filter(|hostname| listener.hostname.matches(hostname.as_str()))
-            .collect();
-        if hostnames.len() == 1 {
-            return hostnames.pop_first().cloned();
-        }
-        let path = FieldPath::of("spec").fields("http1.http10.useDefaultHost");
-        validator.ignored(
-            &path,
-            format_args!("neither listener {} nor its routes have exactly one hostname", listener.name),
-        );
-        None
+        applied.port_finding = shared_port_finding(view, &self.owner, self.index, listener.port);
     }
 }
 

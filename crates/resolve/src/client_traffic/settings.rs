@@ -4,30 +4,29 @@ use portcullis_api::client_traffic_policy::SchemeMode;
 use portcullis_api::{FieldPath, Object, ObjectKey};
 use portcullis_model::ClientOptions;
 
-use super::tls::TlsSettings;
-use super::{connections, http, tls};
+use super::tls::{self, TlsSettings};
+use super::{connections, http};
 use crate::cluster_settings::http2;
 use crate::finding::Finding;
 use crate::memo::Query;
-use crate::policies::Validator;
+use crate::validator::Validator;
 use crate::view::View;
 
 /// Query: the validated settings of a policy. `None` if admission rejects it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct ClientSettingsOf {
-    pub(super) policy: ObjectKey,
+pub(crate) struct ClientSettingsOf {
+    pub(crate) policy: ObjectKey,
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) struct ClientSettings {
+pub(crate) struct ClientSettings {
     /// The options that do not depend on the listener.
     pub(super) options: ClientOptions,
     pub(super) tls: Option<TlsSettings>,
-    /// Whether HTTPS listeners also serve HTTP/3.
-    pub(super) http3: bool,
+
     /// Whether HTTP/1.0 requests without a host get the listener's.
     pub(super) uses_default_host: bool,
-    pub(super) findings: Vec<Finding>,
+    pub(crate) findings: Vec<Finding>,
 }
 
 impl ClientSettings {
@@ -73,7 +72,7 @@ impl Query for ClientSettingsOf {
         Some(ClientSettings {
             options,
             tls: spec.tls.as_ref().map(|source| tls::settings(v, &root.field("tls"), &self.policy, source)),
-            http3: spec.http3.is_some(),
+
             uses_default_host: http10.is_some_and(|http10| http10.use_default_host == Some(true)),
             findings: validator.finish(),
         })

@@ -20,9 +20,11 @@ use crate::causes::{POLICY_FIELD_IGNORED, POLICY_INVALID};
 use crate::finding::Finding;
 use crate::gateways::{GroupOf, Relation};
 use crate::listener_sets::RankOf;
-use crate::listeners::{Decisions, DeclaredListeners, Protocol, parent_of};
+use crate::listeners::{Decisions, DeclaredListeners, parent_of};
 use crate::memo::{Barrier, Query};
-use crate::policies::{AttachedPolicy, any_exists, creation_order, listener_policies};
+use crate::policies::{AttachedPolicy, any_exists, listener_policies};
+use crate::policy_targets::creation_order;
+use crate::protocol::Protocol;
 use crate::view::View;
 
 /// What follows when a listener's settings differ from those of its port.

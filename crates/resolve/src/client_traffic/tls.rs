@@ -22,8 +22,8 @@ use webpki::OwnedCertRevocationList;
 use crate::ca_bundles::{self, CaBundleOf};
 use crate::grants::{Referrer, permits};
 use crate::origin::namespace_or;
-use crate::policies::Validator;
 use crate::tls_options::of_backend::{self, RawOptions};
+use crate::validator::Validator;
 
 /// The key that holds certificate revocation lists in a ConfigMap or Secret.
 const CRL_KEY: &str = "ca.crl";

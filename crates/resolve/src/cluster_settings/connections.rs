@@ -3,15 +3,14 @@
 use std::ops::RangeInclusive;
 
 use portcullis_api::FieldPath;
-use portcullis_api::cluster_settings::connections as api;
-use portcullis_api::cluster_settings::{ClusterSettings, Dns, DnsLookupFamily};
+use portcullis_api::cluster_settings::{ClusterSettings, Dns, DnsLookupFamily, connections as api};
 use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_model::{
     DnsFamily, DnsOptions, Http2Keepalive, Http2Options, Preconnect, ProxyProtocolVersion, TcpKeepalive,
     UpstreamConnectionOptions,
 };
 
-use crate::policies::Validator;
+use crate::validator::Validator;
 
 /// The sizes of a flow-control window, in bytes (RFC 9113 §6.9).
 const WINDOW_SIZES: RangeInclusive<u32> = 65_535..=2_147_483_647;

@@ -16,7 +16,7 @@ use portcullis_model::{
 
 use super::percent;
 use crate::engine::Source;
-use crate::policies::Validator;
+use crate::validator::Validator;
 
 const STANDARD_OUTPUT: &str = "/dev/stdout";
 /// The methods that Envoy can send in a health check.

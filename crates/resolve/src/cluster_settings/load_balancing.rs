@@ -13,7 +13,7 @@ use portcullis_model::{
 };
 
 use super::percent;
-use crate::policies::Validator;
+use crate::validator::Validator;
 
 /// Envoy's default for `min_cluster_size` of zone-aware routing.
 const DEFAULT_MIN_ENDPOINTS: u64 = 6;

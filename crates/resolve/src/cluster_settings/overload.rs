@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use portcullis_api::FieldPath;
 use portcullis_api::backend_traffic_policy::admission_control as admission;
-use portcullis_api::cluster_settings as api;
 use portcullis_api::duration::Duration as ApiDuration;
+use portcullis_api::{FieldPath, cluster_settings as api};
 use portcullis_model::{AdmissionControl, CircuitBreaker, RetryLimit, SamplingFraction};
 
 use super::percent;
-use crate::policies::Validator;
+use crate::validator::Validator;
 
 /// The default of each limit of a circuit breaker.
 const DEFAULT_LIMIT: u32 = 1024;

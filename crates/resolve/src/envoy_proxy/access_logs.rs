@@ -1,6 +1,5 @@
 //! Resolves and validates the access log settings of an EnvoyProxy.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
@@ -9,13 +8,14 @@ use portcullis_api::envoy_proxy::telemetry::access_log::{
 };
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_cel::Condition;
-use portcullis_model::{AccessLog, FormatError, FormatString, LogFormat, LogSubject, Operator, Part};
+use portcullis_model::{AccessLog, FormatError, FormatString, LogFormat, LogSubject};
 
 use super::log_services;
 use super::settings::ProxyConfig;
 use crate::causes::{FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE, UNSUPPORTED_FORMAT_OPERATOR};
 use crate::engine::Capabilities;
 use crate::finding::Finding;
+use crate::validator::envoy_only_operators;
 use crate::view::View;
 
 /// The default log file.
@@ -164,13 +164,4 @@ pub(super) fn format_string_findings<'f>(
         }
     }
     findings
-}
-
-/// The operators that only Envoy supports.
-pub(crate) fn envoy_only_operators(format: &FormatString) -> BTreeSet<&'static str> {
-    let operators = format.parts().iter().filter_map(|part| match part {
-        Part::Operator { operator: Operator::EnvoyOnly(name), .. } => Some(*name),
-        Part::Operator { .. } | Part::Literal(_) => None,
-    });
-    operators.collect()
 }

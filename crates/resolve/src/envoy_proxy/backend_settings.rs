@@ -13,7 +13,7 @@ use crate::backends::ClusterOf;
 use crate::causes::{POLICY_FIELD_IGNORED, POLICY_INVALID};
 use crate::cluster_settings::service_settings;
 use crate::finding::Finding;
-use crate::policies::Validator;
+use crate::validator::Validator;
 use crate::view::View;
 
 /// The settings of routed requests. Exporters have their own timeouts and retries.

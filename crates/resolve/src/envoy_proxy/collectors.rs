@@ -8,10 +8,10 @@ use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{ClusterKey, HeaderName, HeaderValue};
 
 use super::backend_settings;
-use super::effect::FieldEffect;
 use crate::backends::{self, RouteProtocol};
 use crate::causes::{FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE, TELEMETRY_BACKEND_UNUSABLE};
 use crate::cluster_settings::service_settings;
+use crate::engine::FieldEffect;
 use crate::finding::Finding;
 use crate::view::View;
 

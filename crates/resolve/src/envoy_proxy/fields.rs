@@ -1,71 +1,11 @@
-//! The EnvoyProxy fields whose effect is tracked individually.
+//! Finds the tracked and the deprecated fields that an EnvoyProxy sets.
 
 use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use serde_json::{Value, json};
 
+use crate::engine::FIELDS;
 use crate::json_paths::matching_values;
-
-/// The fields, by path below `spec`. Any other field is nested in one of these.
-pub(crate) const FIELDS: &[&str] = &[
-    "backendTLS.alpnProtocols",
-    "backendTLS.ciphers",
-    "backendTLS.clientCertificateRef",
-    "backendTLS.ecdhCurves",
-    "backendTLS.fingerprints",
-    "backendTLS.maxVersion",
-    "backendTLS.minVersion",
-    "backendTLS.signatureAlgorithms",
-    "bootstrap",
-    "concurrency",
-    "dynamicModules",
-    "extraArgs",
-    "filterOrder",
-    "geoIP",
-    "ipFamily",
-    "logging.level",
-    "lua.strictValidation",
-    "lua.validationType",
-    "luaValidation",
-    "mergeBackends",
-    "mergeGateways",
-    "mergeType",
-    "preserveRouteOrder",
-    "provider.host",
-    "provider.kubernetes",
-    "routingType",
-    "shutdown.drainTimeout",
-    "shutdown.healthCheckFailureDelay",
-    "shutdown.minDrainDuration",
-    "telemetry.accessLog.disable",
-    "telemetry.accessLog.settings[].format",
-    "telemetry.accessLog.settings[].matches",
-    "telemetry.accessLog.settings[].sinks[].als",
-    "telemetry.accessLog.settings[].sinks[].file",
-    "telemetry.accessLog.settings[].sinks[].openTelemetry",
-    "telemetry.accessLog.settings[].sinks[].openTelemetry.host",
-    "telemetry.accessLog.settings[].type",
-    "telemetry.healthCheckLog",
-    "telemetry.metrics.clusterStatName",
-    "telemetry.metrics.enableGRPCStats",
-    "telemetry.metrics.enablePerEndpointStats",
-    "telemetry.metrics.enableRequestResponseSizesStats",
-    "telemetry.metrics.enableVirtualHostStats",
-    "telemetry.metrics.matches",
-    "telemetry.metrics.prometheus",
-    "telemetry.metrics.sinks",
-    "telemetry.metrics.sinks[].openTelemetry.host",
-    "telemetry.requestID",
-    "telemetry.tracing.clientSamplingFraction",
-    "telemetry.tracing.customTags",
-    "telemetry.tracing.overallSamplingFraction",
-    "telemetry.tracing.provider",
-    "telemetry.tracing.provider.host",
-    "telemetry.tracing.samplingFraction",
-    "telemetry.tracing.samplingRate",
-    "telemetry.tracing.spanName",
-    "telemetry.tracing.tags",
-];
 
 /// Deprecated fields, by path below `spec`, with their replacements. `[]` stands for any list entry.
 const DEPRECATED: &[(&str, &str)] = &[

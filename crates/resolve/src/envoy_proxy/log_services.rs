@@ -9,10 +9,10 @@ use portcullis_api::envoy_proxy::telemetry::access_log::{
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{FormatString, HeaderName, LogFormat, LogService, LogServiceKind};
 
-use super::effect::FieldEffect;
 use super::{collectors, tracing};
 use crate::backends::RouteProtocol;
 use crate::causes::INVALID_ENVOY_PROXY_VALUE;
+use crate::engine::FieldEffect;
 use crate::finding::Finding;
 use crate::view::View;
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 
-use super::effect::FieldEffect;
 use crate::causes::{FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE};
+use crate::engine::FieldEffect;
 use crate::finding::Finding;
 
 /// The key of the level for components without their own.

@@ -7,11 +7,10 @@ use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::telemetry::RequestIdTracing;
 use portcullis_model::{ListenerOptions, RequestIdUse, Statistics};
 
-use super::effect::FieldEffect;
 use super::process::ProcessConfig;
 use super::settings::ProxyConfig;
 use super::{filter_order, metric_sinks, metrics, tracing};
-use crate::engine::Capabilities;
+use crate::engine::{Capabilities, FieldEffect};
 use crate::finding::Finding;
 use crate::view::View;
 

@@ -7,21 +7,19 @@ use portcullis_api::references::ParentRef;
 use portcullis_api::status::Condition;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 
-use super::arguments;
-use super::effect::FieldEffect;
 use super::process::ProcessConfig;
-use super::{access_logs, bootstrap, collectors, fields, logging, options, upstream_tls};
+use super::{access_logs, arguments, bootstrap, collectors, fields, logging, options, upstream_tls};
 use crate::causes::{
     Cause, ENVOY_PROXY_UNUSED, FIELD_ALWAYS_IN_EFFECT, FIELD_DEPRECATED, FIELD_IGNORED_BY_ENGINE,
     FIELD_NEEDS_DEDICATED_PROXY, FIELD_NEEDS_GATEWAY_CLASS, FIELD_NEEDS_OTHER_ENGINE,
     FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE,
 };
-use crate::engine::Placement;
+use crate::engine::{FieldEffect, Placement};
 use crate::finding::{Conditions, Finding, condition, messages};
 use crate::gateway_classes::{Class, is_for_other_controller};
 use crate::memo::Query;
+use crate::origin::ancestor_reference;
 use crate::outcome::{Outcome, Status};
-use crate::policies::ancestor_reference;
 use crate::view::View;
 
 /// Query: validates an EnvoyProxy for the engine. `for_other_controller` is true if the referring class names

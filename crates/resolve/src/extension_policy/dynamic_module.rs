@@ -12,7 +12,7 @@ use portcullis_model::{DynamicModuleFilter, Filter, FilterKind, SharedLibrary, T
 use portcullis_store::{DownloadRequest, DownloadSource};
 
 use crate::downloads::{self, checked_url, module_code};
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 
 pub(super) fn filter(
     cx: &mut PolicyContext<'_>,

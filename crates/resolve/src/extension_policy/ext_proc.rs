@@ -9,7 +9,7 @@ use portcullis_cel::Attribute;
 use portcullis_model::{BodySendMode, ExternalProcessor, Filter, ProcessingOptions};
 
 use crate::backends::RouteProtocol;
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 
 const DEFAULT_MESSAGE_TIMEOUT: Duration = Duration::from_millis(200);
 const DEFAULT_STATUS_ON_ERROR: u16 = 500;

@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use crate::causes::LUA_PARTLY_VALIDATED;
 use crate::memo::Query;
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 use crate::view::View;
 
 /// The key of a ConfigMap that holds the script.

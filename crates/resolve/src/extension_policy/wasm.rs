@@ -13,7 +13,7 @@ use portcullis_model::{Filter, FilterKind, WasmModule};
 use crate::downloads::module_code;
 use crate::engine::Source;
 use crate::origin::origin;
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> Option<Filter> {
     let fail_open = source.fail_open.unwrap_or_default();

@@ -7,8 +7,9 @@ use hashbrown::HashMap;
 use portcullis_api::ObjectKey;
 use portcullis_model::HostPattern;
 
-use super::claim::{Claim, Conflict, Protocol, conflict};
+use super::claim::{Claim, Conflict, conflict};
 use crate::gateways::Relation;
+use crate::protocol::Protocol;
 
 /// A Gateway's index in its group, oldest first.
 pub(crate) type GatewayIndex = usize;

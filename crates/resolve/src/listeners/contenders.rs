@@ -19,13 +19,14 @@ use std::sync::Arc;
 use portcullis_api::ObjectKey;
 use portcullis_model::{HostPattern, SharedMap};
 
-use super::claim::{Protocol, can_share};
+use super::claim::can_share;
 use super::conflicts::{Candidate, Claimant};
 use super::declared::{DeclaredListener, DeclaredListeners};
 use crate::aggregate::{Aggregate, AggregateOf};
 use crate::gateways::Group;
 use crate::listener_sets::{Rank, RankOf};
 use crate::memo::Query;
+use crate::protocol::Protocol;
 use crate::view::View;
 
 /// The listeners of an object, by port.

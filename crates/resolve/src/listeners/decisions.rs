@@ -84,10 +84,10 @@ impl Query for Decisions {
 /// evaluated after all Gateways. Only losers are listed, so that adding or removing a listener without conflicts
 /// invalidates nothing else.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Losses {
-    pub(super) group_key: ObjectKey,
-    pub(super) port: u16,
-    pub(super) for_listener_sets: bool,
+pub(crate) struct Losses {
+    pub(crate) group_key: ObjectKey,
+    pub(crate) port: u16,
+    pub(crate) for_listener_sets: bool,
 }
 
 /// Keyed by the listener's Gateway or ListenerSet and the listener's name.

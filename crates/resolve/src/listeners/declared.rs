@@ -7,23 +7,24 @@ use portcullis_api::spelling::nearest;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{HostPattern, TlsOptions, TlsVersion, Transport};
 
-use super::claim::{Claim, Protocol};
+use super::claim::Claim;
 use super::conflicts::Candidate;
+use super::http3::enables_http3;
 use super::{filters, kinds};
 use crate::causes::{
     HOSTNAME_IS_ADDRESS, INVALID_NAMESPACE_SELECTOR, LISTENER_NO_CLIENT_CA, PASSTHROUGH_IGNORES_TLS_SETTINGS,
     TLS_OPTION_IGNORED, TLS_OPTION_OF_OTHER_CONTROLLER, UNSUPPORTED_LISTENER_PROTOCOL,
     UNSUPPORTED_LISTENER_VALUE,
 };
-use crate::client_validation::ClientValidationOf;
-use crate::finding::Finding;
+use crate::client_validation::{ClientValidationOf, RequiredValidation};
+use crate::finding::{Finding, admission_message};
 use crate::memo::Query;
 use crate::namespaces::{AllowedNamespaces, selector_error};
 use crate::origin::namespace_or;
-use crate::tls_options::AcmeOptions;
+use crate::protocol::Protocol;
 use crate::tls_options::of_backend::RawOptions;
+use crate::tls_options::{self, AcmeOptions};
 use crate::view::View;
-use crate::{client_traffic, rejected, tls_options};
 
 /// Query: the listeners of a Gateway, or the entries of a ListenerSet, in their order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -118,7 +119,7 @@ impl Query for DeclaredListeners {
         let list = FieldPath::of("spec").field("listeners");
         let parent = parent_of(view, &self.owner);
         let reader = Reader { view, owner: &self.owner, gateway: parent };
-        let rejected = view.rejection(&self.owner).map(|error| rejected::message(&error.diagnostics));
+        let rejected = view.rejection(&self.owner).map(|error| admission_message(&error.diagnostics));
         let read = |(index, listener)| {
             let mut declared = reader.read(listener, list.index(index));
             // A rejected ListenerSet keeps its hostnames. Otherwise a broader listener would serve them
@@ -231,7 +232,7 @@ impl Reader<'_> {
     fn gains_http3(&self, declared: &DeclaredListener) -> bool {
         self.view.engine().capabilities.protocols.contains(&Protocol::Http3)
             && declared.tls.as_ref().is_some_and(|tls| tls.options.max_version == TlsVersion::V1_3)
-            && client_traffic::enables_http3(self.view, self.owner, &declared.name.shared())
+            && enables_http3(self.view, self.owner, &declared.name.shared())
     }
 
     /// Whether client certificates are required but there is no usable CA to verify them.
@@ -301,6 +302,17 @@ fn hostname(listener: &Listener, protocol: Option<Protocol>) -> HostPattern {
         (Some(host), None) => HostPattern::parse(host.as_str()),
         _ => HostPattern::Any,
     }
+}
+
+/// The client certificate validation that the Gateway requires for a listener.
+pub(crate) fn required_validation(
+    view: &View<'_>,
+    owner: &ObjectKey,
+    listener: &DeclaredListener,
+) -> Option<RequiredValidation> {
+    let is_https = matches!(listener.protocol, Some(Protocol::Https | Protocol::Http3));
+    let gateway = parent_of(view, owner).filter(|_| is_https)?;
+    (*view.get(&ClientValidationOf { gateway, port: listener.port })).clone()
 }
 
 #[cfg(test)]

@@ -9,7 +9,6 @@ use portcullis_api::listener::{self, ListenerFilter, ListenerFilterType};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{self as model, Cluster, Failure, FailureReason, FilterKind, ListenerFilters};
 
-use super::claim::Protocol;
 use super::decisions::Decisions;
 use super::declared::DeclaredListeners;
 use crate::backends::{ClusterOf, UnresolvedBackend};
@@ -22,10 +21,11 @@ use crate::envoy_proxy::collector_clusters;
 use crate::filters::{self, FilterError, extension_ref, external_auth};
 use crate::finding::{Finding, messages};
 use crate::memo::Query;
+use crate::protocol::Protocol;
 use crate::view::View;
 
 /// Whether a protocol carries HTTP requests, so that filters can apply.
-pub(super) fn is_supported_on(protocol: Protocol) -> bool {
+pub(crate) fn is_supported_on(protocol: Protocol) -> bool {
     match protocol {
         Protocol::Http | Protocol::Https | Protocol::Http3 => true,
         Protocol::Tls | Protocol::Tcp | Protocol::Udp => false,

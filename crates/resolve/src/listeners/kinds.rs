@@ -3,10 +3,10 @@
 use portcullis_api::listener::RouteGroupKind;
 use portcullis_api::{FieldPath, Kind};
 
-use super::claim::Protocol;
 use crate::causes::INVALID_ROUTE_KINDS;
 use crate::engine::Capabilities;
 use crate::finding::Finding;
+use crate::protocol::Protocol;
 
 /// The route kinds that are compatible with a protocol and supported by the engine.
 ///

@@ -12,8 +12,8 @@ use portcullis_api::status::{Condition, PolicyStatus};
 use portcullis_api::{Kind, ObjectKey};
 
 use super::ancestors::{self, Ancestor, ancestors_of, capacity};
-use super::targets::all_targets;
 use crate::memo::{Barrier, Query};
+use crate::policy_targets::all_targets;
 use crate::view::View;
 
 /// The policy kinds that are enforced, and so are subject to the limit.

@@ -5,25 +5,26 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portcullis_api::names::{Group, KindName, Namespace, ObjectName, SectionName};
+use portcullis_api::names::SectionName;
 use portcullis_api::references::ParentRef;
 use portcullis_api::status::{Condition, ControllerName, MAX_ANCESTORS, PolicyAncestorStatus, PolicyStatus};
 use portcullis_api::xbackend::MAX_BACKEND_ANCESTORS;
 use portcullis_api::{Kind, ObjectKey};
 
-use super::targets::{Target, all_targets};
 use crate::attachment::{AttachPoints, Attachments};
 use crate::gateway_classes::Class;
 use crate::gateways::ManagedGateway;
 use crate::listener_sets::{SetAttachment, SetAttachmentOf};
 use crate::listeners::parent_of;
 use crate::memo::Query;
+use crate::origin::ancestor_reference;
+use crate::policy_targets::{Target, all_targets};
 use crate::routes::CommonRouteSpec;
 use crate::view::View;
 
 /// A managed object under which a policy reports its status.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Ancestor {
+pub(crate) struct Ancestor {
     reference: ParentRef,
     controller: ControllerName,
     pub(super) object: ObjectKey,
@@ -35,7 +36,7 @@ impl Ancestor {
         section_name: Option<SectionName>,
         controller: &ControllerName,
     ) -> Option<Ancestor> {
-        let reference = ParentRef { section_name, ..reference(object)? };
+        let reference = ParentRef { section_name, ..ancestor_reference(object)? };
         Some(Ancestor { reference, controller: controller.clone(), object: object.clone() })
     }
 
@@ -45,7 +46,7 @@ impl Ancestor {
     }
 
     /// Its entry in a policy's status.
-    pub(super) fn status(&self, conditions: Vec<Condition>) -> PolicyAncestorStatus {
+    pub(crate) fn status(&self, conditions: Vec<Condition>) -> PolicyAncestorStatus {
         PolicyAncestorStatus {
             ancestor_ref: self.reference.clone(),
             controller_name: self.controller.clone(),
@@ -56,7 +57,7 @@ impl Ancestor {
 
 /// The managed ancestors of a target: the Gateways that use a backend, the parents of a route (each with its
 /// parentRef's section), or else the target itself.
-pub(super) fn ancestors_of(view: &View<'_>, Target { object, section }: &Target) -> Vec<Ancestor> {
+pub(crate) fn ancestors_of(view: &View<'_>, Target { object, section }: &Target) -> Vec<Ancestor> {
     match object.kind {
         Kind::Service | Kind::Backend | Kind::XBackend => {
             let gateways = view.get(&GatewaysUsing { backend: object.clone() });
@@ -92,7 +93,7 @@ fn route_parents(view: &View<'_>, key: &ObjectKey) -> Vec<Ancestor> {
 }
 
 /// The number of entries that other controllers leave free in the status of a policy or XBackend.
-pub(super) fn capacity(view: &View<'_>, policy: &ObjectKey) -> usize {
+pub(crate) fn capacity(view: &View<'_>, policy: &ObjectKey) -> usize {
     let other_controllers_entries =
         view.ancestors(policy).iter().filter(|entry| !view.engine().owns(&entry.controller));
     let max = if policy.kind == Kind::XBackend { MAX_BACKEND_ANCESTORS } else { MAX_ANCESTORS };
@@ -122,18 +123,6 @@ pub(crate) fn xbackend_status(
 /// Whether a managed Gateway uses a backend.
 pub(crate) fn is_backend_used(view: &View<'_>, backend: &ObjectKey) -> bool {
     !view.get(&GatewaysUsing { backend: backend.clone() }).is_empty()
-}
-
-/// The `ancestorRef` that names a Gateway API object.
-pub(crate) fn reference(object: &ObjectKey) -> Option<ParentRef> {
-    Some(ParentRef {
-        group: Group::gateway_api(),
-        kind: KindName::new(object.kind.as_str()).ok()?,
-        namespace: Namespace::new(Arc::clone(&object.namespace)).ok(),
-        name: ObjectName::new(Arc::clone(&object.name)).ok()?,
-        section_name: None,
-        port: None,
-    })
 }
 
 /// Query: the managed Gateways that use a backend, through a route, a listener filter or a policy.

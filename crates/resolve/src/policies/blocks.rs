@@ -7,13 +7,11 @@ use portcullis_api::names::SectionName;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{Failure, FailureReason, TlsVersion};
 
-use super::protection::{ProtectedTraffic, protecting_kinds};
-use super::targets::{PolicyAttachment, attachments, has_section};
 use crate::causes::PORT_SETTINGS_OF_OLDER_SET;
-use crate::client_traffic::{client_policy, is_displaced};
 use crate::finding::{Conditions, condition};
 use crate::listeners::{DeclaredListener, parent_of};
 use crate::memo::{Barrier, Query};
+use crate::policy_targets::{PolicyAttachment, ProtectedTraffic, attachments, has_section, protecting_kinds};
 use crate::view::View;
 
 /// A security-relevant policy that cannot be enforced on an object, or on one of its listeners or rules.
@@ -49,7 +47,7 @@ impl PolicyBlock {
     }
 
     /// The block of a listener whose port is governed by an older ListenerSet's policy, which it must not name.
-    fn for_displaced() -> PolicyBlock {
+    pub(crate) fn for_displaced() -> PolicyBlock {
         PolicyBlock {
             message: PORT_SETTINGS_OF_OLDER_SET.rule.summary.into(),
             policy: Kind::ClientTrafficPolicy,
@@ -90,7 +88,7 @@ impl PolicyBlock {
 pub(crate) fn blocks_on_listener(
     view: &View<'_>,
     owner: &ObjectKey,
-    (index, listener): (usize, &DeclaredListener),
+    listener: &DeclaredListener,
 ) -> Vec<PolicyBlock> {
     let mut blocks = blocks_on(view, owner);
     blocks.retain(|block| block.covers(Some(&listener.name)));
@@ -106,8 +104,7 @@ pub(crate) fn blocks_on_listener(
         }));
     }
     blocks.retain(|block| block.applies_to(listener));
-    blocks.extend(client_policy(view, owner, index).and_then(|policy| policy.block.clone()));
-    blocks.extend(is_displaced(view, owner, index).then(PolicyBlock::for_displaced));
+
     blocks
 }
 

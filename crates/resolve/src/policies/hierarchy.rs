@@ -10,14 +10,14 @@ use std::sync::Arc;
 
 use portcullis_api::{Kind, Object, ObjectKey};
 
-use super::precedence::winner;
-use super::targets::Target;
-use crate::listeners::{DeclaredListeners, Protocol, parent_of};
+use crate::listeners::{DeclaredListeners, parent_of};
 use crate::memo::{Barrier, Query};
+use crate::policy_targets::{Target, winner};
+use crate::protocol::Protocol;
 use crate::view::View;
 
 /// The policy kinds that can target routes, in the order in which they are applied.
-pub(super) const ROUTE_POLICY_KINDS: [Kind; 3] =
+pub(crate) const ROUTE_POLICY_KINDS: [Kind; 3] =
     [Kind::SecurityPolicy, Kind::EnvoyExtensionPolicy, Kind::BackendTrafficPolicy];
 
 /// A policy together with a target on which it wins.

@@ -11,13 +11,12 @@ use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::SharedMap;
 
 use super::hierarchy::{AttachedPolicy, ROUTE_POLICY_KINDS, any_exists, has_merge_type, listener_policies};
-use super::precedence::winner;
-use super::targets::{Target, sections};
 use crate::aggregate::{Aggregate, AggregateOf};
 use crate::attachment::Attachments;
 use crate::engine::Engine;
 use crate::listener_sets::{SetAttachment, SetAttachmentOf};
 use crate::memo::Query;
+use crate::policy_targets::{Target, sections, winner};
 use crate::view::View;
 
 /// The first few of a list of targets, for a message.

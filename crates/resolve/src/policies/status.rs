@@ -8,19 +8,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portcullis_api::status::{Condition, PolicyStatus};
-use portcullis_api::{FieldPath, Object, ObjectKey};
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
+use serde_json::Value;
 
 use super::ancestors::{Ancestor, capacity};
-use super::ignored_fields::ignored_fields;
 use super::overrides::Overrides;
 use super::provenance::settings;
 use super::target_state::{TargetAttachment, TargetStateOf};
-use super::targets::{Target, all_targets};
-use crate::causes::{POLICY_DEPRECATED_FIELD, POLICY_INVALID};
+use crate::causes::{POLICY_DEPRECATED_FIELD, POLICY_FIELD_IGNORED, POLICY_INVALID};
 use crate::engine::Source;
-use crate::finding::{Conditions, Finding, condition, messages};
+use crate::finding::{Conditions, Finding, admission_message, condition, messages};
+use crate::json_paths::matching_values;
 use crate::outcome::{Outcome, Status};
-use crate::rejected;
+use crate::policy_targets::{Target, all_targets};
 use crate::view::View;
 
 /// One place where a policy is in effect.
@@ -66,7 +66,7 @@ pub(crate) fn policy_outcome(
     findings.extend(entries.0.values().flat_map(|entry| &entry.findings).chain(&warnings).cloned());
     // The source of the objects reports admission errors as diagnostics.
     if let Some(error) = view.admission_error(key) {
-        let rejection = Finding::new(&POLICY_INVALID, FieldPath::ROOT, rejected::message(&error.diagnostics));
+        let rejection = Finding::new(&POLICY_INVALID, FieldPath::ROOT, admission_message(&error.diagnostics));
         entries.0.values_mut().for_each(|entry| entry.findings.insert(0, rejection.clone()));
     }
     let status = entries.status(object.metadata().generation.unwrap_or(1), capacity(view, key));
@@ -200,4 +200,24 @@ impl Entry {
         }
         conditions.finish()
     }
+}
+
+/// Reports the fields of `settings`, which is at `base`, that the engine ignores in policies of a kind.
+pub(crate) fn ignored_fields(
+    view: &View<'_>,
+    kind: Kind,
+    settings: &Value,
+    base: &FieldPath,
+) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for field in view.engine().capabilities.ignored_policy_fields.iter().filter(|field| field.kind == kind) {
+        let honoured = field.except.and_then(|value| serde_json::from_str::<Value>(value).ok());
+        for (path, value) in matching_values(settings, base, field.path) {
+            if Some(value) != honoured.as_ref() {
+                let message = format!("{path} has no effect: {}", field.reason);
+                findings.push(Finding::new(&POLICY_FIELD_IGNORED, path, message));
+            }
+        }
+    }
+    findings
 }

@@ -9,12 +9,11 @@ use portcullis_api::{FieldPath, ObjectKey};
 use super::ancestors::{Ancestor, ancestors_of};
 use super::hierarchy::{AttachedPolicy, has_merge_type, listener_policies};
 use super::overrides::Overrides;
-use super::precedence::winner;
-use super::targets::{Target, has_section};
 use crate::attachment::Attachments;
 use crate::causes::{POLICY_CONFLICTED, POLICY_NO_TARGET, POLICY_SECTION_NOT_FOUND};
 use crate::finding::Finding;
 use crate::memo::Query;
+use crate::policy_targets::{Target, has_section, winner};
 use crate::view::View;
 
 /// Query: the state of a policy on a target that it names or selects.

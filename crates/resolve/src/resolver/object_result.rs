@@ -11,12 +11,9 @@ use portcullis_store::Store;
 use crate::listeners::ListenerClusters;
 use crate::memo::Query;
 use crate::outcome::Outcome;
-use crate::status_size;
+use crate::status::{admitted_outcome, rejected_outcome};
 use crate::view::View;
-use crate::{
-    backend_tls, backends, envoy_proxy, gateway_classes, gateways, listener_sets, policies, rejected,
-    route_filters, routes,
-};
+use crate::{attached_routes, status_size};
 
 /// Whether admission accepted an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -80,32 +77,14 @@ impl Query for ObjectResultOf {
         let key = &self.key;
         let mut result = match self.admission {
             Admission::Admitted => {
-                ObjectResult { outcome: outcome(view, key), clusters: clusters(view, key) }
+                ObjectResult { outcome: admitted_outcome(view, key), clusters: clusters(view, key) }
             }
             Admission::Rejected => {
-                ObjectResult { outcome: rejected::outcome(view, key), clusters: Box::default() }
+                ObjectResult { outcome: rejected_outcome(view, key), clusters: Box::default() }
             }
         };
         result.outcome.status.iter_mut().for_each(status_size::truncate);
         result
-    }
-}
-
-fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
-    match key.kind {
-        Kind::GatewayClass => gateway_classes::outcome(view, key),
-        Kind::Gateway => gateways::outcome(view, key),
-        Kind::ListenerSet => listener_sets::outcome(view, key),
-        Kind::BackendTlsPolicy => backend_tls::outcome(view, key),
-        Kind::Backend => backends::backend_outcome(view, key),
-        Kind::XBackend => backends::xbackend_outcome(view, key),
-        Kind::XBackendTrafficPolicy => backends::traffic_policy_outcome(view, key),
-        Kind::HttpRouteFilter => route_filters::outcome(view, key),
-        Kind::EnvoyProxy => envoy_proxy::outcome(view, key),
-        Kind::EndpointSlice => backends::slice_outcome(view, key),
-        kind if kind.is_envoy_gateway_policy() => policies::outcome(view, key),
-        Kind::XTelemetryPolicy => crate::telemetry_policy::outcome(view, key),
-        _ => routes::outcome(view, key),
     }
 }
 
@@ -114,7 +93,7 @@ fn clusters(view: &View<'_>, key: &ObjectKey) -> Box<[Arc<Cluster>]> {
         Kind::Gateway | Kind::ListenerSet => {
             view.get(&ListenerClusters { owner: key.clone() }).as_slice().into()
         }
-        kind if kind.is_route() => routes::clusters(view, key),
+        kind if kind.is_route() => attached_routes::clusters(view, key),
         _ => Box::default(),
     }
 }

@@ -7,8 +7,8 @@ use portcullis_api::ObjectKey;
 use portcullis_api::names::SectionName;
 use portcullis_model::{Failure, FailureReason};
 
+use crate::finding::admission_message;
 use crate::policies::{self, PolicyBlock};
-use crate::rejected;
 use crate::view::View;
 
 /// Why a route, or some of its rules, is blocked.
@@ -22,7 +22,7 @@ pub(crate) struct RouteBlock {
 impl RouteBlock {
     /// `None` for a route that is not blocked, which is the common case.
     pub(crate) fn of(view: &View<'_>, route: &ObjectKey) -> Option<Box<RouteBlock>> {
-        let rejection = view.rejection(route).map(|error| rejected::message(&error.diagnostics).into());
+        let rejection = view.rejection(route).map(|error| admission_message(&error.diagnostics).into());
         let policies = policies::blocks_on(view, route);
         (rejection.is_some() || !policies.is_empty()).then(|| Box::new(RouteBlock { rejection, policies }))
     }

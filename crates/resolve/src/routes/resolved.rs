@@ -3,11 +3,9 @@
 use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{Cluster, ClusterKey, HostPattern, L4Route, Origin, Route};
+use portcullis_model::{ClusterKey, HostPattern, L4Route, Origin, Route};
 
 use super::RouteBlock;
-use crate::attachment::AttachedRouteOf;
-use crate::backends::ClusterOf;
 use crate::causes::Cause;
 use crate::finding::{Finding, messages};
 use crate::memo::Query;
@@ -186,17 +184,4 @@ fn rank(reason: &str) -> usize {
     const ORDER: [&str; 5] =
         ["BackendNotFound", "InvalidKind", "RefNotPermitted", "UnsupportedProtocol", "UnsupportedValue"];
     ORDER.iter().position(|other| *other == reason).unwrap_or(ORDER.len())
-}
-
-/// The clusters that a route uses, if it is attached to any listener.
-pub(crate) fn clusters(view: &View<'_>, route: &ObjectKey) -> Box<[Arc<Cluster>]> {
-    let attached_route = view.get(&AttachedRouteOf { route: route.clone() });
-    if let Some(variants) = &attached_route.variants {
-        return variants.clusters.clone();
-    }
-    let Some(served) = attached_route.served() else { return Box::default() };
-    let mut clusters = served.clusters();
-    clusters.sort();
-    clusters.dedup();
-    clusters.iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key: key.clone() }))).collect()
 }

@@ -8,7 +8,7 @@ use portcullis_api::references::SecretObjectRef;
 use portcullis_api::security_policy::api_key_auth as api;
 use portcullis_model::{ApiKey, ApiKeyAuthentication, ApiKeySource, Filter, HeaderName, Origin, SecretText};
 
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 
 pub(super) fn filter(
     cx: &mut PolicyContext<'_>,

@@ -13,7 +13,7 @@ use portcullis_model::{
     Filter, GeoIpDatabases, HeaderPrincipal, Invertible, JwtPrincipal, L4Route, PathMatch,
 };
 
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 
 /// The filter for HTTP rules. `jwt` has the providers that principals may name.
 pub(super) fn filter(

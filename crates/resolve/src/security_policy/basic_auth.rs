@@ -8,7 +8,7 @@ use portcullis_api::FieldPath;
 use portcullis_api::security_policy::basic_auth as api;
 use portcullis_model::{BasicAuthentication, Filter, PasswordHash};
 
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 
 /// Source: `BasicAuth.users` field documentation.
 const SECRET_KEY: &str = ".htpasswd";

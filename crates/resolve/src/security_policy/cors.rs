@@ -6,7 +6,7 @@ use portcullis_api::FieldPath;
 use portcullis_api::security_policy::cors as api;
 use portcullis_model::{Cors, Filter, HeaderName, ListOrWildcard, OriginGlob, Origins};
 
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 
 #[expect(clippy::unnecessary_wraps, reason = "every conversion of a SecurityPolicy has this signature")]
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Cors) -> Option<Filter> {

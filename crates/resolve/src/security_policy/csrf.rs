@@ -6,7 +6,7 @@ use portcullis_api::FieldPath;
 use portcullis_api::security_policy::csrf as api;
 use portcullis_model::{CsrfProtection, Filter, OriginGlob, SamplingFraction};
 
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Csrf) -> Option<Filter> {
     let shadow_share = match &source.shadow_fraction {

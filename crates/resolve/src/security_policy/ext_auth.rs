@@ -14,9 +14,9 @@ use portcullis_model::{
     SecretText,
 };
 
-use crate::backend_traffic::service_retry;
 use crate::backends::RouteProtocol;
-use crate::policies::PolicyContext;
+use crate::cluster_settings::service_retry;
+use crate::policy_context::PolicyContext;
 use crate::view::View;
 
 /// Source: `ExtAuth` field documentation.

@@ -13,9 +13,9 @@ use portcullis_model::{
 };
 use url::{Position, Url};
 
-use crate::backend_traffic::service_retry;
+use crate::cluster_settings::service_retry;
 use crate::origin::origin;
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 
 /// The key of the JWKS in a ConfigMap.
 const CONFIG_MAP_KEY: &str = "jwks";

@@ -18,7 +18,7 @@ use portcullis_model::{
 };
 
 use crate::origin::origin;
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 
 // Source: `OIDC` field documentation.
 const CLIENT_ID_KEY: &str = "client-id";

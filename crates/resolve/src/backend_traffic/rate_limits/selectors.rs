@@ -9,7 +9,7 @@ use portcullis_api::backend_traffic_policy::rate_limit::{
 };
 use portcullis_model::{ClientSelector, Invertible, PathMatch, SourceSelector, ValueMatch, ValueSelector};
 
-use crate::policies::Validator;
+use crate::validator::Validator;
 
 /// All selectors of a rule as one. As in Envoy Gateway, only the last `path` and the last `sourceCIDR` count.
 pub(super) fn selector(

@@ -8,7 +8,7 @@ use portcullis_store::{ImageReference, RegistryLogin};
 use serde_json::Value;
 
 use super::image::canonical_registry;
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 
 const CONFIG_KEY: &str = ".dockerconfigjson";
 

@@ -13,7 +13,7 @@ use super::{image, pull_secret};
 use crate::ca_bundles::{self, CA_KEY};
 use crate::downloads::{self, checked_url};
 use crate::origin::origin;
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 
 /// The download of a module. `path` is that of its `code`.
 pub(super) fn request(cx: &mut PolicyContext<'_>, path: &FieldPath, wasm: &Wasm) -> Option<DownloadRequest> {

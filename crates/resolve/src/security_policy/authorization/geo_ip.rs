@@ -8,7 +8,7 @@ use portcullis_model::{
     GeoLocation,
 };
 
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 
 pub(super) fn location(source: &ClientIpGeoLocation) -> GeoLocation {
     let values = [

@@ -11,7 +11,7 @@ use portcullis_model::{Credential, HeaderName, HeaderValue, OidcCookieNames, Oid
 use portcullis_store::OidcKey;
 
 use crate::causes::OIDC_KEY_UNAVAILABLE;
-use crate::policies::PolicyContext;
+use crate::policy_context::PolicyContext;
 use crate::sessions::stable_hash;
 
 /// For commands that serve nothing, and so have no key.

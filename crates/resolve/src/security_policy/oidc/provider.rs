@@ -9,10 +9,10 @@ use portcullis_model::{OidcProvider, Trust};
 use serde_json::{Value, json};
 use url::Url;
 
-use crate::backend_traffic::service_retry;
 use crate::backends::RouteProtocol;
+use crate::cluster_settings::service_retry;
 use crate::downloads::{self, Download};
-use crate::policies::{PolicyContext, ServiceCluster};
+use crate::policy_context::{PolicyContext, ServiceCluster};
 
 /// Envoy Gateway's time limit for a token request.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);

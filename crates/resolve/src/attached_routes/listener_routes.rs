@@ -1,0 +1,150 @@
+//! The routes attached to each listener.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{L4Route, Origin, Route, SharedList, SharedMap};
+use portcullis_store::any_default_gateway;
+use smallvec::SmallVec;
+
+use super::{AttachedRoute, AttachedRouteOf};
+use crate::aggregate::{Aggregate, AggregateOf};
+use crate::attachment::is_default_gateway;
+use crate::engine::Engine;
+use crate::memo::Query;
+use crate::routes::ServedRoute;
+use crate::view::View;
+
+/// The routes of a listener, by protocol and sorted by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct AttachedRoutes {
+    pub(crate) http: SharedList<Route>,
+    pub(crate) grpc: SharedList<Route>,
+    l4: SharedMap<Origin, ServedRoute>,
+    /// Routes that are not accepted. They keep their matches and respond with an error.
+    invalid: SharedMap<Origin, ()>,
+}
+
+impl AttachedRoutes {
+    /// The L4 routes that `select` picks.
+    pub(crate) fn l4(&self, select: impl Fn(&ServedRoute) -> Option<&Arc<L4Route>>) -> Vec<Arc<L4Route>> {
+        self.l4.values().filter_map(select).cloned().collect()
+    }
+
+    fn len(&self) -> usize {
+        self.http.len() + self.grpc.len() + self.l4.len()
+    }
+
+    /// Inserts or replaces the route if `is_attached` is true, and removes it otherwise.
+    fn set(&mut self, served: &ServedRoute, is_attached: bool) {
+        let (list, route) = match served {
+            ServedRoute::Http(route) => (&mut self.http, route),
+            ServedRoute::Grpc(route) => (&mut self.grpc, route),
+            ServedRoute::L4(route) | ServedRoute::Tls { terminated: route, .. } => {
+                return self.l4.update(route.origin.clone(), |_| is_attached.then(|| served.clone()));
+            }
+        };
+        list.set(
+            list.search(|other| other.origin.cmp(&route.origin)),
+            is_attached.then(|| Arc::clone(route)),
+        );
+    }
+}
+
+/// The routes of a Gateway's or ListenerSet's own listeners, by listener name.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct RoutesOf {
+    parent: ObjectKey,
+    /// The keys that its routes are indexed under: its own, and for a default Gateway that of all default Gateways.
+    indexed_under: SmallVec<[ObjectKey; 1]>,
+}
+
+impl Aggregate for RoutesOf {
+    type Part = AttachedRouteOf;
+    type Combined = BTreeMap<Arc<str>, AttachedRoutes>;
+
+    fn parents(&self) -> &[ObjectKey] {
+        &self.indexed_under
+    }
+
+    fn part(route: ObjectKey) -> AttachedRouteOf {
+        AttachedRouteOf { route }
+    }
+
+    fn object(part: &AttachedRouteOf) -> &ObjectKey {
+        &part.route
+    }
+
+    fn kinds(engine: &Engine) -> Vec<Kind> {
+        engine.capabilities.route_kinds.iter().copied().collect()
+    }
+
+    fn replace(
+        &self,
+        combined: &mut Self::Combined,
+        old: Option<&AttachedRoute>,
+        new: Option<&AttachedRoute>,
+    ) {
+        // Remove the route from the listeners that it has left, then insert or replace it on its current ones.
+        let stays_attached =
+            |name| new.is_some_and(|new| new.listeners(&self.parent).any(|other| other == name));
+        for (attached_route, is_attached) in [(old, false), (new, true)] {
+            let Some((attached_route, route)) =
+                attached_route.zip(attached_route.and_then(AttachedRoute::served))
+            else {
+                continue;
+            };
+            for name in
+                attached_route.listeners(&self.parent).filter(|name| is_attached || !stays_attached(*name))
+            {
+                let attached = combined.entry(Arc::clone(name)).or_default();
+                let variant =
+                    attached_route.variants.as_ref().and_then(|variants| variants.on(&self.parent, name));
+                attached.set(variant.unwrap_or(route), is_attached);
+                let is_invalid = is_attached && !attached_route.is_accepted();
+                if is_invalid || !attached.invalid.is_empty() {
+                    attached.invalid.update(route.origin().clone(), |_| is_invalid.then_some(()));
+                }
+            }
+        }
+        combined.retain(|_, attached| attached.len() > 0);
+    }
+}
+
+/// Query: the routes of one listener, whether or not the listener itself is accepted.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ListenerRoutes {
+    pub(crate) owner: ObjectKey,
+    pub(crate) name: Arc<str>,
+}
+
+impl Query for ListenerRoutes {
+    type Value = AttachedRoutes;
+
+    fn compute(&self, view: &View<'_>) -> AttachedRoutes {
+        let as_default = is_default_gateway(view, &self.owner).then(any_default_gateway);
+        let indexed_under = std::iter::once(self.owner.clone()).chain(as_default).collect();
+        view.get(&AggregateOf(RoutesOf { parent: self.owner.clone(), indexed_under }))
+            .combined
+            .get(&self.name)
+            .cloned()
+            .unwrap_or_default()
+    }
+}
+
+/// Query: the number of accepted routes in [`ListenerRoutes`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct RouteCount {
+    pub(crate) owner: ObjectKey,
+    pub(crate) name: Arc<str>,
+}
+
+impl Query for RouteCount {
+    type Value = usize;
+
+    fn compute(&self, view: &View<'_>) -> usize {
+        let routes = view.get(&ListenerRoutes { owner: self.owner.clone(), name: Arc::clone(&self.name) });
+        routes.len() - routes.invalid.len()
+    }
+}

@@ -1,0 +1,167 @@
+//! A route as its policies change it.
+//!
+//! A route inherits policies from the listener and Gateway that it attaches to, so the result can differ from listener
+//! to listener.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{Cluster, ClusterKey, L4Route, Route, Rule};
+
+use crate::attachment::Attachment;
+use crate::backend_traffic::TrafficApplier;
+use crate::backends::ClusterOf;
+use crate::filter_policy::FilterApplier;
+use crate::listeners::parent_of;
+use crate::memo::{Barrier, Query};
+use crate::policies::{AppliedPolicy, PolicyEffects, ROUTE_POLICY_KINDS, RoutePlace};
+use crate::policy_targets::sections;
+use crate::routes::ServedRoute;
+use crate::view::View;
+
+/// A route as each of its listeners serves it, if a policy governs it on any.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct RouteVariants {
+    /// By the owner and the name of the listener.
+    by_listener: Vec<(ObjectKey, Arc<str>, ServedRoute)>,
+    /// The clusters that they use, sorted by key.
+    pub(crate) clusters: Box<[Arc<Cluster>]>,
+    /// The policies whose active health check is left out for one of its backends.
+    pub(crate) skipped_checks: BTreeSet<ObjectKey>,
+}
+
+impl RouteVariants {
+    /// `None` if no policy governs the route, which is the common case.
+    pub(crate) fn of(
+        view: &View<'_>,
+        key: &ObjectKey,
+        route: &ServedRoute,
+        attachments: &[Attachment],
+    ) -> Option<Box<RouteVariants>> {
+        let kinds = view.get(&RoutePolicyKinds);
+        if kinds.is_empty() {
+            return None;
+        }
+        let mut effects = PolicyEffects::default();
+        let mut by_listener: Vec<(ObjectKey, Arc<str>, ServedRoute)> = Vec::new();
+        for Attachment { parent, listeners, .. } in attachments {
+            for name in listeners.iter().flatten() {
+                let gateway = parent_of(view, parent)?;
+                let place =
+                    RoutePlace { view, route: key, gateway, owner: parent, listener: name, served: route };
+                let mut served = place.apply(&kinds, &mut effects);
+                if let Some((_, _, same)) = by_listener.iter().find(|(_, _, other)| *other == served) {
+                    served.clone_from(same);
+                }
+                by_listener.push((parent.clone(), Arc::clone(name), served));
+            }
+        }
+        let PolicyEffects { clusters: variants, skipped_checks, has_applied: true } = effects else {
+            return None;
+        };
+        let mut keys: Vec<ClusterKey> =
+            by_listener.iter().flat_map(|(_, _, route)| route.clusters()).collect();
+        keys.sort();
+        keys.dedup();
+        let cluster =
+            |key| variants.get(&key).cloned().unwrap_or_else(|| Arc::clone(&*view.get(&ClusterOf { key })));
+        Some(Box::new(RouteVariants {
+            by_listener,
+            clusters: keys.into_iter().map(cluster).collect(),
+            skipped_checks,
+        }))
+    }
+
+    /// The route on one of its listeners.
+    pub(crate) fn on(&self, owner: &ObjectKey, name: &str) -> Option<&ServedRoute> {
+        let mut listeners = self.by_listener.iter();
+        listeners
+            .find(|(other, other_name, _)| other == owner && **other_name == *name)
+            .map(|(_, _, route)| route)
+    }
+
+    /// Shares the allocations of the routes and rules that equal those of an earlier result.
+    pub(crate) fn reuse(&mut self, old: &RouteVariants) {
+        for (owner, name, route) in &mut self.by_listener {
+            old.on(owner, name).into_iter().for_each(|old| route.reuse(old));
+        }
+    }
+}
+
+/// Query: those of [`ROUTE_POLICY_KINDS`] of which a policy exists. It is all that a route reads while none does.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct RoutePolicyKinds;
+
+impl Query for RoutePolicyKinds {
+    type Value = Vec<Kind>;
+
+    fn barrier(&self) -> Option<Barrier> {
+        Some(Barrier::PolicyTargets)
+    }
+
+    fn compute(&self, view: &View<'_>) -> Vec<Kind> {
+        ROUTE_POLICY_KINDS.into_iter().filter(|kind| view.has_any(*kind)).collect()
+    }
+}
+
+impl RoutePlace<'_> {
+    fn apply(&self, kinds: &[Kind], effects: &mut PolicyEffects) -> ServedRoute {
+        match self.served {
+            ServedRoute::Http(route) => ServedRoute::Http(self.http_route(route, kinds, effects)),
+            ServedRoute::Grpc(route) => ServedRoute::Grpc(self.http_route(route, kinds, effects)),
+            ServedRoute::L4(route) => ServedRoute::L4(self.l4_route(route, kinds, effects)),
+            ServedRoute::Tls { terminated, passthrough } => ServedRoute::Tls {
+                terminated: self.l4_route(terminated, kinds, effects),
+                passthrough: self.l4_route(passthrough, kinds, effects),
+            },
+        }
+    }
+
+    fn http_route(&self, route: &Arc<Route>, kinds: &[Kind], effects: &mut PolicyEffects) -> Arc<Route> {
+        let rules: Vec<Arc<Rule>> = route.rules.iter().map(|rule| self.rule(rule, kinds, effects)).collect();
+        if rules.iter().zip(&route.rules).all(|(new, old)| Arc::ptr_eq(new, old)) {
+            return Arc::clone(route);
+        }
+        Arc::new(Route { rules, ..Route::clone(route) })
+    }
+
+    /// The BackendTrafficPolicy comes last, so that it can override the response of a rule that another policy fails.
+    fn rule(&self, rule: &Arc<Rule>, kinds: &[Kind], effects: &mut PolicyEffects) -> Arc<Rule> {
+        let applied = |kind: &Kind| self.policies(*kind, rule.id.name.as_ref()).applied(self.view);
+        let mut policies: Vec<AppliedPolicy> = kinds.iter().filter_map(applied).collect();
+        if policies.is_empty() {
+            return Arc::clone(rule);
+        }
+        effects.has_applied = true;
+        let traffic = policies.pop_if(|last| last.policy.kind == Kind::BackendTrafficPolicy);
+        let mut rule = Rule::clone(rule);
+        if !policies.is_empty() {
+            FilterApplier { place: self, effects }.rule(&mut rule, policies);
+        }
+        if let Some(applied) = traffic {
+            rule = TrafficApplier { place: self, effects }.rule(rule, applied);
+        }
+        Arc::new(rule)
+    }
+
+    /// Only the first rule of an L4 route is served.
+    fn l4_route(&self, route: &Arc<L4Route>, kinds: &[Kind], effects: &mut PolicyEffects) -> Arc<L4Route> {
+        let rule =
+            self.view.object(self.route).and_then(|route| sections(route).into_iter().next().flatten());
+        let mut route = Arc::clone(route);
+        for kind in kinds {
+            let policies = self.policies(*kind, rule.as_ref());
+            let Some(applied) = policies.applied(self.view) else { continue };
+            effects.has_applied = true;
+            let route = Arc::make_mut(&mut route);
+            match kind {
+                Kind::BackendTrafficPolicy => {
+                    TrafficApplier { place: self, effects }.l4_route(route, applied);
+                }
+                _ => FilterApplier { place: self, effects }.l4_route(route, &applied, &policies),
+            }
+        }
+        route
+    }
+}

@@ -1,0 +1,75 @@
+//! The fields of policies that an engine cannot honour. A policy that sets one gets a warning that names it.
+
+use portcullis_api::Kind;
+
+/// A field of a policy that has no effect on an engine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IgnoredField {
+    /// The kind of the policy.
+    pub kind: Kind,
+    /// The field's path below `spec`. `[]` stands for every item of a list.
+    pub path: &'static str,
+    /// A value, as JSON, that the engine does honour, or that admission fills in.
+    pub except: Option<&'static str>,
+    /// Why the engine cannot honour it.
+    pub reason: &'static str,
+}
+
+impl IgnoredField {
+    const fn new(kind: Kind, path: &'static str, reason: &'static str) -> IgnoredField {
+        IgnoredField { kind, path, except: None, reason }
+    }
+
+    const fn except(self, value: &'static str) -> IgnoredField {
+        IgnoredField { except: Some(value), ..self }
+    }
+}
+
+const BACKEND_TRAFFIC: Kind = Kind::BackendTrafficPolicy;
+const CLIENT_TRAFFIC: Kind = Kind::ClientTrafficPolicy;
+
+const CLIENT_IDLE_PING: IgnoredField = IgnoredField::new(
+    CLIENT_TRAFFIC,
+    "http2.connectionKeepalive.idleInterval",
+    "only connections to backends are checked before reuse",
+);
+
+/// The fields that the native proxy ignores.
+pub(crate) const IGNORED_BY_NATIVE: &[IgnoredField] = &[
+    IgnoredField::new(
+        BACKEND_TRAFFIC,
+        "loadBalancer.dynamicModule",
+        "dynamic modules are plugins of Envoy, so the native proxy uses round robin",
+    ),
+    IgnoredField::new(
+        BACKEND_TRAFFIC,
+        "loadBalancer.consistentHash.tableSize",
+        "the native proxy uses rendezvous hashing, which has no table",
+    )
+    .except("65537"),
+    CLIENT_IDLE_PING,
+    IgnoredField::new(CLIENT_TRAFFIC, "http1.preserveHeaderCase", "the native proxy always keeps the case")
+        .except("true"),
+    IgnoredField::new(
+        CLIENT_TRAFFIC,
+        "headers.enableEnvoyHeaders",
+        "the x-envoy-* headers describe Envoy's internals",
+    )
+    .except("false"),
+    IgnoredField::new(
+        CLIENT_TRAFFIC,
+        "scheme",
+        "the native proxy always sends the scheme of the backend connection",
+    )
+    .except("\"MatchBackend\""),
+];
+
+/// The fields that Envoy ignores.
+pub(crate) const IGNORED_BY_ENVOY: &[IgnoredField] = &[
+    CLIENT_IDLE_PING,
+    IgnoredField::new(
+        Kind::XBackendTrafficPolicy,
+        "retryConstraint.minRetryRate.interval",
+        "Envoy limits concurrent retries, and returns the backend's response rather than 503 when it refuses one",
+    ),
+];

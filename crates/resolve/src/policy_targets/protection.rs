@@ -1,0 +1,45 @@
+//! Which traffic an Envoy Gateway policy protects, and so must not be served without it.
+
+use portcullis_api::backend::TlsVersion;
+use portcullis_api::{Kind, Object};
+
+/// Envoy Gateway's policy kinds that can protect traffic.
+pub(crate) fn protecting_kinds() -> impl Iterator<Item = Kind> {
+    Kind::ALL.iter().copied().filter(|kind| kind.is_envoy_gateway_policy() && kind.can_protect())
+}
+
+/// The traffic that a policy protects, from the narrowest to the widest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ProtectedTraffic {
+    /// Connections to listeners that would accept a TLS version below 1.3.
+    MinTlsVersion,
+    /// Connections to listeners that terminate TLS.
+    ClientCertificates,
+    /// All traffic of its targets.
+    Everything,
+}
+
+impl ProtectedTraffic {
+    /// The traffic that a valid policy protects. `None` if it has no security setting.
+    pub(super) fn of(policy: &Object) -> Option<ProtectedTraffic> {
+        match policy {
+            Object::SecurityPolicy(_) | Object::EnvoyExtensionPolicy(_) => Some(ProtectedTraffic::Everything),
+            Object::ClientTrafficPolicy(policy) => {
+                let tls = policy.spec.tls.as_ref()?;
+                // No listener accepts less than TLS 1.2.
+                let version =
+                    (tls.min_version == Some(TlsVersion::V1_3)).then_some(ProtectedTraffic::MinTlsVersion);
+                tls.client_validation.as_ref().map(|_| ProtectedTraffic::ClientCertificates).or(version)
+            }
+            _ => None,
+        }
+    }
+
+    /// The widest protection of a kind. It is assumed for a rejected policy, whose settings cannot be read.
+    pub(super) fn widest(kind: Kind) -> ProtectedTraffic {
+        match kind {
+            Kind::ClientTrafficPolicy => ProtectedTraffic::ClientCertificates,
+            _ => ProtectedTraffic::Everything,
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! A listener's client options: those of its ClientTrafficPolicy, with the default host for HTTP/1.0.
+//!
+//! The default host depends on the listener's routes, whose policies in turn read the ClientTrafficPolicy. It is added
+//! last to avoid a cycle.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+use portcullis_model::{ClientOptions, HostPattern, Hostname};
+
+use crate::attached_routes::ListenerRoutes;
+use crate::client_traffic::client_policy;
+use crate::listeners::{DeclaredListener, DeclaredListeners};
+use crate::memo::Query;
+use crate::view::View;
+
+/// The options of the listener with this index.
+pub(super) fn client_options(view: &View<'_>, owner: &ObjectKey, index: usize) -> Arc<ClientOptions> {
+    let Some(policy) = client_policy(view, owner, index) else { return Arc::default() };
+    if policy.uses_default_host
+        && policy.block.is_none()
+        && let Some(options) = view.get(&OptionsWithDefaultHost { owner: owner.clone(), index }).as_ref()
+    {
+        return Arc::clone(options);
+    }
+    Arc::clone(&policy.options)
+}
+
+/// Query: the options of a listener whose policy has `useDefaultHost`. `None` if it has no default host.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct OptionsWithDefaultHost {
+    pub(crate) owner: ObjectKey,
+    pub(crate) index: usize,
+}
+
+impl Query for OptionsWithDefaultHost {
+    type Value = Option<Arc<ClientOptions>>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
+        let host = default_host(view, &self.owner, listeners.get(self.index)?)?;
+        let mut options = ClientOptions::clone(&client_policy(view, &self.owner, self.index)?.options);
+        options.http1.default_host = Some(host);
+        Some(Arc::new(options))
+    }
+}
+
+/// The listener's hostname, or else the only exact hostname of its routes.
+///
+/// Source: `HTTP10Settings.useDefaultHost`.
+fn default_host(view: &View<'_>, owner: &ObjectKey, listener: &DeclaredListener) -> Option<Hostname> {
+    if let HostPattern::Exact(hostname) = &listener.hostname {
+        return Some(hostname.clone());
+    }
+    let routes = view.get(&ListenerRoutes { owner: owner.clone(), name: listener.name.shared() });
+    let patterns = routes.http.iter().flat_map(|route| &route.hostnames);
+    let mut hostnames: BTreeSet<&Hostname> = patterns
+        .filter_map(|pattern| if let HostPattern::Exact(hostname) = pattern { Some(hostname) } else { None })
+        .filter(|hostname| listener.hostname.matches(hostname.as_str()))
+        .collect();
+    hostnames.pop_first().filter(|_| hostnames.is_empty()).cloned()
+}

@@ -1,0 +1,70 @@
+//! The status and diagnostics of a BackendTrafficPolicy.
+
+mod skipped_checks;
+
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+
+use crate::attached_routes;
+use crate::backend_traffic::{SettingsOf, module_error, unused_by};
+use crate::finding::Finding;
+use crate::json_paths::matching_values;
+use crate::listeners::parent_of;
+use crate::memo::Query;
+use crate::outcome::Outcome;
+use crate::policies::{PolicyStack, PolicyUse, l4_route_kind, policy_outcome, settings};
+use crate::policy_targets::Target;
+use crate::validator::Validator;
+use crate::view::View;
+
+/// The status and diagnostics of a policy.
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    policy_outcome(view, key, &|PolicyUse { target, ancestor, merged_into }| {
+        let stack = PolicyStack::new(key, *merged_into);
+        let resolved = view.get(&SettingsOf { stack });
+        let mut findings = resolved.findings.clone();
+        if let (Ok(settings), Some(gateway)) = (&resolved.settings, parent_of(view, ancestor)) {
+            findings.extend(module_error(view, &settings.traffic, &gateway));
+        }
+        findings.extend(unused_fields(view, key, target));
+        findings.extend(skipped_checks::findings(view, key, target));
+        findings
+    })
+}
+
+/// The fields that need a known set of endpoints.
+const ENDPOINT_FIELDS: &[&str] = &["healthCheck.active", "loadBalancer"];
+
+/// Warns about fields that cannot apply to a target. A policy on a Gateway or listener gets a warning only if none of its
+/// listeners can carry a route that uses the field.
+fn unused_fields(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Finding> {
+    let unused = match target.object.kind {
+        Kind::HttpRoute | Kind::GrpcRoute => view
+            .get(&OnlyResolvesDynamically { route: target.object.clone() })
+            .then_some((&[ENDPOINT_FIELDS][..], "a dynamic resolver has no endpoints of its own")),
+        Kind::Gateway | Kind::ListenerSet => l4_route_kind(view, target).and_then(unused_by),
+        kind => unused_by(kind),
+    };
+    let Some((lists, reason)) = unused else { return Vec::new() };
+    let (settings, mut validator) = (settings(view, policy), Validator::new(view));
+    for field in lists.iter().copied().flatten() {
+        for (path, _) in matching_values(&settings, &FieldPath::of("spec"), field) {
+            validator.ignored(&path, reason);
+        }
+    }
+    validator.finish()
+}
+
+/// Query: whether all backends of a route are dynamic resolvers.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct OnlyResolvesDynamically {
+    route: ObjectKey,
+}
+
+impl Query for OnlyResolvesDynamically {
+    type Value = bool;
+
+    fn compute(&self, view: &View<'_>) -> bool {
+        let clusters = attached_routes::clusters(view, &self.route);
+        !clusters.is_empty() && clusters.iter().all(|cluster| cluster.is_dynamic_resolver)
+    }
+}

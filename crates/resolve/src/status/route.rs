@@ -1,0 +1,138 @@
+//! The status and diagnostics of a route.
+//!
+//! A [`Cause`](crate::Cause) is one kind of problem: `reason` is its condition reason, and `rule` is its diagnostic
+//! (code, summary and hint), not a route rule.
+
+use portcullis_api::status::{Condition, RouteParentStatus, RouteStatus};
+use portcullis_api::{FieldPath, ObjectKey};
+
+use super::unserved_routes::{self, UnservedRoute};
+use crate::attached_routes::{AttachedRoute, AttachedRouteOf};
+use crate::attachment::Attachment;
+use crate::causes::{HOSTNAME_IS_ADDRESS, ROUTE_NO_PARENT, ROUTE_PARENT_UNKNOWN};
+use crate::finding::{Conditions, Finding, condition};
+use crate::listeners::DeclaredListeners;
+use crate::outcome::{Outcome, Status};
+use crate::routes::{CommonRouteSpec, ResolvedRoute};
+use crate::view::View;
+use crate::{engine_rejections, policies};
+
+/// The status of a route of a supported kind, with an entry for each managed parent.
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(route) = CommonRouteSpec::read(view, key) else { return Outcome::default() };
+    let attached_route = view.get(&AttachedRouteOf { route: key.clone() });
+    let AttachedRoute { resolved_route, attachments, .. } = &*attached_route;
+    let Some(resolved_route) = resolved_route.as_ref() else { return Outcome::default() };
+    let generation = route.metadata.generation.unwrap_or(1);
+    let mut findings = Vec::new();
+    let engine_errors = engine_rejections::findings(view, key);
+    let mut parents = Vec::with_capacity(attachments.len());
+    let references = FieldPath::of("spec").field("parentRefs");
+    for (index, reference) in route.all_parents(view, key).iter().enumerate() {
+        let is_written = index < route.parent_refs.len();
+        let path = if is_written {
+            references.index(index)
+        } else {
+            FieldPath::of("spec").field("useDefaultGateways")
+        };
+        let Some(attachment) = attachments.iter().find(|attachment| attachment.index == index) else {
+            let message = format!(
+                "parent {} {} does not exist or belongs to another controller",
+                reference.kind, reference.name
+            );
+            findings.push(Finding::new(&ROUTE_PARENT_UNKNOWN, path, message));
+            continue;
+        };
+        if let Err(cause) = attachment.listeners {
+            findings.push(Finding::from_cause(cause, path.clone()));
+        }
+        let unserved = unserved_routes::resolve(view, attachment);
+        findings.extend(unserved.as_ref().and_then(|unserved| unserved.finding(path)));
+        parents.push(RouteParentStatus {
+            parent_ref: reference.clone(),
+            controller_name: attachment.controller.clone(),
+            conditions: conditions(
+                view,
+                generation,
+                attachment,
+                resolved_route,
+                unserved.as_ref(),
+                &engine_errors,
+            ),
+        });
+    }
+    findings.extend(notes(&route, attachments));
+    findings.extend(engine_errors);
+    findings.extend(resolved_route.findings.iter().cloned());
+    findings.extend(
+        attachments
+            .iter()
+            .find_map(|attachment| termination_error(view, attachment, resolved_route))
+            .cloned(),
+    );
+    Outcome::new(key, Some(Status::Route(RouteStatus { parents })), &findings)
+}
+
+/// The route's error for terminated TLS, if this parent attaches it to a listener that terminates TLS.
+fn termination_error<'r>(
+    view: &View<'_>,
+    attachment: &Attachment,
+    route: &'r ResolvedRoute,
+) -> Option<&'r Finding> {
+    let (error, attached) = (route.termination_error.as_deref()?, attachment.listeners.as_ref().ok()?);
+    let listeners = view.get(&DeclaredListeners { owner: attachment.parent.clone() });
+    let mut terminating = listeners.iter().filter(|listener| !listener.is_passthrough());
+    terminating.any(|listener| attached.contains(&listener.name.shared())).then_some(error)
+}
+
+fn conditions(
+    view: &View<'_>,
+    generation: i64,
+    attachment: &Attachment,
+    resolved_route: &ResolvedRoute,
+    unserved: Option<&UnservedRoute>,
+    engine_errors: &[Finding],
+) -> Vec<Condition> {
+    let mut conditions = Conditions::for_generation(generation);
+    match (&attachment.listeners, resolved_route.rejection.as_deref()) {
+        (Err(cause), _) => conditions.set_false(condition::ACCEPTED, cause.reason, cause.rule.summary),
+        (Ok(_), Some((cause, message))) => {
+            conditions.set_false(condition::ACCEPTED, cause.reason, message.clone());
+        }
+        (Ok(_), None) => match unserved {
+            Some(unserved) => {
+                conditions.set_true(condition::ACCEPTED, "Accepted", unserved.accepted_message());
+            }
+            None => conditions.set_true(condition::ACCEPTED, "Accepted", "the route is accepted"),
+        },
+    }
+    let resolved = "all references are resolved";
+    conditions.set_true_unless(
+        condition::RESOLVED_REFS,
+        "ResolvedRefs",
+        resolved,
+        resolved_route.unresolved.iter().chain(termination_error(view, attachment, resolved_route)),
+    );
+    // Never set for a parent that does not accept the route (`RouteConditionPartiallyInvalid`).
+    if let Some(dropped) = resolved_route.dropped.as_ref().filter(|_| attachment.listeners.is_ok()) {
+        conditions.set_true(condition::PARTIALLY_INVALID, "UnsupportedValue", dropped.clone());
+    }
+    if let Some(blocked) = &resolved_route.blocked {
+        policies::report_blocks(&mut conditions, &blocked.policies);
+    }
+    engine_rejections::add_condition(&mut conditions, engine_errors);
+    conditions.finish()
+}
+
+fn notes(route: &CommonRouteSpec<'_>, attachments: &[Attachment]) -> Vec<Finding> {
+    let spec = FieldPath::of("spec");
+    let mut notes = Vec::new();
+    for (index, host) in route.written_hostnames().filter(|(_, host)| host.is_ip_address()) {
+        let message = format!("the hostname {host} is an IP address and matches nothing");
+        notes.push(Finding::new(&HOSTNAME_IS_ADDRESS, spec.field("hostnames").index(index), message));
+    }
+    if route.parent_refs.is_empty() && attachments.is_empty() {
+        notes.push(Finding::from_cause(&ROUTE_NO_PARENT, spec.field("parentRefs")));
+    }
+    notes
+}
