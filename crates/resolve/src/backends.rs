@@ -6,6 +6,7 @@ mod groups;
 mod hints;
 mod protocols;
 mod routing;
+mod service_cluster;
 mod services;
 mod slices;
 mod traffic_policy;
@@ -36,10 +37,10 @@ pub(crate) use external::{describe_address, has_only_blocked_addresses};
 pub(crate) use groups::{can_group, group_cluster};
 pub(crate) use protocols::RouteProtocol;
 pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};
+pub(crate) use service_cluster::ServiceCluster;
 pub(crate) use services::cannot_check_l4_names;
 pub(crate) use slices::slice_outcome;
 pub(crate) use traffic_policy::BackendPolicyOf;
-pub(crate) use url_hosts::url_cluster;
 pub(crate) use xbackend::{ResolvedXBackend, XBackendOf};
 
 /// The kinds that a backendRef may name.

@@ -9,7 +9,6 @@ use portcullis_api::references::LocalObjectRef;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{CustomResponse, FormatString, HeaderMutations, ResponseBody};
 
-use crate::causes::POLICY_FIELD_IGNORED;
 use crate::validator::Validator;
 
 /// A ConfigMap that the response refers to is in `namespace`.
@@ -86,8 +85,7 @@ fn from_config_map(
 /// A page whose `%` begins no operator, as in a style sheet's `100%`, is sent as it is.
 fn text(validator: &mut Validator<'_>, path: &FieldPath, text: &str) -> Option<ResponseBody> {
     if let Err(error) = FormatString::new(text) {
-        validator.report(
-            &POLICY_FIELD_IGNORED,
+        validator.partly_ignored(
             path,
             format_args!("{error}, so no operator is expanded; write %% for a percent sign"),
         );

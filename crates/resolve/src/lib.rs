@@ -13,10 +13,10 @@
 //!    - Values: `age`, `json_paths`, `origin`, `pattern_budget`, `tls_options`
 //! 2. References, which resolve the same wherever a route attaches
 //!    - What may be referred to: `grants`, `namespaces`, `policy_targets`
-//!    - Secrets and other data: `ca_bundles`, `certificates`, `client_validation`, `downloads`
+//!    - Secrets and other data: `ca_bundles`, `certificates`, `client_validation`, `downloads`, `object_data`
 //!    - Backends: `backend_tls`, `backends`, `cluster_settings`, `sessions`
 //!    - The parameters of a Gateway: `envoy_proxy`, `gateway_classes`, `telemetry_policy`
-//!    - Filters: `custom_response`, `filters`, `route_filters`
+//!    - Filters: `custom_response`, `filter_builders`, `filters`, `route_filters`
 //! 3. Attachment
 //!    - Parents: `acme`, `gateways`, `listener_sets`, `listeners`
 //!    - Routes: `attachment`, `grpc_routes`, `http_routes`, `l4_routes`, `routes`
@@ -50,6 +50,7 @@ mod engine;
 mod engine_rejections;
 mod envoy_proxy;
 mod extension_policy;
+mod filter_builders;
 mod filter_policy;
 mod filters;
 mod finding;
@@ -66,6 +67,7 @@ mod listener_sets;
 mod listeners;
 mod memo;
 mod namespaces;
+mod object_data;
 mod origin;
 mod outcome;
 mod patch_policy;

@@ -23,8 +23,6 @@ use crate::listeners::DeclaredListeners;
 use crate::policies::{PolicyStack, settings};
 use crate::validator::Validator;
 
-pub(crate) use services::ServiceCluster;
-
 /// The policies that are converted, and where their filters are served.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct PolicyScope {

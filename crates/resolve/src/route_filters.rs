@@ -9,7 +9,7 @@ use portcullis_api::http_route_filter::{
     self as api, CREDENTIAL_KEY, DynamicUrlRewrite, HostRewriteType, PathRewriteType,
 };
 use portcullis_api::references::SecretObjectRef;
-use portcullis_api::{FieldPath, Kind, ObjectKey, Severity};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
     CookieMatch, Credential, CredentialInjection, CustomResponse, DynamicRewrite, HostSource, Substitution,
     ValueMatch,
@@ -22,8 +22,15 @@ use crate::grants::{Referrer, permits};
 use crate::memo::Query;
 use crate::origin::{namespace_or, origin};
 use crate::outcome::Outcome;
-use crate::validator::Validator;
+use crate::validator::{ValidationCauses, Validator};
 use crate::view::View;
+
+static CAUSES: ValidationCauses = ValidationCauses {
+    invalid: &ROUTE_FILTER_INVALID,
+    not_permitted: &ROUTE_FILTER_INVALID,
+    ignored: &ROUTE_FILTER_FIELD_IGNORED,
+    deprecated: &ROUTE_FILTER_FIELD_IGNORED,
+};
 
 /// The settings of a valid HTTPRouteFilter.
 #[derive(Debug, PartialEq)]
@@ -53,17 +60,11 @@ impl Query for RouteFilterOf {
 
     fn compute(&self, view: &View<'_>) -> Option<ResolvedRouteFilter> {
         let source = view.http_route_filter(&self.key)?;
-        let mut validator = Validator::for_objects(view, std::slice::from_ref(&self.key));
+        let mut validator =
+            Validator::for_objects(view, std::slice::from_ref(&self.key)).with_causes(&CAUSES);
         let filter = read(&mut validator, &self.key, &source.spec);
         let is_valid = !validator.has_errors();
-        let mut findings = validator.finish();
-        // The validator's causes speak of policies.
-        for finding in findings.iter_mut().filter(|finding| finding.cause != &CREDENTIAL_NOT_REDACTED) {
-            finding.cause = match finding.cause.rule.severity {
-                Severity::Error => &ROUTE_FILTER_INVALID,
-                _ => &ROUTE_FILTER_FIELD_IGNORED,
-            };
-        }
+        let findings = validator.finish();
         let errors = findings.iter().filter(|finding| finding.cause == &ROUTE_FILTER_INVALID);
         let filter = if is_valid { Ok(Arc::new(filter)) } else { Err(messages(errors)) };
         Some(ResolvedRouteFilter { filter, findings })
@@ -204,9 +205,7 @@ fn secret_key(
     }
     let namespace = namespace_or(reference.namespace.as_ref(), &filter.namespace);
     if !permits(validator.view, &Referrer::of(filter), group, kind, &namespace, name) {
-        let problem =
-            format_args!("the reference to Secret {namespace}/{name} is not permitted by a ReferenceGrant");
-        return validator.invalid(path, problem);
+        return validator.not_permitted(path, format_args!("Secret {namespace}/{name}"));
     }
     Some(ObjectKey::new(Kind::Secret, namespace, name))
 }

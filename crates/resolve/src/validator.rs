@@ -23,9 +23,25 @@ use crate::finding::Finding;
 use crate::pattern_budget::check_budget;
 use crate::view::View;
 
+/// The causes that a [`Validator`] reports, which depend on the kind of object.
+pub(crate) struct ValidationCauses {
+    pub(crate) invalid: &'static Cause,
+    pub(crate) not_permitted: &'static Cause,
+    pub(crate) ignored: &'static Cause,
+    pub(crate) deprecated: &'static Cause,
+}
+
+static POLICY_CAUSES: ValidationCauses = ValidationCauses {
+    invalid: &POLICY_INVALID,
+    not_permitted: &POLICY_REF_NOT_PERMITTED,
+    ignored: &POLICY_FIELD_IGNORED,
+    deprecated: &POLICY_DEPRECATED_FIELD,
+};
+
 /// Collects the findings about the settings of one object. A method that returns `None` has reported why.
 pub(crate) struct Validator<'a> {
     pub(crate) view: &'a View<'a>,
+    pub(crate) causes: &'static ValidationCauses,
     findings: Vec<Finding>,
     /// The objects that the settings come from. Large regular expressions must be within the budget of one of them.
     objects: &'a [ObjectKey],
@@ -38,7 +54,12 @@ impl<'a> Validator<'a> {
 
     /// A validator for settings that may have regular expressions.
     pub(crate) fn for_objects(view: &'a View<'a>, objects: &'a [ObjectKey]) -> Validator<'a> {
-        Validator { view, findings: Vec::new(), objects }
+        Validator { view, causes: &POLICY_CAUSES, findings: Vec::new(), objects }
+    }
+
+    /// Replaces the causes, which are a policy's by default.
+    pub(crate) fn with_causes(self, causes: &'static ValidationCauses) -> Validator<'a> {
+        Validator { causes, ..self }
     }
 
     /// The namespace that the settings come from. Empty if they have no object.
@@ -67,16 +88,16 @@ impl<'a> Validator<'a> {
         self.findings.push(Finding::new(cause, path.clone(), format!("{path}: {problem}")));
     }
 
-    /// Reports a value that makes the policy invalid. Returns `None`, for the caller to pass on.
+    /// Reports a value that makes the object invalid. Returns `None`, for the caller to pass on.
     pub(crate) fn invalid<T>(&mut self, path: &FieldPath, problem: impl Display) -> Option<T> {
-        self.report(&POLICY_INVALID, path, problem);
+        self.report(self.causes.invalid, path, problem);
         None
     }
 
     /// Reports a reference into another namespace that has no ReferenceGrant.
     pub(crate) fn not_permitted<T>(&mut self, path: &FieldPath, target: impl Display) -> Option<T> {
         let problem = format_args!("the reference to {target} is not permitted by a ReferenceGrant");
-        self.report(&POLICY_REF_NOT_PERMITTED, path, problem);
+        self.report(self.causes.not_permitted, path, problem);
         None
     }
 
@@ -93,12 +114,17 @@ impl<'a> Validator<'a> {
     /// Reports a field that has no effect.
     pub(crate) fn ignored(&mut self, path: &FieldPath, reason: impl Display) {
         let message = format!("{path} has no effect: {reason}");
-        self.findings.push(Finding::new(&POLICY_FIELD_IGNORED, path.clone(), message));
+        self.findings.push(Finding::new(self.causes.ignored, path.clone(), message));
+    }
+
+    /// Reports a field that has only part of its effect.
+    pub(crate) fn partly_ignored(&mut self, path: &FieldPath, problem: impl Display) {
+        self.report(self.causes.ignored, path, problem);
     }
 
     pub(crate) fn deprecated(&mut self, path: &FieldPath, replacement: &str) {
         let message = format!("{path} is deprecated: use {replacement}");
-        self.findings.push(Finding::new(&POLICY_DEPRECATED_FIELD, path.clone(), message));
+        self.findings.push(Finding::new(self.causes.deprecated, path.clone(), message));
     }
 
     /// Reports the filters that the engine does not have.
@@ -147,6 +173,10 @@ impl<'a> Validator<'a> {
     pub(crate) fn header_name(&mut self, path: &FieldPath, name: &str) -> Option<HeaderName> {
         HeaderName::new(name)
             .or_else(|| self.invalid(path, format_args!("{name:?} is not a valid header name")))
+    }
+
+    pub(crate) fn header_names(&mut self, path: &FieldPath, names: &[Arc<str>]) -> Vec<HeaderName> {
+        self.each(path, names, |validator, path, name| validator.header_name(path, name))
     }
 
     /// An optional header that carries a credential or an identity, which a filter may remove or set. An empty name is none.
@@ -198,7 +228,7 @@ impl<'a> Validator<'a> {
         let format = FormatString::new(text).map_or_else(|error| self.invalid(path, error), Some)?;
         if !self.view.engine().capabilities.envoy_log_operators {
             for name in envoy_only_operators(&format) {
-                self.report(&POLICY_FIELD_IGNORED, path, format_args!("only Envoy has a value for %{name}%"));
+                self.partly_ignored(path, format_args!("only Envoy has a value for %{name}%"));
             }
         }
         Some(format)

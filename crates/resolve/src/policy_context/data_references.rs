@@ -2,28 +2,33 @@
 //!
 //! The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target.
 
-use std::collections::BTreeMap;
-
 use portcullis_api::kind::canonical_group;
 use portcullis_api::names::{Namespace, ObjectName};
 use portcullis_api::references::{LocalObjectKeyRef, LocalObjectRef, SecretObjectRef};
-use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::Origin;
 
 use super::PolicyContext;
 use crate::grants::{Referrer, permits};
+use crate::object_data::{self, ObjectData, missing_key};
 use crate::origin::{namespace_or, origin};
-
-/// The values of a Secret or ConfigMap, by key.
-type ObjectData = BTreeMap<String, Vec<u8>>;
 
 const SECRET_OR_CONFIG_MAP: &[Kind] = &[Kind::Secret, Kind::ConfigMap];
 
 impl PolicyContext<'_> {
+    /// The Secret that a reference names, if the policy may read it.
+    pub(crate) fn permitted_secret(
+        &mut self,
+        path: &FieldPath,
+        reference: &SecretObjectRef,
+    ) -> Option<ObjectKey> {
+        self.referenced(path, reference, &[Kind::Secret])
+    }
+
     /// All values of a Secret.
     pub(crate) fn secret(&mut self, path: &FieldPath, reference: &SecretObjectRef) -> Option<ObjectData> {
-        let object = self.referenced(path, reference, &[Kind::Secret])?;
-        self.data(path, &object)
+        let object = self.permitted_secret(path, reference)?;
+        object_data::read(self, path, &object)
     }
 
     /// The value of a key of a Secret, which must not be empty.
@@ -33,9 +38,8 @@ impl PolicyContext<'_> {
         reference: &SecretObjectRef,
         key: &str,
     ) -> Option<Vec<u8>> {
-        let object = self.referenced(path, reference, &[Kind::Secret])?;
-        let value = self.data(path, &object)?.remove(key).filter(|value| !value.is_empty());
-        value.or_else(|| self.missing_key(path, &object, key))
+        let object = self.permitted_secret(path, reference)?;
+        object_data::value(self, path, &object, key)
     }
 
     /// All values of a Secret or ConfigMap.
@@ -45,7 +49,7 @@ impl PolicyContext<'_> {
         reference: &SecretObjectRef,
     ) -> Option<ObjectData> {
         let object = self.referenced(path, reference, SECRET_OR_CONFIG_MAP)?;
-        self.data(path, &object)
+        object_data::read(self, path, &object)
     }
 
     /// The text under a key of a ConfigMap, or else under its first key.
@@ -58,9 +62,11 @@ impl PolicyContext<'_> {
         let LocalObjectRef { group, kind, name } = reference.clone();
         let reference = SecretObjectRef { group, kind, name, namespace: None };
         let object = self.referenced(path, &reference, &[Kind::ConfigMap])?;
-        let mut data = self.data(path, &object)?;
+        let mut data = object_data::read(self, path, &object)?;
         let value = data.remove(key).or_else(|| data.into_values().next());
-        value.and_then(|value| String::from_utf8(value).ok()).or_else(|| self.missing_key(path, &object, key))
+        value
+            .and_then(|value| String::from_utf8(value).ok())
+            .or_else(|| missing_key(self, path, &object, key))
     }
 
     /// The value of a key of a Secret or ConfigMap, to be sent to a service. A policy that inherits the reference also
@@ -73,7 +79,9 @@ impl PolicyContext<'_> {
             let chooses_service = self.author(&FieldPath::of("spec").field("extAuth"));
             self.require_grant(path, &chooses_service, &object)?;
         }
-        self.data(path, &object)?.remove(&*key).or_else(|| self.missing_key(path, &object, &key))
+        object_data::read(self, path, &object)?
+            .remove(&*key)
+            .or_else(|| missing_key(self, path, &object, &key))
     }
 
     /// The Secret that the reference at `path` names, whether or not it may be read.
@@ -120,23 +128,5 @@ impl PolicyContext<'_> {
             return Some(());
         }
         self.not_permitted(path, object)
-    }
-
-    fn data(&mut self, path: &FieldPath, object: &ObjectKey) -> Option<ObjectData> {
-        match self.view.object(object) {
-            Some(Object::Secret(secret)) => Some(
-                secret.data.iter().map(|(key, value)| (key.to_string(), value.expose().to_vec())).collect(),
-            ),
-            Some(Object::ConfigMap(map)) => {
-                let texts = map.data.iter().flatten().map(|(key, text)| (key, text.as_bytes()));
-                let bytes = map.binary_data.iter().flatten().map(|(key, bytes)| (key, bytes.0.as_slice()));
-                Some(texts.chain(bytes).map(|(key, value)| (key.clone(), value.to_vec())).collect())
-            }
-            _ => self.invalid(path, format_args!("{object} does not exist")),
-        }
-    }
-
-    fn missing_key<T>(&mut self, path: &FieldPath, object: &ObjectKey, key: &str) -> Option<T> {
-        self.invalid(path, format_args!("{object} has no value under the key {key}"))
     }
 }

@@ -1,32 +1,15 @@
 //! The clusters of the services that filters call: authorization services, key servers, identity providers and
 //! external processors.
 
-use std::sync::Arc;
-
+use portcullis_api::FieldPath;
 use portcullis_api::backend_cluster::BackendCluster;
 use portcullis_api::cluster_settings::ClusterSettings;
-use portcullis_api::port::PortNumber;
 use portcullis_api::references::BackendRef;
-use portcullis_api::{FieldPath, Kind, ObjectKey};
-use portcullis_model::{ClusterKey, Origin, Trust};
+use portcullis_model::{ClusterKey, Trust};
 
 use super::PolicyContext;
-use crate::backends::{self, ClusterOf, RouteProtocol, may_reach_blocked_addresses};
-use crate::causes::{POLICY_REF_NOT_PERMITTED, REF_NOT_PERMITTED};
+use crate::backends::{self, ClusterOf, RouteProtocol, ServiceCluster, may_reach_blocked_addresses};
 use crate::cluster_settings::service_settings;
-use crate::downloads::checked_url;
-
-/// A service that a filter calls.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ServiceCluster {
-    pub(crate) cluster: ClusterKey,
-    /// The object that the first reference names.
-    pub(crate) origin: Origin,
-    /// The port that it names.
-    pub(crate) port: Option<u16>,
-    /// The `:authority` of gRPC calls.
-    pub(crate) authority: Arc<str>,
-}
 
 /// The settings that only routes have. The filter reports on `retry` and `timeout.http.requestTimeout` itself.
 const ROUTE_FIELDS: &[&str] =
@@ -43,7 +26,8 @@ impl PolicyContext<'_> {
     ) -> Option<ServiceCluster> {
         let mut backends = Vec::new();
         for (path, reference, is_fallback) in self.backend_references(path, source) {
-            let service = self.backend(&path, &reference, protocol)?;
+            let author = self.author(&path);
+            let service = ServiceCluster::of_reference(self, &path, &author, &reference, protocol)?;
             backends.extend((reference.weight > 0).then_some((is_fallback, reference.weight, path, service)));
         }
         backends.sort_by_key(|(is_fallback, ..)| *is_fallback);
@@ -71,8 +55,7 @@ impl PolicyContext<'_> {
         Some(self.with_settings(path, source, ServiceCluster { cluster, ..first }))
     }
 
-    /// Like [`Self::service`] over HTTP. Without `backendRefs` it is the host of the URL, whose certificate is verified
-    /// with the system's CAs.
+    /// Like [`Self::service`] over HTTP. Without `backendRefs` it is the host of the URL.
     pub(crate) fn url_service(
         &mut self,
         path: &FieldPath,
@@ -83,15 +66,8 @@ impl PolicyContext<'_> {
         if !source.backend_refs.is_empty() {
             return self.service(path, source, RouteProtocol::Http);
         }
-        let cluster = backends::url_cluster(&checked_url(self, url_path, url)?)
-            .or_else(|| self.invalid(url_path, "the URL has no valid host and port"))?;
-        let (origin, port) = (cluster.endpoints.origin.clone(), cluster.endpoints.port);
-        let authority = format!("{}:{port}", origin.name).into();
-        Some(self.with_settings(
-            path,
-            source,
-            ServiceCluster { cluster, origin, port: Some(port), authority },
-        ))
+        let service = ServiceCluster::of_url(self, url_path, url)?;
+        Some(self.with_settings(path, source, service))
     }
 
     /// The CAs with which a service's certificate is verified. `None` without TLS.
@@ -116,37 +92,6 @@ impl PolicyContext<'_> {
         }
         let (path, references) = (path.field("backendRefs"), source.backend_refs.iter().enumerate());
         references.map(|(index, one)| (path.index(index), one.into(), one.fallback == Some(true))).collect()
-    }
-
-    fn backend(
-        &mut self,
-        path: &FieldPath,
-        reference: &BackendRef,
-        protocol: RouteProtocol,
-    ) -> Option<ServiceCluster> {
-        let (origin, cluster) = backends::resolve_as(self.view, &self.author(path), reference, protocol);
-        let cluster = match cluster {
-            Ok(cluster) => cluster,
-            Err(error) if *error.cause == REF_NOT_PERMITTED => {
-                self.report(&POLICY_REF_NOT_PERMITTED, path, error.message);
-                return None;
-            }
-            Err(error) => return self.invalid(path, error.message),
-        };
-        let port = reference.port.map(PortNumber::get);
-        Some(ServiceCluster { cluster, authority: self.authority(&origin, port).into(), origin, port })
-    }
-
-    /// As in Envoy Gateway: a Backend's first DNS name, or else `name.namespace`, with the port of a Service.
-    fn authority(&self, Origin { kind, namespace, name }: &Origin, port: Option<u16>) -> String {
-        if &**kind != Kind::Backend.as_str() {
-            return port
-                .map_or_else(|| format!("{name}.{namespace}"), |port| format!("{name}.{namespace}:{port}"));
-        }
-        let backend = self.view.backend(&ObjectKey::new(Kind::Backend, namespace, Arc::clone(name)));
-        let mut endpoints = backend.iter().flat_map(|backend| &backend.spec.endpoints);
-        let fqdn = endpoints.find_map(|endpoint| endpoint.fqdn.as_ref());
-        fqdn.map_or_else(|| format!("{name}.{namespace}"), |fqdn| format!("{}:{}", fqdn.hostname, fqdn.port))
     }
 
     /// The service with the cluster variant that its `backendSettings` call for.

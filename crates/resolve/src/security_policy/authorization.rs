@@ -4,15 +4,16 @@ mod geo_ip;
 
 use std::sync::Arc;
 
-use ipnet::IpNet;
+use portcullis_api::client_traffic_policy::client_ip::CidrText;
 use portcullis_api::security_policy::authorization::{self as api, JwtClaimValueType};
 use portcullis_api::security_policy::jwt::Jwt;
 use portcullis_api::{FieldPath, Kind};
 use portcullis_model::{
-    AuthorizationAction, AuthorizationRule, AuthorizationRules, CelCondition, ClaimCondition, ClientNetworks,
-    Filter, GeoIpDatabases, HeaderPrincipal, Invertible, JwtPrincipal, L4Route, PathMatch,
+    AuthorizationAction, AuthorizationRule, CelCondition, ClaimCondition, Filter, GeoIpDatabases,
+    HeaderPrincipal, Invertible, JwtPrincipal, L4Route, PathMatch,
 };
 
+use crate::filter_builders::authorization;
 use crate::policy_context::PolicyContext;
 
 /// The filter for HTTP rules. `jwt` has the providers that principals may name.
@@ -32,7 +33,7 @@ pub(super) fn filter(
     let rules: Vec<AuthorizationRule> = rules.into_iter().collect::<Option<_>>()?;
     let has_locations = rules.iter().any(|rule| !rule.locations.is_empty());
     let geo_ip = if has_locations { geo_ip::databases(cx, path, &rules)? } else { GeoIpDatabases::new() };
-    Some(Filter::Authorization(Arc::new(AuthorizationRules { rules, default_action, geo_ip })))
+    Some(authorization::filter(rules, default_action, geo_ip))
 }
 
 /// The filter for an L4 route, whose rules can only match the client's address.
@@ -115,11 +116,10 @@ fn add_principal(
     jwt: Option<&Jwt>,
     rule: &mut AuthorizationRule,
 ) -> Option<()> {
-    let networks = every(cx, &path.field("clientCIDRs"), &source.client_cidrs, |cx, path, text| {
-        let (text, network) = (text.as_str(), text.as_str().parse::<IpNet>());
-        network.ok().or_else(|| cx.invalid(path, format_args!("{text:?} is not a CIDR")))
-    })?;
-    rule.client_networks = (!networks.is_empty()).then(|| ClientNetworks::from(networks));
+    if !source.client_cidrs.is_empty() {
+        let cidrs: Vec<&str> = source.client_cidrs.iter().map(CidrText::as_str).collect();
+        rule.client_networks = Some(authorization::client_networks(cx, &path.field("clientCIDRs"), &cidrs)?);
+    }
     rule.headers = every(cx, &path.field("headers"), &source.headers, |cx, path, header| {
         let name = cx.header_name(&path.field("name"), &header.name)?;
         Some(HeaderPrincipal { name, values: header.values.clone() })

@@ -1,8 +1,6 @@
 //! Converts a SecurityPolicy's `extAuth`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use portcullis_api::backend_cluster::BackendCluster;
@@ -10,18 +8,14 @@ use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_api::security_policy::ext_auth::{self as api, ContextExtensionValueType};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
-    AuthProtocol, ContextValue, ExtAuthOptions, ExternalAuth, Filter, HeaderName, Retry, RouteMetadata, Rule,
-    SecretText,
+    AuthProtocol, ContextValue, ExtAuthOptions, ExternalAuth, Filter, Retry, RouteMetadata, Rule, SecretText,
 };
 
 use crate::backends::RouteProtocol;
 use crate::cluster_settings::service_retry;
+use crate::filter_builders::external_auth::{self, CheckRequest, request_target};
 use crate::policy_context::PolicyContext;
 use crate::view::View;
-
-/// Source: `ExtAuth` field documentation.
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
-const DEFAULT_STATUS_ON_ERROR: u16 = 403;
 
 /// The prefix of the annotations that route metadata includes.
 const ANNOTATION_PREFIX: &str = "gateway.envoyproxy.io/";
@@ -29,46 +23,29 @@ const ANNOTATION_PREFIX: &str = "gateway.envoyproxy.io/";
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) -> Option<Filter> {
     // Without the filter, a client could supply the headers that the backend expects from the service.
     let sets_headers = source.http.as_ref().is_some_and(|http| !http.headers_to_backend.is_empty());
-    cx.fail_open(source.fail_open == Some(true) && !sets_headers, |cx| {
-        external_auth(cx, path, source).map(Filter::Auth)
-    })
+    cx.fail_open(source.fail_open == Some(true) && !sets_headers, |cx| convert(cx, path, source))
 }
 
-fn external_auth(
-    cx: &mut PolicyContext<'_>,
-    path: &FieldPath,
-    source: &api::ExtAuth,
-) -> Option<ExternalAuth> {
+fn convert(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) -> Option<Filter> {
     let (service_path, backend, route_protocol) = match (&source.http, &source.grpc) {
         (Some(http), None) => (path.field("http"), &http.backend, RouteProtocol::Http),
         (None, Some(grpc)) => (path.field("grpc"), &grpc.backend, RouteProtocol::Grpc),
         _ => return cx.invalid(path, "exactly one of http and grpc must be set"),
     };
     let service = cx.service(&service_path, backend, route_protocol)?;
+    let defaults = external_auth::default_options(&service);
     let mut options = ExtAuthOptions {
-        timeout: timeout(cx, &path.field("timeout"), source),
+        timeout: external_auth::timeout(cx, &path.field("timeout"), source.timeout.map(ApiDuration::get)),
         fail_open: source.fail_open == Some(true),
-        status_on_error: source.status_on_error.unwrap_or(DEFAULT_STATUS_ON_ERROR),
+        status_on_error: source.status_on_error.unwrap_or(defaults.status_on_error),
         recompute_route: source.recompute_route == Some(true),
-        path_override: None,
-        authority: service.authority,
-        context_extensions: BTreeMap::new(),
-        route_metadata: None,
+
         retry: retry(cx, &service_path.field("backendSettings"), backend),
+        ..defaults
     };
     let protocol = if let Some(http) = &source.http {
         report_grpc_fields(cx, path, source);
-        options.path_override =
-            request_target(cx, &service_path.field("pathOverride"), http.path_override.as_ref());
-        AuthProtocol::Http {
-            path_prefix: request_target(cx, &service_path.field("path"), http.path.as_ref())
-                .unwrap_or_default(),
-            response_headers: header_names(
-                cx,
-                &service_path.field("headersToBackend"),
-                &http.headers_to_backend,
-            ),
-        }
+        http_protocol(cx, &service_path, http, &mut options)
     } else {
         let extensions =
             cx.each(&path.field("contextExtensions"), &source.context_extensions, context_extension);
@@ -77,24 +54,26 @@ fn external_auth(
         options.route_metadata = (source.include_route_metadata == Some(true)).then(RouteMetadata::default);
         AuthProtocol::Grpc
     };
-    Some(ExternalAuth {
-        origin: service.origin,
-        port: service.port,
-        cluster: service.cluster,
+    let request = CheckRequest {
         protocol,
-        request_headers: header_names(cx, &path.field("headersToExtAuth"), &source.headers_to_ext_auth),
+        headers: cx.header_names(&path.field("headersToExtAuth"), &source.headers_to_ext_auth),
         body_limit: source.body_to_ext_auth.as_ref().map_or(0, |body| body.max_request_bytes),
-        options: Some(Arc::new(options)),
-    })
+    };
+    Some(external_auth::filter(service, request, options))
 }
 
-fn timeout(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) -> Duration {
-    let timeout = source.timeout.map_or(DEFAULT_TIMEOUT, ApiDuration::get);
-    if timeout.is_zero() {
-        cx.ignored(path, "a check needs a time limit, so it has the default of 10s");
-        return DEFAULT_TIMEOUT;
+fn http_protocol(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::HttpExtAuthService,
+    options: &mut ExtAuthOptions,
+) -> AuthProtocol {
+    let api::HttpExtAuthService { path: prefix, path_override, headers_to_backend, backend: _ } = source;
+    options.path_override = request_target(cx, &path.field("pathOverride"), path_override.as_ref());
+    AuthProtocol::Http {
+        path_prefix: request_target(cx, &path.field("path"), prefix.as_ref()).unwrap_or_default(),
+        response_headers: cx.header_names(&path.field("headersToBackend"), headers_to_backend),
     }
-    timeout
 }
 
 fn retry(cx: &mut PolicyContext<'_>, path: &FieldPath, backend: &BackendCluster) -> Option<Retry> {
@@ -115,20 +94,6 @@ fn report_grpc_fields(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api
             cx.ignored(&path.field(field), "only a gRPC service gets it");
         }
     }
-}
-
-/// A path, possibly with a query, which is sent as written.
-fn request_target(cx: &mut PolicyContext<'_>, path: &FieldPath, text: Option<&Arc<str>>) -> Option<Arc<str>> {
-    let text = text.filter(|text| !text.is_empty())?;
-    if !text.starts_with('/') || !text.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#') {
-        return cx
-            .invalid(path, "it must start with /, and have only printable ASCII other than spaces and #");
-    }
-    Some(Arc::clone(text))
-}
-
-fn header_names(cx: &mut PolicyContext<'_>, path: &FieldPath, names: &[Arc<str>]) -> Vec<HeaderName> {
-    cx.each(path, names, |cx, path, name| cx.header_name(path, name))
 }
 
 fn context_extension(

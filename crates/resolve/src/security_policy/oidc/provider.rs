@@ -9,10 +9,10 @@ use portcullis_model::{OidcProvider, Trust};
 use serde_json::{Value, json};
 use url::Url;
 
-use crate::backends::RouteProtocol;
+use crate::backends::{RouteProtocol, ServiceCluster};
 use crate::cluster_settings::service_retry;
 use crate::downloads::{self, Download};
-use crate::policy_context::{PolicyContext, ServiceCluster};
+use crate::policy_context::PolicyContext;
 
 /// Envoy Gateway's time limit for a token request.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
