@@ -90,7 +90,7 @@ impl AttachedRoute {
     /// The listeners of `parent` that serve the route. May contain duplicates.
     fn listeners(&self, parent: &ObjectKey) -> impl Iterator<Item = &Arc<str>> {
         let attachments = self.served().map_or(&[][..], |_| &self.attachments);
-        let to_parent = attachments.iter().filter(move |attachment| attachment.parent == *parent);
+        let to_parent = attachments.iter().filter(move |attachment| attachment.parent.key() == parent);
         to_parent.flat_map(|attachment| attachment.listeners.iter().flatten())
     }
 }

@@ -1,6 +1,7 @@
 //! Which routes attach to which listeners.
 
 mod default_gateways;
+mod parent;
 
 use std::sync::Arc;
 
@@ -11,26 +12,24 @@ use portcullis_model::HostPattern;
 
 use crate::causes::{Cause, ROUTE_NO_MATCHING_HOSTNAME, ROUTE_NO_MATCHING_PARENT, ROUTE_NOT_ALLOWED};
 use crate::gateways::ManagedGateway;
-use crate::listeners::{DeclaredListeners, parent_of};
 use crate::memo::Query;
 use crate::namespaces::AllowedNamespaces;
-use crate::origin::namespace_or;
 use crate::routes::CommonRouteSpec;
 use crate::view::View;
 
 pub(crate) use default_gateways::{is_default_gateway, with_default_gateways};
+pub(crate) use parent::RouteParent;
 
-/// Query: the listeners that a Gateway or ListenerSet offers to routes. `None` if it is missing, rejected, of
-/// another kind or managed by another controller.
+/// Query: the listeners that a parent offers to routes. `None` if it is missing, rejected or managed by another controller.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct AttachPoints {
-    pub(crate) parent: ObjectKey,
+    pub(crate) parent: RouteParent,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ParentListeners {
     /// Shared by all of its routes, to save memory.
-    key: ObjectKey,
+    parent: RouteParent,
     /// The controller named in the route's status entry.
     pub(crate) controller: ControllerName,
     attach_points: Vec<AttachPoint>,
@@ -56,12 +55,12 @@ impl Query for AttachPoints {
     type Value = Option<ParentListeners>;
 
     fn compute(&self, view: &View<'_>) -> Option<ParentListeners> {
-        if view.rejection(&self.parent).is_some() {
+        if view.rejection(self.parent.key()).is_some() {
             return None;
         }
-        let gateway = view.get(&ManagedGateway { key: parent_of(view, &self.parent)? });
+        let gateway = view.get(&ManagedGateway { key: self.parent.gateway(view)? });
         let controller = gateway.as_ref().as_ref()?.class.controller.clone();
-        let listeners = view.get(&DeclaredListeners { owner: self.parent.clone() });
+        let listeners = self.parent.listeners(view);
         let attach_points = listeners.iter().map(|listener| AttachPoint {
             name: listener.name.shared(),
             port: listener.port,
@@ -69,7 +68,11 @@ impl Query for AttachPoints {
             kinds: listener.kinds.clone(),
             namespaces: listener.namespaces.clone(),
         });
-        Some(ParentListeners { key: self.parent.clone(), controller, attach_points: attach_points.collect() })
+        Some(ParentListeners {
+            parent: self.parent.clone(),
+            controller,
+            attach_points: attach_points.collect(),
+        })
     }
 }
 
@@ -83,7 +86,7 @@ pub(crate) struct Attachments {
 pub(crate) struct Attachment {
     /// The index in `parentRefs`, continued by any default Gateways.
     pub(crate) index: usize,
-    pub(crate) parent: ObjectKey,
+    pub(crate) parent: RouteParent,
     pub(crate) controller: ControllerName,
     /// The listeners that accept the route, or the first reason why none does.
     pub(crate) listeners: Result<Vec<Arc<str>>, &'static Cause>,
@@ -98,13 +101,13 @@ impl Query for Attachments {
         let parent_refs = route.all_parents(view, &self.route);
         let mut attachments = Vec::with_capacity(parent_refs.len());
         for (index, reference) in parent_refs.iter().enumerate() {
-            let Some(parent) = parent_key(reference, &self.route) else { continue };
+            let Some(parent) = RouteParent::of(reference, &self.route) else { continue };
             if let Some(found) = view.get(&AttachPoints { parent }).as_ref() {
                 let listeners =
                     matching_listeners(view, &found.attach_points, reference, &self.route, &hostnames);
                 attachments.push(Attachment {
                     index,
-                    parent: found.key.clone(),
+                    parent: found.parent.clone(),
                     controller: found.controller.clone(),
                     listeners,
                 });
@@ -112,14 +115,6 @@ impl Query for Attachments {
         }
         attachments
     }
-}
-
-/// The object that a parentRef names, if it is of a kind that has listeners.
-pub(crate) fn parent_key(reference: &ParentRef, route: &ObjectKey) -> Option<ObjectKey> {
-    let kind = Kind::of(reference.group.as_str(), reference.kind.as_str())?;
-    let namespace = namespace_or(reference.namespace.as_ref(), &route.namespace);
-    matches!(kind, Kind::Gateway | Kind::ListenerSet)
-        .then(|| ObjectKey::new(kind, namespace, reference.name.shared()))
 }
 
 /// Filters the listeners by section and port, then by `allowedRoutes`, then by hostname. The step that leaves none

@@ -30,12 +30,12 @@ use crate::causes::{
 use crate::grants::{Referrer, permits};
 use crate::memo::Query;
 use crate::origin::{namespace_or, origin};
+use crate::route_kinds::RouteProtocol;
 use crate::view::View;
 
 pub(crate) use endpoints::{EndpointsOf, address, is_address_allowed, may_reach_blocked_addresses};
 pub(crate) use external::{describe_address, has_only_blocked_addresses};
 pub(crate) use groups::{can_group, group_cluster};
-pub(crate) use protocols::RouteProtocol;
 pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};
 pub(crate) use service_cluster::ServiceCluster;
 pub(crate) use services::cannot_check_l4_names;

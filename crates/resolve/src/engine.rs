@@ -15,6 +15,7 @@ use portcullis_model::{
 };
 
 use crate::protocol::Protocol;
+use crate::route_kinds::RouteKind;
 use ignored_fields::{IGNORED_BY_ENVOY, IGNORED_BY_NATIVE};
 
 pub use bootstrap::BootstrapValidator;
@@ -219,13 +220,7 @@ impl Capabilities {
                 Protocol::Tcp,
                 Protocol::Udp,
             ]),
-            route_kinds: BTreeSet::from([
-                Kind::HttpRoute,
-                Kind::GrpcRoute,
-                Kind::TlsRoute,
-                Kind::TcpRoute,
-                Kind::UdpRoute,
-            ]),
+            route_kinds: RouteKind::ALL.map(RouteKind::kind).into(),
             filters: FilterKinds::ALL.without(FilterKind::Wasm).without(FilterKind::DynamicModule),
             tls_versions: BTreeSet::from([TlsVersion::V1_2, TlsVersion::V1_3]),
             cipher_suites: tls.cipher_suites.into_iter().collect(),

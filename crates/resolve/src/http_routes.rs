@@ -8,7 +8,7 @@ mod widening;
 use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
-use portcullis_model::{ClusterKey, Route};
+use portcullis_model::{ClusterKey, PathMatch, Route};
 
 use crate::age::age;
 use crate::finding::Finding;
@@ -20,20 +20,26 @@ use rules::{ResolvedRule, RuleRef};
 /// Resolves an HTTPRoute. `None` if it does not exist.
 pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock>) -> Option<ResolvedRoute> {
     let route = view.http_route(key)?;
-    resolve(view, key, blocked, route.spec.rules.len(), ServedRoute::Http)
+    resolve(view, key, blocked, &route.spec.rules, ServedRoute::Http, |at, rule| {
+        at.read(view, rule, &rule.matches, || PathMatch::Prefix("".into()), matches::read)
+    })
 }
 
-/// Resolves an HTTPRoute or GRPCRoute that has `rules` rules.
-pub(crate) fn resolve(
+/// Resolves a route that carries requests, given how to resolve each of its rules.
+pub(crate) fn resolve<R>(
     view: &View<'_>,
     key: &ObjectKey,
     blocked: Option<&RouteBlock>,
-    rules: usize,
+    rules: &[R],
     served: impl FnOnce(Arc<Route>) -> ServedRoute,
+    read_rule: impl Fn(RuleRef<'_>, &R) -> ResolvedRule,
 ) -> Option<ResolvedRoute> {
     let common = CommonRouteSpec::read(view, key)?;
-    let rules: Vec<ResolvedRule> =
-        (0..rules).map(|index| RuleRef { route: key, index, blocked }.read(view)).collect();
+    let rules: Vec<ResolvedRule> = rules
+        .iter()
+        .enumerate()
+        .map(|(index, rule)| read_rule(RuleRef { route: key, index, blocked }, rule))
+        .collect();
     let mut findings: Vec<Finding> = Vec::new();
     let mut model_rules = Vec::with_capacity(rules.len());
     for rule in &rules {

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use portcullis_api::l4_route::L4RouteRule;
 use portcullis_api::port::PortNumber;
 use portcullis_api::references::BackendRef;
-use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
+use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{Failure, L4Route, Target, WeightedBackend};
 
 use crate::age::age;
-use crate::backends::{self, RouteProtocol, UnresolvedBackend};
+use crate::backends::{self, UnresolvedBackend};
 use crate::causes::{BACKEND_FALLBACK_NO_EFFECT, DYNAMIC_RESOLVER_MISUSED, L4_RULE_IGNORED, L4_ZERO_WEIGHT};
 use crate::finding::Finding;
 use crate::origin::origin;
+use crate::route_kinds::{RouteKind, RouteProtocol, l4_rules};
 use crate::routes::{CommonRouteSpec, ResolvedRoute, RouteBlock, ServedRoute};
 use crate::view::View;
 
@@ -22,23 +22,16 @@ use crate::view::View;
 /// traffic.
 pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock>) -> Option<ResolvedRoute> {
     let common = CommonRouteSpec::read(view, key)?;
-    let rules: &[L4RouteRule] = match view.object(key)? {
-        Object::TlsRoute(route) => &route.spec.rules,
-        Object::TcpRoute(route) => &route.spec.rules,
-        Object::UdpRoute(route) => &route.spec.rules,
-        _ => return None,
-    };
+    let rules = l4_rules(view.object(key)?)?;
     let references = rules.first().map(|rule| rule.backend_refs.as_slice()).unwrap_or_default();
     let path = FieldPath::of("spec").field("rules");
     let failure =
         blocked.and_then(|blocked| blocked.failure(rules.first().and_then(|rule| rule.name.as_ref())));
     let reader = Reader { view, key, common, references, failure, path: path.index(0).field("backendRefs") };
-    let mut resolved_route = match key.kind {
-        Kind::TlsRoute => reader.read_tls(),
+    let mut resolved_route = match RouteKind::of(key.kind)? {
+        RouteKind::Tls => reader.read_tls(),
         kind => {
-            let route_protocol =
-                if kind == Kind::UdpRoute { RouteProtocol::Datagrams } else { RouteProtocol::Stream };
-            let (route, unresolved, findings) = reader.read(route_protocol);
+            let (route, unresolved, findings) = reader.read(kind.protocol());
             ResolvedRoute::accepted(ServedRoute::L4(route), unresolved, findings)
         }
     };
@@ -89,7 +82,7 @@ impl Reader<'_> {
                     format!("{origin} is a DynamicResolver, which must be the only backend of its rule");
                 resolved = Err(UnresolvedBackend::new(&DYNAMIC_RESOLVER_MISUSED, message));
             }
-            let is_udp = self.key.kind == Kind::UdpRoute;
+            let is_udp = route_protocol == RouteProtocol::Datagrams;
             let is_fallback = resolved.as_ref().is_ok_and(|backend| backend.is_fallback);
             let target = match resolved {
                 Ok(backend) => {

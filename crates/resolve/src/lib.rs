@@ -7,7 +7,7 @@
 //! layer and lower ones (checked by `layer_tests.rs`):
 //!
 //! 1. Core
-//!    - Inputs: `engine`, `protocol`, `view`
+//!    - Inputs: `engine`, `protocol`, `route_kinds`, `view`
 //!    - Incremental computation: `aggregate`, `memo`, `recent`
 //!    - Diagnostics: `causes`, `engine_rejections`, `finding`, `outcome`, `status_size`, `validator`
 //!    - Values: `age`, `json_paths`, `origin`, `pattern_budget`, `tls_options`
@@ -79,6 +79,7 @@ mod protocol;
 mod recent;
 mod resolver;
 mod route_filters;
+mod route_kinds;
 mod routes;
 mod security_policy;
 mod served_listeners;

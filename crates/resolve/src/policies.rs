@@ -25,7 +25,7 @@ pub(crate) use ancestor_limit::{UnappliedPolicies, enforced_status};
 pub(crate) use ancestors::{ancestors_of, capacity, is_backend_used, xbackend_status};
 pub(crate) use blocks::{PolicyBlock, blocks_on, blocks_on_listener, report_blocks};
 pub(crate) use hierarchy::{
-    AppliedPolicy, AttachedPolicy, ROUTE_POLICY_KINDS, any_exists, l4_route_kind, listener_owners,
+    AppliedPolicy, AttachedPolicy, ROUTE_POLICY_KINDS, any_exists, l4_protocol, listener_owners,
     listener_policies, section_policies,
 };
 pub(crate) use provenance::{provenance, settings};

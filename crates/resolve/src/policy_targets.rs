@@ -18,6 +18,7 @@ use portcullis_api::references::{LocalObjectRef, PolicyTargetRef};
 use portcullis_api::{Kind, Object, ObjectKey};
 
 use crate::memo::{Barrier, Query};
+use crate::route_kinds::rule_names;
 use crate::view::View;
 use selectors::Selector;
 
@@ -267,19 +268,13 @@ pub(crate) fn has_section(object: &Object, name: &str) -> bool {
 /// The names of an object's listeners, rules or ports, in their order. `None` for one without a name.
 pub(crate) fn sections(object: &Object) -> Vec<Option<Arc<str>>> {
     let of_listener = |listener: &Listener| Some(listener.name.shared());
-    let of_rule = |name: &Option<SectionName>| name.as_ref().map(SectionName::shared);
     match object {
         Object::Gateway(gateway) => gateway.spec.listeners.iter().map(of_listener).collect(),
         Object::ListenerSet(set) => set.spec.listeners.iter().map(of_listener).collect(),
-        Object::HttpRoute(route) => route.spec.rules.iter().map(|rule| of_rule(&rule.name)).collect(),
-        Object::GrpcRoute(route) => route.spec.rules.iter().map(|rule| of_rule(&rule.name)).collect(),
-        Object::TlsRoute(route) => route.spec.rules.iter().map(|rule| of_rule(&rule.name)).collect(),
-        Object::TcpRoute(route) => route.spec.rules.iter().map(|rule| of_rule(&rule.name)).collect(),
-        Object::UdpRoute(route) => route.spec.rules.iter().map(|rule| of_rule(&rule.name)).collect(),
         Object::Service(service) => {
             let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
             ports.map(|port| port.name.as_deref().map(Arc::from)).collect()
         }
-        _ => Vec::new(),
+        other => rule_names(other),
     }
 }

@@ -26,7 +26,7 @@ use crate::outcome::{Outcome, Status};
 use crate::served_listeners::AllBoundPorts;
 use crate::view::View;
 use backends::Backends;
-use object_result::{Admission, ObjectResult, ObjectResultOf, REPORTED_KINDS};
+use object_result::{Admission, ObjectResult, ObjectResultOf, is_reported, reported_kinds};
 
 /// The result of resolving a store.
 #[derive(Clone, Debug, Default)]
@@ -85,14 +85,12 @@ impl Resolver {
             resolved: Resolved::default(),
         };
         let mut stale = vec![resolver.memo.pin(&AllBoundPorts)];
-        for kind in REPORTED_KINDS {
+        for kind in reported_kinds() {
             for key in store.keys(&Bucket::all(kind)).filter(|key| store.get(key).is_some()) {
                 stale.push(resolver.track(key, Admission::Admitted));
             }
         }
-        for key in
-            store.rejected_keys().filter(|key| store.get(key).is_none() && REPORTED_KINDS.contains(&key.kind))
-        {
+        for key in store.rejected_keys().filter(|key| store.get(key).is_none() && is_reported(key.kind)) {
             stale.push(resolver.track(key, Admission::Rejected));
         }
         resolver.refresh(store, stale, Changed::default());
@@ -174,12 +172,8 @@ impl Resolver {
             ReportKey::Refused(key) => Some(key),
             _ => None,
         });
-        let mut keys: Vec<&ObjectKey> = changes
-            .objects
-            .iter()
-            .chain(rejected_keys)
-            .filter(|key| REPORTED_KINDS.contains(&key.kind))
-            .collect();
+        let mut keys: Vec<&ObjectKey> =
+            changes.objects.iter().chain(rejected_keys).filter(|key| is_reported(key.kind)).collect();
         // Objects that sort together tend to have equal statuses, which are interned if they are built
         // consecutively.
         keys.sort_unstable();

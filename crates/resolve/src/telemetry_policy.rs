@@ -14,8 +14,9 @@ use portcullis_model::{
     ClusterKey, FormatString, Sampler, SamplingFraction, SpanNames, Tag, Tracer, Tracing,
 };
 
-use crate::backends::{self, RouteProtocol};
+use crate::backends;
 use crate::policy_targets::{Target, winner};
+use crate::route_kinds::RouteProtocol;
 use crate::validator::Validator;
 use crate::view::View;
 

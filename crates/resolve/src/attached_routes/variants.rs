@@ -13,7 +13,6 @@ use crate::attachment::Attachment;
 use crate::backend_traffic::TrafficApplier;
 use crate::backends::ClusterOf;
 use crate::filter_policy::FilterApplier;
-use crate::listeners::parent_of;
 use crate::memo::{Barrier, Query};
 use crate::policies::{AppliedPolicy, PolicyEffects, ROUTE_POLICY_KINDS, RoutePlace};
 use crate::policy_targets::sections;
@@ -47,14 +46,13 @@ impl RouteVariants {
         let mut by_listener: Vec<(ObjectKey, Arc<str>, ServedRoute)> = Vec::new();
         for Attachment { parent, listeners, .. } in attachments {
             for name in listeners.iter().flatten() {
-                let gateway = parent_of(view, parent)?;
-                let place =
-                    RoutePlace { view, route: key, gateway, owner: parent, listener: name, served: route };
+                let gateway = parent.gateway(view)?;
+                let place = RoutePlace { view, route: key, gateway, parent, listener: name, served: route };
                 let mut served = place.apply(&kinds, &mut effects);
                 if let Some((_, _, same)) = by_listener.iter().find(|(_, _, other)| *other == served) {
                     served.clone_from(same);
                 }
-                by_listener.push((parent.clone(), Arc::clone(name), served));
+                by_listener.push((parent.key().clone(), Arc::clone(name), served));
             }
         }
         let PolicyEffects { clusters: variants, skipped_checks, has_applied: true } = effects else {

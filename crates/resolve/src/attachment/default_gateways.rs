@@ -8,7 +8,7 @@ use portcullis_api::references::ParentRef;
 use portcullis_api::route::MAX_PARENTS;
 use portcullis_api::{Kind, ObjectKey};
 
-use super::parent_key;
+use super::RouteParent;
 use crate::gateways::ManagedGateway;
 use crate::memo::Query;
 use crate::origin::ancestor_reference;
@@ -27,9 +27,11 @@ pub(crate) fn with_default_gateways(
     written: &[ParentRef],
 ) -> Vec<ParentRef> {
     let is_covered = |gateway: &ObjectKey| {
-        let mut whole_parents =
+        let whole_parents =
             written.iter().filter(|parent| parent.section_name.is_none() && parent.port.is_none());
-        whole_parents.any(|parent| parent_key(parent, route).as_ref() == Some(gateway))
+        whole_parents
+            .filter_map(|parent| RouteParent::of(parent, route))
+            .any(|parent| parent.key() == gateway)
     };
     let defaults = view.get(&DefaultGateways);
     let added = defaults.iter().filter(|gateway| !is_covered(gateway)).filter_map(ancestor_reference);

@@ -4,6 +4,8 @@
 use portcullis_api::Kind;
 use serde_json::{Map, Value};
 
+use crate::route_kinds::RouteProtocol;
+
 /// The fields that only apply to requests.
 const HTTP_FIELDS: &[&str] = &[
     "admissionControl",
@@ -28,20 +30,24 @@ const HTTP_FIELDS: &[&str] = &[
 const TCP_FIELDS: &[&str] =
     &["circuitBreaker", "connection", "healthCheck", "proxyProtocol", "tcpKeepalive", "timeout.tcp"];
 
-/// The fields that mean nothing for a kind of L4 route, and why.
-pub(crate) fn unused_by(kind: Kind) -> Option<(&'static [&'static [&'static str]], &'static str)> {
-    match kind {
-        Kind::TlsRoute | Kind::TcpRoute => Some((&[HTTP_FIELDS], "TLS and TCP routes carry no requests")),
-        Kind::UdpRoute => {
+/// The fields that mean nothing for a protocol, and why.
+pub(crate) fn unused_by(
+    protocol: RouteProtocol,
+) -> Option<(&'static [&'static [&'static str]], &'static str)> {
+    match protocol {
+        RouteProtocol::Stream | RouteProtocol::Passthrough => {
+            Some((&[HTTP_FIELDS], "TLS and TCP routes carry no requests"))
+        }
+        RouteProtocol::Datagrams => {
             Some((&[HTTP_FIELDS, TCP_FIELDS], "UDP routes carry neither requests nor connections"))
         }
-        _ => None,
+        RouteProtocol::Http | RouteProtocol::Grpc => None,
     }
 }
 
 /// Removes the settings that mean nothing for a kind of route.
 pub(super) fn remove_unused_fields(settings: &mut Value, kind: Kind) {
-    let lists = unused_by(kind).map_or(&[][..], |(lists, _)| lists);
+    let lists = unused_by(RouteProtocol::of(kind)).map_or(&[][..], |(lists, _)| lists);
     lists.iter().copied().flatten().for_each(|field| remove_field(settings, field));
 }
 

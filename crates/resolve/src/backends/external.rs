@@ -5,11 +5,12 @@ use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{EndpointAddress, UpstreamName, UpstreamProtocol};
 
 use super::endpoints::{address, is_address_allowed};
-use super::{RouteProtocol, UnresolvedBackend, missing, protocols};
+use super::{UnresolvedBackend, missing, protocols};
 use crate::backend_tls::BackendTls;
 use crate::causes::{
     BACKEND_ADDRESS_BLOCKED, BACKEND_TLS_UNUSABLE, DYNAMIC_RESOLVER_MISUSED, UNSUPPORTED_BACKEND_PROTOCOL,
 };
+use crate::route_kinds::RouteProtocol;
 use crate::view::View;
 
 /// The upstream protocol of a Backend, or why it cannot be used.

@@ -1,36 +1,12 @@
 //! Chooses the upstream protocol from the route's protocol and the backend's `appProtocol`.
 
-use portcullis_api::Kind;
 use portcullis_api::backend::AppProtocol;
 use portcullis_api::xbackend::XBackendProtocol;
 use portcullis_model::{Transport, UpstreamProtocol};
 
-/// The kind of traffic that a route carries, which limits the possible upstream protocols.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum RouteProtocol {
-    /// Any version of HTTP.
-    Http,
-    /// gRPC, which needs HTTP/2 for its trailers and streams.
-    Grpc,
-    /// A TCP byte stream.
-    Stream,
-    /// The client's own TLS, passed through unchanged.
-    Passthrough,
-    /// UDP datagrams.
-    Datagrams,
-}
+use crate::route_kinds::RouteProtocol;
 
 impl RouteProtocol {
-    /// The protocol of a route kind. For a TLSRoute, the protocol after TLS termination.
-    pub(crate) fn of(route: Kind) -> RouteProtocol {
-        match route {
-            Kind::GrpcRoute => RouteProtocol::Grpc,
-            Kind::TlsRoute | Kind::TcpRoute => RouteProtocol::Stream,
-            Kind::UdpRoute => RouteProtocol::Datagrams,
-            _ => RouteProtocol::Http,
-        }
-    }
-
     pub(super) fn transport(self) -> Transport {
         if self == RouteProtocol::Datagrams { Transport::Udp } else { Transport::Tcp }
     }
@@ -38,11 +14,6 @@ impl RouteProtocol {
     /// Whether a BackendTLSPolicy or a Backend's `spec.tls` applies.
     pub(super) fn allows_backend_tls(self) -> bool {
         !matches!(self, RouteProtocol::Passthrough | RouteProtocol::Datagrams)
-    }
-
-    /// Whether the backend's `appProtocol` matters.
-    pub(super) fn is_http(self) -> bool {
-        matches!(self, RouteProtocol::Http | RouteProtocol::Grpc)
     }
 
     /// The upstream protocol if the backend specifies none.

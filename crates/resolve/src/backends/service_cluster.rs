@@ -7,10 +7,11 @@ use portcullis_api::references::BackendRef;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{ClusterKey, Origin};
 
+use super::resolve_as;
 use super::url_hosts::url_cluster;
-use super::{RouteProtocol, resolve_as};
 use crate::causes::REF_NOT_PERMITTED;
 use crate::downloads::checked_url;
+use crate::route_kinds::RouteProtocol;
 use crate::validator::Validator;
 use crate::view::View;
 

@@ -2,17 +2,16 @@
 
 use portcullis_api::ObjectKey;
 use portcullis_api::k8s_openapi::api::core::v1::{Service, ServicePort};
-
 use portcullis_model::{Transport, UpstreamProtocol};
 
-use super::UnresolvedBackend;
 use super::endpoints::HasFqdnSlice;
-use super::protocols::{self, RouteProtocol};
+use super::{UnresolvedBackend, protocols};
 use crate::backend_tls::BackendTls;
 use crate::causes::{
     BACKEND_NOT_FOUND, BACKEND_TLS_UNUSABLE, SLICE_FQDN_BLOCKED, UNSUPPORTED_BACKEND_PROTOCOL,
     UNSUPPORTED_BACKEND_TYPE,
 };
+use crate::route_kinds::RouteProtocol;
 use crate::view::View;
 
 /// The referenced Service port and its upstream protocol, or why it cannot be used.

@@ -16,7 +16,7 @@ use portcullis_store::CONTROLLER_ANNOTATION;
 
 use super::endpoints::{HasFqdnSlice, endpoints_at_port};
 use super::services::{cannot_check_l4_names, is_external_name};
-use super::{RouteProtocol, UnresolvedBackend, missing, protocols};
+use super::{UnresolvedBackend, missing, protocols};
 use crate::backend_tls::BackendTls;
 use crate::causes::{
     BACKEND_ADDRESS_BLOCKED, BACKEND_TLS_UNUSABLE, UNSUPPORTED_BACKEND_PROTOCOL, XBACKEND_INVALID,
@@ -25,6 +25,7 @@ use crate::causes::{
 use crate::engine::{Placement, Source};
 use crate::finding::Finding;
 use crate::memo::Query;
+use crate::route_kinds::RouteProtocol;
 use crate::sessions;
 use crate::view::View;
 

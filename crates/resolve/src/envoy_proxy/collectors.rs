@@ -8,11 +8,12 @@ use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{ClusterKey, HeaderName, HeaderValue};
 
 use super::backend_settings;
-use crate::backends::{self, RouteProtocol};
+use crate::backends;
 use crate::causes::{FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE, TELEMETRY_BACKEND_UNUSABLE};
 use crate::cluster_settings::service_settings;
 use crate::engine::FieldEffect;
 use crate::finding::Finding;
+use crate::route_kinds::RouteProtocol;
 use crate::view::View;
 
 /// A telemetry collector: its field, its backends, and the headers and protocol used to reach them.

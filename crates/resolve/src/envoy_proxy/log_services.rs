@@ -10,10 +10,10 @@ use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{FormatString, HeaderName, LogFormat, LogService, LogServiceKind};
 
 use super::{collectors, tracing};
-use crate::backends::RouteProtocol;
 use crate::causes::INVALID_ENVOY_PROXY_VALUE;
 use crate::engine::FieldEffect;
 use crate::finding::Finding;
+use crate::route_kinds::RouteProtocol;
 use crate::view::View;
 
 /// The field for sinks that use Envoy's access log service protocol.

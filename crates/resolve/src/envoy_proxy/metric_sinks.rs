@@ -10,9 +10,10 @@ use super::backend_settings::collector_cluster;
 use super::process::ProcessConfig;
 use super::settings::ProxyConfig;
 use super::{collectors, tracing, upstream_tls};
-use crate::backends::{EndpointsOf, RouteProtocol};
+use crate::backends::EndpointsOf;
 use crate::engine::Engine;
 use crate::memo::Memo;
+use crate::route_kinds::RouteProtocol;
 use crate::view::View;
 
 /// A service that metrics are sent to, and how it is reached.

@@ -8,8 +8,8 @@ use portcullis_api::extension_policy::ext_proc::{BodyProcessingMode, ExtProc, Pr
 use portcullis_cel::Attribute;
 use portcullis_model::{BodySendMode, ExternalProcessor, Filter, ProcessingOptions};
 
-use crate::backends::RouteProtocol;
 use crate::policy_context::PolicyContext;
+use crate::route_kinds::RouteProtocol;
 
 const DEFAULT_MESSAGE_TIMEOUT: Duration = Duration::from_millis(200);
 const DEFAULT_STATUS_ON_ERROR: u16 = 500;

@@ -8,9 +8,10 @@ use portcullis_model::{Action, EffectivePolicy, Failure, Filter, L4Route, Rule, 
 use super::{FiltersOf, MergedSpec, PolicyFilters, Traffic};
 use crate::memo::Query;
 use crate::policies::{
-    AppliedPolicy, PolicyEffects, PolicyStack, RoutePlace, RulePolicies, l4_route_kind, provenance,
+    AppliedPolicy, PolicyEffects, PolicyStack, RoutePlace, RulePolicies, l4_protocol, provenance,
 };
 use crate::policy_targets::Target;
+use crate::route_kinds::RouteKind;
 use crate::security_policy;
 use crate::view::View;
 
@@ -61,9 +62,14 @@ impl FilterApplier<'_> {
     }
 
     fn filters(&mut self, stack: PolicyStack, traffic: Traffic) -> Arc<PolicyFilters> {
-        let RoutePlace { view, gateway, owner, listener, .. } = self.place;
-        let resolved =
-            view.get(&FiltersOf::new(view, stack, Some(gateway.clone()), Some((owner, listener)), traffic));
+        let RoutePlace { view, gateway, parent, listener, .. } = self.place;
+        let resolved = view.get(&FiltersOf::new(
+            view,
+            stack,
+            Some(gateway.clone()),
+            Some((parent.key(), listener)),
+            traffic,
+        ));
         self.effects
             .clusters
             .extend(resolved.clusters.iter().map(|cluster| (cluster.key.clone(), Arc::clone(cluster))));
@@ -95,9 +101,8 @@ impl Query for CarriesNoHttp {
 
     fn compute(&self, view: &View<'_>) -> bool {
         match self.target.object.kind {
-            Kind::HttpRoute | Kind::GrpcRoute => false,
-            Kind::Gateway | Kind::ListenerSet => l4_route_kind(view, &self.target).is_some(),
-            _ => true,
+            Kind::Gateway | Kind::ListenerSet => l4_protocol(view, &self.target).is_some(),
+            kind => !RouteKind::of(kind).is_some_and(|route| route.protocol().is_http()),
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::policies::{
     AttachedPolicy, PolicyStack, PolicyUse, listener_owners, listener_policies, policy_outcome,
     section_policies, settings,
 };
-use crate::protocol::Protocol;
+use crate::route_kinds::RouteKind;
 use crate::security_policy;
 use crate::view::View;
 
@@ -87,24 +87,26 @@ fn l4_warnings(view: &View<'_>, key: &ObjectKey, findings: &[Finding]) -> Vec<Fi
 /// The listeners of a route under one ancestor, or those of a Gateway or ListenerSet on which the policy wins.
 fn covered_listeners(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec<CoveredListener> {
     let PolicyUse { target, ancestor, merged_into } = *policy_use;
-    let covered = |owner: &ObjectKey, name: Arc<str>, route_kind: Kind| CoveredListener {
+    let covered = |owner: &ObjectKey, name: Arc<str>, route_kind: Option<RouteKind>| CoveredListener {
         policies: listener_policies(view, key.kind, owner, &name),
-        l4_route_kind: Some(route_kind).filter(|kind| !matches!(kind, Kind::HttpRoute | Kind::GrpcRoute)),
+        l4_route_kind: route_kind.filter(|route| !route.protocol().is_http()).map(RouteKind::kind),
         owner: owner.clone(),
         name,
     };
     let mut listeners = Vec::new();
     let winner = if target.object.kind.is_route() {
         let attachments = view.get(&Attachments { route: target.object.clone() });
-        let attachments = attachments.iter().filter(|attachment| attachment.parent == *ancestor);
+        let attachments = attachments.iter().filter(|attachment| attachment.parent.key() == ancestor);
         let names = attachments.flat_map(|attachment| attachment.listeners.iter().flatten());
-        listeners.extend(names.map(|name| covered(ancestor, Arc::clone(name), target.object.kind)));
+        listeners
+            .extend(names.map(|name| covered(ancestor, Arc::clone(name), RouteKind::of(target.object.kind))));
         merged_into
     } else {
         for owner in listener_owners(view, target) {
             let declared = view.get(&DeclaredListeners { owner: owner.clone() });
             for listener in declared.iter().filter(|listener| target.covers(&listener.name)) {
-                listeners.push(covered(&owner, listener.name.shared(), route_kind(listener.protocol)));
+                let route_kinds = listener.protocol.map(RouteKind::for_listener).unwrap_or_default();
+                listeners.push(covered(&owner, listener.name.shared(), route_kinds.first().copied()));
             }
         }
         Some(key)
@@ -112,13 +114,4 @@ fn covered_listeners(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_
     let is_won = |listener: &CoveredListener| listener.policies.first().map(|first| &first.policy) == winner;
     listeners.retain(|listener| winner.is_none() || is_won(listener));
     listeners
-}
-
-const fn route_kind(protocol: Option<Protocol>) -> Kind {
-    match protocol {
-        Some(Protocol::Tls) => Kind::TlsRoute,
-        Some(Protocol::Tcp) => Kind::TcpRoute,
-        Some(Protocol::Udp) => Kind::UdpRoute,
-        Some(Protocol::Http | Protocol::Https | Protocol::Http3) | None => Kind::HttpRoute,
-    }
 }

@@ -9,7 +9,8 @@ use portcullis_model::{self as model, AuthProtocol, Filter};
 
 use super::headers::header_name;
 use super::{FilterDefinition, FilterError, Scope, Step};
-use crate::backends::{self, RouteProtocol};
+use crate::backends;
+use crate::route_kinds::RouteProtocol;
 use crate::view::View;
 
 pub(super) const FILTER: FilterDefinition<ExternalAuth> = FilterDefinition {

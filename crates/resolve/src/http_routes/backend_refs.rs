@@ -6,10 +6,11 @@ use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{Failure, FailureReason, Filter, Target, WeightedBackend};
 
 use super::rules::ResolvedRule;
-use crate::backends::{self, RouteProtocol, UnresolvedBackend};
+use crate::backends::{self, UnresolvedBackend};
 use crate::causes::{DYNAMIC_RESOLVER_MISUSED, FALLBACK_LIMITED};
 use crate::filters::{Filters, Scope};
 use crate::finding::{Finding, messages};
+use crate::route_kinds::RouteProtocol;
 use crate::view::View;
 
 pub(super) struct BackendReader<'a> {

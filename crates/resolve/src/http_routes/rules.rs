@@ -9,14 +9,13 @@ use std::time::Duration;
 use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_api::http_route::{HttpRouteRetry, HttpRouteRule, HttpRouteTimeouts};
 use portcullis_api::names::SectionName;
-use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{
-    self as model, Action, CallMatch, CookieMatch, Failure, FailureReason, Filter, Forward, Match, PathMatch,
-    Rule, RuleId, Timeouts, WeightedBackend,
+    self as model, Action, CookieMatch, Failure, FailureReason, Filter, Forward, Match, PathMatch, Rule,
+    RuleId, Timeouts, WeightedBackend,
 };
 
 use super::backend_refs::BackendReader;
-use super::matches;
 use super::widening::Widen;
 use crate::causes::{
     INCOMPATIBLE_RULE_FILTERS, RULE_FILTER_UNUSED_BY_REDIRECT, RULE_NO_BACKENDS, RULE_ZERO_WEIGHT,
@@ -24,7 +23,6 @@ use crate::causes::{
 };
 use crate::filters::{Filters, Scope, replaces_prefix, rewrite_conflict};
 use crate::finding::{Finding, messages};
-use crate::grpc_routes;
 use crate::origin::origin;
 use crate::pattern_budget::PatternCompiler;
 use crate::routes::RouteBlock;
@@ -53,28 +51,20 @@ pub(crate) struct ResolvedRule {
 }
 
 impl RuleRef<'_> {
-    pub(crate) fn read(&self, view: &View<'_>) -> ResolvedRule {
+    /// Resolves a rule with the matches of its own kind of route, in place of `rule.matches`.
+    pub(crate) fn read<M: Widen>(
+        &self,
+        view: &View<'_>,
+        rule: &HttpRouteRule,
+        matches: &[M],
+        any_path: impl FnOnce() -> PathMatch,
+        read_match: impl Fn(&M, &FieldPath, &PatternCompiler<'_>) -> Result<Match, Vec<Finding>>,
+    ) -> ResolvedRule {
         let path = FieldPath::of("spec").field("rules").index(self.index);
-        let mut resolved_rule = ResolvedRule::default();
+        let mut resolved_rule =
+            ResolvedRule { is_protected: self.is_protected(rule), ..ResolvedRule::default() };
         let patterns = PatternCompiler::new(view, self.route);
-        if self.route.kind == Kind::GrpcRoute {
-            let Some(route) = view.grpc_route(self.route) else { return resolved_rule };
-            let Some(rule) = route.spec.rules.get(self.index) else { return resolved_rule };
-            let as_http = grpc_routes::as_http(rule);
-            resolved_rule.is_protected = self.is_protected(&as_http);
-            let matches = resolved_rule.read_matches(
-                &rule.matches,
-                &path,
-                patterns,
-                any_grpc_method,
-                grpc_routes::read_match,
-            );
-            return self.resolve_with_matches(view, &as_http, matches, resolved_rule);
-        }
-        let Some(route) = view.http_route(self.route) else { return resolved_rule };
-        let Some(rule) = route.spec.rules.get(self.index) else { return resolved_rule };
-        resolved_rule.is_protected = self.is_protected(rule);
-        let matches = resolved_rule.read_matches(&rule.matches, &path, patterns, any_request, matches::read);
+        let matches = resolved_rule.read_matches(matches, &path, patterns, any_path, read_match);
         self.resolve_with_matches(view, rule, matches, resolved_rule)
     }
 
@@ -164,11 +154,11 @@ impl ResolvedRule {
         source: &[M],
         path: &FieldPath,
         patterns: PatternCompiler<'_>,
-        match_all: impl FnOnce() -> Match,
+        any_path: impl FnOnce() -> PathMatch,
         read: impl Fn(&M, &FieldPath, &PatternCompiler<'_>) -> Result<Match, Vec<Finding>>,
     ) -> Vec<Match> {
         if source.is_empty() {
-            return vec![match_all()];
+            return vec![path_only_match(any_path())];
         }
         let mut matches = Vec::with_capacity(source.len());
         for (index, source) in source.iter().enumerate() {
@@ -260,14 +250,6 @@ impl ResolvedRule {
             Action::Forward(Forward { backends })
         }
     }
-}
-
-fn any_request() -> Match {
-    path_only_match(PathMatch::Prefix("".into()))
-}
-
-fn any_grpc_method() -> Match {
-    path_only_match(PathMatch::Call(CallMatch::default()))
 }
 
 fn path_only_match(path: PathMatch) -> Match {

@@ -11,7 +11,7 @@ use portcullis_api::grpc_route::{GrpcMethodMatch, GrpcRouteMatch};
 use portcullis_api::http_route::{HttpPathMatch, HttpRouteMatch, PathMatchType};
 
 /// A route match that can be widened.
-pub(super) trait Widen: Sized {
+pub(crate) trait Widen: Sized {
     /// The match without its invalid conditions. `is_valid` is called on matches that have a single condition.
     fn widened(&self, is_valid: &dyn Fn(&Self) -> bool) -> Self;
 }

@@ -7,18 +7,12 @@ use crate::causes::INVALID_ROUTE_KINDS;
 use crate::engine::Capabilities;
 use crate::finding::Finding;
 use crate::protocol::Protocol;
+use crate::route_kinds::RouteKind;
 
 /// The route kinds that are compatible with a protocol and supported by the engine.
-///
-/// Source: `AllowedRoutes.kinds` field documentation.
 fn compatible(protocol: Protocol, engine: &Capabilities) -> Vec<Kind> {
-    let kinds: &[Kind] = match protocol {
-        Protocol::Http | Protocol::Https | Protocol::Http3 => &[Kind::HttpRoute, Kind::GrpcRoute],
-        Protocol::Tls => &[Kind::TlsRoute],
-        Protocol::Tcp => &[Kind::TcpRoute],
-        Protocol::Udp => &[Kind::UdpRoute],
-    };
-    kinds.iter().copied().filter(|kind| engine.route_kinds.contains(kind)).collect()
+    let kinds = RouteKind::for_listener(protocol).iter().map(|route| route.kind());
+    kinds.filter(|kind| engine.route_kinds.contains(kind)).collect()
 }
 
 /// The kinds that a listener accepts, and a finding for each listed kind that it cannot accept.

@@ -11,7 +11,7 @@ use portcullis_api::status::{Condition, ControllerName, MAX_ANCESTORS, PolicyAnc
 use portcullis_api::xbackend::MAX_BACKEND_ANCESTORS;
 use portcullis_api::{Kind, ObjectKey};
 
-use crate::attachment::{AttachPoints, Attachments};
+use crate::attachment::{AttachPoints, Attachments, RouteParent};
 use crate::gateway_classes::Class;
 use crate::gateways::ManagedGateway;
 use crate::listener_sets::{SetAttachment, SetAttachmentOf};
@@ -73,7 +73,8 @@ pub(crate) fn ancestors_of(view: &View<'_>, Target { object, section }: &Target)
         kind if kind.is_route() => route_parents(view, object),
         _ => {
             let section = section.clone().and_then(|section| SectionName::new(section).ok());
-            let parent = view.get(&AttachPoints { parent: object.clone() });
+            let Some(parent) = RouteParent::new(object.clone()) else { return Vec::new() };
+            let parent = view.get(&AttachPoints { parent });
             parent
                 .iter()
                 .filter_map(|parent| Ancestor::new(object, section.clone(), &parent.controller))
@@ -87,7 +88,7 @@ fn route_parents(view: &View<'_>, key: &ObjectKey) -> Vec<Ancestor> {
     let attachments = view.get(&Attachments { route: key.clone() });
     let parents = attachments.iter().filter_map(|attachment| {
         let section = route.parent_refs.get(attachment.index).and_then(|parent| parent.section_name.clone());
-        Ancestor::new(&attachment.parent, section, &attachment.controller)
+        Ancestor::new(attachment.parent.key(), section, &attachment.controller)
     });
     parents.collect()
 }
@@ -140,7 +141,7 @@ impl Query for GatewaysUsing {
         for route in kinds.iter().flat_map(|kind| view.referring(*kind, &self.backend)) {
             for attachment in view.get(&Attachments { route }).iter().filter(|found| found.listeners.is_ok())
             {
-                if let Some(gateway) = parent_of(view, &attachment.parent) {
+                if let Some(gateway) = attachment.parent.gateway(view) {
                     gateways.insert((gateway, attachment.controller.clone()));
                 }
             }

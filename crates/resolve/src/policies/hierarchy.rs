@@ -14,6 +14,7 @@ use crate::listeners::{DeclaredListeners, parent_of};
 use crate::memo::{Barrier, Query};
 use crate::policy_targets::{Target, winner};
 use crate::protocol::Protocol;
+use crate::route_kinds::RouteProtocol;
 use crate::view::View;
 
 /// The policy kinds that can target routes, in the order in which they are applied.
@@ -143,18 +144,18 @@ impl Query for AnyPolicy {
     }
 }
 
-/// If a Gateway or ListenerSet target has only L4 listeners: TCPRoute, or UDPRoute if they are all UDP.
-pub(crate) fn l4_route_kind(view: &View<'_>, target: &Target) -> Option<Kind> {
-    let mut kind = None;
+/// If a Gateway or ListenerSet target has only L4 listeners: `Stream`, or `Datagrams` if they are all UDP.
+pub(crate) fn l4_protocol(view: &View<'_>, target: &Target) -> Option<RouteProtocol> {
+    let mut protocol = None;
     for owner in listener_owners(view, target) {
         let listeners = view.get(&DeclaredListeners { owner });
         for listener in listeners.iter().filter(|listener| target.covers(&listener.name)) {
-            kind = match listener.protocol? {
+            protocol = match listener.protocol? {
                 Protocol::Http | Protocol::Https | Protocol::Http3 => return None,
-                Protocol::Tls | Protocol::Tcp => Some(Kind::TcpRoute),
-                Protocol::Udp => kind.or(Some(Kind::UdpRoute)),
+                Protocol::Tls | Protocol::Tcp => Some(RouteProtocol::Stream),
+                Protocol::Udp => protocol.or(Some(RouteProtocol::Datagrams)),
             };
         }
     }
-    kind
+    protocol
 }

@@ -157,12 +157,12 @@ impl Query for RelationsOf {
             for attachment in view.get(&Attachments { route: self.route.clone() }).iter() {
                 for name in attachment.listeners.iter().flatten() {
                     // The first is the policy in effect on the listener. A route can merge only into that one.
-                    let wider = listener_policies(view, kind, &attachment.parent, name);
+                    let wider = listener_policies(view, kind, attachment.parent.key(), name);
                     for (index, wider) in
                         wider.iter().enumerate().filter(|(_, wider)| !own.contains(&wider.policy))
                     {
                         // A route that merges on any listener does not count as replacing.
-                        *relations.entry((attachment.parent.clone(), wider.clone())).or_default() |=
+                        *relations.entry((attachment.parent.key().clone(), wider.clone())).or_default() |=
                             merges && index == 0;
                     }
                 }

@@ -7,7 +7,7 @@ use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{Cluster, ClusterKey, HostPattern};
 
 use super::hierarchy::{AppliedPolicy, AttachedPolicy, listener_policies, section_policies};
-use crate::attachment::AttachPoints;
+use crate::attachment::{AttachPoints, RouteParent};
 use crate::routes::ServedRoute;
 use crate::view::View;
 
@@ -25,8 +25,7 @@ pub(crate) struct RoutePlace<'a> {
     pub(crate) view: &'a View<'a>,
     pub(crate) route: &'a ObjectKey,
     pub(crate) gateway: ObjectKey,
-    /// The Gateway or ListenerSet that has the listener.
-    pub(crate) owner: &'a ObjectKey,
+    pub(crate) parent: &'a RouteParent,
     pub(crate) listener: &'a Arc<str>,
     pub(crate) served: &'a ServedRoute,
 }
@@ -46,7 +45,7 @@ impl RulePolicies {
 impl RoutePlace<'_> {
     /// The first exact hostname at which the listener serves the route.
     pub(crate) fn host(&self) -> Option<Arc<str>> {
-        let listeners = self.view.get(&AttachPoints { parent: self.owner.clone() });
+        let listeners = self.view.get(&AttachPoints { parent: self.parent.clone() });
         let of_listener = listeners.as_ref().as_ref()?.hostname(self.listener)?;
         self.served.hostnames().iter().find_map(|of_route| match of_route.meet(of_listener)? {
             HostPattern::Exact(host) => Some(host.as_str().into()),
@@ -57,7 +56,7 @@ impl RoutePlace<'_> {
     pub(crate) fn policies(&self, kind: Kind, rule: Option<&Arc<str>>) -> RulePolicies {
         RulePolicies {
             of_rule: section_policies(self.view, kind, self.route, rule),
-            of_listener: listener_policies(self.view, kind, self.owner, self.listener),
+            of_listener: listener_policies(self.view, kind, self.parent.key(), self.listener),
         }
     }
 }

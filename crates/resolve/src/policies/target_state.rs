@@ -76,10 +76,10 @@ impl TargetStateOf {
         let mut merges = Vec::new();
         for attachment in view.get(&Attachments { route: self.target.object.clone() }).iter() {
             for name in attachment.listeners.iter().flatten() {
-                let wider = listener_policies(view, self.policy.kind, &attachment.parent, name);
+                let wider = listener_policies(view, self.policy.kind, attachment.parent.key(), name);
                 let parent =
                     wider.first().map(|wider| wider.policy.clone()).filter(|parent| *parent != self.policy);
-                let listener = Target::new(attachment.parent.clone(), Some(Arc::clone(name)));
+                let listener = Target::new(attachment.parent.key().clone(), Some(Arc::clone(name)));
                 merges.extend(
                     ancestors_of(view, &listener).into_iter().map(|listener| (listener, parent.clone())),
                 );

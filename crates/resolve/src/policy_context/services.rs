@@ -8,8 +8,9 @@ use portcullis_api::references::BackendRef;
 use portcullis_model::{ClusterKey, Trust};
 
 use super::PolicyContext;
-use crate::backends::{self, ClusterOf, RouteProtocol, ServiceCluster, may_reach_blocked_addresses};
+use crate::backends::{self, ClusterOf, ServiceCluster, may_reach_blocked_addresses};
 use crate::cluster_settings::service_settings;
+use crate::route_kinds::RouteProtocol;
 
 /// The settings that only routes have. The filter reports on `retry` and `timeout.http.requestTimeout` itself.
 const ROUTE_FIELDS: &[&str] =

@@ -11,6 +11,7 @@ use portcullis_store::Store;
 use crate::listeners::ListenerClusters;
 use crate::memo::Query;
 use crate::outcome::Outcome;
+use crate::route_kinds::RouteKind;
 use crate::status::{admitted_outcome, rejected_outcome};
 use crate::view::View;
 use crate::{attached_routes, status_size};
@@ -31,16 +32,19 @@ impl Admission {
     }
 }
 
-/// The kinds that get a status or diagnostics.
-pub(super) const REPORTED_KINDS: [Kind; 21] = [
-    Kind::GatewayClass,
-    Kind::Gateway,
-    Kind::ListenerSet,
-    Kind::HttpRoute,
-    Kind::GrpcRoute,
-    Kind::TlsRoute,
-    Kind::TcpRoute,
-    Kind::UdpRoute,
+/// Whether objects of a kind get a status or diagnostics.
+pub(super) fn is_reported(kind: Kind) -> bool {
+    kind.is_route() || PARENT_KINDS.contains(&kind) || OTHER_KINDS.contains(&kind)
+}
+
+/// The kinds that are [reported](is_reported), in the order in which they are first resolved.
+pub(super) fn reported_kinds() -> impl Iterator<Item = Kind> {
+    PARENT_KINDS.into_iter().chain(RouteKind::ALL.map(RouteKind::kind)).chain(OTHER_KINDS)
+}
+
+const PARENT_KINDS: [Kind; 3] = [Kind::GatewayClass, Kind::Gateway, Kind::ListenerSet];
+
+const OTHER_KINDS: [Kind; 13] = [
     Kind::BackendTlsPolicy,
     Kind::Backend,
     Kind::XBackend,
@@ -56,7 +60,7 @@ pub(super) const REPORTED_KINDS: [Kind; 21] = [
     Kind::XTelemetryPolicy,
 ];
 
-/// Query: the result for an object of one of the [`REPORTED_KINDS`].
+/// Query: the result for an object of one of the [`reported_kinds`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct ObjectResultOf {
     pub(super) key: ObjectKey,

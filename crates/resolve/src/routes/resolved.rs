@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use portcullis_api::{Kind, ObjectKey};
+use portcullis_api::ObjectKey;
 use portcullis_model::{ClusterKey, HostPattern, L4Route, Origin, Route};
 
 use super::RouteBlock;
 use crate::causes::Cause;
 use crate::finding::{Finding, messages};
 use crate::memo::Query;
+use crate::route_kinds::RouteKind;
 use crate::view::View;
 use crate::{grpc_routes, http_routes, l4_routes};
 
@@ -141,11 +142,10 @@ impl Query for ResolvedRouteOf {
         if !view.engine().capabilities.route_kinds.contains(&self.route.kind) {
             return None;
         }
-        let read = match self.route.kind {
-            Kind::HttpRoute => http_routes::read,
-            Kind::GrpcRoute => grpc_routes::read,
-            Kind::TlsRoute | Kind::TcpRoute | Kind::UdpRoute => l4_routes::read,
-            _ => return None,
+        let read = match RouteKind::of(self.route.kind)? {
+            RouteKind::Http => http_routes::read,
+            RouteKind::Grpc => grpc_routes::read,
+            RouteKind::Tls | RouteKind::Tcp | RouteKind::Udp => l4_routes::read,
         };
         let blocked = RouteBlock::of(view, &self.route);
         let mut resolved_route = read(view, &self.route, blocked.as_deref())?;

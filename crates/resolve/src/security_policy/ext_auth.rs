@@ -11,10 +11,10 @@ use portcullis_model::{
     AuthProtocol, ContextValue, ExtAuthOptions, ExternalAuth, Filter, Retry, RouteMetadata, Rule, SecretText,
 };
 
-use crate::backends::RouteProtocol;
 use crate::cluster_settings::service_retry;
 use crate::filter_builders::external_auth::{self, CheckRequest, request_target};
 use crate::policy_context::PolicyContext;
+use crate::route_kinds::RouteProtocol;
 use crate::view::View;
 
 /// The prefix of the annotations that route metadata includes.

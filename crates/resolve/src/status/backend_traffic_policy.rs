@@ -2,7 +2,7 @@
 
 mod skipped_checks;
 
-use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_api::{FieldPath, ObjectKey};
 
 use crate::attached_routes;
 use crate::backend_traffic::{SettingsOf, module_error, unused_by};
@@ -11,8 +11,9 @@ use crate::json_paths::matching_values;
 use crate::listeners::parent_of;
 use crate::memo::Query;
 use crate::outcome::Outcome;
-use crate::policies::{PolicyStack, PolicyUse, l4_route_kind, policy_outcome, settings};
+use crate::policies::{PolicyStack, PolicyUse, l4_protocol, policy_outcome, settings};
 use crate::policy_targets::Target;
+use crate::route_kinds::RouteKind;
 use crate::validator::Validator;
 use crate::view::View;
 
@@ -37,12 +38,12 @@ const ENDPOINT_FIELDS: &[&str] = &["healthCheck.active", "loadBalancer"];
 /// Warns about fields that cannot apply to a target. A policy on a Gateway or listener gets a warning only if none of its
 /// listeners can carry a route that uses the field.
 fn unused_fields(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Finding> {
-    let unused = match target.object.kind {
-        Kind::HttpRoute | Kind::GrpcRoute => view
+    let unused = match RouteKind::of(target.object.kind).map(RouteKind::protocol) {
+        Some(protocol) if protocol.is_http() => view
             .get(&OnlyResolvesDynamically { route: target.object.clone() })
             .then_some((&[ENDPOINT_FIELDS][..], "a dynamic resolver has no endpoints of its own")),
-        Kind::Gateway | Kind::ListenerSet => l4_route_kind(view, target).and_then(unused_by),
-        kind => unused_by(kind),
+        Some(protocol) => unused_by(protocol),
+        None => l4_protocol(view, target).and_then(unused_by),
     };
     let Some((lists, reason)) = unused else { return Vec::new() };
     let (settings, mut validator) = (settings(view, policy), Validator::new(view));

@@ -11,7 +11,7 @@ use portcullis_store::AdmissionError;
 use serde_json::Value;
 
 use super::envoy_gateway_policy_outcome;
-use crate::attachment::{AttachPoints, parent_key};
+use crate::attachment::{AttachPoints, RouteParent};
 use crate::engine::Source;
 use crate::finding::{Conditions, admission_message, condition};
 use crate::gateway_classes::Class;
@@ -74,8 +74,8 @@ fn gateway(view: &View<'_>, error: &AdmissionError) -> Option<Status> {
 
 fn listener_set(view: &View<'_>, key: &ObjectKey, error: &AdmissionError) -> Option<Status> {
     let parent = serde_json::from_value(error.written.pointer("/spec/parentRef")?.clone()).ok()?;
-    let gateway = parent_key(&parent, key)?;
-    view.get(&ManagedGateway { key: gateway }).as_ref().as_ref()?;
+    let gateway = RouteParent::of(&parent, key)?;
+    view.get(&ManagedGateway { key: gateway.key().clone() }).as_ref().as_ref()?;
     let conditions =
         rejection_conditions(error, &[(condition::ACCEPTED, "Invalid"), (condition::PROGRAMMED, "Invalid")]);
     Some(Status::ListenerSet(ListenerSetStatus { conditions, ..ListenerSetStatus::default() }))
@@ -87,14 +87,14 @@ fn route(view: &View<'_>, key: &ObjectKey, error: &AdmissionError) -> Option<Sta
     let references =
         written.iter().filter_map(|parent| serde_json::from_value::<ParentRef>(parent.clone()).ok());
     let parents = references.filter_map(|parent_ref| {
-        let controller_name = controller(view, parent_key(&parent_ref, key)?)?;
+        let controller_name = controller(view, RouteParent::of(&parent_ref, key)?)?;
         let conditions = rejection_conditions(error, &[(condition::ACCEPTED, "UnsupportedValue")]);
         Some(RouteParentStatus { parent_ref, controller_name, conditions })
     });
     Some(Status::Route(RouteStatus { parents: parents.collect() }))
 }
 
-fn controller(view: &View<'_>, parent: ObjectKey) -> Option<ControllerName> {
+fn controller(view: &View<'_>, parent: RouteParent) -> Option<ControllerName> {
     view.get(&AttachPoints { parent }).as_ref().as_ref().map(|parent| parent.controller.clone())
 }
 

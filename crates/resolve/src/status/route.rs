@@ -11,7 +11,6 @@ use crate::attached_routes::{AttachedRoute, AttachedRouteOf};
 use crate::attachment::Attachment;
 use crate::causes::{HOSTNAME_IS_ADDRESS, ROUTE_NO_PARENT, ROUTE_PARENT_UNKNOWN};
 use crate::finding::{Conditions, Finding, condition};
-use crate::listeners::DeclaredListeners;
 use crate::outcome::{Outcome, Status};
 use crate::routes::{CommonRouteSpec, ResolvedRoute};
 use crate::view::View;
@@ -80,7 +79,7 @@ fn termination_error<'r>(
     route: &'r ResolvedRoute,
 ) -> Option<&'r Finding> {
     let (error, attached) = (route.termination_error.as_deref()?, attachment.listeners.as_ref().ok()?);
-    let listeners = view.get(&DeclaredListeners { owner: attachment.parent.clone() });
+    let listeners = attachment.parent.listeners(view);
     let mut terminating = listeners.iter().filter(|listener| !listener.is_passthrough());
     terminating.any(|listener| attached.contains(&listener.name.shared())).then_some(error)
 }

@@ -25,7 +25,7 @@ pub(super) struct UnservedRoute {
 /// `None` if the route is not attached, or if all listeners that it is attached to are served.
 pub(super) fn resolve(view: &View<'_>, attachment: &Attachment) -> Option<UnservedRoute> {
     let attached = attachment.listeners.as_ref().ok()?;
-    let all = view.get(&UnservedListeners { owner: attachment.parent.clone() });
+    let all = view.get(&UnservedListeners { owner: attachment.parent.key().clone() });
     let unserved: Vec<&UnservedListener> =
         all.iter().filter(|entry| attached.contains(&entry.listener)).collect();
     if unserved.is_empty() {
@@ -42,7 +42,7 @@ pub(super) fn resolve(view: &View<'_>, attachment: &Attachment) -> Option<Unserv
     let remainder = (unserved.len() > MAX_NAMED_LISTENERS)
         .then(|| format!("and {} more", unserved.len() - MAX_NAMED_LISTENERS));
     let reasons = named.chain(remainder).collect::<Vec<_>>().join("; ");
-    let parent = &attachment.parent;
+    let parent = attachment.parent.key();
     let message = format!(
         "{extent} the route through {} {}/{} ({reasons})",
         parent.kind, parent.namespace, parent.name

@@ -9,10 +9,11 @@ use portcullis_model::{OidcProvider, Trust};
 use serde_json::{Value, json};
 use url::Url;
 
-use crate::backends::{RouteProtocol, ServiceCluster};
+use crate::backends::ServiceCluster;
 use crate::cluster_settings::service_retry;
 use crate::downloads::{self, Download};
 use crate::policy_context::PolicyContext;
+use crate::route_kinds::RouteProtocol;
 
 /// Envoy Gateway's time limit for a token request.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
