@@ -28,26 +28,39 @@ pub(crate) fn traffic_policy(
     path: &FieldPath,
     source: &ClusterSettings,
 ) -> TrafficPolicy {
-    let connect_timeout = source.timeout.as_ref().and_then(|timeout| timeout.tcp.as_ref()?.connect_timeout);
+    // `connections::options` reads the skipped fields, except `retry`.
+    let ClusterSettings {
+        circuit_breaker,
+        connection: _,
+        dns,
+        health_check,
+        http2,
+        load_balancer,
+        proxy_protocol: _,
+        retry: _,
+        tcp_keepalive: _,
+        timeout,
+    } = source;
+    let connect_timeout = timeout.as_ref().and_then(|timeout| timeout.tcp.as_ref()?.connect_timeout);
     let mut policy = TrafficPolicy {
         connect_timeout: validator.period(&path.fields("timeout.tcp.connectTimeout"), connect_timeout),
         connection: connections::options(validator, path, source),
         ..TrafficPolicy::default()
     };
-    if let Some(load_balancer) = &source.load_balancer {
+    if let Some(load_balancer) = load_balancer {
         load_balancing::apply(validator, &path.field("loadBalancer"), load_balancer, &mut policy);
     }
-    if let Some(health_check) = &source.health_check {
+    if let Some(health_check) = health_check {
         health_checks::apply(validator, &path.field("healthCheck"), health_check, &mut policy);
     }
-    if let Some(breaker) = &source.circuit_breaker {
+    if let Some(breaker) = circuit_breaker {
         policy.circuit_breaker =
             Some(overload::circuit_breaker(validator, &path.field("circuitBreaker"), breaker));
     }
-    if let Some(http2) = &source.http2 {
+    if let Some(http2) = http2 {
         policy.http2 = connections::http2(validator, &path.field("http2"), http2);
     }
-    if let Some(dns) = &source.dns {
+    if let Some(dns) = dns {
         policy.dns = connections::dns(validator, &path.field("dns"), dns);
     }
     policy

@@ -18,10 +18,11 @@ pub(crate) fn filters(
     path: &FieldPath,
     spec: &EnvoyExtensionPolicySpec,
 ) -> Vec<Filter> {
-    let mut filters = cx.each(&path.field("lua"), &spec.lua, lua::filter);
-    filters.extend(cx.each(&path.field("extProc"), &spec.ext_proc, ext_proc::filter));
-    filters.extend(cx.each(&path.field("wasm"), &spec.wasm, wasm::filter));
-    filters.extend(cx.each(&path.field("dynamicModule"), &spec.dynamic_module, dynamic_module::filter));
+    let EnvoyExtensionPolicySpec { merge_type: _, dynamic_module, ext_proc, lua, wasm, targets: _ } = spec;
+    let mut filters = cx.each(&path.field("lua"), lua, lua::filter);
+    filters.extend(cx.each(&path.field("extProc"), ext_proc, ext_proc::filter));
+    filters.extend(cx.each(&path.field("wasm"), wasm, wasm::filter));
+    filters.extend(cx.each(&path.field("dynamicModule"), dynamic_module, dynamic_module::filter));
     filters
 }
 

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portcullis_api::patch_policy::PatchType;
+use portcullis_api::patch_policy::{EnvoyPatchPolicySpec, PatchType};
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 use portcullis_model::{XdsPatch, XdsPatchSet};
 
@@ -59,14 +59,16 @@ fn patch_target(view: &View<'_>, gateway: &ObjectKey) -> Option<ObjectKey> {
 
 fn patch_set(view: &View<'_>, key: &ObjectKey) -> Option<XdsPatchSet> {
     let Object::EnvoyPatchPolicy(policy) = view.object(key)? else { return None };
-    let patches = policy.spec.json_patches.iter().map(|patch| XdsPatch {
+    // `rejection` checks the type and the target.
+    let EnvoyPatchPolicySpec { patch_type: _, json_patches, priority, target_ref: _ } = &policy.spec;
+    let patches = json_patches.iter().map(|patch| XdsPatch {
         type_url: patch.resource_type.as_str().into(),
         name: Arc::clone(&patch.name),
         operation: patch.operation_json().to_string().into(),
     });
     Some(XdsPatchSet {
         origin: origin(key),
-        priority: policy.spec.priority.unwrap_or_default(),
+        priority: priority.unwrap_or_default(),
         age: age(&policy.metadata),
         patches: patches.collect(),
     })

@@ -78,14 +78,16 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 }
 
 fn read(validator: &mut Validator<'_>, key: &ObjectKey, spec: &api::HttpRouteFilterSpec) -> RouteFilter {
+    let api::HttpRouteFilterSpec { url_rewrite, direct_response, credential_injection, matches } = spec;
     let path = |field| FieldPath::of("spec").field(field);
     RouteFilter {
-        rewrite: spec.url_rewrite.as_ref().and_then(|source| rewrite(validator, &path("urlRewrite"), source)),
-        response: (spec.direct_response.as_ref())
+        rewrite: url_rewrite.as_ref().and_then(|source| rewrite(validator, &path("urlRewrite"), source)),
+        response: (direct_response.as_ref())
             .map(|source| custom_response(validator, &path("directResponse"), &key.namespace, source)),
-        credential: (spec.credential_injection.as_ref())
-            .and_then(|source| credential_injection(validator, &path("credentialInjection"), key, source)),
-        matches: validator.each(&path("matches"), &spec.matches, |validator, path, source| {
+        credential: (credential_injection.as_ref()).and_then(|source| {
+            self::credential_injection(validator, &path("credentialInjection"), key, source)
+        }),
+        matches: validator.each(&path("matches"), matches, |validator, path, source| {
             Some(validator.each(&path.field("cookies"), &source.cookies, cookie_match))
         }),
     }

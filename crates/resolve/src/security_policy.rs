@@ -27,18 +27,29 @@ pub(crate) fn filters(
     path: &FieldPath,
     spec: &SecurityPolicySpec,
 ) -> Vec<Filter> {
-    let tokens = spec.jwt.as_ref();
+    // Specs are destructured without `..`, so that a new field cannot go unenforced.
+    let SecurityPolicySpec {
+        merge_type: _,
+        api_key_auth,
+        authorization,
+        basic_auth,
+        cors,
+        csrf,
+        ext_auth,
+        jwt,
+        oidc,
+        targets: _,
+    } = spec;
+    let tokens = jwt.as_ref();
     let filters = [
-        spec.cors.as_ref().and_then(|source| cors::filter(cx, &path.field("cors"), source)),
-        spec.csrf.as_ref().and_then(|source| csrf::filter(cx, &path.field("csrf"), source)),
-        spec.ext_auth.as_ref().and_then(|source| ext_auth::filter(cx, &path.field("extAuth"), source)),
-        spec.api_key_auth
-            .as_ref()
-            .and_then(|source| api_key_auth::filter(cx, &path.field("apiKeyAuth"), source)),
-        spec.basic_auth.as_ref().and_then(|source| basic_auth::filter(cx, &path.field("basicAuth"), source)),
-        spec.oidc.as_ref().and_then(|source| oidc::filter(cx, &path.field("oidc"), source, tokens)),
+        cors.as_ref().and_then(|source| cors::filter(cx, &path.field("cors"), source)),
+        csrf.as_ref().and_then(|source| csrf::filter(cx, &path.field("csrf"), source)),
+        ext_auth.as_ref().and_then(|source| ext_auth::filter(cx, &path.field("extAuth"), source)),
+        api_key_auth.as_ref().and_then(|source| api_key_auth::filter(cx, &path.field("apiKeyAuth"), source)),
+        basic_auth.as_ref().and_then(|source| basic_auth::filter(cx, &path.field("basicAuth"), source)),
+        oidc.as_ref().and_then(|source| oidc::filter(cx, &path.field("oidc"), source, tokens)),
         tokens.and_then(|source| jwt::filter(cx, &path.field("jwt"), source)),
-        spec.authorization
+        authorization
             .as_ref()
             .and_then(|source| authorization::filter(cx, &path.field("authorization"), source, tokens)),
     ];
@@ -91,6 +102,17 @@ pub(crate) fn removed_protection(
 }
 
 const fn authenticates(spec: &SecurityPolicySpec) -> bool {
-    let SecurityPolicySpec { api_key_auth, basic_auth, ext_auth, jwt, oidc, .. } = spec;
+    let SecurityPolicySpec {
+        api_key_auth,
+        basic_auth,
+        ext_auth,
+        jwt,
+        oidc,
+        authorization: _,
+        cors: _,
+        csrf: _,
+        merge_type: _,
+        targets: _,
+    } = spec;
     api_key_auth.is_some() || basic_auth.is_some() || ext_auth.is_some() || jwt.is_some() || oidc.is_some()
 }

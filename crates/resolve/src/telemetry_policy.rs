@@ -7,7 +7,7 @@ use std::sync::Arc;
 use portcullis_api::http_filter::Fraction;
 use portcullis_api::references::BackendRef;
 use portcullis_api::xtelemetry_policy::{
-    AttributeSource, SpanAttribute, TelemetryMode, TraceCollector, TracingConfig,
+    AttributeSource, SpanAttribute, TelemetryMode, TraceCollector, TracingConfig, XTelemetryPolicySpec,
 };
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 use portcullis_model::{
@@ -52,7 +52,8 @@ pub(crate) fn resolve(
     gateway: &ObjectKey,
 ) -> Option<TracingOverride> {
     let Some(Object::XTelemetryPolicy(policy)) = validator.view.object(key) else { return None };
-    let (source, path) = (policy.spec.tracing.as_ref()?, FieldPath::of("spec").field("tracing"));
+    let XTelemetryPolicySpec { target_refs: _, tracing } = &policy.spec;
+    let (source, path) = (tracing.as_ref()?, FieldPath::of("spec").field("tracing"));
     match &source.mode {
         TelemetryMode::Enabled => {}
         TelemetryMode::Disabled => return Some(TracingOverride::Disable),

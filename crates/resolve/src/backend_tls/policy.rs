@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_api::backend_tls_policy::{
-    BackendTlsValidation, SubjectAltName, SubjectAltNameType, WellKnownCaCertificates,
+    BackendTlsPolicySpec, BackendTlsValidation, SubjectAltName, SubjectAltNameType, WellKnownCaCertificates,
 };
 use portcullis_api::references::LocalObjectRef;
 use portcullis_api::{FieldPath, ObjectKey};
@@ -46,8 +46,9 @@ impl Query for PolicyTlsOf {
 
     fn compute(&self, view: &View<'_>) -> PolicyTls {
         let Some(policy) = view.backend_tls_policy(&self.policy) else { return PolicyTls::default() };
+        let BackendTlsPolicySpec { target_refs: _, validation, options } = &policy.spec;
         let path = FieldPath::of("spec").field("validation");
-        PolicyReader::resolve(view, &self.policy, &policy.spec.validation, &policy.spec.options, &path)
+        PolicyReader::resolve(view, &self.policy, validation, options, &path)
     }
 }
 
@@ -90,10 +91,17 @@ impl PolicyReader<'_> {
         raw_options: &Options,
         path: &FieldPath,
     ) -> Option<UpstreamTls> {
+        // `trust` reads the CAs.
+        let BackendTlsValidation {
+            ca_certificate_refs: _,
+            well_known_ca_certificates: _,
+            hostname,
+            subject_alt_names,
+        } = validation;
         let trust = self.trust(validation, path);
-        let names = self.names(&validation.subject_alt_names, &path.field("subjectAltNames"));
+        let names = self.names(subject_alt_names, &path.field("subjectAltNames"));
         let options = self.options(raw_options);
-        let hostname = Hostname::new(validation.hostname.as_str());
+        let hostname = Hostname::new(hostname.as_str());
         let origin = origin(self.policy);
         Some(UpstreamTls {
             origin,
@@ -133,8 +141,8 @@ impl PolicyReader<'_> {
 
     fn names(&mut self, names: &[SubjectAltName], path: &FieldPath) -> Vec<SubjectName> {
         let mut read = Vec::with_capacity(names.len());
-        for (index, name) in names.iter().enumerate() {
-            match (&name.name_type, &name.hostname, &name.uri) {
+        for (index, SubjectAltName { name_type, hostname, uri }) in names.iter().enumerate() {
+            match (name_type, hostname, uri) {
                 (SubjectAltNameType::Hostname, Some(hostname), _) => {
                     read.push(SubjectName::Dns(HostPattern::parse(hostname.as_str())));
                 }

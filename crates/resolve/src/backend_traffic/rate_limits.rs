@@ -39,10 +39,11 @@ pub(super) fn filters(
     combined: &CombinedSpec<'_>,
 ) -> Vec<Filter> {
     let Some(source) = &combined.spec.rate_limit else { return Vec::new() };
-    let mut applies = |field, limit_type, is_set: bool| match &source.limit_type {
+    let api::RateLimit { limit_type, local: local_limit, global: global_limit } = source;
+    let mut applies = |field, own_type, is_set: bool| match limit_type {
         None => is_set,
         Some(RateLimitType::Other(other)) => validator.unknown::<()>(&path.field("type"), other).is_some(),
-        Some(selected) if *selected == limit_type => {
+        Some(selected) if *selected == own_type => {
             validator.required(&path.field(field), is_set.then_some(())).is_some()
         }
         Some(selected) => {
@@ -52,8 +53,8 @@ pub(super) fn filters(
             false
         }
     };
-    let has_local = applies("local", RateLimitType::Local, source.local.is_some());
-    let has_global = applies("global", RateLimitType::Global, source.global.is_some());
+    let has_local = applies("local", RateLimitType::Local, local_limit.is_some());
+    let has_global = applies("global", RateLimitType::Global, global_limit.is_some());
     let mut filters = Vec::new();
     if has_local {
         filters.extend(local(validator, &path.fields("local.rules"), &written_rules(combined, local_rules)));
@@ -151,14 +152,17 @@ fn global(validator: &mut Validator<'_>, path: &FieldPath, written: &[WrittenRul
 
 fn rule(validator: &mut Validator<'_>, path: &FieldPath, written: &WrittenRule<'_>) -> Option<RateLimitRule> {
     let WrittenRule { source, policy, index } = *written;
+    // `global` reads the skipped fields.
+    let api::RateLimitRule { client_selectors, limit, cost: _, shared: _, shadow_mode, rate_limit_headers } =
+        source;
     Some(RateLimitRule {
         policy: origin(policy),
         index,
-        selector: selectors::selector(validator, &path.field("clientSelectors"), &source.client_selectors)?,
-        requests: source.limit.requests,
-        unit: unit(validator, &path.fields("limit.unit"), &source.limit.unit)?,
-        shadow_mode: source.shadow_mode == Some(true),
-        response_headers: source.rate_limit_headers.as_ref().map(|headers| *headers != RateLimitHeaders::Off),
+        selector: selectors::selector(validator, &path.field("clientSelectors"), client_selectors)?,
+        requests: limit.requests,
+        unit: unit(validator, &path.fields("limit.unit"), &limit.unit)?,
+        shadow_mode: *shadow_mode == Some(true),
+        response_headers: rate_limit_headers.as_ref().map(|headers| *headers != RateLimitHeaders::Off),
     })
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_api::FieldPath;
-use portcullis_api::backend_traffic_policy::PolicyMergeType;
+use portcullis_api::backend_traffic_policy::{BackendTrafficPolicySpec, PolicyMergeType};
 use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_api::envoy_proxy::RoutingType;
 use portcullis_model::{Failure, Filter, RuleOptions, TrafficPolicy};
@@ -63,22 +63,39 @@ impl Query for SettingsOf {
 
 fn convert(validator: &mut Validator<'_>, combined: &CombinedSpec<'_>) -> Settings {
     let (path, spec) = (FieldPath::of("spec"), &combined.spec);
-    if let Some(PolicyMergeType::Other(other)) = &spec.merge_type {
+    // `rule_options` reads upgrades and telemetry, and `all_filters` the other skipped settings.
+    let BackendTrafficPolicySpec {
+        merge_type,
+        admission_control: admission,
+        bandwidth_limit: _,
+        compression: _,
+        compressor: _,
+        fault_injection: _,
+        http_upgrade: _,
+        rate_limit: _,
+        request_buffer: _,
+        response_override: _,
+        routing_type,
+        telemetry: _,
+        use_client_protocol,
+        targets: _,
+        cluster,
+    } = spec;
+    if let Some(PolicyMergeType::Other(other)) = merge_type {
         validator.unknown::<()>(&path.field("mergeType"), other);
     }
-    let request_timeout =
-        spec.cluster.timeout.as_ref().and_then(|timeout| timeout.http.as_ref()?.request_timeout);
+    let request_timeout = cluster.timeout.as_ref().and_then(|timeout| timeout.http.as_ref()?.request_timeout);
     Settings {
         filters: all_filters(validator, &path, combined),
         options: rule_options(validator, &path, spec),
         request_timeout: request_timeout.map(ApiDuration::get).filter(|timeout| !timeout.is_zero()),
-        retry: spec.cluster.retry.as_ref().map(|source| retry(validator, &path.field("retry"), source)),
+        retry: cluster.retry.as_ref().map(|source| retry(validator, &path.field("retry"), source)),
         traffic: TrafficPolicy {
-            admission_control: spec.admission_control.as_ref().map(admission_control),
-            use_client_protocol: spec.use_client_protocol == Some(true),
-            ..traffic_policy(validator, &path, &spec.cluster)
+            admission_control: admission.as_ref().map(admission_control),
+            use_client_protocol: *use_client_protocol == Some(true),
+            ..traffic_policy(validator, &path, cluster)
         },
-        routing: spec.routing_type.as_ref().and_then(|routing| match routing {
+        routing: routing_type.as_ref().and_then(|routing| match routing {
             RoutingType::Service => Some(Routing::ClusterIp),
             RoutingType::Endpoint => Some(Routing::EndpointSlice),
             RoutingType::Other(other) => validator.unknown(&path.field("routingType"), other),

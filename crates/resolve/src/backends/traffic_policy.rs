@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_api::xbackend_traffic_policy::RetryConstraint;
+use portcullis_api::xbackend_traffic_policy::{RetryConstraint, XBackendTrafficPolicySpec};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{RetryBudget, SessionPersistence};
 
@@ -52,14 +52,16 @@ impl Query for BackendPolicyOf {
         let Some(policy) = view.xbackend_traffic_policy(&self.policy) else {
             return BackendPolicy::default();
         };
+        let XBackendTrafficPolicySpec { target_refs: _, retry_constraint, session_persistence } =
+            &policy.spec;
         let (path, mut notes) = (FieldPath::of("spec").field("sessionPersistence"), Vec::new());
-        let source = policy.spec.session_persistence.as_ref();
+        let source = session_persistence.as_ref();
         match source
             .map(|source| sessions::resolve(view, source, &self.policy, &path, &mut notes))
             .transpose()
         {
             Ok(session) => BackendPolicy {
-                retry_budget: policy.spec.retry_constraint.as_ref().map(retry_budget),
+                retry_budget: retry_constraint.as_ref().map(retry_budget),
                 session: session.map(Arc::new),
                 error: None,
                 notes,

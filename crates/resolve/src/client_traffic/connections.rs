@@ -98,8 +98,10 @@ pub(super) fn client_ip(
     path: &FieldPath,
     source: &api::ClientIpDetection,
 ) -> ClientIpDetection {
-    let forwarded = source.x_forwarded_for.as_ref();
-    let detected = match (&source.custom_header, forwarded) {
+    // The direct source address is the default.
+    let api::ClientIpDetection { x_forwarded_for, custom_header, direct_source_ip: _ } = source;
+    let forwarded = x_forwarded_for.as_ref();
+    let detected = match (custom_header, forwarded) {
         (Some(header), _) => {
             let name = validator.header_name(&path.fields("customHeader.name"), header.name.as_str());
             name.map(|name| ClientIpSource::Header { name, fail_closed: header.fail_closed == Some(true) })

@@ -1,12 +1,12 @@
 //! The settings of one ClientTrafficPolicy, wherever it applies.
 
-use portcullis_api::client_traffic_policy::SchemeMode;
+use portcullis_api::client_traffic_policy::{ClientTrafficPolicySpec, SchemeMode};
 use portcullis_api::{FieldPath, Object, ObjectKey};
 use portcullis_model::ClientOptions;
 
 use super::tls::{self, TlsSettings};
 use super::{connections, http};
-use crate::cluster_settings::http2;
+use crate::cluster_settings;
 use crate::finding::Finding;
 use crate::memo::Query;
 use crate::validator::Validator;
@@ -41,6 +41,25 @@ impl Query for ClientSettingsOf {
     fn compute(&self, view: &View<'_>) -> Option<ClientSettings> {
         let Some(Object::ClientTrafficPolicy(policy)) = view.object(&self.policy) else { return None };
         let (spec, root) = (&policy.spec, FieldPath::of("spec"));
+        // `listeners` reads `http3`, and `connections` the other skipped settings.
+        let ClientTrafficPolicySpec {
+            client_ip_detection,
+            connection: _,
+            enable_proxy_protocol: _,
+            grpc,
+            headers,
+            health_check,
+            http1,
+            http2,
+            http3: _,
+            path,
+            proxy_protocol: _,
+            scheme,
+            tcp_keepalive: _,
+            timeout: _,
+            tls,
+            targets: _,
+        } = spec;
         let mut validator = Validator::for_objects(view, std::slice::from_ref(&self.policy));
         let v = &mut validator;
         let options = ClientOptions {
@@ -50,28 +69,28 @@ impl Query for ClientSettingsOf {
             client_ip: convert(
                 v,
                 &root.field("clientIPDetection"),
-                spec.client_ip_detection.as_ref(),
+                client_ip_detection.as_ref(),
                 connections::client_ip,
             ),
-            tls: convert(v, &root.field("tls"), spec.tls.as_ref(), tls::options),
-            headers: convert(v, &root.field("headers"), spec.headers.as_ref(), http::headers),
-            path: convert(v, &root.field("path"), spec.path.as_ref(), http::path),
-            http1: convert(v, &root.field("http1"), spec.http1.as_ref(), http::http1),
-            http2: convert(v, &root.field("http2"), spec.http2.as_ref(), http2),
+            tls: convert(v, &root.field("tls"), tls.as_ref(), tls::options),
+            headers: convert(v, &root.field("headers"), headers.as_ref(), http::headers),
+            path: convert(v, &root.field("path"), path.as_ref(), http::path),
+            http1: convert(v, &root.field("http1"), http1.as_ref(), http::http1),
+            http2: convert(v, &root.field("http2"), http2.as_ref(), cluster_settings::http2),
             health_check_path: convert(
                 v,
                 &root.field("healthCheck"),
-                spec.health_check.as_ref(),
+                health_check.as_ref(),
                 http::health_check_path,
             ),
-            grpc_web: spec.grpc.as_ref().is_some_and(|grpc| grpc.enable_web == Some(true)),
-            scheme_matches_backend: spec.scheme == Some(SchemeMode::MatchBackend),
+            grpc_web: grpc.as_ref().is_some_and(|grpc| grpc.enable_web == Some(true)),
+            scheme_matches_backend: *scheme == Some(SchemeMode::MatchBackend),
             effective_policy: None,
         };
-        let http10 = spec.http1.as_ref().and_then(|http1| http1.http10.as_ref());
+        let http10 = http1.as_ref().and_then(|http1| http1.http10.as_ref());
         Some(ClientSettings {
             options,
-            tls: spec.tls.as_ref().map(|source| tls::settings(v, &root.field("tls"), &self.policy, source)),
+            tls: tls.as_ref().map(|source| tls::settings(v, &root.field("tls"), &self.policy, source)),
 
             uses_default_host: http10.is_some_and(|http10| http10.use_default_host == Some(true)),
             findings: validator.finish(),

@@ -6,7 +6,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use portcullis_api::backend::TlsFingerprint;
 use portcullis_api::client_traffic_policy::tls::{
-    ClientCertificateMode, ClientCertificateValidation, ClientTls, SubjectAltNames,
+    ClientCertificateMode, ClientCertificateValidation, ClientTls, OtherNameMatch, RevocationLists,
+    SubjectAltNames,
 };
 use portcullis_api::envoy_proxy::telemetry::metrics::StringMatch as ApiStringMatch;
 use portcullis_api::references::SecretObjectRef;
@@ -57,7 +58,19 @@ pub(super) fn settings(
     policy: &ObjectKey,
     source: &ClientTls,
 ) -> TlsSettings {
-    let alpn = source.alpn_protocols.as_ref().map(|names| {
+    // `options` and `from_client_policy` read the skipped fields.
+    let ClientTls {
+        min_version: _,
+        max_version: _,
+        ciphers: _,
+        ecdh_curves: _,
+        signature_algorithms: _,
+        alpn_protocols,
+        fingerprints: _,
+        client_validation,
+        session: _,
+    } = source;
+    let alpn = alpn_protocols.as_ref().map(|names| {
         let (supported, others) = of_backend::protocols(names);
         for name in others {
             validator.ignored(
@@ -67,12 +80,13 @@ pub(super) fn settings(
         }
         supported
     });
-    let validation = source.client_validation.as_ref();
+    let validation = client_validation.as_ref();
     TlsSettings {
         raw_options: of_backend::from_client_policy(source),
         alpn,
-        clients: validation
-            .and_then(|source| client_validation(validator, &path.field("clientValidation"), policy, source)),
+        clients: validation.and_then(|source| {
+            self::client_validation(validator, &path.field("clientValidation"), policy, source)
+        }),
     }
 }
 
@@ -148,15 +162,27 @@ fn checks(
     policy: &ObjectKey,
     source: &ClientCertificateValidation,
 ) -> CertificateChecks {
+    // `client_validation` reads the skipped fields.
+    let ClientCertificateValidation {
+        mode: _,
+        optional: _,
+        ca_certificate_refs: _,
+        allow_expired_certificate,
+        spki_hashes,
+        certificate_hashes,
+        subject_alt_names,
+        crl,
+    } = source;
     let mut hashes = |field, texts: &[Arc<str>], encoding, decode: fn(&str) -> Option<Vec<u8>>| {
         validator.each(&path.field(field), texts, |validator, path, text| {
             let hash = decode(text).and_then(|bytes| bytes.try_into().ok());
             hash.or_else(|| validator.invalid(path, format_args!("it is not a SHA-256 hash in {encoding}")))
         })
     };
-    let certificate_hashes = hashes("certificateHashes", &source.certificate_hashes, "hexadecimal", from_hex);
-    let spki_hashes = hashes("spkiHashes", &source.spki_hashes, "base64", |text| BASE64.decode(text).ok());
-    let crl_references = source.crl.as_ref().map_or(&[][..], |crl| &crl.refs);
+    let certificate_hashes = hashes("certificateHashes", certificate_hashes, "hexadecimal", from_hex);
+    let spki_hashes = hashes("spkiHashes", spki_hashes, "base64", |text| BASE64.decode(text).ok());
+    let crl_references =
+        crl.as_ref().map_or(&[][..], |RevocationLists { refs, only_verify_leaf_certificate: _ }| refs);
     let crls = validator.each(&path.fields("crl.refs"), crl_references, |validator, path, reference| {
         let object = referent(validator, path, policy, reference)?;
         let lists = ca_bundles::entry(validator.view, &object, CRL_KEY).and_then(|pem| {
@@ -166,7 +192,7 @@ fn checks(
         });
         lists.map_or_else(|why| validator.invalid(path, why), Some)
     });
-    let names = source.subject_alt_names.as_ref();
+    let names = subject_alt_names.as_ref();
     CertificateChecks {
         subject_alt_names: names
             .map(|names| san_matches(validator, &path.field("subjectAltNames"), names))
@@ -174,8 +200,8 @@ fn checks(
         certificate_hashes,
         spki_hashes,
         crls: crls.concat(),
-        crl_leaf_only: source.crl.as_ref().is_some_and(|crl| crl.only_verify_leaf_certificate == Some(true)),
-        allow_expired: source.allow_expired_certificate == Some(true),
+        crl_leaf_only: crl.as_ref().is_some_and(|crl| crl.only_verify_leaf_certificate == Some(true)),
+        allow_expired: *allow_expired_certificate == Some(true),
     }
 }
 
@@ -201,27 +227,27 @@ fn revocation_lists(pem: &[u8]) -> Option<Vec<Arc<str>>> {
 }
 
 fn san_matches(validator: &mut Validator<'_>, path: &FieldPath, source: &SubjectAltNames) -> Vec<SanMatch> {
+    let SubjectAltNames { dns_names, email_addresses, ip_addresses, uris, other_names } = source;
     let mut matches = Vec::new();
     for (field, kind, names) in [
-        ("dnsNames", SanKind::Dns, &source.dns_names),
-        ("emailAddresses", SanKind::Email, &source.email_addresses),
-        ("ipAddresses", SanKind::IpAddress, &source.ip_addresses),
-        ("uris", SanKind::Uri, &source.uris),
+        ("dnsNames", SanKind::Dns, dns_names),
+        ("emailAddresses", SanKind::Email, email_addresses),
+        ("ipAddresses", SanKind::IpAddress, ip_addresses),
+        ("uris", SanKind::Uri, uris),
     ] {
         let values = validator.each(&path.field(field), names, Validator::string_match);
         matches.extend(values.into_iter().map(|value| SanMatch { kind: kind.clone(), value }));
     }
     matches.extend(validator.each(
         &path.field("otherNames"),
-        &source.other_names,
-        |validator, path, name| {
-            if !name.oid.contains('.') || name.oid.split('.').any(|arc| arc.parse::<u64>().is_err()) {
+        other_names,
+        |validator, path, OtherNameMatch { oid, match_type, value }| {
+            if !oid.contains('.') || oid.split('.').any(|arc| arc.parse::<u64>().is_err()) {
                 return validator.invalid(&path.field("oid"), "it is not an OID in dotted form");
             }
-            let condition =
-                ApiStringMatch { match_type: name.match_type.clone(), value: Arc::clone(&name.value) };
+            let condition = ApiStringMatch { match_type: match_type.clone(), value: Arc::clone(value) };
             Some(SanMatch {
-                kind: SanKind::Other(Arc::clone(&name.oid)),
+                kind: SanKind::Other(Arc::clone(oid)),
                 value: validator.string_match(path, &condition)?,
             })
         },

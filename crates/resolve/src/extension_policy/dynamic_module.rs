@@ -19,12 +19,13 @@ pub(super) fn filter(
     path: &FieldPath,
     source: &api::DynamicModule,
 ) -> Option<Filter> {
+    let api::DynamicModule { name, filter_name, config, terminal_filter } = source;
     if !cx.view.engine().capabilities.filters.contains(FilterKind::DynamicModule) {
         return cx.invalid(path, "only the Envoy engine loads dynamic modules");
     }
     // Without a Gateway there is nothing to check, and no rule that would get the filter.
     let namespace = Arc::clone(&cx.gateway()?.namespace);
-    let (name_path, name) = (path.field("name"), source.name.as_str());
+    let (name_path, name) = (path.field("name"), name.as_str());
     let proxy = cx.envoy_proxy();
     let registered =
         proxy.iter().flat_map(|proxy| &proxy.dynamic_modules).find(|module| module.name.as_str() == name);
@@ -39,9 +40,9 @@ pub(super) fn filter(
         library: library(cx, &name_path, &registered.source, namespace)?,
         do_not_close: registered.do_not_close.unwrap_or_default(),
         load_globally: registered.load_globally.unwrap_or_default(),
-        filter_name: source.filter_name.clone().unwrap_or_default(),
-        config: source.config.as_ref().map(|json| json.to_string().into()),
-        is_terminal: source.terminal_filter.unwrap_or_default(),
+        filter_name: filter_name.clone().unwrap_or_default(),
+        config: config.as_ref().map(|json| json.to_string().into()),
+        is_terminal: terminal_filter.unwrap_or_default(),
     })))
 }
 

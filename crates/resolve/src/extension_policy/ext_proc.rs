@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_api::FieldPath;
-use portcullis_api::extension_policy::ext_proc::{BodyProcessingMode, ExtProc, ProcessingModeOptions};
+use portcullis_api::extension_policy::ext_proc::{
+    BodyProcessingMode, ExtProc, ExtProcMetadata, ExtProcProcessingMode, ProcessingModeOptions,
+};
 use portcullis_cel::Attribute;
 use portcullis_model::{BodySendMode, ExternalProcessor, Filter, ProcessingOptions};
 
@@ -20,34 +22,50 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &ExtP
 }
 
 fn processor(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &ExtProc) -> Option<ExternalProcessor> {
-    let service = cx.service(path, &source.backend, RouteProtocol::Grpc)?;
+    let ExtProc {
+        message_timeout,
+        fail_open,
+        processing_mode,
+        shadow_mode,
+        metadata,
+        status_on_error,
+        backend,
+    } = source;
+    let service = cx.service(path, backend, RouteProtocol::Grpc)?;
     report_ignored_fields(cx, path, source);
-    let (mode, metadata) = (source.processing_mode.as_ref(), source.metadata.as_ref());
+    let (request, response, allow_mode_override) = match processing_mode {
+        Some(ExtProcProcessingMode { request, response, allow_mode_override }) => {
+            (request.as_ref(), response.as_ref(), *allow_mode_override == Some(true))
+        }
+        None => (None, None, false),
+    };
+    let (accessible_namespaces, writable_namespaces) = match metadata.clone() {
+        Some(ExtProcMetadata { accessible_namespaces, writable_namespaces }) => {
+            (accessible_namespaces, writable_namespaces)
+        }
+        None => (Vec::new(), Vec::new()),
+    };
     let mut direction = |name: &'static str, source: Option<&ProcessingModeOptions>| match source {
         Some(source) => options(cx, &path.field("processingMode").field(name), source).map(Some),
         None => Some(None),
     };
-    let request = direction("request", mode.and_then(|mode| mode.request.as_ref()))?;
-    let response = direction("response", mode.and_then(|mode| mode.response.as_ref()))?;
+    let request = direction("request", request)?;
+    let response = direction("response", response)?;
     Some(ExternalProcessor {
         origin: service.origin,
         cluster: service.cluster,
         authority: service.authority,
         request,
         response,
-        allow_mode_override: mode.is_some_and(|mode| mode.allow_mode_override == Some(true)),
+        allow_mode_override,
         message_timeout: cx
-            .period(&path.field("messageTimeout"), source.message_timeout)
+            .period(&path.field("messageTimeout"), *message_timeout)
             .unwrap_or(DEFAULT_MESSAGE_TIMEOUT),
-        fail_open: source.fail_open == Some(true),
-        status_on_error: source.status_on_error.unwrap_or(DEFAULT_STATUS_ON_ERROR),
-        shadow_mode: source.shadow_mode == Some(true),
-        accessible_namespaces: metadata
-            .map(|metadata| metadata.accessible_namespaces.clone())
-            .unwrap_or_default(),
-        writable_namespaces: metadata
-            .map(|metadata| metadata.writable_namespaces.clone())
-            .unwrap_or_default(),
+        fail_open: *fail_open == Some(true),
+        status_on_error: status_on_error.unwrap_or(DEFAULT_STATUS_ON_ERROR),
+        shadow_mode: *shadow_mode == Some(true),
+        accessible_namespaces,
+        writable_namespaces,
     })
 }
 
@@ -56,7 +74,8 @@ fn options(
     path: &FieldPath,
     source: &ProcessingModeOptions,
 ) -> Option<ProcessingOptions> {
-    let body = match &source.body {
+    let ProcessingModeOptions { body, attributes } = source;
+    let body = match body {
         None => None,
         Some(BodyProcessingMode::Streamed) => Some(BodySendMode::Streamed),
         Some(BodyProcessingMode::Buffered) => Some(BodySendMode::Buffered),
@@ -64,9 +83,8 @@ fn options(
         Some(BodyProcessingMode::FullDuplexStreamed) => Some(BodySendMode::FullDuplexStreamed),
         Some(BodyProcessingMode::Other(mode)) => return cx.unknown(&path.field("body"), mode),
     };
-    let attributes = cx.each(&path.field("attributes"), &source.attributes, |cx, path, name| {
-        attribute(cx, path, name.as_str())
-    });
+    let attributes =
+        cx.each(&path.field("attributes"), attributes, |cx, path, name| attribute(cx, path, name.as_str()));
     Some(ProcessingOptions { body, attributes })
 }
 

@@ -21,13 +21,15 @@ use crate::view::View;
 const CONFIG_MAP_KEY: &str = "lua";
 
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, lua: &Lua) -> Option<Filter> {
+    // Admission has checked that the type agrees with the field that is set.
+    let Lua { source_type: _, inline, value_ref, filter_context } = lua;
     super::check_code_is_allowed(cx, path)?;
-    let source_path = path.field(if lua.value_ref.is_some() { "valueRef" } else { "inline" });
-    let source = match &lua.value_ref {
+    let source_path = path.field(if value_ref.is_some() { "valueRef" } else { "inline" });
+    let source = match value_ref {
         Some(reference) => cx.config_map_text(&source_path, reference, CONFIG_MAP_KEY)?.into(),
-        None => cx.required(&source_path, lua.inline.clone())?,
+        None => cx.required(&source_path, inline.clone())?,
     };
-    let context = match &lua.filter_context {
+    let context = match filter_context {
         None => None,
         Some(context @ Value::Object(_)) => Some(context.to_string().into()),
         Some(_) => return cx.invalid(&path.field("filterContext"), "it must be an object"),

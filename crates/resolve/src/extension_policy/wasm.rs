@@ -29,9 +29,11 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
 }
 
 fn module(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> Option<WasmModule> {
+    // `source::request` reads the code.
+    let api::Wasm { name, root_id, code: _, config, fail_open, env } = source;
     super::check_code_is_allowed(cx, path)?;
     let is_isolated = cx.view.engine().source != Source::Files;
-    let host_env_keys = source.env.as_ref().map(|env| env.host_keys.clone()).unwrap_or_default();
+    let host_env_keys = env.as_ref().map(|api::WasmEnv { host_keys }| host_keys.clone()).unwrap_or_default();
     if is_isolated && !host_env_keys.is_empty() {
         check_environment_access(cx, &path.fields("env.hostKeys"))?;
     }
@@ -42,15 +44,12 @@ fn module(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> O
     let code = module_code(cx, &code_path, request)?;
     let policy = origin(&cx.author(path));
     Some(WasmModule {
-        name: source
-            .name
-            .clone()
-            .unwrap_or_else(|| format!("{}/{}/{path}", policy.namespace, policy.name).into()),
+        name: name.clone().unwrap_or_else(|| format!("{}/{}/{path}", policy.namespace, policy.name).into()),
         policy,
-        root_id: source.root_id.clone().unwrap_or_default(),
+        root_id: root_id.clone().unwrap_or_default(),
         code,
-        config: source.config.as_ref().map(|json| json.to_string().into()).unwrap_or_default(),
-        fail_open: source.fail_open.unwrap_or_default(),
+        config: config.as_ref().map(|json| json.to_string().into()).unwrap_or_default(),
+        fail_open: fail_open.unwrap_or_default(),
         host_env_keys,
         is_isolated,
     })

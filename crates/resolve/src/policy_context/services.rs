@@ -83,15 +83,17 @@ impl PolicyContext<'_> {
         path: &FieldPath,
         source: &BackendCluster,
     ) -> Vec<(FieldPath, BackendRef, bool)> {
-        if let Some(single) = &source.backend_ref {
+        // `with_settings` reads the settings.
+        let BackendCluster { backend_ref, backend_refs, backend_settings: _ } = source;
+        if let Some(single) = backend_ref {
             let path = path.field("backendRef");
-            if source.backend_refs.is_empty() {
+            if backend_refs.is_empty() {
                 self.deprecated(&path, "backendRefs");
                 return vec![(path, single.into(), false)];
             }
             self.ignored(&path, "backendRefs takes precedence");
         }
-        let (path, references) = (path.field("backendRefs"), source.backend_refs.iter().enumerate());
+        let (path, references) = (path.field("backendRefs"), backend_refs.iter().enumerate());
         references.map(|(index, one)| (path.index(index), one.into(), one.fallback == Some(true))).collect()
     }
 

@@ -15,26 +15,28 @@ pub(super) fn filter(
     path: &FieldPath,
     source: &api::ApiKeyAuth,
 ) -> Option<Filter> {
-    let sources = cx
-        .each(&path.field("extractFrom"), &source.extract_from, |cx, path, one| Some(sources(cx, path, one)));
+    let api::ApiKeyAuth { credential_refs, extract_from, forward_client_id_header, sanitize } = source;
+    let sources =
+        cx.each(&path.field("extractFrom"), extract_from, |cx, path, one| Some(sources(cx, path, one)));
     let client_id_header =
-        cx.identity_header(&path.field("forwardClientIDHeader"), source.forward_client_id_header.as_deref());
-    let (secrets, keys) = keys(cx, &path.field("credentialRefs"), &source.credential_refs)?;
+        cx.identity_header(&path.field("forwardClientIDHeader"), forward_client_id_header.as_deref());
+    let (secrets, keys) = keys(cx, &path.field("credentialRefs"), credential_refs)?;
     Some(Filter::ApiKeyAuth(Arc::new(ApiKeyAuthentication {
         secrets,
         keys,
         sources: sources.concat(),
         client_id_header,
-        sanitize: source.sanitize == Some(true),
+        sanitize: *sanitize == Some(true),
     })))
 }
 
 fn sources(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtractFrom) -> Vec<ApiKeySource> {
-    let mut sources = cx.each(&path.field("headers"), &source.headers, |cx, path, name| {
+    let api::ExtractFrom { headers, params, cookies } = source;
+    let mut sources = cx.each(&path.field("headers"), headers, |cx, path, name| {
         cx.identity_header(path, Some(&**name)).map(ApiKeySource::Header)
     });
-    sources.extend(source.params.iter().cloned().map(ApiKeySource::Query));
-    sources.extend(cx.each(&path.field("cookies"), &source.cookies, |cx, path, name| {
+    sources.extend(params.iter().cloned().map(ApiKeySource::Query));
+    sources.extend(cx.each(&path.field("cookies"), cookies, |cx, path, name| {
         // A cookie's name is a token, like a header's, but keeps its case (RFC 6265 §4.1.1).
         let valid = HeaderName::new(name).map(|_| ApiKeySource::Cookie(Arc::clone(name)));
         valid.or_else(|| cx.invalid(path, format_args!("{name:?} is not a valid cookie name")))

@@ -23,9 +23,10 @@ pub(super) fn filter(
     source: &api::Authorization,
     jwt: Option<&Jwt>,
 ) -> Option<Filter> {
-    let rules = source.rules.iter().enumerate();
+    let api::Authorization { rules, default_action } = source;
+    let rules = rules.iter().enumerate();
     let rules: Vec<_> = rules.map(|(index, rule)| self::rule(cx, path, index, rule, jwt)).collect();
-    let default_action = match &source.default_action {
+    let default_action = match default_action {
         Some(source) => action(cx, &path.field("defaultAction"), source)?,
         None => AuthorizationAction::Deny,
     };
@@ -58,15 +59,17 @@ pub(super) fn apply_to_l4(route: &mut L4Route, filter: &Filter) {
 }
 
 fn http_only_field(rule: &api::AuthorizationRule) -> Option<&'static str> {
-    let has = |is_set: fn(&api::Principal) -> bool| rule.principal.as_ref().is_some_and(is_set);
-    let fields = [
-        ("cel", rule.cel.is_some()),
-        ("operation", rule.operation.is_some()),
-        ("principal.jwt", has(|principal| principal.jwt.is_some())),
-        ("principal.headers", has(|principal| !principal.headers.is_empty())),
-        ("principal.clientIPGeoLocations", has(|principal| !principal.client_ip_geo_locations.is_empty())),
-    ];
-    fields.into_iter().find_map(|(field, is_set)| is_set.then_some(field))
+    let api::AuthorizationRule { name: _, action: _, operation, principal, cel } = rule;
+    let of_principal = principal.iter().flat_map(|principal| {
+        let api::Principal { client_cidrs: _, jwt, headers, client_ip_geo_locations } = principal;
+        [
+            ("principal.jwt", jwt.is_some()),
+            ("principal.headers", !headers.is_empty()),
+            ("principal.clientIPGeoLocations", !client_ip_geo_locations.is_empty()),
+        ]
+    });
+    let of_rule = [("cel", cel.is_some()), ("operation", operation.is_some())];
+    of_rule.into_iter().chain(of_principal).find_map(|(field, is_set)| is_set.then_some(field))
 }
 
 fn rule(
@@ -76,22 +79,23 @@ fn rule(
     source: &api::AuthorizationRule,
     jwt: Option<&Jwt>,
 ) -> Option<AuthorizationRule> {
+    let api::AuthorizationRule { name, action, operation, principal, cel } = source;
     let path = block.field("rules").index(index);
     let mut rule = AuthorizationRule {
-        name: source.name.clone().unwrap_or_else(|| format!("rules[{index}]").into()),
-        action: action(cx, &path.field("action"), &source.action)?,
+        name: name.clone().unwrap_or_else(|| format!("rules[{index}]").into()),
+        action: self::action(cx, &path.field("action"), action)?,
         ..AuthorizationRule::default()
     };
-    if let Some(principal) = &source.principal {
+    if let Some(principal) = principal {
         add_principal(cx, &path.field("principal"), principal, jwt, &mut rule)?;
     }
-    if let Some(operation) = &source.operation {
-        rule.methods = operation.methods.iter().map(|method| method.as_str().into()).collect();
-        if let Some(matched) = &operation.path {
+    if let Some(api::Operation { methods, path: matched }) = operation {
+        rule.methods = methods.iter().map(|method| method.as_str().into()).collect();
+        if let Some(matched) = matched {
             rule.path = Some(path_condition(cx, &path.fields("operation.path"), matched)?);
         }
     }
-    if let Some(text) = &source.cel {
+    if let Some(text) = cel {
         rule.cel = Some(expression(cx, &path.field("cel"), text)?);
     }
     Some(rule)
@@ -116,16 +120,18 @@ fn add_principal(
     jwt: Option<&Jwt>,
     rule: &mut AuthorizationRule,
 ) -> Option<()> {
-    if !source.client_cidrs.is_empty() {
-        let cidrs: Vec<&str> = source.client_cidrs.iter().map(CidrText::as_str).collect();
+    let api::Principal { client_cidrs, jwt: token, headers, client_ip_geo_locations } = source;
+    if !client_cidrs.is_empty() {
+        let cidrs: Vec<&str> = client_cidrs.iter().map(CidrText::as_str).collect();
         rule.client_networks = Some(authorization::client_networks(cx, &path.field("clientCIDRs"), &cidrs)?);
     }
-    rule.headers = every(cx, &path.field("headers"), &source.headers, |cx, path, header| {
-        let name = cx.header_name(&path.field("name"), &header.name)?;
-        Some(HeaderPrincipal { name, values: header.values.clone() })
+    rule.headers = every(cx, &path.field("headers"), headers, |cx, path, header| {
+        let api::AuthorizationHeaderMatch { name, values } = header;
+        let name = cx.header_name(&path.field("name"), name)?;
+        Some(HeaderPrincipal { name, values: values.clone() })
     })?;
-    rule.locations = source.client_ip_geo_locations.iter().map(geo_ip::location).collect();
-    if let Some(principal) = &source.jwt {
+    rule.locations = client_ip_geo_locations.iter().map(geo_ip::location).collect();
+    if let Some(principal) = token {
         rule.jwt = Some(jwt_principal(cx, &path.field("jwt"), principal, jwt)?);
     }
     Some(())
@@ -148,29 +154,31 @@ fn jwt_principal(
     source: &api::JwtPrincipal,
     jwt: Option<&Jwt>,
 ) -> Option<JwtPrincipal> {
-    let provider = Arc::clone(&source.provider);
+    let api::JwtPrincipal { provider, claims, scopes } = source;
+    let provider = Arc::clone(provider);
     // A Deny rule for a misspelt provider would never match.
     if !jwt.iter().flat_map(|jwt| &jwt.providers).any(|known| known.name == provider) {
         return cx.invalid(&path.field("provider"), format_args!("spec.jwt has no provider {provider:?}"));
     }
-    let claims = every(cx, &path.field("claims"), &source.claims, claim)?;
-    Some(JwtPrincipal { provider, claims, scopes: source.scopes.clone() })
+    let claims = every(cx, &path.field("claims"), claims, claim)?;
+    Some(JwtPrincipal { provider, claims, scopes: scopes.clone() })
 }
 
 fn claim(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::JwtClaim) -> Option<ClaimCondition> {
-    let is_list = match &source.value_type {
+    let api::JwtClaim { name, value_type, values } = source;
+    let is_list = match value_type {
         None | Some(JwtClaimValueType::String) => false,
         Some(JwtClaimValueType::StringArray) => true,
         Some(JwtClaimValueType::Other(other)) => return cx.unknown(&path.field("valueType"), other),
     };
-    if source.name.split('.').any(str::is_empty) {
+    if name.split('.').any(str::is_empty) {
         return cx.invalid(
             &path.field("name"),
             "dots separate the keys of nested claims, and no key may be empty",
         );
     }
-    let keys = source.name.split('.').map(Arc::from).collect();
-    Some(ClaimCondition { path: keys, is_list, values: source.values.clone() })
+    let keys = name.split('.').map(Arc::from).collect();
+    Some(ClaimCondition { path: keys, is_list, values: values.clone() })
 }
 
 fn path_condition(
@@ -178,7 +186,8 @@ fn path_condition(
     path: &FieldPath,
     source: &api::PathMatch,
 ) -> Option<Invertible<PathMatch>> {
-    let condition = cx.path_match(path, &source.match_type, &source.value)?;
+    let api::PathMatch { match_type, value, invert } = source;
+    let condition = cx.path_match(path, match_type, value)?;
     // No request would match, and a Deny rule would have no effect.
     if let PathMatch::Exact(text) | PathMatch::Prefix(text) = &condition {
         let problem = portcullis_model::canonical_path(text).err().map(|error| error.to_string());
@@ -188,7 +197,7 @@ fn path_condition(
             return cx.invalid(&path.field("value"), problem);
         }
     }
-    Some(Invertible { condition, invert: source.invert == Some(true) })
+    Some(Invertible { condition, invert: *invert == Some(true) })
 }
 
 fn expression(cx: &mut PolicyContext<'_>, path: &FieldPath, text: &str) -> Option<CelCondition> {

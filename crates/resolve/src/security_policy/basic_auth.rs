@@ -15,9 +15,10 @@ pub(super) fn filter(
     path: &FieldPath,
     source: &api::BasicAuth,
 ) -> Option<Filter> {
+    let api::BasicAuth { users, forward_username_header } = source;
     let username_header =
-        cx.identity_header(&path.field("forwardUsernameHeader"), source.forward_username_header.as_deref());
+        cx.identity_header(&path.field("forwardUsernameHeader"), forward_username_header.as_deref());
     let path = path.field("users");
-    let secret = cx.permitted_secret(&path, &source.users)?;
+    let secret = cx.permitted_secret(&path, users)?;
     basic_auth::filter(cx, &path, &secret, SECRET_KEY, username_header)
 }

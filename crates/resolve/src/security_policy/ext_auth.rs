@@ -5,6 +5,7 @@ use std::sync::Arc;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use portcullis_api::backend_cluster::BackendCluster;
 use portcullis_api::duration::Duration as ApiDuration;
+use portcullis_api::references::LocalObjectKeyRef;
 use portcullis_api::security_policy::ext_auth::{self as api, ContextExtensionValueType};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
@@ -27,37 +28,52 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
 }
 
 fn convert(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) -> Option<Filter> {
-    let (service_path, backend, route_protocol) = match (&source.http, &source.grpc) {
+    let api::ExtAuth {
+        grpc,
+        http,
+        headers_to_ext_auth,
+        body_to_ext_auth,
+        timeout,
+        fail_open,
+        recompute_route,
+        include_route_metadata,
+        context_extensions,
+        status_on_error,
+    } = source;
+    let (service_path, backend, route_protocol) = match (http, grpc) {
         (Some(http), None) => (path.field("http"), &http.backend, RouteProtocol::Http),
-        (None, Some(grpc)) => (path.field("grpc"), &grpc.backend, RouteProtocol::Grpc),
+        (None, Some(api::GrpcExtAuthService { backend })) => {
+            (path.field("grpc"), backend, RouteProtocol::Grpc)
+        }
         _ => return cx.invalid(path, "exactly one of http and grpc must be set"),
     };
     let service = cx.service(&service_path, backend, route_protocol)?;
     let defaults = external_auth::default_options(&service);
     let mut options = ExtAuthOptions {
-        timeout: external_auth::timeout(cx, &path.field("timeout"), source.timeout.map(ApiDuration::get)),
-        fail_open: source.fail_open == Some(true),
-        status_on_error: source.status_on_error.unwrap_or(defaults.status_on_error),
-        recompute_route: source.recompute_route == Some(true),
+        timeout: external_auth::timeout(cx, &path.field("timeout"), timeout.map(ApiDuration::get)),
+        fail_open: *fail_open == Some(true),
+        status_on_error: status_on_error.unwrap_or(defaults.status_on_error),
+        recompute_route: *recompute_route == Some(true),
 
         retry: retry(cx, &service_path.field("backendSettings"), backend),
         ..defaults
     };
-    let protocol = if let Some(http) = &source.http {
+    let protocol = if let Some(http) = http {
         report_grpc_fields(cx, path, source);
         http_protocol(cx, &service_path, http, &mut options)
     } else {
-        let extensions =
-            cx.each(&path.field("contextExtensions"), &source.context_extensions, context_extension);
+        let extensions = cx.each(&path.field("contextExtensions"), context_extensions, context_extension);
         options.context_extensions.extend(extensions);
         // `describe_route` fills it for each rule.
-        options.route_metadata = (source.include_route_metadata == Some(true)).then(RouteMetadata::default);
+        options.route_metadata = (*include_route_metadata == Some(true)).then(RouteMetadata::default);
         AuthProtocol::Grpc
     };
     let request = CheckRequest {
         protocol,
-        headers: cx.header_names(&path.field("headersToExtAuth"), &source.headers_to_ext_auth),
-        body_limit: source.body_to_ext_auth.as_ref().map_or(0, |body| body.max_request_bytes),
+        headers: cx.header_names(&path.field("headersToExtAuth"), headers_to_ext_auth),
+        body_limit: body_to_ext_auth
+            .as_ref()
+            .map_or(0, |&api::BodyToExtAuth { max_request_bytes }| max_request_bytes),
     };
     Some(external_auth::filter(service, request, options))
 }
@@ -101,20 +117,23 @@ fn context_extension(
     path: &FieldPath,
     source: &api::ContextExtension,
 ) -> Option<(Arc<str>, ContextValue)> {
-    let value = match &source.value_type {
-        ContextExtensionValueType::Value => ContextValue::Text(source.value.clone().unwrap_or_default()),
-        ContextExtensionValueType::ValueRef => referenced_value(cx, &path.field("valueRef"), source)?,
+    let api::ContextExtension { name, value_type, value, value_ref } = source;
+    let value = match value_type {
+        ContextExtensionValueType::Value => ContextValue::Text(value.clone().unwrap_or_default()),
+        ContextExtensionValueType::ValueRef => {
+            referenced_value(cx, &path.field("valueRef"), value_ref.as_ref())?
+        }
         ContextExtensionValueType::Other(other) => return cx.unknown(&path.field("type"), other),
     };
-    Some((Arc::clone(&source.name), value))
+    Some((Arc::clone(name), value))
 }
 
 fn referenced_value(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
-    source: &api::ContextExtension,
+    reference: Option<&LocalObjectKeyRef>,
 ) -> Option<ContextValue> {
-    let reference = cx.required(path, source.value_ref.as_ref())?;
+    let reference = cx.required(path, reference)?;
     let bytes = cx.key_value(path, reference)?;
     if reference.kind.as_str() != Kind::Secret.as_str() {
         let text = String::from_utf8(bytes).ok().or_else(|| cx.invalid(path, "the value is not UTF-8"))?;

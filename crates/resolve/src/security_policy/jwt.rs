@@ -29,14 +29,15 @@ const DEFAULT_FAILED_REFETCH_DURATION: Duration = Duration::from_secs(1);
 const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Jwt) -> Option<Filter> {
+    let api::Jwt { optional, fail_open, providers: written } = source;
     let path = path.field("providers");
-    let providers = cx.each(&path, &source.providers, provider);
-    for (index, provider) in source.providers.iter().enumerate() {
-        if source.providers.iter().take(index).any(|earlier| earlier.name == provider.name) {
+    let providers = cx.each(&path, written, provider);
+    for (index, provider) in written.iter().enumerate() {
+        if written.iter().take(index).any(|earlier| earlier.name == provider.name) {
             cx.invalid::<()>(&path.index(index).field("name"), "another provider has this name");
         }
     }
-    let requirement = match (source.fail_open, source.optional) {
+    let requirement = match (*fail_open, *optional) {
         (Some(true), _) => JwtRequirement::FailOpen,
         (_, Some(true)) => JwtRequirement::Optional,
         _ => JwtRequirement::Required,
@@ -60,40 +61,51 @@ fn carries_tokens(jwt: &JwtAuthentication, header: &HeaderName) -> bool {
 }
 
 fn provider(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::JwtProvider) -> Option<JwtProvider> {
+    let api::JwtProvider {
+        name,
+        issuer,
+        audiences,
+        remote_jwks,
+        local_jwks,
+        claim_to_headers,
+        recompute_route,
+        extract_from,
+    } = source;
     let is_name = |character: char| character.is_ascii_alphanumeric() || "-_./".contains(character);
-    if !source.name.chars().all(is_name) {
+    if !name.chars().all(is_name) {
         cx.invalid::<()>(&path.field("name"), "may have only letters, digits, `-`, `_`, `.` and `/`");
     }
-    let jwks = match (&source.remote_jwks, &source.local_jwks) {
+    let jwks = match (remote_jwks, local_jwks) {
         (Some(remote), None) => {
-            remote_jwks(cx, &path.field("remoteJWKS"), remote).map(Box::new).map(JwksSource::Remote)
+            self::remote_jwks(cx, &path.field("remoteJWKS"), remote).map(Box::new).map(JwksSource::Remote)
         }
-        (None, Some(local)) => local_jwks(cx, &path.field("localJWKS"), local).map(JwksSource::Local),
+        (None, Some(local)) => self::local_jwks(cx, &path.field("localJWKS"), local).map(JwksSource::Local),
         _ => cx.invalid(path, "needs exactly one of remoteJWKS and localJWKS"),
     };
-    let locations = locations(cx, &path.field("extractFrom"), source.extract_from.as_ref());
-    let claim_headers = cx.each(&path.field("claimToHeaders"), &source.claim_to_headers, claim_header);
+    let locations = locations(cx, &path.field("extractFrom"), extract_from.as_ref());
+    let claim_headers = cx.each(&path.field("claimToHeaders"), claim_to_headers, claim_header);
     Some(JwtProvider {
-        name: Arc::clone(&source.name),
-        issuer: source.issuer.clone().filter(|issuer| !issuer.is_empty()),
-        audiences: source.audiences.clone(),
+        name: Arc::clone(name),
+        issuer: issuer.clone().filter(|issuer| !issuer.is_empty()),
+        audiences: audiences.clone(),
         jwks: jwks?,
         locations,
         claim_headers,
-        recompute_route: source.recompute_route == Some(true),
+        recompute_route: *recompute_route == Some(true),
     })
 }
 
 fn local_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::LocalJwks) -> Option<KeySet> {
-    let (path, document) = match &source.source_type {
+    let api::LocalJwks { source_type, inline, value_ref } = source;
+    let (path, document) = match source_type {
         ValueSource::Inline => {
             let path = path.field("inline");
-            let document = cx.required(&path, source.inline.as_deref())?.to_owned();
+            let document = cx.required(&path, inline.as_deref())?.to_owned();
             (path, document)
         }
         ValueSource::ValueRef => {
             let path = path.field("valueRef");
-            let reference = cx.required(&path, source.value_ref.as_ref())?;
+            let reference = cx.required(&path, value_ref.as_ref())?;
             let document = cx.config_map_text(&path, reference, CONFIG_MAP_KEY)?;
             (path, document)
         }
@@ -103,17 +115,17 @@ fn local_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::LocalJ
 }
 
 fn remote_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::RemoteJwks) -> Option<RemoteJwks> {
+    let api::RemoteJwks { uri, cache_duration, failed_refetch_duration, backend } = source;
     let uri_path = path.field("uri");
-    let url = Url::parse(&source.uri).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    let url = Url::parse(uri).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     let url = url.or_else(|| cx.invalid(&uri_path, "must be an http or https URL"))?;
-    let service = cx.url_service(path, &source.backend, &uri_path, &source.uri)?;
-    let settings = source.backend.backend_settings.as_ref();
+    let service = cx.url_service(path, backend, &uri_path, uri)?;
+    let settings = backend.backend_settings.as_ref();
     let retry = settings.and_then(|settings| settings.retry.as_ref());
     let timeout = settings.and_then(|settings| settings.timeout.as_ref()?.http.as_ref()?.request_timeout);
     let timeout = cx.period(&path.fields("backendSettings.timeout.http.requestTimeout"), timeout);
-    let cache_duration = fetch_interval(cx, &path.field("cacheDuration"), source.cache_duration);
-    let after_failure =
-        fetch_interval(cx, &path.field("failedRefetchDuration"), source.failed_refetch_duration);
+    let cache_duration = fetch_interval(cx, &path.field("cacheDuration"), *cache_duration);
+    let after_failure = fetch_interval(cx, &path.field("failedRefetchDuration"), *failed_refetch_duration);
     Some(RemoteJwks {
         cluster: service.cluster,
         authority: url[Position::BeforeHost..Position::AfterPort].into(),
@@ -144,10 +156,10 @@ fn locations(
     source: Option<&api::JwtExtractor>,
 ) -> Vec<TokenLocation> {
     let mut locations = Vec::new();
-    if let Some(source) = source {
-        locations = cx.each(&path.field("headers"), &source.headers, header_location);
-        locations.extend(source.params.iter().cloned().map(TokenLocation::QueryParameter));
-        locations.extend(source.cookies.iter().cloned().map(TokenLocation::Cookie));
+    if let Some(api::JwtExtractor { headers, cookies, params }) = source {
+        locations = cx.each(&path.field("headers"), headers, header_location);
+        locations.extend(params.iter().cloned().map(TokenLocation::QueryParameter));
+        locations.extend(cookies.iter().cloned().map(TokenLocation::Cookie));
     }
     if locations.is_empty() {
         let bearer = |name| TokenLocation::Header { name, prefix: "Bearer ".into() };
@@ -162,8 +174,9 @@ fn header_location(
     path: &FieldPath,
     source: &api::JwtHeaderExtractor,
 ) -> Option<TokenLocation> {
-    let name = cx.header_name(&path.field("name"), &source.name)?;
-    let prefix = source.value_prefix.clone().unwrap_or_default();
+    let api::JwtHeaderExtractor { name, value_prefix } = source;
+    let name = cx.header_name(&path.field("name"), name)?;
+    let prefix = value_prefix.clone().unwrap_or_default();
     if prefix.contains(char::is_control) {
         return cx.invalid(&path.field("valuePrefix"), "must not have control characters");
     }
@@ -175,13 +188,14 @@ fn claim_header(
     path: &FieldPath,
     source: &api::ClaimToHeader,
 ) -> Option<ClaimHeader> {
-    let header = cx.header_name(&path.field("header"), &source.header)?;
+    let api::ClaimToHeader { header, claim } = source;
+    let header = cx.header_name(&path.field("header"), header)?;
     let name = header.as_str();
     if header.is_hop_by_hop_or_framing() || name == "host" || name.starts_with("x-portcullis-") {
         return cx.invalid(&path.field("header"), format_args!("only the proxy may set {name}"));
     }
-    if source.claim.is_empty() {
+    if claim.is_empty() {
         return cx.invalid(&path.field("claim"), "must not be empty");
     }
-    Some(ClaimHeader { claim: Arc::clone(&source.claim), header })
+    Some(ClaimHeader { claim: Arc::clone(claim), header })
 }

@@ -36,36 +36,58 @@ pub(super) fn filter(
     source: &api::Oidc,
     jwt: Option<&Jwt>,
 ) -> Option<Filter> {
+    // The functions that take `source` read the skipped fields.
+    let api::Oidc {
+        provider,
+        client_id: _,
+        client_id_ref: _,
+        client_secret,
+        cookie_names: _,
+        cookie_config: _,
+        cookie_domain: _,
+        scopes,
+        resources,
+        redirect_url,
+        deny_redirect,
+        logout_path,
+        forward_access_token,
+        forward_id_token: _,
+        default_token_ttl,
+        refresh_token: _,
+        default_refresh_token_ttl: _,
+        csrf_token_ttl,
+        disable_token_encryption: _,
+        pass_through_auth_header,
+    } = source;
     let client_id = client_id(cx, path, source);
-    let client_secret = secret(cx, &path.field("clientSecret"), &source.client_secret, CLIENT_SECRET_KEY);
-    let provider = provider::provider(cx, &path.field("provider"), &source.provider);
+    let client_secret = secret(cx, &path.field("clientSecret"), client_secret, CLIENT_SECRET_KEY);
+    let provider = provider::provider(cx, &path.field("provider"), provider);
     let cookies = client_id.as_ref().and_then(|client_id| cookies::cookies(cx, path, source, client_id));
-    let redirect = redirect(cx, &path.field("redirectURL"), source.redirect_url.as_deref());
-    let logout_path = logout_path(cx, &path.field("logoutPath"), source.logout_path.as_deref());
+    let redirect = redirect(cx, &path.field("redirectURL"), redirect_url.as_deref());
+    let logout_path = self::logout_path(cx, &path.field("logoutPath"), logout_path.as_deref());
     let ((redirect_url, callback_path), logout_path) = redirect.zip(logout_path)?;
     if callback_path == logout_path {
         return cx.invalid(&path.field("logoutPath"), "must differ from the path of redirectURL");
     }
     let id_token_header = id_token_header(cx, &path.fields("forwardIDToken.header"), source);
-    let pass_through = match source.pass_through_auth_header {
+    let pass_through = match *pass_through_auth_header {
         Some(true) => pass_through(cx, &path.field("passThroughAuthHeader"), jwt, id_token_header.as_ref())?,
         Some(false) | None => Vec::new(),
     };
-    let default_token_ttl = source.default_token_ttl.filter(|ttl| !ttl.is_zero());
+    let default_token_ttl = default_token_ttl.filter(|ttl| !ttl.is_zero());
     Some(Filter::Oidc(Arc::new(OidcAuthentication {
         policy: origin(&cx.author(path)),
-        scopes: scopes(&source.scopes),
-        resources: source.resources.clone(),
+        scopes: self::scopes(scopes),
+        resources: resources.clone(),
         redirect_url,
         callback_path,
         logout_path,
         default_token_ttl: lifetime(cx, &path.field("defaultTokenTTL"), default_token_ttl),
         refresh_token_ttl: refresh_token_ttl(cx, &path.field("defaultRefreshTokenTTL"), source),
-        login_ttl: lifetime(cx, &path.field("csrfTokenTTL"), source.csrf_token_ttl)
-            .unwrap_or(DEFAULT_LOGIN_TTL),
-        forward_access_token: source.forward_access_token == Some(true),
+        login_ttl: lifetime(cx, &path.field("csrfTokenTTL"), *csrf_token_ttl).unwrap_or(DEFAULT_LOGIN_TTL),
+        forward_access_token: *forward_access_token == Some(true),
         id_token_header,
-        deny_redirect: deny_redirect(cx, &path.fields("denyRedirect.headers"), source.deny_redirect.as_ref()),
+        deny_redirect: self::deny_redirect(cx, &path.fields("denyRedirect.headers"), deny_redirect.as_ref()),
         pass_through,
         provider: provider?,
         client_id: client_id?,
@@ -179,7 +201,8 @@ fn refresh_token_ttl(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
 }
 
 fn id_token_header(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Oidc) -> Option<HeaderName> {
-    let name = cx.header_name(path, source.forward_id_token.as_ref()?.header.as_str())?;
+    let api::OidcTokenForwarding { header } = source.forward_id_token.as_ref()?;
+    let name = cx.header_name(path, header.as_str())?;
     if name.is_hop_by_hop_or_framing() || name.as_str() == "cookie" {
         return cx.invalid(path, format_args!("{} cannot carry a token", name.as_str()));
     }
@@ -191,11 +214,10 @@ fn deny_redirect(
     path: &FieldPath,
     source: Option<&api::OidcDenyRedirect>,
 ) -> Vec<(HeaderName, StringMatch)> {
-    let headers = source.map_or(&[][..], |source| &source.headers);
-    cx.each(path, headers, |cx, path, header| {
-        let condition =
-            ApiStringMatch { match_type: header.match_type.clone(), value: Arc::clone(&header.value) };
-        Some((cx.header_name(&path.field("name"), &header.name)?, cx.string_match(path, &condition)?))
+    let headers = source.map_or(&[][..], |api::OidcDenyRedirect { headers }| headers);
+    cx.each(path, headers, |cx, path, api::OidcDenyRedirectHeader { name, match_type, value }| {
+        let condition = ApiStringMatch { match_type: match_type.clone(), value: Arc::clone(value) };
+        Some((cx.header_name(&path.field("name"), name)?, cx.string_match(path, &condition)?))
     })
 }
 

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use portcullis_api::extension_policy::wasm::{
-    HttpWasmCodeSource, ImagePullPolicy, ImageWasmCodeSource, Wasm, WasmCodeSourceTls, WasmCodeSourceType,
+    HttpWasmCodeSource, ImagePullPolicy, ImageWasmCodeSource, Wasm, WasmCodeSource, WasmCodeSourceTls,
+    WasmCodeSourceType,
 };
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 use portcullis_model::{CaBundle, CaSet, Trust};
@@ -17,21 +18,21 @@ use crate::policy_context::PolicyContext;
 
 /// The download of a module. `path` is that of its `code`.
 pub(super) fn request(cx: &mut PolicyContext<'_>, path: &FieldPath, wasm: &Wasm) -> Option<DownloadRequest> {
-    let code = &wasm.code;
-    let request = match &code.source_type {
+    let WasmCodeSource { source_type, http, image, pull_policy } = &wasm.code;
+    let request = match source_type {
         WasmCodeSourceType::Http => {
             let path = path.field("http");
-            let http = cx.required(&path, code.http.as_ref())?;
+            let http = cx.required(&path, http.as_ref())?;
             from_url(cx, &path, http)?
         }
         WasmCodeSourceType::Image => {
             let path = path.field("image");
-            let image = cx.required(&path, code.image.as_ref())?;
+            let image = cx.required(&path, image.as_ref())?;
             from_registry(cx, &path, image)?
         }
         WasmCodeSourceType::Other(other) => return cx.unknown(&path.field("type"), other),
     };
-    let pulls_always = match &code.pull_policy {
+    let pulls_always = match pull_policy {
         Some(ImagePullPolicy::Always) => true,
         Some(ImagePullPolicy::IfNotPresent) => false,
         Some(ImagePullPolicy::Other(other)) => return cx.unknown(&path.field("pullPolicy"), other),
@@ -48,8 +49,9 @@ fn from_url(
     path: &FieldPath,
     http: &HttpWasmCodeSource,
 ) -> Option<DownloadRequest> {
-    let url = checked_url(cx, &path.field("url"), http.url.as_str())?;
-    verified(cx, path, DownloadSource::WasmFile(url), http.sha256.as_deref(), http.tls.as_ref())
+    let HttpWasmCodeSource { url, sha256, tls } = http;
+    let url = checked_url(cx, &path.field("url"), url.as_str())?;
+    verified(cx, path, DownloadSource::WasmFile(url), sha256.as_deref(), tls.as_ref())
 }
 
 fn from_registry(
@@ -57,17 +59,17 @@ fn from_registry(
     path: &FieldPath,
     source: &ImageWasmCodeSource,
 ) -> Option<DownloadRequest> {
+    let ImageWasmCodeSource { url, sha256, pull_secret_ref, tls } = source;
     let url_path = path.field("url");
-    let image = image::parse(&source.url).or_else(|| {
+    let image = image::parse(url).or_else(|| {
         cx.invalid(&url_path, "must be an image reference, such as registry.example.com/filter:v1")
     })?;
     checked_url(cx, &url_path, &format!("https://{}", image.registry))?;
-    let login = match &source.pull_secret_ref {
+    let login = match pull_secret_ref {
         Some(reference) => pull_secret::login(cx, &path.field("pullSecretRef"), reference, &image)?,
         None => None,
     };
-    let request =
-        verified(cx, path, DownloadSource::WasmImage(image), source.sha256.as_deref(), source.tls.as_ref())?;
+    let request = verified(cx, path, DownloadSource::WasmImage(image), sha256.as_deref(), tls.as_ref())?;
     Some(DownloadRequest { login, ..request })
 }
 
@@ -91,7 +93,7 @@ fn verified(
 }
 
 fn given_authorities(cx: &mut PolicyContext<'_>, path: &FieldPath, tls: &WasmCodeSourceTls) -> Option<Trust> {
-    let reference = &tls.ca_certificate_ref;
+    let WasmCodeSourceTls { ca_certificate_ref: reference } = tls;
     let name = reference.name.as_str();
     let pem = match ca_bundles::kind_of(cx.view, reference.group.as_str(), reference.kind.as_str()) {
         Some(kind @ Kind::ClusterTrustBundle) => {

@@ -2,7 +2,7 @@
 
 use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::geo_ip::MaxMindDatabases;
-use portcullis_api::security_policy::authorization::ClientIpGeoLocation;
+use portcullis_api::security_policy::authorization::{AnonymousMatch, ClientIpGeoLocation};
 use portcullis_model::{
     AuthorizationRule, ClientIpSource, ClientOptions, GeoCondition, GeoDatabase, GeoField, GeoIpDatabases,
     GeoLocation,
@@ -11,20 +11,22 @@ use portcullis_model::{
 use crate::policy_context::PolicyContext;
 
 pub(super) fn location(source: &ClientIpGeoLocation) -> GeoLocation {
+    let ClientIpGeoLocation { country, region, city, asn, isp, anonymous } = source;
     let values = [
-        (GeoField::Country, source.country.as_ref().map(|code| code.as_str().into())),
-        (GeoField::Region, source.region.as_ref().map(|code| code.as_str().into())),
-        (GeoField::City, source.city.clone()),
-        (GeoField::Asn, source.asn.map(|number| number.to_string().into())),
-        (GeoField::Isp, source.isp.clone()),
+        (GeoField::Country, country.as_ref().map(|code| code.as_str().into())),
+        (GeoField::Region, region.as_ref().map(|code| code.as_str().into())),
+        (GeoField::City, city.clone()),
+        (GeoField::Asn, asn.map(|number| number.to_string().into())),
+        (GeoField::Isp, isp.clone()),
     ];
-    let flags = source.anonymous.iter().flat_map(|flags| {
+    let flags = anonymous.iter().flat_map(|flags| {
+        let AnonymousMatch { is_anonymous, is_vpn, is_hosting, is_tor, is_proxy } = *flags;
         [
-            (GeoField::Anonymous, flags.is_anonymous),
-            (GeoField::Vpn, flags.is_vpn),
-            (GeoField::Hosting, flags.is_hosting),
-            (GeoField::Tor, flags.is_tor),
-            (GeoField::Proxy, flags.is_proxy),
+            (GeoField::Anonymous, is_anonymous),
+            (GeoField::Vpn, is_vpn),
+            (GeoField::Hosting, is_hosting),
+            (GeoField::Tor, is_tor),
+            (GeoField::Proxy, is_proxy),
         ]
     });
     let values = values.into_iter().filter_map(|(field, value)| Some(GeoCondition::Equals(field, value?)));

@@ -24,7 +24,8 @@ pub(super) fn cookies(
     source: &api::Oidc,
     client_id: &str,
 ) -> Option<OidcCookies> {
-    let same_site = match source.cookie_config.as_ref().and_then(|config| config.same_site.as_ref()) {
+    let config = source.cookie_config.as_ref();
+    let same_site = match config.and_then(|api::OidcCookieConfig { same_site }| same_site.as_ref()) {
         None => None,
         Some(api::SameSite::Lax) => Some(SameSite::Lax),
         Some(api::SameSite::Strict) => Some(SameSite::Strict),
@@ -52,11 +53,10 @@ fn names(
     uid: &str,
 ) -> Option<OidcCookieNames> {
     let mut names = OidcCookieNames::with_suffix(&format!("{:x}", stable_hash(uid)));
-    let Some(source) = source else { return Some(names) };
-    for (field, name, written) in [
-        ("accessToken", &mut names.access_token, &source.access_token),
-        ("idToken", &mut names.id_token, &source.id_token),
-    ] {
+    let Some(api::OidcCookieNames { access_token, id_token }) = source else { return Some(names) };
+    for (field, name, written) in
+        [("accessToken", &mut names.access_token, access_token), ("idToken", &mut names.id_token, id_token)]
+    {
         let Some(written) = written else { continue };
         // The names of cookies and headers have the same syntax (RFC 6265 §4.1.1).
         if HeaderName::new(written).is_none() {

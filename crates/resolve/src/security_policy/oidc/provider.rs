@@ -26,26 +26,26 @@ pub(super) fn provider(
     path: &FieldPath,
     source: &api::OidcProvider,
 ) -> Option<OidcProvider> {
-    let referenced = match source.backend.backend_refs.is_empty() {
+    let api::OidcProvider { issuer, authorization_endpoint, token_endpoint, end_session_endpoint, backend } =
+        source;
+    let referenced = match backend.backend_refs.is_empty() {
         true => None,
-        false => Some(cx.service(path, &source.backend, RouteProtocol::Http)?),
+        false => Some(cx.service(path, backend, RouteProtocol::Http)?),
     };
-    let [authorization, token, end_session] =
-        [&source.authorization_endpoint, &source.token_endpoint, &source.end_session_endpoint]
-            .map(|url| url.as_deref().filter(|url| !url.is_empty()));
+    let [authorization, token, end_session] = [authorization_endpoint, token_endpoint, end_session_endpoint]
+        .map(|url| url.as_deref().filter(|url| !url.is_empty()));
     let document = match authorization.and(token) {
         Some(_) => Value::Null,
-        None => discover(cx, &path.field("issuer"), source.issuer.as_str(), referenced.as_ref())?,
+        None => discover(cx, &path.field("issuer"), issuer.as_str(), referenced.as_ref())?,
     };
     let discovered = |name: &str| document.get(name).and_then(Value::as_str);
     let token_path = path.field("tokenEndpoint");
     let token_endpoint = endpoint(cx, &token_path, token.or(discovered("token_endpoint")))?;
-    let service =
-        referenced.or_else(|| cx.url_service(path, &source.backend, &token_path, &token_endpoint))?;
+    let service = referenced.or_else(|| cx.url_service(path, backend, &token_path, &token_endpoint))?;
     let authorization = authorization.or(discovered("authorization_endpoint"));
     let end_session = end_session.or(discovered("end_session_endpoint"));
 
-    let settings = source.backend.backend_settings.as_ref();
+    let settings = backend.backend_settings.as_ref();
     let retry = settings.and_then(|settings| settings.retry.as_ref());
     let timeout = settings.and_then(|settings| settings.timeout.as_ref()?.http.as_ref()?.request_timeout);
     Some(OidcProvider {
