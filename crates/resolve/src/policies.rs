@@ -31,4 +31,4 @@ pub(crate) use hierarchy::{
 pub(crate) use provenance::{provenance, settings};
 pub(crate) use route_place::{PolicyEffects, RoutePlace, RulePolicies};
 pub(crate) use stack::{PolicyStack, merge_error};
-pub(crate) use status::{PolicyUse, ignored_fields, policy_outcome};
+pub(crate) use status::{PolicyUse, policy_outcome};

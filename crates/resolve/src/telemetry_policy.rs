@@ -46,6 +46,7 @@ pub(crate) fn tracing_override(view: &View<'_>, gateway: &ObjectKey) -> Option<T
     resolve(&mut validator, &policy, gateway).filter(|_| !validator.has_errors())
 }
 
+/// The effect of the policy `key` on a Gateway.
 pub(crate) fn resolve(
     validator: &mut Validator<'_>,
     key: &ObjectKey,

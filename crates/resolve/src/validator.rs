@@ -10,16 +10,18 @@ use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_api::envoy_proxy::telemetry::metrics::{self as api, StringMatchType};
 use portcullis_api::http_route::PathMatchType;
 use portcullis_api::quantity::ByteQuantity;
-use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
     Filter, FormatString, HeaderName, HeaderValue, Operator, Part, PathMatch, Pattern, StringMatch,
 };
+use serde_json::Value;
 
 use crate::causes::{
     Cause, POLICY_DEPRECATED_FIELD, POLICY_FIELD_IGNORED, POLICY_INVALID, POLICY_REF_NOT_PERMITTED,
 };
 use crate::engine::Source;
 use crate::finding::Finding;
+use crate::json_paths::matching_values;
 use crate::pattern_budget::check_budget;
 use crate::view::View;
 
@@ -296,4 +298,24 @@ pub(crate) fn envoy_only_operators(format: &FormatString) -> BTreeSet<&'static s
         Part::Operator { .. } | Part::Literal(_) => None,
     });
     operators.collect()
+}
+
+/// Reports the fields of `settings`, which is at `base`, that the engine ignores in policies of a kind.
+pub(crate) fn ignored_fields(
+    view: &View<'_>,
+    kind: Kind,
+    settings: &Value,
+    base: &FieldPath,
+) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for field in view.engine().capabilities.ignored_policy_fields.iter().filter(|field| field.kind == kind) {
+        let honoured = field.except.and_then(|value| serde_json::from_str::<Value>(value).ok());
+        for (path, value) in matching_values(settings, base, field.path) {
+            if Some(value) != honoured.as_ref() {
+                let message = format!("{path} has no effect: {}", field.reason);
+                findings.push(Finding::new(&POLICY_FIELD_IGNORED, path, message));
+            }
+        }
+    }
+    findings
 }

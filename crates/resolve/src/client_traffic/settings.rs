@@ -23,7 +23,6 @@ pub(crate) struct ClientSettings {
     /// The options that do not depend on the listener.
     pub(super) options: ClientOptions,
     pub(super) tls: Option<TlsSettings>,
-
     /// Whether HTTP/1.0 requests without a host get the listener's.
     pub(super) uses_default_host: bool,
     pub(crate) findings: Vec<Finding>,
@@ -91,7 +90,6 @@ impl Query for ClientSettingsOf {
         Some(ClientSettings {
             options,
             tls: tls.as_ref().map(|source| tls::settings(v, &root.field("tls"), &self.policy, source)),
-
             uses_default_host: http10.is_some_and(|http10| http10.use_default_host == Some(true)),
             findings: validator.finish(),
         })

@@ -14,8 +14,7 @@ use super::{set_default_host, traffic_policy};
 use crate::backends::ClusterOf;
 use crate::json_paths::matching_values;
 use crate::memo::Query;
-use crate::policies::ignored_fields;
-use crate::validator::Validator;
+use crate::validator::{Validator, ignored_fields};
 use crate::view::View;
 
 /// The name of the variant. It includes a hash of the settings, because one object can have different ones: for each

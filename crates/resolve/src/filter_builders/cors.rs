@@ -1,4 +1,4 @@
-//! The lists of a CORS filter, in which `*` stands for everything.
+//! The origins, methods and headers of a CORS filter. `*` stands for all.
 
 use std::sync::Arc;
 

@@ -15,8 +15,8 @@ use portcullis_model::{BindAddress, Transport};
 use portcullis_store::{BindFailure, BindOutcome, PublishedAddress};
 
 use super::FleetOf;
-use crate::Source;
 use crate::causes::{ADDRESS_UNSUPPORTED, ADDRESSES_PARTLY_ASSIGNED};
+use crate::engine::Source;
 use crate::envoy_proxy::SettingsOf;
 use crate::finding::Finding;
 use crate::memo::Query;

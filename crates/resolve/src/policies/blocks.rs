@@ -104,7 +104,6 @@ pub(crate) fn blocks_on_listener(
         }));
     }
     blocks.retain(|block| block.applies_to(listener));
-
     blocks
 }
 

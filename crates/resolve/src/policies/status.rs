@@ -8,19 +8,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portcullis_api::status::{Condition, PolicyStatus};
-use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
-use serde_json::Value;
+use portcullis_api::{FieldPath, Object, ObjectKey};
 
 use super::ancestors::{Ancestor, capacity};
 use super::overrides::Overrides;
 use super::provenance::settings;
 use super::target_state::{TargetAttachment, TargetStateOf};
-use crate::causes::{POLICY_DEPRECATED_FIELD, POLICY_FIELD_IGNORED, POLICY_INVALID};
+use crate::causes::{POLICY_DEPRECATED_FIELD, POLICY_INVALID};
 use crate::engine::Source;
 use crate::finding::{Conditions, Finding, admission_message, condition, messages};
-use crate::json_paths::matching_values;
 use crate::outcome::{Outcome, Status};
 use crate::policy_targets::{Target, all_targets};
+use crate::validator::ignored_fields;
 use crate::view::View;
 
 /// One place where a policy is in effect.
@@ -200,24 +199,4 @@ impl Entry {
         }
         conditions.finish()
     }
-}
-
-/// Reports the fields of `settings`, which is at `base`, that the engine ignores in policies of a kind.
-pub(crate) fn ignored_fields(
-    view: &View<'_>,
-    kind: Kind,
-    settings: &Value,
-    base: &FieldPath,
-) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for field in view.engine().capabilities.ignored_policy_fields.iter().filter(|field| field.kind == kind) {
-        let honoured = field.except.and_then(|value| serde_json::from_str::<Value>(value).ok());
-        for (path, value) in matching_values(settings, base, field.path) {
-            if Some(value) != honoured.as_ref() {
-                let message = format!("{path} has no effect: {}", field.reason);
-                findings.push(Finding::new(&POLICY_FIELD_IGNORED, path, message));
-            }
-        }
-    }
-    findings
 }

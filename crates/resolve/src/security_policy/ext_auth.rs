@@ -54,7 +54,6 @@ fn convert(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) 
         fail_open: *fail_open == Some(true),
         status_on_error: status_on_error.unwrap_or(defaults.status_on_error),
         recompute_route: *recompute_route == Some(true),
-
         retry: retry(cx, &service_path.field("backendSettings"), backend),
         ..defaults
     };

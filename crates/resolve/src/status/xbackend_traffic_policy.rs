@@ -9,8 +9,9 @@ use crate::backends::BackendPolicyOf;
 use crate::causes::{BACKEND_POLICY_CONFLICTED, BACKEND_POLICY_NO_TARGET};
 use crate::finding::{Conditions, Finding, condition};
 use crate::outcome::{Outcome, Status};
-use crate::policies::{enforced_status, ignored_fields};
+use crate::policies::enforced_status;
 use crate::policy_targets::{Target, winner};
+use crate::validator::ignored_fields;
 use crate::view::View;
 
 /// The status of a policy, with an entry for each managed Gateway that uses one of its targets. It is accepted if it is
