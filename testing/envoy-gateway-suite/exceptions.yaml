@@ -1,7 +1,7 @@
 # The tests of Envoy Gateway v1.7.4 that are not expected to pass. Every other test must pass on both engines.
 # `Test/Subtest` names a subtest as `go test` prints it, with underscores for spaces.
 
-# Not run.
+# Not run, on any engine unless `engines` names some.
 skipped:
 - reason: Skips itself (envoyproxy/gateway issue 8046).
   tests:
@@ -86,6 +86,14 @@ skipped:
   - DynamicResolverBackend/host_rewrite_to_forbidden_hosts_should_be_blocked
   - DynamicResolverBackend/route_to_external_service_with_app_protocol
   - DynamicResolverBackendWithTLS/SystemCA
+
+- reason: >-
+    Expects each backend's share of 50 requests to be within 3 of its weight. Envoy picks a weighted cluster at random, and has no
+    setting for round robin (docs/internals/envoy-translation.md). testing/e2e/tests/e2e/parity/weights.rs tests the shares statistically.
+  engines: [envoy]
+  tests:
+  - WeightedRoute/BlueGreen
+  - WeightedRoute/SameWeight
 
 # Run, and must fail. `native` is the native proxy wherever it runs; `embedded` and `fleet` name one place.
 failing:

@@ -4,7 +4,7 @@
 //! the tests expect), [`results`] (reading the driver's output), [`summary`] (results against exceptions).
 //!
 //! The driver is the Go test binary built from `testing/envoy-gateway-suite`, which runs those tests unchanged. It
-//! only renews the certificates in their manifests that have expired.
+//! only renews the certificates in their manifests that have expired, and lets a few tests wait for their endpoints.
 
 mod environment;
 mod exceptions;
@@ -58,7 +58,7 @@ pub async fn run(names: &[String], engine: Engine) -> Result<Report, Error> {
     let folder = builds::folder()?;
     let driver = build_driver()?;
     let all_tests = list_tests(&driver)?;
-    let exceptions = Exceptions::read(&workspace::root().join(DRIVER).join("exceptions.yaml"))?;
+    let exceptions = Exceptions::read(&workspace::root().join(DRIVER).join("exceptions.yaml"))?.on(engine);
     let selected = exceptions.select(&all_tests, names)?;
     // Ignore SIGINT here, so that it stops the suite and the cluster is then removed normally.
     let _interrupts = signal(SignalKind::interrupt()).map_err(Error::file("SIGINT"))?;

@@ -9,6 +9,7 @@ mod policies;
 mod silence;
 mod upgrades;
 mod uploads;
+mod weights;
 
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::PathBuf;

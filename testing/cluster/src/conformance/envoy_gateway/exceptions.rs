@@ -38,6 +38,8 @@ pub(super) struct Exceptions {
 #[serde(deny_unknown_fields)]
 struct SkippedTests {
     reason: String,
+    /// All, if absent.
+    engines: Option<Vec<EngineName>>,
     tests: Vec<String>,
 }
 
@@ -83,6 +85,13 @@ impl Exceptions {
     pub(super) fn read(file: &Path) -> Result<Self, Error> {
         let text = fs::read_to_string(file).map_err(Error::file(file))?;
         Ok(serde_saphyr::from_str(&text).map_err(|error| SelectionError::Syntax(error.to_string()))?)
+    }
+
+    /// Drops the skips that are for other engines.
+    pub(super) fn on(mut self, engine: Engine) -> Self {
+        let applies = |names: &[EngineName]| names.iter().any(|name| name.includes(engine));
+        self.skipped.retain(|group| group.engines.as_deref().is_none_or(applies));
+        self
     }
 
     /// The tests to run: those requested, or if there are none, all that are not skipped.
@@ -186,6 +195,16 @@ failing: [{reason: old TLS, engines: [native], tests: [Mtls/settings]}]";
             exceptions.skip_pattern(),
             r"^TestEnvoyGateway$/^\QTls\E$/^\Qpublic_host\E$|^TestEnvoyGateway$/^\QTls\E$/^\Qv1.1\E$"
         );
+    }
+
+    #[test]
+    fn a_skip_applies_to_the_listed_engines_or_else_to_all() {
+        let file =
+            "{skipped: [{reason: a, tests: [A]}, {reason: b, engines: [envoy], tests: [B]}], failing: []}";
+        for (engine, expected) in [(Engine::Native, "A"), (Engine::Envoy, "AB")] {
+            let exceptions = serde_saphyr::from_str::<Exceptions>(file).unwrap().on(engine);
+            assert_eq!(exceptions.skipped_tests().collect::<String>(), expected);
+        }
     }
 
     #[test]
