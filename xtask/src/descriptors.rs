@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use crate::process::{self, Failure};
+use xtask::process::{self, Failure};
 
 /// The generated file.
 const OUTPUT: &str = "crates/ads/src/envoy.binpb";

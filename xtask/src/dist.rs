@@ -7,9 +7,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use portcullis_cluster_testing::static_binary;
-
-use crate::process::{self, Failure};
+use portcullis_workspace::cargo;
+use xtask::process::{self, Failure};
 
 /// Each shell, and where it looks for completions under a prefix such as `/usr/local`.
 const COMPLETIONS: [(&str, &str); 3] = [
@@ -42,7 +41,7 @@ pub(crate) struct Options {
 
 /// Writes the archive and its checksum, and prints their paths.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
-    let binary = options.binary.clone().map_or_else(static_binary::build, Ok)?;
+    let binary = options.binary.clone().map_or_else(cargo::static_binary, Ok).map_err(Failure::other)?;
     let output = options.output.clone().unwrap_or_else(|| process::target_directory().join("dist"));
     let (arch, os) = (std::env::consts::ARCH, std::env::consts::OS);
     let name = format!("portcullis-{}-{arch}-{os}", env!("CARGO_PKG_VERSION"));

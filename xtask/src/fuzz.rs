@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use crate::process::{self, Failure, step};
-use crate::tools;
+use xtask::process::{self, Failure, step};
+use xtask::tools;
+
 use progress::Progress;
 
 const CARGO_FUZZ: &str = "0.13.2";

@@ -10,8 +10,9 @@ mod record;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::process::{self, Failure};
-use crate::tools::{self, VALGRIND};
+use xtask::process::{self, Failure};
+use xtask::tools::{self, VALGRIND};
+
 use record::Record;
 
 /// Instruction counts by operation and by number of objects.

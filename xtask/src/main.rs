@@ -1,24 +1,20 @@
 //! Development tasks: `cargo xtask --help`.
 #![forbid(unsafe_code)]
 
-mod bench;
-mod cluster;
-mod conformance;
+mod cluster_tasks;
 mod descriptors;
 mod dist;
+mod docs;
 mod fuzz;
-mod image;
 mod instructions;
-mod measure;
 mod mutants;
-mod process;
 mod screenshot;
 mod test;
-mod tools;
 
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use xtask::process;
 
 /// Development tasks for Portcullis.
 #[derive(Parser)]
@@ -41,13 +37,13 @@ enum Task {
     /// Make the release archive and its checksum.
     Dist(dist::Options),
     /// Benchmark the proxy against nginx, HAProxy and Envoy.
-    Bench(bench::Options),
+    Bench(cluster_tasks::Arguments),
     /// Build the OCI image as an archive, without a registry or a container engine.
-    Image(image::Options),
+    Image(cluster_tasks::Arguments),
     /// Start, use and remove local Kubernetes clusters.
-    Cluster(cluster::Options),
+    Cluster(cluster_tasks::Arguments),
     /// Run the official Gateway API conformance suite, or Envoy Gateway's end-to-end tests, in a fresh cluster.
-    Conformance(conformance::Options),
+    Conformance(cluster_tasks::Arguments),
     /// Count the instructions of the hot paths and compare them with the baseline.
     Instructions(instructions::Options),
     /// Run the fuzz targets.
@@ -57,25 +53,18 @@ enum Task {
 }
 
 fn main() -> ExitCode {
-    let done = match Arguments::parse().task {
+    process::exit_code(match Arguments::parse().task {
         Task::Test(options) => test::run(&options),
-        Task::Docs => bench::write_page().and_then(|()| test::write_docs()),
+        Task::Docs => docs::run(),
         Task::Screenshot => screenshot::run(),
         Task::Descriptors => descriptors::run(),
         Task::Dist(options) => dist::run(&options),
-        Task::Bench(options) => bench::run(&options),
-        Task::Image(options) => image::run(&options),
-        Task::Cluster(options) => cluster::run(&options),
-        Task::Conformance(options) => conformance::run(&options),
+        Task::Bench(arguments) => cluster_tasks::exec("bench", &arguments),
+        Task::Image(arguments) => cluster_tasks::exec("image", &arguments),
+        Task::Cluster(arguments) => cluster_tasks::exec("cluster", &arguments),
+        Task::Conformance(arguments) => cluster_tasks::exec("conformance", &arguments),
         Task::Instructions(options) => instructions::run(&options),
         Task::Fuzz(options) => fuzz::run(&options),
         Task::Mutants(options) => mutants::run(&options),
-    };
-    match done {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            eprintln!("xtask: {failure}");
-            ExitCode::FAILURE
-        }
-    }
+    })
 }

@@ -2,8 +2,8 @@
 //!
 //! `.cargo/mutants.toml` has the settings, and lists the equivalent mutants with reasons.
 
-use crate::process::{self, Failure};
-use crate::tools;
+use xtask::process::{self, Failure};
+use xtask::tools;
 
 const CARGO_MUTANTS: &str = "27.1.0";
 /// The crates that are mutated by default: those that consist of rules.

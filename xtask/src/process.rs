@@ -1,14 +1,15 @@
 //! Running external commands, and the error type of all tasks.
 
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::Instant;
 
-pub(crate) use portcullis_testkit::workspace::{root, target_directory};
+pub use portcullis_workspace::cargo::command as cargo;
+pub use portcullis_workspace::{root, target_directory};
 
 /// Why a task failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
+pub enum Failure {
     /// A program could not be started.
     #[error("cannot start `{program}`: {cause}")]
     Start {
@@ -31,9 +32,6 @@ pub(crate) enum Failure {
         /// Why.
         cause: std::io::Error,
     },
-    /// A test cluster operation failed.
-    #[error(transparent)]
-    Cluster(#[from] portcullis_cluster_testing::Error),
     /// Any other error.
     #[error("{0}")]
     Other(String),
@@ -41,12 +39,12 @@ pub(crate) enum Failure {
 
 impl Failure {
     /// A failure with only a message.
-    pub(crate) fn other(cause: impl std::fmt::Display) -> Failure {
+    pub fn other(cause: impl std::fmt::Display) -> Failure {
         Failure::Other(cause.to_string())
     }
 
     /// A failure to read or write a file.
-    pub(crate) fn file(path: impl Into<PathBuf>) -> impl FnOnce(std::io::Error) -> Failure {
+    pub fn file(path: impl Into<PathBuf>) -> impl FnOnce(std::io::Error) -> Failure {
         let path = path.into();
         move |cause| Failure::File { path, cause }
     }
@@ -54,23 +52,31 @@ impl Failure {
 
 /// A command at the workspace's root.
 #[must_use]
-pub(crate) fn command(program: &str, arguments: &[&str]) -> Command {
+pub fn command(program: &str, arguments: &[&str]) -> Command {
     let mut command = Command::new(program);
     command.args(arguments).current_dir(root());
     command
 }
 
-/// The cargo that runs us, or the one on the path.
+/// Whether this is a CI run, in which nothing may be skipped.
 #[must_use]
-pub(crate) fn cargo(arguments: &[&str]) -> Command {
-    command(&std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned()), arguments)
+pub fn is_ci() -> bool {
+    std::env::var("CI").as_deref() == Ok("true")
+}
+
+/// Prints a task's failure, if any, and returns the exit code.
+#[must_use]
+pub fn exit_code(result: Result<(), Failure>) -> ExitCode {
+    let Err(failure) = result else { return ExitCode::SUCCESS };
+    eprintln!("xtask: {failure}");
+    ExitCode::FAILURE
 }
 
 /// Runs a command to its end, its output shown.
 ///
 /// # Errors
 /// When it cannot be started or exits with another code than 0.
-pub(crate) fn run(command: &mut Command) -> Result<(), Failure> {
+pub fn run(command: &mut Command) -> Result<(), Failure> {
     wait(spawn(command)?, command)
 }
 
@@ -78,7 +84,7 @@ pub(crate) fn run(command: &mut Command) -> Result<(), Failure> {
 ///
 /// # Errors
 /// When it cannot be started.
-pub(crate) fn spawn(command: &mut Command) -> Result<Child, Failure> {
+pub fn spawn(command: &mut Command) -> Result<Child, Failure> {
     command.spawn().map_err(|cause| start_failure(command, cause))
 }
 
@@ -86,7 +92,7 @@ pub(crate) fn spawn(command: &mut Command) -> Result<Child, Failure> {
 ///
 /// # Errors
 /// When it exits with another code than 0.
-pub(crate) fn wait(mut child: Child, command: &Command) -> Result<(), Failure> {
+pub fn wait(mut child: Child, command: &Command) -> Result<(), Failure> {
     let status = child.wait().map_err(|cause| start_failure(command, cause))?;
     if status.success() { Ok(()) } else { Err(Failure::Exit { command: describe(command) }) }
 }
@@ -95,7 +101,7 @@ pub(crate) fn wait(mut child: Child, command: &Command) -> Result<(), Failure> {
 ///
 /// # Errors
 /// As [`run`].
-pub(crate) fn output(command: &mut Command) -> Result<String, Failure> {
+pub fn output(command: &mut Command) -> Result<String, Failure> {
     let output = command
         .stderr(Stdio::inherit())
         .stdin(Stdio::null())
@@ -112,7 +118,7 @@ pub(crate) fn output(command: &mut Command) -> Result<String, Failure> {
 ///
 /// # Errors
 /// What the step fails with.
-pub(crate) fn step(name: &str, work: impl FnOnce() -> Result<(), Failure>) -> Result<(), Failure> {
+pub fn step(name: &str, work: impl FnOnce() -> Result<(), Failure>) -> Result<(), Failure> {
     println!("── {name}");
     let start = Instant::now();
     let done = work();
@@ -126,7 +132,7 @@ fn start_failure(command: &Command, cause: std::io::Error) -> Failure {
 }
 
 /// A command as it would be typed.
-pub(crate) fn describe(command: &Command) -> String {
+pub fn describe(command: &Command) -> String {
     std::iter::once(command.get_program())
         .chain(command.get_args())
         .map(|word| word.to_string_lossy())

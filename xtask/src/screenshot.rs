@@ -1,7 +1,7 @@
 //! `cargo xtask screenshot`: the picture of the dashboard in the README.
 
-use crate::process::{self, Failure};
-use crate::tools::{self, CHROMIUM};
+use xtask::process::{self, Failure};
+use xtask::tools::{self, CHROMIUM};
 
 /// The work is done by an example of the end-to-end crate, which has the fixtures and drives the browser.
 pub(crate) fn run() -> Result<(), Failure> {

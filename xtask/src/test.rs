@@ -1,195 +1,172 @@
 //! `cargo xtask test`: the checks that must pass before a change lands.
 //!
+//! Read in this order: [`steps`] (the table of all checks), [`scope`] and [`packages`] (what a change can affect),
+//! [`suites`] (running tests), [`history`] (`--resume`), [`report`] (the closing table).
+//!
 //! The workspace is compiled once, unoptimised, and every test runs against that build. Only `--all` adds an optimised
-//! build. `.config/nextest.toml` says which tests belong to which run.
+//! build. `.config/nextest.toml` says which tests belong to which step.
 
-mod failures;
+mod git;
 mod go;
+mod history;
 mod javascript;
+mod libtest;
+mod packages;
 mod portability;
 mod python;
+mod report;
+mod rust;
+mod scope;
+mod steps;
+mod suites;
 
-use std::path::PathBuf;
-use std::process::Command;
+use std::time::Instant;
 
-use portcullis_cluster_testing::static_binary;
+use clap::builder::{PossibleValue, PossibleValuesParser};
+use xtask::process::Failure;
 
-use crate::instructions;
-use crate::process::{self, Failure, step};
-use crate::tools::{
-    self, CHROMIUM, CURL, FCGIWRAP, GO, GUNICORN, H2LOAD, IP, LITMUS, NC, NGINX, NGINX_DAV, OPENSSL,
-};
+use history::History;
+use packages::Workspace;
+use report::{Outcome, Report, StepResult};
+use scope::Scope;
+use steps::{Level, STEPS, Step};
 
-const CARGO_DENY: &str = "0.19.0";
-const CARGO_NEXTEST: &str = "0.9.132";
-
-/// Which tests to run.
-#[derive(clap::Args)]
+/// Which checks to run.
+#[derive(clap::Parser)]
 pub(crate) struct Options {
-    /// Run only format, lints and the crates' own tests.
+    /// Run only the tests whose names contain one of these, and no lints.
+    #[arg(value_name = "TEST")]
+    names: Vec<String>,
+    /// Check only what the changes since BASE can affect, starting with the edited crates' own tests [default: HEAD].
+    #[arg(long, value_name = "BASE", num_args = 0..=1, default_missing_value = "HEAD")]
+    changed: Option<String>,
+    /// Check only these crates, such as `filters` or `portcullis-e2e`.
+    #[arg(short, long = "package", value_name = "CRATE", value_delimiter = ',')]
+    packages: Vec<String>,
+    /// Run only Rust's lints and the tests that need no built binary.
     #[arg(long)]
     quick: bool,
-    /// Also run the instruction counts, the cluster tests, and the long or timing-sensitive suites.
+    /// Also run the steps from `dist` on, and continue after a step fails.
     #[arg(long, conflicts_with = "quick")]
     all: bool,
+    /// Run only these steps. Each builds what it needs.
+    #[arg(long, value_name = "STEP", value_delimiter = ',', value_parser = step_names())]
+    only: Vec<String>,
+    /// Skip the steps that have passed with the same files, compiler and filters.
+    #[arg(long)]
+    resume: bool,
 }
 
-/// A build of the binaries that tests run.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Build {
-    /// Unoptimised.
-    Debug,
-    /// Unoptimised, with the `portable` feature.
-    Portable,
-    /// Optimised and statically linked.
-    Dist,
+fn step_names() -> PossibleValuesParser {
+    PossibleValuesParser::new(STEPS.iter().map(|step| PossibleValue::new(step.name).help(step.about)))
 }
 
-impl Build {
-    /// The path of a binary of this build.
-    fn binary(self, name: &str) -> PathBuf {
-        let directory = match self {
-            Build::Debug => "debug",
-            Build::Portable => "portable",
-            Build::Dist => "dist",
+impl Options {
+    fn steps(&self, scope: &Scope) -> Vec<&'static Step> {
+        let is_chosen = |step: &Step| match step.level {
+            _ if !self.only.is_empty() => self.only.iter().any(|name| name == step.name),
+            Level::Quick => true,
+            Level::Default => !self.quick,
+            Level::All => self.all,
         };
-        process::target_directory().join(directory).join(name)
+        STEPS.iter().filter(|step| is_chosen(step) && (step.applies)(scope)).collect()
     }
 }
 
-/// Runs the tests.
+/// Runs the selected steps and prints their results.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
-    lint()?;
-    step("build", || {
-        process::run(&mut process::cargo(&["build", "--workspace", "--bins", "--tests", "--locked"]))
-    })?;
-    if options.quick {
-        return step("unit tests", || nextest("quick", Build::Debug));
+    let changed_files = options.changed.as_deref().map(git::changed_files).transpose()?;
+    let scope = Scope::new(options, &Workspace::read()?, changed_files)?;
+    let steps = options.steps(&scope);
+    if steps.is_empty() {
+        let base = options.changed.as_ref().ok_or_else(|| Failure::other("these options select no step"))?;
+        println!("nothing to check: no change since {base} affects the selected crates and steps");
+        return Ok(());
     }
-    step("tools", || tools::need(&[CHROMIUM, CURL, GO, IP, tools::NPM, OPENSSL, H2LOAD, NC]))?;
-    step("Go format and vet", go::lint)?;
-    step("JavaScript types and lints", javascript::lint)?;
-    step("Python format and lints", python::lint)?;
-    step("licences, bans, sources", check_dependencies)?;
-    step("tests", || nextest("default", Build::Debug))?;
-    if portcullis_cluster_testing::is_possible() {
-        step("official conformance suite", || {
-            let mut xtask = Command::new(Build::Debug.binary("xtask"));
-            process::run(with_binaries(Build::Debug, xtask.arg("conformance")))
-        })?;
+    let history = History::open(&scope)?;
+    let report = run_steps(&steps, options.all, |step| {
+        let execute = || execute(step, &scope);
+        history.run(step.name, options.resume, git::tree_id, execute)
+    });
+    print!("\n{report}");
+    report.check(&options.names)
+}
+
+fn run_steps(steps: &[&Step], keep_going: bool, run: impl Fn(&Step) -> StepResult) -> Report {
+    let mut report = Report::default();
+    for step in steps {
+        let should_run = keep_going || report.failed_steps().is_empty();
+        report.steps.push((step.name, should_run.then(|| run(step))));
     }
-    if options.all { extended() } else { Ok(()) }
+    report
 }
 
-fn lint() -> Result<(), Failure> {
-    step("format", || process::run(&mut process::cargo(&["fmt", "--all", "--check"])))?;
-    step("lints", || {
-        let clippy = ["clippy", "--workspace", "--all-targets", "--locked", "--", "--deny", "warnings"];
-        process::run(&mut process::cargo(&clippy))
-    })?;
-    step("documentation", || {
-        // With private items, because each crate's table of contents links to its private modules.
-        let doc = ["doc", "--workspace", "--no-deps", "--locked", "--quiet", "--document-private-items"];
-        let mut doc = process::cargo(&doc);
-        process::run(doc.env("RUSTDOCFLAGS", "--deny warnings --allow rustdoc::private_intra_doc_links"))
-    })
-}
-
-fn check_dependencies() -> Result<(), Failure> {
-    let deny = tools::cargo_tool("cargo-deny", CARGO_DENY)?;
-    let mut check = process::command(&deny.to_string_lossy(), &["--log-level", "error", "check"]);
-    process::run(check.args(["licenses", "bans", "sources"]))
-}
-
-/// A named step of a run.
-type Step = (&'static str, fn() -> Result<(), Failure>);
-
-/// What `--all` adds. From the instruction counts on, the suites run against the static `dist` binary.
-fn extended() -> Result<(), Failure> {
-    step("Java", || tools::need(&[tools::MAVEN]))?;
-    step("servers", || tools::need(&[NGINX, NGINX_DAV, LITMUS, FCGIWRAP, GUNICORN, tools::REDIS]))?;
-    step("Prometheus", || tools::need(&[tools::PROMETHEUS]))?;
-    step("container tools", || tools::need(&[tools::RUNC, tools::BUILDAH, tools::SETCAP]))?;
-    step("dist build", || static_binary::build().map(drop).map_err(Failure::from))?;
-    run_all(&[
-        ("instruction counts", || instructions::run(&instructions::Options::default())),
-        ("Envoy Gateway's suite, native engine", || envoy_gateway_suite("native")),
-        ("Envoy Gateway's suite, Envoy engine", || envoy_gateway_suite("envoy")),
-        ("cluster tests", cluster_tests),
-        ("extended tests", || nextest("extended", Build::Dist)),
-        ("portable fallbacks", || portability::build().and_then(|()| nextest("portable", Build::Portable))),
-        ("macOS check", portability::check_macos),
-        ("packages", package),
-        ("go vet of the large modules", go::vet_large_modules),
-    ])
-}
-
-/// Runs every step, also after a failure: these take minutes each, and one run should show all that is wrong.
-fn run_all(steps: &[Step]) -> Result<(), Failure> {
-    let failures: Vec<String> = steps
-        .iter()
-        .filter_map(|(name, work)| step(name, work).err().map(|failure| format!("{name}: {failure}")))
-        .collect();
-    if failures.is_empty() { Ok(()) } else { Err(Failure::Other(failures.join("\n"))) }
-}
-
-fn package() -> Result<(), Failure> {
-    // Verifying would compile each crate with its own set of features. xtask/tests/packages.rs stands in for it.
-    let package = ["package", "--workspace", "--locked", "--allow-dirty", "--no-verify", "--no-metadata"];
-    process::run(&mut process::cargo(&package))
-}
-
-/// Not with nextest: the cluster tests share a control plane, so they must run in one process.
-fn cluster_tests() -> Result<(), Failure> {
-    tools::need(&[tools::DIG, tools::NFT])?;
-    let mut test = process::cargo(&["test", "--workspace", "--test", "cluster", "--locked"]);
-    failures::run(with_binaries(Build::Dist, &mut test))
-}
-
-fn envoy_gateway_suite(engine: &str) -> Result<(), Failure> {
-    let mut xtask = Command::new(Build::Debug.binary("xtask"));
-    xtask.args(["conformance", "--suite", "envoy-gateway", "--engine", engine]);
-    process::run(with_binaries(Build::Dist, &mut xtask))
-}
-
-/// Runs the tests of a nextest profile against a build.
-fn nextest(profile: &str, build: Build) -> Result<(), Failure> {
-    let nextest = tools::cargo_tool("cargo-nextest", CARGO_NEXTEST)?;
-    let arguments = ["nextest", "run", "--workspace", "--locked", "--profile", profile];
-    let mut run = process::command(&nextest.to_string_lossy(), &arguments);
-    if build == Build::Portable {
-        // The tests of the fallbacks are ignored otherwise, because they fail against any other binary.
-        run.args(["--run-ignored", "all"]);
-    }
-    process::run(with_binaries(build, &mut run))
-}
-
-/// Points tests at binaries that are already built. Building them again from a test would select other features and
-/// compile most of the workspace a second time.
-fn with_binaries(build: Build, command: &mut Command) -> &mut Command {
-    command
-        .env("PORTCULLIS_PROGRAM", build.binary("portcullis"))
-        .env("PORTCULLIS_TEST_NODE", Build::Debug.binary("portcullis-test-node"))
-}
-
-/// Regenerates the pages of docs/reference that come from the source.
-pub(crate) fn write_docs() -> Result<(), Failure> {
-    let mut run = process::cargo(&["run", "--quiet", "--package", "portcullis", "--"]);
-    process::run(run.args(["docs", "docs/reference"]))
+fn execute(step: &Step, scope: &Scope) -> StepResult {
+    println!("── {}", step.name);
+    let start = Instant::now();
+    let outcome = (step.run)(scope).unwrap_or_else(|failure| Outcome::Failed(failure.to_string()));
+    let result = StepResult { outcome, seconds: start.elapsed().as_secs(), is_resumed: false };
+    println!("── {}: {result}", step.name);
+    result
 }
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+
     use super::*;
 
+    fn selected(arguments: &str, changed: &[&str]) -> Result<String, Failure> {
+        let options = Options::parse_from(["test"].into_iter().chain(arguments.split_whitespace()));
+        let changed = options.changed.as_ref().map(|_| changed.iter().map(Into::into).collect());
+        let scope = Scope::new(&options, &Workspace::read()?, changed)?;
+        Ok(options.steps(&scope).iter().map(|step| step.name).collect::<Vec<_>>().join(" "))
+    }
+
     #[test]
-    fn steps_run_after_a_failure_and_all_failures_are_reported() {
-        let steps: [Step; 3] = [
-            ("first", || Err(Failure::other("broken"))),
-            ("second", || Ok(())),
-            ("third", || Err(Failure::other("also broken"))),
+    fn options_and_changed_files_select_the_steps() {
+        let default = "format clippy rustdoc go javascript python dependencies build tests conformance";
+        let proxy: &[&str] = &["crates/proxy/src/lib.rs"];
+        let cases: [(&str, &[&str], &str); 15] = [
+            ("", &[], default),
+            ("--quick", &[], "format clippy rustdoc build tests"),
+            ("--only macos,format", &[], "format macos"),
+            ("-p filters", &[], "format clippy rustdoc build tests"),
+            ("-p portcullis-filters csrf", &[], "build tests"),
+            ("--all -p e2e h2spec", &[], "build tests extended portable"),
+            ("--changed", &[], ""),
+            ("--changed", proxy, "format edited-crates clippy rustdoc build tests conformance"),
+            ("--changed -p proxy", proxy, "format edited-crates clippy rustdoc"),
+            ("--changed -p api", proxy, ""),
+            ("--changed --only tests -p proxy", proxy, "tests"),
+            ("--changed", &["crates/proxy/tests/a.rs"], "format edited-crates clippy rustdoc build tests"),
+            ("--changed", &["CHANGELOG.md"], "build tests"),
+            ("--changed", &["testing/http3/client.py"], "python build tests"),
+            ("--changed", &["Cargo.lock"], "format clippy rustdoc dependencies build tests conformance"),
         ];
-        assert_eq!(run_all(&steps).unwrap_err().to_string(), "first: broken\nthird: also broken");
-        assert!(run_all(&steps[1..2]).is_ok());
+        for (arguments, changed, expected) in cases {
+            assert_eq!(selected(arguments, changed).unwrap(), expected, "{arguments} {changed:?}");
+        }
+        assert_eq!(selected("--all", &[]).unwrap().split(' ').count(), STEPS.len() - 1);
+    }
+
+    #[test]
+    fn an_unknown_crate_is_an_error() {
+        assert_eq!(
+            selected("-p filter", &[]).unwrap_err().to_string(),
+            "the workspace has no crate `filter`"
+        );
+    }
+
+    #[test]
+    fn only_all_continues_after_a_failure_and_reports_every_failure() {
+        let steps: Vec<&Step> = STEPS.iter().take(3).collect();
+        let run = |step: &Step| {
+            let passes = step.name == "edited-crates";
+            let outcome = if passes { Outcome::Passed } else { Outcome::Failed("broken".into()) };
+            StepResult { outcome, seconds: 0, is_resumed: false }
+        };
+        assert_eq!(run_steps(&steps, false, run).failed_steps(), ["format"]);
+        assert_eq!(run_steps(&steps, true, run).failed_steps(), ["format", "clippy"]);
     }
 }

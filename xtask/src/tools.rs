@@ -8,70 +8,70 @@ use portcullis_golang::cache_folder;
 use crate::process::{self, Failure};
 
 /// A program and the Debian package that brings it.
-pub(crate) struct Tool {
+pub struct Tool {
     program: &'static str,
     package: &'static str,
 }
 
 /// For requests and certificates in tests.
-pub(crate) const CURL: Tool = Tool { program: "curl", package: "curl" };
+pub const CURL: Tool = Tool { program: "curl", package: "curl" };
 /// For the control plane and the conformance suite. Any Go since 1.21 works: it fetches the toolchain that a module
 /// requires.
-pub(crate) const GO: Tool = Tool { program: "go", package: "golang-go" };
+pub const GO: Tool = Tool { program: "go", package: "golang-go" };
 /// For the networks of test clusters.
-pub(crate) const IP: Tool = Tool { program: "ip", package: "iproute2" };
+pub const IP: Tool = Tool { program: "ip", package: "iproute2" };
 /// For kube-proxy in test clusters.
-pub(crate) const NFT: Tool = Tool { program: "nft", package: "nftables" };
+pub const NFT: Tool = Tool { program: "nft", package: "nftables" };
 /// For the rate limit service in tests.
-pub(crate) const REDIS: Tool = Tool { program: "redis-server", package: "redis-server" };
+pub const REDIS: Tool = Tool { program: "redis-server", package: "redis-server" };
 /// For the alerts and the Grafana dashboard. It brings `prometheus` too.
-pub(crate) const PROMETHEUS: Tool = Tool { program: "promtool", package: "prometheus" };
+pub const PROMETHEUS: Tool = Tool { program: "promtool", package: "prometheus" };
 /// For DNS queries in test clusters.
-pub(crate) const DIG: Tool = Tool { program: "dig", package: "bind9-dnsutils" };
+pub const DIG: Tool = Tool { program: "dig", package: "bind9-dnsutils" };
 /// For datagrams in examples.
-pub(crate) const NC: Tool = Tool { program: "nc", package: "netcat-openbsd" };
+pub const NC: Tool = Tool { program: "nc", package: "netcat-openbsd" };
 /// For the containers of Portcullis and Envoy in test clusters.
-pub(crate) const RUNC: Tool = Tool { program: "runc", package: "runc" };
+pub const RUNC: Tool = Tool { program: "runc", package: "runc" };
 /// For building the Containerfile. It also brings the seccomp profile that test clusters use.
-pub(crate) const BUILDAH: Tool = Tool { program: "buildah", package: "buildah" };
+pub const BUILDAH: Tool = Tool { program: "buildah", package: "buildah" };
 /// For the file capability that the Containerfile sets.
-pub(crate) const SETCAP: Tool = Tool { program: "setcap", package: "libcap2-bin" };
+pub const SETCAP: Tool = Tool { program: "setcap", package: "libcap2-bin" };
 /// For counting instructions.
-pub(crate) const VALGRIND: Tool = Tool { program: "valgrind", package: "valgrind" };
+pub const VALGRIND: Tool = Tool { program: "valgrind", package: "valgrind" };
 /// For TLS handshakes in tests.
-pub(crate) const OPENSSL: Tool = Tool { program: "openssl", package: "openssl" };
+pub const OPENSSL: Tool = Tool { program: "openssl", package: "openssl" };
 /// A browser.
-pub(crate) const CHROMIUM: Tool = Tool { program: "chromium", package: "chromium" };
+pub const CHROMIUM: Tool = Tool { program: "chromium", package: "chromium" };
 /// For the OpenID provider of tests. It brings Node.js, of which ESLint needs 20.19 or later.
-pub(crate) const NPM: Tool = Tool { program: "npm", package: "npm" };
+pub const NPM: Tool = Tool { program: "npm", package: "npm" };
 /// For downloading Keycloak. It brings Java, of which Keycloak needs 17 or later.
-pub(crate) const MAVEN: Tool = Tool { program: "mvn", package: "maven" };
+pub const MAVEN: Tool = Tool { program: "mvn", package: "maven" };
 /// A benchmark peer.
-pub(crate) const HAPROXY: Tool = Tool { program: "haproxy", package: "haproxy" };
+pub const HAPROXY: Tool = Tool { program: "haproxy", package: "haproxy" };
 /// A benchmark peer, and the backend of all benchmarks.
-pub(crate) const NGINX: Tool = Tool { program: "nginx", package: "nginx-light" };
+pub const NGINX: Tool = Tool { program: "nginx", package: "nginx-light" };
 /// nginx's TCP and UDP proxy module.
-pub(crate) const NGINX_STREAM: Tool =
+pub const NGINX_STREAM: Tool =
     Tool { program: "../lib/nginx/modules/ngx_stream_module.so", package: "libnginx-mod-stream" };
 /// nginx's module for the WebDAV methods that it lacks.
-pub(crate) const NGINX_DAV: Tool =
+pub const NGINX_DAV: Tool =
     Tool { program: "../lib/nginx/modules/ngx_http_dav_ext_module.so", package: "libnginx-mod-http-dav-ext" };
 /// A WebDAV test suite.
-pub(crate) const LITMUS: Tool = Tool { program: "litmus", package: "litmus" };
+pub const LITMUS: Tool = Tool { program: "litmus", package: "litmus" };
 /// Runs `git http-backend` for nginx.
-pub(crate) const FCGIWRAP: Tool = Tool { program: "fcgiwrap", package: "fcgiwrap" };
+pub const FCGIWRAP: Tool = Tool { program: "fcgiwrap", package: "fcgiwrap" };
 /// A Python application server.
-pub(crate) const GUNICORN: Tool = Tool { program: "gunicorn", package: "gunicorn" };
+pub const GUNICORN: Tool = Tool { program: "gunicorn", package: "gunicorn" };
 /// Load over HTTP/1.1.
-pub(crate) const WRK: Tool = Tool { program: "wrk", package: "wrk" };
+pub const WRK: Tool = Tool { program: "wrk", package: "wrk" };
 /// Load over HTTP/2.
-pub(crate) const H2LOAD: Tool = Tool { program: "h2load", package: "nghttp2-client" };
+pub const H2LOAD: Tool = Tool { program: "h2load", package: "nghttp2-client" };
 
 /// Installs those of the Debian packages whose program is missing.
 ///
 /// # Errors
 /// When a package cannot be installed.
-pub(crate) fn need(tools: &[Tool]) -> Result<(), Failure> {
+pub fn need(tools: &[Tool]) -> Result<(), Failure> {
     let missing: Vec<&str> =
         tools.iter().filter(|tool| find(tool.program).is_none()).map(|tool| tool.package).collect();
     if missing.is_empty() {
@@ -83,12 +83,26 @@ pub(crate) fn need(tools: &[Tool]) -> Result<(), Failure> {
     process::run(install.args(&missing).env("DEBIAN_FRONTEND", "noninteractive").stdout(Stdio::null()))
 }
 
+/// Like [`need`], for tools without which checks are skipped. Returns whether all are installed.
+///
+/// # Errors
+/// In CI, when a package cannot be installed.
+pub fn try_install(tools: &[Tool]) -> Result<bool, Failure> {
+    match need(tools) {
+        Err(failure) if !process::is_ci() => {
+            println!("{failure}; continuing without these tools");
+            Ok(false)
+        }
+        result => result.map(|()| true),
+    }
+}
+
 /// Installs this version of a program from crates.io into the cache and returns its path. Uses conda-forge's build if
 /// `micromamba` is installed, because compiling it takes several minutes.
 ///
 /// # Errors
 /// When it can be neither downloaded nor built.
-pub(crate) fn cargo_tool(name: &str, version: &str) -> Result<PathBuf, Failure> {
+pub fn cargo_tool(name: &str, version: &str) -> Result<PathBuf, Failure> {
     let home = cache_folder().join("tools").join(format!("{name}-{version}"));
     let program = home.join("bin").join(name);
     if !program.exists() && find("micromamba").is_some() {
@@ -129,6 +143,6 @@ fn find(program: &str) -> Option<PathBuf> {
 
 /// The program of a tool that may live in `/usr/sbin`, which a user's path may lack.
 #[must_use]
-pub(crate) fn path(tool: &Tool) -> PathBuf {
+pub fn path(tool: &Tool) -> PathBuf {
     find(tool.program).unwrap_or_else(|| PathBuf::from(tool.program))
 }

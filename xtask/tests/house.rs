@@ -3,8 +3,10 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
+
+use portcullis_workspace::root;
 
 /// The workspace crates that each crate may depend on.
 const MAY_USE: &[(&str, &[&str])] = &[
@@ -122,7 +124,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
 ];
 
 /// Test-only crates.
-const TESTS: [&str; 11] = [
+const TESTS: &[&str] = &[
     "portcullis-cluster-testing",
     "portcullis-e2e",
     "portcullis-envoy",
@@ -134,14 +136,11 @@ const TESTS: [&str; 11] = [
     "portcullis-referee",
     "portcullis-resolution-testing",
     "portcullis-testkit",
+    "portcullis-workspace",
 ];
 
 /// The maximum length of a source file.
 const MAX_LINES: usize = 800;
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
-}
 
 fn metadata() -> serde_json::Value {
     let output = Command::new(env!("CARGO"))

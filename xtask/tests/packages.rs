@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-use portcullis_e2e::program::root;
+use portcullis_workspace::root;
 
 /// What precedes the path of a file that the compiler reads.
 const INCLUDES: [&str; 4] = ["include!(\"", "include_str!(\"", "include_bytes!(\"", "#[path = \""];

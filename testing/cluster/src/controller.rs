@@ -133,7 +133,7 @@ pub fn program() -> Result<PathBuf, Error> {
 
 /// The path of [`program`], without building it.
 pub(crate) fn path() -> PathBuf {
-    program_override().unwrap_or_else(static_binary::path)
+    program_override().unwrap_or_else(portcullis_workspace::cargo::static_binary_path)
 }
 
 fn program_override() -> Option<PathBuf> {

@@ -1,22 +1,17 @@
 //! Locates or builds the node binary.
 
-use std::{env, path::PathBuf, process::Command};
+use std::{env, path::PathBuf};
 
-use portcullis_testkit::workspace::{root, target_directory};
+use portcullis_workspace::cargo;
 
-use crate::{Error, programs};
+use crate::Error;
 
 const NAME: &str = "portcullis-test-node";
 
 /// The node binary that `PORTCULLIS_TEST_NODE` names, or else a debug build, which is rebuilt if needed.
 pub(crate) fn build() -> Result<PathBuf, Error> {
-    if let Some(prebuilt) = env::var_os("PORTCULLIS_TEST_NODE") {
-        return Ok(prebuilt.into());
+    match env::var_os("PORTCULLIS_TEST_NODE") {
+        Some(prebuilt) => Ok(prebuilt.into()),
+        None => cargo::debug_binary(env!("CARGO_PKG_NAME"), NAME).map_err(Error::file(NAME)),
     }
-    let cargo = env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
-    let package = env!("CARGO_PKG_NAME");
-    let mut command = Command::new(cargo);
-    command.args(["build", "--quiet", "--locked", "--package", package, "--bin", NAME]).current_dir(root());
-    programs::output(&mut command)?;
-    Ok(target_directory().join("debug").join(NAME))
 }

@@ -1,22 +1,21 @@
 //! Checks the privileges that a cluster needs.
 
-use std::{env, process::Command};
+use std::process::Command;
 
 use crate::Error;
 
-/// Whether clusters can be started here, which needs root, network namespaces and Go. If not, prints a notice so
-/// that the test can be skipped.
+/// Whether clusters can be started here, which needs root, network namespaces and Go. If not, reports the test as
+/// skipped.
 ///
 /// # Panics
-/// In CI, if they cannot.
+/// If they cannot and tests may not be skipped, as in CI.
 #[must_use]
 pub fn is_possible() -> bool {
     let reason = match require() {
         Ok(()) => return portcullis_golang::is_usable(),
         Err(error) => error.to_string(),
     };
-    assert!(env::var("CI").as_deref() != Ok("true"), "{reason}");
-    eprintln!("skipped: {reason}");
+    portcullis_workspace::skip::report(reason);
     false
 }
 

@@ -35,15 +35,13 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// Whether Chromium is installed. `cargo xtask test` installs it. If it is missing, prints a notice so that the test
-    /// can be skipped, except in CI.
+    /// Whether Chromium is installed. `cargo xtask test` installs it. If it is missing, reports the test as skipped.
     #[must_use]
     pub fn is_usable() -> bool {
         if Command::new("chromium").arg("--version").output().is_ok_and(|output| output.status.success()) {
             return true;
         }
-        assert!(env::var("CI").as_deref() != Ok("true"), "chromium is not installed");
-        eprintln!("skipped: chromium is not installed");
+        portcullis_workspace::skip::report("chromium is not installed");
         false
     }
 

@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 pub use portcullis_testkit::workspace::root;
-use portcullis_testkit::workspace::target_directory;
+use portcullis_workspace::cargo;
 
 use crate::{http, ports};
 
@@ -23,14 +23,7 @@ fn build() -> PathBuf {
     if let Some(named) = std::env::var_os("PORTCULLIS_PROGRAM") {
         return named.into();
     }
-    let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
-    let built = Command::new(cargo)
-        .args(["build", "--quiet", "--locked", "--package", "portcullis"])
-        .current_dir(root())
-        .status()
-        .expect("cargo starts");
-    assert!(built.success(), "the program does not build");
-    target_directory().join("debug/portcullis")
+    cargo::debug_binary("portcullis", "portcullis").expect("the program builds")
 }
 
 /// Runs `portcullis` with these arguments until it exits.

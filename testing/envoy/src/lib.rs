@@ -71,18 +71,16 @@ pub fn program() -> Result<PathBuf, Error> {
     Ok(program)
 }
 
-/// The Envoy binary for a test. If it is not available, prints a notice and returns `None` so that the test is
-/// skipped.
+/// The Envoy binary for a test. If it is not available, reports the test as skipped and returns `None`.
 ///
 /// # Panics
-/// In CI, if it is not available.
+/// If it is not available and tests may not be skipped, as in CI.
 #[must_use]
 pub fn for_test() -> Option<PathBuf> {
     match program() {
         Ok(program) => Some(program),
         Err(error) => {
-            assert!(env::var("CI").as_deref() != Ok("true"), "{error}");
-            eprintln!("skipped: no Envoy: {error}");
+            portcullis_workspace::skip::report(format!("no Envoy: {error}"));
             None
         }
     }

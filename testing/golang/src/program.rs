@@ -9,7 +9,7 @@ use std::{
 
 use sha2::{Digest, Sha256};
 
-use crate::Error;
+use crate::{Error, configure_compiler};
 
 /// Builds a test binary. `go vet` takes minutes here, so `cargo xtask test --all` runs it as a step of its own.
 const BUILD_TESTS: [&str; 3] = ["test", "-c", "-vet=off"];
@@ -90,15 +90,13 @@ impl Program {
             Output::Tests => command.args(BUILD_TESTS),
             Output::TaggedTests(tags) => command.args(BUILD_TESTS).args(["-tags", tags]),
         };
-        // Debug information costs compile time, and the linker drops it anyway.
-        command
-            .args(["-gcflags=all=-dwarf=false", "-trimpath", "-ldflags", self.linker_flags, "-o"])
-            .arg(built);
+        configure_compiler(&mut command, &self.sources);
+        command.args(["-ldflags", self.linker_flags, "-o"]).arg(built);
         command.arg(match self.output {
             Output::Package(package) => package,
             Output::Tests | Output::TaggedTests(_) => ".",
         });
-        command.env("GOTOOLCHAIN", self.toolchain).current_dir(&self.sources);
+        command.env("GOTOOLCHAIN", self.toolchain);
         command
     }
 }

@@ -1,6 +1,6 @@
 //! The installed Go toolchain.
 
-use std::{env, process::Command};
+use std::{fs, path::Path, process::Command};
 
 /// The installed minor version: 26 for `go version go1.26.8 linux/amd64`.
 fn release() -> Option<u32> {
@@ -9,11 +9,10 @@ fn release() -> Option<u32> {
     text.split("go1.").nth(1)?.split(['.', ' ']).next()?.parse().ok()
 }
 
-/// Whether Go 1.21 or later is installed, which can download other toolchains. If not, prints a notice so that the
-/// test can be skipped.
+/// Whether Go 1.21 or later is installed, which can download other toolchains. If not, reports the test as skipped.
 ///
 /// # Panics
-/// In CI, if it is not.
+/// If it is not and tests may not be skipped, as in CI.
 #[must_use]
 pub fn is_usable() -> bool {
     let lacking = match release() {
@@ -21,7 +20,21 @@ pub fn is_usable() -> bool {
         Some(minor) => format!("go 1.{minor} is too old to fetch newer ones"),
         None => "go is not installed".to_owned(),
     };
-    assert!(env::var("CI").as_deref() != Ok("true"), "{lacking}");
-    eprintln!("skipped: {lacking}");
+    portcullis_workspace::skip::report(lacking);
     false
+}
+
+/// Whether the module in this directory requires Kubernetes, which takes minutes to compile.
+#[must_use]
+pub fn imports_kubernetes(module: &Path) -> bool {
+    fs::read_to_string(module.join("go.mod")).is_ok_and(|go_mod| go_mod.contains("k8s.io/"))
+}
+
+/// Sets the directory and the flags of `go build`, `go test` or `go vet`. They favour compile time, and commands share
+/// Go's build cache only if they have the same ones.
+pub fn configure_compiler(go: &mut Command, module: &Path) {
+    // The linker drops debug information anyway. Inlining Kubernetes takes longer than the tests would gain from it.
+    let inlining = if imports_kubernetes(module) { " -l" } else { "" };
+    go.arg(format!("-gcflags=all=-dwarf=false{inlining}")).args(["-gcflags=std=-dwarf=false", "-trimpath"]);
+    go.env("GOGC", "400").current_dir(module);
 }

@@ -11,7 +11,7 @@ use crate::TestCa;
 /// Listens on the port that a dynamic resolver passes TLS through to. `None` without the privilege to do so.
 ///
 /// # Panics
-/// If the port stays in use, or in CI without the privilege.
+/// If the port stays in use, or without the privilege if tests may not be skipped.
 #[must_use]
 pub fn listen_on_443() -> Option<TcpListener> {
     // The other engine's test uses the same address.
@@ -19,8 +19,7 @@ pub fn listen_on_443() -> Option<TcpListener> {
     loop {
         match TcpListener::bind("127.0.0.1:443") {
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-                assert!(std::env::var("CI").as_deref() != Ok("true"), "cannot listen on port 443: {error}");
-                eprintln!("skipped: cannot listen on port 443: {error}");
+                portcullis_workspace::skip::report(format!("cannot listen on port 443: {error}"));
                 return None;
             }
             Err(error) if error.kind() == ErrorKind::AddrInUse && Instant::now() < deadline => {

@@ -5,8 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
-
-use crate::process::{self, Failure};
+use xtask::process::{self, Failure};
 
 /// How the names of licence files start, in upper case.
 const PREFIXES: [&str; 5] = ["COPYING", "COPYRIGHT", "LICENCE", "LICENSE", "NOTICE"];

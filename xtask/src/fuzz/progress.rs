@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
-use crate::process::Failure;
+use xtask::process::Failure;
 
 /// How often the timeout is checked while there is no output.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

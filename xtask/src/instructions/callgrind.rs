@@ -10,8 +10,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::process::{self, Failure};
-use crate::tools::{self, VALGRIND};
+use xtask::process::{self, Failure};
+use xtask::tools::{self, VALGRIND};
 
 /// The function in which a worker swaps its tables.
 const TABLE_SWAP_FUNCTION: &str = "portcullis_proxy::view::View::renew";

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use xtask::process::Failure;
+
 use super::Counts;
-use crate::process::Failure;
 
 /// By how much a count may exceed the recorded one, in percent.
 pub(super) const TOLERANCE: f64 = 3.0;

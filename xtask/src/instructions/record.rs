@@ -3,9 +3,9 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use xtask::process::{self, Failure};
 
 use super::{Counts, page};
-use crate::process::{self, Failure};
 
 const RECORD: &str = "testing/instructions/recorded.json";
 const PAGE: &str = "docs/internals/instructions.md";

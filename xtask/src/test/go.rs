@@ -3,7 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::process::{self, Failure};
+use xtask::process::{self, Failure};
+use xtask::tools::{self, GO};
+
+use super::report::Outcome;
 
 /// A module that has code of ours.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,19 +17,33 @@ struct GoModule {
 }
 
 /// Checks the formatting of all Go files, and vets the small modules.
-pub(super) fn lint() -> Result<(), Failure> {
+pub(super) fn lint() -> Result<Outcome, Failure> {
+    with_go(|| {
+        check_formatting()?;
+        modules()?.iter().filter(|module| !module.is_large).try_for_each(vet)
+    })
+}
+
+/// Vets the modules that [`lint`] leaves out.
+pub(super) fn vet_large_modules() -> Result<Outcome, Failure> {
+    with_go(|| modules()?.iter().filter(|module| module.is_large).try_for_each(vet))
+}
+
+fn with_go(check: impl FnOnce() -> Result<(), Failure>) -> Result<Outcome, Failure> {
+    if !tools::try_install(&[GO])? {
+        return Ok(Outcome::Skipped("go is not installed".to_owned()));
+    }
+    check().map(|()| Outcome::Passed)
+}
+
+fn check_formatting() -> Result<(), Failure> {
     let go_root = process::output(&mut process::command("go", &["env", "GOROOT"]))?;
     let gofmt = Path::new(go_root.trim()).join("bin/gofmt");
     let unformatted = process::output(&mut process::command(&gofmt.to_string_lossy(), &["-l", "testing"]))?;
     if !unformatted.is_empty() {
         return Err(Failure::Other(format!("not formatted with gofmt:\n{unformatted}")));
     }
-    modules()?.iter().filter(|module| !module.is_large).try_for_each(vet)
-}
-
-/// Vets the modules that [`lint`] leaves out.
-pub(super) fn vet_large_modules() -> Result<(), Failure> {
-    modules()?.iter().filter(|module| module.is_large).try_for_each(vet)
+    Ok(())
 }
 
 /// The modules under `testing`, except those that only pin the version of a program and have no Go file.
@@ -38,8 +55,7 @@ fn modules() -> Result<Vec<GoModule>, Failure> {
         let manifest = folder.join("go.mod");
         let has_code = entries.iter().any(|path| path.extension().is_some_and(|extension| extension == "go"));
         if has_code && entries.contains(&manifest) {
-            let is_large =
-                fs::read_to_string(&manifest).map_err(Failure::file(manifest))?.contains("k8s.io/");
+            let is_large = portcullis_golang::imports_kubernetes(&folder);
             modules.push(GoModule { folder, is_large });
         }
         folders.extend(entries.into_iter().filter(|path| path.is_dir() && !path.ends_with("node_modules")));
@@ -49,10 +65,9 @@ fn modules() -> Result<Vec<GoModule>, Failure> {
 }
 
 fn vet(module: &GoModule) -> Result<(), Failure> {
-    // With the flags of `portcullis_golang::Program`, so that the compiled dependencies are shared with its builds.
-    let flags = ["-gcflags=all=-dwarf=false", "-trimpath", "-tags", portcullis_golang::ENVOY_GATEWAY_TAGS];
-    let mut vet = process::command("go", &["vet", "-C", &module.folder.to_string_lossy()]);
-    process::run(vet.args(flags).arg(".").env("GOTOOLCHAIN", "auto"))
+    let mut vet = process::command("go", &["vet", "-tags", portcullis_golang::ENVOY_GATEWAY_TAGS]);
+    portcullis_golang::configure_compiler(&mut vet, &module.folder);
+    process::run(vet.arg(".").env("GOTOOLCHAIN", "auto"))
 }
 
 #[cfg(test)]

@@ -1,7 +1,11 @@
 //! Checks that the source compiles for macOS, and that the fallbacks for Linux-only calls work.
 
-use super::Build;
-use crate::process::{self, Failure};
+use std::path::PathBuf;
+
+use portcullis_workspace::cargo;
+use xtask::process::{self, Failure};
+
+use super::steps::BINARY;
 
 const MACOS: &str = "aarch64-apple-darwin";
 
@@ -22,14 +26,13 @@ pub(super) fn check_macos() -> Result<(), Failure> {
 }
 
 /// Builds `target/portable/portcullis`, a debug binary with the `portable` feature.
-pub(super) fn build() -> Result<(), Failure> {
-    // `--examples` selects the same features of the dependencies as the tests, so only our own crates are compiled.
-    let build = ["build", "--workspace", "--bins", "--examples", "--locked"];
-    process::run(process::cargo(&build).args(["--features", "portcullis/portable"]))?;
-    let portable = Build::Portable.binary("portcullis");
-    let directory = portable.with_file_name("");
-    std::fs::create_dir_all(&directory).map_err(Failure::file(directory))?;
-    std::fs::copy(Build::Debug.binary("portcullis"), &portable).map_err(Failure::file(portable))?;
+pub(super) fn build() -> Result<PathBuf, Failure> {
+    process::run(cargo::debug_build(BINARY).args(["--features", "portcullis/portable"]))?;
+    let [debug, portable] = ["debug", "portable"].map(|name| process::target_directory().join(name));
+    std::fs::create_dir_all(&portable).map_err(Failure::file(&portable))?;
+    let binary = portable.join(BINARY);
+    std::fs::copy(debug.join(BINARY), &binary).map_err(Failure::file(&binary))?;
     // Puts the ordinary binary back.
-    process::run(&mut process::cargo(&build))
+    process::run(&mut cargo::debug_build(BINARY))?;
+    Ok(binary)
 }

@@ -1,7 +1,7 @@
 //! Formatting and lints for the Python programs that tests use.
 
-use crate::process::{self, Failure};
-use crate::tools;
+use xtask::process::{self, Failure};
+use xtask::tools;
 
 const RUFF: &str = "0.16.9";
 

@@ -1,7 +1,7 @@
 //! Neighbouring releases are compatible. `golden/RELEASE.cbor` holds, for each example of that release, its name,
 //! its resources and its model as JSON.
 //!
-//! `GOLDEN=write cargo test -p portcullis-wire --test wire golden` writes this release's file, until it is released.
+//! `GOLDEN=write cargo xtask test -p wire golden` writes this release's file, until it is released.
 
 use std::path::PathBuf;
 

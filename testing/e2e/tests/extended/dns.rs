@@ -28,8 +28,7 @@ fn isolate() -> Option<DnsServer> {
         return Some(DnsServer::start((Ipv4Addr::LOCALHOST, 53).into(), 1));
     }
     if !namespaces::are_available() {
-        assert!(env::var("CI").as_deref() != Ok("true"), "no namespaces, or no iproute2");
-        eprintln!("skipped: no namespaces, or no iproute2");
+        portcullis_workspace::skip::report("no namespaces, or no iproute2");
         return None;
     }
     drop(portcullis_envoy::for_test()); // downloads it while there is a network

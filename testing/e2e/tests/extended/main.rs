@@ -24,4 +24,5 @@ mod memory;
 mod monitoring;
 mod one_bad_object;
 mod real_programs;
+mod release_archive;
 mod reload;

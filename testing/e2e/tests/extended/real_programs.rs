@@ -17,14 +17,13 @@ use portcullis_e2e::{Portcullis, TestCa, manifests, ports};
 use portcullis_testkit::wait_for;
 use tempfile::TempDir;
 
-/// Whether these programs are installed. If not, prints a notice so that the test is skipped, except in CI.
+/// Whether these programs are installed. If not, reports the test as skipped.
 fn are_installed(programs: &[&str]) -> bool {
     let is_missing = |program: &str| {
         command(program).arg("-h").output().is_err_and(|error| error.kind() == ErrorKind::NotFound)
     };
     let Some(missing) = programs.iter().find(|program| is_missing(program)) else { return true };
-    assert!(std::env::var("CI").as_deref() != Ok("true"), "{missing} is not installed");
-    eprintln!("skipped: {missing} is not installed");
+    portcullis_workspace::skip::report(format!("{missing} is not installed"));
     false
 }
 

@@ -1,0 +1,183 @@
+//! What all cases of a run share: programs, cores, ports and a folder.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
+
+use portcullis_golang::{Output, Program};
+use xtask::process::{self, Failure};
+use xtask::tools::{self, GO, H2LOAD, HAPROXY, NGINX, NGINX_STREAM, WRK};
+
+use super::site::{Protocol, Site};
+
+/// Servers listen below the ephemeral port range, which the new-connection cases exhaust.
+const PORTS: std::ops::Range<u16> = 24_000..32_000;
+/// Room for 10,000 idle connections, in every program that is started.
+const OPEN_FILES: &str = "--nofile=20000:";
+
+pub(super) struct Harness {
+    /// The build that is measured.
+    pub(super) portcullis: PathBuf,
+    /// The load generator, built from `testing/bench/load`.
+    load: PathBuf,
+    folder: PathBuf,
+    next_port: AtomicU16,
+    /// `--keep`: print commands and leave the servers' folders in place.
+    keep: bool,
+}
+
+/// A server's port and working directory.
+pub(super) struct ServerSlot {
+    pub(super) port: u16,
+    pub(super) folder: PathBuf,
+    keep: bool,
+}
+
+/// Where a program runs.
+#[derive(Clone, Copy)]
+pub(super) enum Core {
+    Proxy,
+    /// Shared by the load generator and the backend.
+    Load,
+    /// For a proxy with two workers.
+    Both,
+}
+
+impl Harness {
+    /// Installs and builds what is missing.
+    pub(super) fn new(keep: bool) -> Result<Harness, Failure> {
+        tools::need(&[NGINX, NGINX_STREAM, HAPROXY, WRK, H2LOAD, GO])?;
+        let pid = std::process::id().to_string();
+        process::run(&mut process::command("prlimit", &["--pid", &pid, OPEN_FILES]))?;
+        let (sources, output) = (source("load"), Output::Package("."));
+        let load = Program { sources, name: "load", toolchain: "auto", linker_flags: "-s -w", output };
+        let portcullis = portcullis_cluster_testing::controller::program().map_err(Failure::other)?;
+        evict_from_page_cache(&portcullis)?;
+        Ok(Harness {
+            portcullis,
+            load: load.build().map_err(Failure::other)?,
+            // On tmpfs, so that disk latency does not count towards a change.
+            folder: format!("/dev/shm/portcullis-bench-{pid}").into(),
+            next_port: AtomicU16::new(PORTS.start),
+            keep,
+        })
+    }
+
+    /// The next port that is free for both TCP and UDP.
+    pub(super) fn port(&self) -> Result<u16, Failure> {
+        let is_free =
+            |&port: &u16| TcpListener::bind(local(port)).is_ok() && UdpSocket::bind(local(port)).is_ok();
+        let mut untried = PORTS.map(|_| self.next_port.fetch_add(1, Ordering::Relaxed));
+        untried.find(is_free).ok_or_else(|| Failure::other("no port is free"))
+    }
+
+    pub(super) fn slot(&self) -> Result<ServerSlot, Failure> {
+        let port = self.port()?;
+        let folder = self.folder.join(port.to_string());
+        fs::create_dir_all(&folder).map_err(Failure::file(&folder))?;
+        Ok(ServerSlot { port, folder, keep: self.keep })
+    }
+
+    /// The command that runs `testing/bench/load` for a site.
+    pub(super) fn load(&self, verb: &str, site: &Site, slot: &ServerSlot) -> Command {
+        let protocol = match site.protocol {
+            Protocol::Tcp | Protocol::Passthrough => Protocol::Http1,
+            other => other,
+        };
+        let mut command = Core::Load.command(&self.load);
+        command.args([verb, "-protocol", protocol.name(), "-address", &slot.address().to_string()]);
+        command.args([format!("-upload={}", site.upload), format!("-download={}", site.download)]);
+        command.args(site.client_uses_tls().then_some("-tls"));
+        command.args(site.coding().map(|coding| format!("-encoding={coding}")));
+        command.args((site.endpoints() > 1).then(|| format!("-endpoints={}", site.endpoints())));
+        command
+    }
+
+    /// Prints the command if `--keep` is set, so that it can be repeated by hand.
+    pub(super) fn log_command<'c>(&self, command: &'c mut Command) -> &'c mut Command {
+        if self.keep {
+            println!("$ {}", process::describe(command));
+        }
+        command
+    }
+}
+
+/// Makes the kernel read a program on demand, as after a boot. A file that was just written or read whole is cached in
+/// large folios, which are mapped whole. That adds up to 10 MB to RSS, depending on which tool last touched the file.
+fn evict_from_page_cache(program: &Path) -> Result<(), Failure> {
+    fs::File::open(program).and_then(|file| file.sync_data()).map_err(Failure::file(program))?;
+    let input = format!("if={}", program.display());
+    process::run(&mut process::command("dd", &[&input, "iflag=nocache", "count=0", "status=none"]))
+}
+
+impl Drop for Harness {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir(&self.folder); // stays if `--keep` left files in it
+    }
+}
+
+impl ServerSlot {
+    pub(super) fn address(&self) -> SocketAddr {
+        local(self.port)
+    }
+
+    pub(super) fn access_log(&self) -> PathBuf {
+        self.folder.join("access.log")
+    }
+}
+
+impl Drop for ServerSlot {
+    fn drop(&mut self) {
+        if !self.keep {
+            let _ = fs::remove_dir_all(&self.folder);
+        }
+    }
+}
+
+impl Core {
+    /// The list of CPUs for `taskset`.
+    fn list(self) -> &'static str {
+        match self {
+            Core::Proxy => "0",
+            Core::Load => "1",
+            Core::Both => "0,1",
+        }
+    }
+
+    /// A command that runs on this core alone.
+    pub(super) fn command(self, program: impl AsRef<OsStr>) -> Command {
+        let mut command = Command::new("taskset");
+        command.args(["-c", self.list()]).arg(program).stdin(Stdio::null());
+        command
+    }
+
+    /// Runs `work` pinned to this core, in a thread so that later processes do not inherit the affinity.
+    pub(super) fn run<T: Send>(self, work: impl FnOnce() -> Result<T, Failure> + Send) -> Result<T, Failure> {
+        let pinned = || {
+            let thread = fs::read_link("/proc/thread-self").map_err(Failure::other)?;
+            let mut pin = process::command("taskset", &["-cp", self.list()]);
+            process::output(pin.args(thread.file_name()))?;
+            work()
+        };
+        std::thread::scope(|scope| scope.spawn(pinned).join())
+            .map_err(|_| Failure::other("a thread panicked"))?
+    }
+}
+
+pub(super) fn local(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
+}
+
+/// A file of `testing/bench`.
+pub(super) fn source(name: &str) -> PathBuf {
+    process::root().join("testing/bench").join(name)
+}
+
+/// Writes a file and returns its path.
+pub(super) fn write(path: PathBuf, content: impl AsRef<[u8]>) -> Result<PathBuf, Failure> {
+    fs::write(&path, content).map_err(Failure::file(&path))?;
+    Ok(path)
+}

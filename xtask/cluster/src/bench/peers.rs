@@ -1,0 +1,117 @@
+//! Commands and configurations for nginx, HAProxy, Envoy, the floor relay and the backend.
+
+use std::fs::File;
+use std::path::PathBuf;
+use std::process::Command;
+
+use xtask::process::{self, Failure};
+use xtask::tools::{self, HAPROXY, NGINX};
+
+use super::certificate;
+use super::guards::{self, ALLOW_LIST, AUDIENCE, ISSUER, RATE_LIMIT};
+use super::harness::{Core, Harness, ServerSlot, local, source, write};
+use super::site::{
+    BODY, HOST, Key, PAGE_BYTES, Policy, Protocol, Routes, Site, each, expression, host, prefix,
+};
+use super::template;
+
+pub(super) fn nginx(site: &Site, slot: &ServerSlot, backend: u16) -> Result<Command, Failure> {
+    let template = match site.protocol {
+        Protocol::Tcp | Protocol::Passthrough | Protocol::Udp => "nginx-stream.conf",
+        _ => "nginx.conf",
+    };
+    let location = |what: &str| format!("location {what} {{ proxy_pass http://backend; }}\n");
+    let server =
+        |n| format!("server {{ listen {}; server_name {}; {} }}\n", slot.address(), host(n), location("/"));
+    let (locations, servers) = match site.routes {
+        Routes::One | Routes::Filtered => (location("/"), String::new()),
+        Routes::Prefixes(count) => (each(count, |n| location(&prefix(n))), String::new()),
+        Routes::Expressions(count) => {
+            (each(count, |n| location(&format!("~ ^{}$", expression(n)))), String::new())
+        }
+        Routes::Hosts(count) => ("return 404;".to_owned(), each(count, server)),
+        _ => return Err(Failure::other("nginx has no such routes")),
+    };
+    let values = vec![("BACKEND", backend.to_string()), ("LOCATIONS", locations), ("SERVERS", servers)];
+    let mut command = Core::Proxy.command(tools::path(&NGINX));
+    command.arg("-c").arg(configure(template, site, slot, values)?);
+    Ok(command)
+}
+
+pub(super) fn haproxy(site: &Site, slot: &ServerSlot, backend: u16) -> Result<Command, Failure> {
+    let mut command = Core::Proxy.command(tools::path(&HAPROXY));
+    command.arg("-f").arg(configure("haproxy.cfg", site, slot, vec![("BACKEND", backend.to_string())])?);
+    let log = slot.access_log();
+    command.stdout(File::options().create(true).append(true).open(&log).map_err(Failure::file(&log))?);
+    Ok(command)
+}
+
+pub(super) fn envoy(site: &Site, slot: &ServerSlot, backend: u16) -> Result<Command, Failure> {
+    let mut command = Core::Proxy.command(portcullis_envoy::program().map_err(Failure::other)?);
+    command.args(["--concurrency", "1", "--disable-hot-restart", "-l", "error"]);
+    if site.access_log {
+        // Under load the buffer fills sooner, so this only writes the last lines of a run.
+        command.args(["--file-flush-interval-msec", "50"]);
+    }
+    let mut values = vec![("BACKEND", backend.to_string())];
+    if site.policy == Some(Policy::Guards) {
+        let principal =
+            |(address, length)| format!("{{remote_ip: {{address_prefix: {address}, prefix_len: {length}}}}}");
+        values.extend([
+            ("ISSUER", ISSUER.to_owned()),
+            ("AUDIENCE", AUDIENCE.to_owned()),
+            ("JWKS", guards::jwks()),
+            ("PRINCIPALS", ALLOW_LIST.map(principal).join(", ")),
+            ("RATE_LIMIT", RATE_LIMIT.to_string()),
+        ]);
+    }
+    command.arg("-c").arg(configure("envoy.yaml", site, slot, values)?);
+    Ok(command)
+}
+
+/// The relay in `testing/bench/floor`, which is built if needed. The dev profile optimises it.
+pub(super) fn floor(slot: &ServerSlot, backend: u16) -> Result<Command, Failure> {
+    process::run(&mut process::cargo(&["build", "--quiet", "--locked", "--package", "floor-relay"]))?;
+    let mut command = Core::Proxy.command(process::target_directory().join("debug/floor-relay"));
+    command.args([slot.address(), local(backend)].map(|address| address.to_string()));
+    Ok(command)
+}
+
+/// The backend: nginx, or our own server if bodies must be read, echoed or generated, or responses delayed.
+pub(super) fn backend(harness: &Harness, site: &Site, slot: &ServerSlot) -> Result<Command, Failure> {
+    if site.upload > 0
+        || matches!(site.protocol, Protocol::Grpc | Protocol::WebSocket)
+        || matches!(site.policy, Some(Policy::Compression(_) | Policy::LeastRequest))
+    {
+        return Ok(harness.load("serve", site, slot));
+    }
+    write(slot.folder.join("body"), body(site.download))?;
+    let page = body(PAGE_BYTES).escape_default().to_string();
+    let mut command = Core::Load.command(tools::path(&NGINX));
+    command.arg("-c").arg(configure("backend.conf", site, slot, vec![("PAGE", page)])?);
+    Ok(command)
+}
+
+fn body(size: usize) -> String {
+    let mut body = BODY.repeat(size.div_ceil(BODY.len()));
+    body.truncate(size);
+    body
+}
+
+/// Writes a configuration and its certificate, and returns the configuration's path.
+fn configure(
+    name: &str,
+    site: &Site,
+    slot: &ServerSlot,
+    mut values: Vec<(&str, String)>,
+) -> Result<PathBuf, Failure> {
+    if site.client_uses_tls() {
+        certificate::write_files(
+            &certificate::self_signed(HOST, site.tls.unwrap_or(Key::P256)),
+            &slot.folder,
+        )?;
+    }
+    values.extend([("PORT", slot.port.to_string()), ("FOLDER", slot.folder.display().to_string())]);
+    let text = std::fs::read_to_string(source(name)).map_err(Failure::file(source(name)))?;
+    write(slot.folder.join(name), template::fill(&text, &site.flags(), &values))
+}

@@ -1,0 +1,112 @@
+//! `cargo xtask conformance`: the official suite or Envoy Gateway's against the controller, in a fresh cluster.
+
+use portcullis_cluster_testing::conformance::{self, envoy_gateway};
+use xtask::process::Failure;
+use xtask::tools::{self, CURL, GO, IP};
+
+use crate::cluster::block_on;
+
+/// What to run.
+#[derive(clap::Args, Default)]
+pub(crate) struct Options {
+    /// The suite to run.
+    #[arg(long, value_name = "SUITE", value_enum, default_value = "gateway-api")]
+    suite: Suite,
+    /// Run only this test, such as `HTTPRouteWeight`, and write no report. Envoy Gateway's suite takes several,
+    /// separated by commas.
+    #[arg(long, value_name = "TEST", value_delimiter = ',')]
+    run: Vec<String>,
+    /// The engine: the native proxy, or Envoy in fleets of pods.
+    #[arg(long, value_name = "ENGINE", value_enum, default_value = "native")]
+    engine: EngineName,
+    /// Where the native proxy runs: embedded in the controller, or in fleets of pods.
+    #[arg(long, value_name = "WHERE", value_enum, default_value = "embedded")]
+    data_plane: DataPlane,
+}
+
+/// A test suite.
+#[derive(clap::ValueEnum, Clone, Copy, Default)]
+enum Suite {
+    /// The official Gateway API conformance suite.
+    #[default]
+    GatewayApi,
+    /// Envoy Gateway's end-to-end tests.
+    EnvoyGateway,
+}
+
+/// Where the native proxy runs.
+#[derive(clap::ValueEnum, Clone, Copy, Default)]
+enum DataPlane {
+    #[default]
+    Embedded,
+    Fleet,
+}
+
+/// The engine.
+#[derive(clap::ValueEnum, Clone, Copy, Default)]
+enum EngineName {
+    #[default]
+    Native,
+    Envoy,
+}
+
+impl Options {
+    fn engine(&self) -> conformance::Engine {
+        match (self.engine, self.data_plane) {
+            (EngineName::Native, DataPlane::Embedded) => conformance::Engine::Native,
+            (EngineName::Native, DataPlane::Fleet) => conformance::Engine::NativeFleet,
+            (EngineName::Envoy, _) => conformance::Engine::Envoy, // Envoy only runs in fleets
+        }
+    }
+}
+
+/// Runs the suite and fails unless it passed.
+pub(crate) fn run(options: &Options) -> Result<(), Failure> {
+    if portcullis_workspace::skip::is_allowed() && !portcullis_cluster_testing::is_possible() {
+        return Ok(());
+    }
+    tools::need(&[CURL, GO, IP])?;
+    if options.engine() != conformance::Engine::Native {
+        tools::need(&[tools::RUNC, tools::BUILDAH])?;
+    }
+    match options.suite {
+        Suite::GatewayApi => run_official_suite(options),
+        Suite::EnvoyGateway => run_envoy_gateway_suite(options),
+    }
+}
+
+fn run_envoy_gateway_suite(options: &Options) -> Result<(), Failure> {
+    tools::need(&[tools::NFT, tools::REDIS])?;
+    let report = block_on(envoy_gateway::run(&options.run, options.engine()))?.map_err(Failure::other)?;
+    println!("suite log: {}", report.log.display());
+    println!("controller log: {}", report.controller_log.display());
+    println!("{}", report.summary);
+    if report.summary.mismatches.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::Other("the results differ from testing/envoy-gateway-suite/exceptions.yaml".to_owned()))
+}
+
+fn run_official_suite(options: &Options) -> Result<(), Failure> {
+    if options.run.len() > 1 {
+        return Err(Failure::Other("--run takes a single test of the official suite".to_owned()));
+    }
+    let test = options.run.first().map(String::as_str);
+    let outcome = block_on(conformance::run(test, options.engine()))?.map_err(Failure::other)?;
+    println!("suite log: {}", outcome.log.display());
+    println!("controller log: {}", outcome.controller_log.display());
+    if let Some(report) = &outcome.report {
+        println!("report: {}", report.display());
+    }
+    if !outcome.passed {
+        return Err(Failure::Other("the conformance suite failed".to_owned()));
+    }
+    if outcome.unused.is_empty() {
+        return Ok(());
+    }
+    let unused: Vec<String> = outcome.unused.iter().map(ToString::to_string).collect();
+    Err(Failure::Other(format!(
+        "deploy/rbac.yaml grants permissions that were not used: {}",
+        unused.join(", ")
+    )))
+}

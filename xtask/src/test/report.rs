@@ -1,0 +1,196 @@
+//! The results of steps, and the table that ends a run.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use xtask::process::Failure;
+
+/// Numbers of tests. Those that a filter leaves out are not counted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct TestCounts {
+    pub(super) passed: usize,
+    pub(super) failed: usize,
+    /// They lacked a program or a privilege.
+    pub(super) skipped: usize,
+}
+
+/// What a step found. The strings say why.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Outcome {
+    Passed,
+    Failed(String),
+    Skipped(String),
+    Tests(TestCounts),
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Verdict {
+    Passed,
+    PartlySkipped,
+    Skipped,
+    Failed,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct StepResult {
+    pub(super) outcome: Outcome,
+    pub(super) seconds: u64,
+    /// The result is that of an earlier run.
+    #[serde(skip)]
+    pub(super) is_resumed: bool,
+}
+
+/// The selected steps by name. Those after a failure may have no result.
+#[derive(Default)]
+pub(super) struct Report {
+    pub(super) steps: Vec<(&'static str, Option<StepResult>)>,
+}
+
+impl Outcome {
+    pub(super) fn verdict(&self) -> Verdict {
+        match self {
+            Self::Failed(_) | Self::Tests(TestCounts { failed: 1.., .. }) => Verdict::Failed,
+            Self::Passed | Self::Tests(TestCounts { skipped: 0, .. }) => Verdict::Passed,
+            Self::Skipped(_) | Self::Tests(TestCounts { passed: 0, .. }) => Verdict::Skipped,
+            Self::Tests(_) => Verdict::PartlySkipped,
+        }
+    }
+
+    fn details(&self) -> String {
+        match self {
+            Self::Passed => String::new(),
+            Self::Failed(why) | Self::Skipped(why) => why.clone(),
+            Self::Tests(counts) => counts.to_string(),
+        }
+    }
+}
+
+impl StepResult {
+    fn label(&self) -> &'static str {
+        match self.outcome.verdict() {
+            Verdict::Passed if self.is_resumed => "passed earlier",
+            Verdict::Passed => "passed",
+            Verdict::PartlySkipped => "partly skipped",
+            Verdict::Skipped => "skipped",
+            Verdict::Failed => "FAILED",
+        }
+    }
+}
+
+impl Report {
+    pub(super) fn failed_steps(&self) -> Vec<&'static str> {
+        let failed = self.results().filter(|(_, result)| result.outcome.verdict() == Verdict::Failed);
+        failed.map(|(name, _)| name).collect()
+    }
+
+    /// Fails if a step has failed, or if tests were selected by these names and none was found.
+    pub(super) fn check(&self, names: &[String]) -> Result<(), Failure> {
+        let failed = self.failed_steps();
+        if !failed.is_empty() {
+            return Err(Failure::Other(format!("failed steps: {}", failed.join(","))));
+        }
+        if !names.is_empty() && self.test_counts() == TestCounts::default() {
+            return Err(Failure::Other(format!("no test of these steps matches {}", names.join(" or "))));
+        }
+        Ok(())
+    }
+
+    fn results(&self) -> impl Iterator<Item = (&'static str, &StepResult)> {
+        self.steps.iter().filter_map(|(name, result)| Some((*name, result.as_ref()?)))
+    }
+
+    fn test_counts(&self) -> TestCounts {
+        self.results().fold(TestCounts::default(), |sum, (_, result)| match result.outcome {
+            Outcome::Tests(counts) => TestCounts {
+                passed: sum.passed + counts.passed,
+                failed: sum.failed + counts.failed,
+                skipped: sum.skipped + counts.skipped,
+            },
+            _ => sum,
+        })
+    }
+}
+
+impl fmt::Display for TestCounts {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} passed, {} failed, {} skipped", self.passed, self.failed, self.skipped)
+    }
+}
+
+impl fmt::Display for StepResult {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let details = self.outcome.details();
+        let separator = if details.is_empty() { "" } else { ": " };
+        write!(formatter, "{} in {}{separator}{details}", self.label(), minutes(self.seconds))
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let width = self.steps.iter().map(|(name, _)| name.len()).fold("total".len(), usize::max);
+        let mut row = |name: &str, verdict: &str, time: &str, details: &str| {
+            let details = details.lines().next().unwrap_or_default();
+            writeln!(formatter, "{}", format!("{name:width$}  {verdict:14}  {time:>6}  {details}").trim_end())
+        };
+        row("step", "verdict", "min:s", "")?;
+        for (name, result) in &self.steps {
+            match result {
+                Some(result) => {
+                    row(name, result.label(), &minutes(result.seconds), &result.outcome.details())?;
+                }
+                None => row(name, "not run", "", "")?,
+            }
+        }
+        row("total", "", &minutes(self.results().map(|(_, result)| result.seconds).sum()), "")?;
+        let counts = self.test_counts();
+        if counts == TestCounts::default() { Ok(()) } else { writeln!(formatter, "\ntests: {counts}") }
+    }
+}
+
+fn minutes(seconds: u64) -> String {
+    format!("{}:{:02}", seconds / 60, seconds % 60)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tests(passed: usize, failed: usize, skipped: usize) -> Option<StepResult> {
+        let outcome = Outcome::Tests(TestCounts { passed, failed, skipped });
+        Some(StepResult { outcome, seconds: 65, is_resumed: false })
+    }
+
+    #[test]
+    fn the_table_has_every_step_and_never_calls_a_skipped_test_passed() {
+        let steps = vec![
+            ("format", Some(StepResult { outcome: Outcome::Passed, seconds: 4, is_resumed: true })),
+            ("tests", tests(7, 0, 2)),
+            ("cluster", tests(0, 0, 3)),
+            ("extended", tests(1, 1, 1)),
+            ("macos", None),
+        ];
+        let report = Report { steps };
+        let expected = "\
+step      verdict          min:s
+format    passed earlier    0:04
+tests     partly skipped    1:05  7 passed, 0 failed, 2 skipped
+cluster   skipped           1:05  0 passed, 0 failed, 3 skipped
+extended  FAILED            1:05  1 passed, 1 failed, 1 skipped
+macos     not run
+total                       3:19
+
+tests: 8 passed, 1 failed, 6 skipped
+";
+        assert_eq!(report.to_string(), expected);
+        assert_eq!(report.check(&[]).unwrap_err().to_string(), "failed steps: extended");
+    }
+
+    #[test]
+    fn a_name_must_match_a_test_of_some_step() {
+        let names = ["crsf".to_owned()];
+        let mut report = Report { steps: vec![("tests", tests(0, 0, 0))] };
+        assert_eq!(report.check(&names).unwrap_err().to_string(), "no test of these steps matches crsf");
+        report.steps.push(("extended", tests(1, 0, 0)));
+        assert!(report.check(&names).is_ok());
+    }
+}

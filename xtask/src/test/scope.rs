@@ -1,0 +1,69 @@
+//! What a run checks, after `--changed`, `--quick` and the filters by crate and test name.
+
+use std::path::PathBuf;
+
+use xtask::process::Failure;
+
+use super::Options;
+use super::packages::{Impact, Package, Workspace};
+use super::steps::EDITED_CRATES;
+
+/// The crates, tests and files to check.
+#[derive(Hash)]
+pub(super) struct Scope {
+    pub(super) linted: Vec<Package>,
+    /// The edited crates, whose tests are the likeliest to fail and the quickest to build.
+    pub(super) tested_first: Vec<Package>,
+    /// The other crates to test.
+    pub(super) tested: Vec<Package>,
+    /// Parts of the names of the tests to run. Empty for all.
+    pub(super) names: Vec<String>,
+    /// `None` without `--changed`.
+    changed_files: Option<Vec<PathBuf>>,
+    /// A filter by crate or test name leaves out the steps that cannot apply it.
+    is_filtered: bool,
+}
+
+impl Scope {
+    pub(super) fn new(
+        options: &Options,
+        workspace: &Workspace,
+        changed_files: Option<Vec<PathBuf>>,
+    ) -> Result<Self, Failure> {
+        let chosen: Vec<&Package> =
+            options.packages.iter().map(|name| workspace.find(name)).collect::<Result<_, _>>()?;
+        let mut affected = workspace.affected_by(changed_files.as_deref());
+        affected.retain(|(package, _)| chosen.is_empty() || chosen.contains(package));
+        let has_first_step = options.only.is_empty() || options.only.iter().any(|step| step == EDITED_CRATES);
+
+        let (mut linted, mut tested_first, mut tested) = (Vec::new(), Vec::new(), Vec::new());
+        for (package, impact) in affected {
+            if impact >= Impact::Recompiled && options.names.is_empty() {
+                linted.push(package.clone());
+            }
+            if !(options.quick && package.runs_binaries()) {
+                let is_first = impact == Impact::Edited && has_first_step;
+                if is_first { &mut tested_first } else { &mut tested }.push(package.clone());
+            }
+        }
+        let is_filtered = !chosen.is_empty() || !options.names.is_empty();
+        Ok(Self { linted, tested_first, tested, names: options.names.clone(), changed_files, is_filtered })
+    }
+
+    /// Those of the named crates that are to be tested.
+    pub(super) fn tested_among(&self, names: &[&str]) -> Vec<Package> {
+        let tested = self.tested_first.iter().chain(&self.tested);
+        tested.filter(|package| names.contains(&package.name.as_str())).cloned().collect()
+    }
+
+    /// Whether to run a step that takes no filters and depends on this crate.
+    pub(super) fn affects(&self, package: &str) -> bool {
+        !self.is_filtered && !self.tested_among(&[package]).is_empty()
+    }
+
+    /// Whether to run a step that takes no filters and reads files with these endings.
+    pub(super) fn has_files(&self, endings: &[&str]) -> bool {
+        let is_read = |file: &PathBuf| endings.iter().any(|ending| file.to_string_lossy().ends_with(ending));
+        !self.is_filtered && self.changed_files.as_ref().is_none_or(|files| files.iter().any(is_read))
+    }
+}

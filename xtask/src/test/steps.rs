@@ -1,0 +1,190 @@
+//! Every step of `cargo xtask test`, in the order in which they run.
+
+use xtask::process::Failure;
+
+use super::report::Outcome;
+use super::scope::Scope;
+use super::{go, javascript, portability, python, rust, suites};
+use crate::instructions;
+
+pub(super) const BINARY: &str = "portcullis";
+pub(super) const CLUSTER: &str = "portcullis-cluster-testing";
+pub(super) const E2E: &str = "portcullis-e2e";
+pub(super) const REFEREE: &str = "portcullis-referee";
+/// The step that `--changed` splits off `tests`.
+pub(super) const EDITED_CRATES: &str = "edited-crates";
+
+const GO_FILES: [&str; 3] = [".go", "go.mod", "go.sum"];
+const JAVASCRIPT_FILES: [&str; 4] = [".js", "package.json", "package-lock.json", "tsconfig.json"];
+
+/// The smallest run that includes a step.
+#[derive(Clone, Copy)]
+pub(super) enum Level {
+    Quick,
+    Default,
+    All,
+}
+
+/// A check. It installs and builds what it needs, so that it can run alone.
+pub(super) struct Step {
+    pub(super) name: &'static str,
+    pub(super) about: &'static str,
+    pub(super) level: Level,
+    /// Whether the scope has anything for it to check.
+    pub(super) applies: fn(&Scope) -> bool,
+    pub(super) run: fn(&Scope) -> Result<Outcome, Failure>,
+}
+
+pub(super) const STEPS: &[Step] = &[
+    Step {
+        name: "format",
+        about: "rustfmt",
+        level: Level::Quick,
+        applies: |scope| !scope.linted.is_empty(),
+        run: |scope| passed(rust::format(&scope.linted)),
+    },
+    Step {
+        name: EDITED_CRATES,
+        about: "With --changed, the edited crates' own tests",
+        level: Level::Quick,
+        applies: |scope| !scope.tested_first.is_empty(),
+        run: |scope| suites::default(&scope.tested_first, &scope.names),
+    },
+    Step {
+        name: "clippy",
+        about: "Clippy, on tests too",
+        level: Level::Quick,
+        applies: |scope| !scope.linted.is_empty(),
+        run: |scope| passed(rust::clippy(&scope.linted)),
+    },
+    Step {
+        name: "rustdoc",
+        about: "rustdoc's lints",
+        level: Level::Quick,
+        applies: |scope| !scope.linted.is_empty(),
+        run: |scope| passed(rust::rustdoc(&scope.linted)),
+    },
+    Step {
+        name: "go",
+        about: "gofmt, and go vet of the modules that do not import Kubernetes",
+        level: Level::Default,
+        applies: |scope| scope.has_files(&GO_FILES),
+        run: |_| go::lint(),
+    },
+    Step {
+        name: "javascript",
+        about: "tsc and ESLint",
+        level: Level::Default,
+        applies: |scope| scope.has_files(&JAVASCRIPT_FILES),
+        run: |_| passed(javascript::lint()),
+    },
+    Step {
+        name: "python",
+        about: "Ruff",
+        level: Level::Default,
+        applies: |scope| scope.has_files(&[".py", "ruff.toml"]),
+        run: |_| passed(python::lint()),
+    },
+    Step {
+        name: "dependencies",
+        about: "cargo-deny: licences, bans and sources",
+        level: Level::Default,
+        applies: |scope| scope.has_files(&["Cargo.toml", "Cargo.lock", "deny.toml"]),
+        run: |_| passed(rust::check_dependencies()),
+    },
+    Step {
+        name: "build",
+        about: "The unoptimised binaries and tests",
+        level: Level::Quick,
+        applies: |scope| !scope.tested.is_empty(),
+        run: |scope| passed(rust::build(&scope.tested)),
+    },
+    Step {
+        name: "tests",
+        about: "The crates' tests, and the end-to-end tests of both engines",
+        level: Level::Quick,
+        applies: |scope| !scope.tested.is_empty(),
+        run: |scope| suites::default(&scope.tested, &scope.names),
+    },
+    Step {
+        name: "conformance",
+        about: "The official Gateway API suite",
+        level: Level::Default,
+        applies: |scope| scope.affects(CLUSTER),
+        run: |_| suites::conformance(),
+    },
+    Step {
+        name: "dist",
+        about: "The optimised, statically linked binary",
+        level: Level::All,
+        applies: |scope| scope.affects(BINARY),
+        run: |_| passed(suites::Build::Dist.binary()),
+    },
+    Step {
+        name: "instructions",
+        about: "Instruction counts against their baseline",
+        level: Level::All,
+        applies: |scope| scope.affects("portcullis-instructions"),
+        run: |_| passed(instructions::run(&instructions::Options::default())),
+    },
+    Step {
+        name: "envoy-gateway-native",
+        about: "Envoy Gateway's suite on the native proxy",
+        level: Level::All,
+        applies: |scope| scope.affects(CLUSTER),
+        run: |_| suites::envoy_gateway("native"),
+    },
+    Step {
+        name: "envoy-gateway-envoy",
+        about: "Envoy Gateway's suite on Envoy",
+        level: Level::All,
+        applies: |scope| scope.affects(CLUSTER),
+        run: |_| suites::envoy_gateway("envoy"),
+    },
+    Step {
+        name: "cluster",
+        about: "The controller, the chart and the image in test clusters",
+        level: Level::All,
+        applies: |scope| !scope.tested_among(&[CLUSTER]).is_empty(),
+        run: |scope| suites::cluster(&scope.tested_among(&[CLUSTER]), &scope.names),
+    },
+    Step {
+        name: "extended",
+        about: "Long or timing-sensitive tests, third-party clients, and admission against the API server",
+        level: Level::All,
+        applies: |scope| !scope.tested_among(&[E2E, REFEREE]).is_empty(),
+        run: |scope| suites::extended(&scope.tested_among(&[E2E, REFEREE]), &scope.names),
+    },
+    Step {
+        name: "portable",
+        about: "The fallbacks for Linux-only calls",
+        level: Level::All,
+        applies: |scope| !scope.tested_among(&[E2E]).is_empty(),
+        run: |scope| suites::portable(&scope.tested_among(&[E2E]), &scope.names),
+    },
+    Step {
+        name: "macos",
+        about: "Clippy for macOS",
+        level: Level::All,
+        applies: |scope| scope.affects(BINARY),
+        run: |_| passed(portability::check_macos()),
+    },
+    Step {
+        name: "packages",
+        about: "cargo package",
+        level: Level::All,
+        applies: |scope| scope.has_files(&["Cargo.toml", "Cargo.lock"]),
+        run: |_| passed(rust::package()),
+    },
+    Step {
+        name: "go-kubernetes",
+        about: "go vet of the modules that import Kubernetes",
+        level: Level::All,
+        applies: |scope| scope.has_files(&GO_FILES),
+        run: |_| go::vet_large_modules(),
+    },
+];
+
+fn passed<T>(result: Result<T, Failure>) -> Result<Outcome, Failure> {
+    result.map(|_| Outcome::Passed)
+}

@@ -1,0 +1,164 @@
+//! The steps that run tests.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use portcullis_workspace::{cargo, skip};
+use tempfile::NamedTempFile;
+use xtask::process::{self, Failure};
+use xtask::tools::{
+    self, BUILDAH, CHROMIUM, CURL, DIG, FCGIWRAP, GO, GUNICORN, H2LOAD, IP, LITMUS, MAVEN, NC, NFT, NGINX,
+    NGINX_DAV, NPM, OPENSSL, PROMETHEUS, REDIS, RUNC, SETCAP, Tool,
+};
+
+use super::packages::Package;
+use super::report::{Outcome, TestCounts};
+use super::steps::{BINARY, CLUSTER};
+use super::{libtest, portability, rust};
+use crate::cluster_tasks;
+
+const CARGO_NEXTEST: &str = "0.9.132";
+
+/// What the tests of a built binary need.
+const END_TO_END_TOOLS: [Tool; 8] = [CHROMIUM, CURL, GO, IP, NPM, OPENSSL, H2LOAD, NC];
+
+/// A build of the binary under test.
+#[derive(Clone, Copy)]
+pub(super) enum Build {
+    /// Unoptimised.
+    Debug,
+    /// Unoptimised, with the `portable` feature.
+    Portable,
+    /// Optimised and statically linked.
+    Dist,
+}
+
+impl Build {
+    /// Builds the binary if needed, and returns its path.
+    pub(super) fn binary(self) -> Result<PathBuf, Failure> {
+        match self {
+            Self::Debug => cargo::debug_binary(BINARY, BINARY).map_err(Failure::other),
+            Self::Portable => portability::build(),
+            Self::Dist => cargo::static_binary().map_err(Failure::other),
+        }
+    }
+
+    /// Installs the tools, builds the binaries and names them to the tests, each of which would otherwise run cargo.
+    fn prepare(self, tests: &mut Command) -> Result<(), Failure> {
+        tools::try_install(&END_TO_END_TOOLS)?;
+        let node = cargo::debug_binary(CLUSTER, "portcullis-test-node").map_err(Failure::other)?;
+        tests.env("PORTCULLIS_PROGRAM", self.binary()?).env("PORTCULLIS_TEST_NODE", node);
+        Ok(())
+    }
+}
+
+pub(super) fn default(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
+    nextest("default", Build::Debug, packages, names)
+}
+
+pub(super) fn extended(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
+    tools::try_install(&[MAVEN, NGINX, NGINX_DAV, LITMUS, FCGIWRAP, GUNICORN, REDIS, PROMETHEUS])?;
+    nextest("extended", Build::Dist, packages, names)
+}
+
+pub(super) fn portable(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
+    // The tests of the fallbacks are ignored otherwise, because they fail against any other binary.
+    nextest("portable", Build::Portable, packages, &[names, &["--run-ignored=all".to_owned()]].concat())
+}
+
+/// Not with nextest: the cluster tests share a control plane, so they must run in one process.
+pub(super) fn cluster(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
+    tools::try_install(&[DIG, NFT, RUNC, BUILDAH, SETCAP])?;
+    let mut test = process::cargo(&["test", "--test", "cluster", "--locked"]);
+    Build::Dist.prepare(test.args(rust::select(packages)).arg("--").args(names))?;
+    count_tests(&mut test, libtest::run)
+}
+
+pub(super) fn conformance() -> Result<Outcome, Failure> {
+    upstream_suite(Build::Debug, &[])
+}
+
+pub(super) fn envoy_gateway(engine: &str) -> Result<Outcome, Failure> {
+    upstream_suite(Build::Dist, &["--suite", "envoy-gateway", "--engine", engine])
+}
+
+fn upstream_suite(build: Build, arguments: &[&str]) -> Result<Outcome, Failure> {
+    let mut suite = cluster_tasks::command("conformance")?;
+    build.prepare(suite.args(arguments))?;
+    let ((), skipped) = with_skip_log(&mut suite, process::run)?;
+    Ok(skipped.into_values().next().map_or(Outcome::Passed, Outcome::Skipped))
+}
+
+fn nextest(
+    profile: &str,
+    build: Build,
+    packages: &[Package],
+    arguments: &[String],
+) -> Result<Outcome, Failure> {
+    let nextest = tools::cargo_tool("cargo-nextest", CARGO_NEXTEST)?;
+    let mut run = process::command(&nextest.to_string_lossy(), &["nextest", "run", "--tests", "--locked"]);
+    run.args(["--no-tests=pass", "--profile", profile]).args(rust::select(packages)).args(arguments);
+    if packages.iter().any(Package::runs_binaries) {
+        build.prepare(&mut run)?;
+    }
+    // nextest writes here whatever the target directory is.
+    let report = process::root().join("target/nextest").join(profile).join("junit.xml");
+    let _ = fs::remove_file(&report); // it need not exist
+    count_tests(&mut run, |run| {
+        let exit = process::run(run).map_err(rust::abbreviate("nextest"));
+        match fs::read_to_string(&report).ok().as_deref().and_then(junit_counts) {
+            Some(counts) if exit.is_ok() || counts.failed > 0 => Ok(counts),
+            _ => exit.and(Err(Failure::Other(format!("cannot read {}", report.display())))),
+        }
+    })
+}
+
+/// The totals of a JUnit report, which are attributes of its first element.
+fn junit_counts(report: &str) -> Option<TestCounts> {
+    let total =
+        |name: &str| report.split_once(&format!(" {name}=\""))?.1.split('"').next()?.parse::<usize>().ok();
+    let failed = total("failures")? + total("errors")?;
+    Some(TestCounts { passed: total("tests")?.checked_sub(failed)?, failed, skipped: 0 })
+}
+
+/// Runs tests, and corrects the runner's counts, which have the skipped tests as passed.
+fn count_tests(
+    command: &mut Command,
+    run: impl FnOnce(&mut Command) -> Result<TestCounts, Failure>,
+) -> Result<Outcome, Failure> {
+    let (counts, skipped) = with_skip_log(command, run)?;
+    if !skipped.is_empty() {
+        println!("The summary above counts these as passed, but they were skipped in whole or in part:");
+    }
+    skipped.iter().for_each(|(test, reason)| println!("{:>12} {test}: {reason}", "SKIP"));
+    let skipped = skipped.len();
+    Ok(Outcome::Tests(TestCounts { passed: counts.passed.saturating_sub(skipped), skipped, ..counts }))
+}
+
+/// Also returns the skipped tests with their reasons. In CI they get no log, and so fail.
+fn with_skip_log<T>(
+    command: &mut Command,
+    run: impl FnOnce(&mut Command) -> Result<T, Failure>,
+) -> Result<(T, BTreeMap<String, String>), Failure> {
+    let log = NamedTempFile::new().map_err(Failure::file(std::env::temp_dir()))?;
+    if !process::is_ci() {
+        command.env(skip::LOG_VARIABLE, log.path());
+    }
+    let result = run(command)?;
+    Ok((result, skip::parse(&fs::read_to_string(&log).map_err(Failure::file(log.path()))?)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn junit_failures_and_errors_both_count_as_failed() {
+        let report =
+            r#"<testsuites name="run" tests="9" failures="2" errors="1"><testsuite tests="4" failures="0">"#;
+        assert_eq!(junit_counts(report), Some(TestCounts { passed: 6, failed: 3, skipped: 0 }));
+        assert_eq!(junit_counts(r#"<testsuites tests="9""#), None);
+    }
+}

@@ -1,0 +1,71 @@
+//! What keeps `cargo xtask test --changed` quick and complete.
+#![forbid(unsafe_code)]
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use portcullis_workspace::cargo::FEATURES_PACKAGE;
+use xtask::process;
+
+/// The crates that the tests of a selection compile, each as `NAME VERSION [FEATURES]`.
+fn compiled_crates(selection: &str) -> BTreeSet<String> {
+    let mut tree = process::cargo(&["tree", "--locked", "--prefix=none", "--format={p} [{f}]", selection]);
+    let output = process::output(&mut tree).unwrap();
+    output.lines().filter(|line| !line.is_empty()).map(|line| line.replace(" (*)", "")).collect()
+}
+
+#[test]
+fn the_features_package_selects_every_feature_of_the_workspace() {
+    let selected = compiled_crates(&format!("--package={FEATURES_PACKAGE}"));
+    let mut missing = compiled_crates("--workspace");
+    missing.retain(|line| !selected.contains(line) && !line.ends_with(" []"));
+    assert_eq!(missing, BTreeSet::new(), "add these to testing/features/Cargo.toml");
+}
+
+#[test]
+fn a_crate_and_its_tests_do_not_wait_for_large_crates_that_they_do_not_need() {
+    let cases: [(&str, &[&str]); 3] = [
+        ("xtask", &["aws-lc-sys", "envoy-types", "k8s-openapi", "kube", "tokio"]),
+        ("portcullis-dashboard", &["portcullis-controller", "portcullis-proxy"]),
+        ("portcullis-resolve", &["portcullis-ads", "portcullis-fleet", "portcullis-wire", "portcullis-xds"]),
+    ];
+    for (package, unwanted) in cases {
+        let mut found = compiled_crates(&format!("--package={package}"));
+        found.retain(|line| unwanted.contains(&line.split(' ').next().unwrap()));
+        assert_eq!(found, BTreeSet::new(), "{package}");
+    }
+}
+
+/// Otherwise `--changed` would not run a crate's tests after an edit of these files.
+#[test]
+fn a_crate_declares_the_files_outside_it_that_its_tests_read() {
+    let metadata =
+        process::output(&mut process::cargo(&["metadata", "--format-version=1", "--no-deps"])).unwrap();
+    let metadata: serde_json::Value = serde_json::from_str(&metadata).unwrap();
+    let mut undeclared = BTreeSet::new();
+    // xtask's own tests run after every change.
+    for package in
+        metadata["packages"].as_array().unwrap().iter().filter(|package| package["name"] != "xtask")
+    {
+        let directory = Path::new(package["manifest_path"].as_str().unwrap()).parent().unwrap();
+        let reads = package["metadata"]["xtask"]["reads"].as_array().cloned().unwrap_or_default();
+        for path in workspace_paths(directory) {
+            let file = process::root().join(&path);
+            let is_declared = reads.iter().any(|read| Path::new(&path).starts_with(read.as_str().unwrap()));
+            if file.exists() && !file.starts_with(directory) && !is_declared {
+                undeclared.insert(format!("{}: {path}", package["name"]));
+            }
+        }
+    }
+    assert_eq!(undeclared, BTreeSet::new(), "add these to `reads` under [package.metadata.xtask]");
+}
+
+/// The literal paths that a crate's sources join to the workspace's root.
+fn workspace_paths(directory: &Path) -> Vec<String> {
+    let pattern = r#"(root\(\)\.join\("|"\.\./\.\./)\K\w[^"]*"#;
+    let found =
+        process::command("grep", &["-rhoP", "--include=*.rs", pattern]).arg(directory).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&found.stderr), "");
+    String::from_utf8(found.stdout).unwrap().lines().map(str::to_owned).collect()
+}
