@@ -53,3 +53,6 @@ then:
     expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ needs countryDbSource or cityDbSource}]}}
   - given: [{EnvoyProxy: geo, geoIP: {provider: {type: MaxMind, maxMind: {cityDbSource: *file}}}}]
     expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted}]}}
+  # The default host depends on the routes, whose locations depend on this policy.
+  - given: [{ClientTrafficPolicy: c, targetRefs: *gw, clientIPDetection: {directSourceIP: {}}, http1: {http10: {useDefaultHost: true}}}]
+    expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted}]}}
