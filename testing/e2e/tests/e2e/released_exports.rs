@@ -225,3 +225,15 @@ mod xds {
 mod xds_native {
     use portcullis_xds::native::{Assembly, NativeTranslator, Received, Refused, refusal};
 }
+
+/// What has moved to another crate or been deprecated since commit fba4d0eb.
+mod second_release {
+    use portcullis_ads::Downgrade;
+    use portcullis_controller::{
+        FatalError, ProcessReader, Snapshot, Startup, bootstrap, conditions, connect, metric_sinks,
+        object_key, reachable, runtime,
+    };
+    use portcullis_proxy::{
+        EndpointsReport, ReportedBackend, ReportedEndpoint, TapFilter, TapFilterError, TrafficReader,
+    };
+}
