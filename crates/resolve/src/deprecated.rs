@@ -3,10 +3,11 @@
 use portcullis_api::ObjectKey;
 use portcullis_store::Store;
 
-use crate::engine::BootstrapValidator;
-use crate::{Engine, FleetSettings, Resolver};
+use crate::{BootstrapValidator, Engine, FleetSettings, Resolver};
 
 #[doc(hidden)]
+pub use crate::BootstrapValidator as BootstrapJudge;
+
 #[doc(hidden)]
 #[deprecated(note = "renamed to `FleetSettings`")]
 pub type Governance = FleetSettings;

@@ -1,6 +1,5 @@
 //! Chromium with one tab, driven by the DevTools protocol.
 
-use std::env;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
