@@ -246,6 +246,9 @@ impl Kind {
     /// typo must not leave the target unprotected. Another project's group matches nothing.
     pub fn intended_target(self, group: &str, kind: &str) -> Option<Self> {
         let kinds = self.target_kinds();
+        if let Some(exact) = kinds.iter().find(|known| known.as_str() == kind && known.group() == group) {
+            return Some(*exact);
+        }
         // The numbers are maximum edit distances.
         let name = crate::spelling::nearest_within(2, kind, kinds.iter().map(|kind| kind.as_str()))?;
         let intended = kinds.iter().copied().find(|kind| kind.as_str() == name)?;

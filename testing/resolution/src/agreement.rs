@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::Kind;
-use portcullis_resolve::{Engine, Resolved, Resolver, resolve};
+use portcullis_resolve::{Engine, Resolved, Resolver};
 use portcullis_store::{Bucket, Store};
 
 use crate::expect;
@@ -25,14 +25,13 @@ pub fn check_edits(
         let before = Arc::clone(&resolver.resolved().model);
         let statuses = resolver.resolved().statuses.clone();
         let changed = resolver.update(&store, &changes);
-        let fresh = resolve(&store, engine);
-        if let Some(difference) = expect::difference(resolver.resolved(), &fresh) {
+        let fresh = Resolver::new(engine.clone(), &store);
+        if let Some(difference) = expect::difference(resolver.resolved(), fresh.resolved()) {
             return Err(format!("{edit}: {difference}"));
         }
         // Queries between updates must not affect what is reported later.
-        let fresh_resolver = Resolver::new(engine.clone(), &store);
         for gateway in store.keys(&Bucket::all(Kind::Gateway)) {
-            if resolver.fleet_settings(&store, gateway) != fresh_resolver.fleet_settings(&store, gateway) {
+            if resolver.fleet_settings(&store, gateway) != fresh.fleet_settings(&store, gateway) {
                 return Err(format!("{edit}: the fleet settings of {gateway} differ"));
             }
         }

@@ -85,7 +85,8 @@ fn both_engines_behave_identically() {
         for _ in 0..REQUESTS {
             let request = requests::generate(&mut random);
             let [native, envoy] = clients.each_mut().map(|client| client.send(&request));
-            assert_eq!(native, envoy, "seed {seed}, round {round}: {request:?}\n{resources}");
+            let heads = clients.each_ref().map(|client| &client.last_head);
+            assert_eq!(native, envoy, "seed {seed}, round {round}: {request:?}\n{heads:#?}\n{resources}");
             if let Some(expected) = resolved.expected(&request) {
                 assert!(
                     native.is(&expected),

@@ -35,6 +35,8 @@ pub(crate) struct Client<'s> {
     ip: Ipv4Addr,
     fixture: &'s Fixture,
     connections: HashMap<ConnectionKey, AnyConnection>,
+    /// The head of the last response. Unlike an [`Outcome`], it says why a request failed.
+    pub(crate) last_head: String,
 }
 
 impl<'s> Client<'s> {
@@ -45,7 +47,7 @@ impl<'s> Client<'s> {
         round: usize,
         policies: &Policies,
     ) -> Client<'s> {
-        let mut client = Client { ip, fixture, connections: HashMap::new() };
+        let mut client = Client { ip, fixture, connections: HashMap::new(), last_head: String::new() };
         let end = Instant::now() + TIMEOUT;
         for request in [false, true].map(|uses_tls| Request::of(&marker(round), uses_tls)) {
             // Envoy gets a ClientTrafficPolicy with its listeners, which may change later than its routes.
@@ -65,6 +67,7 @@ impl<'s> Client<'s> {
         let open = self.connections.remove(&key(request));
         let response = open.and_then(|open| self.send_on(open, request));
         let response = response.or_else(|| self.send_on(self.connect(request)?, request));
+        self.last_head = response.as_ref().map(|response| response.head.clone()).unwrap_or_default();
         response.map_or_else(Outcome::default, |response| Outcome::of(request, &response))
     }
 
