@@ -29,7 +29,7 @@ use history::History;
 use packages::Workspace;
 use report::{Outcome, Report, StepResult};
 use scope::Scope;
-use steps::{Level, STEPS, Step};
+use steps::{CONFORMANCE, Level, STEPS, Step};
 
 /// Which checks to run.
 #[derive(clap::Parser)]
@@ -84,7 +84,14 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
         return Ok(());
     }
     let history = History::open(&scope)?;
+    // The earlier steps leave a core idle while they download, link or wait.
+    let starts_cluster = steps.iter().any(|step| step.name == CONFORMANCE);
+    let mut control_plane =
+        starts_cluster.then(|| portcullis_golang::control_plane().compile_in_background());
     let report = run_steps(&steps, options.all, |step| {
+        if step.name == CONFORMANCE {
+            drop(control_plane.take());
+        }
         let execute = || execute(step, &scope);
         history.run(step.name, options.resume, git::tree_id, execute)
     });
@@ -92,7 +99,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     report.check(&options.names)
 }
 
-fn run_steps(steps: &[&Step], keep_going: bool, run: impl Fn(&Step) -> StepResult) -> Report {
+fn run_steps(steps: &[&Step], keep_going: bool, mut run: impl FnMut(&Step) -> StepResult) -> Report {
     let mut report = Report::default();
     for step in steps {
         let should_run = keep_going || report.failed_steps().is_empty();

@@ -11,7 +11,9 @@ mod toolchain;
 
 pub use deprecated::*;
 pub use module::{CONFORMANCE, ENVOY_GATEWAY, ENVOY_GATEWAY_TAGS, GATEWAY_API, Module};
-pub use program::{Output, Program, cache_folder, lock_directory, pebble, rate_limit_service};
+pub use program::{
+    BackgroundBuild, Output, Program, cache_folder, control_plane, lock_directory, pebble, rate_limit_service,
+};
 pub use toolchain::{configure_compiler, imports_kubernetes, is_usable};
 
 use std::{io, path::PathBuf};

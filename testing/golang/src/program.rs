@@ -4,10 +4,11 @@ use std::{
     env,
     fs::{self, File},
     path::{Path, PathBuf},
-    process::Command,
+    process::{Child, Command, Stdio},
 };
 
 use sha2::{Digest, Sha256};
+use tempfile::TempDir;
 
 use crate::{Error, configure_compiler};
 
@@ -40,14 +41,45 @@ pub enum Output {
     TaggedTests(&'static str),
 }
 
+/// A build that runs until it is dropped. Go's cache keeps the packages that it has compiled by then.
+pub struct BackgroundBuild {
+    go: Child,
+    _temporary_files: TempDir,
+}
+
+impl Drop for BackgroundBuild {
+    fn drop(&mut self) {
+        let _ = self.go.kill();
+        let _ = self.go.wait();
+    }
+}
+
 impl Program {
+    /// Starts compiling on idle cores, to shorten a later [`Self::build`]. `None` if the binary is cached, or on any
+    /// error, which that call then reports.
+    #[must_use]
+    pub fn compile_in_background(&self) -> Option<BackgroundBuild> {
+        if self.folder().ok()?.join(self.name).exists() {
+            return None;
+        }
+        let directory = tempfile::tempdir().ok()?;
+        let mut command = self.command(&directory.path().join(self.name), "19");
+        let go = command
+            .env("GOTMPDIR", directory.path())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .ok()?;
+        Some(BackgroundBuild { go, _temporary_files: directory })
+    }
+
     /// The path of the binary, which is built at low priority if the cache has none for the current sources. The
     /// build's output is shown.
     ///
     /// # Errors
     /// If Go is not installed or the build fails.
     pub fn build(&self) -> Result<PathBuf, Error> {
-        let folder = cache_folder().join(self.name).join(self.cache_key()?);
+        let folder = self.folder()?;
         let program = folder.join(self.name);
         if program.exists() {
             return Ok(program);
@@ -59,12 +91,16 @@ impl Program {
         eprintln!("building {} with Go, once for this state of {}", self.name, self.sources.display());
         // Build under a temporary name, so that an interrupted build leaves no partial binary.
         let built = folder.join("building");
-        let status = self.command(&built).status().map_err(Error::Start)?;
+        let status = self.command(&built, "5").status().map_err(Error::Start)?;
         if !status.success() {
             return Err(Error::Build { sources: self.sources.clone(), status });
         }
         fs::rename(&built, &program).map_err(Error::file(&program))?;
         Ok(program)
+    }
+
+    fn folder(&self) -> Result<PathBuf, Error> {
+        Ok(cache_folder().join(self.name).join(self.cache_key()?))
     }
 
     /// A hash of the Go files, go.mod, go.sum and the build options.
@@ -82,9 +118,9 @@ impl Program {
         Ok(hash.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect())
     }
 
-    fn command(&self, built: &Path) -> Command {
+    fn command(&self, built: &Path, niceness: &str) -> Command {
         let mut command = Command::new("nice");
-        command.args(["-n", "5", "go"]);
+        command.args(["-n", niceness, "go"]);
         match self.output {
             Output::Package(_) => command.arg("build"),
             Output::Tests => command.args(BUILD_TESTS),
@@ -98,6 +134,19 @@ impl Program {
         });
         command.env("GOTOOLCHAIN", self.toolchain);
         command
+    }
+}
+
+/// The Kubernetes control plane in `testing/cluster/control-plane`.
+#[must_use]
+pub fn control_plane() -> Program {
+    Program {
+        sources: Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("cluster").join("control-plane"),
+        name: "control-plane",
+        toolchain: "auto",
+        // Clients read the API server's version, which is only set at link time.
+        linker_flags: "-s -w -X k8s.io/component-base/version.gitVersion=v1.37.2",
+        output: Output::Package("."),
     }
 }
 

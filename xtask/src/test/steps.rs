@@ -13,6 +13,8 @@ pub(super) const E2E: &str = "portcullis-e2e";
 pub(super) const REFEREE: &str = "portcullis-referee";
 /// The step that `--changed` splits off `tests`.
 pub(super) const EDITED_CRATES: &str = "edited-crates";
+/// The first step that starts a cluster.
+pub(super) const CONFORMANCE: &str = "conformance";
 
 const GO_FILES: [&str; 3] = [".go", "go.mod", "go.sum"];
 const JAVASCRIPT_FILES: [&str; 4] = [".js", "package.json", "package-lock.json", "tsconfig.json"];
@@ -94,7 +96,7 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "build",
-        about: "The unoptimised binaries and tests",
+        about: "Compiles the tests",
         level: Level::Quick,
         applies: |scope| !scope.tested.is_empty(),
         run: |scope| passed(rust::build(&scope.tested)),
@@ -107,7 +109,7 @@ pub(super) const STEPS: &[Step] = &[
         run: |scope| suites::default(&scope.tested, &scope.names),
     },
     Step {
-        name: "conformance",
+        name: CONFORMANCE,
         about: "The official Gateway API suite",
         level: Level::Default,
         applies: |scope| scope.affects(CLUSTER),

@@ -55,7 +55,7 @@ impl Build {
 }
 
 pub(super) fn default(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
-    nextest("default", Build::Debug, packages, names)
+    nextest("default", Build::Debug, packages, &[&rust::default_tests(packages), names].concat())
 }
 
 pub(super) fn extended(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
@@ -98,7 +98,7 @@ fn nextest(
     arguments: &[String],
 ) -> Result<Outcome, Failure> {
     let nextest = tools::cargo_tool("cargo-nextest", CARGO_NEXTEST)?;
-    let mut run = process::command(&nextest.to_string_lossy(), &["nextest", "run", "--tests", "--locked"]);
+    let mut run = process::command(&nextest.to_string_lossy(), &["nextest", "run", "--locked"]);
     run.args(["--no-tests=pass", "--profile", profile]).args(rust::select(packages)).args(arguments);
     if packages.iter().any(Package::runs_binaries) {
         build.prepare(&mut run)?;
