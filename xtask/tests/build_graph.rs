@@ -1,8 +1,8 @@
-//! What keeps `cargo xtask test --changed` quick and complete.
+//! What keeps `cargo xtask test` quick, and `--changed` complete.
 #![forbid(unsafe_code)]
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use portcullis_workspace::cargo::FEATURES_PACKAGE;
@@ -37,6 +37,23 @@ fn a_crate_and_its_tests_do_not_wait_for_large_crates_that_they_do_not_need() {
     }
 }
 
+/// One different version, low in the graph, would compile the API types and client-go twice.
+#[test]
+fn the_official_suite_has_the_toolchain_and_module_versions_of_the_control_plane() {
+    let [suite, control_plane] = ["conformance", "cluster/control-plane"].map(|module| {
+        let go_mod =
+            std::fs::read_to_string(process::root().join("testing").join(module).join("go.mod")).unwrap();
+        let pairs =
+            go_mod.lines().filter_map(|line| line.trim().trim_end_matches(" // indirect").split_once(' '));
+        let versions = pairs.filter(|(name, version)| *name == "toolchain" || version.starts_with('v'));
+        versions.map(|(name, version)| (name.to_owned(), version.to_owned())).collect::<BTreeMap<_, _>>()
+    });
+    assert_eq!(suite["toolchain"], control_plane["toolchain"]);
+    for (name, version) in suite.iter().filter(|(name, _)| control_plane.contains_key(*name)) {
+        assert_eq!(*version, control_plane[name], "{name}");
+    }
+}
+
 /// Otherwise `--changed` would not run a crate's tests after an edit of these files.
 #[test]
 fn a_crate_declares_the_files_outside_it_that_its_tests_read() {
@@ -63,7 +80,7 @@ fn a_crate_declares_the_files_outside_it_that_its_tests_read() {
 
 /// The literal paths that a crate's sources join to the workspace's root.
 fn workspace_paths(directory: &Path) -> Vec<String> {
-    let pattern = r#"(root\(\)\.join\("|"\.\./\.\./)\K\w[^"]*"#;
+    let pattern = r#"(root\(\)\.join\("|"(\.\./){2,})\K\w[^"]*"#;
     let found =
         process::command("grep", &["-rhoP", "--include=*.rs", pattern]).arg(directory).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&found.stderr), "");
