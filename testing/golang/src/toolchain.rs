@@ -33,8 +33,15 @@ pub fn imports_kubernetes(module: &Path) -> bool {
 /// Sets the directory and the flags of `go build`, `go test` or `go vet`. They favour compile time, and commands share
 /// Go's build cache only if they have the same ones.
 pub fn configure_compiler(go: &mut Command, module: &Path) {
-    // The linker drops debug information anyway. Inlining Kubernetes takes longer than the tests would gain from it.
-    let inlining = if imports_kubernetes(module) { " -l" } else { "" };
-    go.arg(format!("-gcflags=all=-dwarf=false{inlining}")).args(["-gcflags=std=-dwarf=false", "-trimpath"]);
+    // The linker drops debug information anyway.
+    go.args(["-gcflags=all=-dwarf=false", "-trimpath"]);
+    if imports_kubernetes(module) {
+        // No inlining outside the standard library. The pattern `std` cannot make that exception, because it does not
+        // match a package that only tests import.
+        go.args(
+            ["com", "dev", "in", "io", "org"]
+                .map(|domain| format!("-gcflags=....{domain}/...=-dwarf=false -l")),
+        );
+    }
     go.env("GOGC", "400").current_dir(module);
 }
