@@ -29,7 +29,7 @@ use history::History;
 use packages::Workspace;
 use report::{Outcome, Report, StepResult};
 use scope::Scope;
-use steps::{CONFORMANCE, Level, STEPS, Step};
+use steps::{CONFORMANCE, EDITED_CRATES, Level, STEPS, Step};
 
 /// Which checks to run.
 #[derive(clap::Parser)]
@@ -37,7 +37,8 @@ pub(crate) struct Options {
     /// Run only the tests whose names contain one of these, and no lints.
     #[arg(value_name = "TEST")]
     names: Vec<String>,
-    /// Check only what the changes since BASE can affect, starting with the edited crates' own tests [default: HEAD].
+    /// Check only what the changes since BASE can affect, starting with the edited crates' own tests. Without BASE,
+    /// these are the uncommitted changes.
     #[arg(long, value_name = "BASE", num_args = 0..=1, default_missing_value = "HEAD")]
     changed: Option<String>,
     /// Check only these crates, such as `filters` or `portcullis-e2e`.
@@ -62,14 +63,26 @@ fn step_names() -> PossibleValuesParser {
 }
 
 impl Options {
-    fn steps(&self, scope: &Scope) -> Vec<&'static Step> {
+    fn steps(&self, scope: &Scope) -> Result<Vec<&'static Step>, Failure> {
         let is_chosen = |step: &Step| match step.level {
             _ if !self.only.is_empty() => self.only.iter().any(|name| name == step.name),
             Level::Quick => true,
             Level::Default => !self.quick,
             Level::All => self.all,
         };
-        STEPS.iter().filter(|step| is_chosen(step) && (step.applies)(scope)).collect()
+        let steps: Vec<&Step> =
+            STEPS.iter().filter(|step| is_chosen(step) && (step.applies)(scope)).collect();
+        // Only `--changed` may leave a requested step with nothing to check.
+        let dropped = self.only.iter().find(|name| steps.iter().all(|step| step.name != *name));
+        match dropped.filter(|_| self.changed.is_none()) {
+            None => Ok(steps),
+            Some(name) if name == EDITED_CRATES => {
+                Err(Failure::Other(format!("the step `{name}` needs --changed")))
+            }
+            Some(name) => {
+                Err(Failure::Other(format!("the step `{name}` cannot be limited to these crates or tests")))
+            }
+        }
     }
 }
 
@@ -77,9 +90,12 @@ impl Options {
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     let changed_files = options.changed.as_deref().map(git::changed_files).transpose()?;
     let scope = Scope::new(options, &Workspace::read()?, changed_files)?;
-    let steps = options.steps(&scope);
+    let steps = options.steps(&scope)?;
     if steps.is_empty() {
-        let base = options.changed.as_ref().ok_or_else(|| Failure::other("these options select no step"))?;
+        let base = options
+            .changed
+            .as_ref()
+            .ok_or_else(|| Failure::other("--quick leaves out these crates' tests"))?;
         println!("nothing to check: no change since {base} affects the selected crates and steps");
         return Ok(());
     }
@@ -112,7 +128,8 @@ fn execute(step: &Step, scope: &Scope) -> StepResult {
     println!("── {}", step.name);
     let start = Instant::now();
     let outcome = (step.run)(scope).unwrap_or_else(|failure| Outcome::Failed(failure.to_string()));
-    let result = StepResult { outcome, seconds: start.elapsed().as_secs(), is_resumed: false };
+    let result =
+        StepResult { outcome, seconds: start.elapsed().as_secs_f64().round() as u64, is_resumed: false };
     println!("── {}: {result}", step.name);
     result
 }
@@ -127,7 +144,7 @@ mod tests {
         let options = Options::parse_from(["test"].into_iter().chain(arguments.split_whitespace()));
         let changed = options.changed.as_ref().map(|_| changed.iter().map(Into::into).collect());
         let scope = Scope::new(&options, &Workspace::read()?, changed)?;
-        Ok(options.steps(&scope).iter().map(|step| step.name).collect::<Vec<_>>().join(" "))
+        Ok(options.steps(&scope)?.iter().map(|step| step.name).collect::<Vec<_>>().join(" "))
     }
 
     #[test]
@@ -158,11 +175,14 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_crate_is_an_error() {
-        assert_eq!(
-            selected("-p filter", &[]).unwrap_err().to_string(),
-            "the workspace has no crate `filter`"
-        );
+    fn an_unknown_crate_or_a_requested_step_that_cannot_run_is_an_error() {
+        for (arguments, expected) in [
+            ("-p filter", "the workspace has no crate `filter`"),
+            ("--only edited-crates", "the step `edited-crates` needs --changed"),
+            ("-p api --only format,python", "the step `python` cannot be limited to these crates or tests"),
+        ] {
+            assert_eq!(selected(arguments, &[]).unwrap_err().to_string(), expected);
+        }
     }
 
     #[test]

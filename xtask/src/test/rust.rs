@@ -22,6 +22,7 @@ pub(super) fn select(packages: &[Package]) -> impl Iterator<Item = String> {
 
 pub(super) fn format(packages: &[Package]) -> Result<(), Failure> {
     run("fmt", packages, &["--check"])
+        .map_err(|failure| Failure::Other(format!("{failure}; run `cargo fmt --all`")))
 }
 
 pub(super) fn clippy(packages: &[Package]) -> Result<(), Failure> {
