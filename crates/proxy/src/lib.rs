@@ -5,7 +5,7 @@
 //! compiled once, off that path, and swapped in without affecting open connections.
 //!
 //! Start with [`Proxy`] and [`ProxyHandle`]; [`Limits`] lists every limit and timeout. The modules form layers, and a
-//! module imports only from its own layer and lower ones (checked by `tests/proxy/layers.rs`):
+//! module imports only from its own layer and lower ones (checked by `xtask/tests/layers.rs`):
 //!
 //! 1. Settings and errors: `clock`, `error`, `limits`, `options`, `platform`, `reason`
 //! 2. I/O primitives: `budget`, `buffers`, `http2`, `stream`, `timer`, `tunnel`, `window`

@@ -4,7 +4,7 @@
 //! [`Resolver::update`] gives what [`resolve`] would give from scratch (checked by `tests/resolution/incremental.rs`).
 //!
 //! Start with `resolver`, which has the entry points. The modules form layers, and a module imports only from its own
-//! layer and lower ones (checked by `layer_tests.rs`):
+//! layer and lower ones (checked by `xtask/tests/layers.rs`):
 //!
 //! 1. Core
 //!    - Inputs: `engine`, `protocol`, `route_kinds`, `view`
@@ -61,8 +61,6 @@ mod grpc_routes;
 mod http_routes;
 mod json_paths;
 mod l4_routes;
-#[cfg(test)]
-mod layer_tests;
 mod listener_sets;
 mod listeners;
 mod memo;

@@ -26,7 +26,6 @@ mod http2;
 mod http2_upstream;
 mod http3;
 mod hygiene;
-mod layers;
 mod listener_filters;
 mod mirror;
 mod paths;
