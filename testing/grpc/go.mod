@@ -2,6 +2,8 @@ module portcullis.dev/testing/grpc
 
 go 1.26.0
 
+toolchain go1.27.3
+
 tool (
 	github.com/fullstorydev/grpcurl/cmd/grpcurl
 	google.golang.org/grpc/interop/client

@@ -2,6 +2,8 @@ module portcullis.dev/testing/h2spec
 
 go 1.26.0
 
+toolchain go1.27.3
+
 require (
 	github.com/spf13/cobra v1.10.2
 	github.com/summerwind/h2spec v2.2.1+incompatible

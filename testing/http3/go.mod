@@ -2,6 +2,8 @@ module portcullis.dev/testing/http3
 
 go 1.26.0
 
+toolchain go1.27.3
+
 require github.com/quic-go/quic-go v0.65.0
 
 require (

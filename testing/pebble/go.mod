@@ -3,6 +3,8 @@ module portcullis.dev/testing/pebble
 
 go 1.26.8
 
+toolchain go1.27.3
+
 tool github.com/letsencrypt/pebble/v2/cmd/pebble
 
 require (

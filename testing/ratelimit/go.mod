@@ -4,6 +4,8 @@ module portcullis.dev/testing/ratelimit
 
 go 1.26.8
 
+toolchain go1.27.3
+
 tool github.com/envoyproxy/ratelimit/src/service_cmd
 
 require (

@@ -2,6 +2,8 @@ module portcullis.dev/testing/bench/load
 
 go 1.26.0
 
+toolchain go1.27.3
+
 require (
 	github.com/andybalholm/brotli v1.2.0
 	github.com/klauspost/compress v1.19.0
