@@ -7,9 +7,9 @@ mod progress;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use xtask::process::{self, Failure, step};
+use xtask::process::{self, Failure};
 use xtask::tools;
 
 use progress::Progress;
@@ -56,6 +56,16 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
         step(&format!("fuzz {target}"), || FuzzTarget::new(&target)?.run(options))?;
     }
     Ok(())
+}
+
+/// Runs one step under a heading, and prints its duration.
+fn step(name: &str, work: impl FnOnce() -> Result<(), Failure>) -> Result<(), Failure> {
+    println!("── {name}");
+    let start = Instant::now();
+    let done = work();
+    let verdict = if done.is_ok() { "done" } else { "FAILED" };
+    println!("── {name}: {verdict} in {:.0} s", start.elapsed().as_secs_f32());
+    done
 }
 
 fn all_targets(fuzz: &str) -> Result<Vec<String>, Failure> {

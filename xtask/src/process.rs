@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitCode, Stdio};
-use std::time::Instant;
 
 pub use portcullis_workspace::cargo::command as cargo;
 pub use portcullis_workspace::{root, target_directory};
@@ -112,19 +111,6 @@ pub fn output(command: &mut Command) -> Result<String, Failure> {
     } else {
         Err(Failure::Exit { command: describe(command) })
     }
-}
-
-/// Runs one step of a task under a heading, and prints its duration.
-///
-/// # Errors
-/// What the step fails with.
-pub fn step(name: &str, work: impl FnOnce() -> Result<(), Failure>) -> Result<(), Failure> {
-    println!("── {name}");
-    let start = Instant::now();
-    let done = work();
-    let verdict = if done.is_ok() { "done" } else { "FAILED" };
-    println!("── {name}: {verdict} in {:.0} s", start.elapsed().as_secs_f32());
-    done
 }
 
 fn start_failure(command: &Command, cause: std::io::Error) -> Failure {
