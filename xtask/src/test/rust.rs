@@ -8,11 +8,17 @@ use xtask::process::{self, Failure};
 use xtask::tools;
 
 use super::packages::Package;
+use super::steps::{CLUSTER, E2E, REFEREE};
 
 const CARGO_DENY: &str = "0.19.0";
 
-/// The integration tests that only `--all` builds and runs.
-const TESTS_OF_ALL: [&str; 4] = ["cluster", "extended", "portable", "referee"];
+/// The integration tests that only `--all` builds and runs, as crate, test binary and step.
+const TESTS_OF_ALL: [(&str, &str, &str); 4] = [
+    (CLUSTER, "cluster", "cluster"),
+    (E2E, "extended", "extended"),
+    (REFEREE, "referee", "extended"),
+    (E2E, "portable", "portable"),
+];
 
 /// Cargo's arguments that select these crates, with the features of the whole workspace.
 pub(super) fn select(packages: &[Package]) -> impl Iterator<Item = String> {
@@ -37,11 +43,21 @@ pub(super) fn build(packages: &[Package]) -> Result<(), Failure> {
 
 /// Cargo's arguments that select the test binaries of the default run.
 pub(super) fn default_tests(packages: &[Package]) -> Vec<String> {
-    let targets = |kind| packages.iter().flat_map(move |package| package.targets(kind));
-    let tests =
-        targets("test").filter(|name| !TESTS_OF_ALL.contains(name)).map(|name| format!("--test={name}"));
-    let libraries = targets("lib").next().map(|_| "--lib".to_owned());
-    tests.chain(libraries).chain(["--bins".to_owned()]).collect()
+    let has_library = packages.iter().any(|package| !package.targets("lib").is_empty());
+    let unit_tests = has_library.then_some("--lib").into_iter().chain(["--bins"]).map(str::to_owned);
+    integration_tests(packages, None).into_iter().chain(unit_tests).collect()
+}
+
+/// Cargo's arguments that select the integration tests of a step of `--all`, or of the default run for `None`.
+pub(super) fn integration_tests(packages: &[Package], step: Option<&str>) -> Vec<String> {
+    let step_of = |package: &Package, test: &str| {
+        let row = TESTS_OF_ALL.iter().find(|(owner, name, _)| *owner == package.name && *name == test);
+        row.map(|(_, _, step)| *step)
+    };
+    let tests = packages.iter().flat_map(|package| {
+        package.targets("test").into_iter().filter(move |test| step_of(package, test) == step)
+    });
+    tests.map(|test| format!("--test={test}")).collect()
 }
 
 pub(super) fn rustdoc(packages: &[Package]) -> Result<(), Failure> {
@@ -56,6 +72,7 @@ pub(super) fn rustdoc(packages: &[Package]) -> Result<(), Failure> {
         "--examples",
     ]);
     doc.args(select(packages))
+        .env("RUSTDOC", process::root().join("xtask/rustdoc-check.sh"))
         .env("RUSTDOCFLAGS", "--deny warnings --allow rustdoc::private_intra_doc_links");
     reuse_clippy_output(&mut doc)?;
     let libraries: Vec<&str> = packages.iter().flat_map(|package| package.targets("lib")).collect();
@@ -99,4 +116,24 @@ pub(super) fn abbreviate(subcommand: &str) -> impl FnOnce(Failure) -> Failure {
 fn run(subcommand: &str, packages: &[Package], arguments: &[&str]) -> Result<(), Failure> {
     let mut cargo = process::cargo(&[subcommand]);
     process::run(cargo.args(select(packages)).args(arguments)).map_err(abbreviate(subcommand))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::packages::Workspace;
+    use super::*;
+
+    #[test]
+    fn each_step_builds_only_its_own_integration_tests() {
+        let workspace = Workspace::read().unwrap();
+        let packages = [CLUSTER, E2E, REFEREE].map(|name| workspace.find(name).unwrap().clone());
+        for (step, expected) in [
+            (None, "--test=e2e"),
+            (Some("cluster"), "--test=cluster"),
+            (Some("extended"), "--test=extended --test=referee"),
+            (Some("portable"), "--test=portable"),
+        ] {
+            assert_eq!(integration_tests(&packages, step).join(" "), expected);
+        }
+    }
 }

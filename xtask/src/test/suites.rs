@@ -15,7 +15,7 @@ use xtask::tools::{
 
 use super::packages::Package;
 use super::report::{Outcome, TestCounts};
-use super::steps::{BINARY, CLUSTER};
+use super::steps::{BINARY, CLUSTER, REFEREE};
 use super::{libtest, portability, rust};
 use crate::cluster_tasks;
 
@@ -45,12 +45,17 @@ impl Build {
         }
     }
 
-    /// Installs the tools, builds the binaries and names them to the tests, each of which would otherwise run cargo.
+    /// Installs the tools, builds the binary and names it to the tests, each of which would otherwise run cargo.
     fn prepare(self, tests: &mut Command) -> Result<(), Failure> {
         tools::try_install(&END_TO_END_TOOLS)?;
-        let node = cargo::debug_binary(CLUSTER, "portcullis-test-node").map_err(Failure::other)?;
-        tests.env("PORTCULLIS_PROGRAM", self.binary()?).env("PORTCULLIS_TEST_NODE", node);
+        tests.env("PORTCULLIS_PROGRAM", self.binary()?);
         Ok(())
+    }
+
+    /// As [`Self::prepare`], for tests that start a cluster.
+    fn prepare_with_node(self, tests: &mut Command) -> Result<(), Failure> {
+        let node = cargo::debug_binary(CLUSTER, "portcullis-test-node").map_err(Failure::other)?;
+        self.prepare(tests.env("PORTCULLIS_TEST_NODE", node))
     }
 }
 
@@ -60,19 +65,24 @@ pub(super) fn default(packages: &[Package], names: &[String]) -> Result<Outcome,
 
 pub(super) fn extended(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
     tools::try_install(&[MAVEN, NGINX, NGINX_DAV, LITMUS, FCGIWRAP, GUNICORN, REDIS, PROMETHEUS])?;
-    nextest("extended", Build::Dist, packages, names)
+    let tests = rust::integration_tests(packages, Some("extended"));
+    nextest("extended", Build::Dist, packages, &[&tests, names].concat())
 }
 
 pub(super) fn portable(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
+    // The profile also repeats some tests of the default run.
+    let tests = [None, Some("portable")].map(|step| rust::integration_tests(packages, step)).concat();
     // The tests of the fallbacks are ignored otherwise, because they fail against any other binary.
-    nextest("portable", Build::Portable, packages, &[names, &["--run-ignored=all".to_owned()]].concat())
+    let arguments = [&tests, names, &["--run-ignored=all".to_owned()]].concat();
+    nextest("portable", Build::Portable, packages, &arguments)
 }
 
 /// Not with nextest: the cluster tests share a control plane, so they must run in one process.
 pub(super) fn cluster(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
     tools::try_install(&[DIG, NFT, RUNC, BUILDAH, SETCAP])?;
-    let mut test = process::cargo(&["test", "--test", "cluster", "--locked"]);
-    Build::Dist.prepare(test.args(rust::select(packages)).arg("--").args(names))?;
+    let mut test = process::cargo(&["test", "--locked"]);
+    test.args(rust::select(packages)).args(rust::integration_tests(packages, Some("cluster")));
+    Build::Dist.prepare_with_node(test.arg("--").args(names))?;
     count_tests(&mut test, libtest::run)
 }
 
@@ -86,7 +96,7 @@ pub(super) fn envoy_gateway(engine: &str) -> Result<Outcome, Failure> {
 
 fn upstream_suite(build: Build, arguments: &[&str]) -> Result<Outcome, Failure> {
     let mut suite = cluster_tasks::command("conformance")?;
-    build.prepare(suite.args(arguments))?;
+    build.prepare_with_node(suite.args(arguments))?;
     let ((), skipped) = with_skip_log(&mut suite, process::run)?;
     Ok(skipped.into_values().next().map_or(Outcome::Passed, Outcome::Skipped))
 }
@@ -100,7 +110,9 @@ fn nextest(
     let nextest = tools::cargo_tool("cargo-nextest", CARGO_NEXTEST)?;
     let mut run = process::command(&nextest.to_string_lossy(), &["nextest", "run", "--locked"]);
     run.args(["--no-tests=pass", "--profile", profile]).args(rust::select(packages)).args(arguments);
-    if packages.iter().any(Package::runs_binaries) {
+    if packages.iter().any(|package| [CLUSTER, REFEREE].contains(&package.name.as_str())) {
+        build.prepare_with_node(&mut run)?;
+    } else if packages.iter().any(Package::runs_binaries) {
         build.prepare(&mut run)?;
     }
     // nextest writes here whatever the target directory is.
