@@ -124,6 +124,9 @@ impl Subscription {
         if let Some(name) = self.names.get(name) {
             self.resend.insert(Arc::clone(name));
             self.pending.insert(Arc::clone(name));
+        } else if !self.started {
+            // A reconnecting proxy renews its subscriptions one type at a time, and may yet report having this version.
+            self.resend.insert(name.into());
         }
     }
 

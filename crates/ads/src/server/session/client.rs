@@ -65,19 +65,29 @@ impl Client {
 
     /// Opens a new stream, and reports its versions and subscriptions.
     pub(super) fn reconnect(&mut self) {
+        self.open_stream();
+        for kind in kinds(self.engine) {
+            self.renew_subscription(kind);
+        }
+    }
+
+    /// Opens a new stream, and sends no request yet.
+    pub(super) fn open_stream(&mut self) {
         self.session = Session::new(self.engine, self.session.take_rejected());
         self.inbox.clear();
         self.session.publish(self.newest.clone());
-        for kind in kinds(self.engine) {
-            let of_kind = self.accepted_versions.iter().filter(|((k, _), _)| *k == kind);
-            let versions: HashMap<_, _> = of_kind.map(|((_, n), v)| (n.clone(), v.clone())).collect();
-            let names: Vec<_> = self.names.get(&kind).into_iter().flatten().cloned().collect();
-            if is_wildcard(kind) || !names.is_empty() {
-                self.request(kind, |request| {
-                    request.initial_resource_versions = versions;
-                    request.resource_names_subscribe = names;
-                });
-            }
+    }
+
+    /// Sends a stream's first request for a type, if it subscribes to any resource of it.
+    pub(super) fn renew_subscription(&mut self, kind: ResourceType) {
+        let of_kind = self.accepted_versions.iter().filter(|((k, _), _)| *k == kind);
+        let versions: HashMap<_, _> = of_kind.map(|((_, n), v)| (n.clone(), v.clone())).collect();
+        let names: Vec<_> = self.names.get(&kind).into_iter().flatten().cloned().collect();
+        if is_wildcard(kind) || !names.is_empty() {
+            self.request(kind, |request| {
+                request.initial_resource_versions = versions;
+                request.resource_names_subscribe = names;
+            });
         }
     }
 

@@ -96,6 +96,26 @@ fn a_reconnecting_client_gets_what_it_lacks() {
     assert_eq!(next(&mut client), removes(Cluster, &["b"]));
 }
 
+/// Envoy warms a changed cluster until it is sent endpoints, even those that it has.
+#[test]
+fn a_cluster_that_is_sent_before_a_reconnecting_client_reports_its_endpoints_gets_them_again() {
+    let mut all = resources([(Cluster, "a", 0), (Cluster, "b", 0), (Endpoints, "a", 0), (Endpoints, "b", 0)]);
+    let mut client = client(&all);
+    client.subscribe(Endpoints, "a");
+    client.subscribe(Endpoints, "b");
+    client.run_until_idle(ReplyMode::Named);
+
+    all.insert((Cluster, "a"), 1);
+    publish(&mut client, &all);
+    client.open_stream();
+    client.renew_subscription(Cluster);
+    assert_eq!(next(&mut client), adds(Cluster, &["a"]));
+    assert_eq!(next(&mut client), None);
+    client.renew_subscription(Endpoints);
+    assert_eq!(next(&mut client), adds(Endpoints, &["a"]));
+    assert_eq!(next(&mut client), None);
+}
+
 /// It also settles immediately.
 #[test]
 fn an_equal_snapshot_sends_nothing() {
