@@ -37,18 +37,30 @@ fn a_crate_and_its_tests_do_not_wait_for_large_crates_that_they_do_not_need() {
     }
 }
 
+/// Each further toolchain would compile and vet the standard library again.
+#[test]
+fn all_go_modules_have_the_toolchain_of_the_control_plane() {
+    let toolchain = |go_mod: &str| {
+        let text = std::fs::read_to_string(process::root().join(go_mod)).unwrap();
+        text.lines().find(|line| line.starts_with("toolchain ")).map(str::to_owned)
+    };
+    let expected = toolchain("testing/cluster/control-plane/go.mod").unwrap();
+    for go_mod in process::output(&mut process::command("git", &["ls-files", "*/go.mod"])).unwrap().lines() {
+        assert_eq!(toolchain(go_mod).as_ref(), Some(&expected), "{go_mod}");
+    }
+}
+
 /// One different version, low in the graph, would compile the API types and client-go twice.
 #[test]
-fn the_official_suite_has_the_toolchain_and_module_versions_of_the_control_plane() {
+fn the_official_suite_has_the_module_versions_of_the_control_plane() {
     let [suite, control_plane] = ["conformance", "cluster/control-plane"].map(|module| {
         let go_mod =
             std::fs::read_to_string(process::root().join("testing").join(module).join("go.mod")).unwrap();
         let pairs =
             go_mod.lines().filter_map(|line| line.trim().trim_end_matches(" // indirect").split_once(' '));
-        let versions = pairs.filter(|(name, version)| *name == "toolchain" || version.starts_with('v'));
+        let versions = pairs.filter(|(_, version)| version.starts_with('v'));
         versions.map(|(name, version)| (name.to_owned(), version.to_owned())).collect::<BTreeMap<_, _>>()
     });
-    assert_eq!(suite["toolchain"], control_plane["toolchain"]);
     for (name, version) in suite.iter().filter(|(name, _)| control_plane.contains_key(*name)) {
         assert_eq!(*version, control_plane[name], "{name}");
     }

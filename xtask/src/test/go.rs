@@ -74,14 +74,6 @@ fn vet(module: &GoModule) -> Result<(), Failure> {
 mod tests {
     use super::*;
 
-    /// Each further toolchain would compile and vet the standard library again.
-    #[test]
-    fn all_go_modules_use_one_toolchain() {
-        let toolchains = ["grep", "--count", "^toolchain go1.27.3$", "--", "*/go.mod"];
-        let listed = |arguments: &[&str]| process::output(&mut process::command("git", arguments)).unwrap();
-        assert_eq!(listed(&toolchains).replace(":1\n", "\n"), listed(&["ls-files", "*/go.mod"]));
-    }
-
     #[test]
     fn go_modules_with_code_are_found_at_any_depth() {
         let modules = modules().unwrap();
