@@ -91,7 +91,7 @@ fn admit_with(status: Status, value: Value) -> AdmissionResult {
     metadata::normalise(kind, &mut fields, &mut ctx);
     let key = key_of(kind, &fields);
     let document = key.is_none().then(|| Box::new(identify::document(&fields)));
-    ctx.role = Role::of(kind, &fields);
+    (ctx.kind, ctx.role) = (Some(kind), Role::of(kind, &fields));
     let object = match served(kind, identity.version) {
         Some(served) => admit_crd(kind, served, status, fields, &mut ctx),
         None => core_kinds::admit(kind, fields, &mut ctx),
@@ -197,6 +197,8 @@ struct ValidationContext {
     path: FieldPath,
     /// Whether an error was found that prevents the CEL rules from running.
     block_cel: bool,
+    /// The object's kind, once it is known.
+    kind: Option<Kind>,
     /// Decides which unknown fields are errors.
     role: Role,
 }
@@ -207,6 +209,7 @@ impl Default for ValidationContext {
             diagnostics: CappedDiagnostics::new(MAX_DIAGNOSTICS_PER_RULE),
             path: FieldPath::ROOT,
             block_cel: false,
+            kind: None,
             role: Role::default(),
         }
     }

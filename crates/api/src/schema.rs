@@ -18,7 +18,7 @@ use serde_json::Value;
 
 pub use constraints::{Constraint, constraints};
 pub use field_role::is_sensitive;
-pub(crate) use field_role::{FieldRole, field_names};
+pub(crate) use field_role::{FieldRole, field_names, spec_field_names};
 pub(crate) use object::object;
 pub(crate) use open_enum::open_enum;
 pub use schema_type::ReadError;

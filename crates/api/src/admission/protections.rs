@@ -13,7 +13,7 @@ use crate::{
     kind::Kind,
     schema::{
         FieldRole::{RouteScope, SecurityBlock, SecurityFilter, SecuritySetting},
-        field_names,
+        field_names, spec_field_names,
     },
     spelling::nearest_within,
 };
@@ -64,6 +64,8 @@ pub(super) struct UnknownField<'a> {
     pub(super) name: &'a str,
     /// The closest known field of that object.
     pub(super) intended: Option<&'a str>,
+    /// The field of `spec` that it is, at the wrong indentation: see [`misplaced_spec_field`].
+    pub(super) of_spec: Option<&'a str>,
     pub(super) value: &'a Value,
 }
 
@@ -71,13 +73,12 @@ impl UnknownField<'_> {
     /// Whether the field is inside a security setting, is a misspelt or misplaced one, contains one, or is a typo
     /// in the parents, hostnames or matches of a protected route.
     pub(super) fn could_hide_protection(&self, role: Role) -> bool {
-        let is_field =
-            |step: &Step, names: &[&str]| matches!(step, Step::Field(name) if names.contains(&&**name));
         let steps = self.parent.steps();
-        if steps.first().is_some_and(|first| !is_field(first, &["spec"])) {
+        let is_in_spec = steps.first().is_some_and(|first| is_field(first, &["spec"]));
+        if !is_in_spec && !is_beside_spec(self.parent) {
             return false;
         }
-        let is_inside = role == Role::ProtectingPolicy && !steps.is_empty()
+        let is_inside = role == Role::ProtectingPolicy && (is_in_spec || self.of_spec.is_some())
             || steps.iter().any(|step| is_field(step, &SECURITY_BLOCKS));
         let is_misspelling = match self.intended {
             Some(intended) => SECURITY_FIELDS.contains(&intended),
@@ -86,9 +87,40 @@ impl UnknownField<'_> {
         let is_scope = |intended| {
             ROUTE_SCOPE.contains(&intended) || steps.iter().any(|step| is_field(step, &ROUTE_SCOPE))
         };
-        let changes_scope = role == Role::ProtectedRoute && self.intended.is_some_and(is_scope);
+        let changes_scope =
+            role == Role::ProtectedRoute && self.of_spec.or(self.intended).is_some_and(is_scope);
         is_inside || is_misspelling || changes_scope || contains_field(self.value, &SECURITY_FIELDS)
     }
+
+    /// How to correct it, if that is apparent. `kind` is that of its object.
+    pub(super) fn hint(&self, kind: Option<Kind>) -> Option<String> {
+        let is_of_security_policy = kind != Some(Kind::SecurityPolicy)
+            && SECURITY_FIELDS.contains(&self.name)
+            && spec_field_names(Kind::SecurityPolicy).any(|name| name == self.name);
+        match (self.of_spec, self.intended) {
+            (Some(name), _) => Some(format!("{name} belongs under spec: move it there, indented")),
+            _ if is_of_security_policy => Some(format!("{} belongs in a SecurityPolicy", self.name)),
+            (None, intended) => intended.map(|intended| format!("did you mean {intended}?")),
+        }
+    }
+}
+
+/// The field of `spec` that an unknown field of the object itself, or of its `metadata`, was meant to be.
+pub(super) fn misplaced_spec_field(kind: Kind, parent: &FieldPath, name: &str) -> Option<&'static str> {
+    is_beside_spec(parent).then(|| nearest_within(1, name, spec_field_names(kind))).flatten()
+}
+
+/// Whether a field of `spec` ends up here if it is not indented, or is appended to the wrong block.
+fn is_beside_spec(parent: &FieldPath) -> bool {
+    match parent.steps() {
+        [] => true,
+        [only] => is_field(only, &["metadata"]),
+        _ => false,
+    }
+}
+
+fn is_field(step: &Step, names: &[&str]) -> bool {
+    matches!(step, Step::Field(name) if names.contains(&&**name))
 }
 
 fn contains_field(value: &Value, names: &[&str]) -> bool {
@@ -142,12 +174,40 @@ mod tests {
             ((Kind::HttpRoute, json!({"rule": [{"filters": []}]})), "PC0254 spec.rule"),
             ((Kind::HttpRoute, json!({"hostname": "a.test"})), "PC0204 spec.hostname"),
             (listener("TLS", json!({})), "PC0254 spec.listeners[0].TLS"),
+            ((Kind::EnvoyProxy, json!({"backendTLS": {}, "ciphers": []})), "PC0254 spec.ciphers"),
+            ((Kind::EnvoyProxy, json!({"ciphers": []})), "PC0204 spec.ciphers"),
             (listener("colour", json!("red")), "PC0204 spec.listeners[0].colour"),
             ((Kind::EnvoyProxy, json!({"backendTls": {}})), "PC0254 spec.backendTls"),
             ((Kind::EnvoyProxy, json!({"backendTLS": {"min": "1.3"}})), "PC0254 spec.backendTLS.min"),
             ((Kind::EnvoyProxy, json!({"filterOrdr": []})), "PC0204 spec.filterOrdr"),
         ] {
             assert_eq!(diagnostics(kind, &spec), [expected], "{kind} {spec}");
+        }
+    }
+
+    #[test]
+    fn a_protection_outside_its_spec_is_an_error_that_says_where_it_belongs() {
+        use Kind::{BackendTrafficPolicy, EnvoyExtensionPolicy, HttpRoute, SecurityPolicy};
+        let under_spec = |name| format!("{name} belongs under spec: move it there, indented");
+        for (kind, parent, name, code, hint) in [
+            (SecurityPolicy, "", "basicAuth", "PC0254", under_spec("basicAuth")),
+            (SecurityPolicy, "", "basicauth", "PC0254", under_spec("basicAuth")),
+            (SecurityPolicy, "", "mergeType", "PC0254", under_spec("mergeType")),
+            (SecurityPolicy, "/metadata", "jwt", "PC0254", under_spec("jwt")),
+            (EnvoyExtensionPolicy, "", "lua", "PC0254", under_spec("lua")),
+            (BackendTrafficPolicy, "", "retry", "PC0204", under_spec("retry")),
+            (BackendTrafficPolicy, "/spec", "oidc", "PC0254", "oidc belongs in a SecurityPolicy".into()),
+            (HttpRoute, "/spec", "basicAuth", "PC0254", "basicAuth belongs in a SecurityPolicy".into()),
+            (HttpRoute, "", "hostnames", "PC0204", under_spec("hostnames")),
+            (SecurityPolicy, "/metadata", "label", "PC0204", "did you mean labels?".into()),
+        ] {
+            let target = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "g"});
+            let spec = if kind.is_route() { json!({}) } else { json!({"targetRefs": [target]}) };
+            let mut object = json!({"apiVersion": kind.api_version(), "kind": kind.as_str(), "metadata": {"name": "x"}, "spec": spec});
+            object.pointer_mut(parent).unwrap()[name] = json!({});
+            let found = admit(object).diagnostics;
+            let found: Vec<_> = found.iter().map(|found| (found.rule.code, found.hint())).collect();
+            assert_eq!(found, [(code, hint.as_str())], "{kind} {parent}/{name}");
         }
     }
 

@@ -4,12 +4,13 @@ use serde_json::{Map, Value};
 
 use super::{
     ValidationContext, later_releases,
-    protections::{Role, UnknownField},
+    protections::{Role, UnknownField, misplaced_spec_field},
     rules::{UNKNOWN_FIELD, UNKNOWN_FIELD_IN_PROTECTION},
 };
 use crate::{
-    diagnostic::{Diagnostic, Rule},
+    diagnostic::Diagnostic,
     field_path::Step,
+    kind::Kind,
     schema::{Field, Schema, Shape},
     spelling::nearest,
 };
@@ -38,7 +39,7 @@ pub(super) fn prune(schema: &Schema, value: &mut Value, ctx: &mut ValidationCont
     match (&schema.shape, value) {
         (Shape::Object(fields), Value::Object(values)) => {
             let names: Vec<_> = fields.iter().map(|field| field.name).collect();
-            remove_unknown(&names, values, ctx);
+            remove_unknown(&names, fields, values, ctx);
             for field in fields {
                 if let Some(value) = values.get_mut(field.name) {
                     ctx.within(field.step.clone(), |ctx| {
@@ -47,7 +48,7 @@ pub(super) fn prune(schema: &Schema, value: &mut Value, ctx: &mut ValidationCont
                 }
             }
         }
-        (Shape::Metadata, Value::Object(values)) => remove_unknown(&METADATA, values, ctx),
+        (Shape::Metadata, Value::Object(values)) => remove_unknown(&METADATA, &[], values, ctx),
         (Shape::Map { values: schema, .. }, Value::Object(entries)) => {
             for (key, value) in entries {
                 ctx.within(Step::Key(key.as_str().into()), |ctx| {
@@ -64,9 +65,10 @@ pub(super) fn prune(schema: &Schema, value: &mut Value, ctx: &mut ValidationCont
     }
 }
 
-/// Removes the fields that are not among `names`, with a diagnostic each.
-pub(super) fn remove_unknown(
+/// Removes the fields that are not among `names`, with a diagnostic each. `fields` has their schemas, if known.
+fn remove_unknown(
     names: &[&'static str],
+    fields: &[Field],
     values: &mut Map<String, Value>,
     ctx: &mut ValidationContext,
 ) {
@@ -81,9 +83,12 @@ pub(super) fn remove_unknown(
             continue;
         }
         let intended = nearest(&name, names.iter().copied());
-        let field = UnknownField { parent: &ctx.path, name: &name, intended, value: &value };
-        let is_error = field.could_hide_protection(ctx.role);
-        report(if is_error { &UNKNOWN_FIELD_IN_PROTECTION } else { &UNKNOWN_FIELD }, &name, intended, ctx);
+        let of_spec = ctx.kind.and_then(|kind| misplaced_spec_field(kind, &ctx.path, &name));
+        let field = UnknownField { parent: &ctx.path, name: &name, intended, of_spec, value: &value };
+        let is_outdented =
+            |block: &Field| values.contains_key(block.name) && block.is_security_block_with(&name);
+        let is_error = field.could_hide_protection(ctx.role) || fields.iter().any(is_outdented);
+        ctx.push(diagnostic(&field, is_error, ctx.kind));
     }
 }
 
@@ -93,16 +98,19 @@ pub(super) fn report_unknown<'a>(
     known: impl Iterator<Item = &'a str>,
     ctx: &mut ValidationContext,
 ) {
-    report(&UNKNOWN_FIELD, name, nearest(name, known), ctx);
+    let intended = nearest(name, known);
+    let field = UnknownField { parent: &ctx.path, name, intended, of_spec: None, value: &Value::Null };
+    ctx.push(diagnostic(&field, false, ctx.kind));
 }
 
-fn report(rule: &'static Rule, name: &str, intended: Option<&str>, ctx: &mut ValidationContext) {
-    let path = ctx.path.field(name);
-    let diagnostic = Diagnostic::new(rule, path, format!("unknown field {name}"));
-    ctx.push(match intended {
-        Some(intended) => diagnostic.with_hint(format!("did you mean {intended}?")),
+fn diagnostic(field: &UnknownField<'_>, is_error: bool, kind: Option<Kind>) -> Diagnostic {
+    let rule = if is_error { &UNKNOWN_FIELD_IN_PROTECTION } else { &UNKNOWN_FIELD };
+    let diagnostic =
+        Diagnostic::new(rule, field.parent.field(field.name), format!("unknown field {}", field.name));
+    match field.hint(kind) {
+        Some(hint) => diagnostic.with_hint(hint),
         None => diagnostic,
-    });
+    }
 }
 
 /// Removes nulls, which mean absent fields. Those with a default are left for defaulting.

@@ -36,7 +36,7 @@ pub const fn is_salvaged(kind: Kind) -> bool {
 /// readable.
 pub fn salvage(key: &ObjectKey, written: &Value) -> Option<Object> {
     let served = schema_of(key.kind).filter(|_| is_salvaged(key.kind))?;
-    let object = repaired(served, written);
+    let object = repaired(key.kind, served, written);
     let spec = object.get("spec")?;
     let spec = match key.kind {
         Kind::ListenerSet => listener_set(spec),
@@ -52,7 +52,7 @@ pub fn salvage(key: &ObjectKey, written: &Value) -> Option<Object> {
 /// The targets that a rejected policy names, each with its section.
 pub fn salvage_targets(key: &ObjectKey, written: &Value) -> Vec<(ObjectKey, Option<Arc<str>>)> {
     let Some(served) = schema_of(key.kind).filter(|_| key.kind.is_policy()) else { return Vec::new() };
-    let object = repaired(served, written);
+    let object = repaired(key.kind, served, written);
     let references = object.get("spec").map(|spec| references(key.kind, spec)).unwrap_or_default();
     let target = |reference: PolicyTargetRef| {
         let kind = Kind::of(reference.group.as_str(), reference.kind.as_str())?;
@@ -66,8 +66,9 @@ fn schema_of(kind: Kind) -> Option<&'static ServedVersion> {
     served(kind, kind.versions().first()?)
 }
 
-fn repaired(served: &ServedVersion, written: &Value) -> Value {
+fn repaired(kind: Kind, served: &ServedVersion, written: &Value) -> Value {
     let mut object = written.clone();
+    repair::move_into_spec(kind, &mut object);
     repair::repair(&served.schema, &mut object);
     prune::prune_nulls(&served.schema, &mut object);
     defaults::set(&served.schema, &mut object);

@@ -21,6 +21,12 @@ pub(crate) enum FieldRole {
 }
 
 impl Field {
+    /// Whether it is a security block that has a field of this name.
+    pub(crate) fn is_security_block_with(&self, name: &str) -> bool {
+        self.role == Some(FieldRole::SecurityBlock)
+            && fields(&self.schema).iter().any(|field| field.name == name)
+    }
+
     pub(crate) fn sensitive(self) -> Self {
         Self { role: Some(FieldRole::Sensitive), ..self }
     }
@@ -64,6 +70,12 @@ pub(crate) fn field_names(roles: &[FieldRole]) -> Vec<&'static str> {
         pending.extend(fields(&field.schema));
     }
     names.into_iter().collect()
+}
+
+/// The names of the fields of a kind's `spec`.
+pub(crate) fn spec_field_names(kind: Kind) -> impl Iterator<Item = &'static str> {
+    let spec = schema_of(kind).into_iter().flat_map(fields).filter(|field| field.name == "spec");
+    spec.flat_map(|spec| fields(&spec.schema)).map(|field| field.name)
 }
 
 /// The schema of a kind's preferred version.
@@ -117,7 +129,8 @@ mod tests {
         assert_eq!(names(FieldRole::SecurityBlock), "backendTLS filters tls");
         assert_eq!(
             names(FieldRole::SecuritySetting),
-            "clientValidation frontend infrastructure minVersion parametersRef"
+            "apiKeyAuth authorization basicAuth clientValidation csrf extAuth frontend infrastructure jwt minVersion oidc \
+             parametersRef"
         );
         assert_eq!(names(FieldRole::SecurityFilter), "extensionRef externalAuth");
         assert_eq!(names(FieldRole::RouteScope), "hostnames matches parentRefs");

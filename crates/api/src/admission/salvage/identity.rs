@@ -20,7 +20,7 @@ use crate::{
 pub fn substitute_key(written: &Value) -> Option<ObjectKey> {
     let identity = identify(written).ok();
     let kind = identity.map(|identity| identity.kind).or_else(|| intended_kind(written))?;
-    let object = repaired(schema_of(kind).filter(|_| is_salvaged(kind))?, written);
+    let object = repaired(kind, schema_of(kind).filter(|_| is_salvaged(kind))?, written);
     let text = |pointer| object.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty());
     let namespace = text("/metadata/namespace").unwrap_or("default");
     let name = text("/metadata/name").filter(|name| SectionName::new(*name).is_ok());

@@ -1,13 +1,29 @@
-//! Repairs mistakes whose intent is clear: misspelt names and values, a missing `-`, missing or extra quotes.
+//! Repairs mistakes whose intent is clear: misspelt names and values, a missing `-`, missing or extra quotes, fields
+//! outside `spec`.
 //!
 //! The object stays rejected. The repaired copy only tells which traffic to deny.
 
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::{
-    schema::{Field, Schema, Shape, Text},
+    kind::Kind,
+    schema::{Field, Schema, Shape, Text, spec_field_names},
     spelling::nearest,
 };
+
+/// Moves the fields of `spec` that are beside it, or in `metadata`, into it.
+pub(super) fn move_into_spec(kind: Kind, object: &mut Value) {
+    for name in spec_field_names(kind) {
+        let mut take = |parent| object.pointer_mut(parent)?.as_object_mut()?.remove(name);
+        let Some(value) = take("").or_else(|| take("/metadata")) else { continue };
+        let Some(fields) = object.as_object_mut() else { return };
+        match fields.entry("spec").or_insert(Value::Null) {
+            Value::Object(spec) => drop(spec.entry(name).or_insert(value)),
+            spec @ Value::Null => *spec = json!({name: value}),
+            _ => {}
+        }
+    }
+}
 
 /// Brings a value as close to its schema as possible. What cannot be repaired is left as it is.
 pub(super) fn repair(schema: &Schema, value: &mut Value) {

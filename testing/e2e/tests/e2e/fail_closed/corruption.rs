@@ -23,11 +23,13 @@ pub(crate) enum Mistake {
     MisspeltField,
     UnknownField,
     MissingField,
+    /// A field is indented too little, and so belongs to an enclosing object.
+    OutdentedField,
     MissingReference,
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Mistake; 8] = [
+    pub(crate) const ALL: [Mistake; 9] = [
         Mistake::MisspeltValue,
         Mistake::BadValue,
         Mistake::WrongType,
@@ -35,6 +37,7 @@ impl Mistake {
         Mistake::MisspeltField,
         Mistake::UnknownField,
         Mistake::MissingField,
+        Mistake::OutdentedField,
         Mistake::MissingReference,
     ];
 }
@@ -118,7 +121,8 @@ impl Corruption {
         let touches_scope = SCOPE.iter().any(|scope| overlaps(scope));
         // A typo in a target's kind or group is detectable, and must not detach the policy.
         let is_name = !self.pointer.contains("/target") || !matches!(steps.last(), Some(&"kind" | &"group"));
-        let is_value_lost = matches!(self.mistake, Mistake::MissingField | Mistake::Garbage);
+        let is_value_lost =
+            matches!(self.mistake, Mistake::MissingField | Mistake::OutdentedField | Mistake::Garbage);
         match self.mistake {
             Mistake::BadValue if self.is_regex => None,
             Mistake::MisspeltField if self.kind.ends_with("Route") && self.pointer.starts_with("/spec") => {
@@ -182,6 +186,16 @@ fn corrupt(
             fields.remove(&name);
             fields.insert(misspelt.clone(), old);
             return Some(misspelt);
+        }
+        (Mistake::OutdentedField, _) if !parent.is_empty() => {
+            document.pointer_mut(parent)?.as_object_mut()?.remove(&name);
+            let mut enclosing = split(parent).0;
+            if document.pointer(enclosing)?.is_array() {
+                enclosing = split(enclosing).0;
+            }
+            // A duplicate key is a syntax error, which other tests cover.
+            let is_new = document.pointer_mut(enclosing)?.as_object_mut()?.insert(name, old).is_none();
+            return is_new.then(|| format!("into {enclosing}/"));
         }
         (Mistake::UnknownField, Value::Object(_)) if !pointer.ends_with("matchLabels") => {
             document.pointer_mut(pointer)?["colour"] = json!("red");

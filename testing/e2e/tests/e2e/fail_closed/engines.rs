@@ -24,7 +24,7 @@ use crate::fail_closed::world::{GUARDS, Guard, Probe, Scenario, SharedFixture};
 /// The number of seeds that each engine is tested with.
 const SAMPLE: u64 = 2 * GUARDS.len() as u64;
 
-/// A Portcullis process that watches a directory. A redirect on its Gateway `web` names the version of the files
+/// A Portcullis process that watches a directory. A redirect on its Gateway `marker` names the version of the files
 /// that is served.
 pub(crate) struct RunningGateway {
     /// The certificates and the backend of all scenarios.
@@ -39,7 +39,7 @@ pub(crate) struct RunningGateway {
 impl RunningGateway {
     pub(crate) fn start(envoy: Option<&Path>) -> RunningGateway {
         let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
-        std::fs::write(folder.path().join("all.yaml"), manifests::http(port)).unwrap();
+        std::fs::write(folder.path().join("all.yaml"), marker_gateway(port)).unwrap();
         let envoy = envoy.into_iter().flat_map(|envoy| ["--envoy", envoy.to_str().unwrap()]);
         let process = Portcullis::run(folder.path(), ["--workers", "1"].into_iter().chain(envoy));
         let marker =
@@ -55,7 +55,7 @@ impl RunningGateway {
             self.version
         );
         let marker =
-            manifests::http(self.marker.port).replace("backendRefs: [{name: a, port: 80}]", &redirect);
+            marker_gateway(self.marker.port).replace("backendRefs: [{name: a, port: 80}]", &redirect);
         files::replace(&self.folder.path().join("all.yaml"), &(marker + text));
         let location = format!("//v{}.test", self.version);
         let is_served = || self.send(&self.marker).is_ok_and(|response| response.head.contains(&location));
@@ -109,6 +109,11 @@ impl RunningGateway {
             "{what}"
         );
     }
+}
+
+/// Its name differs from those of the scenarios, because a policy that loses its namespace ends up in this one.
+fn marker_gateway(port: u16) -> String {
+    manifests::http(port).replace("{name: web}", "{name: marker}")
 }
 
 fn exchange<S: io::Read + io::Write>(

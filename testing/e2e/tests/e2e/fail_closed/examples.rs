@@ -41,12 +41,13 @@ fn route(name: &str, filters: &str) -> String {
 }
 
 /// Each case is a path, manifests that try to protect it but have a mistake, and the code that `check` reports.
-fn mistakes() -> [(&'static str, String, &'static str); 7] {
+fn mistakes() -> [(&'static str, String, &'static str); 8] {
     let under_policy =
         |name| route(name, "filters: []") + &POLICY.replace("NAME", name).replace("nobody", name);
     let invalid = AUTH.replace("HTTP_", "{allowedHeaders: [x y]}");
     let protected = |name| route(name, &format!("filters: {}", AUTH.replace("HTTP_", "{}")));
     [
+        ("/indented", under_policy("indented").replace("  authorization", "authorization"), "PC0254"),
         ("/policy", under_policy("policy") + "  basicAuth: {users: {name: absent}}\n", "PC0510"),
         ("/kind", under_policy("kind").replace("SecurityPolicy", "SecurityPolcy"), "PC0247"),
         ("/invalid", route("invalid", &format!("filters: {invalid}")), "PC0410"),
