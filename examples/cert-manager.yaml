@@ -1,5 +1,5 @@
 # cert-manager: its HTTP-01 solver route beside a redirect to HTTPS and a password for the whole Gateway. Only the
-# policy `acme-solver` lets the challenge through. `check` warns about it (PC0483), which is intended here.
+# policy `acme-solver` lets the challenge through. `check` warns about it (PC0483 or PC0458), which is intended here.
 #
 #   portcullis run examples/cert-manager.yaml --echo --port-offset 18000
 #

@@ -263,6 +263,9 @@ causes! {
     PATTERN_BUDGET_EXCEEDED = "PC0422" Error "UnsupportedValue",
         "the regular expressions of the namespace need too much memory, so the rule responds with 500",
         "write + or * in place of large counted repetitions such as {1,1000}, here or in other routes of the namespace";
+    PATH_WILDCARD = "PC0423" Warning "",
+        "a * in an Exact or PathPrefix match is not a wildcard, so it matches only paths that have a literal *",
+        "use PathPrefix without the *, which matches all paths below it, or a RegularExpression";
     // Envoy Gateway's policies.
     POLICY_NO_EFFECT = "PC0450" Warning "NotEnforced",
         "an EnvoyPatchPolicy has no effect, because the native proxy has no xDS resources to patch",
@@ -288,6 +291,18 @@ causes! {
     PROXY_PROTOCOL_OPTIONAL = "PC0457" Warning "",
         "the PROXY protocol is optional, so a client that connects directly can send a header with any address",
         "require it and admit only the load balancer, or give the native proxy --trusted-proxies";
+    SELECTOR_EMPTY = "PC0458" Warning "",
+        "a selector of the policy selects nothing",
+        "correct its kind or labels, or label the targets; without namespaces it looks only in the policy's namespace";
+    SELECTOR_NOT_PERMITTED = "PC0459" Warning "",
+        "a selector matches objects in another namespace without a ReferenceGrant, so the policy does not apply to them",
+        "create a ReferenceGrant in that namespace, from the policy's kind and namespace to the selected kind";
+    POLICY_EMPTY = "PC0460" Warning "",
+        "a SecurityPolicy or EnvoyExtensionPolicy sets nothing, so it protects nothing",
+        "add its settings under spec, or remove it";
+    POLICY_REPLACES_SETTINGS = "PC0461" Warning "",
+        "a policy replaces a wider one, whose other settings then do not apply to its targets",
+        "to keep both, set mergeType: StrategicMerge on a route's policy, or put all settings in one policy";
     // HTTPRouteFilters, session persistence and experimental backends.
     ROUTE_FILTER_NOT_FOUND = "PC0470" Error "BackendNotFound",
         "the HTTPRouteFilter does not exist, so the requests that it applies to fail",
@@ -330,8 +345,8 @@ causes! {
         "keep the header out of access logs, span tags and custom responses, or inject Authorization";
     // SecurityPolicies and EnvoyExtensionPolicies.
     POLICY_REMOVES_PROTECTION = "PC0483" Warning "",
-        "a SecurityPolicy replaces a wider one, whose authentication or authorization is then not enforced on its targets",
-        "to keep both, set mergeType: StrategicMerge on a route's policy, or repeat the settings";
+        "a policy replaces a wider one, whose protections are then not enforced on its targets",
+        "to keep both, set mergeType: StrategicMerge on a route's policy, or put all settings in one policy";
     POLICY_PARTLY_FOR_HTTP = "PC0484" Warning "",
         "the policy's target has TLS, TCP or UDP listeners, on which only authorization by client address can be enforced",
         "limit the policy to the HTTP listeners with sectionName, and give the others a policy of their own";
@@ -396,7 +411,7 @@ causes! {
         "refer to a Service, or allow the network with --allow-backend";
     POLICY_CONFLICTED = "PC0512" Error "Conflicted",
         "another policy takes precedence for the target, because it is older or first by name",
-        "remove one of the policies, or limit one to a port, listener or rule with sectionName";
+        "put the settings of both in one policy, or limit one to a port, listener or rule with sectionName";
     POLICY_TARGET_NOT_FOUND = "PC0513" Error "TargetNotFound",
         "the policy's target or its named port does not exist; a backend that the policy was meant for gets no traffic",
         "refer to a Service in the policy's namespace, or to one of its ports by name";

@@ -21,7 +21,9 @@ use rules::{ResolvedRule, RuleRef};
 pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock>) -> Option<ResolvedRoute> {
     let route = view.http_route(key)?;
     resolve(view, key, blocked, &route.spec.rules, ServedRoute::Http, |at, rule| {
-        at.read(view, rule, &rule.matches, || PathMatch::Prefix("".into()), matches::read)
+        let mut resolved = at.read(view, rule, &rule.matches, || PathMatch::Prefix("".into()), matches::read);
+        resolved.notes.extend(matches::wildcard_warnings(&rule.matches, at.index));
+        resolved
     })
 }
 

@@ -17,10 +17,11 @@ use portcullis_api::policy::PolicySpec;
 use portcullis_api::references::{LocalObjectRef, PolicyTargetRef};
 use portcullis_api::{Kind, Object, ObjectKey};
 
+use crate::finding::Finding;
 use crate::memo::{Barrier, Query};
 use crate::route_kinds::rule_names;
 use crate::view::View;
-use selectors::Selector;
+use selectors::{Selection, Selector};
 
 pub(crate) use precedence::{creation_order, effective_policy, winner};
 pub(crate) use protection::{ProtectedTraffic, protecting_kinds};
@@ -87,9 +88,10 @@ pub(crate) struct PolicyVersion {
 
 impl PolicyVersion {
     fn envoy_gateway(key: &ObjectKey, spec: &PolicySpec, protection: Option<ProtectedTraffic>) -> Self {
+        let selectors = spec.target_selectors.iter().enumerate();
         PolicyVersion {
             named: spec.references().filter_map(|reference| Target::lenient(key, reference)).collect(),
-            selectors: spec.target_selectors.iter().filter_map(|one| Selector::read(key, one)).collect(),
+            selectors: selectors.filter_map(|(index, one)| Selector::read(key, index, one)).collect(),
             protection,
         }
     }
@@ -145,10 +147,21 @@ pub(crate) fn all_targets(view: &View<'_>, policy: &ObjectKey) -> BTreeSet<Targe
     for PolicyVersion { named, selectors, .. } in versions(view, policy) {
         targets.extend(named);
         if !selectors.is_empty() {
-            targets.extend(view.get(&SelectedTargets { policy: policy.clone() }).iter().cloned());
+            targets.extend(view.get(&SelectedTargets { policy: policy.clone() }).targets.iter().cloned());
         }
     }
     targets
+}
+
+/// The warnings about a policy's selectors that select nothing, or that lack a ReferenceGrant.
+pub(crate) fn selector_warnings(view: &View<'_>, policy: &ObjectKey) -> Vec<Finding> {
+    let has_selectors =
+        view.object(policy).and_then(Object::policy).is_some_and(|spec| !spec.target_selectors.is_empty());
+    // The selectors of a rejected version are guesses.
+    if !has_selectors || view.admission_error(policy).is_some() {
+        return Vec::new();
+    }
+    view.get(&SelectedTargets { policy: policy.clone() }).warnings.clone()
 }
 
 /// Query: the selectors of every version of a policy. Every route of a namespace may depend on them, and editing the
@@ -182,11 +195,13 @@ struct SelectedTargets {
 }
 
 impl Query for SelectedTargets {
-    type Value = Vec<Target>;
+    type Value = Selection;
 
-    fn compute(&self, view: &View<'_>) -> Vec<Target> {
+    fn compute(&self, view: &View<'_>) -> Selection {
         let selectors = view.get(&SelectorsOf { policy: self.policy.clone() });
-        selectors.iter().flat_map(|(selector, _)| selector.targets(view)).collect()
+        let mut selection = Selection::default();
+        selectors.iter().for_each(|(selector, _)| selector.select(view, &mut selection));
+        selection
     }
 }
 

@@ -11,13 +11,10 @@ mod jwt;
 mod oidc;
 
 use portcullis_api::security_policy::SecurityPolicySpec;
-use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
+use portcullis_api::{FieldPath, Kind};
 use portcullis_model::{Filter, L4Route};
 
-use crate::causes::POLICY_REMOVES_PROTECTION;
-use crate::finding::Finding;
 use crate::policy_context::PolicyContext;
-use crate::view::View;
 
 pub(crate) use ext_auth::describe_route;
 
@@ -77,42 +74,4 @@ pub(crate) fn matches_locations(spec: &SecurityPolicySpec) -> bool {
     rules
         .filter_map(|rule| rule.principal.as_ref())
         .any(|principal| !principal.client_ip_geo_locations.is_empty())
-}
-
-/// The warning for a policy that replaces a wider one, and so drops its authentication or its authorization.
-pub(crate) fn removed_protection(
-    view: &View<'_>,
-    policy: &ObjectKey,
-    replaced: &ObjectKey,
-) -> Option<Finding> {
-    let (Object::SecurityPolicy(own), Object::SecurityPolicy(wider)) =
-        (view.object(policy)?, view.object(replaced)?)
-    else {
-        return None;
-    };
-    let protection = if authenticates(&wider.spec) && !authenticates(&own.spec) {
-        "authentication"
-    } else if wider.spec.authorization.is_some() && own.spec.authorization.is_none() {
-        "authorization"
-    } else {
-        return None;
-    };
-    let message = format!("this policy has no {protection}, and replaces {replaced}, which has");
-    Some(Finding::new(&POLICY_REMOVES_PROTECTION, FieldPath::of("spec"), message))
-}
-
-const fn authenticates(spec: &SecurityPolicySpec) -> bool {
-    let SecurityPolicySpec {
-        api_key_auth,
-        basic_auth,
-        ext_auth,
-        jwt,
-        oidc,
-        authorization: _,
-        cors: _,
-        csrf: _,
-        merge_type: _,
-        targets: _,
-    } = spec;
-    api_key_auth.is_some() || basic_auth.is_some() || ext_auth.is_some() || jwt.is_some() || oidc.is_some()
 }

@@ -17,7 +17,8 @@ use portcullis_model::{
 use serde_json::Value;
 
 use crate::causes::{
-    Cause, POLICY_DEPRECATED_FIELD, POLICY_FIELD_IGNORED, POLICY_INVALID, POLICY_REF_NOT_PERMITTED,
+    Cause, PATH_WILDCARD, POLICY_DEPRECATED_FIELD, POLICY_FIELD_IGNORED, POLICY_INVALID,
+    POLICY_REF_NOT_PERMITTED,
 };
 use crate::engine::Source;
 use crate::finding::Finding;
@@ -39,6 +40,19 @@ static POLICY_CAUSES: ValidationCauses = ValidationCauses {
     ignored: &POLICY_FIELD_IGNORED,
     deprecated: &POLICY_DEPRECATED_FIELD,
 };
+
+/// The warning for a path that is written like a glob. A protection on it would miss the paths that it was meant for.
+pub(crate) fn literal_wildcard(
+    kind: &PathMatchType,
+    value: &str,
+    path: impl FnOnce() -> FieldPath,
+) -> Option<Finding> {
+    let is_literal = matches!(kind, PathMatchType::Exact | PathMatchType::PathPrefix);
+    (is_literal && value.contains('*')).then(|| {
+        let message = format!("the * in {value} is matched literally, not as a wildcard");
+        Finding::new(&PATH_WILDCARD, path().field("value"), message)
+    })
+}
 
 /// Collects the findings about the settings of one object. A method that returns `None` has reported why.
 pub(crate) struct Validator<'a> {
@@ -253,6 +267,7 @@ impl<'a> Validator<'a> {
         kind: &PathMatchType,
         value: &Arc<str>,
     ) -> Option<PathMatch> {
+        self.add(literal_wildcard(kind, value, || path.clone()));
         match kind {
             PathMatchType::Exact => Some(PathMatch::Exact(Arc::clone(value))),
             PathMatchType::PathPrefix => Some(PathMatch::Prefix(value.trim_end_matches('/').into())),

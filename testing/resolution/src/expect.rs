@@ -64,6 +64,12 @@ fn object(name: &str, expected: &Value, resolved: &Resolved, failures: &mut Vec<
         found.dedup();
         expect_equal(&format!("{name} findings"), &codes, &found.into(), failures);
     }
+    if let Some(messages) = fields.remove("messages") {
+        let found = resolved.diagnostics.get(&key);
+        let found: Vec<&str> =
+            found.iter().flat_map(|list| list.iter()).map(|found| &*found.message).collect();
+        expect_equal(&format!("{name} messages"), &messages, &found.into(), failures);
+    }
     let status = resolved.statuses.get(&key);
     if fields.remove("status").is_some_and(|status| status == "none") {
         if let Some(status) = status {

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use portcullis_api::Diagnostic;
+use portcullis_api::Severity;
 use portcullis_controller::FatalError;
 use portcullis_inspect::check::Report;
 use portcullis_inspect::render::{Paint, diagnostics_json, sarif};
@@ -15,10 +15,11 @@ use crate::{output, progress};
 
 /// Validate manifests: report what an API server would reject, what would not take effect, and likely mistakes
 #[derive(Args, Debug)]
-#[command(after_help = "Exit code: 0 no errors (warnings are allowed), 1 errors, 2 usage error.
+#[command(after_help = "Exit code: 0 no errors, 1 errors (with --strict, also warnings), 2 usage error.
 
 Examples:
   portcullis check /etc/portcullis
+  portcullis check --strict deploy
   portcullis check /etc/portcullis --admin 127.0.0.1:9975
   kubectl kustomize overlays/prod | portcullis check --for cluster -
   portcullis check -o sarif deploy > portcullis.sarif")]
@@ -32,6 +33,9 @@ pub(crate) struct Check {
     /// Also print notes (informational findings) in text output
     #[arg(long)]
     notes: bool,
+    /// Fail on warnings too
+    #[arg(long)]
+    strict: bool,
     /// Validate for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
     #[arg(long)]
     envoy: bool,
@@ -80,6 +84,11 @@ impl Check {
             Format::Json => output::print_json(&diagnostics_json(&report.diagnostics))?,
             Format::Sarif => output::print_json(&sarif(&report.diagnostics))?,
         }
-        Ok(if report.diagnostics.iter().any(Diagnostic::is_error) { Outcome::Errors } else { Outcome::Clean })
+        let failing = if self.strict { Severity::Warning } else { Severity::Error };
+        Ok(if report.diagnostics.iter().any(|found| found.severity() >= failing) {
+            Outcome::Errors
+        } else {
+            Outcome::Clean
+        })
     }
 }

@@ -11,6 +11,7 @@ use portcullis_model::{HeaderMatch, HeaderName, Match, PathMatch, QueryMatch, Va
 use crate::causes::UNSUPPORTED_RULE_VALUE;
 use crate::finding::Finding;
 use crate::pattern_budget::PatternCompiler;
+use crate::validator::literal_wildcard;
 
 /// Resolves a match, or returns all of its errors.
 pub(super) fn read(
@@ -45,6 +46,15 @@ pub(super) fn read(
         Some(path) if errors.is_empty() => Ok(Match { path, method, headers, query, cookies: Vec::new() }),
         _ => Err(errors),
     }
+}
+
+/// The warnings for the paths of a rule's matches that are written like globs.
+pub(super) fn wildcard_warnings(matches: &[HttpRouteMatch], rule: usize) -> impl Iterator<Item = Finding> {
+    matches.iter().enumerate().filter_map(move |(index, HttpRouteMatch { path, .. })| {
+        let field =
+            || FieldPath::of("spec").field("rules").index(rule).field("matches").index(index).field("path");
+        literal_wildcard(&path.match_type, &path.value, field)
+    })
 }
 
 fn read_path(path: &HttpPathMatch, patterns: &PatternCompiler<'_>) -> Result<PathMatch, String> {

@@ -13,12 +13,13 @@ use portcullis_api::{FieldPath, Object, ObjectKey};
 use super::ancestors::{Ancestor, capacity};
 use super::overrides::Overrides;
 use super::provenance::settings;
+use super::replaced_settings;
 use super::target_state::{TargetAttachment, TargetStateOf};
-use crate::causes::{POLICY_DEPRECATED_FIELD, POLICY_INVALID};
+use crate::causes::{POLICY_DEPRECATED_FIELD, POLICY_INVALID, POLICY_NO_TARGET};
 use crate::engine::Source;
 use crate::finding::{Conditions, Finding, admission_message, condition, messages};
 use crate::outcome::{Outcome, Status};
-use crate::policy_targets::{Target, all_targets};
+use crate::policy_targets::{Target, all_targets, selector_warnings};
 use crate::validator::ignored_fields;
 use crate::view::View;
 
@@ -45,10 +46,15 @@ pub(crate) fn policy_outcome(
     let warnings = warnings(view, key, object);
     let is_admitted = view.object(key).is_some();
     let validate = |policy_use: &PolicyUse<'_>| {
-        let findings = if is_admitted { validate(policy_use) } else { Vec::new() };
+        let mut findings = Vec::new();
+        if is_admitted {
+            findings = validate(policy_use);
+            findings.extend(replaced_settings::warnings(view, key, policy_use));
+        }
         findings.into_iter().chain(warnings.iter().cloned()).collect()
     };
     let (mut entries, mut findings) = (Entries::default(), Vec::new());
+    let selectors = selector_warnings(view, key);
     for target in all_targets(view, key) {
         let state = view.get(&TargetStateOf { policy: key.clone(), target: target.clone() });
         match &state.attachment {
@@ -60,9 +66,12 @@ pub(crate) fn policy_outcome(
         }
     }
     if entries.0.is_empty() && view.engine().source != Source::Files {
-        return Outcome::default();
+        // A target that does not exist belongs to no controller, so nobody else would report it.
+        findings.retain(|finding| *finding.cause == POLICY_NO_TARGET);
+        return Outcome::new(key, None, &[findings, selectors].concat());
     }
     findings.extend(entries.0.values().flat_map(|entry| &entry.findings).chain(&warnings).cloned());
+    findings.extend(selectors);
     // The source of the objects reports admission errors as diagnostics.
     if let Some(error) = view.admission_error(key) {
         let rejection = Finding::new(&POLICY_INVALID, FieldPath::ROOT, admission_message(&error.diagnostics));

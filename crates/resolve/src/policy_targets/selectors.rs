@@ -7,9 +7,11 @@ use std::sync::Arc;
 
 use portcullis_api::label_selector::LabelSelector;
 use portcullis_api::policy::TargetSelector;
-use portcullis_api::{Kind, ObjectKey};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 
 use super::Target;
+use crate::causes::{SELECTOR_EMPTY, SELECTOR_NOT_PERMITTED};
+use crate::finding::Finding;
 use crate::grants::{Referrer, permits};
 use crate::memo::Query;
 use crate::namespaces::AllowedNamespaces;
@@ -19,6 +21,8 @@ use crate::view::View;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Selector {
     policy: ObjectKey,
+    /// Its position in `targetSelectors`.
+    index: usize,
     pub(super) kind: Kind,
     namespaces: AllowedNamespaces,
     labels: LabelSelector,
@@ -26,7 +30,7 @@ pub(super) struct Selector {
 
 impl Selector {
     /// `None` if the policy cannot target the selected kind.
-    pub(super) fn read(policy: &ObjectKey, configured: &TargetSelector) -> Option<Selector> {
+    pub(super) fn read(policy: &ObjectKey, index: usize, configured: &TargetSelector) -> Option<Selector> {
         let kind = policy.kind.intended_target(configured.group.as_str(), configured.kind.as_str())?;
         let namespaces = match &configured.namespaces {
             None => AllowedNamespaces::Namespace(Arc::clone(&policy.namespace)),
@@ -46,7 +50,7 @@ impl Selector {
                 }
             }
         };
-        Some(Selector { policy: policy.clone(), kind, namespaces, labels: configured.labels() })
+        Some(Selector { policy: policy.clone(), index, kind, namespaces, labels: configured.labels() })
     }
 
     /// Whether it applies to a namespace.
@@ -56,22 +60,48 @@ impl Selector {
 
     /// Whether it selects an object in a namespace that it [covers](Selector::covers). Invalid labels select everything.
     pub(super) fn selects(&self, view: &View<'_>, target: &ObjectKey) -> bool {
-        let labels = view.get(&LabelsOf { object: target.clone() });
-        let Some(labels) = labels.as_ref() else { return false };
-        let (from, kind) = (Referrer::of(&self.policy), target.kind);
-        self.labels.matches(labels).unwrap_or(true)
-            && permits(view, &from, kind.group(), kind.as_str(), &target.namespace, &target.name)
+        self.matches_labels(view, target) && self.is_permitted(view, target)
     }
 
-    /// Everything that it selects.
-    pub(super) fn targets(&self, view: &View<'_>) -> Vec<Target> {
+    fn matches_labels(&self, view: &View<'_>, target: &ObjectKey) -> bool {
+        let labels = view.get(&LabelsOf { object: target.clone() });
+        labels.as_ref().as_ref().is_some_and(|labels| self.labels.matches(labels).unwrap_or(true))
+    }
+
+    fn is_permitted(&self, view: &View<'_>, target: &ObjectKey) -> bool {
+        let (from, kind) = (Referrer::of(&self.policy), target.kind);
+        permits(view, &from, kind.group(), kind.as_str(), &target.namespace, &target.name)
+    }
+
+    /// Adds everything that it selects, and a warning if it misses what it was meant for.
+    pub(super) fn select(&self, view: &View<'_>, selection: &mut Selection) {
         let mut keys = match &self.namespaces {
             AllowedNamespaces::Namespace(namespace) => view.in_namespace(self.kind, namespace),
             _ => view.all(self.kind),
         };
-        keys.retain(|key| self.covers(view, &key.namespace) && self.selects(view, key));
-        keys.into_iter().map(|object| Target { object, section: None }).collect()
+        keys.retain(|key| self.covers(view, &key.namespace) && self.matches_labels(view, key));
+        let (permitted, denied): (Vec<_>, Vec<_>) =
+            keys.into_iter().partition(|key| self.is_permitted(view, key));
+        let path = || FieldPath::of("spec").field("targetSelectors").index(self.index);
+        // These causes have no condition, so the policy's owner learns nothing about other namespaces.
+        if let Some(first) = denied.iter().min() {
+            let more =
+                if denied.len() > 1 { format!(" and {} more", denied.len() - 1) } else { String::new() };
+            let message = format!("the selector matches {first}{more}, but no ReferenceGrant permits that");
+            selection.warnings.push(Finding::new(&SELECTOR_NOT_PERMITTED, path(), message));
+        } else if permitted.is_empty() {
+            let message = format!("the selector selects no {}", self.kind);
+            selection.warnings.push(Finding::new(&SELECTOR_EMPTY, path(), message));
+        }
+        selection.targets.extend(permitted.into_iter().map(|object| Target { object, section: None }));
     }
+}
+
+/// What the selectors of a policy select.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Selection {
+    pub(super) targets: Vec<Target>,
+    pub(super) warnings: Vec<Finding>,
 }
 
 /// Query: the labels of an object, so that other edits of it do not revisit all that a selector covers. `None` if it

@@ -11,7 +11,7 @@ given:
     targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: gw, sectionName: a}]
 expect:
   ClientTrafficPolicy/wide: {ancestors: [{ref: gw, Accepted: True/Accepted, Overridden: True/Overridden}], findings: []}
-  ClientTrafficPolicy/narrow: {ancestors: [{ref: gw/a, Accepted: True/Accepted}], findings: []}
+  ClientTrafficPolicy/narrow: {ancestors: [{ref: gw/a, Accepted: True/Accepted}], findings: [PC0461]}
   model:
     client options:
       gw/a: {clientIp: {source: {trustedHops: 2}}}

@@ -43,6 +43,16 @@ fn check_exits_with_0_for_valid_input() {
 }
 
 #[test]
+fn check_fails_on_a_warning_only_with_strict() {
+    let warned = manifests::served(80) + &manifests::policy("SecurityPolicy", "Gateway", "web", "");
+    let code = |arguments, input| run_with_stdin(arguments, input).status.code();
+    assert_eq!(code(&["check", "-"], &warned), Some(0));
+    assert_eq!(code(&["check", "--strict", "-"], &warned), Some(1));
+    let only_notes = manifests::served(80);
+    assert_eq!(code(&["check", "--strict", "-"], &only_notes), Some(0));
+}
+
+#[test]
 fn check_exits_with_1_and_names_file_line_column_and_field_of_an_error() {
     let broken = manifests::http(80).replace("port: 80}]\n", "port: 70000}]\n");
     let output = run_with_stdin(&["check", "-o", "json", "-"], &broken);

@@ -104,7 +104,7 @@ fn parents(picks: &mut Picks<'_>) -> Value {
 fn rule(picks: &mut Picks<'_>) -> Value {
     let mut rule = json!({"backendRefs": backends(picks)});
     rule["matches"] = picks.value(json!([
-        null, null, [{"path": {"value": "/a"}}], [{"path": {"type": "Exact", "value": "/a"}}],
+        null, null, [{"path": {"value": "/a"}}], [{"path": {"type": "Exact", "value": "/a"}}, {"path": {"value": "/a/*"}}],
         [{"path": {"type": "RegularExpression", "value": "/a|/b"}}], [{"path": {"type": "RegularExpression", "value": "("}}],
         [{"headers": [{"name": "X", "value": "1"}], "method": "GET"}, {"queryParams": [{"name": "q", "value": "1"}]}],
     ]));

@@ -51,10 +51,12 @@ pub(super) fn extension_policy(name: &'static str, picks: &mut Picks<'_>) -> Val
     let script = json!({"type": "ValueRef", "valueRef": {"group": "", "kind": "ConfigMap", "name": "data"}});
     let endless = json!({"type": "Inline", "inline": "function envoy_on_request() while true do end end"});
     let mut processor = service(picks);
-    processor["failOpen"] = json!(picks.chance(2));
+    let fail_open = picks.chance(2);
+    processor["failOpen"] = json!(fail_open);
+    let plugin_or_nothing = if fail_open { json!({}) } else { json!({"dynamicModule": [{"name": "a"}]}) };
     let module = json!({"code": {"type": "HTTP", "http": {"url": "https://login.test/a.wasm"}}, "failOpen": picks.chance(2)});
     let mut policy = picks.value(json!([
-        {"lua": [script, endless]}, {"extProc": [processor]}, {"wasm": [module]}, {"dynamicModule": [{"name": "a"}]},
+        {"lua": [script, endless]}, {"extProc": [processor]}, {"wasm": [module]}, plugin_or_nothing,
     ]));
     policy["EnvoyExtensionPolicy"] = json!(name);
     attached(policy, name, picks)
