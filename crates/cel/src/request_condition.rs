@@ -53,6 +53,12 @@ impl RequestCondition {
     pub fn reads_path(&self) -> bool {
         self.syntax.reads_path()
     }
+
+    /// Whether its value may depend on the client's address or port.
+    #[must_use]
+    pub fn reads_source(&self) -> bool {
+        self.syntax.reads_variable("source")
+    }
 }
 
 impl PartialEq for RequestCondition {

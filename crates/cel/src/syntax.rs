@@ -100,6 +100,20 @@ impl SyntaxNode {
         }
     }
 
+    /// Whether it has this top-level name.
+    pub(crate) fn reads_variable(&self, variable: &str) -> bool {
+        let reads = |node: &SyntaxNode| node.reads_variable(variable);
+        match self {
+            SyntaxNode::Identifier(name) => name.trim_start_matches('.') == variable,
+            SyntaxNode::Select { operand, .. } => reads(operand),
+            SyntaxNode::List(items) => items.iter().any(reads),
+            SyntaxNode::Call { target, arguments, .. } => {
+                target.as_deref().into_iter().chain(arguments).any(reads)
+            }
+            _ => false,
+        }
+    }
+
     /// The operand and key of `operand.key` or `operand['key']`.
     fn member(&self) -> Option<(&SyntaxNode, &str)> {
         match self {

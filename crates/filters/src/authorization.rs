@@ -51,7 +51,7 @@ impl HttpFilter for AuthorizationFilter {
         let records = self.geo_ip.records(host).await?;
         let mut action = self.config.default_action;
         for rule in &self.config.rules {
-            if matches(rule, host) && is_in_locations(rule, &records)? {
+            if matches(rule, host) && is_in_locations(rule, &records, host)? {
                 action = rule.action;
                 break;
             }
@@ -71,13 +71,19 @@ impl HttpFilter for AuthorizationFilter {
 
 /// Whether all conditions but the locations hold. The cheap ones come first.
 fn matches(rule: &AuthorizationRule, host: &mut impl Host) -> bool {
-    rule.matches_client(host.client_address().ip())
+    let (is_unknown, denies) = (host.is_client_unknown(), rule.action == AuthorizationAction::Deny);
+    let in_networks = match is_unknown && rule.client_networks.is_some() {
+        true => denies,
+        false => rule.matches_client(host.client_address().ip()),
+    };
+    in_networks
         && matches_head(rule, host.request())
         && rule.jwt.iter().all(|principal| matches_token(principal, host))
         && rule.cel.iter().all(|expression| {
-            let condition = expression.compiled().ok();
+            let condition =
+                expression.compiled().ok().filter(|_| !(is_unknown && rule.has_client_expression()));
             let value = condition.and_then(|it| it.evaluate(|attribute| attributes::value(host, attribute)));
-            value.unwrap_or(rule.action == AuthorizationAction::Deny)
+            value.unwrap_or(denies)
         })
 }
 
@@ -117,7 +123,14 @@ fn has_item(list: &Value, text: &str) -> bool {
     list.as_array().is_some_and(|items| items.iter().any(|item| item.as_str() == Some(text)))
 }
 
-fn is_in_locations(rule: &AuthorizationRule, records: &GeoRecords<'_>) -> Result<bool, Stop> {
+fn is_in_locations(
+    rule: &AuthorizationRule,
+    records: &GeoRecords<'_>,
+    host: &impl Host,
+) -> Result<bool, Stop> {
+    if !rule.locations.is_empty() && host.is_client_unknown() {
+        return Ok(rule.action == AuthorizationAction::Deny);
+    }
     for location in &rule.locations {
         if records.is_in(location)? {
             return Ok(true);

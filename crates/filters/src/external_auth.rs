@@ -26,6 +26,8 @@ use crate::request_values::set_trusted_header;
 
 /// The namespace of the dynamic metadata that a gRPC service returns.
 const METADATA_NAMESPACE: &str = "envoy.filters.http.ext_authz";
+/// The status when the check of an ExternalAuth filter fails.
+const STATUS_ON_ERROR: u16 = 503;
 
 #[derive(Debug)]
 pub(crate) struct ExternalAuthFilter {
@@ -42,6 +44,15 @@ pub(crate) struct ExternalAuthFilter {
 enum Decision {
     Allow(Mutations),
     Deny(LocalReply),
+    /// It could not decide, which counts as a failed check.
+    Error(ServiceError),
+}
+
+/// The response that a gRPC service asks for when it cannot decide: its `error_response`.
+struct ServiceError {
+    status: Option<u16>,
+    headers: Fields,
+    body: Bytes,
 }
 
 /// The changes to an allowed request and to its response.
@@ -118,9 +129,14 @@ impl ExternalAuthFilter {
         let mutations = match (self.decide(host, subrequest).await, &self.options) {
             (Ok(Decision::Allow(mutations)), _) => mutations,
             (Ok(Decision::Deny(reply)), _) => return Err(reply.into()),
-            (Err(Stop::Error { .. }), Some(options)) if options.fail_open => {
+            (Ok(Decision::Error(_)) | Err(Stop::Error { .. }), Some(options)) if options.fail_open => {
                 Verdict::FailedOpen.report(host);
                 Mutations::default()
+            }
+            (Ok(Decision::Error(ServiceError { status, headers, body })), options) => {
+                let on_error = options.as_ref().map_or(STATUS_ON_ERROR, |options| options.status_on_error);
+                let status = status.unwrap_or(on_error);
+                return Err(LocalReply { status, reason: Reason::AuthFailed, headers, body }.into());
             }
             (Err(Stop::Error { .. }), Some(options)) => return Err(failure(host.request(), options).into()),
             (Err(stop), _) => return Err(stop),
@@ -145,17 +161,17 @@ impl ExternalAuthFilter {
     }
 
     fn check_request(&self, host: &mut impl Host, body: Bytes) -> Result<Subrequest, Stop> {
-        let client = host.client_address();
-        let (request, allowed, options) = (&*host.request(), &self.request_headers, self.options.as_deref());
+        let (allowed, options) = (&self.request_headers, self.options.as_deref());
         let built = match &self.protocol {
             AuthProtocol::Http { path_prefix, .. } => {
+                let request = &*host.request();
                 let target = match options.and_then(|options| options.path_override.as_ref()) {
                     Some(target) => target.as_bytes().to_vec(),
                     None => [path_prefix.as_bytes(), &request.path_and_query()].concat(),
                 };
                 http::check_request(request, &target, allowed, body.len()).map(|head| (head, body))
             }
-            AuthProtocol::Grpc => grpc::check_request(request, client, allowed, &body, options),
+            AuthProtocol::Grpc => grpc::check_request(host, allowed, &body, options),
         };
         let (head, body) = built.map_err(|_| Stop::Error { status: 400, reason: Reason::BadRequest })?;
         let timeout = options.map(|options| options.timeout);
@@ -174,7 +190,7 @@ impl ExternalAuthFilter {
             )),
             AuthProtocol::Grpc => grpc::decision(&response),
         };
-        decision.ok_or(Stop::Error { status: 503, reason: Reason::AuthFailed })
+        decision.ok_or(Stop::Error { status: STATUS_ON_ERROR, reason: Reason::AuthFailed })
     }
 }
 

@@ -25,8 +25,19 @@ pub trait Host: BodySource {
     /// The client's address.
     fn client_address(&self) -> SocketAddr;
 
+    /// Whether a trusted proxy has named a client whose address cannot be read. [`client_address`](Host::client_address) is
+    /// then that proxy's.
+    fn is_client_unknown(&self) -> bool {
+        false
+    }
+
     /// The client's connection.
     fn connection(&self) -> ConnectionInfo<'_>;
+
+    /// The ends of the client's connection, for an authorization service. This parses their certificates.
+    fn identities(&self) -> ConnectionIdentities {
+        ConnectionIdentities::default()
+    }
 
     /// Whether this is a CORS preflight request that was routed as the actual request would be: by
     /// `Access-Control-Request-Method` and `Access-Control-Request-Headers`.
@@ -157,6 +168,20 @@ pub struct ConnectionInfo<'c> {
     pub server_name: Option<&'c str>,
     /// Whether the client presented a certificate that was verified.
     pub is_mutual_tls: bool,
+}
+
+/// Who is at the ends of a client's connection. A *principal* is a certificate's first URI name, or else its first DNS name,
+/// or else its subject.
+///
+/// Source: `envoy.service.auth.v3.AttributeContext.Peer`.
+#[derive(Clone, Debug, Default)]
+pub struct ConnectionIdentities {
+    /// The principal of the client's certificate. Empty unless that was verified.
+    pub client_principal: String,
+    /// The principal of the listener's certificate. Empty without TLS.
+    pub server_principal: String,
+    /// The address that the client connected to.
+    pub destination: Option<SocketAddr>,
 }
 
 /// Sends a [`Subrequest`] in the background when it is called, with the body that it is given then. The response is

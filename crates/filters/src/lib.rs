@@ -66,8 +66,8 @@ pub use fuzzing::credentials_are_consistent;
 pub use grpc_web::is_grpc_web;
 pub use header_mutations::ExpandedMutations;
 pub use host::{
-    CallFailed, ConnectionInfo, DeferredSubrequest, Formatter, Host, Reservation, ServiceId, StreamingCall,
-    Subrequest, Subresponse, Timer,
+    CallFailed, ConnectionIdentities, ConnectionInfo, DeferredSubrequest, Formatter, Host, Reservation,
+    ServiceId, StreamingCall, Subrequest, Subresponse, Timer,
 };
 pub use implied::{health_check_reply, is_health_check};
 pub use jwt::fuzz_token;

@@ -59,7 +59,7 @@ pub use headers::HeaderModifier;
 pub use jwt::{
     ClaimHeader, EllipticCurve, JWT_METADATA_NAMESPACE, JWT_SCOPE_CLAIMS, JsonWebKey, JwksSource,
     JwtAuthentication, JwtProvider, JwtRequirement, KeyMaterial, KeySet, KeySetError, RemoteJwks,
-    SignatureAlgorithm, TokenLocation,
+    SignatureAlgorithm, TokenLocation, claim_keys,
 };
 pub use kind::{FilterKinds, ProtectionKind};
 pub use listener::ListenerFilters;

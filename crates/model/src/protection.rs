@@ -13,7 +13,8 @@ use crate::{
 /// Something that restricts which of a rule's requests reach its backends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protection<'r> {
-    /// No request passes: the rule is invalid, or a filter or policy of it cannot be enforced.
+    /// No request passes: the rule is invalid, a filter or policy of it cannot be enforced, or its direct response is an
+    /// error.
     Closed,
     /// This service authorizes each request. Filters that differ in any setting are different protections.
     ExternalAuth(&'r ExternalAuth),
@@ -94,7 +95,12 @@ impl Rule {
     }
 
     fn denies_every_request(&self) -> bool {
-        let Action::Fail(failure) = &self.action else { return false };
+        let failure = match &self.action {
+            Action::Fail(failure) => failure,
+            // The usual way to block a path.
+            Action::Respond(response) => return response.status.is_some_and(|status| status >= 400),
+            Action::Forward(_) | Action::Redirect(_) => return false,
+        };
         match failure.reason {
             // A backend error fails the whole rule only if that backend is a filter's service, such as an
             // authorization service. The filter is then missing from the rule.

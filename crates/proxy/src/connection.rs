@@ -95,7 +95,7 @@ impl Connection {
 
     async fn start(mut self, mut stream: TcpStream, proxy_protocol: bool) -> Result<Serving, Reason> {
         let mut input = InBuf::new(&self.worker.buffers);
-        if self.worker.shared.upstream.sends_proxy_headers() {
+        if self.worker.shared.upstream.needs_local_addresses() {
             self.client.destination = stream.local_addr().unwrap_or(self.client.destination);
         }
         let config = self.worker.config();

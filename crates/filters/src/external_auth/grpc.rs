@@ -20,22 +20,26 @@ use prost::Message;
 use serde_json::{Map, Value, json};
 
 use super::query::QueryChanges;
-use super::{Decision, HeaderChange, Mutations};
+use super::{Decision, HeaderChange, Mutations, ServiceError};
 use crate::grpc;
 use crate::header_edits::HeaderAction;
-use crate::host::Subresponse;
+use crate::host::{ConnectionIdentities, Host, Subresponse};
 use crate::metadata::proto::to_struct;
 
 /// The head and body of the Check call.
 pub(super) fn check_request(
-    request: &RequestHead,
-    client: SocketAddr,
+    host: &mut impl Host,
     allowed_headers: &[HeaderName],
     body: &Bytes,
     options: Option<&ExtAuthOptions>,
 ) -> Result<(RequestHead, Bytes), HeadError> {
-    let mut http = http_request(request, allowed_headers, body);
-    let mut attributes = AttributeContext { source: Some(peer(client)), ..AttributeContext::default() };
+    let mut http = http_request(host.request(), allowed_headers, body);
+    let ConnectionIdentities { client_principal, server_principal, destination } = host.identities();
+    let mut attributes = AttributeContext {
+        source: Some(peer(host.client_address(), client_principal)),
+        destination: destination.map(|address| peer(address, server_principal)),
+        ..AttributeContext::default()
+    };
     if let Some(options) = options {
         if allowed_headers.is_empty() {
             add_pseudo_headers(&mut http);
@@ -45,7 +49,7 @@ pub(super) fn check_request(
             extensions.map(|(name, value)| (name.to_string(), value.expose().to_owned())).collect();
         attributes.route_metadata_context = options.route_metadata.as_ref().map(route_metadata);
     }
-    attributes.request = Some(Request { http: Some(http), time: options.and_then(|_| now()) });
+    attributes.request = Some(Request { http: Some(http), time: now() });
     let authority = options.map_or("authorization", |options| &options.authority);
     let head = grpc::call(authority, "/envoy.service.auth.v3.Authorization/Check", [])?;
     Ok((head, grpc::framed(&CheckRequest { attributes: Some(attributes) })))
@@ -78,14 +82,14 @@ fn now() -> Option<Timestamp> {
     Some(Timestamp { seconds: time.as_secs().try_into().ok()?, nanos: time.subsec_nanos().try_into().ok()? })
 }
 
-fn peer(client: SocketAddr) -> Peer {
+fn peer(address: SocketAddr, principal: String) -> Peer {
     let socket = core::SocketAddress {
-        address: client.ip().to_canonical().to_string(),
-        port_specifier: Some(PortSpecifier::PortValue(client.port().into())),
+        address: address.ip().to_canonical().to_string(),
+        port_specifier: Some(PortSpecifier::PortValue(address.port().into())),
         ..core::SocketAddress::default()
     };
     let address = core::Address { address: Some(address::Address::SocketAddress(socket)) };
-    Peer { address: Some(address), ..Peer::default() }
+    Peer { address: Some(address), principal, ..Peer::default() }
 }
 
 fn http_request(request: &RequestHead, allowed_headers: &[HeaderName], body: &Bytes) -> HttpRequest {
@@ -139,6 +143,14 @@ pub(super) fn decision(response: &Subresponse) -> Option<Decision> {
         }
         (true, _) => Some(Decision::Allow(Mutations { metadata, ..Mutations::default() })),
         (false, Some(HttpResponse::DeniedResponse(denied))) => Some(denial(denied)),
+        (false, Some(HttpResponse::ErrorResponse(error))) => {
+            let status = status_code(&error).filter(|status| *status >= 300);
+            Some(Decision::Error(ServiceError {
+                status,
+                headers: reply_headers(&error),
+                body: error.body.into(),
+            }))
+        }
         (false, _) => Some(denial(DeniedHttpResponse::default())),
     }
 }
@@ -198,12 +210,19 @@ fn cleared_name(option: &HeaderValueOption) -> Option<HeaderName> {
 }
 
 fn denial(denied: DeniedHttpResponse) -> Decision {
-    let status = denied.status.and_then(|status| u16::try_from(status.code).ok());
+    Decision::deny(status_code(&denied).unwrap_or(403), reply_headers(&denied), denied.body.into())
+}
+
+fn status_code(reply: &DeniedHttpResponse) -> Option<u16> {
+    u16::try_from(reply.status?.code).ok().filter(|status| *status <= 599)
+}
+
+fn reply_headers(reply: &DeniedHttpResponse) -> Fields {
     let mut headers = Fields::new();
-    for change in denied.headers.iter().filter_map(|option| change(option, HeaderAction::Append)) {
+    for change in reply.headers.iter().filter_map(|option| change(option, HeaderAction::Append)) {
         change.apply(&mut headers);
     }
-    Decision::deny(status.filter(|status| *status <= 599).unwrap_or(403), headers, denied.body.into())
+    headers
 }
 
 fn parse(header: &core::HeaderValue) -> Option<(HeaderName, HeaderValue)> {

@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use portcullis_model::{HeaderValue, JWT_SCOPE_CLAIMS, SignatureAlgorithm};
+use portcullis_model::{HeaderValue, JWT_SCOPE_CLAIMS, SignatureAlgorithm, claim_keys};
 use serde::Deserialize;
 use serde_json::{Map, Number, Value};
 
@@ -90,9 +90,9 @@ impl Claims {
         Validity { not_before: time("nbf"), expires: time("exp") }
     }
 
-    /// The claim at a dotted path, as Envoy writes it in a header. `None` if it is absent, null or empty.
+    /// The claim with this name, as Envoy writes it in a header. `None` if it is absent, null or empty.
     pub(super) fn header_value(&self, path: &str) -> Result<Option<HeaderValue>, TokenError> {
-        let mut names = path.split('.');
+        let mut names = claim_keys(path);
         let outermost = names.next().and_then(|name| self.0.get(name));
         let text = match names.fold(outermost, |value, name| value?.get(name)) {
             None | Some(Value::Null) => return Ok(None),

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 
 use portcullis_api::Kind;
 use portcullis_model::{
-    EffectivePolicy, ExternalAuth, Filter, JwtRequirement, Listener, ListenerFilters, Origin, Protection,
-    ProtectionKind, Rule,
+    Action, EffectivePolicy, ExternalAuth, Filter, JwtRequirement, Listener, ListenerFilters, Origin,
+    Protection, ProtectionKind, Rule,
 };
 
 /// The guards of a rule on a listener: the policies that can deny a request access, and for each ExternalAuth filter the
 /// kind `ExternalAuth` with the namespace and name of its service. `None` if the rule lets no request pass.
 pub(super) fn of(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option<BTreeSet<Origin>> {
-    if rule.access_controls().any(|protection| protection == Protection::Closed) {
+    // The guards of a direct response run before it, whatever its status.
+    if matches!(rule.action, Action::Fail(_)) && rule.access_controls().any(|one| one == Protection::Closed) {
         return None;
     }
     // The CORS filter responds to a preflight request, so the filters after it do not run.

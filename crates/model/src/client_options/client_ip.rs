@@ -75,6 +75,21 @@ impl ClientIpSource {
             ClientIpSource::Header { .. } => parse(value),
         }
     }
+
+    /// Whether a trusted proxy has written the client's entry in the value. If [`detect`](Self::detect) finds no address
+    /// there, as in `unknown`, the client is not the peer, and may be anyone.
+    #[must_use]
+    pub fn has_entry(&self, peer: IpAddr, value: &str) -> bool {
+        !value.is_empty()
+            && match self {
+                ClientIpSource::Peer | ClientIpSource::TrustedHops(0) => false,
+                ClientIpSource::TrustedHops(hops) => value.split(',').count() >= *hops as usize,
+                ClientIpSource::TrustedCidrs(networks) => {
+                    networks.iter().any(|net| net.contains(&peer.to_canonical()))
+                }
+                ClientIpSource::Header { .. } => true,
+            }
+    }
 }
 
 /// An address, with or without a port.

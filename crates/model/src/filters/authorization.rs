@@ -1,7 +1,8 @@
 //! Authorization rules, for requests and for L4 connections.
 //!
 //! Where a request can be read in two ways, a condition takes the reading that denies: a Deny rule matches if any
-//! reading does, and an Allow rule only if all do.
+//! reading does, and an Allow rule only if all do. So if a trusted proxy names a client whose address cannot be read, a
+//! condition on that address holds in a Deny rule, and not in an Allow rule.
 //!
 //! Source: `SecurityPolicy.spec.authorization`.
 
@@ -156,6 +157,12 @@ impl AuthorizationRule {
     #[must_use]
     pub fn matches_client(&self, client: IpAddr) -> bool {
         self.client_networks.as_ref().is_none_or(|networks| networks.contains(client))
+    }
+
+    /// Whether its expression reads the client's address or port.
+    #[must_use]
+    pub fn has_client_expression(&self) -> bool {
+        self.cel.as_ref().is_some_and(|expression| expression.reads_source())
     }
 
     /// Whether its condition on the path holds for a canonical path and a query without `?`.

@@ -17,6 +17,12 @@ pub const JWT_METADATA_NAMESPACE: &str = "envoy.filters.http.jwt_authn";
 /// Claims whose text is split at spaces, and stored as a list in dynamic metadata.
 pub const JWT_SCOPE_CLAIMS: [&str; 2] = ["scope", "scp"];
 
+/// The keys that lead to a claim, from the outermost. Dots separate them, but not in a URL, which is how providers such as
+/// Auth0 name custom claims.
+pub fn claim_keys(name: &str) -> impl Iterator<Item = &str> {
+    name.splitn(if name.contains("://") { 1 } else { usize::MAX }, '.')
+}
+
 /// Requires a JSON Web Token that one of the providers verifies.
 ///
 /// Source: `SecurityPolicy.spec.jwt`.
@@ -123,7 +129,7 @@ pub enum TokenLocation {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClaimHeader {
-    /// The claim. Dots separate the names of nested objects.
+    /// The claim's name: see [`claim_keys`].
     pub claim: Arc<str>,
     /// The header.
     pub header: HeaderName,

@@ -76,7 +76,7 @@ pub(super) fn detect_client(
                 error: ProxyError::configuration(Reason::ClientIpUnknown),
             });
         }
-        (None, _) => {}
+        (None, _) => record.is_client_unknown = source.has_entry(record.client.ip(), &value),
     }
     Ok(())
 }

@@ -20,7 +20,7 @@ pub(crate) struct Client {
     pub(crate) address: SocketAddr,
     /// The other end of the socket.
     pub(crate) peer: SocketAddr,
-    /// The address that it connected to, for PROXY headers to backends. A wildcard address until a backend needs that.
+    /// The address that it connected to, for PROXY headers and authorization services. A wildcard address until one needs it.
     pub(crate) destination: SocketAddr,
     /// Its IP address, formatted for `X-Forwarded-For`.
     pub(crate) ip: String,

@@ -75,6 +75,11 @@ struct ClusterEntry {
 }
 
 impl Clusters {
+    /// Has new connections look up the address that their client connected to.
+    pub(super) fn require_local_addresses(&self) {
+        self.context.borrow().services.require_local_addresses();
+    }
+
     pub(super) fn new(
         sets: &Arc<EndpointSets>,
         services: &Arc<UpstreamServices>,
@@ -242,7 +247,7 @@ impl ClusterEntry {
             Some(Arc::new(ClusterPolicy::new(&definition, endpoints, &counters, &mut context.retry_windows)));
         targets.monitors = shared.update_monitors(&definition, &targets, context);
         if definition.policy.connection.proxy_protocol.is_some() {
-            context.services.note_proxy_protocol();
+            context.services.require_local_addresses();
         }
         Some(targets)
     }

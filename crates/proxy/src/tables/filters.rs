@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use portcullis_filters::{Chain, ChainScope, CompileError, RouterStep, ServiceId, StateRegistry};
-use portcullis_model::{Filter, Listener, ListenerChange, ListenerFilters};
+use portcullis_model::{AuthProtocol, Filter, Listener, ListenerChange, ListenerFilters};
 use portcullis_routing::ByListener;
 
 use super::clusters::Clusters;
@@ -38,6 +38,11 @@ impl Filters {
         if filters.peek().is_none() {
             return Ok(Filters(None));
         }
+        let filters = filters.inspect(|filter| {
+            if matches!(filter, Filter::Auth(auth) if auth.protocol == AuthProtocol::Grpc) {
+                clusters.require_local_addresses();
+            }
+        });
         let mut bound = BoundChain::new(Chain::compile(filters, scope)?, clusters, gateway);
         bound.fetchers = fetchers(&bound, scope.registry);
         Ok(Filters(Some(Box::new(bound))))

@@ -29,6 +29,8 @@ pub(crate) struct Record {
     pub(crate) started: Instant,
     /// The client's address. The port is 0 if it was detected from a header.
     pub(crate) client: SocketAddr,
+    /// A trusted proxy has named a client whose address cannot be read, so `client` is that proxy.
+    pub(crate) is_client_unknown: bool,
     pub(crate) version: Version,
     pub(crate) request_id: Vec<u8>,
     /// Method, authority and path as received; kept only if requests are logged or tapped.
@@ -90,6 +92,7 @@ impl Record {
         Record {
             started: Instant::now(),
             client,
+            is_client_unknown: false,
             version,
             request_id: Vec::new(),
             summary: None,

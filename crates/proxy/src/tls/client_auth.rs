@@ -61,6 +61,11 @@ impl ClientAuth {
         self.forwarded.is_some()
     }
 
+    /// The client's certificate in DER, if it is valid.
+    pub(crate) fn verified_certificate(&self) -> Option<&[u8]> {
+        self.chain.first().filter(|_| self.is_verified()).map(AsRef::as_ref)
+    }
+
     /// The default `x-forwarded-client-cert` element for the verified certificate.
     pub(crate) fn forwarded(&self) -> Option<&[u8]> {
         self.forwarded.as_deref()
@@ -76,11 +81,8 @@ impl ClientAuth {
         let mut cached = self.detailed.borrow_mut();
         cached.take_if(|element| element.details != details);
         let element = cached.get_or_insert_with(|| {
-            let server = listener
-                .protocol
-                .tls()
-                .and_then(|tls| tls.certificates.first()?.certified_key().cert.first());
-            let text = forwarded::element_with(server.map_or(&[], |der| der), &self.chain, details).into();
+            let server = forwarded::server_certificate(listener).unwrap_or_default();
+            let text = forwarded::element_with(server, &self.chain, details).into();
             DetailedElement { details: details.to_vec(), text }
         });
         Some(Rc::clone(&element.text))

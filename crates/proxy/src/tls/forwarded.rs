@@ -1,9 +1,9 @@
-//! The `x-forwarded-client-cert` header.
+//! What backends and authorization services are told about certificates: the `x-forwarded-client-cert` header, and principals.
 
 use std::fmt::Write;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use portcullis_model::CertificateDetail;
+use portcullis_model::{CertificateDetail, Listener};
 use rustls_pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
 use x509_parser::extensions::GeneralName;
@@ -55,6 +55,18 @@ pub(super) fn element_with(
         }
     }
     pairs.join(";").into_bytes()
+}
+
+/// A listener's first certificate, in DER.
+pub(crate) fn server_certificate(listener: &Listener) -> Option<&[u8]> {
+    listener.protocol.tls()?.certificates.first()?.certified_key().cert.first().map(AsRef::as_ref)
+}
+
+/// A certificate's first URI name, or else its first DNS name, or else its subject, as in Envoy.
+pub(crate) fn principal(der: &[u8]) -> String {
+    let name = alternative_names(der).into_iter().min_by_key(|(key, _)| *key != "URI").map(|(_, name)| name);
+    let subject = || Some(distinguished_name(X509Certificate::from_der(der).ok()?.1.subject()));
+    name.or_else(subject).unwrap_or_default()
 }
 
 /// Bytes in lower-case hexadecimal.

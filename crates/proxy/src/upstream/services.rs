@@ -18,7 +18,7 @@ pub(crate) struct UpstreamServices {
     pub(crate) health_logs: HealthLogs,
     /// Notified when a request waits at a cluster's connection limit, so that other workers close their idle connections.
     pub(crate) connection_wanted: Notify,
-    sends_proxy_headers: AtomicBool,
+    needs_local_addresses: AtomicBool,
 }
 
 impl UpstreamServices {
@@ -29,16 +29,17 @@ impl UpstreamServices {
             monitor_thread: MonitorThread::default(),
             health_logs: HealthLogs::new(options.limits.access_log_bytes.0),
             connection_wanted: Notify::new(),
-            sends_proxy_headers: AtomicBool::new(false),
+            needs_local_addresses: AtomicBool::new(false),
         }
     }
 
-    /// Whether any cluster has used the PROXY protocol. Until then, no connection needs to know its local address.
-    pub(crate) fn sends_proxy_headers(&self) -> bool {
-        self.sends_proxy_headers.load(Ordering::Relaxed)
+    /// Whether any cluster has used the PROXY protocol, or any filter a gRPC authorization service. Until then, no
+    /// connection needs to know its local address.
+    pub(crate) fn needs_local_addresses(&self) -> bool {
+        self.needs_local_addresses.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn note_proxy_protocol(&self) {
-        self.sends_proxy_headers.store(true, Ordering::Relaxed);
+    pub(crate) fn require_local_addresses(&self) {
+        self.needs_local_addresses.store(true, Ordering::Relaxed);
     }
 }

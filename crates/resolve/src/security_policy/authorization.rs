@@ -10,7 +10,7 @@ use portcullis_api::security_policy::jwt::Jwt;
 use portcullis_api::{FieldPath, Kind};
 use portcullis_model::{
     AuthorizationAction, AuthorizationRule, CelCondition, ClaimCondition, Filter, GeoIpDatabases,
-    HeaderPrincipal, Invertible, JwtPrincipal, L4Route, PathMatch,
+    HeaderPrincipal, Invertible, JwtPrincipal, L4Route, PathMatch, claim_keys,
 };
 
 use crate::filter_builders::authorization;
@@ -171,13 +171,13 @@ fn claim(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::JwtClaim) -
         Some(JwtClaimValueType::StringArray) => true,
         Some(JwtClaimValueType::Other(other)) => return cx.unknown(&path.field("valueType"), other),
     };
-    if name.split('.').any(str::is_empty) {
+    if claim_keys(name).any(str::is_empty) {
         return cx.invalid(
             &path.field("name"),
             "dots separate the keys of nested claims, and no key may be empty",
         );
     }
-    let keys = name.split('.').map(Arc::from).collect();
+    let keys = claim_keys(name).map(Arc::from).collect();
     Some(ClaimCondition { path: keys, is_list, values: values.clone() })
 }
 

@@ -3,6 +3,7 @@
 mod cel;
 mod geo_ip;
 pub(crate) mod predicate;
+mod unknown_client;
 
 use std::sync::Arc;
 
@@ -35,8 +36,10 @@ pub(super) fn is_geo_ip_lookup(filter: &EnvoyFilter) -> bool {
 }
 
 impl Translate for &AuthorizationRules {
-    fn http_filters(&self, _: usize, _: &Rule, _: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        let rbac = Rbac { matcher: Some(matcher(self, rbac_action)), ..Rbac::default() };
+    fn http_filters(&self, _: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        let is_client_unknown = unknown_client::predicate(&context.listener.client.client_ip);
+        let rbac =
+            Rbac { matcher: Some(matcher(self, is_client_unknown.as_ref(), rbac_action)), ..Rbac::default() };
         let per_route = Some(any(&RbacPerRoute { rbac: Some(rbac) }));
         let config = SwitchedConfig { config: any(&Rbac::default()), per_route, per_host: None };
         let mut filters = geo_ip::filters(&self.geo_ip);
@@ -46,12 +49,14 @@ impl Translate for &AuthorizationRules {
 }
 
 /// A matcher for the rules. `action` gives the configuration of an action, from the name of its rule.
+/// `is_client_unknown` is true for a client whose address cannot be read, if there can be one.
 pub(crate) fn matcher(
     config: &AuthorizationRules,
+    is_client_unknown: Option<&Predicate>,
     action: impl Fn(&str, AuthorizationAction) -> Any,
 ) -> Matcher {
     let entry = |rule: &AuthorizationRule| FieldMatcher {
-        predicate: Some(conditions(rule)),
+        predicate: Some(conditions(rule, is_client_unknown)),
         on_match: Some(header_matcher::action(action(&rule.name, rule.action))),
     };
     let matchers: Vec<FieldMatcher> = config.rules.iter().map(entry).collect();
@@ -71,15 +76,24 @@ fn rbac_action(name: &str, action: AuthorizationAction) -> Any {
     any(&Action { name: format!("authorization/{name}"), action: action.into() })
 }
 
-fn conditions(rule: &AuthorizationRule) -> Predicate {
+fn conditions(rule: &AuthorizationRule, is_client_unknown: Option<&Predicate>) -> Predicate {
     let allows = rule.action == AuthorizationAction::Allow;
-    let networks = rule.client_networks.iter().map(|networks| predicate::client_in(networks.as_slice()));
+    // For an unknown client, a condition on the address holds only in a Deny rule.
+    let on_client = |condition: Predicate| match is_client_unknown.cloned() {
+        Some(is_unknown) if allows => predicate::both(negated_if(true, is_unknown), condition),
+        Some(is_unknown) => predicate::either(is_unknown, condition),
+        None => condition,
+    };
+    let networks =
+        rule.client_networks.iter().map(|networks| on_client(predicate::client_in(networks.as_slice())));
     let methods = any_of(rule.methods.iter().map(|method| header_equals(":method", method, true)));
     let path = rule.restricted_paths().map(|paths| negated_if(allows, is_restricted(paths)));
     let headers = rule.headers.iter().filter_map(|principal| has_header(principal, rule.action));
     let token = rule.jwt.iter().flat_map(token_conditions);
-    let locations = geo_ip::is_in_any(&rule.locations);
+    let locations = geo_ip::is_in_any(&rule.locations).map(on_client);
     let expression = rule.cel.iter().map(|expression| cel::predicate(expression.syntax(), rule.action));
+    let expression =
+        expression.map(|holds| if rule.has_client_expression() { on_client(holds) } else { holds });
     let conditions = networks.chain(methods).chain(path).chain(headers).chain(token).chain(locations);
     all(conditions.chain(expression)).unwrap_or_else(predicate::always)
 }

@@ -8,6 +8,7 @@ use envoy_types::pb::envoy::config::core::v3::HttpUri;
 use envoy_types::pb::envoy::config::core::v3::http_uri::HttpUpstreamType;
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::Mutations;
 use envoy_types::pb::envoy::extensions::filters::http::jwt_authn::v3 as envoy;
+use envoy_types::pb::envoy::extensions::filters::http::jwt_authn::v3::jwt_claim_to_header::PathSegment;
 use envoy_types::pb::envoy::extensions::filters::http::jwt_authn::v3::jwt_provider::{
     JwksSourceSpecifier, NormalizePayload,
 };
@@ -16,7 +17,7 @@ use envoy_types::pb::envoy::extensions::filters::http::jwt_authn::v3::per_route_
 use envoy_types::pb::google::protobuf::Empty;
 use portcullis_model::{
     ClaimHeader, HeaderName, JWT_SCOPE_CLAIMS, JwksSource, JwtAuthentication, JwtProvider, JwtRequirement,
-    RemoteJwks, Rule, TokenLocation,
+    RemoteJwks, Rule, TokenLocation, claim_keys,
 };
 
 use super::Translate;
@@ -177,9 +178,13 @@ fn remote_jwks(remote: &RemoteJwks, context: &RuleContext<'_>) -> envoy::RemoteJ
 }
 
 fn claim_to_header(ClaimHeader { claim, header }: &ClaimHeader) -> envoy::JwtClaimToHeader {
-    envoy::JwtClaimToHeader {
-        header_name: header.as_str().to_owned(),
-        claim_name: claim.to_string(),
-        ..envoy::JwtClaimToHeader::default()
+    let mut copied =
+        envoy::JwtClaimToHeader { header_name: header.as_str().to_owned(), ..Default::default() };
+    // Envoy splits a name at every dot. Only recent releases take a path, so that is for the names that need it.
+    if claim_keys(claim).eq(claim.split('.')) {
+        copied.claim_name = claim.to_string();
+    } else {
+        copied.claim_path = claim_keys(claim).map(|key| PathSegment { key: key.to_owned() }).collect();
     }
+    copied
 }

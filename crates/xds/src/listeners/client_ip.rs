@@ -18,6 +18,12 @@ const FORWARDED_HOST: &str = "x-forwarded-host";
 const PEER: &str = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%";
 const HOST: &str = "%REQ(:authority)%";
 
+/// The most entries of X-Forwarded-For whose ports are removed. Each costs a regular expression for every request.
+const MAX_ENTRIES_WITH_PORTS: u32 = 4;
+/// A list with an entry that has a port. Of the last such entry, the groups are what is before it, its IPv4 or IPv6 address, and what
+/// is after it. Only `\C` matches any byte.
+const ENTRY_WITH_PORT: &str = r"^(\C*,)?\s*(?:([0-9.]+)|\[([0-9a-fA-F:.]+)\]):[0-9]+\s*(,\C*)?$";
+
 /// Headers that Envoy removes from a client's request only if it uses no detection extension.
 const EDGE_HEADERS: [&str; 6] = [
     "x-envoy-decorator-operation",
@@ -100,7 +106,8 @@ pub(super) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
         (true, true) => None,
     };
     let forwarded_host = (!is_set_by_policy(FORWARDED_HOST, options)).then(|| set(FORWARDED_HOST, HOST));
-    let mut actions: Vec<Action> = forwarded_for.into_iter().chain(forwarded_host).collect();
+    let mut actions = normalize_addresses(source);
+    actions.extend(forwarded_for.into_iter().chain(forwarded_host));
     if detection_extension(&options.client_ip).is_some() {
         actions.extend(EDGE_HEADERS.map(remove));
         // Envoy then only generates a missing ID.
@@ -109,6 +116,33 @@ pub(super) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
         }
     }
     actions
+}
+
+/// Makes Envoy read the client's address as the native proxy does. It cannot read an address with a port, which some load
+/// balancers write. And of a repeated custom header it would take the first, which may be the client's own.
+///
+/// An expression that is empty or fails leaves the header as it is.
+fn normalize_addresses(source: &ClientIpSource) -> Vec<Action> {
+    let Some(name) = source.header_name().filter(|name| trusts_a_proxy(source) && *name != "host") else {
+        return Vec::new();
+    };
+    // A header's name may have these characters, which would end the string or the operator.
+    let value = format!("request.headers['{}']", name.replace('\'', r"\x27").replace('%', r"\x25"));
+    let remove_last_port = set(
+        name,
+        &format!(
+            r"%CEL({value}.matches(r'{ENTRY_WITH_PORT}') ? re.extract({value}, r'{ENTRY_WITH_PORT}', r'\1\2\3\4') : '')%"
+        ),
+    );
+    match source {
+        ClientIpSource::Header { .. } => {
+            vec![set(name, &format!("%CEL({value}.contains(',') ? {value} : '')%")), remove_last_port]
+        }
+        ClientIpSource::TrustedHops(hops) => {
+            vec![remove_last_port; (*hops).min(MAX_ENTRIES_WITH_PORTS) as usize]
+        }
+        _ => vec![remove_last_port; MAX_ENTRIES_WITH_PORTS as usize],
+    }
 }
 
 /// Removes the forwarding headers that we do not set, unless the listener's policy does.

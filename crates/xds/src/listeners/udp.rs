@@ -97,7 +97,7 @@ pub(super) fn socket_config() -> UdpSocketConfig {
 /// A matcher that sends datagrams to one cluster. Those of denied clients go to the missing one, which drops them.
 fn routing(cluster: String, rules: Option<&AuthorizationRules>) -> Matcher {
     if let Some(rules) = rules {
-        return authorization::matcher(rules, |_, action| match action {
+        return authorization::matcher(rules, None, |_, action| match action {
             AuthorizationAction::Allow => any(&Route { cluster: cluster.clone() }),
             AuthorizationAction::Deny => any(&Route { cluster: names::MISSING_CLUSTER.to_owned() }),
         });

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use portcullis_filters::{
-    BodyChunk, BodyFilter, ConnectionInfo, DeferredSubrequest, DynamicMetadata, FilterOutcomes, Host,
-    ServiceId, Stop, StreamingCall, Subrequest, Subresponse, TrustedHeaders,
+    BodyChunk, BodyFilter, ConnectionIdentities, ConnectionInfo, DeferredSubrequest, DynamicMetadata,
+    FilterOutcomes, Host, ServiceId, Stop, StreamingCall, Subrequest, Subresponse, TrustedHeaders,
 };
 use portcullis_http1::RequestHead;
 use portcullis_model::FilterKind;
@@ -25,6 +25,7 @@ use crate::exchange::{Downstream, Exchange, RequestError};
 use crate::reason::Reason;
 use crate::shared::Phase;
 use crate::timer::Timer;
+use crate::tls::{ClientAuth, principal, server_certificate};
 
 /// The bytes of a body that a filter may buffer, unless `connection.bufferLimit` is set. It is Envoy's default.
 const DEFAULT_BUFFER_LIMIT: usize = 1 << 20;
@@ -65,6 +66,21 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     fn client_address(&self) -> SocketAddr {
         self.exchange.record.client
+    }
+
+    fn is_client_unknown(&self) -> bool {
+        self.exchange.record.is_client_unknown
+    }
+
+    fn identities(&self) -> ConnectionIdentities {
+        let client = self.exchange.ctx.client;
+        let verified = client.client_auth.as_deref().and_then(ClientAuth::verified_certificate);
+        let server = client.tls_listener.as_deref().and_then(server_certificate);
+        ConnectionIdentities {
+            client_principal: verified.map(principal).unwrap_or_default(),
+            server_principal: server.map(principal).unwrap_or_default(),
+            destination: Some(client.destination),
+        }
     }
 
     fn connection(&self) -> ConnectionInfo<'_> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::dynamic_metadata_input::PathSegment;
 use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::dynamic_metadata_input::path_segment::Segment;
-use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::{DynamicMetadataInput, SourceIpInput};
+use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::{DynamicMetadataInput, SourceIpInput, SourcePortInput};
 use envoy_types::pb::envoy::extensions::matching::input_matchers::ip::v3::Ip;
 use envoy_types::pb::envoy::extensions::matching::input_matchers::metadata::v3::Metadata;
 use envoy_types::pb::envoy::r#type::matcher::v3::{
@@ -43,6 +43,10 @@ pub(super) fn all(predicates: impl IntoIterator<Item = Predicate>) -> Option<Pre
 /// True if any predicate is. `None` if there are none.
 pub(super) fn any_of(predicates: impl IntoIterator<Item = Predicate>) -> Option<Predicate> {
     combined(predicates.into_iter().collect(), MatchType::OrMatcher)
+}
+
+pub(super) fn both(one: Predicate, other: Predicate) -> Predicate {
+    Predicate { match_type: Some(MatchType::AndMatcher(PredicateList { predicate: vec![one, other] })) }
 }
 
 pub(super) fn either(one: Predicate, other: Predicate) -> Predicate {
@@ -94,6 +98,12 @@ pub(super) fn client_in(networks: &[IpNet]) -> Predicate {
     });
     let cidr_ranges = networks.iter().copied().chain(mapped).map(|network| cidr_range(&network)).collect();
     custom(&SourceIpInput {}, &Ip { cidr_ranges, stat_prefix: "authorization".to_owned() })
+}
+
+pub(super) fn client_port_is(port: u16) -> Predicate {
+    let matcher =
+        StringMatcher { match_pattern: Some(MatchPattern::Exact(port.to_string())), ignore_case: false };
+    single(&SourcePortInput {}, Matcher::ValueMatch(matcher))
 }
 
 /// An entry of the dynamic metadata is this string or, with `is_list`, a list that has it.

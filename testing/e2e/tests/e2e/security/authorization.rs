@@ -75,6 +75,119 @@ fn the_first_rule_whose_principal_and_operation_match_decides() {
 }
 
 #[test]
+fn a_client_address_is_read_with_a_port_and_an_unreadable_one_passes_no_rule_that_might_deny_it() {
+    let (peer, forwarded_for) = ("127.0.0.0/8", "x-forwarded-for");
+    let trusted = format!("xForwardedFor: {{trustedCIDRs: [{peer}, 10.0.0.0/8]");
+    // The detection, its header, and what later proxies have appended to the client's entry.
+    for (detection, header, appended) in [
+        ("xForwardedFor: {numTrustedHops: 1}".to_owned(), forwarded_for, ""),
+        ("xForwardedFor: {numTrustedHops: 2}".to_owned(), forwarded_for, ", 10.0.0.1:80"),
+        (
+            "xForwardedFor: {numTrustedHops: 1, disableXForwardedForAppend: true}".to_owned(),
+            forwarded_for,
+            "",
+        ),
+        (format!("{trusted}}}"), forwarded_for, ",10.0.0.1:80"),
+        (format!("{trusted}, disableXForwardedForAppend: true}}"), forwarded_for, ""),
+        ("customHeader: {name: x-real-ip}".to_owned(), "x-real-ip", ""),
+        ("customHeader: {name: x-forwarded-for}".to_owned(), forwarded_for, ""),
+    ] {
+        let yaml = [
+            manifests::policy(
+                "ClientTrafficPolicy",
+                "Gateway",
+                "web",
+                &format!("clientIPDetection: {{{detection}}}"),
+            ),
+            deny_list("deny", "{action: Deny, principal: {clientCIDRs: [192.0.2.0/24, '2001:db8::/32']}}"),
+            allow_list(
+                "allow",
+                &format!("{{action: Allow, principal: {{clientCIDRs: [{peer}, 198.51.100.0/24]}}}}"),
+            ),
+            deny_list("cel", r#"{action: Deny, cel: "source.address.startsWith('192.')"}"#),
+            deny_list("other", "{action: Deny, principal: {headers: [{name: x-user, values: [eve]}]}}"),
+        ];
+        let Some(engines) = Engines::start(&yaml.concat()) else { return };
+        let (v4, v6, allowed) = ("192.0.2.9:50123", "[2001:db8::1]:443", "198.51.100.1:50123");
+        let cases = [
+            ("/deny", v4, 403),
+            ("/deny", v6, 403),
+            ("/deny", allowed, 200),
+            ("/deny", "[2001:db9::1]:443", 200),
+            ("/deny", "2001:db9::1:443", 200),
+            ("/deny", "unknown", 403),
+            ("/allow", allowed, 200),
+            ("/allow", v4, 403),
+            ("/allow", "unknown", 403),
+            ("/cel", allowed, 200),
+            ("/cel", "unknown", 403),
+            ("/other", "unknown", 200),
+        ];
+        engines.check(&cases.map(|(target, client, status)| {
+            let name = format!("{detection}: {client} on {target}");
+            Case::get(&name, target).header(header, &format!("{client}{appended}")).status(status)
+        }));
+        let direct =
+            |target| Case::get(&format!("{detection}: without the header, the peer is the client"), target);
+        let repeated = Case::get(&format!("{detection}: the client's own header comes first"), "/deny");
+        let repeated =
+            repeated.header(header, "198.51.100.1").header(header, &format!("192.0.2.9{appended}"));
+        engines.check(&[direct("/deny"), direct("/allow"), repeated.status(403)]);
+    }
+}
+
+#[test]
+fn a_claim_whose_name_is_a_url_is_matched_and_copied_whole() {
+    let key = SigningKey::generate(Algorithm::Es256, "a");
+    let role = "https://example.com/role";
+    let settings = format!(
+        "jwt: {{providers: [{{name: p, localJWKS: {{type: Inline, inline: '{}'}},
+           claimToHeaders: [{{claim: '{role}', header: x-role}}]}}]}},
+         authorization: {{defaultAction: Allow,
+           rules: [{{action: Deny, principal: {{jwt: {{provider: p, claims: [{{name: '{role}', values: [guest]}}]}}}}}}]}}",
+        jwks(&[&key])
+    );
+    let Some(engines) = Engines::start(&manifests::secured_route("a", &settings)) else { return };
+    let with = |value| {
+        Case::get(value, "/a").header("authorization", &format!("Bearer {}", key.sign(&json!({role: value}))))
+    };
+    engines.check(&[with("guest").status(403), with("staff").backend_header("x-role", "staff")]);
+}
+
+#[test]
+fn no_spelling_of_a_path_evades_a_direct_response_that_denies_it() {
+    let responding = |name: &str, status: u16| {
+        let filter = format!("{{group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: {name}}}");
+        let rule = format!(
+            "{{matches: [{{path: {{value: /a/{name}}}}}], filters: [{{type: ExtensionRef, extensionRef: {filter}}}]}}"
+        );
+        manifests::route_with_rules(name, &rule)
+            + &format!(
+                "---\napiVersion: gateway.envoyproxy.io/v1alpha1\nkind: HTTPRouteFilter\nmetadata: {{name: {name}}}\n\
+                 spec: {{directResponse: {{statusCode: {status}}}}}\n"
+            )
+    };
+    let yaml = [
+        manifests::route("a", ""),
+        responding("setup", 403),
+        responding("hidden", 404),
+        responding("ping", 202),
+    ];
+    let Some(engines) = Engines::start(&yaml.concat()) else { return };
+    let cases = [
+        ("/a/setup", 403),
+        ("/a/setup/x%2Fy", 403),
+        ("/a//setup", 400),
+        ("/a/setup%2Fx", 400),
+        ("/a/hidden;x", 400),
+        ("/a/ping", 202),
+        ("/a//ping", 200),
+        ("/a/other%2Fx", 200),
+    ];
+    engines.check(&cases.map(|(target, status)| Case::get(target, target).status(status)));
+}
+
+#[test]
 fn no_spelling_of_a_path_evades_a_deny_rule_or_gains_an_allow_rule() {
     let denied = [
         operation("Deny", "path: {value: /d/admin/}"),
@@ -257,6 +370,8 @@ fn locations_come_from_the_geo_ip_databases_and_fail_closed_without_them() {
         from("an address that the database cannot hold", "/any", "2001:db8::1").status(403),
         from("flags", "/flags", "192.0.2.2").status(403),
         from("no flags", "/flags", "192.0.2.1"),
+        from("an unreadable address may be anywhere", "/flags", "unknown").status(403),
+        from("and is in no allowed location", "/no-vpn", "unknown").status(403),
         from("an absent flag is false", "/no-vpn", "192.0.2.3"),
         from("a flag that must be false", "/no-vpn", "192.0.2.2").status(403),
         from("other routes get no location", "/open", "192.0.2.1").no_backend_header(country),

@@ -1,19 +1,26 @@
 //! External authorization from a SecurityPolicy, with a gRPC service.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, TcpStream};
+use std::sync::Arc;
 
+use envoy_types::pb::envoy::config::core::v3::address::Address;
+use envoy_types::pb::envoy::config::core::v3::socket_address::PortSpecifier;
 use envoy_types::pb::envoy::config::core::v3::{HeaderValue, HeaderValueOption};
 use envoy_types::pb::envoy::service::auth::v3::authorization_server::{Authorization, AuthorizationServer};
 use envoy_types::pb::envoy::service::auth::v3::check_response::HttpResponse;
 use envoy_types::pb::envoy::service::auth::v3::{
-    AttributeContext, CheckRequest, CheckResponse, OkHttpResponse,
+    AttributeContext, CheckRequest, CheckResponse, DeniedHttpResponse, OkHttpResponse,
 };
+use envoy_types::pb::envoy::r#type::v3::HttpStatus;
 use envoy_types::pb::google::protobuf::value::Kind;
 use envoy_types::pb::google::protobuf::{Struct, Value};
 use envoy_types::pb::google::rpc;
+use portcullis_e2e::http::Connection;
 use portcullis_e2e::manifests::{self, config_map, policy, route, secret, secured_route};
-use portcullis_e2e::{Case, Engines};
+use portcullis_e2e::{Case, Engine, Engines, TestCa, echo};
+use portcullis_testkit::CertificateBuilder;
+use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use tokio::runtime::Runtime;
 use tonic::transport::{Server, server::TcpIncoming};
 use tonic::{Code, Request, Response, Status};
@@ -38,6 +45,7 @@ impl Authorization for Service {
                 }));
             }
             Some(user) if user == "broken" => return Err(Status::internal("broken")),
+            Some(user) if user.starts_with("undecided") => return Ok(Response::new(undecided(user))),
             Some(user) => Value { kind: Some(Kind::StringValue(user.clone())) },
         };
         Ok(Response::new(CheckResponse {
@@ -51,6 +59,28 @@ impl Authorization for Service {
     }
 }
 
+/// An `error_response`, with the status that follows the user's name.
+fn undecided(user: &str) -> CheckResponse {
+    let status = user.split_once(' ').map(|(_, code)| HttpStatus { code: code.parse().unwrap() });
+    let error = DeniedHttpResponse { status, body: "try again".to_owned(), ..Default::default() };
+    CheckResponse {
+        status: Some(rpc::Status { code: Code::Internal.into(), ..rpc::Status::default() }),
+        http_response: Some(HttpResponse::ErrorResponse(error)),
+        ..Default::default()
+    }
+}
+
+/// The principals of both ends of the connection, and the address of the proxy's end.
+fn describe_peers(attributes: &AttributeContext) -> String {
+    let (source, destination) =
+        (attributes.source.as_ref().unwrap(), attributes.destination.as_ref().unwrap());
+    let Some(Address::SocketAddress(socket)) = &destination.address.as_ref().unwrap().address else {
+        panic!()
+    };
+    let Some(PortSpecifier::PortValue(port)) = socket.port_specifier else { panic!() };
+    format!("[{}] to [{}] at {}:{port}", source.principal, destination.principal, socket.address)
+}
+
 fn describe(attributes: &AttributeContext) -> Vec<HeaderValueOption> {
     let http = attributes.request.as_ref().unwrap().http.as_ref().unwrap();
     let header = |name: &str| http.headers.get(name).cloned().unwrap_or_default();
@@ -61,6 +91,7 @@ fn describe(attributes: &AttributeContext) -> Vec<HeaderValueOption> {
         ("x-request", format!("path={} other={} body={}", header(":path"), header("x-other"), http.body)),
         ("x-extensions", format!("{extensions:?}")),
         ("x-route", format!("[{route}]")),
+        ("x-peers", describe_peers(attributes)),
     ];
     let option = |(key, value): (&str, String)| HeaderValueOption {
         header: Some(HeaderValue { key: key.to_owned(), value, ..HeaderValue::default() }),
@@ -143,6 +174,9 @@ fn a_grpc_service_gets_the_context_and_returns_metadata() {
         Case::get("a denial", "/a").status(403),
         by("broken", "a failed call", "/a").status(503),
         by("broken", "failOpen", "/listed").backend("app"),
+        by("undecided", "an error_response has statusOnError", "/a").status(503).response_body("try again"),
+        by("undecided 429", "unless it has a status", "/a").status(429),
+        by("undecided", "and fails open", "/listed").backend("app"),
         by("ann", "contextExtensions", "/context")
             .backend_header("x-extensions", r#"{"a": "inline", "b": "mapped", "c": "hunter2"}"#),
         described("gold"),
@@ -153,4 +187,42 @@ fn a_grpc_service_gets_the_context_and_returns_metadata() {
 
     engines.replace_in_manifests("tier: gold", "tier: silver");
     engines.eventually(&described("silver"));
+}
+
+#[test]
+fn a_grpc_service_is_told_both_ends_of_the_connection() {
+    let (runtime, ca) = (Runtime::new().unwrap(), TestCa::default());
+    let validation = "tls: {clientValidation: {caCertificateRefs: [{group: '', kind: ConfigMap, name: ca}]}}";
+    let yaml = [
+        serve(&runtime),
+        echo::service("app"),
+        secured_route("a", &ext_auth("")),
+        format!("---\n{}", ca.issue(&["a.test"]).secret("c")),
+        config_map("ca", &[("ca.crt", &ca.pem())]),
+        policy("ClientTrafficPolicy", "Gateway", "web", validation),
+    ];
+    let listener =
+        |port| format!("{{name: s, protocol: HTTPS, port: {port}, tls: {{certificateRefs: [{{name: c}}]}}}}");
+    let all = |_, port| manifests::gateway(&listener(port)) + &yaml.concat();
+    let Some(engines) = Engines::start_each(&Engine::ALL, |_| Vec::new(), all) else { return };
+    for (certificate, principal) in [
+        (CertificateBuilder::new(&["shop.test"]).uris(&["spiffe://a.test/shop"]), "spiffe://a.test/shop"),
+        (CertificateBuilder::new(&["shop.test", "other.test"]), "shop.test"),
+        (CertificateBuilder::new(&[]).common_name("Shop"), "CN=Shop"),
+    ] {
+        let pair = certificate.client_auth().signed_by(&ca);
+        let config = ClientConfig::builder().with_root_certificates(ca.roots());
+        let config =
+            Arc::new(config.with_client_auth_cert(vec![pair.der.clone()], pair.private_key()).unwrap());
+        for engine in Engine::ALL {
+            let address = engines.address(engine);
+            let tls = ClientConnection::new(Arc::clone(&config), "a.test".try_into().unwrap()).unwrap();
+            let mut connection =
+                Connection::over(StreamOwned::new(tls, TcpStream::connect(address).unwrap()));
+            connection.send(b"GET /a HTTP/1.1\r\nhost: a.test\r\nauthorization: ann\r\n\r\n").unwrap();
+            let received = connection.receive("GET").unwrap().text();
+            let expected = format!("[{principal}] to [a.test] at {address}");
+            assert!(received.contains(&expected), "{engine:?}: no {expected} in {received}");
+        }
+    }
 }
