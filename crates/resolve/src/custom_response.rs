@@ -7,7 +7,7 @@ use portcullis_api::custom_response::{self as api, BODY_KEY, ResponseBodyType};
 use portcullis_api::envoy_proxy::telemetry::sinks::SinkHeader;
 use portcullis_api::references::LocalObjectRef;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
-use portcullis_model::{CustomResponse, FormatString, HeaderMutations, ResponseBody};
+use portcullis_model::{CustomResponse, FormatError, FormatString, HeaderMutations, ResponseBody};
 
 use crate::validator::Validator;
 
@@ -84,7 +84,8 @@ fn from_config_map(
 
 /// A page whose `%` begins no operator, as in a style sheet's `100%`, is sent as it is.
 fn text(validator: &mut Validator<'_>, path: &FieldPath, text: &str) -> Option<ResponseBody> {
-    if let Err(error) = FormatString::new(text) {
+    if let Some(error) = FormatString::new(text).err().filter(|error| *error != FormatError::TooManyOperators)
+    {
         validator.partly_ignored(
             path,
             format_args!("{error}, so no operator is expanded; write %% for a percent sign"),

@@ -10,4 +10,5 @@ mod values;
 
 pub use builtin::{AccessLogFormat, AccessLogOptions, BuiltinLog, OpenLogError, json_fields};
 pub use configured::ConfiguredLogs;
+pub use format::ExpansionBudget;
 pub(crate) use values::{HOSTNAME, Values};

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use portcullis_http1::{RequestHead, ResponseHead};
 use portcullis_model::{Field, FormatString};
 
-use crate::access_log::{Values, format};
+use crate::access_log::{ExpansionBudget, Values, format};
 use crate::entry::{RequestEntry, TlsFingerprints};
 
 /// A request that has not ended, so that its heads need not be captured.
@@ -32,7 +32,13 @@ impl InFlightRequest<'_> {
     /// Expands a format without escaping anything. Operators without a value give `absent`.
     #[must_use]
     pub fn expand(&self, format: &FormatString, absent: &str) -> String {
-        format::expand(format, &Values::InFlight(self), absent)
+        self.expand_within(&ExpansionBudget::default(), format, absent)
+    }
+
+    /// Like [`expand`](InFlightRequest::expand), for one of several formats that share a budget.
+    #[must_use]
+    pub fn expand_within(&self, budget: &ExpansionBudget, format: &FormatString, absent: &str) -> String {
+        format::expand(format, &Values::InFlight(self), budget, absent)
     }
 
     pub(crate) fn request_header(&self, field: &Field) -> Option<Cow<'_, [u8]>> {

@@ -26,7 +26,7 @@ mod traffic_reader;
 mod writer;
 
 pub use access_log::{
-    AccessLogFormat, AccessLogOptions, BuiltinLog, ConfiguredLogs, OpenLogError, json_fields,
+    AccessLogFormat, AccessLogOptions, BuiltinLog, ConfiguredLogs, ExpansionBudget, OpenLogError, json_fields,
 };
 pub use capture::{CapturePlan, RequestCapture};
 pub use endpoints::{EndpointsReport, ReportedBackend, ReportedEndpoint};

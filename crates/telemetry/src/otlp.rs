@@ -22,7 +22,7 @@ use prost::Message;
 pub use metrics::MetricReader;
 pub use queue::{Batch, ExportQueue};
 
-use crate::access_log::format::render;
+use crate::access_log::format::{ExpansionBudget, render};
 use crate::access_log::{HOSTNAME, Values};
 use crate::metrics::Counter;
 use crate::sinks::Sinks;
@@ -135,12 +135,13 @@ impl<C> Exporter<'_, C> {
             Values::InFlight(request) => (request.entry.started, None),
             Values::Session(entry) => (entry.started, None),
         };
+        let budget = &ExpansionBudget::default();
         let record = LogRecord {
             time_unix_nano: unix_nanos(started),
-            body: body.as_ref().map(|body| string_value(render(body, values))),
+            body: body.as_ref().map(|body| string_value(render(body, values, budget))),
             attributes: attributes
                 .iter()
-                .map(|(name, format)| attribute(name, render(format, values)))
+                .map(|(name, format)| attribute(name, render(format, values, budget)))
                 .collect(),
             trace_id: span.map(|span| span.trace.to_be_bytes().into()).unwrap_or_default(),
             span_id: span.map(|span| span.span.to_be_bytes().into()).unwrap_or_default(),

@@ -1,7 +1,7 @@
 //! The URLs that browsers are redirected to.
 
 use portcullis_http1::{Known, RequestHead};
-use portcullis_model::{OidcAuthentication, Operator, Part};
+use portcullis_model::{FormatString, OidcAuthentication, Operator, Part};
 
 use super::login::Login;
 
@@ -37,7 +37,9 @@ pub(super) fn redirect_uri(config: &OidcAuthentication, request: &RequestHead) -
             Part::Literal(text) => uri.push_str(text),
             Part::Operator { operator: Operator::Request(field), .. } => {
                 let value = header(&field.name).or_else(|| header(field.otherwise.as_deref()?));
-                uri.push_str(&String::from_utf8_lossy(value.unwrap_or_default()));
+                let value = value.unwrap_or_default();
+                let room = FormatString::MAX_EXPANSION_BYTES.saturating_sub(uri.len());
+                uri.push_str(&String::from_utf8_lossy(value.get(..room).unwrap_or(value)));
             }
             Part::Operator { .. } => {} // the model has no other operators here
         }

@@ -47,17 +47,31 @@ pub enum FormatError {
     /// The argument is invalid.
     #[error("%{0}% cannot take {1:?}")]
     Argument(&'static str, String),
+    /// It exceeds [`FormatString::MAX_OPERATORS`].
+    #[error("the text has more than {} command operators", FormatString::MAX_OPERATORS)]
+    TooManyOperators,
 }
 
 impl FormatString {
+    /// The most operators in one format. Each may repeat a header, and Envoy does not limit the result. Its default log
+    /// format has about 25.
+    pub const MAX_OPERATORS: usize = 256;
+
+    /// The bytes that operators may add to one log line, span, response or set of header changes. It is twice the
+    /// default limit of a request head.
+    pub const MAX_EXPANSION_BYTES: usize = 128 << 10;
+
+    /// No value is cut to fewer bytes than this, so that a client's long header cannot displace the values after it.
+    pub const MIN_VALUE_BYTES: usize = 256;
+
     /// Parses a format string.
     ///
     /// # Errors
-    /// When an operator is unknown or incomplete.
+    /// When an operator is unknown or incomplete, or there are too many.
     pub fn new(text: &str) -> Result<FormatString, FormatError> {
         let mut parts = Vec::new();
         let mut literal = String::new();
-        let mut rest = text;
+        let (mut rest, mut operators) = (text, 0);
         while let Some((before, from)) = rest.split_once('%') {
             literal.push_str(before);
             if let Some(after) = from.strip_prefix('%') {
@@ -70,6 +84,10 @@ impl FormatString {
             })?;
             if !literal.is_empty() {
                 parts.push(Part::Literal(std::mem::take(&mut literal).into()));
+            }
+            operators += 1;
+            if operators > FormatString::MAX_OPERATORS {
+                return Err(FormatError::TooManyOperators);
             }
             let operator = Operator::new(command.name, command.argument)?;
             parts.push(Part::Operator { operator, length: command.length });
@@ -152,6 +170,13 @@ mod tests {
 
     fn parts(text: &str) -> Vec<Part> {
         FormatString::new(text).unwrap().parts().to_vec()
+    }
+
+    #[test]
+    fn a_format_has_at_most_256_operators() {
+        let format = |operators| FormatString::new(&"%REQ(cookie)% 100%% ".repeat(operators));
+        assert_eq!(format(256).unwrap().parts().len(), 512);
+        assert_eq!(format(257).unwrap_err().to_string(), "the text has more than 256 command operators");
     }
 
     #[test]

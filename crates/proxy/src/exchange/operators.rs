@@ -5,17 +5,24 @@
 use portcullis_filters::{ExpandedMutations, Formatter};
 use portcullis_http1::{RequestHead, ResponseHead};
 use portcullis_model::{ClientHeaderOptions, FormatString, HeaderMutations, HeaderValue, Part};
-use portcullis_telemetry::InFlightRequest;
+use portcullis_telemetry::{ExpansionBudget, InFlightRequest};
 
 use super::Client;
 use crate::scratch::Scratch;
 use crate::telemetry::Record;
 
-/// What operators are expanded from.
+/// What operators are expanded from. All its expansions share one budget.
 pub(super) struct RequestFormatter<'r> {
-    pub(super) client: &'r Client,
-    pub(super) request: &'r RequestHead,
-    pub(super) record: &'r Record,
+    client: &'r Client,
+    request: &'r RequestHead,
+    record: &'r Record,
+    budget: ExpansionBudget,
+}
+
+impl<'r> RequestFormatter<'r> {
+    pub(super) fn new(client: &'r Client, request: &'r RequestHead, record: &'r Record) -> Self {
+        RequestFormatter { client, request, record, budget: ExpansionBudget::default() }
+    }
 }
 
 impl Formatter for RequestFormatter<'_> {
@@ -30,7 +37,7 @@ impl Formatter for RequestFormatter<'_> {
             peer: self.client.peer,
             fingerprints: self.client.fingerprints.as_deref(),
         };
-        request.expand(format, absent)
+        request.expand_within(&self.budget, format, absent)
     }
 }
 
@@ -45,7 +52,7 @@ pub(super) fn mutate_request(
     record.has_operators |= !options.late_response.is_empty();
     if !options.early_request.is_empty() {
         request.strip_hop_by_hop(); // or the client could remove the new headers by listing them in Connection
-        let formatter = RequestFormatter { client, request, record };
+        let formatter = RequestFormatter::new(client, request, record);
         ExpandedMutations::new(&options.early_request, &formatter, None).apply(&mut request.fields);
     }
 }
@@ -73,7 +80,7 @@ pub(super) fn mutate_response(
     record: &Record,
 ) {
     if !mutations.is_empty() {
-        let formatter = RequestFormatter { client, request: &scratch.request, record };
+        let formatter = RequestFormatter::new(client, &scratch.request, record);
         ExpandedMutations::new(mutations, &formatter, Some(&scratch.response))
             .apply(&mut scratch.response.fields);
     }

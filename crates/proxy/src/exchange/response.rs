@@ -48,7 +48,7 @@ impl<D: Downstream> Exchange<'_, D> {
             routers.into_iter().flatten().for_each(|router| router.on_response(head));
         }
         if !filters.active.is_empty() {
-            let formatter = &RequestFormatter { client: ctx.client, request: &scratch.request, record };
+            let formatter = &RequestFormatter::new(ctx.client, &scratch.request, record);
             let context = ResponseContext { is_local: options.is_local, reason: record.reason, formatter };
             ready!(filters.active.poll_response_head(cx, head, &mut options.framing, context))
                 .map_err(|stop| filters.stop(stop))?;
@@ -148,7 +148,7 @@ impl<'a> LocalResponse<'a> {
         router: Option<&'a RouterStep>,
     ) -> LocalResponse<'a> {
         record.reason = Reason::DirectResponse;
-        let reply = response.direct_reply(&RequestFormatter { client, request: &scratch.request, record });
+        let reply = response.direct_reply(&RequestFormatter::new(client, &scratch.request, record));
         LocalResponse::Custom { reply: Box::new(reply), router }
     }
 

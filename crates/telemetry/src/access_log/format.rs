@@ -1,8 +1,9 @@
 //! Renders text and JSON log formats.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 
-use portcullis_model::{FormatString, LogFormat, Part};
+use portcullis_model::{FormatString, LogFormat, Operator, Part};
 
 use super::line::{JsonString, append};
 use super::values::Values;
@@ -11,16 +12,43 @@ use crate::escape;
 /// The placeholder for a missing value.
 pub(crate) const ABSENT: &str = "-";
 
+/// Counts the bytes that operators have added to one log line, span, response or set of header changes. Beyond
+/// [`FormatString::MAX_EXPANSION_BYTES`], values are cut.
+#[derive(Debug, Default)]
+pub struct ExpansionBudget(Cell<usize>);
+
+impl ExpansionBudget {
+    /// Appends an operator's value, cut to `length` and to the budget. Returns false if it has none.
+    fn write(
+        &self,
+        values: &Values<'_>,
+        operator: &Operator,
+        length: Option<usize>,
+        into: &mut String,
+    ) -> bool {
+        let room =
+            FormatString::MAX_EXPANSION_BYTES.saturating_sub(self.0.get()).max(FormatString::MIN_VALUE_BYTES);
+        let (start, limit) = (into.len(), length.map_or(room, |length| length.min(room)));
+        let has_value = values.write_up_to(operator, limit, into);
+        if into.len() - start > limit {
+            into.truncate(into.floor_char_boundary(start + limit));
+        }
+        self.0.set(self.0.get() + into.len() - start);
+        has_value
+    }
+}
+
 /// Writes a log line, including its line break, into an empty buffer.
 pub(super) fn line(format: &LogFormat, values: &Values<'_>, line: &mut String) {
+    let budget = &ExpansionBudget::default();
     match format {
-        LogFormat::Text(format) => text(format, values, line, ABSENT, escape_from),
+        LogFormat::Text(format) => text(format, values, budget, line, ABSENT, escape_from),
         LogFormat::Json(fields) => {
             let mut value = String::with_capacity(256);
             for (key, format) in fields {
                 append!(line, if line.is_empty() { "{" } else { "," }, JsonString(&**key), ":");
                 value.clear();
-                json(format, values, &mut value, line);
+                json(format, values, budget, &mut value, line);
             }
             line.push_str(if line.is_empty() { "{}" } else { "}" });
             if let Cow::Owned(escaped) = escape::json(line) {
@@ -32,16 +60,21 @@ pub(super) fn line(format: &LogFormat, values: &Values<'_>, line: &mut String) {
 }
 
 /// Renders a format string, with control characters escaped.
-pub(crate) fn render(format: &FormatString, values: &Values<'_>) -> String {
+pub(crate) fn render(format: &FormatString, values: &Values<'_>, budget: &ExpansionBudget) -> String {
     let mut rendered = String::new();
-    text(format, values, &mut rendered, ABSENT, escape_from);
+    text(format, values, budget, &mut rendered, ABSENT, escape_from);
     rendered
 }
 
 /// Renders a format string without escaping, and with `absent` for a missing value.
-pub(crate) fn expand(format: &FormatString, values: &Values<'_>, absent: &str) -> String {
+pub(crate) fn expand(
+    format: &FormatString,
+    values: &Values<'_>,
+    budget: &ExpansionBudget,
+    absent: &str,
+) -> String {
     let mut expanded = String::new();
-    text(format, values, &mut expanded, absent, |_, _| {});
+    text(format, values, budget, &mut expanded, absent, |_, _| {});
     expanded
 }
 
@@ -49,6 +82,7 @@ pub(crate) fn expand(format: &FormatString, values: &Values<'_>, absent: &str) -
 fn text(
     format: &FormatString,
     values: &Values<'_>,
+    budget: &ExpansionBudget,
     line: &mut String,
     absent: &str,
     escape: impl Fn(&mut String, usize),
@@ -58,8 +92,7 @@ fn text(
             Part::Literal(literal) => line.push_str(literal),
             Part::Operator { operator, length } => {
                 let start = line.len();
-                if values.write(operator, line) {
-                    truncate_from(line, start, *length);
+                if budget.write(values, operator, *length, line) {
                     escape(line, start);
                 } else {
                     line.push_str(absent);
@@ -77,25 +110,23 @@ fn escape_from(line: &mut String, start: usize) {
 }
 
 /// A format that is a single operator keeps its type; any other is a string. Only JSON escaping applies.
-fn json(format: &FormatString, values: &Values<'_>, value: &mut String, line: &mut String) {
+fn json(
+    format: &FormatString,
+    values: &Values<'_>,
+    budget: &ExpansionBudget,
+    value: &mut String,
+    line: &mut String,
+) {
     if let [Part::Operator { operator, length }] = format.parts() {
-        if !values.write(operator, value) {
+        if !budget.write(values, operator, *length, value) {
             line.push_str("null");
         } else if operator.is_number() && length.is_none() {
             line.push_str(value);
         } else {
-            truncate_from(value, 0, *length);
             append!(line, JsonString(&**value));
         }
     } else {
-        text(format, values, value, ABSENT, |_, _| {});
+        text(format, values, budget, value, ABSENT, |_, _| {});
         append!(line, JsonString(&**value));
-    }
-}
-
-/// Truncates what was written since `start` to `length` bytes.
-fn truncate_from(text: &mut String, start: usize, length: Option<usize>) {
-    if let Some(length) = length.filter(|length| start.saturating_add(*length) < text.len()) {
-        text.truncate(text.floor_char_boundary(start.saturating_add(length)));
     }
 }

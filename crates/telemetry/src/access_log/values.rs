@@ -30,12 +30,17 @@ pub(crate) static HOSTNAME: LazyLock<String> =
 impl Values<'_> {
     /// Appends an operator's value, unescaped. Returns false if it has none.
     pub(crate) fn write(&self, operator: &Operator, into: &mut String) -> bool {
+        self.write_up_to(operator, usize::MAX, into)
+    }
+
+    /// Like [`write`](Values::write), for a caller that keeps only `limit` bytes. The rest of a header is not copied.
+    pub(crate) fn write_up_to(&self, operator: &Operator, limit: usize, into: &mut String) -> bool {
         match operator {
             Operator::Hostname => text(into, &HOSTNAME),
             Operator::EnvoyOnly(_) => false,
             operator => match self {
-                Values::Request(entry, captured) => captured_value(entry, captured, operator, into),
-                Values::InFlight(request) => in_flight_value(request, operator, into),
+                Values::Request(entry, captured) => captured_value(entry, captured, operator, limit, into),
+                Values::InFlight(request) => in_flight_value(request, operator, limit, into),
                 Values::Session(entry) => session_value(entry, operator, into),
             },
         }
@@ -48,11 +53,16 @@ fn captured_value(
     entry: &RequestEntry<'_>,
     captured: &CapturedValues<'_>,
     operator: &Operator,
+    limit: usize,
     into: &mut String,
 ) -> bool {
     match operator {
-        Operator::Request(field) => captured.request_header(field).is_some_and(|value| lossy(into, value)),
-        Operator::Response(field) => captured.response_header(field).is_some_and(|value| lossy(into, value)),
+        Operator::Request(field) => {
+            captured.request_header(field).is_some_and(|value| header(into, value, limit))
+        }
+        Operator::Response(field) => {
+            captured.response_header(field).is_some_and(|value| header(into, value, limit))
+        }
         Operator::ServerName => captured.server_name.is_some_and(|name| text(into, name)),
         Operator::PeerAddress | Operator::PeerIp | Operator::PeerPort => {
             client(into, captured.peer.unwrap_or(entry.client), operator)
@@ -64,10 +74,19 @@ fn captured_value(
     }
 }
 
-fn in_flight_value(request: &InFlightRequest<'_>, operator: &Operator, into: &mut String) -> bool {
+fn in_flight_value(
+    request: &InFlightRequest<'_>,
+    operator: &Operator,
+    limit: usize,
+    into: &mut String,
+) -> bool {
     match operator {
-        Operator::Request(field) => request.request_header(field).is_some_and(|value| lossy(into, &value)),
-        Operator::Response(field) => request.response_header(field).is_some_and(|value| lossy(into, value)),
+        Operator::Request(field) => {
+            request.request_header(field).is_some_and(|value| header(into, &value, limit))
+        }
+        Operator::Response(field) => {
+            request.response_header(field).is_some_and(|value| header(into, value, limit))
+        }
         Operator::ResponseCode => request.response.is_some_and(|head| number(into, head.status().into())),
         Operator::ServerName => request.server_name.is_some_and(|name| text(into, name)),
         Operator::PeerAddress | Operator::PeerIp | Operator::PeerPort => client(into, request.peer, operator),
@@ -142,6 +161,11 @@ fn number(into: &mut String, value: u64) -> bool {
 /// Appends bytes from a client or backend, which may be invalid UTF-8.
 fn lossy(into: &mut String, value: &[u8]) -> bool {
     text(into, &line::lossy(value))
+}
+
+/// Appends enough of a header's value for `limit` bytes, with the whole character at that position.
+fn header(into: &mut String, value: &[u8], limit: usize) -> bool {
+    lossy(into, value.get(..limit.saturating_add(size_of::<char>())).unwrap_or(value))
 }
 
 fn client(into: &mut String, client: SocketAddr, operator: &Operator) -> bool {

@@ -20,7 +20,7 @@ use super::context::{SpanContext, TRACEPARENT};
 use super::request_id::{CLIENT_TRACE_ID, TraceableId};
 use super::{RuleTracer, Trace};
 use crate::access_log::Values;
-use crate::access_log::format::{ABSENT, render};
+use crate::access_log::format::{ABSENT, ExpansionBudget, render};
 use crate::entry::RequestEntry;
 use crate::otlp::{Collector, EXPORT_TRACES, ExportQueue, ExportTarget, OpenChannel, attribute, unix_nanos};
 
@@ -175,9 +175,10 @@ impl<C> Tracer<C> {
                 .map(|reason| Status { message: reason.to_owned(), code: StatusCode::Error.into() }),
             ..Span::default()
         };
+        let budget = &ExpansionBudget::default();
         for attempt in &trace.attempts {
             let span = Span {
-                name: render(&names.attempt, name_values),
+                name: render(&names.attempt, name_values, budget),
                 kind: SpanKind::Client.into(),
                 start_time_unix_nano: unix_nanos(attempt.started),
                 end_time_unix_nano: unix_nanos(attempt.ended.unwrap_or(now)),
@@ -188,11 +189,11 @@ impl<C> Tracer<C> {
         }
         let reason = if entry.reason == Reason::Ok { "" } else { entry.reason.as_str() };
         let span = Span {
-            name: render(&names.request, name_values),
+            name: render(&names.request, name_values, budget),
             kind: SpanKind::Server.into(),
             start_time_unix_nano: unix_nanos(entry.started),
             end_time_unix_nano: unix_nanos(now),
-            attributes: self.evaluate_attributes(values, rule),
+            attributes: self.evaluate_attributes(values, rule, budget),
             ..base(trace.server_span.span, trace.parent, matches!(entry.status, 0 | 500..).then_some(reason))
         };
         queue.push(&self.collector, span);
@@ -203,14 +204,15 @@ impl<C> Tracer<C> {
         &self,
         values: &Values<'_>,
         rule: Option<(&RuleTracer, &Values<'_>)>,
+        budget: &ExpansionBudget,
     ) -> Vec<KeyValue> {
         let is_kept = |attribute: &&Attribute| {
             rule.is_none_or(|(rule, _)| !rule.config.tags.contains_key(&attribute.name))
         };
         let mut all: Vec<_> =
-            self.attributes.iter().filter(is_kept).filter_map(|it| it.evaluate(values)).collect();
+            self.attributes.iter().filter(is_kept).filter_map(|it| it.evaluate(values, budget)).collect();
         if let Some((rule, values)) = rule {
-            all.extend(rule.attributes.iter().filter_map(|attribute| attribute.evaluate(values)));
+            all.extend(rule.attributes.iter().filter_map(|attribute| attribute.evaluate(values, budget)));
         }
         all
     }
@@ -243,8 +245,8 @@ impl Attribute {
     }
 
     /// `None` if the value is empty.
-    fn evaluate(&self, values: &Values<'_>) -> Option<KeyValue> {
-        let found = self.format.as_ref().map(|format| render(format, values));
+    fn evaluate(&self, values: &Values<'_>, budget: &ExpansionBudget) -> Option<KeyValue> {
+        let found = self.format.as_ref().map(|format| render(format, values, budget));
         let found = found.filter(|text| text != ABSENT || self.fallback.is_none());
         let text = found.or_else(|| self.fallback.as_deref().map(str::to_owned))?;
         (!text.is_empty()).then(|| attribute(&self.name, text))

@@ -70,6 +70,15 @@ async fn a_direct_response_expands_operators_only_in_format_strings() {
 }
 
 #[tokio::test]
+async fn a_page_that_repeats_a_header_is_cut_to_the_limit_of_an_expansion() {
+    let Some(mut gateway) = Gateway::start().await else { return };
+    let page = text(None, &"%REQ(cookie)%".repeat(256));
+    gateway.serve(vec![edited("/page", |rule| rule.action = Action::Respond(Box::new(page)))]).await;
+    let response = gateway.get("/page", &[("cookie", &"c".repeat(50_000))]).await;
+    assert_eq!((response.status().as_u16(), response.body().len()), (200, 128 << 10));
+}
+
+#[tokio::test]
 async fn the_first_override_that_matches_replaces_the_response() {
     let Some(mut gateway) = Gateway::start().await else { return };
     let from_other = vec![(name("x-backend"), StringMatch::Prefix("oth".into()))];

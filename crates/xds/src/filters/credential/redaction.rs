@@ -25,17 +25,35 @@ pub(crate) fn with_placeholder(metadata: Option<Metadata>, rule: &Rule) -> Optio
     Some(metadata.unwrap_or_default().with(NAMESPACE, [placeholder]))
 }
 
-/// A format string as Envoy gets it.
+/// A format string of a header or a body as Envoy gets it.
+///
+/// Envoy does not limit an expansion, and one header change may repeat the result of another. So the operators that read
+/// headers get equal parts of [`FormatString::MAX_EXPANSION_BYTES`] as their maximum length.
 pub(crate) fn redacting(format: &FormatString) -> String {
-    with_substitutes(format, &[HEADER])
+    let share =
+        FormatString::MAX_EXPANSION_BYTES / format.parts().iter().filter_map(header_operator).count().max(1);
+    format.replace_operators(|part| {
+        let (command, field, length) = header_operator(part)?;
+        let length = length.map_or(share, |length| length.min(share));
+        Some(match revealing(part, &[HEADER]) {
+            Some(_) => coalesce(field, Some(length), &[HEADER]),
+            None => format!("%{command}({}):{length}%", names(field).collect::<Vec<_>>().join("?")),
+        })
+    })
+}
+
+/// The name, argument and maximum length of an operator that reads a header.
+fn header_operator(part: &Part) -> Option<(&'static str, &Field, Option<usize>)> {
+    match part {
+        Part::Operator { operator: Operator::Request(field), length } => Some(("REQ", field, *length)),
+        Part::Operator { operator: Operator::Response(field), length } => Some(("RESP", field, *length)),
+        Part::Operator { .. } | Part::Literal(_) => None,
+    }
 }
 
 /// A format string of an access log or a span as Envoy gets it. It also hides the credentials in a query.
 pub(crate) fn redacting_log(format: &FormatString) -> String {
-    with_substitutes(format, &[HEADER, ":path", "x-envoy-original-path"])
-}
-
-fn with_substitutes(format: &FormatString, hidden: &[&str]) -> String {
+    let hidden = &[HEADER, ":path", "x-envoy-original-path"];
     format.replace_operators(|part| {
         revealing(part, hidden).map(|(field, length)| coalesce(field, length, hidden))
     })
@@ -73,5 +91,20 @@ fn substitutes(name: &str) -> Vec<Value> {
     match name {
         HEADER => vec![metadata(format!("ROUTE:{NAMESPACE}:{HEADER}")), dynamic(HEADER)],
         _ => vec![dynamic(secret_parameters::PATH_KEY)],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_headers_in_a_message_share_the_limit_of_an_expansion() {
+        let for_envoy = |text| redacting(&FormatString::new(text).unwrap());
+        assert_eq!(for_envoy("%REQ(cookie)% %PROTOCOL% 100%%"), "%REQ(cookie):131072% %PROTOCOL% 100%%");
+        assert_eq!(
+            for_envoy("%REQ(a?:path)%%RESP(b)%%REQ(c):9%%REQ(d):99999%"),
+            "%REQ(a?:path):32768%%RESP(b):32768%%REQ(c):9%%REQ(d):32768%"
+        );
     }
 }
