@@ -25,7 +25,8 @@ pub struct TrafficRegistry {
 #[derive(Debug)]
 struct Entry {
     series: Series,
-    /// The generation of the configuration for which [`TrafficRegistry::prune`] last examined it.
+    /// The generation of the configuration for which [`TrafficRegistry::prune`] last examined it. `None` once
+    /// another slot has taken it.
     examined_at: Option<u64>,
 }
 
@@ -75,34 +76,34 @@ impl TrafficRegistry {
         let workers = self.overflow.len();
         let entry =
             entries.entry(key).or_insert_with(|| Entry { series: new_series(workers), examined_at: None });
+        entry.examined_at = None;
         slot.series.get_or_init(|| Arc::clone(&entry.series))
     }
 
     /// Frees the series that the configuration no longer has.
     ///
-    /// A series in a slot belongs to a rule that is still served, or still has requests. Of the others, `find_gone`
-    /// gets the keys, at most once per `generation` of the configuration, and returns those to free. It runs without
-    /// the lock.
+    /// `find_gone` gets the keys of the series that no slot has, at most once per `generation` of the configuration,
+    /// and returns those to free. It runs without the lock. At the limit it gets all keys, because one long request
+    /// keeps every slot of its configuration alive.
     pub fn prune(&self, generation: u64, find_gone: impl FnOnce(Vec<TrafficKey>) -> Vec<TrafficKey>) {
         let mut candidates = Vec::new();
-        for (key, entry) in self.entries().iter_mut().filter(|(_, entry)| entry.is_unused()) {
+        let mut entries = self.entries();
+        let is_full = entries.len() >= self.limit;
+        for (key, entry) in entries.iter_mut().filter(|(_, entry)| is_full || entry.is_unused()) {
             if entry.examined_at.replace(generation) != Some(generation) {
                 candidates.push(key.clone());
             }
         }
+        drop(entries);
         if candidates.is_empty() {
             return;
         }
         let gone = find_gone(candidates);
         let mut entries = self.entries();
         for key in gone {
-            match entries.get_mut(&key) {
-                Some(entry) if entry.is_unused() => {
-                    entries.remove(&key);
-                    self.epoch.fetch_add(1, Ordering::Relaxed);
-                }
-                Some(entry) => entry.examined_at = None,
-                None => {}
+            if entries.get(&key).is_some_and(|entry| entry.examined_at == Some(generation)) {
+                entries.remove(&key);
+                self.epoch.fetch_add(1, Ordering::Relaxed);
             }
         }
     }
@@ -177,13 +178,27 @@ mod tests {
 
         let recompiled = SeriesSlot::default();
         count(&registry, &recompiled, "a", 0);
-        registry.prune(2, |_| unreachable!("a slot holds it"));
+        registry.prune(2, |_| Vec::new());
         assert_eq!(requests(&registry), [(key("a"), 2), (TrafficKey::Overflow, 1)]);
 
         drop(recompiled);
-        registry.prune(2, |all| all);
+        registry.prune(3, |all| all);
         count(&registry, &waiting, "b", 0);
         assert_eq!(requests(&registry), [(key("b"), 1), (TrafficKey::Overflow, 1)]);
+    }
+
+    #[test]
+    fn a_series_in_a_slot_is_examined_only_at_the_limit() {
+        let (registry, slots) = (TrafficRegistry::new(1, 2), <[SeriesSlot; 3]>::default());
+        count(&registry, &slots[0], "a", 0);
+        registry.prune(1, |_| unreachable!("a slot holds it"));
+        count(&registry, &slots[1], "b", 0);
+        registry.prune(1, |all| {
+            assert_eq!(all, [key("a"), key("b")]);
+            vec![key("a")]
+        });
+        count(&registry, &slots[2], "c", 0);
+        assert_eq!(requests(&registry), [(key("b"), 1), (key("c"), 1)]);
     }
 
     #[test]
