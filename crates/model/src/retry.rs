@@ -65,6 +65,8 @@ pub enum RetryTrigger {
 impl Retry {
     /// The default base interval: longer than most reconnections take, and short enough to go unnoticed.
     pub const DEFAULT_BACKOFF: Duration = Duration::from_millis(25);
+    /// The most retries of one request. With the default backoff they take 25 s.
+    pub const MAX_ATTEMPTS: u32 = 100;
     /// The maximum backoff, as a multiple of the base interval.
     const MAX_BACKOFF_FACTOR: u32 = 10;
 

@@ -448,6 +448,9 @@ causes! {
     POLICY_REF_NOT_PERMITTED = "PC0524" Error "Invalid",
         "no ReferenceGrant permits the policy's reference into another namespace, so the policy cannot be enforced",
         "create a ReferenceGrant in the referenced namespace";
+    RULE_RETRIES_LIMITED = "PC0560" Warning "",
+        "the rule asks for more retries than a request may have, so it gets the maximum",
+        "lower retry.attempts";
     // TLS.
     INVALID_CERTIFICATE_REF = "PC0601" Error "InvalidCertificateRef",
         "a certificate of the listener cannot be used",

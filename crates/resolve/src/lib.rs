@@ -102,3 +102,4 @@ pub use pattern_budget::PATTERN_BUDGET_BYTES;
 pub use protocol::Protocol;
 pub use resolver::{Changed, Resolved, Resolver, resolve};
 pub use status_size::{MAX_MESSAGE_BYTES, MAX_STATUS_MESSAGE_BYTES};
+pub use validator::MIN_INTERVAL;

@@ -26,6 +26,10 @@ use crate::json_paths::matching_values;
 use crate::pattern_budget::check_budget;
 use crate::view::View;
 
+/// The shortest interval of health checks, outlier detection and DNS refreshes. All namespaces share the threads that
+/// run them.
+pub const MIN_INTERVAL: Duration = Duration::from_millis(100);
+
 /// The causes that a [`Validator`] reports, which depend on the kind of object.
 pub(crate) struct ValidationCauses {
     pub(crate) invalid: &'static Cause,
@@ -184,6 +188,15 @@ impl<'a> Validator<'a> {
     pub(crate) fn period(&mut self, path: &FieldPath, value: Option<ApiDuration>) -> Option<Duration> {
         let value = value?;
         if value.is_zero() { self.invalid(path, "must be above zero") } else { Some(value.get()) }
+    }
+
+    /// A [`period`](Self::period) of work that a proxy repeats without any request. It is at least [`MIN_INTERVAL`].
+    pub(crate) fn interval(&mut self, path: &FieldPath, value: Option<ApiDuration>) -> Option<Duration> {
+        let interval = self.period(path, value)?;
+        if interval < MIN_INTERVAL {
+            self.partly_ignored(path, format_args!("it is raised to the minimum of {MIN_INTERVAL:?}"));
+        }
+        Some(interval.max(MIN_INTERVAL))
     }
 
     pub(crate) fn header_name(&mut self, path: &FieldPath, name: &str) -> Option<HeaderName> {

@@ -9,6 +9,9 @@
   - backendtrafficpolicy-with-tcp-udp-listeners-apply-on-gateway
   - backendtrafficpolicy-with-tcp-udp-listeners-apply-on-route
 - kind: BackendTrafficPolicy
+  reason: We also warn that an interval below 100 ms is raised, and several warnings have the reason Warnings.
+  files: [backendtrafficpolicy-with-healthcheck]
+- kind: BackendTrafficPolicy
   reason: When it truncates the ancestors, Envoy Gateway's output has no Accepted condition in the overridden entry.
   files: [backendtrafficpolicy-status-conditions-truncated]
 - kind: BackendTrafficPolicy

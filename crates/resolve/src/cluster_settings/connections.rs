@@ -93,7 +93,7 @@ pub(crate) fn http2(
 
 pub(super) fn dns(validator: &mut Validator<'_>, path: &FieldPath, source: &Dns) -> DnsOptions {
     DnsOptions {
-        refresh_rate: validator.period(&path.field("dnsRefreshRate"), source.dns_refresh_rate),
+        refresh_rate: validator.interval(&path.field("dnsRefreshRate"), source.dns_refresh_rate),
         ignore_ttl: source.respect_dns_ttl == Some(false),
         family: source.lookup_family.as_ref().and_then(|family| match family {
             DnsLookupFamily::Ipv4 => Some(DnsFamily::Ipv4),

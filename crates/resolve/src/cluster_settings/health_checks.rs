@@ -72,7 +72,7 @@ fn active(
     Some(HealthCheck {
         probe,
         interval: validator
-            .period(&path.field("interval"), source.interval)
+            .interval(&path.field("interval"), source.interval)
             .unwrap_or(Duration::from_secs(3)),
         timeout: validator.period(&path.field("timeout"), source.timeout).unwrap_or(Duration::from_secs(1)),
         initial_jitter: source.initial_jitter.map(ApiDuration::get),
@@ -173,7 +173,7 @@ fn passive(
     }
     OutlierDetection {
         interval: validator
-            .period(&path.field("interval"), source.interval)
+            .interval(&path.field("interval"), source.interval)
             .unwrap_or(Duration::from_secs(3)),
         base_ejection_time: validator
             .period(&path.field("baseEjectionTime"), source.base_ejection_time)

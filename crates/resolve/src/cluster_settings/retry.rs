@@ -44,10 +44,15 @@ pub(crate) fn retry(validator: &mut Validator<'_>, path: &FieldPath, source: &ap
     );
     let attempts_per_priority =
         validator.count(&path.field("numAttemptsPerPriority"), source.num_attempts_per_priority).unwrap_or(0);
+    let attempts = source.num_retries.unwrap_or(DEFAULT_RETRIES);
+    if attempts > Retry::MAX_ATTEMPTS {
+        let problem = format_args!("a request is retried at most {} times", Retry::MAX_ATTEMPTS);
+        validator.partly_ignored(&path.field("numRetries"), problem);
+    }
     PolicyRetry {
         retry: Retry {
             codes,
-            attempts: source.num_retries.unwrap_or(DEFAULT_RETRIES),
+            attempts: attempts.min(Retry::MAX_ATTEMPTS),
             backoff,
             options: RetryOptions { triggers: Some(triggers), max_backoff, attempts_per_priority },
         },

@@ -18,8 +18,8 @@ use portcullis_model::{
 use super::backend_refs::BackendReader;
 use super::widening::Widen;
 use crate::causes::{
-    INCOMPATIBLE_RULE_FILTERS, RULE_FILTER_UNUSED_BY_REDIRECT, RULE_NO_BACKENDS, RULE_ZERO_WEIGHT,
-    UNSUPPORTED_RULE_VALUE,
+    INCOMPATIBLE_RULE_FILTERS, RULE_FILTER_UNUSED_BY_REDIRECT, RULE_NO_BACKENDS, RULE_RETRIES_LIMITED,
+    RULE_ZERO_WEIGHT, UNSUPPORTED_RULE_VALUE,
 };
 use crate::filters::{Filters, Scope, replaces_prefix, rewrite_conflict};
 use crate::finding::{Finding, messages};
@@ -115,7 +115,10 @@ impl RuleRef<'_> {
                 filters: filters.filters,
                 action,
                 timeouts: timeouts(rule.timeouts.as_deref()),
-                retry: rule.retry.as_deref().map(retry).map(Box::new),
+                retry: rule
+                    .retry
+                    .as_deref()
+                    .map(|source| Box::new(retry(source, &path, &mut resolved_rule.notes))),
                 options: None,
             }));
         }
@@ -277,10 +280,17 @@ fn timeouts(source: Option<&HttpRouteTimeouts>) -> Timeouts {
 }
 
 /// Source: HTTPRouteRetry. Admission has checked the ranges.
-fn retry(source: &HttpRouteRetry) -> model::Retry {
+fn retry(source: &HttpRouteRetry, rule: &FieldPath, notes: &mut Vec<Finding>) -> model::Retry {
+    const MAX: u32 = model::Retry::MAX_ATTEMPTS;
+    let attempts = u32::try_from(source.attempts).unwrap_or(u32::MAX);
+    if attempts > MAX {
+        let path = rule.fields("retry.attempts");
+        let message = format!("{path}: a request is retried at most {MAX} times");
+        notes.push(Finding::new(&RULE_RETRIES_LIMITED, path, message));
+    }
     model::Retry {
         codes: source.codes.iter().filter_map(|code| u16::try_from(*code).ok()).collect(),
-        attempts: u32::try_from(source.attempts).unwrap_or(u32::MAX),
+        attempts: attempts.min(MAX),
         backoff: source.backoff.map_or(model::Retry::DEFAULT_BACKOFF, ApiDuration::get),
         options: portcullis_model::RetryOptions::default(),
     }

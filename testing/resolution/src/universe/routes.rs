@@ -112,7 +112,7 @@ fn rule(picks: &mut Picks<'_>) -> Value {
         rule["filters"] = picks.value(filters());
     }
     if picks.chance(10) {
-        rule["retry"] = json!({"attempts": 2});
+        rule["retry"] = json!({"attempts": 200});
         rule["sessionPersistence"] = json!({"type": "Cookie", "cookie": {"name": "s"}});
         rule["timeouts"] = json!({"request": "10s"});
     }
