@@ -23,7 +23,7 @@ const MAX_NESTING: u16 = 12;
 /// The stack to parse on. At [`MAX_NESTING`], an unoptimized parser needs up to 4 MiB, more than a thread has by
 /// default.
 const PARSER_STACK_BYTES: usize = 16 << 20;
-/// The largest compiled pattern.
+/// The largest compiled pattern. Those of an authorization rule, of which a policy may have any number, share this.
 const MAX_PATTERN_BYTES: usize = 1 << 20;
 
 /// The operators and functions that the library evaluates.
@@ -89,13 +89,29 @@ fn parse_on_this_thread(source: &str) -> Result<IdedExpr, ConditionError> {
 }
 
 pub(crate) fn compile(mut expression: IdedExpr, phase: Phase) -> Result<Condition, ConditionError> {
-    let mut compiler = Compiler { phase, variables: Vec::new() };
+    let sharing = if phase == Phase::Request { count_patterns(&expression, 0).max(1) } else { 1 };
+    let mut compiler = Compiler { phase, pattern_bytes: MAX_PATTERN_BYTES / sharing, variables: Vec::new() };
     compiler.rewrite(&mut expression, 0)?;
     Ok(Condition { expression, variables: compiler.variables })
 }
 
+/// The calls of `matches` that [`Compiler::rewrite`] can reach.
+fn count_patterns(node: &IdedExpr, depth: usize) -> usize {
+    let count = |child: &IdedExpr| count_patterns(child, depth + 1);
+    match &node.expr {
+        _ if depth > MAX_DEPTH => 0,
+        Expr::Call(call) if call.func_name == "matches" => 1,
+        Expr::Call(call) => call.target.as_deref().into_iter().chain(&call.args).map(count).sum(),
+        Expr::List(list) => list.elements.iter().map(count).sum(),
+        Expr::Select(select) => count(&select.operand),
+        _ => 0,
+    }
+}
+
 struct Compiler {
     phase: Phase,
+    /// The limit of each compiled pattern, and of the cache that it fills while it matches.
+    pattern_bytes: usize,
     variables: Vec<Variable>,
 }
 
@@ -136,7 +152,8 @@ impl Compiler {
             (operators::IN, None, [name, map]) => (entry(map, name, self.phase), Usage::Presence),
             ("matches", Some(subject), [pattern]) | ("matches", None, [subject, pattern]) => {
                 let Some(pattern) = literal(pattern) else { return Ok(None) };
-                let compiled = RegexBuilder::new(pattern).size_limit(MAX_PATTERN_BYTES).build();
+                let limit = self.pattern_bytes;
+                let compiled = RegexBuilder::new(pattern).size_limit(limit).dfa_size_limit(limit).build();
                 let compiled = compiled.map_err(|_| ConditionError::Pattern(pattern.to_owned()))?;
                 (attribute(subject, self.phase)?, Usage::Matches(compiled))
             }

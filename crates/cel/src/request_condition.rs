@@ -120,6 +120,17 @@ mod tests {
     }
 
     #[test]
+    fn the_patterns_of_an_expression_share_one_limit() {
+        let error = |pattern: &str, count| {
+            let source = vec![format!("request.path.matches('{pattern}')"); count].join(" || ");
+            RequestCondition::new(&source).unwrap().compiled().err().cloned()
+        };
+        assert_eq!(error("[a-z]{4000}", 1), None);
+        assert_eq!(error("[a-z]{4000}", 20), Some(ConditionError::Pattern("[a-z]{4000}".to_owned())));
+        assert_eq!(error("^/api/v[0-9]+/[a-z0-9-]{1,63}$", 20), None);
+    }
+
+    #[test]
     fn an_attribute_that_the_native_proxy_lacks_is_left_to_envoy() {
         for (source, name) in
             [("response.code == 200", "response.code"), ("xds.node.id == 'a'", "xds.node.id")]
