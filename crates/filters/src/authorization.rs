@@ -30,6 +30,8 @@ const METADATA_NAMESPACE: &str = "envoy.filters.http.rbac";
 pub(crate) struct AuthorizationFilter {
     config: Arc<AuthorizationRules>,
     geo_ip: GeoIp,
+    /// The namespace that the time of evaluation counts against. `None` without CEL, since the other conditions are cheap.
+    metered_namespace: Option<Arc<str>>,
 }
 
 impl HttpFilter for AuthorizationFilter {
@@ -40,6 +42,11 @@ impl HttpFilter for AuthorizationFilter {
         Ok(AuthorizationFilter {
             config: Arc::clone(config),
             geo_ip: GeoIp::new(config, context.scope.registry),
+            metered_namespace: config
+                .rules
+                .iter()
+                .any(|rule| rule.cel.is_some())
+                .then(|| context.scope.namespace()),
         })
     }
 
@@ -50,8 +57,13 @@ impl HttpFilter for AuthorizationFilter {
     ) -> Result<Next<Infallible>, Stop> {
         let records = self.geo_ip.records(host).await?;
         let mut action = self.config.default_action;
+        let mut cpu = self.metered_namespace.as_ref().map(|namespace| host.budgets().cpu.share(namespace));
         for rule in &self.config.rules {
-            if matches(rule, host) && is_in_locations(rule, &records, host)? {
+            let is_match = match &mut cpu {
+                Some(cpu) => cpu.ready(host).await.map(|()| cpu.run(|| matches(rule, host)))?,
+                None => matches(rule, host),
+            };
+            if is_match && is_in_locations(rule, &records, host)? {
                 action = rule.action;
                 break;
             }

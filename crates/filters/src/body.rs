@@ -11,6 +11,9 @@ use portcullis_model::Reason;
 use crate::filter::{BodyChunk, Stop};
 use crate::host::{Host, Reservation};
 
+/// The namespace's share of the worker's budget for bodies is used up.
+pub(crate) const BUFFER_OVERFLOW: Stop = Stop::Error { status: 503, reason: Reason::BufferOverflow };
+
 /// A body, as the filters before this one have left it.
 pub trait BodySource {
     /// Takes the next chunk. After the last one, every further chunk is empty and the last.
@@ -133,9 +136,7 @@ impl BodyBuffer {
     ) -> Poll<Result<BodyChunk, Stop>> {
         loop {
             let chunk = ready!(source.poll_chunk(cx))?;
-            if !self.reservation.grow(chunk.data.len()) {
-                return Poll::Ready(Err(Stop::Error { status: 503, reason: Reason::BodyTooLarge }));
-            }
+            self.reserve(chunk.data.len())?;
             if chunk.is_last && self.data.is_empty() {
                 return Poll::Ready(Ok(chunk));
             }
@@ -144,6 +145,11 @@ impl BodyBuffer {
                 return Poll::Ready(Ok(BodyChunk { data: std::mem::take(&mut self.data).into(), ..chunk }));
             }
         }
+    }
+
+    /// Counts more bytes against the budget, such as those of a body that replaces the collected one.
+    pub(crate) fn reserve(&mut self, bytes: usize) -> Result<(), Stop> {
+        if self.reservation.grow(bytes) { Ok(()) } else { Err(BUFFER_OVERFLOW) }
     }
 
     /// Forgets what it has collected, as when an error replaces the response.

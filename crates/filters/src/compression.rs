@@ -3,14 +3,16 @@
 //! Source: the documented behaviour of Envoy's compressor filter, with its defaults.
 
 mod accept_encoding;
+mod body_encoder;
 mod encoder;
 
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
 use portcullis_http1::{Fields, Framing, Known};
 use portcullis_model::{Compression, ContentCoding, Reason};
 
-use self::encoder::Encoder;
+use self::body_encoder::BodyEncoder;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::filter::{BodyChunk, HttpFilter, Next, Response, ResponseHooks, Stop};
@@ -46,37 +48,24 @@ pub(crate) struct CompressionFilter {
     config: Compression,
     /// The codings of `config`, in order of preference.
     codings: Vec<ContentCoding>,
+    namespace: Arc<str>,
 }
 
 /// The filter's state for one request.
 pub(crate) struct Compressor {
     /// `None` if the client accepts none of the configured codings.
-    coding: Option<ContentCoding>,
+    body: Option<Box<BodyEncoder>>,
     /// In bytes.
     min_length: u64,
-    body: BodyState,
-}
-
-#[derive(Default)]
-enum BodyState {
-    /// No body is being compressed.
-    #[default]
-    Inactive,
-    /// The first chunk is awaited, which may be the whole body. `length` is the one that the head stated.
-    Expected {
-        coding: ContentCoding,
-        length: Option<u64>,
-    },
-    Streaming(Box<Encoder>),
 }
 
 impl HttpFilter for CompressionFilter {
     type Config = Compression;
     type State = Compressor;
 
-    fn compile(config: &Compression, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+    fn compile(config: &Compression, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
         let codings = config.compressors.iter().map(|compressor| compressor.coding).collect();
-        Ok(CompressionFilter { config: config.clone(), codings })
+        Ok(CompressionFilter { config: config.clone(), codings, namespace: context.scope.namespace() })
     }
 
     async fn on_request_head(
@@ -90,18 +79,15 @@ impl HttpFilter for CompressionFilter {
         headers.remove_known(Known::AcceptEncoding);
         let selected = self.config.compressors.iter().find(|compressor| Some(compressor.coding) == coding);
         let min_length = selected.map_or(Compression::DEFAULT_MIN_LENGTH, |compressor| compressor.min_length);
-        Ok(Next::ContinueWith(Compressor {
-            coding,
-            min_length: min_length.into(),
-            body: BodyState::Inactive,
-        }))
+        let body = coding.map(|coding| Box::new(BodyEncoder::new(coding, host.budgets(), &self.namespace)));
+        Ok(Next::ContinueWith(Compressor { body, min_length: min_length.into() }))
     }
 }
 
 impl ResponseHooks for Compressor {
     fn poll_response_head(
         &mut self,
-        _: &mut Context<'_>,
+        cx: &mut Context<'_>,
         response: &mut Response<'_>,
     ) -> Poll<Result<(), Stop>> {
         if !self.is_compressible(response) {
@@ -110,9 +96,10 @@ impl ResponseHooks for Compressor {
         // Also on uncompressed responses: a cache must know that another client could get a compressed one.
         add_vary(&mut response.head.fields);
         let has_body = !matches!(response.framing(), Framing::None | Framing::Length(0));
-        if let Some(coding) = self.coding.filter(|_| has_body) {
-            let length = if let Framing::Length(length) = response.framing() { Some(length) } else { None };
-            self.body = BodyState::Expected { coding, length };
+        let length = if let Framing::Length(length) = response.framing() { Some(length) } else { None };
+        if let Some(body) = self.body.as_mut().filter(|_| has_body)
+            && let Some(coding) = ready!(body.poll_start(cx, length))
+        {
             let headers = &mut response.head.fields;
             headers.push_known(Known::ContentEncoding, coding.token().as_bytes());
             // A strong validator promises identical bytes (RFC 9110 §8.8.1).
@@ -124,30 +111,13 @@ impl ResponseHooks for Compressor {
         Poll::Ready(Ok(()))
     }
 
-    fn poll_response_body(&mut self, _: &mut Context<'_>, chunk: &mut BodyChunk) -> Poll<Result<(), Stop>> {
-        chunk.data = self.encode(chunk).ok_or(ENCODER_FAILED)?.into();
-        Poll::Ready(Ok(()))
+    fn poll_response_body(&mut self, cx: &mut Context<'_>, chunk: &mut BodyChunk) -> Poll<Result<(), Stop>> {
+        let encoded = self.body.as_mut().ok_or(ENCODER_FAILED)?.poll_encode(cx, chunk);
+        encoded.map(|encoded| encoded.ok_or(ENCODER_FAILED))
     }
 }
 
 impl Compressor {
-    fn encode(&mut self, chunk: &BodyChunk) -> Option<Vec<u8>> {
-        let mut encoder = match std::mem::take(&mut self.body) {
-            BodyState::Inactive => return None,
-            BodyState::Expected { coding, length } => {
-                let length = if chunk.is_last { Some(chunk.data.len() as u64) } else { length };
-                Box::new(Encoder::new(coding, length).ok()?)
-            }
-            BodyState::Streaming(encoder) => encoder,
-        };
-        if chunk.is_last {
-            return encoder.finish(&chunk.data).ok();
-        }
-        let compressed = encoder.compress(&chunk.data).ok();
-        self.body = BodyState::Streaming(encoder);
-        compressed
-    }
-
     /// Whether the response would be compressed for a client that accepts it, if it had a body.
     fn is_compressible(&self, response: &Response<'_>) -> bool {
         let headers = &response.head.fields;

@@ -38,6 +38,11 @@ impl<'c> ChainScope<'c> {
         self.rule.map(|rule| &rule.id)
     }
 
+    /// The namespace whose budgets the chain uses: the route's, or else the Gateway's.
+    pub(crate) fn namespace(&self) -> Arc<str> {
+        Arc::clone(&self.rule_id().map_or(&self.listener.id.gateway, |id| &id.route).namespace)
+    }
+
     pub(crate) fn key(&self) -> ChainKey {
         let rule_key = |id: &RuleId| id.name.clone().map_or(RuleKey::Index(id.index), RuleKey::Name);
         ChainKey {

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use portcullis_http1::{Fields, RequestHead, ResponseHead};
 use portcullis_model::{FilterKind, FormatString, Reason};
 
+use crate::budget::FilterBudgets;
 use crate::{BodyChunk, BodyFilter, BodySource, DynamicMetadata, FilterOutcomes, Stop, TrustedHeaders};
 
 /// The proxy's side of one request, as the request hooks see it.
@@ -130,8 +131,13 @@ pub trait Host: BodySource {
     /// The bytes of a body that a filter may buffer, unless it has a limit of its own.
     fn buffer_limit(&self) -> usize;
 
-    /// An empty reservation.
+    /// An empty reservation, in the share of the route's namespace.
     fn reservation(&self) -> Box<dyn Reservation>;
+
+    /// The worker's budgets for everything but bodies. By default nothing is limited.
+    fn budgets(&self) -> &FilterBudgets {
+        FilterBudgets::unlimited()
+    }
 
     /// Ready when the client has disconnected. Poll it before the request body, of which it may read ahead.
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<Stop>;

@@ -3,7 +3,7 @@
 //! No sockets and no runtime: whatever a filter needs from the outside goes through [`Host`], which the proxy
 //! implements. A [`Chain`] is compiled when the configuration changes. [`ActiveFilters`] is its state for one request,
 //! and allocates nothing unless a filter has something to do with the response. State that must survive a change of the
-//! configuration is in a [`StateRegistry`].
+//! configuration is in a [`StateRegistry`]. What a namespace's filters may use of a worker is in [`budget`].
 //!
 //! Read in this order: `filter` (the hooks), `registry` (the list of filters), [`Chain`] (the request path),
 //! [`ActiveFilters`] (the response path), [`RouterStep`] (header modifiers, rewrites, mirrors), then any filter.
@@ -19,6 +19,7 @@ mod background;
 mod bandwidth_limit;
 mod basic_auth;
 mod body;
+pub mod budget;
 mod chain;
 mod compression;
 mod context;

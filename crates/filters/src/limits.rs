@@ -17,6 +17,22 @@ pub(crate) const MAX_GRPC_WEB_TEXT_BYTES: usize = 6 << 20;
 /// keeps a worker busy for about a millisecond.
 pub(crate) const RESPONSE_BATCH_BYTES: usize = 64 << 10;
 
+/// The most bytes that are compressed before other requests may run. A batch fits, also with its last read.
+pub(crate) const MAX_COMPRESSION_STEP_BYTES: usize = RESPONSE_BATCH_BYTES + (16 << 10);
+
+/// The memory that a namespace must have left for a Lua script to be loaded, in bytes. The sandbox needs a part of it.
+pub(crate) const MIN_SCRIPT_BYTES: usize = 1 << 20;
+
+/// The calls of a Lua function in a row that exceed a limit before its script is suspended. A call that succeeds starts
+/// the count again, so one client with an unusual request does not suspend a script that serves others.
+pub(crate) const SCRIPT_VIOLATIONS: u32 = 3;
+
+/// The first suspension of a Lua script. It doubles each time that the script exceeds a limit again.
+pub(crate) const SCRIPT_SUSPENSION: Duration = Duration::from_secs(10);
+
+/// The longest suspension of a Lua script.
+pub(crate) const MAX_SCRIPT_SUSPENSION: Duration = Duration::from_secs(300);
+
 /// The encoders of each coding that a worker keeps for later responses: 0.4 MB each for gzip, up to 1.3 MB for Zstandard.
 /// Most responses need one only for a moment.
 pub(crate) const MAX_IDLE_ENCODERS: usize = 2;

@@ -5,6 +5,7 @@
 
 mod interpreters;
 mod message;
+mod suspension;
 
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -12,32 +13,37 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use portcullis_http1::Framing;
-use portcullis_lua::{Call, HeaderMap, Metadata, Phase, Progress, ScriptError, Stream, StreamInfo};
+use portcullis_lua::{HeaderMap, Metadata, Phase, Progress, Stream, StreamInfo};
 use portcullis_model::{LuaScript, Reason};
 use serde_json::Value;
 
 use crate::DynamicMetadata;
 use crate::body::BodyBuffer;
+use crate::budget::{Budget, CpuShare};
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::filter::{HttpFilter, Next, Response, ResponseHooks, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
-use interpreters::SharedScript;
+use interpreters::{ScriptCall, SharedScript};
 
 #[derive(Debug)]
 pub(crate) struct LuaFilter {
     script: SharedScript,
     route_name: Arc<str>,
+    /// The route's, which the time of its calls counts against.
+    namespace: Arc<str>,
 }
 
 /// The state of a request whose script has `envoy_on_response`.
 pub(crate) struct ResponseScript {
     script: SharedScript,
     info: Rc<StreamInfo>,
+    cpu: CpuShare,
+    memory: Rc<Budget>,
     buffer: BodyBuffer,
     /// The call that waits for the body, and whether that is the body of a local reply.
-    waiting: Option<(Call, bool)>,
+    waiting: Option<(ScriptCall, bool)>,
 }
 
 impl HttpFilter for LuaFilter {
@@ -47,7 +53,11 @@ impl HttpFilter for LuaFilter {
     fn compile(script: &Arc<LuaScript>, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
         let route_name = context.scope.rule_id().map(|id| format!("{}/{}", id.route, id.index));
         let script = SharedScript::new(script, context.scope.registry);
-        Ok(LuaFilter { script, route_name: route_name.unwrap_or_default().into() })
+        Ok(LuaFilter {
+            script,
+            route_name: route_name.unwrap_or_default().into(),
+            namespace: context.scope.namespace(),
+        })
     }
 
     async fn on_request_head(
@@ -55,43 +65,56 @@ impl HttpFilter for LuaFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Self::State>, Stop> {
-        let interpreter = self.script.interpreter().map_err(|error| self.script.fail(&error))?;
+        let (mut cpu, memory) = self.shares(host);
+        cpu.ready(host).await?;
+        let loaded = cpu.run(|| self.script.loaded(&memory))?;
         let info = self.stream_info(host);
-        if interpreter.handles(Phase::Request) {
+        if loaded.handles(Phase::Request) {
             let headers = message::request_headers(host.request(), info.is_tls);
-            let call = self.script.start(Phase::Request, headers, &info)?;
-            self.run_on_request(call, host).await?;
+            let call = self.script.call(&loaded, Phase::Request, stream(headers, &info))?;
+            self.run_on_request(call, &mut cpu, host).await?;
         }
-        Ok(match interpreter.handles(Phase::Response) {
-            true => Next::ContinueWith(self.response_script(info, host)),
+        Ok(match loaded.handles(Phase::Response) {
+            true => Next::ContinueWith(self.response_script(info, (cpu, memory), host)),
             false => Next::Continue,
         })
     }
 
     fn on_local_reply(&self, host: &mut impl Host, _: bool) -> Option<Self::State> {
-        let handles_response = self.script.interpreter().is_ok_and(|it| it.handles(Phase::Response));
-        handles_response.then(|| self.response_script(self.stream_info(host), host))
+        let (cpu, memory) = self.shares(host);
+        let handles_response =
+            cpu.run(|| self.script.loaded(&memory)).is_ok_and(|it| it.handles(Phase::Response));
+        handles_response.then(|| self.response_script(self.stream_info(host), (cpu, memory), host))
     }
 }
 
 impl LuaFilter {
-    async fn run_on_request(&self, mut call: Call, host: &mut impl Host) -> Result<(), Stop> {
-        let fail = |error| self.script.fail(&error);
-        let mut progress = call.resume().map_err(fail)?;
+    fn shares(&self, host: &impl Host) -> (CpuShare, Rc<Budget>) {
+        (host.budgets().cpu.share(&self.namespace), host.budgets().scripts.share(self.script.namespace()))
+    }
+
+    async fn run_on_request(
+        &self,
+        mut running: ScriptCall,
+        cpu: &mut CpuShare,
+        host: &mut impl Host,
+    ) -> Result<(), Stop> {
+        let mut progress = cpu.run(|| self.script.resume(&mut running))?;
         if progress == Progress::NeedsBody {
             let mut buffer = BodyBuffer::new(host);
             let body = poll_fn(|cx| buffer.poll_fill(cx, host)).await?;
             if !body.is_last {
                 return Err(Stop::Error { status: 413, reason: Reason::BodyTooLarge });
             }
-            call.set_body(message::body(body));
-            progress = call.resume().map_err(fail)?;
+            running.call.set_body(message::body(body));
+            cpu.ready(host).await?;
+            progress = cpu.run(|| self.script.resume(&mut running))?;
         }
         if let Progress::Responded(reply) = progress {
             return Err(message::local_reply(reply).into());
         }
-        let Some(Stream { headers, body, .. }) = call.take_stream() else { return Ok(()) };
-        message::change_request(host.request(), &headers).map_err(fail)?;
+        let Some(Stream { headers, body, .. }) = running.call.take_stream() else { return Ok(()) };
+        message::change_request(host.request(), &headers).map_err(|error| self.script.fail(&error))?;
         let had_body = host.request().framing() != Framing::None;
         match body.filter(|body| had_body || body.is_replaced) {
             Some(body) => host.set_body(message::last_chunk(body)),
@@ -114,13 +137,14 @@ impl LuaFilter {
         })
     }
 
-    fn response_script(&self, info: Rc<StreamInfo>, host: &impl Host) -> Box<ResponseScript> {
-        Box::new(ResponseScript {
-            script: self.script.clone(),
-            info,
-            buffer: BodyBuffer::new(host),
-            waiting: None,
-        })
+    fn response_script(
+        &self,
+        info: Rc<StreamInfo>,
+        (cpu, memory): (CpuShare, Rc<Budget>),
+        host: &impl Host,
+    ) -> Box<ResponseScript> {
+        let (script, buffer) = (self.script.clone(), BodyBuffer::new(host));
+        Box::new(ResponseScript { script, info, cpu, memory, buffer, waiting: None })
     }
 }
 
@@ -130,49 +154,46 @@ impl ResponseHooks for Box<ResponseScript> {
         cx: &mut Context<'_>,
         response: &mut Response<'_>,
     ) -> Poll<Result<(), Stop>> {
-        let ResponseScript { script, info, buffer, waiting } = &mut **self;
-        let fail = |error| script.fail(&error);
+        let ResponseScript { script, info, cpu, memory, buffer, waiting } = &mut **self;
+        ready!(cpu.poll_ready(cx));
         // If the backend fails while a call waits for its body, the hook is called again with the error response.
         let is_local = response.context.is_local;
         if waiting.as_ref().is_none_or(|(_, was_local)| *was_local != is_local) {
             buffer.clear();
-            let mut call = script.start(Phase::Response, message::response_headers(response.head), info)?;
-            if call.resume().map_err(fail)? != Progress::NeedsBody {
-                *waiting = None;
-                return Poll::Ready(finish_response(call, response).map_err(fail));
+            *waiting = None;
+            let loaded = cpu.run(|| script.loaded(memory))?;
+            let headers = message::response_headers(response.head);
+            let mut running = script.call(&loaded, Phase::Response, stream(headers, info))?;
+            if cpu.run(|| script.resume(&mut running))? != Progress::NeedsBody {
+                return Poll::Ready(self.finish(running, response));
             }
-            *waiting = Some((call, is_local));
+            *waiting = Some((running, is_local));
         }
         let body = ready!(buffer.poll_fill(cx, response))?;
-        let Some((mut call, _)) = waiting.take().filter(|_| body.is_last) else {
+        let Some((mut running, _)) = waiting.take().filter(|_| body.is_last) else {
             return Poll::Ready(Err(Stop::Error { status: 500, reason: Reason::BodyTooLarge }));
         };
-        call.set_body(message::body(body));
-        Poll::Ready(call.resume().and_then(|_| finish_response(call, response)).map_err(fail))
+        running.call.set_body(message::body(body));
+        cpu.run(|| script.resume(&mut running))?;
+        Poll::Ready(self.finish(running, response))
     }
 }
 
-fn finish_response(mut call: Call, response: &mut Response<'_>) -> Result<(), ScriptError> {
-    let Some(Stream { headers, body, .. }) = call.take_stream() else { return Ok(()) };
-    if let Some(body) = body {
-        response.set_body(message::last_chunk(body));
+impl ResponseScript {
+    fn finish(&mut self, mut running: ScriptCall, response: &mut Response<'_>) -> Result<(), Stop> {
+        let Some(Stream { headers, body, .. }) = running.call.take_stream() else { return Ok(()) };
+        if let Some(body) = body {
+            if body.is_replaced {
+                self.buffer.reserve(body.data.len())?;
+            }
+            response.set_body(message::last_chunk(body));
+        }
+        message::change_response(response, &headers).map_err(|error| self.script.fail(&error))
     }
-    message::change_response(response, &headers)
 }
 
-impl SharedScript {
-    fn start(&self, phase: Phase, headers: HeaderMap, info: &Rc<StreamInfo>) -> Result<Call, Stop> {
-        let stream = Stream { headers, body: None, info: Rc::clone(info) };
-        self.interpreter()
-            .and_then(|interpreter| interpreter.call(phase, stream))
-            .map_err(|error| self.fail(&error))
-    }
-
-    /// The client is not told the error, which may have parts of the script.
-    fn fail(&self, error: &ScriptError) -> Stop {
-        tracing::warn!(script = self.name(), %error, "a Lua script failed: its request gets status 500");
-        Stop::Error { status: 500, reason: Reason::LuaFailed }
-    }
+fn stream(headers: HeaderMap, info: &Rc<StreamInfo>) -> Stream {
+    Stream { headers, body: None, info: Rc::clone(info) }
 }
 
 impl Metadata for DynamicMetadata {

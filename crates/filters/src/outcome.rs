@@ -79,7 +79,9 @@ impl FilterOutcomes {
         }
         // These can also end a request from their body and response hooks, which only the reason tells.
         let late = match reason {
-            Reason::LuaResponse | Reason::LuaFailed => FilterKind::Lua,
+            Reason::LuaResponse | Reason::LuaFailed | Reason::LuaOverflow | Reason::LuaSuspended => {
+                FilterKind::Lua
+            }
             Reason::ExtProcResponse | Reason::ExtProcFailed | Reason::ExtProcTimeout => FilterKind::ExtProc,
             _ => return outcomes,
         };

@@ -115,6 +115,21 @@ impl Interpreter {
         self.exceeded_limit.get().is_some()
     }
 
+    /// The bytes that it has allocated, including garbage.
+    #[must_use]
+    pub fn used_memory(&self) -> usize {
+        self.lua.used_memory()
+    }
+
+    /// Replaces the [`Limits::memory_bytes`] that it was loaded with, which must not be zero.
+    ///
+    /// # Errors
+    /// When Lua was built without memory limits.
+    pub fn set_memory_limit(&self, bytes: usize) -> Result<(), ScriptError> {
+        self.lua.set_memory_limit(bytes)?;
+        Ok(())
+    }
+
     /// Prepares a call of a function that it [`handles`](Interpreter::handles), which [`Call::resume`] runs.
     ///
     /// # Errors

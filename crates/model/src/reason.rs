@@ -194,6 +194,12 @@ reasons! {
     BasicAuthDenied = "basic_auth_denied",
     /// Too many passwords are waiting to be verified (503).
     BasicAuthOverflow = "basic_auth_overflow",
+    /// The namespace's share of the memory for buffered bodies is used up (503).
+    BufferOverflow = "buffer_overflow",
+    /// The namespace's share of the memory for Lua scripts has no room for another one (503).
+    LuaOverflow = "lua_overflow",
+    /// A Lua script is suspended, because it kept exceeding a limit (503).
+    LuaSuspended = "lua_suspended",
 }
 
 impl From<crate::FailureReason> for Reason {

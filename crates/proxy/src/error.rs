@@ -52,6 +52,9 @@ pub(crate) enum Replay {
 }
 
 impl ProxyError {
+    /// The namespace's share of the memory for bodies is used up.
+    pub(crate) const BUFFER_OVERFLOW: ProxyError = ProxyError::configuration(Reason::BufferOverflow);
+
     pub(crate) const fn downstream(stage: Stage, reason: Reason) -> ProxyError {
         ProxyError { source_of_fault: Source::Downstream, stage, replay: Replay::Never, reason, code: None }
     }
@@ -139,6 +142,7 @@ impl ProxyError {
             | Reason::UpstreamTls
             | Reason::UpstreamCertificate
             | Reason::UpstreamOverflow
+            | Reason::BufferOverflow
             | Reason::AdmissionRejected
             | Reason::RetryLimit
             | Reason::UpstreamRefused => 503,

@@ -49,6 +49,7 @@ pub(crate) use outgoing::Outgoing;
 use self::filters::{HooksOutcome, RequestFilters, RequestHooks};
 use self::response::LocalResponse;
 use self::route::RouteMatch;
+use crate::budget::Budget;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
@@ -211,6 +212,8 @@ struct Exchange<'a, D> {
     /// What logs and metrics report about the request.
     record: &'a mut Record,
     filters: RequestFilters,
+    /// That of the route, once there is one. Buffered bodies count against its share.
+    namespace: Option<&'a Arc<str>>,
 }
 
 impl<'a, D: Downstream> Exchange<'a, D> {
@@ -220,7 +223,11 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         down: &'a mut D,
         record: &'a mut Record,
     ) -> Self {
-        Exchange { ctx, scratch, down, record, filters: RequestFilters::default() }
+        Exchange { ctx, scratch, down, record, filters: RequestFilters::default(), namespace: None }
+    }
+
+    fn body_budget(&self) -> Rc<Budget> {
+        self.ctx.worker.body_budget(self.namespace)
     }
 
     /// Routes a request and responds to it. `matched` is left with the last rule that it was matched to.
@@ -242,6 +249,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
             }
         }
         let matched = matched.insert(route::route(self.ctx, &mut self.scratch.request, self.record)?);
+        self.namespace = Some(matched.namespace());
         // CONNECT is checked first, so that an Upgrade header cannot take it past a rule that does not allow it.
         if self.scratch.request.form() == TargetForm::Authority {
             self.filters.terminates_connect =
@@ -271,7 +279,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 let backend = backends.pinned(&client.pinned).or_else(|| backends.next(worker.index));
                 let backend = backend.ok_or(ProxyError::internal(Stage::Route))?;
                 if let (Some(bound), CompiledTarget::Cluster(_)) = (policy.filters.chain(), &backend.target) {
-                    mirror::spawn_all(self.ctx, self.scratch, bound, prefix_len);
+                    mirror::spawn_all(self.ctx, self.scratch, bound, *matched);
                 }
                 match self.forward(policy, backend, prefix_len).await {
                     Ok(_) if self.filters.is_stopped() => {}

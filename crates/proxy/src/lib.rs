@@ -59,7 +59,7 @@ pub use deprecated::*;
 pub use inherited::InheritedFds;
 pub use l4::udp::{FlowInsertion, FlowTable, FlowsFull};
 pub use l4::{ClientHello, ClientHelloReader, NoClientHello};
-pub use limits::{Bytes, GrowingWindows, LimitError, LimitInfo, LimitValue, Limits};
+pub use limits::{Bytes, FILTER_TIME_SLICE, GrowingWindows, LimitError, LimitInfo, LimitValue, Limits};
 pub use listen::bind::BindFailure;
 pub use listen::dual_stack::{bind_dual_stack, with_ipv4_fallback};
 pub use options::{Drain, ProxyOptions, SessionKey, default_workers};

@@ -86,10 +86,15 @@ impl fmt::Display for Bytes {
     }
 }
 
+/// The time that the filters of one namespace get in each iteration of a worker's event loop.
+pub const FILTER_TIME_SLICE: Duration = portcullis_filters::budget::CpuScheduler::TIME_SLICE;
+
 /// The range of head size limits: from the smallest that common clients need to the largest worth buffering.
 pub(crate) const HEAD_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(16 << 20));
 /// The range of log queue sizes; they are never unbounded.
 const QUEUE_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(1 << 30));
+/// The range of the filters' memory budgets; they are never unbounded.
+const BUDGET_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(4095 << 20));
 /// The range of flow-control windows. The maximum is RFC 9113's 2^31 - 1, rounded down to KiB.
 pub(crate) const WINDOW_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 << 31) - (1 << 10)));
 
@@ -306,8 +311,15 @@ limits! {
         "Request body bytes buffered until the response starts, for retries and for requests that an HTTP/2 \
          endpoint did not process. Enough for most gRPC calls. Larger requests are not retried.";
     copied_bytes: Bytes = Bytes(64 << 20), "copied-bytes",
-        "Total body bytes per worker buffered for retries, mirrors and filters. Beyond it, further requests are \
-         neither retried nor mirrored, and fail if a filter needs their body.";
+        "Body bytes per worker buffered for retries, mirrors and filters, [shared by namespaces](#namespaces). Beyond \
+         it, further requests are neither retried nor mirrored, and get 503 if a filter needs their body.";
+    compression_bytes: Bytes = Bytes(64 << 20), in BUDGET_SIZE_RANGE, "compression-bytes",
+        "Memory per worker for the encoders of responses that are being compressed, [shared by \
+         namespaces](#namespaces). Beyond it, responses are sent uncompressed. Enough for 160 large gzip responses at \
+         once, or 50 with Brotli or Zstandard.";
+    lua_bytes: Bytes = Bytes(128 << 20), in BUDGET_SIZE_RANGE, "lua-bytes",
+        "Memory per worker for Lua scripts, [shared by namespaces](#namespaces). Beyond it, a script that is not yet \
+         loaded gives 503, and one that needs more memory fails. Enough for hundreds of typical scripts.";
     upstream_h2_streams: usize = 100, "upstream-h2-streams",
         "Concurrent streams per HTTP/2 connection to an endpoint, or the endpoint's limit if that is lower. Further \
          requests open another connection. RFC 9113 recommends that endpoints allow at least 100.";
@@ -326,8 +338,8 @@ limits! {
     upstream_h2_ping_timeout: Duration = Duration::from_secs(20), "upstream-h2-ping-timeout",
         "Time to wait for the reply to that PING. On expiry the connection is closed and its requests fail.";
     mirror_requests: usize = 1_000, "mirror-requests",
-        "Concurrent mirrored requests per worker. Further requests are not mirrored. Keeps slow mirrors from using \
-         every connection.";
+        "Concurrent mirrored requests per worker, [shared by namespaces](#namespaces). Further requests are not \
+         mirrored. Keeps slow mirrors from using every connection.";
     mirror_bytes: Bytes = Bytes(256 << 10), "mirror-bytes",
         "Body bytes buffered for a mirror. If it falls further behind, the mirrored request is dropped, so that it \
          never slows the original.";

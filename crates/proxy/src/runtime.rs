@@ -100,6 +100,7 @@ async fn run(index: usize, shared: Arc<ProxyState>, commands: mpsc::UnboundedRec
     tokio::task::spawn_local(Rc::clone(&worker.wheel).run());
     tokio::task::spawn_local(clean_up_pools(Rc::clone(&worker)));
     tokio::task::spawn_local(close_wanted(Rc::clone(&worker)));
+    tokio::task::spawn_local(Rc::clone(&worker).schedule_filters());
     let exporting = tokio::task::spawn_local(export(Rc::clone(&worker)));
     run_commands(Rc::clone(&worker), commands).await;
     worker.exports.close();

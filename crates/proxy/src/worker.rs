@@ -5,11 +5,12 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use portcullis_filters::budget::{CpuScheduler, FilterBudgets};
 use portcullis_model::BindAddress;
 use portcullis_telemetry::{ExportQueue, WorkerMetrics};
 use tokio::sync::Notify;
 
-use crate::budget::{Budget, ConcurrencyLimit};
+use crate::budget::{Budget, ConcurrencyLimit, SharedBudget};
 use crate::buffers::Buffers;
 use crate::scratch::Scratches;
 use crate::shared::{Phase, ProxyState};
@@ -25,6 +26,9 @@ use crate::window::WindowBudget;
 /// it for each request.
 const ACTIVE_CONNECTIONS: usize = 256;
 
+/// Stands for a namespace in the budgets, for bodies that no route's configuration asks to keep.
+const NO_NAMESPACE: &str = "";
+
 /// The state that a worker's tasks share.
 pub(crate) struct Worker {
     pub(crate) index: usize,
@@ -34,12 +38,13 @@ pub(crate) struct Worker {
     pub(crate) scratches: Scratches,
     pub(crate) splicer: Splicer,
     pub(crate) pools: Pools,
-    /// The memory budget for bodies buffered for retries and mirrors.
-    pub(crate) body_budget: Rc<Budget>,
+    /// The memory budget for bodies buffered for retries, mirrors and filters.
+    bodies: SharedBudget,
+    pub(crate) filter_budgets: FilterBudgets,
     /// The memory budget for the growth of flow-control windows.
     pub(crate) window_budget: Rc<WindowBudget>,
     /// Limits concurrent mirrored requests.
-    pub(crate) mirror_limit: Rc<ConcurrencyLimit>,
+    pub(crate) mirror_limit: SharedBudget,
     /// Counts towards [`ACTIVE_CONNECTIONS`].
     pub(crate) active_connections: Rc<ConcurrencyLimit>,
     /// Telemetry that waits for export.
@@ -64,15 +69,20 @@ impl Worker {
     pub(crate) fn new(index: usize, shared: Arc<ProxyState>) -> Worker {
         let metrics = shared.metrics.get(index).cloned().unwrap_or_default();
         let buffers = Rc::default();
-        let body_budget = Budget::new(shared.options.limits.copied_bytes.0);
+        let bodies = SharedBudget::new(shared.options.limits.copied_bytes.0);
         let window_budget = WindowBudget::new(&shared.options.limits, &metrics);
         Worker {
             index,
             metrics,
-            scratches: Scratches::new(&buffers, &body_budget, &shared.options.limits),
+            scratches: Scratches::new(&buffers, &bodies.share(NO_NAMESPACE), &shared.options.limits),
             buffers,
-            mirror_limit: ConcurrencyLimit::new(shared.options.limits.mirror_requests),
-            body_budget,
+            mirror_limit: SharedBudget::new(shared.options.limits.mirror_requests),
+            bodies,
+            filter_budgets: FilterBudgets {
+                encoders: SharedBudget::new(shared.options.limits.compression_bytes.0),
+                scripts: SharedBudget::new(shared.options.limits.lua_bytes.0),
+                cpu: CpuScheduler::default(),
+            },
             pools: Pools::new(
                 &shared.options.limits,
                 Arc::clone(&shared.upstream),
@@ -93,6 +103,20 @@ impl Worker {
 
     pub(crate) fn timer(&self) -> Timer {
         self.wheel.timer()
+    }
+
+    /// A namespace's share of the memory for bodies.
+    pub(crate) fn body_budget(&self, namespace: Option<&Arc<str>>) -> Rc<Budget> {
+        self.bodies.share(namespace.map_or(NO_NAMESPACE, |namespace| namespace))
+    }
+
+    /// Starts the rounds of the filters' scheduler. Never completes.
+    pub(crate) async fn schedule_filters(self: Rc<Worker>) {
+        loop {
+            self.filter_budgets.cpu.needed().await;
+            tokio::task::yield_now().await; // returns only after the runtime has polled for I/O
+            self.filter_budgets.cpu.start_round();
+        }
     }
 
     /// The newest configuration.

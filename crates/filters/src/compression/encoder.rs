@@ -27,6 +27,10 @@ const BROTLI_MIN_WINDOW_BITS: u32 = 10;
 const BROTLI_WINDOW_GAP: u64 = 16;
 /// The least room for output that an encoder is called with, in bytes.
 const MIN_OUTPUT_BYTES: usize = 256;
+/// The memory of a gzip encoder, and at most that of the others for a short body.
+const MIN_MEMORY_BYTES: usize = 400 << 10;
+/// The memory of a Brotli or Zstandard encoder with the full window.
+const MAX_MEMORY_BYTES: usize = 1280 << 10;
 
 type BrotliState = BrotliEncoderStateStruct<StandardAlloc>;
 
@@ -50,6 +54,17 @@ impl Encoder {
             ContentCoding::Brotli => Encoder::Brotli(new_brotli(length)),
             ContentCoding::Zstd => Encoder::Zstd(new_zstd(length)?),
         })
+    }
+
+    /// About the most memory that an encoder from [`new`](Encoder::new) takes, in bytes.
+    pub(super) fn memory(coding: ContentCoding, length: Option<u64>) -> usize {
+        let length = length.and_then(|length| usize::try_from(length).ok()).unwrap_or(usize::MAX);
+        match coding {
+            ContentCoding::Gzip => MIN_MEMORY_BYTES,
+            ContentCoding::Brotli | ContentCoding::Zstd => {
+                length.saturating_mul(4).saturating_add(MIN_MEMORY_BYTES).min(MAX_MEMORY_BYTES)
+            }
+        }
     }
 
     /// Compresses a chunk and flushes, so that a streamed response is not held back.

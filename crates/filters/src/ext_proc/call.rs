@@ -26,9 +26,10 @@ use serde_json::{Map, Value};
 use super::metadata::MetadataAccess;
 use super::mode::{SendMode, encode_body_mode};
 use super::mutation;
+use crate::body::BUFFER_OVERFLOW;
 use crate::filter::Stop;
 use crate::grpc;
-use crate::host::{CallFailed, Host, StreamingCall, Timer};
+use crate::host::{CallFailed, Host, Reservation, StreamingCall, Timer};
 use crate::limits::{MIN_PROCESSOR_MESSAGE_LIMIT, PROCESSOR_BACKLOG_BYTES};
 use crate::metadata::proto::to_struct;
 
@@ -57,6 +58,8 @@ pub(super) struct ProcessorCall {
     has_sent: bool,
     /// The start of the processor's next messages.
     input: BytesMut,
+    /// The most bytes that `input` has held, which it keeps allocated, and their part of the budget for bodies.
+    reserved: (usize, Box<dyn Reservation>),
     /// The largest message of the processor, in bytes.
     message_limit: usize,
     request: DirectionState,
@@ -89,6 +92,7 @@ impl ProcessorCall {
             stream: Some(stream),
             has_sent: false,
             input: BytesMut::new(),
+            reserved: (0, host.reservation()),
             message_limit: host.buffer_limit().saturating_mul(2).max(MIN_PROCESSOR_MESSAGE_LIMIT),
             request: DirectionState::new(config.request.as_ref(), host.timer()),
             response: DirectionState::new(config.response.as_ref(), host.timer()),
@@ -243,7 +247,7 @@ impl ProcessorCall {
                     return Poll::Ready(self.on_message(message, length));
                 }
                 Ok(None) => match ready!(stream.poll_receive(cx)) {
-                    Ok(Some(data)) => self.input.extend_from_slice(&data),
+                    Ok(Some(data)) => self.receive(&data)?,
                     Ok(None) if self.input.is_empty() => self.stream = None,
                     Ok(None) | Err(CallFailed) => self.fail(Reason::ExtProcFailed)?,
                 },
@@ -251,6 +255,19 @@ impl ProcessorCall {
             }
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// Without room the request fails even with `failOpen`, or other requests could make it skip the processor.
+    fn receive(&mut self, data: &[u8]) -> Result<(), Stop> {
+        let (reserved, reservation) = &mut self.reserved;
+        let more = (self.input.len() + data.len()).saturating_sub(*reserved);
+        if !reservation.grow(more) {
+            self.abort(Reason::BufferOverflow);
+            return Err(BUFFER_OVERFLOW);
+        }
+        *reserved += more;
+        self.input.extend_from_slice(data);
+        Ok(())
     }
 
     fn on_message(&mut self, message: ProcessingResponse, length: usize) -> Result<(), Stop> {

@@ -109,6 +109,10 @@ impl<D: Downstream> Exchange<'_, D> {
     /// Makes one attempt. `None` if the retry policy rejects its response.
     async fn attempt(&mut self, attempts: &Attempts<'_>) -> Result<Option<ExchangeOutcome>, ProxyError> {
         if attempts.policy().is_some() {
+            if !self.scratch.outgoing.is_bodiless() {
+                let budget = self.body_budget();
+                self.scratch.outgoing.use_budget(&budget);
+            }
             self.scratch.outgoing.keep_for_replay();
         }
         let target = attempts.target(self.ctx, &self.scratch.request)?;

@@ -11,7 +11,9 @@ use portcullis_http1::{Fields, Framing, RequestHead, ResponseHead, Version};
 
 pub(super) use self::queue::MirrorSender;
 use self::queue::Queue;
+use super::route::RouteMatch;
 use super::{Client, ConnectionContext, Downstream, Exchange, Outgoing};
+use crate::budget::Reservation;
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
@@ -27,20 +29,21 @@ pub(super) fn spawn_all(
     ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
     bound: &BoundChain,
-    prefix_len: Option<usize>,
+    matched: RouteMatch<'_>,
 ) {
     let (worker, router) = (ctx.worker, bound.chain.router());
     for mirror in
         router.sample_mirrors(&scratch.request, || worker.random()).filter_map(|id| bound.service(id))
     {
-        let Some(permit) = worker.mirror_limit.try_acquire() else {
+        let Some(permit) = Reservation::of(&worker.mirror_limit.share(matched.namespace()), 1) else {
             worker.metrics.mirrors_lost.add(1);
             continue;
         };
-        let Ok(head) = router.mirrored_head(&scratch.request, prefix_len) else { return };
+        let Ok(head) = router.mirrored_head(&scratch.request, matched.prefix_len) else { return };
         worker.metrics.mirrored.add(1);
         let limit = worker.shared.options.limits.mirror_bytes.0;
-        let queue = Queue::new(&worker.body_budget, limit, head.framing() == Framing::None);
+        let budget = worker.body_budget(Some(matched.namespace()));
+        let queue = Queue::new(&budget, limit, head.framing() == Framing::None);
         scratch.outgoing.mirror(MirrorSender::new(&queue));
         let (worker, mirror) = (Rc::clone(worker), Arc::clone(mirror));
         tokio::task::spawn_local(async move {

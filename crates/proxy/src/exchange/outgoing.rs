@@ -99,6 +99,7 @@ impl Outgoing {
     pub(crate) fn reset(&mut self) {
         self.clear();
         self.mirrors.clear();
+        self.replay.use_default_budget();
     }
 
     fn clear(&mut self) {
@@ -110,8 +111,14 @@ impl Outgoing {
     }
 
     /// Starts a request whose body, up to this many bytes, is buffered before forwarding.
-    pub(super) fn start_buffering(&mut self, head: &RequestHead, bytes: usize) -> Result<(), ProxyError> {
+    pub(super) fn start_buffering(
+        &mut self,
+        head: &RequestHead,
+        bytes: usize,
+        budget: &Rc<Budget>,
+    ) -> Result<(), ProxyError> {
         self.start(head)?;
+        self.replay.use_budget(budget);
         self.replay.enable_up_to(bytes);
         (self.buffered, self.wire) = (true, Wire::Http2); // frames share their memory with the replay buffer
         Ok(())
@@ -173,6 +180,11 @@ impl Outgoing {
     /// Keeps the body for a retry until the response starts, within the limits.
     pub(super) fn keep_for_replay(&mut self) {
         self.replay.enable();
+    }
+
+    /// Counts what is kept of the body against this budget.
+    pub(super) fn use_budget(&mut self, budget: &Rc<Budget>) {
+        self.replay.use_budget(budget);
     }
 
     /// Rewinds the request for an endpoint. False if its start is no longer available.

@@ -46,7 +46,7 @@ impl FilteredRequestBody {
         } else if request.framing() != Framing::None {
             let limits = &worker.shared.options.limits;
             received
-                .insert(Outgoing::new(&worker.buffers, &worker.body_budget, limits))
+                .insert(Outgoing::new(&worker.buffers, &worker.body_budget(None), limits))
                 .start_chunks(request)?;
         }
         Ok(FilteredRequestBody { filters, client: ClientBody { received, error: None, is_awaited: false } })

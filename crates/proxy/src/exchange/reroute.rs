@@ -29,7 +29,9 @@ impl<'a, D: Downstream> Exchange<'a, D> {
             match self.run_request_hooks(hooks).await? {
                 HooksOutcome::Passed => return Ok(ControlFlow::Continue(())),
                 HooksOutcome::Replied => return Ok(ControlFlow::Break(())),
-                HooksOutcome::Rerouted(other) => *matched = other,
+                HooksOutcome::Rerouted(other) => {
+                    (*matched, self.namespace) = (other, Some(other.namespace()));
+                }
             }
         }
         Err(INVALID_CHANGE.into())

@@ -15,6 +15,8 @@ use portcullis_routing::is_grpc;
 use super::endpoint::BodySink;
 use super::operators::{RequestFormatter, mutate_response};
 use super::{Client, ConnectionContext, Downstream, Exchange, has_body};
+use crate::budget::Reservation;
+use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
@@ -41,7 +43,7 @@ impl<D: Downstream> Exchange<'_, D> {
         cx: &mut Context<'_>,
         options: &mut HeadOptions<'_>,
     ) -> Poll<Result<(), ProxyError>> {
-        let Exchange { ctx, scratch, down, record, filters } = self;
+        let Exchange { ctx, scratch, down, record, filters, .. } = self;
         let head = &mut scratch.response;
         if let Some(routers) = options.routers.take() {
             filters.active.edit_response(head);
@@ -81,6 +83,10 @@ impl<D: Downstream> Exchange<'_, D> {
         loop {
             let data;
             (self.record.reason, data) = local.render(self.scratch)?;
+            let Ok(_reservation) = self.reserve_local_body(&data) else {
+                local = LocalResponse::Error { status: 503, reason: Reason::BufferOverflow };
+                continue;
+            };
             let has_body = has_body(self.scratch.request.method(), self.scratch.response.status());
             let mut options = HeadOptions {
                 framing: if has_body { Framing::Length(data.len() as u64) } else { Framing::None },
@@ -112,6 +118,14 @@ impl<D: Downstream> Exchange<'_, D> {
                 }
             }
         }
+    }
+
+    /// Counts a large body that was made for this request against the budget, since the client may never read it.
+    fn reserve_local_body(&self, body: &Bytes) -> Result<Option<Reservation>, ProxyError> {
+        if body.len() <= READ_BUFFER_BYTES || !body.is_unique() {
+            return Ok(None);
+        }
+        Reservation::of(&self.body_budget(), body.len()).map(Some).ok_or(ProxyError::BUFFER_OVERFLOW)
     }
 }
 

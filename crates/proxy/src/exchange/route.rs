@@ -35,6 +35,14 @@ pub(super) struct RouteMatch<'s> {
     pub(super) preflight: bool,
 }
 
+impl<'s> RouteMatch<'s> {
+    /// The route's namespace.
+    #[inline]
+    pub(super) fn namespace(&self) -> &'s Arc<str> {
+        &self.entry.rule().id.route.namespace
+    }
+}
+
 /// A request's headers, for route matching.
 struct Headers<'h>(&'h RequestHead);
 

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use http::{HeaderMap, HeaderName, Response};
 use portcullis_model::ContentCoding::{Brotli, Gzip, Zstd};
-use portcullis_model::{Compression, Compressor, Filter};
+use portcullis_model::{Action, Compression, Compressor, CustomResponse, Filter, ResponseBody};
 
 use crate::support::http2::{Http2, run};
 use crate::support::http2_backend::{Http2Backend, IncomingRequest};
@@ -168,6 +168,20 @@ fn each_coding_round_trips_over_each_protocol() {
             assert_eq!(headers, [Some(coding), Some("Accept-Encoding"), None], "{protocol:?}");
             assert!(received.body.len() < text.len() && received.text() == text, "{protocol:?} {coding}");
         }
+    }
+}
+
+#[test]
+fn a_body_that_arrives_in_one_piece_is_compressed_in_steps_without_loss() {
+    let text = large_text();
+    let body = Some(ResponseBody::Binary(text.clone().into()));
+    let page = CustomResponse { status: None, content_type: None, headers: Default::default(), body };
+    let rules = Rules::new().rule("/", Action::Respond(Box::new(page))).filters(vec![compression()]);
+    let setup = Setup { running: TestProxy::start(&Gateway::new().http("a.test", rules)), ca: Ca::new() };
+    for coding in ["gzip", "br", "zstd"] {
+        let received = setup.fetch(Protocol::Http1, "GET", coding);
+        assert_eq!(received.header("content-encoding"), Some(coding));
+        assert!(received.text() == text, "{coding}");
     }
 }
 

@@ -28,6 +28,7 @@ mod http3;
 mod hygiene;
 mod listener_filters;
 mod mirror;
+mod namespaces;
 mod paths;
 mod request_ids;
 mod retry;

@@ -15,7 +15,7 @@ use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::model::{cluster_key, forward, origin, protocol_of};
 use crate::support::{Backend, Gateway, Rules, TEST_TIMEOUT, TestProxy, eventually};
 
-fn mirror(name: &str, share: MirrorShare) -> Filter {
+pub(crate) fn mirror(name: &str, share: MirrorShare) -> Filter {
     let cluster = cluster_key(name, protocol_of(name));
     Filter::Mirror(Mirror { origin: origin("Service", name), port: Some(80), cluster, share })
 }

@@ -1,6 +1,7 @@
 //! The limits reference.
 
 mod input;
+mod namespaces;
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -21,6 +22,7 @@ pub(super) fn page() -> String {
         let range = limit.range.map_or_else(String::new, |(min, max)| format!(" From {min} to {max}."));
         let _ = writeln!(page, "| `{}` | {} | {}{range} |", limit.name, value(limit.default), limit.reason);
     }
+    page.push_str(&namespaces::section());
     page.push_str(&input::section());
     page.push_str(&paths());
     page.push_str(&output());

@@ -64,6 +64,7 @@ pub(super) fn replace<D: Downstream>(host: &mut FilterHost<'_, '_, D>, chunk: Bo
         return Ok(());
     }
     host.exchange.filters.request_body = None;
+    let budget = host.exchange.body_budget();
     let Scratch { request, outgoing, .. } = &mut *host.exchange.scratch;
     request.fields.remove_known(Known::Expect);
     match chunk.whole_length() {
@@ -71,10 +72,11 @@ pub(super) fn replace<D: Downstream>(host: &mut FilterHost<'_, '_, D>, chunk: Bo
         Some(length) => request.set_body_length(length),
         None => request.set_chunked_body(),
     }
-    let replaced =
-        outgoing.start_buffering(request, chunk.data.len()).and_then(|()| outgoing.shared_data(chunk.data));
+    let replaced = outgoing
+        .start_buffering(request, chunk.data.len(), &budget)
+        .and_then(|()| outgoing.shared_data(chunk.data));
     outgoing.end(&chunk.trailers.unwrap_or_default());
-    let replaced = if outgoing.can_rewind() { replaced } else { Err(TOO_LARGE) };
+    let replaced = replaced.and(outgoing.can_rewind().then_some(()).ok_or(ProxyError::BUFFER_OVERFLOW));
     replaced.map_err(|error| host.client_failed(error))
 }
 
@@ -142,7 +144,8 @@ impl<D: Downstream> Exchange<'_, D> {
         if matches!(self.scratch.request.framing(), Framing::Length(length) if length > limit as u64) {
             return Err(TOO_LARGE);
         }
-        self.scratch.outgoing.start_buffering(&self.scratch.request, limit)?;
+        let budget = self.body_budget();
+        self.scratch.outgoing.start_buffering(&self.scratch.request, limit, &budget)?;
         self.send_continue();
         let idle_timeout = self.ctx.worker.shared.options.limits.body_timeout;
         self.ctx.timer.set(idle_timeout);
@@ -152,14 +155,14 @@ impl<D: Downstream> Exchange<'_, D> {
                 progress = self.down.progress();
                 self.ctx.timer.set(idle_timeout);
             }
-            self.poll_buffer(cx)
+            self.poll_buffer(cx, limit)
         });
         let buffered = buffered.await;
         self.ctx.timer.clear();
         buffered
     }
 
-    fn poll_buffer(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
+    fn poll_buffer(&mut self, cx: &mut Context<'_>, limit: usize) -> Poll<Result<(), ProxyError>> {
         while !self.scratch.outgoing.ended() {
             let _pending = self.down.poll_flush(cx)?; // sends 100 Continue
             match self.down.poll_body(cx, &mut self.scratch.outgoing) {
@@ -170,7 +173,8 @@ impl<D: Downstream> Exchange<'_, D> {
                 }
             }
             if !self.scratch.outgoing.can_rewind() {
-                return Poll::Ready(Err(TOO_LARGE));
+                let is_too_large = self.scratch.outgoing.body_bytes() > limit as u64;
+                return Poll::Ready(Err(if is_too_large { TOO_LARGE } else { ProxyError::BUFFER_OVERFLOW }));
             }
         }
         Poll::Ready(Ok(()))

@@ -7,6 +7,7 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use portcullis_filters::budget::FilterBudgets;
 use portcullis_filters::{
     BodyChunk, BodyFilter, ConnectionIdentities, ConnectionInfo, DeferredSubrequest, DynamicMetadata,
     FilterOutcomes, Host, ServiceId, Stop, StreamingCall, Subrequest, Subresponse, TrustedHeaders,
@@ -200,7 +201,11 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     fn reservation(&self) -> Box<dyn portcullis_filters::Reservation> {
-        Box::new(Reservation::new(&self.exchange.ctx.worker.body_budget))
+        Box::new(Reservation::new(&self.exchange.body_budget()))
+    }
+
+    fn budgets(&self) -> &FilterBudgets {
+        &self.exchange.ctx.worker.filter_budgets
     }
 
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
@@ -221,12 +226,6 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     fn defer(&self, subrequest: Subrequest) -> DeferredSubrequest {
         subrequest::defer(self.exchange.ctx.worker, self.hooks.bound, subrequest)
-    }
-}
-
-impl portcullis_filters::Reservation for Reservation {
-    fn grow(&mut self, bytes: usize) -> bool {
-        Reservation::grow(self, bytes)
     }
 }
 

@@ -15,6 +15,8 @@ pub(super) struct ReplayBuffer {
     data: Vec<Bytes>,
     trailers: Fields,
     reservation: Reservation,
+    /// The default budget, while the request uses another.
+    default_budget: Option<Rc<Budget>>,
     /// The default limit per request, in bytes.
     limit: usize,
     /// The limit for this request, in bytes.
@@ -30,6 +32,7 @@ impl ReplayBuffer {
             data,
             trailers,
             reservation: Reservation::new(budget),
+            default_budget: None,
             limit,
             allowed: limit,
         }
@@ -39,6 +42,21 @@ impl ReplayBuffer {
     pub(super) fn reset(&mut self) {
         self.forget();
         (self.enabled, self.complete, self.allowed) = (false, true, self.limit);
+    }
+
+    /// Counts the body against another budget, unless some of it is already kept.
+    pub(super) fn use_budget(&mut self, budget: &Rc<Budget>) {
+        if self.reservation.reserved() == 0 {
+            self.default_budget.get_or_insert_with(|| Rc::clone(self.reservation.budget()));
+            self.reservation = Reservation::new(budget);
+        }
+    }
+
+    /// Undoes [`Self::use_budget`], after a reset.
+    pub(super) fn use_default_budget(&mut self) {
+        if let Some(budget) = self.default_budget.take() {
+            self.reservation = Reservation::new(&budget);
+        }
     }
 
     /// Keeps the body from now on.

@@ -1,0 +1,44 @@
+//! A worker's state for each namespace that has requests.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use hashbrown::HashMap;
+
+/// Values by namespace. One that nothing else holds may be dropped, so deleted namespaces do not accumulate.
+pub(super) struct ByNamespace<T>(RefCell<HashMap<Box<str>, Rc<T>, foldhash::fast::RandomState>>);
+
+impl<T> Default for ByNamespace<T> {
+    fn default() -> Self {
+        ByNamespace(RefCell::default())
+    }
+}
+
+impl<T> ByNamespace<T> {
+    pub(super) fn get_or_insert(&self, namespace: &str, create: impl FnOnce() -> T) -> Rc<T> {
+        /// Up to this many are kept anyway, so that their requests allocate nothing.
+        const KEPT: usize = 1000;
+        let mut values = self.0.borrow_mut();
+        if let Some(value) = values.get(namespace) {
+            return Rc::clone(value);
+        }
+        if values.len() >= KEPT && values.len() == values.capacity() {
+            values.retain(|_, value| Rc::strong_count(value) > 1);
+        }
+        Rc::clone(values.entry(namespace.into()).or_insert(Rc::new(create())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_values_that_nothing_holds_are_dropped() {
+        let values = ByNamespace::default();
+        let _held = values.get_or_insert("held", || 1);
+        values.get_or_insert("unused", || 1);
+        (0..10_000).for_each(|name: u32| drop(values.get_or_insert(&name.to_string(), || 1)));
+        assert_eq!(["held", "unused"].map(|name| *values.get_or_insert(name, || 2)), [1, 2]);
+    }
+}

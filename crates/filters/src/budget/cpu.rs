@@ -1,0 +1,222 @@
+//! Divides a worker's time between namespaces, by deficit round robin.
+//!
+//! A round is one iteration of the worker's event loop. A namespace whose filters have used their time slice waits for a
+//! later round, so that the worker serves other requests in between. Yielding alone would not do: a hundred requests of
+//! one namespace would still run before the next poll for I/O.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+
+use super::by_namespace::ByNamespace;
+use crate::{Host, Stop};
+
+/// The fewest waiting requests of a namespace that a round wakes.
+const MIN_WOKEN: usize = 4;
+
+/// A worker's scheduler. The proxy calls [`start_round`](CpuScheduler::start_round) whenever it is
+/// [`needed`](CpuScheduler::needed) and the worker has polled for I/O.
+#[derive(Default)]
+pub struct CpuScheduler {
+    queues: ByNamespace<Queue>,
+    throttled: Rc<Throttled>,
+}
+
+/// The namespaces whose requests have to queue.
+#[derive(Default)]
+struct Throttled {
+    queues: RefCell<Vec<Rc<Queue>>>,
+    added: Notify,
+    /// No namespace is ever added, because nothing would start a round.
+    is_disabled: bool,
+}
+
+#[derive(Default)]
+struct Queue {
+    /// The time used, less a slice for each round since.
+    used: Cell<Duration>,
+    is_throttled: Cell<bool>,
+    round: Cell<u64>,
+    /// The requests that have left the queue in this round.
+    admitted: Cell<usize>,
+    next_position: Cell<u64>,
+    /// By position. A request that is woken holds nothing, so one that is never polled again blocks no other.
+    waiting: RefCell<BTreeMap<u64, Waker>>,
+}
+
+/// One request's access to the time of its namespace.
+pub(crate) struct CpuShare {
+    queue: Rc<Queue>,
+    throttled: Rc<Throttled>,
+    /// Its place in the queue while it waits.
+    position: Option<u64>,
+    /// The round in which it last left the queue.
+    admitted_in: Option<u64>,
+}
+
+impl CpuScheduler {
+    /// The time that a namespace's filters may use in one round.
+    pub const TIME_SLICE: Duration = Duration::from_millis(2);
+
+    /// A scheduler that makes no request wait, and so needs no rounds.
+    pub(super) fn unlimited() -> CpuScheduler {
+        let throttled = Rc::new(Throttled { is_disabled: true, ..Throttled::default() });
+        CpuScheduler { throttled, ..CpuScheduler::default() }
+    }
+
+    pub(crate) fn share(&self, namespace: &str) -> CpuShare {
+        let queue = self.queues.get_or_insert(namespace, Queue::default);
+        CpuShare { queue, throttled: Rc::clone(&self.throttled), position: None, admitted_in: None }
+    }
+
+    /// Completes when a namespace waits for a round.
+    pub async fn needed(&self) {
+        while self.throttled.queues.borrow().is_empty() {
+            self.throttled.added.notified().await;
+        }
+    }
+
+    /// Gives each waiting namespace another time slice.
+    pub fn start_round(&self) {
+        self.throttled.queues.borrow_mut().retain(|queue| {
+            queue.start_round();
+            queue.is_throttled.get()
+        });
+    }
+}
+
+impl Queue {
+    fn has_time(&self) -> bool {
+        self.used.get() < CpuScheduler::TIME_SLICE
+    }
+
+    fn start_round(&self) {
+        self.used.set(self.used.get().saturating_sub(CpuScheduler::TIME_SLICE));
+        self.round.set(self.round.get() + 1);
+        if self.has_time() {
+            let mut waiting = self.waiting.borrow_mut();
+            self.is_throttled.set(!waiting.is_empty());
+            // Those that find the slice used up were woken for nothing, so the number follows what fitted last time.
+            let woken = (2 * self.admitted.take()).max(MIN_WOKEN);
+            std::iter::from_fn(|| waiting.pop_first()).take(woken).for_each(|(_, waker)| waker.wake());
+        }
+    }
+}
+
+impl CpuShare {
+    /// Ready when the request may [`run`](CpuShare::run) something.
+    pub(crate) fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let queue = &*self.queue;
+        let has_queued = self.position.is_some() || self.admitted_in == Some(queue.round.get());
+        if queue.is_throttled.get() && !(has_queued && queue.has_time()) {
+            let next_position = || queue.next_position.replace(queue.next_position.get() + 1);
+            queue
+                .waiting
+                .borrow_mut()
+                .insert(*self.position.get_or_insert_with(next_position), cx.waker().clone());
+            return Poll::Pending;
+        }
+        if let Some(position) = self.position.take() {
+            queue.waiting.borrow_mut().remove(&position);
+            queue.admitted.set(queue.admitted.get() + 1);
+            self.admitted_in = Some(queue.round.get());
+        }
+        Poll::Ready(())
+    }
+
+    /// Waits for [`poll_ready`](CpuShare::poll_ready), unless the client disconnects.
+    pub(crate) async fn ready(&mut self, host: &mut impl Host) -> Result<(), Stop> {
+        if self.queue.is_throttled.get() {
+            // Boxed, so that it does not enlarge the future of every chain.
+            Box::pin(host.wait_for(poll_fn(|cx| self.poll_ready(cx)))).await?;
+        }
+        Ok(())
+    }
+
+    /// Does work, and counts its time against the namespace.
+    pub(crate) fn run<T>(&self, work: impl FnOnce() -> T) -> T {
+        let started = Instant::now();
+        let output = work();
+        self.charge(started.elapsed());
+        output
+    }
+
+    fn charge(&self, time: Duration) {
+        self.queue.used.set(self.queue.used.get() + time);
+        if !self.queue.has_time() && !self.throttled.is_disabled && !self.queue.is_throttled.replace(true) {
+            self.throttled.queues.borrow_mut().push(Rc::clone(&self.queue));
+            self.throttled.added.notify_one();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+    use std::task::Wake;
+
+    use super::*;
+
+    const SLICE: Duration = CpuScheduler::TIME_SLICE;
+
+    fn is_ready(share: &mut CpuShare) -> bool {
+        share.poll_ready(&mut Context::from_waker(Waker::noop())).is_ready()
+    }
+
+    #[test]
+    fn a_namespace_waits_one_round_for_each_slice_that_it_used_and_others_do_not() {
+        let scheduler = CpuScheduler::default();
+        let mut noisy = scheduler.share("noisy");
+        noisy.charge(SLICE / 2);
+        assert!(is_ready(&mut noisy));
+        noisy.charge(SLICE * 3);
+        for _ in 0..3 {
+            assert_eq!([is_ready(&mut noisy), is_ready(&mut scheduler.share("quiet"))], [false, true]);
+            scheduler.start_round();
+        }
+        assert!(is_ready(&mut noisy));
+        scheduler.start_round();
+        assert!(is_ready(&mut scheduler.share("noisy")));
+        assert_eq!(scheduler.throttled.queues.borrow().len(), 0);
+    }
+
+    #[test]
+    fn without_a_limit_no_request_waits_for_a_round() {
+        let mut share = CpuScheduler::unlimited().share("noisy");
+        share.charge(SLICE * 3);
+        assert!(is_ready(&mut share));
+    }
+
+    struct Task(usize, Arc<Mutex<Vec<usize>>>);
+
+    impl Wake for Task {
+        fn wake(self: Arc<Self>) {
+            self.1.lock().unwrap().push(self.0);
+        }
+    }
+
+    #[test]
+    fn requests_take_turns_in_order_even_if_one_is_never_polled_again() {
+        const ABANDONED: usize = 2;
+        let (scheduler, woken) = (CpuScheduler::default(), Arc::new(Mutex::new(Vec::from_iter(0..7))));
+        let mut shares = [(); 7].map(|()| scheduler.share("noisy"));
+        let mut served = Vec::new();
+        for round in 0..8 {
+            let tasks = std::mem::take(&mut *woken.lock().unwrap());
+            for task in tasks.into_iter().filter(|task| round == 0 || *task != ABANDONED) {
+                let waker = Waker::from(Arc::new(Task(task, Arc::clone(&woken))));
+                while shares[task].poll_ready(&mut Context::from_waker(&waker)).is_ready() {
+                    shares[task].charge(SLICE);
+                    served.push(task);
+                }
+            }
+            scheduler.start_round();
+        }
+        assert_eq!(served, [0, 0, 1, 3, 4, 5, 6, 0]);
+    }
+}

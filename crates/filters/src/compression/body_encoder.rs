@@ -1,0 +1,82 @@
+//! Compresses one response body, within its namespace's shares of a worker's memory and time.
+
+use std::task::{Context, Poll, ready};
+
+use portcullis_model::ContentCoding;
+
+use super::encoder::Encoder;
+use crate::budget::{CpuShare, FilterBudgets, Reservation};
+use crate::filter::BodyChunk;
+use crate::limits::MAX_COMPRESSION_STEP_BYTES;
+
+pub(super) struct BodyEncoder {
+    coding: ContentCoding,
+    cpu: CpuShare,
+    /// The encoder's memory, from the head to the end of the body.
+    memory: Reservation,
+    /// The length that the head stated.
+    length: Option<u64>,
+    /// `None` until the first chunk, which may be the whole body.
+    encoder: Option<Encoder>,
+    /// The result for the start of a chunk that takes several steps.
+    output: Vec<u8>,
+}
+
+impl BodyEncoder {
+    pub(super) fn new(coding: ContentCoding, budgets: &FilterBudgets, namespace: &str) -> BodyEncoder {
+        let (cpu, memory) =
+            (budgets.cpu.share(namespace), Reservation::new(&budgets.encoders.share(namespace)));
+        BodyEncoder { coding, cpu, memory, length: None, encoder: None, output: Vec::new() }
+    }
+
+    /// Prepares for a body. Returns its coding, or `None` if there is no memory for an encoder.
+    ///
+    /// It waits for the namespace's turn here, so that a short body still leaves in one write with its head.
+    pub(super) fn poll_start(
+        &mut self,
+        cx: &mut Context<'_>,
+        length: Option<u64>,
+    ) -> Poll<Option<ContentCoding>> {
+        ready!(self.cpu.poll_ready(cx));
+        self.memory.set(0); // an error response may replace one that had been started
+        (self.length, self.encoder, self.output) = (length, None, Vec::new());
+        Poll::Ready(self.memory.grow(Encoder::memory(self.coding, length)).then_some(self.coding))
+    }
+
+    /// Compresses a chunk in place. After `Pending` the chunk has only what is left to do. `None` if the encoder fails.
+    pub(super) fn poll_encode(&mut self, cx: &mut Context<'_>, chunk: &mut BodyChunk) -> Poll<Option<()>> {
+        if self.encoder.is_none() && chunk.is_last {
+            self.length = Some(chunk.data.len() as u64);
+        }
+        loop {
+            ready!(self.cpu.poll_ready(cx));
+            let data = chunk.data.split_to(chunk.data.len().min(MAX_COMPRESSION_STEP_BYTES));
+            if self.step(&data, chunk.is_last && chunk.data.is_empty()).is_none() {
+                return Poll::Ready(None);
+            }
+            if chunk.data.is_empty() {
+                chunk.data = std::mem::take(&mut self.output).into();
+                return Poll::Ready(Some(()));
+            }
+        }
+    }
+
+    fn step(&mut self, data: &[u8], is_last: bool) -> Option<()> {
+        let compressed = self.cpu.run(|| {
+            let mut encoder = self.encoder.take().or_else(|| Encoder::new(self.coding, self.length).ok())?;
+            if is_last {
+                self.memory.set(0);
+                return encoder.finish(data).ok();
+            }
+            let compressed = encoder.compress(data).ok();
+            self.encoder = Some(encoder);
+            compressed
+        })?;
+        if self.output.is_empty() {
+            self.output = compressed;
+        } else {
+            self.output.extend(compressed);
+        }
+        Some(())
+    }
+}

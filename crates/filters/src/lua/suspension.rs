@@ -1,0 +1,76 @@
+//! Suspends a script that keeps exceeding a limit, since each such call holds a worker for as long as the limits allow.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+
+use portcullis_lua::Phase;
+
+use crate::limits::{MAX_SCRIPT_SUSPENSION, SCRIPT_SUSPENSION, SCRIPT_VIOLATIONS};
+use crate::state::lock;
+
+/// The violations of one script, on all workers. Its parts are counted separately, or a request function that succeeds
+/// would hide a response function that never does. A part is a function, or `None` for the top level.
+#[derive(Default)]
+pub(super) struct Suspension {
+    /// For each part, the runs in a row that exceeded a limit.
+    violations: [AtomicU32; 3],
+    until: Mutex<Option<Instant>>,
+}
+
+impl Suspension {
+    /// Takes no lock and does not call `now` for a script that is within its limits.
+    pub(super) fn is_active(&self, now: impl FnOnce() -> Instant) -> bool {
+        self.violations.iter().any(|count| count.load(Ordering::Relaxed) >= SCRIPT_VIOLATIONS)
+            && lock(&self.until).is_some_and(|until| now() < until)
+    }
+
+    pub(super) fn on_success(&self, part: Option<Phase>) {
+        // Read first, so that the workers keep sharing the cache line.
+        if self.count(part).load(Ordering::Relaxed) > 0 {
+            self.count(part).store(0, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the length of the suspension that it starts, if any.
+    pub(super) fn on_violation(&self, part: Option<Phase>, now: Instant) -> Option<Duration> {
+        if self.is_active(|| now) {
+            return None; // another worker was faster
+        }
+        let count = self.count(part).fetch_add(1, Ordering::Relaxed) + 1;
+        let factor = 2u32.saturating_pow(count.checked_sub(SCRIPT_VIOLATIONS)?);
+        let length = SCRIPT_SUSPENSION.saturating_mul(factor).min(MAX_SCRIPT_SUSPENSION);
+        *lock(&self.until) = Some(now + length);
+        Some(length)
+    }
+
+    fn count(&self, part: Option<Phase>) -> &AtomicU32 {
+        let [top_level, request, response] = &self.violations;
+        match part {
+            None => top_level,
+            Some(Phase::Request) => request,
+            Some(Phase::Response) => response,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_suspension_doubles_until_the_same_function_succeeds() {
+        let (suspension, mut now) = (Suspension::default(), Instant::now());
+        let mut violate = || {
+            suspension.on_success(Some(Phase::Request));
+            let length = suspension.on_violation(Some(Phase::Response), now).unwrap_or_default();
+            assert_eq!(suspension.is_active(|| now + length / 2), !length.is_zero());
+            now += length;
+            assert!(!suspension.is_active(|| now));
+            length.as_secs()
+        };
+        assert_eq!([(); 9].map(|()| violate()), [0, 0, 10, 20, 40, 80, 160, 300, 300]);
+        suspension.on_success(Some(Phase::Response));
+        assert_eq!([(); 3].map(|()| violate()), [0, 0, 10]);
+    }
+}
