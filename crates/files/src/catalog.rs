@@ -1,8 +1,8 @@
 //! The combined contents of all files: which file each object is served from, and its last good version.
 //!
-//! An object belongs to the first file, in path order, that defines it. While that file or the object in it is
-//! invalid, the last good version is kept. A rejected object without one is reported to the store, so that the
-//! traffic it covers is denied.
+//! A new object belongs to the first file, in path order, that defines it, and stays with that file as long as it is
+//! defined there. While that file or the object in it is invalid, the last good version is kept. A rejected object
+//! without one is reported to the store, so that the traffic it covers is denied.
 
 use crate::contents::{Contents, Definition, UnusableFile};
 use crate::positions::Source;
@@ -15,7 +15,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 mod namespaces;
+mod pending;
+mod protections;
 mod rejections;
+
+pub(crate) use pending::{Impact, PendingChange};
 
 /// A file's device and inode, which identify it under any name.
 pub(crate) type FileId = (u64, u64);
@@ -29,13 +33,26 @@ pub(crate) struct Catalog {
     diagnostics: BTreeMap<Arc<Path>, Vec<Diagnostic>>,
     /// The version of each object that was last passed on: the current one, or else the last good one.
     served: HashMap<ObjectKey, Object>,
+    /// Which definition of each object was last passed on.
+    origins: HashMap<ObjectKey, Origin>,
+    /// The served objects that hold a protection.
+    protections: HashSet<ObjectKey>,
     rejections: rejections::Rejections,
     sources: SourceMap,
-    /// The diagnostics for each object's definitions after the first.
+    /// The diagnostics for each object's unused definitions.
     duplicates: BTreeMap<ObjectKey, Vec<Diagnostic>>,
     namespaces: namespaces::Namespaces,
     /// Objects whose definitions changed since the last [`Catalog::take_changes`].
     dirty: BTreeSet<ObjectKey>,
+    /// For each file, what it defined for the dirty objects before they became dirty.
+    superseded: HashMap<Arc<Path>, BTreeMap<ObjectKey, Vec<Definition>>>,
+}
+
+/// Identifies one of an object's definitions.
+struct Origin {
+    path: Arc<Path>,
+    /// Its index among the file's definitions of that object.
+    index: usize,
 }
 
 #[derive(Default)]
@@ -67,6 +84,9 @@ impl Catalog {
         contents: Result<Contents, UnusableFile>,
     ) {
         let path = Arc::<Path>::from(path);
+        if contents.as_ref().map_or(true, |contents| contents.has_unidentified) {
+            self.restore_superseded(&path);
+        }
         let file = self.files.entry(Arc::clone(&path)).or_default();
         file.file_id = file_id;
         let Contents { mut definitions, diagnostics, has_unidentified, .. } = match contents {
@@ -94,20 +114,32 @@ impl Catalog {
             definitions.retain(|new| !new.is_substitute || new.key.kind.is_policy() || !has_last_good(new));
             definitions.extend(kept);
         }
+        self.set_definitions(&path, definitions);
+        self.set_diagnostics(path, diagnostics);
+    }
+
+    /// Reverts a file's changes that were not passed on: a half-written file is no last good version.
+    fn restore_superseded(&mut self, path: &Arc<Path>) {
+        let Some(superseded) = self.superseded.get(path) else { return };
+        let current = self.files.get(path).into_iter().flat_map(|file| &file.definitions);
+        let others = current.filter(|definition| !superseded.contains_key(&definition.key));
+        self.set_definitions(path, others.chain(superseded.values().flatten()).cloned().collect());
+    }
+
+    fn set_definitions(&mut self, path: &Arc<Path>, mut definitions: Vec<Definition>) {
         definitions.sort_by(|one, other| one.key.cmp(&other.key));
         definitions.shrink_to_fit();
         let new: Vec<ObjectKey> = definitions.iter().map(|definition| definition.key.clone()).collect();
-        for old in std::mem::replace(&mut file.definitions, definitions) {
-            self.forget_definition(&old.key, &path);
-        }
+        let file = self.files.entry(Arc::clone(path)).or_default();
+        let old = std::mem::replace(&mut file.definitions, definitions);
+        self.forget_definitions(&old, path);
         for key in new {
             let paths = self.defined_in.entry(key.clone()).or_insert_with(|| Vec::with_capacity(1));
-            if let Err(location) = paths.binary_search(&path) {
-                paths.insert(location, Arc::clone(&path));
+            if let Err(location) = paths.binary_search(path) {
+                paths.insert(location, Arc::clone(path));
             }
             self.dirty.insert(key);
         }
-        self.set_diagnostics(path, diagnostics);
     }
 
     fn set_diagnostics(&mut self, path: Arc<Path>, diagnostics: Vec<Diagnostic>) {
@@ -126,64 +158,79 @@ impl Catalog {
     /// Records that a file was deleted.
     pub(crate) fn remove(&mut self, path: &Path) {
         self.diagnostics.remove(path);
-        for definition in self.files.remove(path).unwrap_or_default().definitions {
-            self.forget_definition(&definition.key, path);
+        if let Some((path, file)) = self.files.remove_entry(path) {
+            self.forget_definitions(&file.definitions, &path);
         }
     }
 
-    fn forget_definition(&mut self, key: &ObjectKey, path: &Path) {
-        if let Some(paths) = self.defined_in.get_mut(key) {
-            paths.retain(|other| **other != *path);
-            if paths.is_empty() {
-                self.defined_in.remove(key);
+    fn forget_definitions(&mut self, definitions: &[Definition], path: &Arc<Path>) {
+        for of_object in definitions.chunk_by(|one, other| one.key == other.key) {
+            let Some(Definition { key, .. }) = of_object.first() else { continue };
+            if let Some(paths) = self.defined_in.get_mut(key) {
+                paths.retain(|other| other != path);
+                if paths.is_empty() {
+                    self.defined_in.remove(key);
+                }
+            }
+            if self.dirty.insert(key.clone()) && self.may_defer() {
+                self.superseded.entry(Arc::clone(path)).or_default().insert(key.clone(), of_object.to_vec());
             }
         }
-        self.dirty.insert(key.clone());
     }
 
-    /// The changes since the last call.
-    pub(crate) fn take_changes(&mut self) -> Vec<Change> {
+    /// The changes since the last call. Those to `deferred` objects stay pending.
+    pub(crate) fn take_changes(&mut self, deferred: &HashSet<ObjectKey>) -> Vec<Change> {
         let mut changes = Vec::new();
         for key in std::mem::take(&mut self.dirty) {
-            self.update_object(&key, &mut changes);
-            let admission_error =
-                self.definitions(&key).next().and_then(|(_, first)| first.admission_error.clone());
-            // A policy's last good version may lack targets that the rejected one adds.
-            let admission_error =
-                admission_error.filter(|_| key.kind.is_policy() || !self.served.contains_key(&key));
-            changes.extend(self.rejections.set(&key, admission_error));
+            if deferred.contains(&key) {
+                self.dirty.insert(key);
+            } else {
+                self.update_object(&key, &mut changes);
+            }
         }
+        self.superseded.retain(|_, objects| {
+            objects.retain(|key, _| deferred.contains(key));
+            !objects.is_empty()
+        });
         let served = &self.served;
         self.namespaces.take_changes(|key| served.contains_key(key), &mut changes);
         changes
     }
 
-    /// Serves, keeps or removes an object, according to its first definition.
+    /// Serves, keeps or removes an object, according to its chosen definition.
     fn update_object(&mut self, key: &ObjectKey, changes: &mut Vec<Change>) {
-        let duplicates = self.duplicates_of(key);
-        if duplicates.is_empty() {
-            self.duplicates.remove(key);
-        } else {
-            self.duplicates.insert(key.clone(), duplicates);
+        let chosen = self.chosen(key);
+        let duplicates = chosen.as_ref().map(|(origin, used)| self.duplicates_of(&origin.path, used));
+        let chosen = chosen.map(|(origin, definition)| (origin, definition.clone()));
+        match duplicates.filter(|duplicates| !duplicates.is_empty()) {
+            Some(duplicates) => drop(self.duplicates.insert(key.clone(), duplicates)),
+            None => drop(self.duplicates.remove(key)),
         }
-        let first =
-            self.definitions(key).next().map(|(_, first)| (first.object.clone(), first.source.clone()));
-        match first {
-            Some((Some(object), source)) => self.serve(key, object, source, changes),
+        let Some((origin, Definition { object, source, admission_error, .. })) = chosen else {
+            return self.remove_object(key, changes);
+        };
+        self.origins.insert(key.clone(), origin);
+        match object {
+            Some(object) => self.serve(key, object, source, changes),
             // Rejected: keep the last good version, if there is one.
-            Some((None, source)) => {
-                if self.served.contains_key(key) {
-                    self.sources.set(key, Some(source));
-                }
-            }
-            None => {
-                if self.served.remove(key).is_some() {
-                    self.sources.set(key, None);
-                    self.namespaces.removed(key);
-                    changes.push(Change::Remove(key.clone()));
-                }
-            }
+            None if self.served.contains_key(key) => self.sources.set(key, Some(source)),
+            None => {}
         }
+        // A policy's last good version may lack targets that the rejected one adds.
+        let admission_error =
+            admission_error.filter(|_| key.kind.is_policy() || !self.served.contains_key(key));
+        changes.extend(self.rejections.set(key, admission_error));
+    }
+
+    fn remove_object(&mut self, key: &ObjectKey, changes: &mut Vec<Change>) {
+        self.origins.remove(key);
+        self.protections.remove(key);
+        if self.served.remove(key).is_some() {
+            self.sources.set(key, None);
+            self.namespaces.removed(key);
+            changes.push(Change::Remove(key.clone()));
+        }
+        changes.extend(self.rejections.set(key, None));
     }
 
     fn serve(&mut self, key: &ObjectKey, object: Object, source: Source, changes: &mut Vec<Change>) {
@@ -193,29 +240,44 @@ impl Catalog {
             Some(_) => {}
             None => self.namespaces.added(key),
         }
+        if protections::is_protection(&object) {
+            self.protections.insert(key.clone());
+        } else {
+            self.protections.remove(key);
+        }
         changes.push(Change::Put(object));
     }
 
-    /// Every definition of an object, in path order and then by position.
-    fn definitions(&self, key: &ObjectKey) -> impl Iterator<Item = (&File, &Definition)> {
-        let paths = self.defined_in.get(key).into_iter().flatten();
-        let files = paths.filter_map(|path| self.files.get(path));
-        files.flat_map(move |file| {
-            definitions_of(&file.definitions, key).map(move |definition| (file, definition))
-        })
+    /// The definition to use: the one in use, so that a copy never displaces it, or else the first.
+    fn chosen(&self, key: &ObjectKey) -> Option<(Origin, &Definition)> {
+        let paths = self.defined_in.get(key)?;
+        let origin = self.origins.get(key).filter(|origin| paths.contains(&origin.path));
+        let path = origin.map(|origin| &origin.path).or(paths.first())?;
+        let file = self.files.get(path)?;
+        let candidates = || definitions_of(&file.definitions, key).enumerate();
+        // Within a file, a copy may have been inserted above it.
+        let is_served = |(_, candidate): &(usize, &Definition)| {
+            candidate.object.as_ref().is_some_and(|object| self.served.get(key) == Some(object))
+        };
+        let unchanged = candidates().nth(1).and_then(|_| candidates().find(is_served));
+        let (index, definition) =
+            unchanged.or_else(|| candidates().nth(origin?.index)).or_else(|| candidates().next())?;
+        Some((Origin { path: Arc::clone(path), index }, definition))
     }
 
-    /// A diagnostic for each definition but the first. One file under two names is not a duplicate.
-    fn duplicates_of(&self, key: &ObjectKey) -> Vec<Diagnostic> {
-        let mut definitions = self.definitions(key);
-        let Some((first_file, first)) = definitions.next() else { return Vec::new() };
-        let first_position = first.source.locate(&FieldPath::ROOT);
-        let others = definitions.filter(|(file, _)| {
-            std::ptr::eq(*file, first_file) || file.file_id.is_none() || file.file_id != first_file.file_id
+    /// A diagnostic for each definition but the `used` one, which is in the file at `path`. One file under two names
+    /// is not a duplicate.
+    fn duplicates_of(&self, path: &Arc<Path>, used: &Definition) -> Vec<Diagnostic> {
+        let (key, used_id) = (&used.key, self.files.get(path).and_then(|file| file.file_id));
+        let files = self.defined_in.get(key).into_iter().flatten().filter_map(|other| {
+            self.files.get(other).filter(|file| other == path || used_id.is_none() || file.file_id != used_id)
         });
-        let diagnostics = others.map(|(_, definition)| {
-            let message =
-                format!("{key} is already defined at {first_position}; the first definition is used");
+        let mut definitions = files.flat_map(|file| definitions_of(&file.definitions, key)).peekable();
+        let is_used = |definition: &&Definition| std::ptr::eq(*definition, used);
+        let which = if definitions.peek().is_some_and(is_used) { "the first" } else { "that" };
+        let diagnostics = definitions.filter(|definition| !is_used(definition)).map(|definition| {
+            let used_at = used.source.locate(&FieldPath::ROOT);
+            let message = format!("{key} is already defined at {used_at}; {which} definition is used");
             let location = definition.source.locate(&FieldPath::ROOT);
             Diagnostic::new(&DUPLICATE, FieldPath::ROOT, message).about(key.clone()).at(location)
         });

@@ -49,6 +49,13 @@ pub(crate) const RENAME_TIMEOUT: Duration = Duration::from_millis(50);
 /// How long a file that is still open for writing must be idle before it is read anyway.
 pub(crate) const WRITE_IDLE_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// How long no file must have changed before a protection is removed. It outlasts an editor's save and a script's pause
+/// between two writes.
+pub const SETTLE_TIME: Duration = Duration::from_secs(1);
+
+/// How long the same removals wait at most for other files to settle, since some are rewritten constantly.
+pub const MAX_SETTLE_TIME: Duration = Duration::from_secs(10);
+
 /// Events that include no removal are processed once none has followed for this long. (A removal may be the first
 /// half of an editor's save.) It is longer than a program takes between two files, and it delays every change.
 pub(crate) const DEBOUNCE: Duration = Duration::from_micros(500);

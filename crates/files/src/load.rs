@@ -5,6 +5,7 @@ use crate::reader::Reader;
 use crate::sources::SourceMap;
 use portcullis_api::{Diagnostic, Object};
 use portcullis_store::{Change, Report};
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
 /// The result of loading files.
@@ -44,7 +45,7 @@ impl LoadResult {
     /// The result of a reader's initial load.
     pub(crate) fn from_reader(reader: &mut Reader) -> Self {
         let (mut objects, mut rejected) = (Vec::new(), Vec::new());
-        for change in reader.take_changes() {
+        for change in reader.take_changes(&HashSet::new()) {
             match change {
                 Change::Put(object) => objects.push(object),
                 Change::Report(report) => rejected.push(report),

@@ -1,7 +1,7 @@
 //! Reads the changed files of the tree into the catalog.
 
 use crate::cap::cap_diagnostics;
-use crate::catalog::{Catalog, FileId};
+use crate::catalog::{Catalog, FileId, PendingChange};
 use crate::contents::{self, Contents};
 use crate::io_error::describe_io_error;
 use crate::kustomize::{FolderNamespaces, Patches};
@@ -10,7 +10,7 @@ use crate::progress::{self, LoadStage};
 use crate::rules::{POSSIBLY_TRUNCATED, UNREADABLE};
 use crate::sources::SourceMap;
 use crate::tree::{ScanCause, ScanResult, Tree, Watch};
-use portcullis_api::{Diagnostic, FieldPath, Position};
+use portcullis_api::{Diagnostic, FieldPath, ObjectKey, Position};
 use portcullis_store::Change;
 use std::collections::HashSet;
 use std::fs::File;
@@ -37,6 +37,8 @@ pub(crate) struct RescanResult {
     pub(crate) still_being_written: Vec<PathBuf>,
     /// Whether directories or symlinks were added or removed.
     pub(crate) structure_changed: bool,
+    /// Whether a file was read or deleted.
+    pub(crate) files_changed: bool,
 }
 
 impl Reader {
@@ -104,6 +106,7 @@ impl Reader {
             self.put_file(path, read(path));
         }
         RescanResult {
+            files_changed: !result.changed.is_empty() || !result.deleted.is_empty(),
             still_being_written: result.still_being_written,
             structure_changed: result.structure_changed,
         }
@@ -153,9 +156,13 @@ impl Reader {
         Some(Diagnostic::new(&POSSIBLY_TRUNCATED, FieldPath::ROOT, message).at(position))
     }
 
-    /// The changes since the last call.
-    pub(crate) fn take_changes(&mut self) -> Vec<Change> {
-        self.catalog.take_changes()
+    pub(crate) fn pending_changes(&self) -> Vec<PendingChange> {
+        self.catalog.pending_changes()
+    }
+
+    /// The changes since the last call. Those to `deferred` objects stay pending.
+    pub(crate) fn take_changes(&mut self, deferred: &HashSet<ObjectKey>) -> Vec<Change> {
+        self.catalog.take_changes(deferred)
     }
 
     /// All current diagnostics: those about paths first, then the rest by file and position.

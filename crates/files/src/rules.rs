@@ -90,6 +90,9 @@ rules! {
     /// A file that was given to `portcullis test` does not have its format.
     INVALID_TEST_FILE = "PC0123" Error: "an invalid test file",
         "portcullis test --help shows the format";
+    /// The file may be incomplete, and its current contents may remove a protection.
+    STILL_OPEN = "PC0124" Warning: "a file that is still open for writing, and whose changes are deferred",
+        "close the file, or rename a complete file over it";
 }
 
 #[cfg(test)]

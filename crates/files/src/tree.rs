@@ -120,7 +120,12 @@ impl Tree {
         self.errors.values().chain(self.skipped.values()).cloned().chain(empty).collect()
     }
 
-    fn path_error(&self, path: &Path, rule: &'static Rule, message: impl Into<String>) -> Diagnostic {
+    pub(crate) fn path_error(
+        &self,
+        path: &Path,
+        rule: &'static Rule,
+        message: impl Into<String>,
+    ) -> Diagnostic {
         let position = Position { file: Arc::new(self.display_path(path)), line: 1, column: 1 };
         Diagnostic::new(rule, FieldPath::ROOT, message).at(position)
     }

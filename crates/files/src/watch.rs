@@ -1,8 +1,9 @@
 //! Reloads files when they change.
 //!
 //! [`notifier`] subscribes to file system events, [`events`] classifies them, [`index`] maps them to our paths,
-//! and [`reloader`] debounces them and reads the files.
+//! [`reloader`] debounces them and reads the files, and [`deferral`] delays the removal of protections.
 
+mod deferral;
 mod events;
 mod index;
 mod notifier;

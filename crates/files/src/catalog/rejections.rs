@@ -9,6 +9,14 @@ use std::sync::Arc;
 pub(crate) struct Rejections(HashMap<ObjectKey, Arc<AdmissionError>>);
 
 impl Rejections {
+    pub(super) fn get(&self, key: &ObjectKey) -> Option<&Arc<AdmissionError>> {
+        self.0.get(key)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Sets or clears an object's admission error. Returns the change for the store, if any.
     pub(super) fn set(
         &mut self,

@@ -1,13 +1,14 @@
 //! Debounces events, reads the changed files and sends updates.
 
 use super::Update;
+use super::deferral::Deferral;
 use super::events::Effect;
 use super::index::WatchIndex;
 use super::notifier::Notifier;
 use crate::limits::{COALESCE_WINDOW, DEBOUNCE, POLL_INTERVAL, RENAME_TIMEOUT, WRITE_IDLE_TIMEOUT};
 use crate::load::LoadResult;
 use crate::reader::Reader;
-use crate::rules::NOT_WATCHED;
+use crate::rules::{NOT_WATCHED, STILL_OPEN};
 use crate::tree::{ScanCause, is_manifest};
 use notify::EventKind;
 use notify::event::{ModifyKind, RenameMode};
@@ -38,6 +39,7 @@ pub(super) struct Reloader {
     /// Paths to rescan.
     pending_scans: BTreeMap<PathBuf, ScanCause>,
     batch: Option<Batch>,
+    deferral: Deferral,
     /// The tracker IDs of renames whose second event has not arrived yet.
     pending_renames: HashSet<usize>,
     last_scan: Instant,
@@ -88,6 +90,7 @@ impl Reloader {
             busy: HashMap::new(),
             pending_scans: BTreeMap::new(),
             batch: None,
+            deferral: Deferral::default(),
             pending_renames: HashSet::new(),
             last_scan: Instant::now(),
             last_diagnostics: Vec::new(),
@@ -114,7 +117,7 @@ impl Reloader {
             }
             let now = Instant::now();
             self.check_timers(now);
-            if self.batch_end().is_some_and(|end| end <= now) && !self.reload() {
+            if self.next_reload().is_some_and(|due| due <= now) && !self.reload() {
                 return;
             }
         }
@@ -122,10 +125,16 @@ impl Reloader {
 
     /// The next time at which there is work to do even without an event.
     fn next_deadline(&self) -> Option<Instant> {
-        let batch = self.batch_end();
+        let reload = self.next_reload();
         let idle_deadline = self.busy.values().min().map(|last| *last + WRITE_IDLE_TIMEOUT);
         let poll = self.notifier.incomplete().then(|| self.last_scan + POLL_INTERVAL);
-        [batch, idle_deadline, poll].into_iter().flatten().min()
+        [reload, idle_deadline, poll].into_iter().flatten().min()
+    }
+
+    /// When the batch ends or, without one, deferred changes are due. Without notifications only the next poll can
+    /// show that the files have settled.
+    fn next_reload(&self) -> Option<Instant> {
+        self.batch_end().or_else(|| self.deferral.deadline().filter(|_| !self.notifier.incomplete()))
     }
 
     fn batch_end(&self) -> Option<Instant> {
@@ -135,7 +144,10 @@ impl Reloader {
     fn handle_event(&mut self, event: notify::Result<notify::Event>) {
         let event = match event {
             Ok(event) if !event.need_rescan() => event,
-            _ => return self.schedule_full_scan(ScanCause::EventsLost), // events were lost
+            _ => {
+                self.deferral.retain_open(|_| false);
+                return self.schedule_full_scan(ScanCause::EventsLost);
+            }
         };
         let Some(effect) = Effect::of(&event.kind) else { return };
         self.track_rename(&event);
@@ -167,10 +179,17 @@ impl Reloader {
 
     /// Marks a path as being written, or schedules its scan.
     fn apply_effect(&mut self, path: PathBuf, effect: Effect) {
+        if matches!(effect, Effect::Completed | Effect::Removed) {
+            self.deferral.closed(&path);
+        }
         match effect {
             Effect::FileCreated if is_complete(&path) => self.schedule_scan(path, ScanCause::Changed),
             Effect::FileCreated | Effect::Written => {
                 if path.file_name().is_some_and(is_manifest) || self.reader.tree.links.contains_key(&path) {
+                    // A file that appears with contents and without a write was linked here, and is never closed.
+                    if effect == Effect::Written || fs::metadata(&path).is_ok_and(|file| file.len() == 0) {
+                        self.deferral.opened(path.clone());
+                    }
                     self.pending_scans.remove(&path);
                     self.busy.insert(path, Instant::now());
                     if let Some(batch) = &mut self.batch {
@@ -234,13 +253,16 @@ impl Reloader {
         self.batch = None;
         self.pending_renames.clear();
         self.last_scan = Instant::now();
-        let Self { reader, notifier, busy, .. } = self;
+        let Self { reader, notifier, busy, deferral, .. } = self;
         let mut structure_changed = false;
         let mut still_being_written = Vec::new();
         for (path, cause) in std::mem::take(&mut self.pending_scans) {
             let is_busy = |path: &Path| busy.contains_key(path);
             let result = reader.scan(&path, cause, &is_busy, &mut |folder| notifier.ensure_watched(folder));
             structure_changed |= result.structure_changed;
+            if result.files_changed {
+                deferral.changed(Instant::now());
+            }
             still_being_written.extend(result.still_being_written);
         }
         let now = Instant::now();
@@ -254,9 +276,13 @@ impl Reloader {
 
     /// Sends an update if objects or diagnostics changed. Returns false if the receiver was dropped.
     fn send_update(&mut self) -> bool {
-        let changes = self.reader.take_changes();
+        self.deferral.retain_open(Path::exists);
+        let deferred = self.deferral.defer(self.reader.pending_changes(), Instant::now());
+        let changes = self.reader.take_changes(&deferred);
         let diagnostics = self.diagnostics();
-        if changes.is_empty() && diagnostics == self.last_diagnostics {
+        // The diagnostics of files that are settling are reported with their changes.
+        if changes.is_empty() && (diagnostics == self.last_diagnostics || self.deferral.deadline().is_some())
+        {
             return true;
         }
         self.last_diagnostics.clone_from(&diagnostics);
@@ -265,6 +291,10 @@ impl Reloader {
 
     fn diagnostics(&self) -> Vec<Diagnostic> {
         let mut diagnostics = self.reader.diagnostics();
+        diagnostics.extend(self.deferral.blocking_files().map(|(path, key)| {
+            let message = format!("still open for writing; {key} stays as it was until the file is closed");
+            self.reader.tree.path_error(path, &STILL_OPEN, message)
+        }));
         if self.notifier.has_failed() {
             let message = "file system notifications are unavailable for some paths";
             diagnostics.push(Diagnostic::new(&NOT_WATCHED, FieldPath::ROOT, message));

@@ -1,8 +1,12 @@
-//! However files change, watching them converges on the result of a fresh load.
+//! However files change, watching them converges on the result of a fresh load. Only the choice among duplicate
+//! definitions depends on their history.
 
 use crate::folder::{Folder, WatchedFolder, config_map_yaml};
+use portcullis_api::{Diagnostic, ObjectKey};
 use portcullis_files::load;
+use portcullis_files::rules::DUPLICATE;
 use proptest::prelude::*;
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -73,11 +77,41 @@ fn apply_edit(root: &Path, edit: &Edit) -> std::io::Result<()> {
 }
 
 /// The result of a fresh load.
-fn fresh_load(folder: &Folder) -> (Vec<String>, Vec<String>) {
-    let loaded = load(&[folder.0.path().to_owned()]);
-    let mut store = portcullis_store::Store::new();
-    store.apply(loaded.objects.into_iter().map(portcullis_store::Change::Put));
-    (crate::folder::maps(&store), crate::folder::diagnostic_lines(folder, &loaded.diagnostics))
+struct FreshLoad {
+    maps: Vec<String>,
+    /// The unused definitions, as `name=value`.
+    copies: Vec<String>,
+    diagnostics: Vec<Diagnostic>,
+}
+
+impl FreshLoad {
+    fn of(folder: &Folder) -> Self {
+        let loaded = load(&[folder.0.path().to_owned()]);
+        let mut store = portcullis_store::Store::new();
+        store.apply(loaded.objects.into_iter().map(portcullis_store::Change::Put));
+        let copies = loaded.diagnostics.iter().filter(|found| found.rule == &DUPLICATE).filter_map(|found| {
+            let position = found.position.as_ref()?;
+            let text = fs::read_to_string(&*position.file).ok()?;
+            let data = text.lines().skip(position.line as usize).find(|line| line.starts_with("data"))?;
+            Some(format!("{}={}", found.object.as_ref()?.name, data.split('"').nth(1)?))
+        });
+        Self { maps: crate::folder::maps(&store), copies: copies.collect(), diagnostics: loaded.diagnostics }
+    }
+
+    /// Whether the watched state is the same, except that it may use another definition of a duplicate.
+    fn allows(&self, watched: &WatchedFolder) -> bool {
+        let maps = watched.maps();
+        maps.len() == self.maps.len()
+            && maps.iter().all(|map| self.maps.contains(map) || self.copies.contains(map))
+            && split_duplicates(&watched.diagnostics) == split_duplicates(&self.diagnostics)
+    }
+}
+
+/// The objects that are reported as duplicates, and all other diagnostics.
+fn split_duplicates(diagnostics: &[Diagnostic]) -> (BTreeSet<&ObjectKey>, Vec<&Diagnostic>) {
+    let (duplicates, others): (Vec<_>, Vec<_>) =
+        diagnostics.iter().partition(|found| found.rule == &DUPLICATE);
+    (duplicates.into_iter().filter_map(|found| found.object.as_ref()).collect(), others)
 }
 
 proptest! {
@@ -98,12 +132,12 @@ proptest! {
                 // An edit that fails (a directory is in the way) is skipped.
                 let _ = apply_edit(watched.folder.0.path(), edit);
             }
-            let expected = fresh_load(&watched.folder);
-            if expected.1.iter().any(|line| line.contains("PC0101")) {
+            let expected = FreshLoad::of(&watched.folder);
+            if expected.diagnostics.iter().any(|found| found.rule.code == "PC0101") {
                 return Ok(()); // a dangling symlink keeps its last good contents, which a fresh load cannot know
             }
             runtime.block_on(async {
-                while (watched.maps(), watched.diagnostic_lines()) != expected {
+                while !expected.allows(&watched) {
                     watched.update().await;
                 }
             });

@@ -15,4 +15,6 @@ mod load;
 #[cfg(test)]
 mod other_tools;
 #[cfg(test)]
+mod protections;
+#[cfg(test)]
 mod watch;

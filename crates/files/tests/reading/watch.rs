@@ -313,6 +313,43 @@ async fn a_duplicate_reports_both_positions_and_takes_over_when_the_first_is_del
 }
 
 #[tokio::test]
+async fn a_copy_that_sorts_first_is_reported_and_does_not_displace_the_served_object() {
+    let mut watched = watch_one_file();
+    watched.folder.replace("a copy.yaml", &config_map_yaml("a", "copy"));
+    watched.update().await;
+    let reported = [
+        "a copy.yaml:1:1 PC0106 ConfigMap/default/a is already defined at a.yaml:1:1; that definition is used",
+    ];
+    assert_eq!(watched.diagnostic_lines(), reported);
+    assert_eq!(watched.maps(), ["a=1"]);
+
+    // Nor does the copy take over while an editor saves the original.
+    watched.folder.rename("a.yaml", "a.yaml~");
+    std::thread::sleep(Duration::from_millis(200));
+    watched.folder.write("a.yaml", &config_map_yaml("a", "2"));
+    watched.update().await;
+    assert_eq!(watched.maps(), ["a=2"]);
+    assert_eq!(watched.diagnostic_lines(), reported);
+}
+
+#[tokio::test]
+async fn a_copy_above_the_served_object_in_its_file_does_not_displace_it() {
+    let mut watched = watch_one_file();
+    for value in ["1", "2"] {
+        let text = format!("{}---\n{}", config_map_yaml("a", "copy"), config_map_yaml("a", value));
+        watched.folder.replace("a.yaml", &text);
+        watched.update().await;
+        assert_eq!(watched.maps(), [format!("a={value}")]);
+        assert_eq!(
+            watched.diagnostic_lines(),
+            [
+                "a.yaml:1:1 PC0106 ConfigMap/default/a is already defined at a.yaml:6:1; that definition is used"
+            ]
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_namespace_defined_later_replaces_the_implicit_one() {
     let mut watched = watch_one_file();
     let labels = |watched: &WatchedFolder| {

@@ -12,6 +12,10 @@ const FILES: &str = "\n## Input\n\n\
 These limits are fixed. A file that exceeds one is rejected as a whole: `run` does not start with it, and a running\n\
 process keeps serving the file's last good version. A node is a key, a scalar, a list or a mapping.\n";
 
+const RELOADS: &str = "\n### Reloads\n\n\
+A change that [may remove a protection](fail-closed.md#files-that-are-being-written) waits until its file is closed and all\n\
+files have settled.\n";
+
 const DIAGNOSTICS: &str = "\n### Diagnostics\n\n\
 Diagnostics beyond these numbers are counted in one more diagnostic of the same code (`and 4,000 more`). They still reject\n\
 their object, and count in the last line of `check`. Statuses are not capped.\n";
@@ -37,6 +41,14 @@ pub(super) fn section() -> String {
             "counted",
         ),
     ];
+    let reloads = [
+        ("Time without a change to any file", format!("{} s", files::SETTLE_TIME.as_secs()), "it applies"),
+        (
+            "Wait for files that keep changing",
+            format!("{} s", files::MAX_SETTLE_TIME.as_secs()),
+            "it applies",
+        ),
+    ];
     let free = format!("{} KiB", Pattern::FREE_REPETITION_BYTES >> 10);
     let patterns = [
         ("Automaton of one expression", format!("{} KiB", Pattern::MAX_BYTES >> 10), "PC0410"),
@@ -46,6 +58,8 @@ pub(super) fn section() -> String {
     [
         FILES,
         &table(&file_rows()),
+        RELOADS,
+        &table(&reloads),
         DIAGNOSTICS,
         &table(&diagnostics),
         PATTERNS,

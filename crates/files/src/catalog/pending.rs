@@ -1,0 +1,84 @@
+//! The changes that were read but not yet passed on, and what each means for the protections being served.
+
+use super::{Catalog, protections};
+use crate::contents::Definition;
+use portcullis_api::{Object, ObjectKey};
+use std::path::Path;
+use std::sync::Arc;
+
+/// What a change means for the protections being served.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Impact {
+    /// It may remove a protection, or it replaces an object by its copy. A half-written file looks the same.
+    Removes,
+    /// It adds or extends a protecting policy.
+    Protects,
+    /// It adds an object that such a policy may refer to.
+    Supports,
+    Other,
+}
+
+/// A change to one object.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct PendingChange {
+    pub(crate) key: ObjectKey,
+    pub(crate) impact: Impact,
+    /// The new version, unless it is removed or rejected.
+    pub(crate) object: Option<Object>,
+    /// The files that defined it before, and that define it now.
+    pub(crate) files: Vec<Arc<Path>>,
+}
+
+impl Catalog {
+    /// The pending changes, or none if no change can have [`Impact::Removes`].
+    pub(crate) fn pending_changes(&self) -> Vec<PendingChange> {
+        if !self.may_defer() {
+            return Vec::new();
+        }
+        let pending = self.dirty.iter().filter_map(|key| {
+            let (old_file, chosen) = (self.origins.get(key).map(|origin| &origin.path), self.chosen(key));
+            let new_file = chosen.as_ref().map(|(origin, _)| &origin.path);
+            let definition = chosen.as_ref().map(|(_, definition)| *definition);
+            let is_takeover = self.duplicates.contains_key(key) && old_file != new_file;
+            Some(PendingChange {
+                key: key.clone(),
+                impact: if is_takeover { Impact::Removes } else { self.impact(key, definition)? },
+                object: definition.and_then(|definition| definition.object.clone()),
+                files: old_file.into_iter().chain(new_file).cloned().collect(),
+            })
+        });
+        pending.collect()
+    }
+
+    pub(super) fn may_defer(&self) -> bool {
+        self.has_protections() || !self.duplicates.is_empty()
+    }
+
+    /// A rejected object counts, since it blocks traffic.
+    fn has_protections(&self) -> bool {
+        !self.protections.is_empty() || !self.rejections.is_empty()
+    }
+
+    /// `None` if the object is unchanged.
+    fn impact(&self, key: &ObjectKey, definition: Option<&Definition>) -> Option<Impact> {
+        let (old, new) = (self.served.get(key), definition.and_then(|definition| definition.object.as_ref()));
+        let old_rejection = self.rejections.get(key).map(|error| &error.written);
+        let new_rejection =
+            definition.and_then(|new| new.admission_error.as_ref()).map(|error| &error.written);
+        if old_rejection.is_some() && old_rejection != new_rejection {
+            return Some(Impact::Removes);
+        }
+        // A rejected object keeps its last good version.
+        if (definition.is_some() && new.is_none()) || !self.has_protections() {
+            return Some(Impact::Other);
+        }
+        Some(match (old, new) {
+            _ if old == new => return None,
+            (Some(old), _) if protections::loses_content(old, new) => Impact::Removes,
+            (None, Some(new)) if protections::is_empty_policy(new) => Impact::Removes,
+            (_, Some(new)) if key.kind.can_protect() && protections::is_protection(new) => Impact::Protects,
+            (None, _) if protections::serves_nothing(key.kind) => Impact::Supports,
+            _ => Impact::Other,
+        })
+    }
+}

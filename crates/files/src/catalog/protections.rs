@@ -1,0 +1,121 @@
+//! Whether a change to an object may remove a protection.
+//!
+//! Only resolution knows which traffic a protection covers, so this errs on the side of "may".
+
+use portcullis_api::listener::Listener;
+use portcullis_api::xbackend::XBackendTlsMode;
+use portcullis_api::{Kind, Object};
+use serde::Serialize;
+use serde_json::{Value, json, to_value};
+
+/// The fields of a policy's spec that protect nothing.
+const NEUTRAL_POLICY_FIELDS: [&str; 5] = ["targetRef", "targetRefs", "targetSelectors", "mergeType", "cors"];
+
+/// Whether an object may hold a protection.
+pub(super) fn is_protection(object: &Object) -> bool {
+    let listener_protects = |listener: &Listener| {
+        listener.filters.is_some() || listener.tls.as_ref().is_some_and(|tls| !tls.options.is_empty())
+    };
+    match object {
+        Object::HttpRoute(route) => route.spec.rules.iter().any(|rule| {
+            let of_backends = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
+            let mut filters = rule.filters.iter().chain(of_backends);
+            filters.any(|filter| filter.external_auth.is_some() || filter.extension_ref.is_some())
+        }),
+        Object::GrpcRoute(route) => route.spec.rules.iter().any(|rule| {
+            let of_backends = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
+            rule.filters.iter().chain(of_backends).any(|filter| filter.extension_ref.is_some())
+        }),
+        Object::Gateway(gateway) => {
+            gateway.spec.tls.is_some() || gateway.spec.listeners.iter().any(listener_protects)
+        }
+        Object::ListenerSet(set) => set.spec.listeners.iter().any(listener_protects),
+        Object::EnvoyProxy(proxy) => proxy.spec.backend_tls.is_some(),
+        Object::Backend(backend) => backend.spec.tls.is_some(),
+        Object::XBackend(backend) => backend.spec.tls.mode != XBackendTlsMode::None,
+        Object::ClientTrafficPolicy(policy) => policy.spec.tls.is_some(),
+        other => other.kind().can_protect(),
+    }
+}
+
+/// Whether `new` lacks something of `old` that a protection may depend on. `None` is a removed object.
+pub(super) fn loses_content(old: &Object, new: Option<&Object>) -> bool {
+    let is_whole = is_protection(old);
+    let Some(before) = relevant_content(old, is_whole) else { return false };
+    let after = new.and_then(|new| relevant_content(new, is_whole));
+    after.is_none_or(|after| !contains(&after, &before))
+}
+
+/// Whether a policy has only targets, as when it is truncated. It would override a broader policy with nothing.
+pub(super) fn is_empty_policy(object: &Object) -> bool {
+    let is_neutral = |name: &String| NEUTRAL_POLICY_FIELDS.contains(&name.as_str());
+    object.kind().can_protect()
+        && matches!(content(object), Some(Value::Object(spec)) if spec.keys().all(is_neutral))
+}
+
+/// An object's labels, which policies select by, and its content. Unless `is_whole`, a route's rules are reduced to
+/// the traffic that they select.
+fn relevant_content(object: &Object, is_whole: bool) -> Option<Value> {
+    let mut content = content(object)?;
+    if !is_whole && let Some(Value::Array(rules)) = content.get_mut("rules") {
+        for rule in rules.iter_mut().filter_map(Value::as_object_mut) {
+            rule.retain(|name, _| name == "name" || name == "matches");
+        }
+    }
+    Some(json!({"labels": object.metadata().labels, "content": content}))
+}
+
+/// What a protection may depend on in an object: null if only on its existence, `None` if on nothing.
+fn content(object: &Object) -> Option<Value> {
+    fn of(content: &impl Serialize) -> Option<Value> {
+        Some(to_value(content).unwrap_or_default())
+    }
+    match object {
+        Object::GatewayClass(class) => of(&class.spec),
+        Object::Gateway(gateway) => of(&gateway.spec),
+        Object::ListenerSet(set) => of(&set.spec),
+        Object::HttpRoute(route) => of(&route.spec),
+        Object::GrpcRoute(route) => of(&route.spec),
+        Object::TlsRoute(route) => of(&route.spec),
+        Object::TcpRoute(route) => of(&route.spec),
+        Object::UdpRoute(route) => of(&route.spec),
+        Object::ReferenceGrant(grant) => of(&grant.spec),
+        Object::BackendTlsPolicy(policy) => of(&policy.spec),
+        Object::SecurityPolicy(policy) => of(&policy.spec),
+        Object::ClientTrafficPolicy(policy) => of(&policy.spec),
+        Object::EnvoyExtensionPolicy(policy) => of(&policy.spec),
+        Object::HttpRouteFilter(filter) => of(&filter.spec),
+        Object::EnvoyProxy(proxy) => of(&proxy.spec.backend_tls),
+        Object::Backend(backend) => of(&backend.spec.tls),
+        Object::XBackend(backend) => of(&backend.spec.tls),
+        // It may hold a Lua script or a revocation list.
+        Object::ConfigMap(map) => of(&map.data),
+        Object::Secret(_) | Object::Namespace(_) | Object::ClusterTrustBundle(_) => Some(Value::Null),
+        Object::BackendTrafficPolicy(_)
+        | Object::EnvoyPatchPolicy(_)
+        | Object::XBackendTrafficPolicy(_)
+        | Object::XTelemetryPolicy(_)
+        | Object::Service(_)
+        | Object::EndpointSlice(_) => None,
+    }
+}
+
+/// Whether a new object of this kind exposes no traffic by itself.
+pub(super) const fn serves_nothing(kind: Kind) -> bool {
+    !kind.is_route() && !matches!(kind, Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet)
+}
+
+/// Whether `whole` has every field and, in order, every list item of `part`.
+fn contains(whole: &Value, part: &Value) -> bool {
+    match (whole, part) {
+        (_, Value::Null) => true,
+        (Value::Object(whole), Value::Object(part)) => {
+            part.iter().all(|(name, part)| whole.get(name).is_some_and(|whole| contains(whole, part)))
+        }
+        (Value::Array(whole), Value::Array(part)) => {
+            let mut whole = whole.iter();
+            part.iter().all(|part| whole.any(|whole| contains(whole, part)))
+        }
+        _ => whole == part,
+    }
+}

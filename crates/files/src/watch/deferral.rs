@@ -1,0 +1,146 @@
+//! Defers changes that may remove a protection until their file is closed and all files have settled.
+//!
+//! Other changes wait with them, because half of an edit can be less safe than all or none of it: a new route may
+//! rely on a deferred edit of its policy. Only added protections never wait.
+
+use crate::catalog::{Impact, PendingChange};
+use crate::limits::{MAX_SETTLE_TIME, SETTLE_TIME};
+use portcullis_api::ObjectKey;
+use std::collections::{BTreeMap, HashSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Instant;
+
+#[derive(Default)]
+pub(super) struct Deferral {
+    /// Files that were written to and not closed since.
+    open: HashSet<PathBuf>,
+    /// The open files whose changes are deferred, each with an object that is the reason.
+    blocking: BTreeMap<Arc<Path>, ObjectKey>,
+    /// The removals that wait for the files to settle, and since when they have been the same.
+    removals: Option<(Vec<PendingChange>, Instant)>,
+    last_change: Option<Instant>,
+}
+
+impl Deferral {
+    pub(super) fn opened(&mut self, path: PathBuf) {
+        self.open.insert(path);
+    }
+
+    /// Records that the files at or under a path were closed, replaced or removed.
+    pub(super) fn closed(&mut self, path: &Path) {
+        self.open.retain(|open| !open.starts_with(path));
+    }
+
+    /// Forgets the open files whose closing can no longer be reported.
+    pub(super) fn retain_open(&mut self, is_kept: impl Fn(&Path) -> bool) {
+        self.open.retain(|open| is_kept(open));
+    }
+
+    /// Records that some file changed.
+    pub(super) fn changed(&mut self, now: Instant) {
+        self.last_change = Some(now);
+    }
+
+    pub(super) fn blocking_files(&self) -> impl Iterator<Item = (&Path, &ObjectKey)> {
+        self.blocking.iter().map(|(path, key)| (&**path, key))
+    }
+
+    /// When the waiting removals are due, if there are any and nothing else happens.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let (_, since) = self.removals.as_ref()?;
+        let latest = *since + MAX_SETTLE_TIME;
+        let settled = self.last_change.unwrap_or(*since).max(*since) + SETTLE_TIME;
+        Some(if self.open.is_empty() { settled.min(latest) } else { latest })
+    }
+
+    /// The objects whose changes must wait.
+    pub(super) fn defer(&mut self, pending: Vec<PendingChange>, now: Instant) -> HashSet<ObjectKey> {
+        self.blocking.clear();
+        for change in pending.iter().filter(|change| change.impact == Impact::Removes) {
+            for file in change.files.iter().filter(|file| self.open.contains(&***file)) {
+                self.blocking.entry(Arc::clone(file)).or_insert_with(|| change.key.clone());
+            }
+        }
+        let adds_protection = pending.iter().any(|change| change.impact == Impact::Protects);
+        let is_blocked =
+            |change: &PendingChange| change.files.iter().any(|file| self.blocking.contains_key(file));
+        let (mut deferred, others): (Vec<_>, Vec<_>) = pending.into_iter().partition(is_blocked);
+        if self.is_settling(&others, now) {
+            deferred.extend(others);
+        }
+        let is_immediate = |impact| adds_protection && matches!(impact, Impact::Protects | Impact::Supports);
+        deferred.into_iter().filter(|change| !is_immediate(change.impact)).map(|change| change.key).collect()
+    }
+
+    /// Records the removals among `changes`, and returns whether they must still wait.
+    fn is_settling(&mut self, changes: &[PendingChange], now: Instant) -> bool {
+        let removals: Vec<_> =
+            changes.iter().filter(|change| change.impact == Impact::Removes).cloned().collect();
+        let unchanged = self.removals.take().filter(|(known, _)| *known == removals);
+        self.removals = unchanged.or_else(|| (!removals.is_empty()).then_some((removals, now)));
+        if self.deadline().is_some_and(|deadline| deadline <= now) {
+            self.removals = None;
+        }
+        self.removals.is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use portcullis_api::Kind;
+    use std::time::Duration;
+
+    fn change(name: &str, impact: Impact) -> PendingChange {
+        let key = ObjectKey::new(Kind::SecurityPolicy, "default", name);
+        PendingChange { key, impact, object: None, files: vec![Path::new(name).into()] }
+    }
+
+    /// The names of the deferred objects.
+    fn deferred(deferral: &mut Deferral, pending: &[PendingChange], now: Instant) -> String {
+        let mut names: Vec<_> =
+            deferral.defer(pending.to_vec(), now).into_iter().map(|key| key.name.to_string()).collect();
+        names.sort();
+        names.join(" ")
+    }
+
+    #[test]
+    fn a_removal_waits_for_a_quiet_second_and_takes_all_but_protections_with_it() {
+        let (mut deferral, start) = (Deferral::default(), Instant::now());
+        let at = |millis| start + Duration::from_millis(millis);
+        let mut pending =
+            vec![change("a", Impact::Removes), change("b", Impact::Other), change("c", Impact::Supports)];
+        assert_eq!(deferred(&mut deferral, &pending, start), "a b c");
+        deferral.changed(at(600));
+        pending.push(change("d", Impact::Protects));
+        assert_eq!(deferred(&mut deferral, &pending, at(1_599)), "a b");
+        assert_eq!(deferred(&mut deferral, &pending, at(1_600)), "");
+        assert_eq!(deferral.deadline(), None);
+    }
+
+    #[test]
+    fn files_that_never_settle_delay_a_removal_by_ten_seconds() {
+        let (mut deferral, start) = (Deferral::default(), Instant::now());
+        let pending = [change("a", Impact::Removes)];
+        for (millis, expected) in [(0, "a"), (9_999, "a"), (10_000, "")] {
+            let now = start + Duration::from_millis(millis);
+            deferral.changed(now);
+            assert_eq!(deferred(&mut deferral, &pending, now), expected, "{millis}");
+        }
+    }
+
+    #[test]
+    fn an_open_file_keeps_its_protections_for_ever_and_delays_no_other_edit() {
+        let (mut deferral, start) = (Deferral::default(), Instant::now());
+        let pending = [change("a", Impact::Removes), change("b", Impact::Other)];
+        deferral.opened("a".into());
+        let later = start + Duration::from_secs(3_600);
+        assert_eq!([start, later].map(|now| deferred(&mut deferral, &pending, now)), ["a", "a"]);
+        deferral.closed(Path::new("a"));
+        assert_eq!(
+            [later, later + SETTLE_TIME].map(|now| deferred(&mut deferral, &pending, now)),
+            ["a b", ""]
+        );
+    }
+}

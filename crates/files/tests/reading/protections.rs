@@ -1,0 +1,159 @@
+//! A protection is removed only when its file is closed and the files have settled. The pauses here are the input:
+//! they are those of a slow writer.
+
+use crate::folder::{Folder, WatchedFolder, config_map_yaml};
+use portcullis_files::limits::SETTLE_TIME;
+use portcullis_store::{Kind, Object, ObjectKey};
+use std::fs::File;
+use std::io::Write as _;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+const PAUSE: Duration = Duration::from_millis(150);
+const GUARD: &str = "  basicAuth: {users: {name: users}}\n";
+
+/// A SecurityPolicy up to its protection.
+fn policy_head(name: &str, route: &str) -> String {
+    format!(
+        "---\napiVersion: gateway.envoyproxy.io/v1alpha1\nkind: SecurityPolicy\nmetadata: {{name: {name}}}\nspec:\n  \
+         targetRefs: [{{group: gateway.networking.k8s.io, kind: HTTPRoute, name: {route}}}]\n"
+    )
+}
+
+fn policy(name: &str, route: &str) -> String {
+    policy_head(name, route) + GUARD
+}
+
+fn route(name: &str, backend: &str) -> String {
+    format!(
+        "---\napiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {{name: {name}}}\n\
+         spec: {{rules: [{{backendRefs: [{{name: {backend}, port: 80}}]}}]}}\n"
+    )
+}
+
+fn protected_folder() -> WatchedFolder {
+    WatchedFolder::new(Folder::with(&[
+        ("policy.yaml", &policy("p", "a")),
+        ("route.yaml", &route("a", "app")),
+    ]))
+}
+
+/// The names of the routes, then those of the policies, with a `!` if they have their protection.
+fn served(watched: &WatchedFolder) -> String {
+    let objects = watched.store.list(Kind::HttpRoute).chain(watched.store.list(Kind::SecurityPolicy));
+    let names = objects.map(|object| match object {
+        Object::SecurityPolicy(policy) if policy.spec.basic_auth.is_some() => {
+            format!("{}!", object.key().name)
+        }
+        _ => object.key().name.to_string(),
+    });
+    names.collect::<Vec<_>>().join(" ")
+}
+
+/// Checks that every update up to that of a new marker file leaves these objects.
+async fn assert_stays(watched: &mut WatchedFolder, expected: &str) {
+    watched.folder.replace("marker.yaml", &config_map_yaml("marker", "1"));
+    watched.until_checking(&["marker=1"], |state| assert_eq!(served(state), expected)).await;
+    assert_eq!(served(watched), expected);
+}
+
+#[tokio::test]
+async fn an_open_file_keeps_its_protection_until_it_is_closed() {
+    let mut watched = protected_folder();
+    let mut file = File::create(watched.folder.path("policy.yaml")).expect("it can be written");
+    file.write_all(policy_head("p", "a").as_bytes()).expect("it can be written");
+    watched.update().await;
+    let warning = "policy.yaml:1:1 PC0124 still open for writing; SecurityPolicy/default/p stays as it was until the \
+                   file is closed";
+    assert_eq!(watched.diagnostic_lines(), [warning]);
+    sleep(SETTLE_TIME + PAUSE);
+    assert_stays(&mut watched, "a p!").await;
+
+    let closed = Instant::now();
+    drop(file);
+    watched.update().await;
+    assert_eq!((served(&watched).as_str(), watched.diagnostics.len()), ("a p", 0));
+    assert!(closed.elapsed() >= SETTLE_TIME, "{:?}", closed.elapsed());
+}
+
+#[tokio::test]
+async fn a_file_that_is_closed_between_two_writes_keeps_its_protection() {
+    let mut watched = protected_folder();
+    watched.folder.write("policy.yaml", &policy_head("p", "a"));
+    sleep(PAUSE);
+    watched.folder.write("policy.yaml", &policy("p", "a"));
+    assert_stays(&mut watched, "a p!").await;
+}
+
+#[tokio::test]
+async fn a_file_that_is_renamed_away_and_rewritten_slowly_keeps_its_objects() {
+    for (name, text) in [("policy.yaml", policy("p", "a")), ("route.yaml", route("a", "app"))] {
+        let mut watched = protected_folder();
+        watched.folder.rename(name, "backup~");
+        sleep(PAUSE);
+        let mut file = File::create(watched.folder.path(name)).expect("it can be written");
+        sleep(SETTLE_TIME);
+        file.write_all(text.as_bytes()).expect("it can be written");
+        drop(file);
+        assert_stays(&mut watched, "a p!").await;
+    }
+}
+
+#[tokio::test]
+async fn a_half_written_file_does_not_become_the_last_good_version() {
+    let mut watched = protected_folder();
+    let mut file = File::create(watched.folder.path("policy.yaml")).expect("it can be written");
+    watched.update().await;
+    file.write_all(b"kind: [").expect("it can be written");
+    drop(file);
+    watched.update().await;
+    assert_eq!(watched.diagnostic_lines(), ["policy.yaml:1:7 PC0104 not YAML: unclosed bracket '['"]);
+    assert_stays(&mut watched, "a p!").await;
+}
+
+#[tokio::test]
+async fn a_new_policy_without_its_protection_yet_overrides_nothing() {
+    let mut watched = protected_folder();
+    let mut file = File::create(watched.folder.path("new.yaml")).expect("it can be written");
+    file.write_all(policy_head("q", "a").as_bytes()).expect("it can be written");
+    watched.update().await;
+    assert_eq!(served(&watched), "a p!");
+    file.write_all(GUARD.as_bytes()).expect("it can be written");
+    watched.update().await;
+    assert_eq!(served(&watched), "a p! q!", "although the file is still open");
+}
+
+#[tokio::test]
+async fn a_deliberate_removal_applies_once_the_files_have_settled_and_an_addition_at_once() {
+    let mut watched = protected_folder();
+    let edited = Instant::now();
+    watched.folder.replace("policy.yaml", &policy("q", "b"));
+    watched.update().await;
+    assert_eq!(served(&watched), "a p! q!");
+    watched.update().await;
+    assert_eq!(served(&watched), "a q!");
+    assert!(edited.elapsed() >= SETTLE_TIME, "{:?}", edited.elapsed());
+}
+
+#[tokio::test]
+async fn a_new_route_waits_for_the_deferred_edit_of_its_policy() {
+    let mut watched = protected_folder();
+    let key = ObjectKey::new(Kind::SecurityPolicy, "default", "p");
+    let before = watched.store.get(&key).cloned();
+    watched.folder.replace("policy.yaml", &policy("p", "b"));
+    watched.folder.replace("new.yaml", &route("b", "app"));
+    watched.update().await;
+    assert_eq!(served(&watched), "a b p!");
+    assert_ne!(watched.store.get(&key), before.as_ref());
+}
+
+#[tokio::test]
+async fn an_edit_that_removes_no_protection_is_not_deferred() {
+    let mut watched = protected_folder();
+    let mut file = File::create(watched.folder.path("route.yaml")).expect("it can be written");
+    file.write_all((route("a", "other") + &route("b", "app")).as_bytes()).expect("it can be written");
+    while served(&watched) != "a b p!" {
+        watched.update().await;
+    }
+    assert_eq!(watched.diagnostic_lines(), [""; 0]);
+}
