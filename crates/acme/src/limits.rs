@@ -25,15 +25,21 @@ pub const FIRST_RETRY_DELAY: Duration = Duration::from_secs(15);
 /// more every 12 minutes.
 pub const RETRY_FACTOR: f32 = 3.0;
 
-/// The longest delay between failed orders, unless the CA asks for more. Jitter adds up to the same again to each delay.
-pub const MAX_RETRY_DELAY: Duration = Duration::from_secs(60 * 60);
+/// The longest delay between failed orders. Up to it, jitter adds up to the same again to each delay.
+pub const MAX_RETRY_DELAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The delay to which the back-off shrinks as the served certificate nears its expiry.
+pub const EXPIRING_RETRY_DELAY: Duration = Duration::from_secs(60 * 60);
+
+/// The delay after a failed request for renewal information.
+pub const RENEWAL_INFO_RETRY_DELAY: Duration = Duration::from_secs(60 * 60);
 
 /// How long a validated order is retried before another replaces it. The CA may have issued its certificate, and Let's
 /// Encrypt allows five for the same name, and one more every 34 hours.
 pub const VALIDATED_ORDER_LIFETIME: Duration = Duration::from_secs(36 * 60 * 60);
 
 /// The longest `Retry-After` that is honoured (RFC 9773 §4.3.2).
-pub const MAX_RETRY_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
+pub const MAX_RETRY_AFTER: Duration = portcullis_downloads::limits::MAX_RETRY_AFTER;
 
 /// The shortest time between two requests for renewal information (RFC 9773 §4.3.2).
 pub const MIN_RENEWAL_INFO_INTERVAL: Duration = Duration::from_secs(60);

@@ -237,12 +237,13 @@ pub(crate) mod tests {
         let request = AcmeRequest { directory, challenge: Some(AcmeChallenge::Http01), ..request() };
         let (mut manager, first) = start(Some(file.path().to_owned()), request);
         assert_eq!(first, AcmeState::default());
-        for seconds in [0, 15, 45, 135, 405, 1215, 3600, 3600] {
+        for seconds in [0, 15, 45, 135, 405, 1215, 3645, 10_935, 32_805, 86_400, 86_400] {
             let (start, least) = (Instant::now(), Duration::from_secs(seconds));
             let error = state(&manager.next().await).error.unwrap();
             assert!(error.ends_with("app.test: Not a directory (os error 20)"), "{error}");
-            // Jitter adds up to the same again.
-            assert!((least..=least * 2).contains(&start.elapsed()), "{:?} for {least:?}", start.elapsed());
+            // Jitter adds up to the same again, but not beyond a day.
+            let most = (least * 2).min(Duration::from_secs(86_400));
+            assert!((least..=most).contains(&start.elapsed()), "{:?} for {least:?}", start.elapsed());
         }
         manager.stop();
         assert!(tokio::time::timeout(Duration::from_secs(100_000), manager.next()).await.is_err());

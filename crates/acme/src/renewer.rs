@@ -13,11 +13,12 @@ use tokio::sync::Semaphore;
 use crate::certificate::IssuedCertificate;
 use crate::error::AcmeError;
 use crate::limits::{
-    FIRST_RETRY_DELAY, MAX_RETRY_AFTER, MAX_RETRY_DELAY, MAX_SLEEP, MIN_RENEWAL_INFO_INTERVAL, RETRY_FACTOR,
+    FIRST_RETRY_DELAY, MAX_RETRY_AFTER, MAX_RETRY_DELAY, MAX_SLEEP, MIN_RENEWAL_INFO_INTERVAL,
+    RENEWAL_INFO_RETRY_DELAY, RETRY_FACTOR,
 };
 use crate::manager::Reporter;
 use crate::order::ValidatedOrder;
-use crate::schedule::{after, timestamp, until};
+use crate::schedule::{after, max_retry_delay, timestamp, until};
 use crate::storage::StateFile;
 use crate::transport::Transport;
 use crate::{account, order};
@@ -106,7 +107,11 @@ impl Renewer {
                     delays = backoff.build();
                     pause
                 }
-                Err(_) => delays.next().unwrap_or(MAX_RETRY_DELAY).max(retry_after),
+                Err(_) => {
+                    let served = self.current.as_ref().map(|current| current.issued.validity);
+                    let longest = max_retry_delay(served, Timestamp::now());
+                    delays.next().unwrap_or(longest).min(longest).max(retry_after)
+                }
             };
             if let Some(error) = error {
                 self.log_failure(&error, pause);
@@ -156,7 +161,7 @@ impl Renewer {
             }
             Err(error) => {
                 tracing::debug!(%hostname, error = %error.to_line(), "no renewal information");
-                MAX_RETRY_DELAY.max(self.transport.take_retry_after())
+                RENEWAL_INFO_RETRY_DELAY.max(self.transport.take_retry_after())
             }
         };
         current.window_expiry = after(Timestamp::now(), interval);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::limits::{FIRST_RETRY_DELAY, MAX_SLEEP};
+use crate::limits::{EXPIRING_RETRY_DELAY, FIRST_RETRY_DELAY, MAX_RETRY_DELAY, MAX_SLEEP};
 
 /// The period in which a certificate is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +42,14 @@ impl Validity {
     }
 }
 
+/// The longest delay after a failed order. While a certificate is still valid, several attempts must fit before it expires.
+pub(crate) fn max_retry_delay(served: Option<Validity>, now: Timestamp) -> Duration {
+    let remaining =
+        served.map(|validity| until(now, validity.not_after)).filter(|remaining| !remaining.is_zero());
+    remaining
+        .map_or(MAX_RETRY_DELAY, |remaining| (remaining / 4).clamp(EXPIRING_RETRY_DELAY, MAX_RETRY_DELAY))
+}
+
 /// The moment at these seconds since the Unix epoch, saturating.
 pub(crate) fn timestamp(seconds: i64) -> Timestamp {
     Timestamp::from_second(seconds).unwrap_or(if seconds < 0 { Timestamp::MIN } else { Timestamp::MAX })
@@ -74,6 +82,19 @@ mod tests {
         ] {
             let window = window.map(|window| timestamp(window.start)..timestamp(window.end));
             assert_eq!(validity.renewal_time(window.as_ref(), position), timestamp(expected), "{name}");
+        }
+    }
+
+    #[test]
+    fn retries_back_off_to_a_day_unless_the_certificate_expires_soon() {
+        for (hours_left, hours) in [(None, 24), (Some(720), 24), (Some(48), 12), (Some(2), 1), (Some(-1), 24)]
+        {
+            let served = hours_left.map(|hours: i64| Validity::from_seconds(-9_000_000, hours * 3600));
+            assert_eq!(
+                max_retry_delay(served, timestamp(0)),
+                Duration::from_secs(hours * 3600),
+                "{hours_left:?}"
+            );
         }
     }
 

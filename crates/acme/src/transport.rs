@@ -9,14 +9,14 @@ use bytes::Bytes;
 use http::header::RETRY_AFTER;
 use http::{Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Full};
-use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
-use portcullis_downloads::{Client, DownloadError};
+use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient, Problem};
+use portcullis_downloads::{Client, DownloadError, retry_after};
 use portcullis_model::UpstreamScope;
 use portcullis_store::AcmeKey;
 use tokio::time::timeout;
 use url::Url;
 
-use crate::limits::{MAX_RESPONSE_BYTES, MAX_RETRY_AFTER, REQUEST_TIMEOUT};
+use crate::limits::{MAX_RESPONSE_BYTES, REQUEST_TIMEOUT};
 
 /// Sends requests to the CA of one certificate, over HTTPS only.
 #[derive(Clone)]
@@ -67,12 +67,26 @@ impl HttpClient for Transport {
         let transport = self.clone();
         Box::pin(async move {
             let server = request.uri().authority().map(ToString::to_string).unwrap_or_default();
-            match transport.send(request).await {
-                Ok(response) => Ok(response.map(|body| Full::new(Bytes::from(body))).into()),
-                Err(error) => Err(Error::Other(format!("{server}: {error}").into())),
-            }
+            let response = transport.send(request).await.map_err(|error| failure(&server, &error))?;
+            check_available(&server, &response)?;
+            Ok(response.map(|body| Full::new(Bytes::from(body))).into())
         })
     }
+}
+
+fn failure(server: &str, error: &DownloadError) -> Error {
+    Error::Other(format!("{server}: {error}").into())
+}
+
+/// Fails if the CA is down or overloaded. The library would parse the error page, and find that it is not ACME.
+fn check_available(server: &str, response: &Response<Vec<u8>>) -> Result<(), Error> {
+    let status = response.status();
+    if !status.is_server_error() && status != StatusCode::TOO_MANY_REQUESTS {
+        return Ok(());
+    }
+    let problem =
+        serde_json::from_slice::<Problem>(response.body()).ok().filter(|problem| problem.r#type.is_some());
+    Err(problem.map_or_else(|| failure(server, &DownloadError::Status(status)), Error::Api))
 }
 
 /// Rejects a directory whose `newNonce` is not a URI, on which the library would panic.
@@ -86,10 +100,9 @@ fn check_nonce_url(body: &[u8]) -> Result<(), DownloadError> {
     }
 }
 
-/// Caps a `Retry-After` in seconds, and returns it. The library would panic on one that overflows the clock.
+/// Caps a `Retry-After`, and returns it in seconds. The library would panic on one that overflows the clock.
 fn limit_retry_after<B>(response: &mut Response<B>) -> Option<u64> {
-    let seconds: u64 = response.headers().get(RETRY_AFTER)?.to_str().ok()?.trim().parse().ok()?;
-    let seconds = seconds.min(MAX_RETRY_AFTER.as_secs());
+    let seconds = retry_after(response.headers())?.as_secs();
     response.headers_mut().insert(RETRY_AFTER, seconds.into());
     Some(seconds)
 }
@@ -97,13 +110,30 @@ fn limit_retry_after<B>(response: &mut Response<B>) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::AcmeError;
+
+    #[test]
+    fn an_outage_is_reported_as_such() {
+        let problem = r#"{"type": "urn:ietf:params:acme:error:rateLimited", "detail": "later"}"#;
+        for (status, body, expected) in [
+            (503, "<html>", Some("ca.test: the server responded with 503 Service Unavailable")),
+            (502, r#"{"message": "down"}"#, Some("ca.test: the server responded with 502 Bad Gateway")),
+            (429, problem, Some("the CA says: later (rateLimited)")),
+            (404, "<html>", None),
+        ] {
+            let response = Response::builder().status(status).body(body.into()).unwrap();
+            let error =
+                check_available("ca.test", &response).err().map(|error| AcmeError::from(error).to_line());
+            assert_eq!(error.as_deref(), expected);
+        }
+    }
 
     #[test]
     fn retry_after_is_capped_at_a_day() {
         for (sent, seconds, passed_on) in [
             ("120", Some(120), "120"),
             ("18446744073709551615", Some(86_400), "86400"),
-            ("Fri, 01 Jan 2027 00:00:00 GMT", None, "Fri, 01 Jan 2027 00:00:00 GMT"),
+            ("Fri, 31 Dec 9999 00:00:00 GMT", Some(86_400), "86400"),
         ] {
             let mut response = Response::builder().header(RETRY_AFTER, sent).body(()).unwrap();
             assert_eq!(limit_retry_after(&mut response), seconds);

@@ -24,7 +24,7 @@ use url::{Position, Url};
 
 use crate::error::DownloadError;
 use crate::limits::{CONNECT_TIMEOUT, MAX_REDIRECTS};
-use crate::tls;
+use crate::{retry_after, tls};
 
 /// An HTTP client: where it may connect to, and whom it trusts.
 pub struct Client<'a> {
@@ -145,9 +145,10 @@ fn addressed(mut request: Request<Bytes>, url: &Url) -> Result<Request<Full<Byte
 
 /// The body of a response, if its status is 200.
 pub(crate) fn body_of_ok(response: Response<Vec<u8>>) -> Result<Vec<u8>, DownloadError> {
-    match response.status() {
-        StatusCode::OK => Ok(response.into_body()),
-        status => Err(DownloadError::Status(status)),
+    match (response.status(), retry_after(response.headers())) {
+        (StatusCode::OK, _) => Ok(response.into_body()),
+        (status, Some(delay)) => Err(DownloadError::RetryAfter(status, delay)),
+        (status, None) => Err(DownloadError::Status(status)),
     }
 }
 

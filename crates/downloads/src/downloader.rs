@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use backon::{BackoffBuilder, ExponentialBuilder};
 use portcullis_model::UpstreamScope;
 use portcullis_store::{Change, Content, DownloadKey, DownloadOutcome, DownloadSource, Report, ReportKey};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -13,10 +12,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::error::DownloadError;
 use crate::fetch::fetch;
-use crate::limits::{
-    DOCUMENT_REFRESH, FIRST_RETRY_DELAY, MAX_CONCURRENT, MAX_CONCURRENT_PER_NAMESPACE, MAX_NAMESPACE_BYTES,
-    MAX_RETRY_DELAY,
-};
+use crate::limits::{DOCUMENT_REFRESH, MAX_CONCURRENT, MAX_CONCURRENT_PER_NAMESPACE, MAX_NAMESPACE_BYTES};
+use crate::retry::RetryDelays;
 
 /// The downloads of one controller. Dropping it cancels them.
 pub struct Downloader {
@@ -186,18 +183,15 @@ struct DownloadTask {
 
 impl DownloadTask {
     async fn run(self) {
-        let backoff =
-            ExponentialBuilder::new().with_min_delay(FIRST_RETRY_DELAY).with_max_delay(MAX_RETRY_DELAY);
-        let backoff = backoff.with_jitter().without_max_times();
-        let mut delays = backoff.build();
+        let mut delays = RetryDelays::new(&self.key.source);
         loop {
             let result = self.attempt().await;
-            let is_done = result.is_ok();
+            let retry_delay = result.as_ref().err().map(|error| delays.after(error));
             let _ = self.results.send((Arc::clone(&self.key), result));
-            if !is_done {
-                sleep(delays.next().unwrap_or(MAX_RETRY_DELAY)).await;
+            if let Some(delay) = retry_delay {
+                sleep(delay).await;
             } else if matches!(self.key.source, DownloadSource::Document(_)) {
-                delays = backoff.build();
+                delays = RetryDelays::new(&self.key.source);
                 sleep(DOCUMENT_REFRESH).await;
             } else {
                 return;

@@ -28,6 +28,8 @@ pub enum DownloadError {
     Http(#[from] hyper::Error),
     #[error("the server responded with {0}")]
     Status(StatusCode),
+    #[error("the server responded with {0}")]
+    RetryAfter(StatusCode, Duration),
     #[error("more than {MAX_REDIRECTS} redirects")]
     TooManyRedirects,
     #[error("an https server refers to an http URL")]

@@ -3,8 +3,8 @@
 //! Resolution lists the downloads that it needs, and reads their results from the store. Nothing that a server sends is
 //! trusted: time, size and redirects are bounded ([`limits`]), and digests are verified.
 //!
-//! Read in this order: [`Downloader`] (which downloads run, retries and quotas), `fetch` (one attempt), `client` (HTTP and
-//! the rules for addresses), `registry` (OCI images) and `wasm` (archives).
+//! Read in this order: [`Downloader`] (which downloads run, and quotas), `retry` (when), `fetch` (one attempt), `client`
+//! (HTTP and the rules for addresses), `registry` (OCI images) and `wasm` (archives).
 #![forbid(unsafe_code)]
 
 mod challenge;
@@ -14,6 +14,8 @@ mod error;
 mod fetch;
 pub mod limits;
 mod registry;
+mod retry;
+mod retry_after;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -23,3 +25,4 @@ pub use challenge::Challenge;
 pub use client::Client;
 pub use downloader::Downloader;
 pub use error::DownloadError;
+pub use retry_after::retry_after;

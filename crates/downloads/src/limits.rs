@@ -35,8 +35,20 @@ pub const MODULE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The delay after the first failure. It doubles with each further one, and jitter adds up to as much again.
 pub const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The longest delay between attempts, before jitter.
+/// The longest delay after a transient error, before jitter.
 pub const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
+
+/// The delay after a module's content was first found unusable, before jitter.
+pub const FIRST_INVALID_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
+
+/// The growth of that delay, which leaves three pulls in the first hour.
+pub const INVALID_RETRY_FACTOR: f32 = 4.0;
+
+/// The longest delay after a module was refused or unusable, before jitter.
+pub const MAX_PERMANENT_RETRY_DELAY: Duration = Duration::from_secs(4 * 60 * 60);
+
+/// The longest `Retry-After` that is honoured.
+pub const MAX_RETRY_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// How often a document is downloaded again.
 pub const DOCUMENT_REFRESH: Duration = Duration::from_secs(3600);

@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_model::UpstreamScope;
-use portcullis_store::{Change, DownloadOutcome, DownloadRequest, Report};
+use portcullis_store::{Change, DownloadOutcome, DownloadRequest, DownloadSource, Report};
 use portcullis_testkit::file_server::FileServer;
 use tokio::time::{self, Instant};
 
-use super::document;
+use super::{document, request};
 use crate::Downloader;
+use crate::fetch::fetch;
 use crate::limits::{DOCUMENT_REFRESH, DOCUMENT_TIMEOUT, MAX_CONCURRENT};
+use crate::retry::RetryDelays;
 
 /// Each change as its content, its error, or `dropped`.
 fn described(changes: Vec<Change>) -> Vec<String> {
@@ -48,6 +50,18 @@ async fn a_failure_is_retried_and_does_not_replace_a_good_result() {
     server.file("/a", br#"{"v":2}"#);
     assert_eq!(described(downloader.next().await), [r#"{"v":2}"#]);
     assert_eq!(want(&mut downloader, []), ["dropped"]);
+}
+
+#[tokio::test]
+async fn a_retry_waits_as_long_as_the_server_asks() {
+    let server = FileServer::start();
+    let url =
+        server.raw("/a", b"HTTP/1.1 429 Too Many Requests\r\nretry-after: 7200\r\ncontent-length: 0\r\n\r\n");
+    for request in [document(&url), request(DownloadSource::WasmFile(url.as_str().into()))] {
+        let error = fetch(&request, &UpstreamScope::Anywhere).await.unwrap_err();
+        assert_eq!(error.to_string(), "the server responded with 429 Too Many Requests");
+        assert_eq!(RetryDelays::new(&request.source).after(&error), Duration::from_secs(7200));
+    }
 }
 
 #[tokio::test]
