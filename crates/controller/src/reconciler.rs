@@ -20,7 +20,9 @@ use portcullis_downloads::limits::STARTUP_WAIT;
 use portcullis_files::{SourceMap, Update};
 use portcullis_model::{BindAddress, Model};
 use portcullis_resolve::{Engine, FleetSettings, Resolver, Status};
-use portcullis_store::{BindOutcome, BindPoint, Change, ChangeSet, Report, ReportKey, Store, Transport};
+use portcullis_store::{
+    BindFailure, BindOutcome, BindPoint, Change, ChangeSet, Report, ReportKey, Store, Transport,
+};
 use tokio::time::Instant;
 
 use crate::FatalError;
@@ -292,6 +294,16 @@ impl Reconciler {
     /// Whether an address of the model is bound.
     pub(crate) fn is_bound(&self, address: BindAddress) -> bool {
         self.store.bind(bind_point(address)) == Some(&BindOutcome::Bound)
+    }
+
+    /// Whether no port of the model can be bound.
+    pub(crate) fn are_all_ports_taken(&self) -> bool {
+        portcullis_proxy::are_all_ports_taken(&self.served, |address| {
+            matches!(
+                self.store.bind(bind_point(address)),
+                Some(BindOutcome::Failed { failure: BindFailure::InUse | BindFailure::NotPermitted, .. })
+            )
+        })
     }
 
     pub(crate) fn metrics(&self) -> &MetricsRecorder {

@@ -23,8 +23,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use http::StatusCode;
-use portcullis_inspect::AcmeReport;
 use portcullis_inspect::overview::{Observer, Overview};
+use portcullis_inspect::{AcmeReport, PortsReport};
 
 use pages::PageContext;
 use parameters::Parameters;
@@ -62,6 +62,10 @@ impl Dashboard {
             "/ui/traffic.json" => self.chart_data(&parameters),
             AcmeReport::PATH => match self.observer.overview() {
                 Some(overview) => response::json(&overview.acme_report()),
+                None => pages::message::loading(),
+            },
+            PortsReport::PATH => match self.observer.overview() {
+                Some(overview) => response::json(&overview.ports_report()),
                 None => pages::message::loading(),
             },
             Overview::ENDPOINTS_PATH => match self.observer.overview() {

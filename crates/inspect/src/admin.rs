@@ -16,8 +16,8 @@ use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
-use crate::AcmeReport;
 use crate::overview::Overview;
+use crate::{AcmeReport, PortsReport};
 
 /// How long to wait for the response head, and for each part of a body that is no stream. The proxy responds from
 /// memory.
@@ -106,6 +106,13 @@ pub(crate) fn endpoints(admin: SocketAddr) -> Result<EndpointsReport, FatalError
         FatalError::new(format!("{admin} does not know the state of endpoints"))
             .hint("the controller of fleets never does, and a local Envoy is only asked about 1,000 backends or fewer")
     })
+}
+
+/// Fetches the ports that cannot be bound. `None` if the process does not report them.
+pub(crate) fn ports(admin: SocketAddr) -> Option<PortsReport> {
+    let response =
+        AdminResponse::get(admin, PortsReport::PATH).ok().filter(|response| response.status() == 200)?;
+    serde_json::from_reader(io::BufReader::new(response)).ok()
 }
 
 /// Fetches the state of automatic certificates.

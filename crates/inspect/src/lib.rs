@@ -8,7 +8,7 @@
 //! [`banner`] (what `run` prints) and [`render`] (text, JSON, YAML, SARIF).
 //! [`init`] generates a first configuration, and is the only module that writes files.
 //! [`tap`] shows the requests of a running proxy, through the client in `admin`.
-//! [`AcmeReport`] carries the state of automatic certificates from a running process to these views.
+//! [`AcmeReport`] and [`PortsReport`] carry the state of automatic certificates and of ports from a running process to these views.
 //! [`route_tests`] checks expectations about many requests.
 #![forbid(unsafe_code)]
 
@@ -22,6 +22,7 @@ pub mod init;
 mod lint;
 mod offline;
 pub mod overview;
+mod ports;
 pub mod render;
 pub mod route_tests;
 pub mod rules;
@@ -31,3 +32,4 @@ pub mod translate;
 pub use acme::AcmeReport;
 pub use effective_policies::EffectivePolicies;
 pub use offline::{Offline, ServingOptions};
+pub use ports::PortsReport;

@@ -31,7 +31,7 @@ use portcullis_resolve::{Engine, Placement, Source};
 use portcullis_telemetry::EndpointsReport;
 
 use crate::explain::{Query, Report};
-use crate::{AcmeReport, Offline, ServingOptions, admin};
+use crate::{AcmeReport, Offline, PortsReport, ServingOptions, admin};
 pub(crate) use backends::diagnostics as backend_diagnostics;
 use configuration::Configuration;
 pub use observer::Observer;
@@ -152,6 +152,11 @@ impl Overview {
     /// The state of its automatic certificates.
     pub fn acme_report(&self) -> AcmeReport {
         AcmeReport::of(&self.configuration.snapshot)
+    }
+
+    /// The ports that it cannot bind.
+    pub fn ports_report(&self) -> PortsReport {
+        PortsReport::of(&self.configuration.snapshot)
     }
 
     /// What the native proxy has at `/endpoints`, for either engine. `None` without live health.

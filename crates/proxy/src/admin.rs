@@ -8,6 +8,7 @@ mod tap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use http::header::CONTENT_ENCODING;
 use http::request::Parts;
@@ -127,6 +128,9 @@ fn route(head: &Parts, shared: &ProxyState) -> (u16, &'static str, String) {
             Phase::Starting => (503, TEXT, "no configuration yet\n".into()),
             Phase::Serving if fails_cluster_check(head, shared) => {
                 (503, TEXT, "disconnected from the API server\n".into())
+            }
+            Phase::Serving if shared.all_ports_taken.load(Ordering::Acquire) => {
+                (503, TEXT, "no port can be bound\n".into())
             }
             Phase::Serving => (200, TEXT, "ok\n".into()),
             Phase::NotReady | Phase::Draining => (503, TEXT, "draining\n".into()),

@@ -7,6 +7,7 @@
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::OwnedFd;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread::JoinHandle;
@@ -19,7 +20,7 @@ use tokio::sync::oneshot;
 use crate::admin::{self, AdminSocket};
 use crate::inherited::{InheritedFds, distribute};
 use crate::listen::OpenPort;
-use crate::listen::bind::{BindFailure, bind_datagrams, bind_set};
+use crate::listen::bind::{BindFailure, are_all_ports_taken, bind_datagrams, bind_set};
 use crate::proxy::Report;
 use crate::quic::{
     DrainingRelays, EndpointSetup, HandoverState, Identity, Keys, PortState, PreparedPort, Sockets,
@@ -142,6 +143,7 @@ impl Control {
             }
         }
         state.builder.remove_unused(); // forgets the clusters that no rule uses any more
+        self.update_readiness(&state);
         self.shared.advance(Phase::Serving); // only after binding, because clients connect as soon as it is ready
     }
 
@@ -161,7 +163,17 @@ impl Control {
         for address in &failed {
             self.bind(&mut state, *address);
         }
+        self.update_readiness(&state);
         state.bindings.values().any(Result::is_err)
+    }
+
+    fn update_readiness(&self, state: &State) {
+        let is_taken = |address| {
+            matches!(state.bindings.get(&address), Some(Err(BindFailure::InUse | BindFailure::NoPermission)))
+        };
+        self.shared
+            .all_ports_taken
+            .store(are_all_ports_taken(state.bindings.keys(), is_taken), Ordering::Release);
     }
 
     /// Tries to bind an address, and reports the result if it differs from the last one.

@@ -60,7 +60,7 @@ pub use inherited::InheritedFds;
 pub use l4::udp::{FlowInsertion, FlowTable, FlowsFull};
 pub use l4::{ClientHello, ClientHelloReader, NoClientHello};
 pub use limits::{Bytes, FILTER_TIME_SLICE, GrowingWindows, LimitError, LimitInfo, LimitValue, Limits};
-pub use listen::bind::BindFailure;
+pub use listen::bind::{BindFailure, are_all_ports_taken};
 pub use listen::dual_stack::{bind_dual_stack, with_ipv4_fallback};
 pub use options::{Drain, ProxyOptions, SessionKey, default_workers};
 pub use portcullis_filters::grpc::error_status as grpc_answer;

@@ -1,6 +1,6 @@
 //! The state that all threads of a proxy share.
 
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -61,6 +61,8 @@ pub(crate) struct ProxyState {
     /// Incremented for each configuration. Connections check it once per request.
     generation: AtomicU64,
     phase: AtomicU8,
+    /// Whether no port of the configuration can be bound.
+    pub(crate) all_ports_taken: AtomicBool,
     /// Whether a new process has taken over UDP traffic.
     handed_over: watch::Sender<bool>,
 }
@@ -107,6 +109,7 @@ impl ProxyState {
             config: ArcSwap::default(),
             generation: AtomicU64::new(0),
             phase: AtomicU8::new(Phase::Starting as u8),
+            all_ports_taken: AtomicBool::new(false),
             handed_over: watch::Sender::new(false),
         }
     }

@@ -14,6 +14,7 @@ use portcullis_fleet::cluster::{DrainConfig, envoy_log_levels};
 use portcullis_fleet::host::{Envoy, Options, ShutdownTimeouts};
 use tempfile::TempDir;
 use tokio::net::UnixListener;
+use tokio::sync::watch;
 
 use super::{EnvoyEndpoints, LocalEnvoy};
 use crate::FatalError;
@@ -123,6 +124,18 @@ impl EnvoyProcess {
     /// A reader of the live state of its endpoints.
     pub(crate) fn endpoints(&self) -> EnvoyEndpoints {
         EnvoyEndpoints::new(self.envoy.admin().clone())
+    }
+
+    /// Fails Envoy's readiness while all ports are taken, which Envoy itself ignores. A repeated `true` is applied again,
+    /// since a restarted Envoy has forgotten it. Runs until the sender is dropped.
+    pub(crate) async fn report_taken_ports(&self, mut all_taken: watch::Receiver<bool>) {
+        // The supervisor must see it ready first.
+        while all_taken.changed().await.is_ok() && self.envoy.ready().await.is_ok() {
+            let path = if *all_taken.borrow_and_update() { "/healthcheck/fail" } else { "/healthcheck/ok" };
+            if let Err(error) = self.envoy.admin().post(path).await {
+                tracing::warn!(%error, "cannot set Envoy's readiness");
+            }
+        }
     }
 
     /// Makes Envoy reopen its access logs, for log rotation.

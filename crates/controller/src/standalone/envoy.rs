@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use portcullis_fleet::host::ShutdownTimeouts;
 use portcullis_http_server::AdminAccess;
 use portcullis_resolve::{process_metric_collectors, process_settings};
 use portcullis_xds::Settings;
+use tokio::sync::watch;
 
 use super::files::Files;
 use super::{Manifests, Standalone};
@@ -90,8 +92,16 @@ impl Standalone {
         signals: &mut Signals,
         running: &EnvoyProcess,
     ) -> Result<(), FatalError> {
+        let (all_taken, receiver) = watch::channel(false);
+        let mut readiness = pin!(async {
+            running.report_taken_ports(receiver).await;
+            std::future::pending::<()>().await;
+        });
         loop {
+            let is_taken = reconciler.are_all_ports_taken();
+            all_taken.send_if_modified(|was_taken| std::mem::replace(was_taken, is_taken) || is_taken);
             tokio::select! {
+                () = &mut readiness => {}
                 action = signals.next() => match action {
                     SignalAction::Shutdown => return Ok(()),
                     SignalAction::Reload => running.reopen_logs().await,

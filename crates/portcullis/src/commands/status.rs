@@ -35,8 +35,8 @@ pub(crate) struct Status {
     /// Resolve files for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
     #[arg(long, conflicts_with_all = ["kubeconfig", "context"])]
     envoy: bool,
-    /// Admin address of the process that serves these files, to show the state of its ACME certificates and the
-    /// backends that are down
+    /// Admin address of the process that serves these files, to show the ports that it cannot bind, the state of its
+    /// ACME certificates and the backends that are down
     #[arg(long, value_name = "ADDR", value_parser = values::resolved_address, conflicts_with_all = ["kubeconfig", "context"])]
     admin: Option<SocketAddr>,
     #[command(flatten)]
@@ -63,6 +63,7 @@ impl Status {
         if let Some(admin) = self.admin {
             offline.read_acme_states(admin)?;
         }
+        let lacks_ports = self.admin.is_some_and(|admin| !offline.read_unavailable_ports(admin));
         let items = conditions::snapshot(offline.resolver.resolved());
         let policies = EffectivePolicies::of(&offline.resolver.resolved().model);
         let default = if std::io::stdout().is_terminal() { Format::Table } else { Format::Text };
@@ -82,6 +83,11 @@ impl Status {
             Format::Text => output::print(&statuses_text_with_policies(&items, &policies, Paint::stdout()))?,
             Format::Json => output::print_json(&statuses_json_with_policies(&items, &policies))?,
             Format::Yaml => output::print_yaml(&statuses_json_with_policies(&items, &policies))?,
+        }
+        if lacks_ports {
+            output::print_error(
+                "note: that process does not report its ports, so they are assumed to be bound\n",
+            );
         }
         print_notes(&offline, running.as_ref(), format);
         Ok(exit::report_rejected(offline))

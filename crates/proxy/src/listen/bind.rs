@@ -1,8 +1,9 @@
 //! Binds a set of `SO_REUSEPORT` sockets, making sure that no other process holds the port.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 
+use portcullis_model::BindAddress;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::platform::{self, set_buffer_size};
@@ -31,6 +32,21 @@ pub enum BindFailure {
     /// Any other error, with the system's message.
     #[error("{0}")]
     Other(String),
+}
+
+/// Whether there are addresses, and each has a port that `is_taken`. A wildcard address also counts as taken if that of
+/// the other IP family is, as in its listener's status.
+pub fn are_all_ports_taken<'a>(
+    addresses: impl IntoIterator<Item = &'a BindAddress>,
+    is_taken: impl Fn(BindAddress) -> bool,
+) -> bool {
+    let wildcards = [IpAddr::from(Ipv4Addr::UNSPECIFIED), IpAddr::from(Ipv6Addr::UNSPECIFIED)];
+    let mut addresses = addresses.into_iter().peekable();
+    addresses.peek().is_some()
+        && addresses.all(|address| match address.ip.is_unspecified() {
+            true => wildcards.into_iter().any(|ip| is_taken(BindAddress { ip, ..*address })),
+            false => is_taken(*address),
+        })
 }
 
 impl From<io::Error> for BindFailure {

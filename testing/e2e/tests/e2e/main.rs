@@ -46,6 +46,7 @@ mod route_tests;
 mod run;
 mod security;
 mod stored_formats;
+mod taken_ports;
 mod takeover;
 mod takeover_http3;
 mod tap;
