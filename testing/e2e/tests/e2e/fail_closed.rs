@@ -3,10 +3,12 @@
 //! [`world`] generates random configurations with open and protected routes, [`corruption`] breaks one field of a
 //! protecting object, [`model`] routes the covered request through the resolved model, and [`engines`] sends a
 //! sample of the requests through both engines. [`examples`] has fixed cases for the commonest mistakes.
+//! [`file_steps`] truncates, renames and copies the files of the same configurations while they are watched.
 
 mod corruption;
 mod engines;
 mod examples;
+mod file_steps;
 mod model;
 mod policies;
 mod world;

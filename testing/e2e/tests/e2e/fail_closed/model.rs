@@ -29,13 +29,18 @@ impl Resolution {
     pub(crate) fn of(text: &str) -> Resolution {
         let mut loaded = portcullis_files::read(Path::new("all.yaml"), text.as_bytes());
         let mut store = Store::new();
+        store.apply(loaded.take_changes());
+        Resolution::of_store(store, &loaded.diagnostics)
+    }
+
+    /// `admission` are the diagnostics of the files that the store was filled from.
+    pub(crate) fn of_store(mut store: Store, admission: &[Diagnostic]) -> Resolution {
         let addresses = Report::DefaultAddresses([Ipv4Addr::LOCALHOST.into()].into());
-        store.apply(loaded.take_changes().chain([Change::Report(addresses)]));
+        store.apply([Change::Report(addresses)]);
         let resolved = resolve(&store, &Engine::native_from_files().assuming_bound());
-        let mut all =
-            loaded.diagnostics.iter().chain(resolved.diagnostics.values().flat_map(|found| found.iter()));
+        let mut all = admission.iter().chain(resolved.diagnostics.values().flat_map(|found| found.iter()));
         Resolution {
-            is_admitted: !loaded.diagnostics.iter().any(Diagnostic::is_error),
+            is_admitted: !admission.iter().any(Diagnostic::is_error),
             is_clean: all.all(|found| found.severity() == Severity::Info),
             model: Arc::clone(&resolved.model),
         }
