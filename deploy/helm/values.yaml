@@ -21,7 +21,10 @@ platformUIDs: false
 # Stop the controller that served them first.
 controllerName: ""
 
-# The GatewayClass to create.
+# Allows an upgrade that stops existing Gateways or replaces their fleets. Set it for that upgrade only.
+allowDisruptiveUpgrade: false
+
+# The GatewayClass to create. Helm never deletes it.
 gatewayClass:
   create: true
   # Defaults to portcullis-envoy for fleets of Envoys, and otherwise to portcullis.

@@ -2,6 +2,8 @@
 // and uses strict templates, so a missing value is an error. So is any linter warning.
 //
 // helm CHART RELEASE NAMESPACE < values.yaml > manifests.yaml
+//
+// With HELM_KUBEAPISERVER, HELM_KUBECAFILE and HELM_KUBETOKEN, `lookup` reads that cluster, as in `helm upgrade`.
 package main
 
 import (
@@ -17,6 +19,7 @@ import (
 	"helm.sh/helm/v3/pkg/engine"
 	"helm.sh/helm/v3/pkg/lint"
 	"helm.sh/helm/v3/pkg/lint/support"
+	"k8s.io/client-go/rest"
 )
 
 func main() {
@@ -51,12 +54,25 @@ func render(folder, release, namespace string) error {
 	if err := judge(folder, values, namespace); err != nil {
 		return err
 	}
-	rendered, err := engine.Engine{Strict: true}.Render(loaded, whole)
+	rendered, err := newEngine().Render(loaded, whole)
 	if err != nil {
 		return err
 	}
 	write(rendered)
 	return nil
+}
+
+func newEngine() engine.Engine {
+	var renderer engine.Engine
+	if server := os.Getenv("HELM_KUBEAPISERVER"); server != "" {
+		renderer = engine.New(&rest.Config{
+			Host:            server,
+			BearerToken:     os.Getenv("HELM_KUBETOKEN"),
+			TLSClientConfig: rest.TLSClientConfig{CAFile: os.Getenv("HELM_KUBECAFILE")},
+		})
+	}
+	renderer.Strict = true
+	return renderer
 }
 
 // judge runs Helm's linter.

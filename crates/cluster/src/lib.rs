@@ -9,8 +9,8 @@
 //!
 //! Writing: `statuses` (merging our status with other controllers'), [`StatusWriter`] (when to write),
 //! [`addresses`] (Gateway addresses), [`ServiceWriter`] (a Service per Gateway), [`XBackendServiceWriter`] (one per
-//! XBackend), [`FleetWriter`] (proxies that run outside this process), [`LeaderElection`] (which controller
-//! writes).
+//! XBackend), [`FleetWriter`] (proxies that run outside this process), [`ClassFinalizer`] (keeps a class while it
+//! has Gateways), [`LeaderElection`] (which controller writes).
 //!
 //! Also: [`zone_of()`] (a node's zone) and [`ManagedSecret`] (a Secret shared by the controllers).
 #![forbid(unsafe_code)]
@@ -23,6 +23,7 @@ mod cache;
 mod connect;
 mod deprecated;
 mod discovery;
+mod finalizers;
 mod fleets;
 mod freshness;
 mod kinds;
@@ -50,6 +51,7 @@ mod writer;
 pub use batch::{Batch, Observation, ObservedObject, ProblemSubject, ReadProblem};
 pub use connect::{ConnectError, ConnectOptions, connect};
 pub use deprecated::*;
+pub use finalizers::ClassFinalizer;
 pub use fleets::{
     DesiredFleet, EffectiveEnvoyProxy, FleetInputs, FleetServiceTracker, FleetStatus, FleetWriter,
     PodLocation, PodLocations,

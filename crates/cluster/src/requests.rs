@@ -104,6 +104,11 @@ pub(crate) async fn apply(client: &Client, path: &str, body: &Value) -> Result<(
     applied.map(|_| ())
 }
 
+/// A JSON merge patch. Fails with [`ApiError::Conflict`] if it names another `resourceVersion` than the object's.
+pub(crate) async fn merge_patch(client: &Client, path: &str, body: &Value) -> Result<(), ApiError> {
+    send::<Value>(client, Method::PATCH, path, "application/merge-patch+json", body).await.map(|_| ())
+}
+
 /// Deletes the object with this uid. Fails with [`ApiError::Conflict`] if another object has its name.
 pub(crate) async fn delete(client: &Client, path: &str, uid: &str) -> Result<(), ApiError> {
     let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": uid}});

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_cluster::{
-    Batch, Candidate, Client, ClusterWatcher, ConnectOptions, FleetStatus, LeaderElection, ProblemSubject,
-    ReadProblem, WriteCounts, XBackendServiceWriter,
+    Batch, Candidate, ClassFinalizer, Client, ClusterWatcher, ConnectOptions, FleetStatus, LeaderElection,
+    ProblemSubject, ReadProblem, WriteCounts, XBackendServiceWriter,
 };
 use portcullis_controller_core::{bootstrap, connect};
 use portcullis_files::SourceMap;
@@ -220,6 +220,7 @@ struct ControlLoop {
     statuses: Statuses,
     gateways: Gateways,
     xbackend_services: XBackendServiceWriter,
+    class_finalizer: ClassFinalizer,
     /// The Kubernetes objects of fleets, in fleet mode.
     objects: Option<FleetObjects>,
     leading: watch::Receiver<bool>,
@@ -249,6 +250,7 @@ impl ControlLoop {
         let statuses = Statuses::start(client.clone(), controllers.clone(), leading.clone(), reconnect_grace);
         let own_name = controllers.first().cloned().unwrap_or_default();
         let xbackend_services = XBackendServiceWriter::new(client.clone(), own_name, leading.clone());
+        let class_finalizer = ClassFinalizer::new(client.clone(), controllers.clone(), leading.clone());
         let gateways = Gateways::new(&config.addresses, has_fleets, &controllers, client, leading.clone());
         Self {
             watcher,
@@ -257,6 +259,7 @@ impl ControlLoop {
             statuses,
             gateways,
             xbackend_services,
+            class_finalizer,
             objects: None,
             leading,
             unreadable: BTreeSet::new(),
@@ -355,12 +358,15 @@ impl ControlLoop {
         Ok(())
     }
 
-    /// Updates the statuses, the Services and the fleets' objects after a reconcile step.
+    /// Updates the statuses, the finalizers, the Services and the fleets' objects after a reconcile step.
     fn publish(&mut self, result: ApplyResult, resync: bool) {
         if self.buffered.is_some() {
             return;
         }
         self.update_xbackend_services(&result, resync);
+        if resync || ClassFinalizer::is_affected_by(&result.changes) {
+            self.class_finalizer.update(self.reconciler.store());
+        }
         self.statuses.update_desired(&self.reconciler, result.changed_objects);
         self.gateways.update_services(&self.reconciler, &result.changes, resync);
         if let Some(objects) =

@@ -89,3 +89,11 @@ subjects:
 {{- with .Values.controllerName }}{{ $arguments = append $arguments (printf "--controller-name=%s" .) }}{{ end }}
 {{- toYaml (concat $arguments .Values.extraArgs) }}
 {{- end }}
+
+{{/* The controllerNames that a controller with these arguments serves, separated by spaces. */}}
+{{- define "portcullis.controllerNames" -}}
+{{- $line := printf "%s " (join " " .) | replace "=" " " }}
+{{- $isEnvoy := and (contains "--data-plane fleet " $line) (not (contains "--engine native " $line)) }}
+{{- ternary "portcullis.dev/envoy-gateway-controller" "portcullis.dev/gateway-controller" $isEnvoy }}
+{{- range regexFindAll "--controller-name [^ ]+" $line -1 }} {{ trimPrefix "--controller-name " . }}{{ end }}
+{{- end }}

@@ -5,6 +5,9 @@ metadata:
   name: {{ include "portcullis.class" . }}
   labels:
     {{- include "portcullis.labels" . | nindent 4 }}
+  annotations:
+    # Its Gateways would lose their fleets and addresses with it.
+    helm.sh/resource-policy: keep
 spec:
   {{- if include "portcullis.isEnvoy" . }}
   controllerName: portcullis.dev/envoy-gateway-controller

@@ -51,6 +51,10 @@ rules:
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     verbs: [list, watch]
+  # The finalizer that keeps a class while it has Gateways.
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gatewayclasses]
+    verbs: [patch]
   # Statuses.
   - apiGroups: [gateway.networking.k8s.io]
     resources:

@@ -43,6 +43,9 @@ impl Cluster {
             fs::remove_file(&component.log).map_err(Error::file(&component.log))?;
         }
         let objects = self.object_names()?;
+        for class in objects.difference(&baseline.objects).filter(|name| name.starts_with("gatewayclass.")) {
+            self.delete_class(class)?;
+        }
         // CRDs go last, so that the set of kinds does not change while the namespaces are emptied.
         let (crds, others): (Vec<_>, Vec<_>) = objects
             .difference(&baseline.objects)
@@ -51,6 +54,15 @@ impl Cluster {
             let delete = ["delete", "--namespace=default", "--ignore-not-found", "--timeout=60s"];
             programs::output(self.kubectl().args(delete).args(names))?;
         }
+        Ok(())
+    }
+
+    /// Deletes a class whose controller may be gone, and with it whoever would remove its finalizer.
+    fn delete_class(&self, class: &str) -> Result<(), Error> {
+        programs::output(self.kubectl().args(["delete", class, "--ignore-not-found", "--wait=false"]))?;
+        let patch = ["patch", class, "--type=merge", r#"--patch={"metadata": {"finalizers": null}}"#];
+        // It fails if the class had no finalizer and is gone.
+        let _ = programs::output(self.kubectl().args(patch));
         Ok(())
     }
 

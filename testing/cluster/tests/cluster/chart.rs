@@ -33,10 +33,13 @@ const HELM_LABELS: [&str; 4] = [
     "app.kubernetes.io/version",
 ];
 
-/// Removes Helm's labels, asserting that every object has them all.
+/// Removes Helm's labels and the class's resource policy, asserting that the objects have them.
 fn without_helm_labels(mut objects: Objects) -> Objects {
     for (name, object) in &mut objects {
         let metadata = object["metadata"].as_object_mut().unwrap();
+        if name.starts_with("\"GatewayClass\"") {
+            assert_eq!(metadata.remove("annotations"), Some(json!({"helm.sh/resource-policy": "keep"})));
+        }
         let labels = metadata["labels"].as_object_mut().unwrap();
         for label in HELM_LABELS {
             assert!(labels.remove(label).is_some(), "{name} lacks {label}");

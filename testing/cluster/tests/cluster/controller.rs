@@ -38,5 +38,6 @@ mod routability;
 mod site;
 mod trust_bundles;
 mod tunnels;
+mod upgrades;
 mod verbs;
 mod xbackends;

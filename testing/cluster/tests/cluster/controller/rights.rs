@@ -47,6 +47,7 @@ async fn a_revoked_permission_is_reported_and_not_fatal() {
     for (turn, (rule, resource)) in rule_resources(&full_role).into_iter().enumerate() {
         assert!(fixture.cluster.terminate(CONTROLLER), "the controller exited unexpectedly");
         replace(&roles, without(&full_role, rule, &resource)).await;
+        fixture.remove_finalizers("portcullis");
         let before = fixture.log(CONTROLLER).len();
         fixture.start_controller();
         // Cause a write to each resource.

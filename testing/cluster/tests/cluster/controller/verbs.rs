@@ -178,6 +178,9 @@ async fn exercise_permissions(fixture: &Fixture, verb: &str) {
             other,
         ]);
     }
+    if verb == "patch" {
+        fixture.remove_finalizers(PORTCULLIS);
+    }
     fixture.cluster.apply(&include_str!("verbs.yaml").replace("NAMESPACE", verb)).unwrap();
     if verb == "get" {
         // A deleted target is only read again for objects that the controller has already processed.

@@ -1,0 +1,171 @@
+//! The finalizer that keeps a GatewayClass from being deleted while Gateways use it.
+//!
+//! Without their class, Gateways lose their fleets and load balancers. Source: the documentation of `GatewayClass`.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use kube::Client;
+use portcullis_api::k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_store::{ChangeSet, ReportKey, Store};
+use serde::Deserialize;
+use serde_json::json;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use crate::requests::{self, ApiError};
+use crate::write_tasks::{CancellationToken, WriteTasks};
+use crate::writer::{FIELD_MANAGER, retry};
+
+const FINALIZER: &str = "gateway-exists-finalizer.gateway.networking.k8s.io";
+/// The timeout for reading and patching one class.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Keeps the finalizer on exactly those of our GatewayClasses that have Gateways, while this controller is the leader.
+pub struct ClassFinalizer {
+    client: Client,
+    controllers: Vec<Arc<str>>,
+    leading: watch::Receiver<bool>,
+    /// The writes whose effect the store does not reflect yet.
+    started: BTreeMap<ObjectKey, Write>,
+    tasks: WriteTasks<ObjectKey>,
+}
+
+/// Adds or removes the finalizer of one class.
+#[derive(Clone, PartialEq)]
+struct Write {
+    is_in_use: bool,
+    /// The class that it was decided for. If that changes, the write is started again.
+    observed: Object,
+}
+
+impl ClassFinalizer {
+    /// Writes nothing yet. `controllers` are the `controllerName`s of our classes.
+    #[must_use]
+    pub fn new(client: Client, controllers: Vec<Arc<str>>, leading: watch::Receiver<bool>) -> Self {
+        Self { client, controllers, leading, started: BTreeMap::new(), tasks: WriteTasks::new() }
+    }
+
+    /// Whether these changes can affect a finalizer.
+    #[must_use]
+    pub fn is_affected_by(changes: &ChangeSet) -> bool {
+        let is_relevant = |key: &ObjectKey| matches!(key.kind, Kind::Gateway | Kind::GatewayClass);
+        changes.objects.iter().any(is_relevant)
+            || changes
+                .reports
+                .iter()
+                .any(|report| matches!(report, ReportKey::Refused(key) if is_relevant(key)))
+    }
+
+    /// Starts the needed writes on the current runtime.
+    ///
+    /// Call it with a synced store, after each change that affects it and after each change of leadership.
+    pub fn update(&mut self, store: &Store) {
+        let previous = std::mem::take(&mut self.started);
+        if !*self.leading.borrow() {
+            return self.tasks.abort();
+        }
+        let used = used_classes(store);
+        for object in store.list(Kind::GatewayClass) {
+            let Object::GatewayClass(class) = object else { continue };
+            let key = object.key();
+            let write = Write { is_in_use: used.contains(&*key.name), observed: object.clone() };
+            let is_ours = self.controllers.iter().any(|ours| **ours == *class.spec.controller_name.as_str());
+            if !is_ours || changed_finalizers(&class.metadata, write.is_in_use).is_none() {
+                continue;
+            }
+            if previous.get(&key) != Some(&write) {
+                self.tasks
+                    .spawn(key.clone(), |cancellation| write.clone().run(self.client.clone(), cancellation));
+            }
+            self.started.insert(key, write);
+        }
+        self.tasks.retain(|key| self.started.contains_key(key));
+    }
+}
+
+/// The names of the classes that Gateways refer to, including Gateways that admission rejects.
+fn used_classes(store: &Store) -> HashSet<&str> {
+    let admitted = store.list(Kind::Gateway).filter_map(|object| match object {
+        Object::Gateway(gateway) => Some(gateway.spec.gateway_class_name.as_str()),
+        _ => None,
+    });
+    let rejected = store.rejected_keys().filter(|key| key.kind == Kind::Gateway);
+    let rejected = rejected
+        .filter_map(|key| store.admission_error(key)?.written.pointer("/spec/gatewayClassName")?.as_str());
+    admitted.chain(rejected).collect()
+}
+
+/// The finalizers that a class should have, unless it has them. None can be added once its deletion has begun.
+fn changed_finalizers(class: &ObjectMeta, is_in_use: bool) -> Option<Vec<&str>> {
+    let finalizers = class.finalizers.iter().flatten().map(String::as_str);
+    match (finalizers.clone().any(|finalizer| finalizer == FINALIZER), is_in_use) {
+        (false, true) if class.deletion_timestamp.is_none() => Some(finalizers.chain([FINALIZER]).collect()),
+        (true, false) => Some(finalizers.filter(|finalizer| *finalizer != FINALIZER).collect()),
+        _ => None,
+    }
+}
+
+impl Write {
+    /// Retries until it succeeds or is cancelled, so a permission that is granted later takes effect.
+    async fn run(self, client: Client, mut cancellation: CancellationToken) {
+        let (mut delays, mut logged_code, mut delay) = (retry::delays(), None, Duration::ZERO);
+        while cancellation.wait(sleep(delay)).await.is_some() {
+            let result = timeout(REQUEST_TIMEOUT, self.attempt(&client)).await;
+            match result.unwrap_or_else(|_| Err(ApiError::timeout(REQUEST_TIMEOUT))) {
+                Ok(()) | Err(ApiError::NotFound) => return,
+                Err(error) if error != ApiError::Conflict && logged_code != Some(error.code()) => {
+                    logged_code = Some(error.code());
+                    let consequence = match self.is_in_use {
+                        true => "add the finalizer, so deleting the class would stop its Gateways",
+                        false => "remove the finalizer, so the class cannot be deleted",
+                    };
+                    tracing::warn!(object = %self.observed.key(), "cannot {consequence}: {error}");
+                }
+                Err(_) => {}
+            }
+            delay = delays.next().unwrap_or(REQUEST_TIMEOUT);
+        }
+    }
+
+    /// The list is replaced whole, so the patch holds only for the version that was read.
+    async fn attempt(&self, client: &Client) -> Result<(), ApiError> {
+        #[derive(Deserialize)]
+        struct Class {
+            metadata: ObjectMeta,
+        }
+        let path = requests::path(&self.observed.key(), "v1");
+        let Class { metadata } = requests::get(client, &path).await?;
+        let is_same = metadata.uid == self.observed.metadata().uid;
+        let Some(finalizers) = changed_finalizers(&metadata, self.is_in_use).filter(|_| is_same) else {
+            return Ok(());
+        };
+        let patch =
+            json!({"metadata": {"resourceVersion": metadata.resource_version, "finalizers": finalizers}});
+        requests::merge_patch(client, &format!("{path}?fieldManager={FIELD_MANAGER}"), &patch).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_our_finalizer_is_added_or_removed() {
+        let other = "example.com/other";
+        for (finalizers, is_deleted, is_in_use, expected) in [
+            (vec![other], false, true, Some(vec![other, FINALIZER])),
+            (vec![other], true, true, None),
+            (vec![other], false, false, None),
+            (vec![FINALIZER], true, true, None),
+            (vec![FINALIZER, other], true, false, Some(vec![other])),
+        ] {
+            let deleted = is_deleted.then_some("2026-01-01T00:00:00Z");
+            let class = json!({"finalizers": finalizers, "deletionTimestamp": deleted});
+            let metadata = serde_json::from_value(class.clone()).unwrap();
+            assert_eq!(changed_finalizers(&metadata, is_in_use), expected, "{class}");
+        }
+    }
+}

@@ -1,0 +1,41 @@
+{{- /*
+Refuses an upgrade that would stop existing Gateways or replace their fleets, since that is usually a forgotten value.
+It renders nothing. `lookup` finds nothing in `helm template`, or before the first installation.
+*/}}
+{{- $name := include "portcullis.name" . }}
+{{- $running := lookup "apps/v1" "Deployment" .Release.Namespace $name }}
+{{- if and $running (not .Values.allowDisruptiveUpgrade) }}
+{{- if lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "gateways.gateway.networking.k8s.io" }}
+{{- $before := list }}
+{{- range $running.spec.template.spec.containers }}
+{{- if eq .name "portcullis" }}{{ $before = include "portcullis.controllerNames" .args | splitList " " }}{{ end }}
+{{- end }}
+{{- $after := include "portcullis.arguments" . | fromYamlArray | include "portcullis.controllerNames" | splitList " " }}
+{{- $used := dict }}
+{{- range dig "items" list (lookup "gateway.networking.k8s.io/v1" "Gateway" "" "") }}
+{{- $_ := set $used .spec.gatewayClassName true }}
+{{- end }}
+{{- $classes := dig "items" list (lookup "gateway.networking.k8s.io/v1" "GatewayClass" "" "") }}
+{{- $rendered := ternary (include "portcullis.class" .) "" .Values.gatewayClass.create }}
+{{- $isNew := .Values.gatewayClass.create }}
+{{- range $classes }}{{ if eq .metadata.name $rendered }}{{ $isNew = false }}{{ end }}{{ end }}
+{{- range $classes }}
+{{- if and (hasKey $used .metadata.name) (has .spec.controllerName $before) }}
+{{- $annotations := dig "metadata" "annotations" dict . }}
+{{- $isOwn := and (eq (get $annotations "meta.helm.sh/release-name") $.Release.Name) (eq (get $annotations "meta.helm.sh/release-namespace") $.Release.Namespace) }}
+{{- $isKept := eq (get $annotations "helm.sh/resource-policy") "keep" }}
+{{- $problem := "" }}
+{{- if not (has .spec.controllerName $after) }}
+{{- $problem = "would no longer be served: check dataPlane, fleet.engine and controllerName" }}
+{{- else if and $isOwn (ne .metadata.name $rendered) (or $isNew (not $isKept)) }}
+{{- $problem = "would be dropped from the release: check gatewayClass.name and gatewayClass.create" }}
+{{- else if and $isOwn (eq .metadata.name $rendered) (hasKey .spec "parametersRef") (not $.Values.gatewayClass.parametersRef) }}
+{{- $problem = "would lose its parameters: check gatewayClass.parametersRef" }}
+{{- end }}
+{{- if $problem }}
+{{- fail (printf "The GatewayClass %s has Gateways and %s. If this is intended, set allowDisruptiveUpgrade=true." .metadata.name $problem) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
