@@ -265,7 +265,7 @@ causes! {
         "write + or * in place of large counted repetitions such as {1,1000}, here or in other routes of the namespace";
     PATH_WILDCARD = "PC0423" Warning "",
         "a * in an Exact or PathPrefix match is not a wildcard, so it matches only paths that have a literal *",
-        "use PathPrefix without the *, which matches all paths below it, or a RegularExpression";
+        "use PathPrefix without the *, which matches all paths below it; in a RegularExpression, write .* instead";
     // Envoy Gateway's policies.
     POLICY_NO_EFFECT = "PC0450" Warning "NotEnforced",
         "an EnvoyPatchPolicy has no effect, because the native proxy has no xDS resources to patch",

@@ -23,8 +23,8 @@ use crate::view::View;
 /// The fields of a SecurityPolicy that authenticate. A route may exchange one for another.
 const AUTHENTICATION: [&str; 5] = ["apiKeyAuth", "basicAuth", "extAuth", "jwt", "oidc"];
 
-const REPEAT_HINT: &str = "to keep both, repeat them in this policy: mergeType replaces a list or a value too, and \
-                           merges only a route's policy with its listener's";
+/// Merging replaces lists, and joins only a route's or rule's policy with one that covers its listener.
+const REPEAT_HINT: &str = "to keep both, repeat these settings in this policy; mergeType would not keep them";
 
 /// The warnings for one use of an admitted policy.
 pub(super) fn warnings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec<Finding> {
