@@ -2,7 +2,9 @@
 
 use super::{Catalog, protections};
 use crate::contents::Definition;
-use portcullis_api::{Object, ObjectKey};
+use portcullis_api::{Kind, Object, ObjectKey};
+use std::cell::LazyCell;
+use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -11,9 +13,14 @@ use std::sync::Arc;
 pub(crate) enum Impact {
     /// It may remove a protection, or it replaces an object by its copy. A half-written file looks the same.
     Removes,
-    /// It adds or extends a protecting policy.
+    /// It adds the first protecting policy of its kind, which cannot allow more than is allowed now.
     Protects,
-    /// It adds an object that such a policy may refer to.
+    /// It extends a protecting policy, or adds one that may override another. Half of it can allow more than all or none
+    /// of it, as an Allow rule does without its last condition.
+    Overrides,
+    /// It adds a route, a match or a listener, whose protection may not be written yet.
+    Exposes,
+    /// It adds an object that a protecting policy may refer to.
     Supports,
     Other,
 }
@@ -30,19 +37,24 @@ pub(crate) struct PendingChange {
 }
 
 impl Catalog {
-    /// The pending changes, or none if no change can have [`Impact::Removes`].
+    /// The pending changes, or none if no change can have to wait.
     pub(crate) fn pending_changes(&self) -> Vec<PendingChange> {
         if !self.may_defer() {
             return Vec::new();
         }
+        let protected_kinds = LazyCell::new(|| self.protected_kinds());
         let pending = self.dirty.iter().filter_map(|key| {
             let (old_file, chosen) = (self.origins.get(key).map(|origin| &origin.path), self.chosen(key));
             let new_file = chosen.as_ref().map(|(origin, _)| &origin.path);
             let definition = chosen.as_ref().map(|(_, definition)| *definition);
             let is_takeover = self.duplicates.contains_key(key) && old_file != new_file;
+            let impact = match if is_takeover { Impact::Removes } else { self.impact(key, definition)? } {
+                Impact::Protects if protected_kinds.contains(&key.kind) => Impact::Overrides,
+                impact => impact,
+            };
             Some(PendingChange {
                 key: key.clone(),
-                impact: if is_takeover { Impact::Removes } else { self.impact(key, definition)? },
+                impact,
                 object: definition.and_then(|definition| definition.object.clone()),
                 files: old_file.into_iter().chain(new_file).cloned().collect(),
             })
@@ -57,6 +69,10 @@ impl Catalog {
     /// A rejected object counts, since it blocks traffic.
     fn has_protections(&self) -> bool {
         !self.protections.is_empty() || !self.rejections.is_empty()
+    }
+
+    fn protected_kinds(&self) -> HashSet<Kind> {
+        self.protections.iter().map(|key| key.kind).collect()
     }
 
     /// `None` if the object is unchanged.
@@ -78,6 +94,7 @@ impl Catalog {
             (None, Some(new)) if protections::is_empty_policy(new) => Impact::Removes,
             (_, Some(new)) if key.kind.can_protect() && protections::is_protection(new) => Impact::Protects,
             (None, _) if protections::serves_nothing(key.kind) => Impact::Supports,
+            (_, Some(new)) if protections::adds_traffic(old, new) => Impact::Exposes,
             _ => Impact::Other,
         })
     }

@@ -46,6 +46,12 @@ pub(super) fn loses_content(old: &Object, new: Option<&Object>) -> bool {
     after.is_none_or(|after| !contains(&after, &before))
 }
 
+/// Whether `new` may serve requests that `old` does not. `None` is an absent object.
+pub(super) fn adds_traffic(old: Option<&Object>, new: &Object) -> bool {
+    !serves_nothing(new.kind())
+        && old.is_none_or(|old| relevant_content(old, false) != relevant_content(new, false))
+}
+
 /// Whether a policy has only targets, as when it is truncated. It would override a broader policy with nothing.
 pub(super) fn is_empty_policy(object: &Object) -> bool {
     let is_neutral = |name: &String| NEUTRAL_POLICY_FIELDS.contains(&name.as_str());

@@ -1,7 +1,7 @@
 //! Defers changes that may remove a protection until their file is closed and all files have settled.
 //!
 //! Other changes wait with them, because half of an edit can be less safe than all or none of it: a new route may
-//! rely on a deferred edit of its policy. Only added protections never wait.
+//! rely on a deferred edit of its policy. An added protection waits at most for its own file to be closed.
 
 use crate::catalog::{Impact, PendingChange};
 use crate::limits::{MAX_SETTLE_TIME, SETTLE_TIME};
@@ -56,27 +56,44 @@ impl Deferral {
 
     /// The objects whose changes must wait.
     pub(super) fn defer(&mut self, pending: Vec<PendingChange>, now: Instant) -> HashSet<ObjectKey> {
+        self.find_blocking_files(&pending);
+        let is_settling = self.is_settling(&pending, now);
+        let is_complete_policy = |change: &PendingChange| match change.impact {
+            Impact::Overrides => !self.is_blocked(change),
+            impact => impact == Impact::Protects,
+        };
+        let adds_policy = pending.iter().any(is_complete_policy);
+        let awaits_policy =
+            pending.iter().any(|change| change.impact == Impact::Overrides && self.is_blocked(change));
+        let waits = |change: &PendingChange| match change.impact {
+            Impact::Protects | Impact::Overrides => !is_complete_policy(change),
+            Impact::Supports if adds_policy => false,
+            Impact::Exposes if awaits_policy => true,
+            _ => is_settling || self.is_blocked(change),
+        };
+        pending.into_iter().filter(waits).map(|change| change.key).collect()
+    }
+
+    /// Records the open files that may allow more than they will when they are complete.
+    fn find_blocking_files(&mut self, pending: &[PendingChange]) {
         self.blocking.clear();
-        for change in pending.iter().filter(|change| change.impact == Impact::Removes) {
+        let may_allow_more = |impact| matches!(impact, Impact::Removes | Impact::Overrides | Impact::Exposes);
+        for change in pending.iter().filter(|change| may_allow_more(change.impact)) {
             for file in change.files.iter().filter(|file| self.open.contains(&***file)) {
                 self.blocking.entry(Arc::clone(file)).or_insert_with(|| change.key.clone());
             }
         }
-        let adds_protection = pending.iter().any(|change| change.impact == Impact::Protects);
-        let is_blocked =
-            |change: &PendingChange| change.files.iter().any(|file| self.blocking.contains_key(file));
-        let (mut deferred, others): (Vec<_>, Vec<_>) = pending.into_iter().partition(is_blocked);
-        if self.is_settling(&others, now) {
-            deferred.extend(others);
-        }
-        let is_immediate = |impact| adds_protection && matches!(impact, Impact::Protects | Impact::Supports);
-        deferred.into_iter().filter(|change| !is_immediate(change.impact)).map(|change| change.key).collect()
     }
 
-    /// Records the removals among `changes`, and returns whether they must still wait.
+    fn is_blocked(&self, change: &PendingChange) -> bool {
+        change.files.iter().any(|file| self.blocking.contains_key(file))
+    }
+
+    /// Records the removals from closed files, and returns whether they must still wait.
     fn is_settling(&mut self, changes: &[PendingChange], now: Instant) -> bool {
-        let removals: Vec<_> =
-            changes.iter().filter(|change| change.impact == Impact::Removes).cloned().collect();
+        let is_removal =
+            |change: &&PendingChange| change.impact == Impact::Removes && !self.is_blocked(change);
+        let removals: Vec<_> = changes.iter().filter(is_removal).cloned().collect();
         let unchanged = self.removals.take().filter(|(known, _)| *known == removals);
         self.removals = unchanged.or_else(|| (!removals.is_empty()).then_some((removals, now)));
         if self.deadline().is_some_and(|deadline| deadline <= now) {
@@ -117,6 +134,20 @@ mod tests {
         assert_eq!(deferred(&mut deferral, &pending, at(1_599)), "a b");
         assert_eq!(deferred(&mut deferral, &pending, at(1_600)), "");
         assert_eq!(deferral.deadline(), None);
+    }
+
+    #[test]
+    fn an_addition_that_may_allow_more_waits_only_for_its_file_to_be_closed() {
+        for (impact, while_open) in
+            [(Impact::Protects, ""), (Impact::Overrides, "a route"), (Impact::Exposes, "a")]
+        {
+            let (mut deferral, now) = (Deferral::default(), Instant::now());
+            let pending = [change("a", impact), change("route", Impact::Exposes), change("b", Impact::Other)];
+            deferral.opened("a".into());
+            assert_eq!(deferred(&mut deferral, &pending, now), while_open, "{impact:?}");
+            deferral.closed(Path::new("a"));
+            assert_eq!(deferred(&mut deferral, &pending, now), "", "{impact:?}");
+        }
     }
 
     #[test]

@@ -119,8 +119,36 @@ async fn a_new_policy_without_its_protection_yet_overrides_nothing() {
     watched.update().await;
     assert_eq!(served(&watched), "a p!");
     file.write_all(GUARD.as_bytes()).expect("it can be written");
+    drop(file);
     watched.update().await;
-    assert_eq!(served(&watched), "a p! q!", "although the file is still open");
+    assert_eq!(served(&watched), "a p! q!");
+}
+
+#[tokio::test]
+async fn half_of_an_addition_that_may_allow_more_is_never_served() {
+    let allow =
+        "  authorization:\n    rules:\n    - action: Allow\n      principal: {clientCIDRs: [0.0.0.0/0]}\n";
+    for (head, tail, expected) in [
+        (allow.to_owned(), "      operation: {methods: [GET]}\n".to_owned(), "a p!"),
+        (policy_head("q", "a") + allow, GUARD.to_owned(), "a p! q!"),
+        (route("b", "app"), policy("q", "b"), "a b p! q!"),
+    ] {
+        let mut watched = protected_folder();
+        let objects = |watched: &WatchedFolder| watched.store.objects().cloned().collect::<Vec<_>>();
+        let before = objects(&watched);
+        let mut file =
+            File::options().append(true).open(watched.folder.path("policy.yaml")).expect("it exists");
+        file.write_all(head.as_bytes()).expect("it can be written");
+        watched.update().await;
+        assert_eq!(objects(&watched), before, "{head}");
+        file.write_all(tail.as_bytes()).expect("it can be written");
+        drop(file);
+        while !watched.diagnostics.is_empty() {
+            watched.update().await;
+        }
+        assert_eq!(served(&watched), expected);
+        assert_ne!(objects(&watched), before, "{head}");
+    }
 }
 
 #[tokio::test]
@@ -150,9 +178,11 @@ async fn a_new_route_waits_for_the_deferred_edit_of_its_policy() {
 #[tokio::test]
 async fn an_edit_that_removes_no_protection_is_not_deferred() {
     let mut watched = protected_folder();
+    let key = ObjectKey::new(Kind::HttpRoute, "default", "a");
+    let before = watched.store.get(&key).cloned();
     let mut file = File::create(watched.folder.path("route.yaml")).expect("it can be written");
-    file.write_all((route("a", "other") + &route("b", "app")).as_bytes()).expect("it can be written");
-    while served(&watched) != "a b p!" {
+    file.write_all(route("a", "other").as_bytes()).expect("it can be written");
+    while watched.store.get(&key) == before.as_ref() {
         watched.update().await;
     }
     assert_eq!(watched.diagnostic_lines(), [""; 0]);
