@@ -19,13 +19,13 @@ object! {
         /// How a route's policy is merged over its parent's. If absent, it replaces the parent's.
         pub merge_type as "mergeType": Option<PolicyMergeType> [.rules(&[&NOT_REPLACE])],
         /// Filters in shared libraries.
-        pub dynamic_module as "dynamicModule": Vec<dynamic_module::DynamicModule> [.max_items(16)],
+        pub dynamic_module as "dynamicModule": Vec<dynamic_module::DynamicModule> [.security_setting().max_items(16)],
         /// External processors.
-        pub ext_proc as "extProc": Vec<ext_proc::ExtProc> [.max_items(16)],
+        pub ext_proc as "extProc": Vec<ext_proc::ExtProc> [.security_setting().max_items(16)],
         /// Lua scripts.
-        pub lua: Vec<lua::Lua> [.max_items(16)],
+        pub lua: Vec<lua::Lua> [.security_setting().max_items(16)],
         /// WebAssembly modules.
-        pub wasm: Vec<wasm::Wasm> [.max_items(16)],
+        pub wasm: Vec<wasm::Wasm> [.security_setting().max_items(16)],
     }
     inline {
         /// What the policy applies to.

@@ -94,12 +94,19 @@ impl UnknownField<'_> {
 
     /// How to correct it, if that is apparent. `kind` is that of its object.
     pub(super) fn hint(&self, kind: Option<Kind>) -> Option<String> {
-        let is_of_security_policy = kind != Some(Kind::SecurityPolicy)
-            && SECURITY_FIELDS.contains(&self.name)
-            && spec_field_names(Kind::SecurityPolicy).any(|name| name == self.name);
+        let belongs_in = |policy| {
+            kind != Some(policy)
+                && SECURITY_FIELDS.contains(&self.name)
+                && spec_field_names(policy).any(|name| name == self.name)
+        };
         match (self.of_spec, self.intended) {
             (Some(name), _) => Some(format!("{name} belongs under spec: move it there, indented")),
-            _ if is_of_security_policy => Some(format!("{} belongs in a SecurityPolicy", self.name)),
+            _ if belongs_in(Kind::SecurityPolicy) => {
+                Some(format!("{} belongs in a SecurityPolicy", self.name))
+            }
+            _ if belongs_in(Kind::EnvoyExtensionPolicy) => {
+                Some(format!("{} belongs in an EnvoyExtensionPolicy", self.name))
+            }
             (None, intended) => intended.map(|intended| format!("did you mean {intended}?")),
         }
     }
@@ -198,6 +205,7 @@ mod tests {
             (BackendTrafficPolicy, "", "retry", "PC0204", under_spec("retry")),
             (BackendTrafficPolicy, "/spec", "oidc", "PC0254", "oidc belongs in a SecurityPolicy".into()),
             (HttpRoute, "/spec", "basicAuth", "PC0254", "basicAuth belongs in a SecurityPolicy".into()),
+            (HttpRoute, "/spec", "lua", "PC0254", "lua belongs in an EnvoyExtensionPolicy".into()),
             (HttpRoute, "", "hostnames", "PC0204", under_spec("hostnames")),
             (SecurityPolicy, "/metadata", "label", "PC0204", "did you mean labels?".into()),
         ] {

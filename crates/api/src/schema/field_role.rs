@@ -129,8 +129,8 @@ mod tests {
         assert_eq!(names(FieldRole::SecurityBlock), "backendTLS filters tls");
         assert_eq!(
             names(FieldRole::SecuritySetting),
-            "apiKeyAuth authorization basicAuth clientValidation csrf extAuth frontend infrastructure jwt minVersion oidc \
-             parametersRef"
+            "apiKeyAuth authorization basicAuth clientValidation csrf dynamicModule extAuth extProc frontend \
+             infrastructure jwt lua minVersion oidc parametersRef wasm"
         );
         assert_eq!(names(FieldRole::SecurityFilter), "extensionRef externalAuth");
         assert_eq!(names(FieldRole::RouteScope), "hostnames matches parentRefs");
