@@ -1,6 +1,6 @@
 //! Finding the client's address behind other proxies.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -92,10 +92,17 @@ impl ClientIpSource {
     }
 }
 
-/// An address, with or without a port.
+/// An address, with or without a port. Any digits count as a port, as they do in Envoy's configuration.
 fn parse(entry: &str) -> Option<IpAddr> {
     let entry = entry.trim_matches([' ', '\t']);
-    entry.parse().ok().or_else(|| entry.parse::<SocketAddr>().ok().map(|address| address.ip()))
+    entry.parse().ok().or_else(|| {
+        let is_port = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+        let (host, _) = entry.rsplit_once(':').filter(|(_, port)| is_port(port))?;
+        match host.strip_prefix('[') {
+            Some(bracketed) => bracketed.strip_suffix(']')?.parse().ok(),
+            None => host.parse().ok().map(IpAddr::V4),
+        }
+    })
 }
 
 #[cfg(test)]
