@@ -69,6 +69,15 @@ impl FormatString {
     /// # Errors
     /// When an operator is unknown or incomplete, or there are too many.
     pub fn new(text: &str) -> Result<FormatString, FormatError> {
+        FormatString::parse(text, FormatString::MAX_OPERATORS)
+    }
+
+    /// Parses a format that a controller has accepted. Earlier releases had no limit on operators.
+    pub(crate) fn decode(text: &str) -> Result<FormatString, FormatError> {
+        FormatString::parse(text, usize::MAX)
+    }
+
+    fn parse(text: &str, max_operators: usize) -> Result<FormatString, FormatError> {
         let mut parts = Vec::new();
         let mut literal = String::new();
         let (mut rest, mut operators) = (text, 0);
@@ -86,7 +95,7 @@ impl FormatString {
                 parts.push(Part::Literal(std::mem::take(&mut literal).into()));
             }
             operators += 1;
-            if operators > FormatString::MAX_OPERATORS {
+            if operators > max_operators {
                 return Err(FormatError::TooManyOperators);
             }
             let operator = Operator::new(command.name, command.argument)?;
@@ -177,6 +186,12 @@ mod tests {
         let format = |operators| FormatString::new(&"%REQ(cookie)% 100%% ".repeat(operators));
         assert_eq!(format(256).unwrap().parts().len(), 512);
         assert_eq!(format(257).unwrap_err().to_string(), "the text has more than 256 command operators");
+    }
+
+    #[test]
+    fn a_stored_format_may_have_more_operators() {
+        let stored = serde_json::json!("%PROTOCOL%".repeat(300));
+        assert_eq!(serde_json::from_value::<FormatString>(stored).unwrap().parts().len(), 300);
     }
 
     #[test]

@@ -36,7 +36,7 @@ from_text! {
     OriginPattern: |text| OriginPattern::new(text).ok_or_else(|| invalid("origin", text));
     Pattern: |text| Pattern::new(text).map_err(|error| error.to_string());
     CelCondition: |text| CelCondition::new(text).map_err(|error| error.to_string());
-    FormatString: |text| FormatString::new(text).map_err(|error| error.to_string());
+    FormatString: |text| FormatString::decode(text).map_err(|error| error.to_string());
     Origin: |text| Origin::parse(text).ok_or_else(|| invalid("object", text));
     EndpointsKey: |text| EndpointsKey::parse(text).ok_or_else(|| invalid("backend", text));
     ClusterKey: |text| ClusterKey::parse(text).ok_or_else(|| invalid("cluster", text));
