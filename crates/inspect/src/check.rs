@@ -83,7 +83,10 @@ impl Report {
 /// All diagnostics, ordered by position and then severity.
 fn findings(offline: &Offline, now: i64) -> Vec<Diagnostic> {
     let mut found = offline.diagnostics();
-    let lint = lint::lint(&offline.store, offline.resolver.resolved(), now);
+    let mut lint = lint::lint(&offline.store, offline.resolver.resolved(), now);
+    if offline.resolver.engine().is_envoy() {
+        lint.extend(lint::unlimited_on_envoy(&offline.store, offline.resolver.resolved()));
+    }
     found.extend(lint.into_iter().map(|finding| offline.sources.with_position(finding)));
     sorted(found)
 }
@@ -120,6 +123,7 @@ fn is_admission(finding: &Diagnostic) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::offline::sample;
 
     fn checked(yaml: &str) -> String {
         let (offline, _) = Offline::of(yaml);
@@ -140,6 +144,36 @@ mod tests {
                 && messages.contains(" 250 errors"),
             "{messages}"
         );
+    }
+
+    #[test]
+    fn a_setting_without_a_budget_is_a_warning_on_the_envoy_of_another_namespace() {
+        let warning =
+            "Envoy does not limit what requestBuffer takes from other namespaces on Gateway/default/web";
+        for (namespace, envoy, expected) in
+            [("shop", true, Some(warning)), ("shop", false, None), ("default", true, None)]
+        {
+            let gateway = sample::gateway(
+                "{name: l, protocol: HTTP, port: 80, allowedRoutes: {namespaces: {from: All}}}",
+            );
+            let yaml = format!(
+                "{gateway}apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {{name: r, namespace: {namespace}}}
+spec: {{parentRefs: [{{name: web, namespace: default}}]}}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata: {{name: p, namespace: {namespace}}}
+spec: {{targetRefs: [{{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r}}], requestBuffer: {{limit: 1Gi}}}}
+"
+            );
+            let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+            std::fs::write(&file, yaml).unwrap();
+            let report = Report::for_files(&[file.path().to_owned()], envoy, ServingOptions::default());
+            let found = report.diagnostics.iter().find(|found| found.rule.code == "PC0802");
+            assert_eq!(found.map(|found| found.message.as_str()), expected, "{namespace} {envoy}");
+        }
     }
 
     #[test]

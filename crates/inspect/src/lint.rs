@@ -1,6 +1,7 @@
 //! Lint: configuration that is valid but probably a mistake.
 
 mod certificates;
+mod namespace_budgets;
 mod rules;
 mod shadowed;
 mod unused;
@@ -13,6 +14,7 @@ use portcullis_resolve::Resolved;
 use portcullis_store::Store;
 
 pub(crate) use certificates::{EXPIRY_WARNING_SECONDS, is_automatic, listeners_without_valid_certificate};
+pub(crate) use namespace_budgets::unlimited_on_envoy;
 pub(crate) use rules::{
     BACKEND_DEGRADED, BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, EXTERNAL_OBJECT,
     NO_ENDPOINTS, OBJECT_PROBABLY_MISSING, RULES,

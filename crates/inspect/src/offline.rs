@@ -14,14 +14,15 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use portcullis_api::{Diagnostic, FieldPath, Kind, Object};
+use portcullis_api::{Diagnostic, FieldPath, Kind, Object, Severity};
 use portcullis_cluster::ConnectOptions;
 use portcullis_controller_core::{FatalError, Snapshot, bootstrap};
 use portcullis_files::limits::MAX_DIAGNOSTICS_PER_RULE;
 use portcullis_files::{LoadResult, SourceMap};
-use portcullis_resolve::{ENVOY_CONTROLLER, Engine, RateLimitService, Resolved, Resolver};
+use portcullis_resolve::{CAUSES, ENVOY_CONTROLLER, Engine, RateLimitService, Resolved, Resolver};
 use portcullis_store::Store;
 
+use crate::acme::ACME_CODES;
 pub(crate) use consequences::listener_index;
 use consequences::without_consequences;
 pub(crate) use for_cluster::ForCluster;
@@ -121,6 +122,28 @@ impl Offline {
             self.resolver.resolved(),
             self.resolver.engine(),
         )
+    }
+
+    /// The warnings about protections and other settings that no status has a condition for.
+    pub fn warnings_without_conditions(&self) -> Vec<Diagnostic> {
+        let resolved = self.resolver.resolved();
+        let has_reason = |found: &Diagnostic| {
+            CAUSES.iter().any(|cause| cause.rule == *found.rule && !cause.reason.is_empty())
+        };
+        let hidden = resolved.diagnostics.iter().flat_map(|(key, found)| {
+            found.iter().filter(move |found| !(has_reason(found) && resolved.statuses.contains_key(key)))
+        });
+        // Those about ACME are in `acme_warnings`.
+        let warnings = hidden
+            .filter(|found| found.severity() == Severity::Warning && !ACME_CODES.contains(&found.rule.code));
+        portcullis_files::cap_diagnostics(
+            warnings.map(|found| self.sources.with_position(found.clone())).collect(),
+        )
+    }
+
+    /// Whether the files define any object twice.
+    pub fn has_duplicates(&self) -> bool {
+        self.admission.iter().any(|found| *found.rule == portcullis_files::rules::DUPLICATE)
     }
 
     /// A copy, as a running process would hand it to a view.

@@ -44,4 +44,6 @@ rules! {
         "check that the application is running, and listens on the address and port of its endpoints";
     BACKEND_DEGRADED = "PC0731" Warning: "some endpoints of a backend are failing",
         "check the instances that the message names; the others take their requests";
+    UNLIMITED_ON_ENVOY = "PC0802" Warning: "Envoy has no budgets for namespaces, so this policy can stall or end a proxy that others share",
+        "unless you trust the namespace with that, give it a Gateway of its own, or use the native engine";
 }

@@ -96,6 +96,9 @@ impl Status {
 
 /// Says on standard error what the output leaves out.
 fn print_notes(offline: &Offline, running: Option<&Overview>, format: Format) {
+    if format != Format::Table {
+        output::print_error(&diagnostics_text(&offline.warnings_without_conditions(), Paint::stderr()));
+    }
     let Some(running) = running else {
         if offline.uses_acme() {
             output::print_error(
@@ -104,6 +107,12 @@ fn print_notes(offline: &Offline, running: Option<&Overview>, format: Format) {
         }
         return;
     };
+    if offline.has_duplicates() {
+        output::print_error(
+            "note: of an object that is defined twice, this shows the first definition; that process keeps the one \
+             that it was serving, and its log says which\n",
+        );
+    }
     if !running.has_live_health {
         output::print_error("note: that process does not know which endpoints are down\n");
     }

@@ -53,6 +53,16 @@ fn check_fails_on_a_warning_only_with_strict() {
 }
 
 #[test]
+fn status_prints_a_warning_that_has_no_condition_to_standard_error() {
+    let warned = manifests::served(80) + &manifests::policy("SecurityPolicy", "Gateway", "web", "");
+    for format in ["text", "json", "yaml"] {
+        let output = run_with_stdin(&["status", "-o", format, "-"], &warned);
+        let warnings = String::from_utf8(output.stderr).unwrap().matches("warning[PC0460]").count();
+        assert_eq!((output.status.code(), warnings), (Some(0), 1), "{format}");
+    }
+}
+
+#[test]
 fn check_exits_with_1_and_names_file_line_column_and_field_of_an_error() {
     let broken = manifests::http(80).replace("port: 80}]\n", "port: 70000}]\n");
     let output = run_with_stdin(&["check", "-o", "json", "-"], &broken);
