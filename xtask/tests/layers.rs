@@ -23,13 +23,18 @@ fn layers(lib: &str) -> BTreeMap<&str, usize> {
     layers
 }
 
-/// The code of a file or folder, without comment lines.
-fn code(path: &Path) -> String {
+/// The code of a file or folder at this depth below the crate root, without comment lines. Paths that reach the root by
+/// `super` begin with `crate` instead.
+fn code(path: &Path, depth: usize) -> String {
     if let Ok(entries) = fs::read_dir(path) {
-        return entries.map(|entry| code(&entry.unwrap().path())).collect();
+        return entries.map(|entry| code(&entry.unwrap().path(), depth + 1)).collect();
     }
     let text = fs::read_to_string(path).unwrap_or_default();
-    text.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("//")).collect()
+    let code: String =
+        text.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("//")).collect();
+    let (module, tests) = code.split_once("mod tests {").unwrap_or((&code, ""));
+    module.replace(&"super::".repeat(depth), "crate::")
+        + &tests.replace(&"super::".repeat(depth + 1), "crate::")
 }
 
 /// The names that follow `crate::`, including those in a `crate::{…}` list.
@@ -54,7 +59,7 @@ fn upward_imports(source: &Path) -> Vec<String> {
     let mut upward = Vec::new();
     for module in modules {
         let own_layer = layers.get(module).unwrap_or_else(|| panic!("lib.rs puts `{module}` in no layer"));
-        let code = code(&source.join(format!("{module}.rs"))) + &code(&source.join(module));
+        let code = code(&source.join(format!("{module}.rs")), 1) + &code(&source.join(module), 1);
         let higher = imports(&code).into_iter().filter(|name| layers.get(name).unwrap_or(top) > own_layer);
         upward.extend(higher.map(|name| format!("{module} imports {name}")));
     }
@@ -75,10 +80,10 @@ fn an_import_from_a_higher_layer_or_the_crate_root_is_found() {
     for (file, text) in [
         ("lib.rs", "//! 1. Base: `a`, `b`\n//! 2. Top\n//!    - API: `c`\nmod a;\nmod b;\npub mod c;\n"),
         ("a.rs", "use crate::{b::One, c::Two};\n// crate::c\n"),
-        ("b.rs", "use crate::Two;\n"),
+        ("b.rs", "use crate::Two;\nuse super::c;\nmod tests {\nuse super::Own;\n}\n"),
         ("c.rs", "use crate::{Two, a::Three};\n"),
     ] {
         fs::write(source.path().join(file), text).unwrap();
     }
-    assert_eq!(upward_imports(source.path()), ["a imports c", "b imports Two"]);
+    assert_eq!(upward_imports(source.path()), ["a imports c", "b imports Two", "b imports c"]);
 }

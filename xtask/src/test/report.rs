@@ -68,6 +68,9 @@ impl Outcome {
 impl StepResult {
     fn label(&self) -> &'static str {
         match self.outcome.verdict() {
+            Verdict::Passed if matches!(self.outcome, Outcome::Tests(TestCounts { passed: 0, .. })) => {
+                "no tests"
+            }
             Verdict::Passed if self.is_resumed => "passed earlier",
             Verdict::Passed => "passed",
             Verdict::PartlySkipped => "partly skipped",
@@ -190,6 +193,7 @@ tests: 8 passed, 1 failed, 6 skipped
         let names = ["crsf".to_owned()];
         let mut report = Report { steps: vec![("tests", tests(0, 0, 0))] };
         assert_eq!(report.check(&names).unwrap_err().to_string(), "no test of these steps matches crsf");
+        assert_eq!(tests(0, 0, 0).unwrap().label(), "no tests");
         report.steps.push(("extended", tests(1, 0, 0)));
         assert!(report.check(&names).is_ok());
     }
