@@ -30,6 +30,16 @@ pub enum TrafficKey {
     Overflow,
 }
 
+impl TrafficKey {
+    /// The namespace whose share of the limit it counts against.
+    fn namespace(&self) -> Option<&str> {
+        match self {
+            TrafficKey::Route { route, .. } => Some(&route.namespace),
+            TrafficKey::Overflow => None,
+        }
+    }
+}
+
 /// A reading of a series.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Traffic {

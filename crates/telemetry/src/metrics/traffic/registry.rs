@@ -39,7 +39,7 @@ pub struct SeriesSlot {
 }
 
 impl TrafficRegistry {
-    /// A registry for at most `limit` series, besides the overflow series.
+    /// A registry in which each namespace may have `limit` series, less half of those that the others have.
     #[must_use]
     pub fn new(workers: usize, limit: usize) -> TrafficRegistry {
         TrafficRegistry {
@@ -69,7 +69,7 @@ impl TrafficRegistry {
     #[cold]
     fn fill<'s>(&'s self, slot: &'s SeriesSlot, key: TrafficKey) -> &'s [TrafficCounters] {
         let mut entries = self.entries();
-        if entries.len() >= self.limit && !entries.contains_key(&key) {
+        if !entries.contains_key(&key) && !self.has_room(&entries, key.namespace()) {
             slot.overflowed_at.store(self.epoch.load(Ordering::Relaxed), Ordering::Relaxed);
             return &self.overflow;
         }
@@ -78,6 +78,14 @@ impl TrafficRegistry {
             entries.entry(key).or_insert_with(|| Entry { series: new_series(workers), examined_at: None });
         entry.examined_at = None;
         slot.series.get_or_init(|| Arc::clone(&entry.series))
+    }
+
+    fn has_room(&self, entries: &BTreeMap<TrafficKey, Entry>, namespace: Option<&str>) -> bool {
+        if entries.len() < self.limit {
+            return true;
+        }
+        let own = entries.keys().filter(|key| key.namespace() == namespace).count();
+        own + (entries.len() - own) / 2 < self.limit
     }
 
     /// Frees the series that the configuration no longer has.
@@ -145,7 +153,9 @@ mod tests {
     use crate::RequestOutcome;
 
     fn key(name: &str) -> TrafficKey {
-        let origin = |kind: &str| Origin { kind: kind.into(), namespace: "shop".into(), name: name.into() };
+        let (namespace, name) = name.split_once('/').unwrap_or(("shop", name));
+        let origin =
+            |kind: &str| Origin { kind: kind.into(), namespace: namespace.into(), name: name.into() };
         TrafficKey::Route { gateway: origin("Gateway"), route: origin("HTTPRoute"), backend: None }
     }
 
@@ -213,5 +223,17 @@ mod tests {
         drop(slot);
         registry.prune(1, |all| all);
         assert_eq!(requests(&registry), []);
+    }
+
+    #[test]
+    fn a_namespace_that_takes_all_it_can_leaves_half_as_many_series_to_the_next() {
+        let registry = TrafficRegistry::new(1, 8);
+        let take_all = |namespace| {
+            for route in 0..20 {
+                count(&registry, &SeriesSlot::default(), &format!("{namespace}/{route}"), 0);
+            }
+            registry.read().iter().filter(|traffic| traffic.key.namespace() == Some(namespace)).count()
+        };
+        assert_eq!(["a", "b", "c", "d", "e", "f"].map(take_all), [8, 4, 2, 1, 1, 0]);
     }
 }
