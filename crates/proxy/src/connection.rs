@@ -178,6 +178,7 @@ impl Connection {
         self.timer.set(self.worker.shared.options.limits.head_timeout);
         self.client.scheme = Scheme::Https;
         self.client.tls_listener = Some(established.listener);
+        self.client.server_principal = Some(established.server_principal);
         self.client.server_name = established.server_name;
         let stream = Stream::Tls(established.stream);
         let Some(client_auth) = established.client_auth.map(Rc::new) else {

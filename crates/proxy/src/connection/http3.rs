@@ -23,6 +23,7 @@ mod unidirectional;
 use std::cell::{Cell, RefCell};
 use std::future::pending;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use portcullis_model::{BindAddress, ListenerId};
 use portcullis_routing::Scheme;
@@ -155,6 +156,7 @@ async fn run(
     client.destination = (quic.local_ip().unwrap_or(address.ip), port).into();
     client.scheme = Scheme::Https;
     client.tls_listener = Some(selection.listener);
+    client.server_principal = Some(Arc::clone(&selection.tls.principal));
     client.client_auth = client_auth.clone();
     client.server_name = selection.server_name;
     client.fingerprints = selection.fingerprints;

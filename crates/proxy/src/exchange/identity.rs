@@ -11,7 +11,7 @@ use portcullis_telemetry::TlsFingerprints;
 
 use super::ConnectionContext;
 use crate::telemetry::{Record, RequestId};
-use crate::tls::ClientAuth;
+use crate::tls::{CachedPrincipal, ClientAuth};
 use crate::upstream::PinnedConnections;
 
 /// The client of a connection.
@@ -33,6 +33,8 @@ pub(crate) struct Client {
     pub(crate) server_name: Option<Arc<str>>,
     /// The fingerprints of that handshake, if the listener asks for them.
     pub(crate) fingerprints: Option<Arc<TlsFingerprints>>,
+    /// The principal of that listener's certificate.
+    pub(crate) server_principal: Option<Arc<CachedPrincipal>>,
     /// The result of client certificate validation, if that listener has any.
     pub(crate) client_auth: Option<Rc<ClientAuth>>,
     /// The backend connections that are pinned to it.
@@ -52,6 +54,7 @@ impl Client {
             tls_listener: None,
             server_name: None,
             fingerprints: None,
+            server_principal: None,
             client_auth: None,
             pinned: PinnedConnections::default(),
         }
@@ -70,6 +73,7 @@ impl Client {
             tls_listener: self.tls_listener.clone(),
             server_name: self.server_name.clone(),
             fingerprints: self.fingerprints.clone(),
+            server_principal: self.server_principal.clone(),
             client_auth: self.client_auth.clone(),
             pinned: self.pinned.share(),
             ..Client::new(address, trusted)

@@ -8,7 +8,7 @@ use portcullis_model::{CertificateDetail, ClientValidation, Listener, ListenerId
 use rustls_pki_types::CertificateDer;
 
 use super::clients::ClientValidator;
-use super::forwarded;
+use super::forwarded::{self, CachedPrincipal};
 use super::sessions::TlsPort;
 use crate::reason::Reason;
 
@@ -21,6 +21,7 @@ pub(crate) struct ClientAuth {
     forwarded: Option<Vec<u8>>,
     /// The element with the listener's details, kept for the connection's next requests.
     detailed: RefCell<Option<DetailedElement>>,
+    principal: CachedPrincipal,
     /// The settings that it was last admitted with.
     admitted_by: RefCell<Arc<ClientValidation>>,
     revoked: Cell<bool>,
@@ -51,6 +52,7 @@ impl ClientAuth {
             chain: chain.iter().map(|certificate| certificate.clone().into_owned()).collect(),
             forwarded: chain.first().filter(|_| is_verified).map(|leaf| forwarded::element(leaf)),
             detailed: RefCell::new(None),
+            principal: CachedPrincipal::default(),
             admitted_by: RefCell::new(Arc::clone(validator.validation())),
             revoked: Cell::new(false),
         })
@@ -61,9 +63,9 @@ impl ClientAuth {
         self.forwarded.is_some()
     }
 
-    /// The client's certificate in DER, if it is valid.
-    pub(crate) fn verified_certificate(&self) -> Option<&[u8]> {
-        self.chain.first().filter(|_| self.is_verified()).map(AsRef::as_ref)
+    /// The principal of the client's certificate, if it is valid.
+    pub(crate) fn principal(&self) -> Option<&str> {
+        self.chain.first().filter(|_| self.is_verified()).map(|leaf| self.principal.get(leaf))
     }
 
     /// The default `x-forwarded-client-cert` element for the verified certificate.

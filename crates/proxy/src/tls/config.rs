@@ -14,6 +14,7 @@ use rustls_pki_types::CertificateDer;
 use super::certificates::Certificates;
 use super::client_auth::ClientAuth;
 use super::clients::ClientValidator;
+use super::forwarded::CachedPrincipal;
 use super::p521::Secp521r1;
 use super::resumption::ResumptionState;
 use crate::reason::Reason;
@@ -31,6 +32,8 @@ pub(crate) struct TlsListener {
     pub(crate) sole_alpn: Option<Alpn>,
     /// Client certificate validation; `None` accepts everyone.
     pub(super) validator: Option<ClientValidator>,
+    /// That of its first certificate, which its connections share.
+    pub(crate) principal: Arc<CachedPrincipal>,
 }
 
 impl TlsListener {
@@ -55,7 +58,7 @@ impl TlsListener {
             _ => None,
         };
         let by_group = by_group.collect::<Result<_, _>>()?;
-        Ok(TlsListener { by_group, sole_alpn, validator })
+        Ok(TlsListener { by_group, sole_alpn, validator, principal: Arc::default() })
     }
 
     /// Validates the chain of a QUIC client; `None` without mTLS. quinn does not report resumption, so the chain is

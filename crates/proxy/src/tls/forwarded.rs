@@ -1,6 +1,7 @@
 //! What backends and authorization services are told about certificates: the `x-forwarded-client-cert` header, and principals.
 
 use std::fmt::Write;
+use std::sync::OnceLock;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use portcullis_model::{CertificateDetail, Listener};
@@ -62,8 +63,19 @@ pub(crate) fn server_certificate(listener: &Listener) -> Option<&[u8]> {
     listener.protocol.tls()?.certificates.first()?.certified_key().cert.first().map(AsRef::as_ref)
 }
 
+/// The principal of one certificate, parsed when an authorization service first needs it.
+#[derive(Debug, Default)]
+pub(crate) struct CachedPrincipal(OnceLock<String>);
+
+impl CachedPrincipal {
+    /// Every call must pass the same certificate.
+    pub(crate) fn get(&self, der: &[u8]) -> &str {
+        self.0.get_or_init(|| principal(der))
+    }
+}
+
 /// A certificate's first URI name, or else its first DNS name, or else its subject, as in Envoy.
-pub(crate) fn principal(der: &[u8]) -> String {
+fn principal(der: &[u8]) -> String {
     let name = alternative_names(der).into_iter().min_by_key(|(key, _)| *key != "URI").map(|(_, name)| name);
     let subject = || Some(distinguished_name(X509Certificate::from_der(der).ok()?.1.subject()));
     name.or_else(subject).unwrap_or_default()

@@ -13,6 +13,7 @@ use tokio_rustls::LazyConfigAcceptor;
 use super::acme;
 use super::client_auth::ClientAuth;
 use super::config::TlsListener;
+use super::forwarded::CachedPrincipal;
 use super::sessions::TlsPort;
 use crate::reason::Reason;
 use crate::stream::{Plaintext, Tls};
@@ -22,6 +23,8 @@ pub(crate) struct TlsConnection {
     pub(crate) stream: Box<Tls>,
     /// The listener that SNI selected. Requests for another listener's hosts are misdirected.
     pub(crate) listener: Arc<Listener>,
+    /// The principal of that listener's certificate.
+    pub(crate) server_principal: Arc<CachedPrincipal>,
     /// The negotiated protocol. `None` if the client offered none and the listener allows several.
     pub(crate) alpn: Option<Alpn>,
     /// The SNI name.
@@ -63,7 +66,8 @@ pub(crate) async fn accept<R>(
         None => sole_alpn,
     };
     let server_name = session.server_name().map(Arc::from);
-    Ok(TlsConnection { stream: Box::new(stream), listener, alpn, server_name, client_auth })
+    let server_principal = Arc::clone(&tls.principal);
+    Ok(TlsConnection { stream: Box::new(stream), listener, server_principal, alpn, server_name, client_auth })
 }
 
 /// The listener and settings that a ClientHello selects.

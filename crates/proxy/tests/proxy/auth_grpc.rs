@@ -13,12 +13,14 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use h2::server::Builder;
 use http::{HeaderMap, HeaderValue, Response};
-use portcullis_model::{AuthProtocol, ExternalAuth, Filter, HeaderName};
+use portcullis_model::{AuthProtocol, ClientMode, ExternalAuth, Filter, HeaderName};
 
+use crate::client_certificates::{client, mtls_listener, status};
 use crate::support::backend::header_values;
 use crate::support::client::TestResponse;
 use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::model::{cluster_key, origin, protocol_of};
+use crate::support::tls::Ca;
 use crate::support::{Backend, Gateway, Rules, TestProxy};
 
 /// A length-delimited protobuf field.
@@ -119,7 +121,7 @@ fn web() -> Backend {
     })
 }
 
-fn start(allowed_headers: &[&str], body_limit: u32, web: &Backend, service: &Http2Backend) -> TestProxy {
+fn checked_rules(allowed_headers: &[&str], body_limit: u32) -> Rules {
     let filter = Filter::Auth(ExternalAuth {
         origin: origin("Service", "auth-h2c"),
         port: Some(80),
@@ -129,7 +131,11 @@ fn start(allowed_headers: &[&str], body_limit: u32, web: &Backend, service: &Htt
         body_limit,
         options: None,
     });
-    let rules = Rules::new().to("/", "web").filters(vec![filter]);
+    Rules::new().to("/", "web").filters(vec![filter])
+}
+
+fn start(allowed_headers: &[&str], body_limit: u32, web: &Backend, service: &Http2Backend) -> TestProxy {
+    let rules = checked_rules(allowed_headers, body_limit);
     let gateway = Gateway::new().http("", rules).backend("web", &[web.address]);
     TestProxy::start(&gateway.backend("auth-h2c", &[service.address]))
 }
@@ -317,4 +323,25 @@ fn without_a_valid_response_nothing_passes() {
         assert_eq!(send_request(&running).status, 503);
         assert!(web.no_more_heads());
     }
+}
+
+/// Field 4 of `source` and `destination` is their principal.
+#[test]
+fn principals_follow_the_certificates_of_each_connection() {
+    let ((service, check_request), web, ca) = (service(field(1, b""), "0"), web(), Ca::new());
+    let gateway = |name| {
+        let listener = mtls_listener(&ca.server(&[name, "a.test"]), ClientMode::AllowValidOnly, &[&ca]);
+        let gateway = Gateway::new().listener("a.test", listener, checked_rules(&[], 0));
+        gateway.backend("web", &[web.address]).backend("auth-h2c", &[service.address])
+    };
+    let principals = |running: &TestProxy, name| {
+        assert_eq!(status(client(running, &ca, Some(&ca.client_certificate(name)))), Some(200));
+        let request = check_request.lock().unwrap();
+        [1, 2].map(|peer| String::from_utf8_lossy(field_at(&request, &[1, peer, 4])).into_owned())
+    };
+    let mut running = TestProxy::start(&gateway("old.test"));
+    assert_eq!(principals(&running, "ann"), ["CN=ann", "old.test"]);
+    assert_eq!(principals(&running, "bob"), ["CN=bob", "old.test"]);
+    running.apply(&gateway("new.test").model());
+    assert_eq!(principals(&running, "ann"), ["CN=ann", "new.test"]);
 }

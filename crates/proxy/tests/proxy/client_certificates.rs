@@ -15,7 +15,11 @@ use crate::support::tls::{Ca, TlsClient, connect};
 use crate::support::{Backend, Gateway, Rules, TestProxy, eventually, header_values};
 
 /// An HTTPS listener for `a.test` that accepts client certificates from these CAs.
-fn mtls_listener(server: &Arc<Certificate>, mode: ClientMode, trusted: &[&Ca]) -> ListenerProtocol {
+pub(crate) fn mtls_listener(
+    server: &Arc<Certificate>,
+    mode: ClientMode,
+    trusted: &[&Ca],
+) -> ListenerProtocol {
     let set = CaSet::new(trusted.iter().map(|ca| ca.bundle()).collect()).unwrap();
     let clients =
         Some(Arc::new(ClientValidation { mode, authorities: Arc::new(set), checks: Arc::default() }));
@@ -38,12 +42,16 @@ fn gateway(listener: ListenerProtocol, backend: &Backend) -> Gateway {
 }
 
 /// An HTTP/1.1 client, optionally with a certificate.
-fn client(running: &TestProxy, server: &Ca, client_cert: Option<&Certificate>) -> std::io::Result<TlsClient> {
+pub(crate) fn client(
+    running: &TestProxy,
+    server: &Ca,
+    client_cert: Option<&Certificate>,
+) -> std::io::Result<TlsClient> {
     connect(running.address(), "a.test", server.client_with_cert(&["http/1.1"], client_cert))
 }
 
 /// The response status, or `None` if the connection breaks. With TLS 1.3 it breaks only after the handshake.
-fn status(client: std::io::Result<TlsClient>) -> Option<u16> {
+pub(crate) fn status(client: std::io::Result<TlsClient>) -> Option<u16> {
     let mut client = client.ok()?;
     client.stream.write_all(b"GET / HTTP/1.1\r\nHost: a.test\r\n\r\n").ok()?;
     let mut head = [0; 12];

@@ -26,7 +26,7 @@ use crate::exchange::{Downstream, Exchange, RequestError};
 use crate::reason::Reason;
 use crate::shared::Phase;
 use crate::timer::Timer;
-use crate::tls::{ClientAuth, principal, server_certificate};
+use crate::tls::{ClientAuth, server_certificate};
 
 /// The bytes of a body that a filter may buffer, unless `connection.bufferLimit` is set. It is Envoy's default.
 const DEFAULT_BUFFER_LIMIT: usize = 1 << 20;
@@ -75,11 +75,12 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     fn identities(&self) -> ConnectionIdentities {
         let client = self.exchange.ctx.client;
-        let verified = client.client_auth.as_deref().and_then(ClientAuth::verified_certificate);
-        let server = client.tls_listener.as_deref().and_then(server_certificate);
+        let verified = client.client_auth.as_deref().and_then(ClientAuth::principal);
+        let certificate = client.tls_listener.as_deref().and_then(server_certificate);
+        let server = client.server_principal.as_deref().zip(certificate).map(|(cached, der)| cached.get(der));
         ConnectionIdentities {
-            client_principal: verified.map(principal).unwrap_or_default(),
-            server_principal: server.map(principal).unwrap_or_default(),
+            client_principal: verified.unwrap_or_default().to_owned(),
+            server_principal: server.unwrap_or_default().to_owned(),
             destination: Some(client.destination),
         }
     }
