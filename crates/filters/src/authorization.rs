@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use portcullis_http1::RequestHead;
 use portcullis_model::{
-    AuthorizationAction, AuthorizationRule, AuthorizationRules, ClaimCondition, JWT_METADATA_NAMESPACE,
-    JwtPrincipal, Reason,
+    AuthorizationAction, AuthorizationRule, AuthorizationRules, ClaimCondition, CpuLimit,
+    JWT_METADATA_NAMESPACE, JwtPrincipal, PathMatch, Reason,
 };
 use serde_json::Value;
 
@@ -30,7 +30,7 @@ const METADATA_NAMESPACE: &str = "envoy.filters.http.rbac";
 pub(crate) struct AuthorizationFilter {
     config: Arc<AuthorizationRules>,
     geo_ip: GeoIp,
-    /// The namespace that the time of evaluation counts against. `None` without CEL, since the other conditions are cheap.
+    /// The namespace that the time of evaluation counts against. `None` without expressions, since the other conditions are cheap.
     metered_namespace: Option<Arc<str>>,
 }
 
@@ -42,11 +42,7 @@ impl HttpFilter for AuthorizationFilter {
         Ok(AuthorizationFilter {
             config: Arc::clone(config),
             geo_ip: GeoIp::new(config, context.scope.registry),
-            metered_namespace: config
-                .rules
-                .iter()
-                .any(|rule| rule.cel.is_some())
-                .then(|| context.scope.namespace()),
+            metered_namespace: config.rules.iter().any(has_expression).then(|| context.scope.namespace()),
         })
     }
 
@@ -60,7 +56,11 @@ impl HttpFilter for AuthorizationFilter {
         let mut cpu = self.metered_namespace.as_ref().map(|namespace| host.budgets().cpu.share(namespace));
         for rule in &self.config.rules {
             let is_match = match &mut cpu {
-                Some(cpu) => cpu.ready(host).await.map(|()| cpu.run(|| matches(rule, host)))?,
+                Some(cpu) => {
+                    cpu.ready(host).await?;
+                    cpu.run_limited(|| matches(rule, host))
+                        .ok_or(Stop::Error { status: 400, reason: Reason::CpuLimit })?
+                }
                 None => matches(rule, host),
             };
             if is_match && is_in_locations(rule, &records, host)? {
@@ -81,6 +81,10 @@ impl HttpFilter for AuthorizationFilter {
     }
 }
 
+fn has_expression(rule: &AuthorizationRule) -> bool {
+    rule.cel.is_some() || rule.path.as_ref().is_some_and(|path| matches!(path.condition, PathMatch::Regex(_)))
+}
+
 /// Whether all conditions but the locations hold. The cheap ones come first.
 fn matches(rule: &AuthorizationRule, host: &mut impl Host) -> bool {
     let (is_unknown, denies) = (host.is_client_unknown(), rule.action == AuthorizationAction::Deny);
@@ -94,7 +98,9 @@ fn matches(rule: &AuthorizationRule, host: &mut impl Host) -> bool {
         && rule.cel.iter().all(|expression| {
             let condition =
                 expression.compiled().ok().filter(|_| !(is_unknown && rule.has_client_expression()));
-            let value = condition.and_then(|it| it.evaluate(|attribute| attributes::value(host, attribute)));
+            let value = condition.and_then(|it| {
+                it.evaluate_within(CpuLimit::charge, |attribute| attributes::value(host, attribute))
+            });
             value.unwrap_or(denies)
         })
 }

@@ -13,10 +13,15 @@ pub trait BackgroundFetch: fmt::Debug + Send + Sync {
     /// What to fetch, and when.
     fn settings(&self) -> &FetchSettings;
 
+    /// The namespace whose limit on fetches applies.
+    fn namespace(&self) -> &str {
+        ""
+    }
+
     /// Notified to have the next fetch start early.
     fn wanted(&self) -> &Notify;
 
-    /// Takes the body of a 200 response.
+    /// Takes the body of a 200 response. It runs on a thread that may block.
     ///
     /// # Errors
     /// When the body is unusable, with a message for the log. The fetch has then failed.

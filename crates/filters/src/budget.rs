@@ -5,10 +5,11 @@ mod cpu;
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::time::Duration;
 
-use self::by_namespace::ByNamespace;
+pub use self::by_namespace::ByNamespace;
 pub use self::cpu::CpuScheduler;
-pub(crate) use self::cpu::CpuShare;
+pub(crate) use self::cpu::{CpuShare, run_limited};
 
 /// What the filters on one worker share, besides the memory for bodies.
 pub struct FilterBudgets {
@@ -16,17 +17,23 @@ pub struct FilterBudgets {
     pub encoders: SharedBudget,
     /// The memory of Lua interpreters, in bytes.
     pub scripts: SharedBudget,
+    /// The time of one call of a Lua script.
+    pub script_time: Duration,
     /// The time of filters whose work depends on what a namespace configures.
     pub cpu: CpuScheduler,
 }
 
 impl FilterBudgets {
+    /// The default of [`script_time`](Self::script_time).
+    pub const DEFAULT_SCRIPT_TIME: Duration = portcullis_lua::Limits::DEFAULT.time;
+
     /// Budgets that never run out. Each thread that asks gets one set, which is never freed.
     pub(crate) fn unlimited() -> &'static FilterBudgets {
         thread_local! {
             static UNLIMITED: &'static FilterBudgets = Box::leak(Box::new(FilterBudgets {
                 encoders: SharedBudget::new(usize::MAX),
                 scripts: SharedBudget::new(usize::MAX),
+                script_time: FilterBudgets::DEFAULT_SCRIPT_TIME,
                 cpu: CpuScheduler::unlimited(),
             }));
         }

@@ -13,6 +13,7 @@ mod message;
 mod metadata;
 mod mode;
 mod mutation;
+mod size;
 mod streamed;
 
 use std::cell::RefCell;
@@ -40,6 +41,7 @@ const METHOD: &str = "/envoy.service.ext_proc.v3.ExternalProcessor/Process";
 pub(crate) struct ExtProcFilter {
     config: Arc<ExternalProcessor>,
     service: ServiceId,
+    namespace: Arc<str>,
     request_attributes: Attributes,
     response_attributes: Arc<Attributes>,
 }
@@ -63,6 +65,7 @@ impl HttpFilter for ExtProcFilter {
         Ok(ExtProcFilter {
             config: Arc::new(config.clone()),
             service: context.services.add(&config.cluster),
+            namespace: context.scope.namespace(),
             request_attributes: Attributes::new(config.request.as_ref(), context.scope.rule_id()),
             response_attributes: Arc::new(Attributes::new(config.response.as_ref(), context.scope.rule_id())),
         })
@@ -97,7 +100,7 @@ impl ExtProcFilter {
         let failed = Stop::Error { status: self.config.status_on_error, reason: Reason::ExtProcFailed };
         let head = grpc::call(&self.config.authority, METHOD, []).map_err(|_| failed)?;
         let stream = host.streaming_call(self.service, head);
-        Ok(Rc::new(RefCell::new(ProcessorCall::new(Arc::clone(&self.config), stream, host))))
+        Ok(Rc::new(RefCell::new(ProcessorCall::new(Arc::clone(&self.config), stream, &self.namespace, host))))
     }
 
     /// `None` if the processor wants nothing of the response. The call then ends with the request's body.

@@ -88,6 +88,12 @@ pub fn next_message<M: prost::Message + Default>(
     input: &[u8],
     limit: usize,
 ) -> Result<Option<(M, usize)>, InvalidMessage> {
+    let Some((message, length)) = next_frame(input, limit)? else { return Ok(None) };
+    Ok(Some((M::decode(message).map_err(|_| InvalidMessage)?, length)))
+}
+
+/// Like [`next_message`], without decoding it.
+pub(crate) fn next_frame(input: &[u8], limit: usize) -> Result<Option<(&[u8], usize)>, InvalidMessage> {
     let Some(([is_compressed, length @ ..], rest)) = input.split_first_chunk::<PREFIX>() else {
         return Ok(None);
     };
@@ -95,8 +101,7 @@ pub fn next_message<M: prost::Message + Default>(
     if *is_compressed != 0 || length > limit {
         return Err(InvalidMessage);
     }
-    let Some(message) = rest.get(..length) else { return Ok(None) };
-    Ok(Some((M::decode(message).map_err(|_| InvalidMessage)?, PREFIX + length)))
+    Ok(rest.get(..length).map(|message| (message, PREFIX + length)))
 }
 
 /// The response message of a unary call. `None` if the call failed.

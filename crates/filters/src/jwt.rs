@@ -18,11 +18,12 @@ use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use portcullis_http1::RequestHead;
-use portcullis_model::{JWT_METADATA_NAMESPACE, JwtAuthentication, JwtProvider, JwtRequirement};
+use portcullis_model::{CpuLimit, JWT_METADATA_NAMESPACE, JwtAuthentication, JwtProvider, JwtRequirement};
 
 use self::accepted::AcceptedToken;
 use self::error::TokenError;
 use self::provider::CompiledProvider;
+use crate::budget::run_limited;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::filter::{HttpFilter, Next, Stop};
@@ -37,6 +38,8 @@ pub(crate) struct JwtFilter {
     config: Arc<JwtAuthentication>,
     /// In the order of the configuration.
     providers: Box<[CompiledProvider]>,
+    /// The namespace that the time of verification counts against.
+    namespace: Arc<str>,
 }
 
 /// The provider that accepted a request, with its token, or else the error of each provider in order.
@@ -47,8 +50,12 @@ impl HttpFilter for JwtFilter {
     type State = Infallible;
 
     fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        let providers = config.providers.iter().map(|provider| CompiledProvider::new(provider, context));
-        Ok(JwtFilter { config: Arc::clone(config), providers: providers.collect::<Result<_, _>>()? })
+        let providers = config
+            .providers
+            .iter()
+            .map(|provider| CompiledProvider::new(provider, &config.policy.namespace, context));
+        let providers = providers.collect::<Result<_, _>>()?;
+        Ok(JwtFilter { config: Arc::clone(config), providers, namespace: context.scope.namespace() })
     }
 
     async fn on_request_head(
@@ -62,12 +69,16 @@ impl HttpFilter for JwtFilter {
             set_trusted_header(host.request(), name, None);
         }
         host.trusted_headers().note(self.config.claim_headers());
-        let mut outcome = self.authenticate(host.request());
+        let authenticate = |request: &RequestHead| self.authenticate(request);
+        let mut outcome = match CpuLimit::Quick.run(|| authenticate(host.request())) {
+            Some(outcome) => outcome,
+            None => run_limited(host, &self.namespace, authenticate).await?,
+        };
         if let Err(errors) = &outcome
             && errors.iter().any(TokenError::lacks_key)
             && Box::pin(self.await_keys(host, errors)).await?
         {
-            outcome = self.authenticate(host.request());
+            outcome = run_limited(host, &self.namespace, authenticate).await?;
         }
         let outcome = outcome
             .map_err(TokenError::most_specific)

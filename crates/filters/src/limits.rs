@@ -6,6 +6,9 @@ use std::time::Duration;
 /// Envoy Gateway configures. Beyond it, the fullest bucket is dropped.
 pub(crate) const MAX_DISTINCT_BUCKETS: usize = 10_000;
 
+/// The `Distinct` buckets of a namespace's rules together. Beyond it, a rule grows only up to an equal part of this.
+pub const NAMESPACE_BUCKETS: usize = 500_000;
+
 /// The longest path or host that a regular expression rewrite may produce, in bytes. Backends accept no longer request line.
 pub(crate) const MAX_REWRITE_BYTES: usize = 64 << 10;
 
@@ -50,6 +53,9 @@ pub(crate) const MAX_GEO_IP_BYTES: u64 = 1 << 30;
 /// default.
 pub(crate) const MIN_PROCESSOR_MESSAGE_LIMIT: usize = 4 << 20;
 
+/// The bytes of an external processor's message besides its body. It has room for the most metadata, and for headers.
+pub const MAX_PROCESSOR_FIELD_BYTES: usize = 384 << 10;
+
 /// The bytes of a full-duplex body that may wait for their recipient before no more is read from the processor.
 pub(crate) const PROCESSOR_BACKLOG_BYTES: usize = 64 << 10;
 
@@ -87,6 +93,9 @@ pub(crate) const TOKEN_CACHE_BYTES: usize = 8 << 20;
 
 /// The memory that one of those tokens may take, in bytes. A larger one is parsed for every request.
 pub(crate) const MAX_CACHED_TOKEN_BYTES: usize = 64 << 10;
+
+/// The bytes of all the claims of a token that are copied to headers. A provider may list a claim any number of times.
+pub const MAX_CLAIM_HEADER_BYTES: usize = 128 << 10;
 
 /// The largest remote key set, in bytes. Those of large providers have some 15 KiB.
 pub(crate) const MAX_JWKS_BYTES: usize = 1 << 20;

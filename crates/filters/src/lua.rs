@@ -19,13 +19,13 @@ use serde_json::Value;
 
 use crate::DynamicMetadata;
 use crate::body::BodyBuffer;
-use crate::budget::{Budget, CpuShare};
+use crate::budget::CpuShare;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::filter::{HttpFilter, Next, Response, ResponseHooks, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
-use interpreters::{ScriptCall, SharedScript};
+use interpreters::{ScriptBudget, ScriptCall, SharedScript};
 
 #[derive(Debug)]
 pub(crate) struct LuaFilter {
@@ -40,7 +40,7 @@ pub(crate) struct ResponseScript {
     script: SharedScript,
     info: Rc<StreamInfo>,
     cpu: CpuShare,
-    memory: Rc<Budget>,
+    budget: ScriptBudget,
     buffer: BodyBuffer,
     /// The call that waits for the body, and whether that is the body of a local reply.
     waiting: Option<(ScriptCall, bool)>,
@@ -65,9 +65,9 @@ impl HttpFilter for LuaFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Self::State>, Stop> {
-        let (mut cpu, memory) = self.shares(host);
+        let (mut cpu, budget) = self.shares(host);
         cpu.ready(host).await?;
-        let loaded = cpu.run(|| self.script.loaded(&memory))?;
+        let loaded = cpu.run(|| self.script.loaded(&budget))?;
         let info = self.stream_info(host);
         if loaded.handles(Phase::Request) {
             let headers = message::request_headers(host.request(), info.is_tls);
@@ -75,22 +75,24 @@ impl HttpFilter for LuaFilter {
             self.run_on_request(call, &mut cpu, host).await?;
         }
         Ok(match loaded.handles(Phase::Response) {
-            true => Next::ContinueWith(self.response_script(info, (cpu, memory), host)),
+            true => Next::ContinueWith(self.response_script(info, (cpu, budget), host)),
             false => Next::Continue,
         })
     }
 
     fn on_local_reply(&self, host: &mut impl Host, _: bool) -> Option<Self::State> {
-        let (cpu, memory) = self.shares(host);
+        let (cpu, budget) = self.shares(host);
         let handles_response =
-            cpu.run(|| self.script.loaded(&memory)).is_ok_and(|it| it.handles(Phase::Response));
-        handles_response.then(|| self.response_script(self.stream_info(host), (cpu, memory), host))
+            cpu.run(|| self.script.loaded(&budget)).is_ok_and(|it| it.handles(Phase::Response));
+        handles_response.then(|| self.response_script(self.stream_info(host), (cpu, budget), host))
     }
 }
 
 impl LuaFilter {
-    fn shares(&self, host: &impl Host) -> (CpuShare, Rc<Budget>) {
-        (host.budgets().cpu.share(&self.namespace), host.budgets().scripts.share(self.script.namespace()))
+    fn shares(&self, host: &impl Host) -> (CpuShare, ScriptBudget) {
+        let budgets = host.budgets();
+        let memory = budgets.scripts.share(self.script.namespace());
+        (budgets.cpu.share(&self.namespace), ScriptBudget { memory, time: budgets.script_time })
     }
 
     async fn run_on_request(
@@ -140,11 +142,11 @@ impl LuaFilter {
     fn response_script(
         &self,
         info: Rc<StreamInfo>,
-        (cpu, memory): (CpuShare, Rc<Budget>),
+        (cpu, budget): (CpuShare, ScriptBudget),
         host: &impl Host,
     ) -> Box<ResponseScript> {
         let (script, buffer) = (self.script.clone(), BodyBuffer::new(host));
-        Box::new(ResponseScript { script, info, cpu, memory, buffer, waiting: None })
+        Box::new(ResponseScript { script, info, cpu, budget, buffer, waiting: None })
     }
 }
 
@@ -154,14 +156,14 @@ impl ResponseHooks for Box<ResponseScript> {
         cx: &mut Context<'_>,
         response: &mut Response<'_>,
     ) -> Poll<Result<(), Stop>> {
-        let ResponseScript { script, info, cpu, memory, buffer, waiting } = &mut **self;
+        let ResponseScript { script, info, cpu, budget, buffer, waiting } = &mut **self;
         ready!(cpu.poll_ready(cx));
         // If the backend fails while a call waits for its body, the hook is called again with the error response.
         let is_local = response.context.is_local;
         if waiting.as_ref().is_none_or(|(_, was_local)| *was_local != is_local) {
             buffer.clear();
             *waiting = None;
-            let loaded = cpu.run(|| script.loaded(memory))?;
+            let loaded = cpu.run(|| script.loaded(budget))?;
             let headers = message::response_headers(response.head);
             let mut running = script.call(&loaded, Phase::Response, stream(headers, info))?;
             if cpu.run(|| script.resume(&mut running))? != Progress::NeedsBody {

@@ -23,6 +23,7 @@ use self::keys::{CookieKeys, CookieSecret};
 use self::login::Login;
 use self::session::Session;
 use self::tokens::{Grant, TokenEndpoint};
+use crate::budget::run_limited;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::filter::{HttpFilter, LocalReply, Next, Stop};
@@ -41,6 +42,7 @@ pub(crate) struct OidcFilter {
     keys: Arc<SharedState<CookieSecret>>,
     token_endpoint: TokenEndpoint,
     access_token_header: Option<HeaderName>,
+    namespace: Arc<str>,
 }
 
 /// What logins and sessions are read and written with, for one request.
@@ -66,6 +68,7 @@ impl HttpFilter for OidcFilter {
             keys: context.scope.registry.get_or_insert(secret.clone(), || CookieKeys::derive(&secret)),
             token_endpoint: TokenEndpoint(service),
             access_token_header: HeaderName::new("authorization").filter(|_| config.forward_access_token),
+            namespace: context.scope.namespace(),
         })
     }
 
@@ -126,7 +129,9 @@ impl OidcFilter {
             }
             return Ok(Session::from(tokens));
         }
-        Err(start_login(cx, host.request()).ok_or_else(internal_error)?.into())
+        // `denyRedirect` may have regular expressions.
+        let reply = run_limited(host, &self.namespace, |request| start_login(cx, request)).await?;
+        Err(reply.ok_or_else(internal_error)?.into())
     }
 
     /// Responds to the callback from the provider.

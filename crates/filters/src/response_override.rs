@@ -4,13 +4,14 @@
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use portcullis_http1::{Framing, Method, RequestHead};
 use portcullis_model::{
-    HeaderName, OverrideAction, OverrideRule, Redirect, ResponseOverride, ResponseSource, StringMatch,
+    HeaderName, OverrideAction, OverrideRule, Reason, Redirect, ResponseOverride, ResponseSource, StringMatch,
 };
 
+use crate::budget::CpuShare;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::custom_response::CompiledResponse;
@@ -19,9 +20,18 @@ use crate::header_edits::HeaderEdits;
 use crate::host::Host;
 use crate::router::rewritten;
 
-/// The filter, which is also its own state for a request.
-#[derive(Clone, Debug)]
-pub(crate) struct ResponseOverrideFilter(Arc<[CompiledOverride]>);
+#[derive(Debug)]
+pub(crate) struct ResponseOverrideFilter {
+    rules: Arc<[CompiledOverride]>,
+    /// The namespace that the time of matching counts against. `None` without conditions on headers.
+    metered_namespace: Option<Arc<str>>,
+}
+
+/// The filter's state for a request.
+pub(crate) struct PendingOverride {
+    rules: Arc<[CompiledOverride]>,
+    cpu: Option<Box<CpuShare>>,
+}
 
 #[derive(Debug)]
 struct CompiledOverride {
@@ -46,32 +56,48 @@ pub struct InternalRedirect {
 
 impl HttpFilter for ResponseOverrideFilter {
     type Config = ResponseOverride;
-    type State = ResponseOverrideFilter;
+    type State = PendingOverride;
 
-    fn compile(config: &ResponseOverride, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        config.rules.iter().map(CompiledOverride::new).collect::<Result<_, _>>().map(ResponseOverrideFilter)
+    fn compile(config: &ResponseOverride, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        let matches_headers = config.rules.iter().any(|rule| !rule.headers.is_empty());
+        Ok(ResponseOverrideFilter {
+            rules: config.rules.iter().map(CompiledOverride::new).collect::<Result<_, _>>()?,
+            metered_namespace: matches_headers.then(|| context.scope.namespace()),
+        })
     }
 
     fn redirects_internally(&self) -> bool {
-        self.0.iter().any(|rule| matches!(rule.replacement, Replacement::Redirect(_)))
+        self.rules.iter().any(|rule| matches!(rule.replacement, Replacement::Redirect(_)))
     }
 
-    async fn on_request_head(&self, _: &mut impl Host, _: &mut HeaderEdits) -> Result<Next<Self>, Stop> {
-        Ok(Next::ContinueWith(self.clone()))
+    async fn on_request_head(
+        &self,
+        host: &mut impl Host,
+        _: &mut HeaderEdits,
+    ) -> Result<Next<PendingOverride>, Stop> {
+        let cpu =
+            self.metered_namespace.as_ref().map(|namespace| Box::new(host.budgets().cpu.share(namespace)));
+        Ok(Next::ContinueWith(PendingOverride { rules: Arc::clone(&self.rules), cpu }))
     }
 }
 
-impl ResponseHooks for ResponseOverrideFilter {
+impl ResponseHooks for PendingOverride {
     fn poll_response_head(
         &mut self,
-        _: &mut Context<'_>,
+        cx: &mut Context<'_>,
         response: &mut Response<'_>,
     ) -> Poll<Result<(), Stop>> {
         // The result of a redirect is final, so that redirects cannot loop.
         let is_eligible = !response.follows_redirect && response.framing() != Framing::Tunnel;
-        let Some(rule) = self.0.iter().find(|rule| is_eligible && rule.matches(response)) else {
-            return Poll::Ready(Ok(()));
+        let find = || self.rules.iter().find(|rule| is_eligible && rule.matches(response));
+        let found = match &mut self.cpu {
+            Some(cpu) => {
+                ready!(cpu.poll_ready(cx));
+                cpu.run_limited(find).ok_or(Stop::Error { status: 500, reason: Reason::CpuLimit })?
+            }
+            None => find(),
         };
+        let Some(rule) = found else { return Poll::Ready(Ok(())) };
         Poll::Ready(Err(match &rule.replacement {
             Replacement::Respond(custom) => {
                 custom.reply(response.head, response.context.reason, response.context.formatter).into()

@@ -8,7 +8,9 @@ mod redirect;
 mod rewrite;
 
 use portcullis_http1::{Known, Method, RequestHead, ResponseHead};
-use portcullis_model::{CredentialInjection, DynamicRewrite, Filter, MirrorShare, RewriteUrl};
+use portcullis_model::{
+    CpuLimit, CredentialInjection, DynamicRewrite, Filter, HostSource, MirrorShare, RewriteUrl,
+};
 
 pub use self::dynamic_rewrite::{InvalidRewrite, replace_host};
 use self::dynamic_rewrite::{rewrite_host, rewrite_path};
@@ -45,6 +47,15 @@ impl RouterStep {
             _ => return Err(CompileError::NotForBackends(filter.kind())),
         }
         Ok(())
+    }
+
+    /// Whether it rewrites requests with regular expressions, and so needs a [`CpuLimit`].
+    #[inline]
+    #[must_use]
+    pub fn has_substitutions(&self) -> bool {
+        self.dynamic_rewrites
+            .iter()
+            .any(|rewrite| rewrite.path.is_some() || matches!(rewrite.host, Some(HostSource::Path(_))))
     }
 
     /// Modifies a request for its backend, with the rule's step before the backend's. `prefix_len` is the length in
@@ -114,6 +125,7 @@ impl RouterStep {
         let mut head = request.clone();
         head.fields.remove_known(Known::Expect); // the body is sent without waiting for 100 Continue
         RouterStep::on_request([Some(self), None], &mut head, prefix_len)?;
-        Ok(head)
+        // Beyond the limit, the Host may have been left as it was.
+        CpuLimit::charge(0).then_some(head).ok_or(InvalidRewrite)
     }
 }

@@ -200,6 +200,8 @@ reasons! {
     LuaOverflow = "lua_overflow",
     /// A Lua script is suspended, because it kept exceeding a limit (503).
     LuaSuspended = "lua_suspended",
+    /// Regular expressions or token verification took too long for this request (400), or for its response (500).
+    CpuLimit = "cpu_limit",
 }
 
 impl From<crate::FailureReason> for Reason {

@@ -1,9 +1,13 @@
 //! Per-worker limits on memory and concurrency that requests share.
 
+mod throttle;
+
 use std::cell::Cell;
 use std::rc::Rc;
 
 pub(crate) use portcullis_filters::budget::{Budget, Reservation, SharedBudget};
+
+pub(crate) use self::throttle::Throttle;
 
 /// A limit on concurrent operations.
 pub(crate) struct ConcurrencyLimit(Cell<usize>);

@@ -52,6 +52,9 @@ pub(crate) enum Replay {
 }
 
 impl ProxyError {
+    /// Regular expressions took too long for this request.
+    pub(crate) const CPU_LIMIT: ProxyError = ProxyError::configuration(Reason::CpuLimit);
+
     /// The namespace's share of the memory for bodies is used up.
     pub(crate) const BUFFER_OVERFLOW: ProxyError = ProxyError::configuration(Reason::BufferOverflow);
 
@@ -125,7 +128,7 @@ impl ProxyError {
     /// The status of the error response, if no other response has started.
     pub(crate) const fn status(&self) -> u16 {
         match self.reason {
-            Reason::BadRequest | Reason::AmbiguousPath | Reason::ProxyHeader => 400,
+            Reason::BadRequest | Reason::AmbiguousPath | Reason::CpuLimit | Reason::ProxyHeader => 400,
             Reason::NoListener | Reason::NoRule => 404,
             Reason::ClientTimeout | Reason::ClientClosed => 408,
             Reason::BodyTooLarge => 413,

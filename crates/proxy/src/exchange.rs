@@ -39,8 +39,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use portcullis_filters::LocalReply;
 use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead, TargetForm};
-use portcullis_model::ClientOptions;
-use portcullis_model::SecretParameters;
+use portcullis_model::{ClientOptions, CpuLimit, SecretParameters};
 
 pub(crate) use call::{call, send};
 pub(crate) use identity::Client;
@@ -248,15 +247,13 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 return Ok(ExchangeOutcome::Responded);
             }
         }
-        let matched = matched.insert(route::route(self.ctx, &mut self.scratch.request, self.record)?);
-        self.namespace = Some(matched.namespace());
-        // CONNECT is checked first, so that an Upgrade header cannot take it past a rule that does not allow it.
-        if self.scratch.request.form() == TargetForm::Authority {
-            self.filters.terminates_connect =
-                upgrades::check_connect(matched.entry.rule(), &mut self.scratch.request)?;
-        } else if let Some(protocols) = self.scratch.request.upgrade() {
-            upgrades::check_upgrade(matched.entry.rule(), protocols)?;
+        let mut routed = route::route(self.ctx, &mut self.scratch.request, self.record, CpuLimit::Quick);
+        if matches!(routed, Err(ProxyError { reason: Reason::CpuLimit, .. })) {
+            routed = Box::pin(route::route_in_turn(self.ctx, &mut self.scratch.request, self.record)).await;
         }
+        let matched = matched.insert(routed?);
+        self.namespace = Some(matched.namespace());
+        self.check_tunnel(matched)?;
         if matched.entry.compiled().policy.filters.request_hooks().is_some()
             && Box::pin(self.run_rule_hooks(matched)).await?.is_break()
         {
@@ -279,7 +276,11 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 let backend = backends.pinned(&client.pinned).or_else(|| backends.next(worker.index));
                 let backend = backend.ok_or(ProxyError::internal(Stage::Route))?;
                 if let (Some(bound), CompiledTarget::Cluster(_)) = (policy.filters.chain(), &backend.target) {
-                    mirror::spawn_all(self.ctx, self.scratch, bound, *matched);
+                    let mut spawn = || mirror::spawn_all(self.ctx, self.scratch, bound, *matched);
+                    match bound.chain.router().has_substitutions() {
+                        true => Box::pin(worker.run_limited(self.namespace, spawn)).await?,
+                        false => spawn(),
+                    }
                 }
                 match self.forward(policy, backend, prefix_len).await {
                     Ok(_) if self.filters.is_stopped() => {}
@@ -291,8 +292,20 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 replacement.with_router(router)
             }
         };
-        self.send_local(local).await?;
-        Ok(ExchangeOutcome::Responded)
+        Ok(self.send_local(local).await.map(|()| ExchangeOutcome::Responded)?)
+    }
+
+    /// Fails a CONNECT request or an upgrade that the rule does not allow.
+    #[inline]
+    fn check_tunnel(&mut self, matched: &RouteMatch<'a>) -> Result<(), RequestError> {
+        // CONNECT is checked first, so that an Upgrade header cannot take it past a rule that does not allow it.
+        if self.scratch.request.form() == TargetForm::Authority {
+            self.filters.terminates_connect =
+                upgrades::check_connect(matched.entry.rule(), &mut self.scratch.request)?;
+        } else if let Some(protocols) = self.scratch.request.upgrade() {
+            upgrades::check_upgrade(matched.entry.rule(), protocols)?;
+        }
+        Ok(())
     }
 
     /// The filters of the request's listener, if it has any.

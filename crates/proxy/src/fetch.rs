@@ -4,9 +4,11 @@
 //! worker runs all of them, so a document is fetched once per proxy.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use portcullis_filters::BackgroundFetch;
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::exchange;
@@ -25,19 +27,19 @@ pub(crate) fn start_new(worker: &Rc<Worker>) {
             tokio::select! {
                 biased;
                 _ = stopped => {}
-                () = repeat(&worker, &*fetch, (&policy, &backend)) => {}
+                () = repeat(&worker, &fetch, (&policy, &backend)) => {}
             }
         });
     }
 }
 
 /// Fetches forever. A failure is logged only if its cause differs from the last one's.
-async fn repeat(worker: &Rc<Worker>, fetch: &dyn BackgroundFetch, route: (&RoutePolicy, &Backend)) {
+async fn repeat(worker: &Rc<Worker>, fetch: &Arc<dyn BackgroundFetch>, route: (&RoutePolicy, &Backend)) {
     let settings = fetch.settings();
     let document = settings.description.as_str();
     let mut last_failure = None;
     loop {
-        let failure = fetch_once(worker, fetch, route).await.err();
+        let failure = worker.fetches.run(fetch.namespace(), || fetch_once(worker, fetch, route)).await.err();
         match &failure {
             Some(cause) if failure != last_failure => tracing::warn!(document, cause, "a fetch failed"),
             None if last_failure.is_some() => tracing::info!(document, "fetches succeed again"),
@@ -56,7 +58,7 @@ async fn repeat(worker: &Rc<Worker>, fetch: &dyn BackgroundFetch, route: (&Route
 
 async fn fetch_once(
     worker: &Rc<Worker>,
-    fetch: &dyn BackgroundFetch,
+    fetch: &Arc<dyn BackgroundFetch>,
     route: (&RoutePolicy, &Backend),
 ) -> Result<(), String> {
     let settings = fetch.settings();
@@ -66,7 +68,11 @@ async fn fetch_once(
         200 if response.body.is_empty() => {
             Err(format!("the body is empty or over {} bytes", settings.max_bytes))
         }
-        200 => fetch.on_success(&response.body),
+        200 => {
+            let receiver = Arc::clone(fetch);
+            let parse = || spawn_blocking(move || receiver.on_success(&response.body));
+            worker.parsers.run(fetch.namespace(), parse).await.map_err(|error| error.to_string())?
+        }
         status => Err(format!("status {status}")),
     }
 }

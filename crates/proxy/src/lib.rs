@@ -59,12 +59,16 @@ pub use deprecated::*;
 pub use inherited::InheritedFds;
 pub use l4::udp::{FlowInsertion, FlowTable, FlowsFull};
 pub use l4::{ClientHello, ClientHelloReader, NoClientHello};
-pub use limits::{Bytes, FILTER_TIME_SLICE, GrowingWindows, LimitError, LimitInfo, LimitValue, Limits};
+pub use limits::{
+    Bytes, FILTER_TIME_SLICE, GrowingWindows, LimitError, LimitInfo, LimitValue, Limits, TaskLimit,
+};
 pub use listen::bind::{BindFailure, are_all_ports_taken};
 pub use listen::dual_stack::{bind_dual_stack, with_ipv4_fallback};
 pub use options::{Drain, ProxyOptions, SessionKey, default_workers};
 pub use portcullis_filters::grpc::error_status as grpc_answer;
-pub use portcullis_filters::{CompiledRedirect, rewritten};
+pub use portcullis_filters::{
+    CompiledRedirect, MAX_CLAIM_HEADER_BYTES, MAX_PROCESSOR_FIELD_BYTES, NAMESPACE_BUCKETS, rewritten,
+};
 pub use portcullis_http_server::AdminAccess;
 pub use portcullis_telemetry::{
     AccessLogFormat, AccessLogOptions, Destination, Durations, EndpointsReport, LogWriter, ReportedBackend,

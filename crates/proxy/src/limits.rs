@@ -89,6 +89,24 @@ impl fmt::Display for Bytes {
 /// The time that the filters of one namespace get in each iteration of a worker's event loop.
 pub const FILTER_TIME_SLICE: Duration = portcullis_filters::budget::CpuScheduler::TIME_SLICE;
 
+/// How many background operations of one kind a namespace may run.
+#[derive(Clone, Copy, Debug)]
+pub struct TaskLimit {
+    /// The most that run at once, and that start in one period.
+    pub count: usize,
+    /// That period.
+    pub period: Duration,
+}
+
+impl TaskLimit {
+    /// Active health checks. It is enough for 6,000 endpoints at the default interval.
+    pub const HEALTH_CHECKS: TaskLimit = TaskLimit { count: 200, period: Duration::from_millis(100) };
+    /// Fetches of key sets. It is enough for 19,000 at the default interval.
+    pub const FETCHES: TaskLimit = TaskLimit { count: 64, period: Duration::from_secs(1) };
+    /// Parsing what was fetched, which takes a thread and up to a hundred times the document's size.
+    pub(crate) const PARSERS: TaskLimit = TaskLimit { count: 1, period: Duration::ZERO };
+}
+
 /// The range of head size limits: from the smallest that common clients need to the largest worth buffering.
 pub(crate) const HEAD_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(16 << 20));
 /// The range of log queue sizes; they are never unbounded.
@@ -320,6 +338,10 @@ limits! {
     lua_bytes: Bytes = Bytes(128 << 20), in BUDGET_SIZE_RANGE, "lua-bytes",
         "Memory per worker for Lua scripts, [shared by namespaces](#namespaces). Beyond it, a script that is not yet \
          loaded gives 503, and one that needs more memory fails. Enough for hundreds of typical scripts.";
+    lua_time: Duration = portcullis_filters::budget::FilterBudgets::DEFAULT_SCRIPT_TIME, "lua-time",
+        "Time of one call of a Lua script, during which its worker serves nothing else. Beyond it the request gets 500. \
+         It is wall-clock time, so the default allows for a proxy that is short of CPU. Typical calls take under 1 ms: \
+         set 10ms if namespaces that do not trust each other may write scripts.";
     upstream_h2_streams: usize = 100, "upstream-h2-streams",
         "Concurrent streams per HTTP/2 connection to an endpoint, or the endpoint's limit if that is lower. Further \
          requests open another connection. RFC 9113 recommends that endpoints allow at least 100.";
@@ -355,8 +377,9 @@ limits! {
         "Queue size of each tap. Lines that do not fit are dropped, and the client is told how many. The default \
          holds about 1,500 lines.";
     metric_series: usize = 2000, "metric-series",
-        "Combinations of Gateway, route and backend that have metrics of their own. Further ones are counted together, \
-         with the label value overflow. Each is about 20 time series. The same as OpenTelemetry's cardinality limit.";
+        "Combinations of Gateway, route and backend that have metrics of their own, [shared by \
+         namespaces](#namespaces). Further ones are counted together, with the label value overflow. Each is about 20 \
+         time series. The same as OpenTelemetry's cardinality limit.";
     telemetry_batches: usize = 64, "telemetry-batches",
         "OTLP batches in flight per worker, each of at most about 256 KiB. Further ones are dropped and counted. \
          Limits the memory that a slow collector ties up.";

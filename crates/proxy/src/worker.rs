@@ -10,8 +10,10 @@ use portcullis_model::BindAddress;
 use portcullis_telemetry::{ExportQueue, WorkerMetrics};
 use tokio::sync::Notify;
 
-use crate::budget::{Budget, ConcurrencyLimit, SharedBudget};
+use crate::budget::{Budget, ConcurrencyLimit, SharedBudget, Throttle};
 use crate::buffers::Buffers;
+use crate::error::ProxyError;
+use crate::limits::TaskLimit;
 use crate::scratch::Scratches;
 use crate::shared::{Phase, ProxyState};
 use crate::tables::ExportChannel;
@@ -26,7 +28,7 @@ use crate::window::WindowBudget;
 /// it for each request.
 const ACTIVE_CONNECTIONS: usize = 256;
 
-/// Stands for a namespace in the budgets, for bodies that no route's configuration asks to keep.
+/// Stands for a namespace in the budgets, for route matching and for bodies that no route asks to keep.
 const NO_NAMESPACE: &str = "";
 
 /// The state that a worker's tasks share.
@@ -45,6 +47,10 @@ pub(crate) struct Worker {
     pub(crate) window_budget: Rc<WindowBudget>,
     /// Limits concurrent mirrored requests.
     pub(crate) mirror_limit: SharedBudget,
+    /// Limits background fetches.
+    pub(crate) fetches: Throttle,
+    /// Limits the threads that parse their documents.
+    pub(crate) parsers: Throttle,
     /// Counts towards [`ACTIVE_CONNECTIONS`].
     pub(crate) active_connections: Rc<ConcurrencyLimit>,
     /// Telemetry that waits for export.
@@ -77,10 +83,13 @@ impl Worker {
             scratches: Scratches::new(&buffers, &bodies.share(NO_NAMESPACE), &shared.options.limits),
             buffers,
             mirror_limit: SharedBudget::new(shared.options.limits.mirror_requests),
+            fetches: Throttle::new(TaskLimit::FETCHES),
+            parsers: Throttle::new(TaskLimit::PARSERS),
             bodies,
             filter_budgets: FilterBudgets {
                 encoders: SharedBudget::new(shared.options.limits.compression_bytes.0),
                 scripts: SharedBudget::new(shared.options.limits.lua_bytes.0),
+                script_time: shared.options.limits.lua_time,
                 cpu: CpuScheduler::default(),
             },
             pools: Pools::new(
@@ -110,11 +119,24 @@ impl Worker {
         self.bodies.share(namespace.map_or(NO_NAMESPACE, |namespace| namespace))
     }
 
+    /// Does work in a namespace's turn, and within the CPU limit.
+    pub(crate) async fn run_limited<T>(
+        &self,
+        namespace: Option<&Arc<str>>,
+        work: impl FnOnce() -> T,
+    ) -> Result<T, ProxyError> {
+        let namespace = namespace.map_or(NO_NAMESPACE, |namespace| namespace);
+        self.filter_budgets.cpu.run_limited(namespace, work).await.ok_or(ProxyError::CPU_LIMIT)
+    }
+
     /// Starts the rounds of the filters' scheduler. Never completes.
     pub(crate) async fn schedule_filters(self: Rc<Worker>) {
         loop {
             self.filter_budgets.cpu.needed().await;
             tokio::task::yield_now().await; // returns only after the runtime has polled for I/O
+            if let Some(pause) = self.filter_budgets.cpu.take_pause() {
+                tokio::time::sleep(pause).await;
+            }
             self.filter_budgets.cpu.start_round();
         }
     }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use hashbrown::HashMap;
 
 /// Values by namespace. One that nothing else holds may be dropped, so deleted namespaces do not accumulate.
-pub(super) struct ByNamespace<T>(RefCell<HashMap<Box<str>, Rc<T>, foldhash::fast::RandomState>>);
+pub struct ByNamespace<T>(RefCell<HashMap<Box<str>, Rc<T>, foldhash::fast::RandomState>>);
 
 impl<T> Default for ByNamespace<T> {
     fn default() -> Self {
@@ -15,7 +15,8 @@ impl<T> Default for ByNamespace<T> {
 }
 
 impl<T> ByNamespace<T> {
-    pub(super) fn get_or_insert(&self, namespace: &str, create: impl FnOnce() -> T) -> Rc<T> {
+    /// A namespace's value. `create` is called if it has none.
+    pub fn get_or_insert(&self, namespace: &str, create: impl FnOnce() -> T) -> Rc<T> {
         /// Up to this many are kept anyway, so that their requests allocate nothing.
         const KEPT: usize = 1000;
         let mut values = self.0.borrow_mut();

@@ -11,6 +11,8 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
+use portcullis_http1::RequestHead;
+use portcullis_model::{CpuLimit, Reason};
 use tokio::sync::Notify;
 
 use super::by_namespace::ByNamespace;
@@ -18,6 +20,11 @@ use crate::{Host, Stop};
 
 /// The fewest waiting requests of a namespace that a round wakes.
 const MIN_WOKEN: usize = 4;
+
+/// After a piece of work that took this long, the next round waits for [`PAUSE`]. An idle worker's rounds take microseconds, so
+/// without that the delayed requests would be delayed again when their backends respond.
+const LONG_WORK: Duration = Duration::from_millis(8);
+const PAUSE: Duration = Duration::from_millis(2);
 
 /// A worker's scheduler. The proxy calls [`start_round`](CpuScheduler::start_round) whenever it is
 /// [`needed`](CpuScheduler::needed) and the worker has polled for I/O.
@@ -32,6 +39,7 @@ pub struct CpuScheduler {
 struct Throttled {
     queues: RefCell<Vec<Rc<Queue>>>,
     added: Notify,
+    needs_pause: Cell<bool>,
     /// No namespace is ever added, because nothing would start a round.
     is_disabled: bool,
 }
@@ -74,11 +82,23 @@ impl CpuScheduler {
         CpuShare { queue, throttled: Rc::clone(&self.throttled), position: None, admitted_in: None }
     }
 
+    /// Does work in a namespace's turn. `None` if it exceeds [`CpuLimit::Full`].
+    pub async fn run_limited<T>(&self, namespace: &str, work: impl FnOnce() -> T) -> Option<T> {
+        let mut share = self.share(namespace);
+        poll_fn(|cx| share.poll_ready(cx)).await;
+        share.run_limited(work)
+    }
+
     /// Completes when a namespace waits for a round.
     pub async fn needed(&self) {
         while self.throttled.queues.borrow().is_empty() {
             self.throttled.added.notified().await;
         }
+    }
+
+    /// How long to wait before the next round, if at all.
+    pub fn take_pause(&self) -> Option<Duration> {
+        self.throttled.needs_pause.take().then_some(PAUSE)
     }
 
     /// Gives each waiting namespace another time slice.
@@ -88,6 +108,17 @@ impl CpuScheduler {
             queue.is_throttled.get()
         });
     }
+}
+
+/// [`CpuScheduler::run_limited`] for a request hook.
+pub(crate) async fn run_limited<T>(
+    host: &mut impl Host,
+    namespace: &str,
+    work: impl FnOnce(&RequestHead) -> T,
+) -> Result<T, Stop> {
+    let mut share = host.budgets().cpu.share(namespace);
+    share.ready(host).await?;
+    share.run_limited(|| work(host.request())).ok_or(Stop::Error { status: 400, reason: Reason::CpuLimit })
 }
 
 impl Queue {
@@ -146,8 +177,16 @@ impl CpuShare {
         output
     }
 
+    /// Like [`run`](CpuShare::run). `None` if the work exceeds [`CpuLimit::Full`].
+    pub(crate) fn run_limited<T>(&self, work: impl FnOnce() -> T) -> Option<T> {
+        self.run(|| CpuLimit::Full.run(work))
+    }
+
     fn charge(&self, time: Duration) {
         self.queue.used.set(self.queue.used.get() + time);
+        if time >= LONG_WORK {
+            self.throttled.needs_pause.set(true);
+        }
         if !self.queue.has_time() && !self.throttled.is_disabled && !self.queue.is_throttled.replace(true) {
             self.throttled.queues.borrow_mut().push(Rc::clone(&self.queue));
             self.throttled.added.notify_one();
@@ -183,6 +222,16 @@ mod tests {
         scheduler.start_round();
         assert!(is_ready(&mut scheduler.share("noisy")));
         assert_eq!(scheduler.throttled.queues.borrow().len(), 0);
+    }
+
+    #[test]
+    fn only_long_work_is_followed_by_a_pause() {
+        let scheduler = CpuScheduler::default();
+        let pause_after = |time| {
+            scheduler.share("noisy").charge(time);
+            scheduler.take_pause()
+        };
+        assert_eq!([SLICE, LONG_WORK, SLICE].map(pause_after), [None, Some(PAUSE), None]);
     }
 
     #[test]

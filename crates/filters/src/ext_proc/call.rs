@@ -5,6 +5,7 @@
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -21,16 +22,19 @@ use envoy_types::pb::envoy::service::ext_proc::v3::{
     ProcessingResponse, ProtocolConfiguration,
 };
 use portcullis_model::{ExternalProcessor, ProcessingOptions, Reason};
+use prost::Message;
 use serde_json::{Map, Value};
 
 use super::metadata::MetadataAccess;
 use super::mode::{SendMode, encode_body_mode};
 use super::mutation;
+use super::size::{DECODED_FACTOR, FREE_FIELD_BYTES, field_bytes};
 use crate::body::BUFFER_OVERFLOW;
+use crate::budget::CpuShare;
 use crate::filter::Stop;
 use crate::grpc;
 use crate::host::{CallFailed, Host, Reservation, StreamingCall, Timer};
-use crate::limits::{MIN_PROCESSOR_MESSAGE_LIMIT, PROCESSOR_BACKLOG_BYTES};
+use crate::limits::{MAX_PROCESSOR_FIELD_BYTES, MIN_PROCESSOR_MESSAGE_LIMIT, PROCESSOR_BACKLOG_BYTES};
 use crate::metadata::proto::to_struct;
 
 /// The key of the attributes in a message.
@@ -58,8 +62,9 @@ pub(super) struct ProcessorCall {
     has_sent: bool,
     /// The start of the processor's next messages.
     input: BytesMut,
-    /// The most bytes that `input` has held, which it keeps allocated, and their part of the budget for bodies.
+    /// The most bytes that `input` and a decoded message have taken, and their part of the budget for bodies.
     reserved: (usize, Box<dyn Reservation>),
+    cpu: CpuShare,
     /// The largest message of the processor, in bytes.
     message_limit: usize,
     request: DirectionState,
@@ -86,6 +91,7 @@ impl ProcessorCall {
     pub(super) fn new(
         config: Arc<ExternalProcessor>,
         stream: Box<dyn StreamingCall>,
+        namespace: &str,
         host: &mut impl Host,
     ) -> ProcessorCall {
         ProcessorCall {
@@ -93,6 +99,7 @@ impl ProcessorCall {
             has_sent: false,
             input: BytesMut::new(),
             reserved: (0, host.reservation()),
+            cpu: host.budgets().cpu.share(namespace),
             message_limit: host.buffer_limit().saturating_mul(2).max(MIN_PROCESSOR_MESSAGE_LIMIT),
             request: DirectionState::new(config.request.as_ref(), host.timer()),
             response: DirectionState::new(config.response.as_ref(), host.timer()),
@@ -241,10 +248,16 @@ impl ProcessorCall {
     /// Ready when it has handled a message, or the end of the call.
     fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Stop>> {
         while let Some(stream) = &mut self.stream {
-            match grpc::next_message(&self.input, self.message_limit) {
+            match grpc::next_frame(&self.input, self.message_limit) {
                 Ok(Some((message, length))) => {
-                    self.input.advance(length);
-                    return Poll::Ready(self.on_message(message, length));
+                    let (fields, start) = (field_bytes(message), length - message.len());
+                    return Poll::Ready(match ready!(self.poll_decode(cx, start..length, fields))? {
+                        Some(message) => {
+                            self.input.advance(length);
+                            self.on_message(message, length)
+                        }
+                        None => self.fail(Reason::ExtProcFailed),
+                    });
                 }
                 Ok(None) => match ready!(stream.poll_receive(cx)) {
                     Ok(Some(data)) => self.receive(&data)?,
@@ -257,16 +270,39 @@ impl ProcessorCall {
         Poll::Ready(Ok(()))
     }
 
-    /// Without room the request fails even with `failOpen`, or other requests could make it skip the processor.
+    /// Decodes the message in this part of the input, which has `fields` bytes besides its body. `None` if it is invalid.
+    fn poll_decode(
+        &mut self,
+        cx: &mut Context<'_>,
+        at: Range<usize>,
+        fields: usize,
+    ) -> Poll<Result<Option<ProcessingResponse>, Stop>> {
+        let decode = |input: &[u8]| ProcessingResponse::decode(input.get(at)?).ok();
+        Poll::Ready(Ok(if fields <= FREE_FIELD_BYTES {
+            decode(&self.input)
+        } else if fields <= MAX_PROCESSOR_FIELD_BYTES {
+            ready!(self.cpu.poll_ready(cx));
+            self.reserve(fields * DECODED_FACTOR)?;
+            self.cpu.run(|| decode(&self.input))
+        } else {
+            None
+        }))
+    }
+
     fn receive(&mut self, data: &[u8]) -> Result<(), Stop> {
+        self.reserve(data.len()).map(|()| self.input.extend_from_slice(data))
+    }
+
+    /// Reserves this much besides the input.
+    /// Without room the request fails even with `failOpen`, or other requests could make it skip the processor.
+    fn reserve(&mut self, bytes: usize) -> Result<(), Stop> {
         let (reserved, reservation) = &mut self.reserved;
-        let more = (self.input.len() + data.len()).saturating_sub(*reserved);
+        let more = (self.input.len() + bytes).saturating_sub(*reserved);
         if !reservation.grow(more) {
             self.abort(Reason::BufferOverflow);
             return Err(BUFFER_OVERFLOW);
         }
         *reserved += more;
-        self.input.extend_from_slice(data);
         Ok(())
     }
 

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::error::TokenError;
 use super::token::{Claims, Validity};
+use crate::limits::MAX_CLAIM_HEADER_BYTES;
 use crate::metadata::MetadataEntry;
 
 /// What a small allocation takes beyond its contents, on average, in bytes.
@@ -27,9 +28,15 @@ pub(super) struct AcceptedToken {
 
 impl AcceptedToken {
     pub(super) fn new(provider: &str, claim_headers: &[ClaimHeader], claims: Claims) -> AcceptedToken {
+        let mut bytes = 0;
+        let header = |copied: &ClaimHeader| {
+            let value = claims.header_value(&copied.claim)?;
+            bytes += value.as_ref().map_or(0, |value| value.as_bytes().len());
+            (bytes <= MAX_CLAIM_HEADER_BYTES).then_some(value).ok_or(TokenError::InvalidClaimHeader)
+        };
         AcceptedToken {
             validity: claims.validity(),
-            headers: claim_headers.iter().map(|copied| claims.header_value(&copied.claim)).collect(),
+            headers: claim_headers.iter().map(header).collect(),
             claims: Rc::new(MetadataEntry {
                 namespace: JWT_METADATA_NAMESPACE,
                 key: provider.into(),

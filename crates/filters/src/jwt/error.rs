@@ -1,7 +1,7 @@
 //! Why a request has no valid token, and the response to it.
 
 use portcullis_http1::RequestHead;
-use portcullis_model::Reason;
+use portcullis_model::{CpuLimit, Reason};
 
 use crate::filter::LocalReply;
 use crate::request_values::realm_challenge;
@@ -22,8 +22,15 @@ pub(super) enum TokenError {
     KeysUnavailable,
     NoMatchingKey,
     WrongSignature,
-    /// A claim that is to be copied to a header has a control character.
+    /// A claim that is to be copied to a header has a control character, or all are too large together.
     InvalidClaimHeader,
+    /// Checking was cut short. The request is checked again with a higher limit, or rejected.
+    CpuLimit,
+}
+
+/// Counts steps against the [`CpuLimit`].
+pub(super) fn charge(steps: usize) -> Result<(), TokenError> {
+    CpuLimit::charge(steps).then_some(()).ok_or(TokenError::CpuLimit)
 }
 
 impl TokenError {
@@ -75,7 +82,7 @@ impl TokenError {
             TokenError::WrongAudience => "Audiences in Jwt are not allowed",
             TokenError::KeysUnavailable => "Jwks remote fetch is failed",
             TokenError::NoMatchingKey => "Jwks doesn't have key to match kid or alg from Jwt",
-            TokenError::WrongSignature => "Jwt verification fails",
+            TokenError::WrongSignature | TokenError::CpuLimit => "Jwt verification fails",
             TokenError::InvalidClaimHeader => "Jwt claim is not a valid header value",
         }
     }

@@ -5,11 +5,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use portcullis_http1::RequestHead;
-use portcullis_model::{HeaderName, JwksSource, JwtProvider, TokenLocation};
+use portcullis_model::{CpuLimit, HeaderName, JwksSource, JwtProvider, TokenLocation};
 
 use super::accepted::AcceptedToken;
 use super::cache::{self, CacheScope};
-use super::error::TokenError;
+use super::error::{TokenError, charge};
 use super::remote::{RemoteKeys, SharedFetch};
 use super::token::{Claims, Token};
 use super::verifier::{SharedVerifier, Verifier};
@@ -17,6 +17,9 @@ use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::request_values::{cookie, query_parameter};
 use crate::state::{SharedState, StateKey};
+
+/// The steps of looking for a header among the most that a request has by default.
+const LOOKUP_STEPS: usize = 100;
 
 /// A provider, ready for use. Its methods take the configuration that it was compiled from.
 #[derive(Debug)]
@@ -48,7 +51,12 @@ enum ProviderKeys {
 }
 
 impl CompiledProvider {
-    pub(super) fn new(config: &JwtProvider, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+    /// `namespace` is that of its policy.
+    pub(super) fn new(
+        config: &JwtProvider,
+        namespace: &Arc<str>,
+        context: &mut CompileContext<'_>,
+    ) -> Result<Self, CompileError> {
         // Without `..`, so that a new field has to be considered for the cache.
         let JwtProvider { name, issuer, audiences, claim_headers, jwks, locations: _, recompute_route: _ } =
             config;
@@ -60,7 +68,7 @@ impl CompiledProvider {
         };
         Ok(CompiledProvider {
             settings_id: context.scope.registry.get_or_insert(settings, cache::unique_id),
-            keys: ProviderKeys::compile(jwks, context)?,
+            keys: ProviderKeys::compile(jwks, namespace, context)?,
         })
     }
 
@@ -97,6 +105,8 @@ impl CompiledProvider {
         if let Some(token) = cache::find(text, |_| true) {
             check_issuer(config, token.issuer())?;
         }
+        // Never within the quick limit, so that a token is not parsed once before its turn and again in it.
+        charge(CpuLimit::QUICK_STEPS + 2 * text.len())?;
         let token = Token::parse(text)?;
         check_claims(config, &token.claims, now)?;
         let keys = self.keys.verify(&token)?;
@@ -107,11 +117,15 @@ impl CompiledProvider {
 }
 
 impl ProviderKeys {
-    fn compile(source: &JwksSource, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+    fn compile(
+        source: &JwksSource,
+        namespace: &Arc<str>,
+        context: &mut CompileContext<'_>,
+    ) -> Result<Self, CompileError> {
         Ok(match source {
             JwksSource::Local(keys) => ProviderKeys::Local(Verifier::shared(keys, context.scope.registry)),
             JwksSource::Remote(remote) => {
-                let fetch = super::remote::shared_fetch(remote, context.scope.registry)?;
+                let fetch = super::remote::shared_fetch(remote, namespace, context.scope.registry)?;
                 let service = context.services.add_with_retry(&remote.cluster, remote.retry.as_ref());
                 context.services.fetches.push((service, Arc::clone(&fetch) as _));
                 ProviderKeys::Remote(fetch)
@@ -143,6 +157,12 @@ fn extract<'r>(
     location: &TokenLocation,
     request: &'r RequestHead,
 ) -> Result<Option<Cow<'r, [u8]>>, TokenError> {
+    let searched_bytes = match location {
+        TokenLocation::Header { .. } => 0, // charged when it is found
+        TokenLocation::QueryParameter(_) => request.query().map_or(0, <[u8]>::len),
+        TokenLocation::Cookie(_) => request.fields.get_all(b"cookie").map(<[u8]>::len).sum(),
+    };
+    charge(LOOKUP_STEPS + searched_bytes / 2)?;
     Ok(match location {
         TokenLocation::Header { name, prefix } => header_token(request, name, prefix)?.map(Cow::Borrowed),
         TokenLocation::QueryParameter(name) => query_parameter(request, name).map(Cow::Owned),
@@ -158,6 +178,7 @@ fn header_token<'r>(
 ) -> Result<Option<&'r [u8]>, TokenError> {
     let (mut token, mut lines) = (None, 0);
     for value in request.fields.get_all(name.as_str().as_bytes()) {
+        charge(value.len() / 2)?;
         (token, lines) = (token.or_else(|| after(value, prefix.as_bytes())), lines + 1);
     }
     match token {

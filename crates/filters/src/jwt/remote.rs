@@ -20,9 +20,12 @@ pub(super) struct JwksFetch {
     keys: Arc<SharedState<JwksAddress>>,
 }
 
-/// The key of a [`JwksFetch`].
+/// The key of a [`JwksFetch`]. It has the policy's namespace, so that no fetch waits behind those of another.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct FetchKey(RemoteJwks);
+pub(super) struct FetchKey {
+    remote: RemoteJwks,
+    namespace: Arc<str>,
+}
 
 pub(super) type SharedFetch = Arc<SharedState<FetchKey>>;
 
@@ -59,9 +62,10 @@ struct KeysState {
     requested_at: Option<Instant>,
 }
 
-/// The fetches for these settings, which all rules that have them share.
+/// The fetches for these settings, which all of a namespace's policies share.
 pub(super) fn shared_fetch(
     remote: &RemoteJwks,
+    namespace: &Arc<str>,
     registry: &StateRegistry,
 ) -> Result<SharedFetch, CompileError> {
     let RemoteJwks { cluster, authority, target, .. } = remote.clone();
@@ -82,7 +86,8 @@ pub(super) fn shared_fetch(
         wanted: Notify::new(),
         cache,
     });
-    Ok(registry.get_or_insert(FetchKey(remote.clone()), || JwksFetch { settings, keys }))
+    let key = FetchKey { remote: remote.clone(), namespace: Arc::clone(namespace) };
+    Ok(registry.get_or_insert(key, || JwksFetch { settings, keys }))
 }
 
 fn request(remote: &RemoteJwks) -> Result<RequestHead, HeadError> {
@@ -138,6 +143,10 @@ impl RemoteKeys {
 impl BackgroundFetch for SharedState<FetchKey> {
     fn settings(&self) -> &FetchSettings {
         &self.settings
+    }
+
+    fn namespace(&self) -> &str {
+        &self.key().namespace
     }
 
     fn wanted(&self) -> &Notify {

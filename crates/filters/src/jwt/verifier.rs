@@ -10,10 +10,13 @@ use jsonwebtoken::{Algorithm, DecodingKey};
 use portcullis_model::{KeyMaterial, KeySet, SignatureAlgorithm};
 
 use super::cache::unique_id;
-use super::error::TokenError;
+use super::error::{TokenError, charge};
 use super::token::Token;
 use crate::limits::SIGNATURE_CACHE_ENTRIES;
 use crate::state::{SharedState, StateKey, StateRegistry, lock};
+
+/// The steps of one verification with the slowest kind of key, P-521.
+const SIGNATURE_STEPS: usize = 50_000;
 
 type Digest = [u8; digest::SHA256_OUTPUT_LEN];
 
@@ -57,11 +60,14 @@ impl Verifier {
         if self.cache.contains(&entry) {
             return Ok(());
         }
-        if !matching.any(|key| is_signed_by(token, &key.material).unwrap_or(false)) {
-            return Err(TokenError::WrongSignature);
+        for key in matching {
+            charge(SIGNATURE_STEPS)?;
+            if is_signed_by(token, &key.material).unwrap_or(false) {
+                self.cache.insert(entry);
+                return Ok(());
+            }
         }
-        self.cache.insert(entry);
-        Ok(())
+        Err(TokenError::WrongSignature)
     }
 
     fn cache_entry(&self, token: &Token<'_>) -> Digest {
@@ -163,6 +169,7 @@ mod tests {
         let token = Token::parse(text.as_bytes()).unwrap();
 
         assert!(!own.cache.contains(&own.cache_entry(&token)));
+        assert_eq!(portcullis_model::CpuLimit::Quick.run(|| own.verify(&token)), None);
         assert_eq!(own.verify(&token), Ok(()));
         assert!(own.cache.contains(&own.cache_entry(&token)));
         assert_eq!(other.verify(&token), Err(TokenError::WrongSignature));

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use portcullis_lua::{Call, Interpreter, Limits, Phase, Progress, ScriptError, Stream};
 use portcullis_model::{LuaScript, Reason};
@@ -47,6 +47,14 @@ impl StateKey for ScriptKey {
     type State = Suspension;
 }
 
+/// What an interpreter may use.
+pub(super) struct ScriptBudget {
+    /// Its namespace's.
+    pub(super) memory: Rc<Budget>,
+    /// For each call.
+    pub(super) time: Duration,
+}
+
 /// An interpreter, and its part of the namespace's memory.
 pub(super) struct LoadedScript {
     interpreter: Rc<Interpreter>,
@@ -74,22 +82,22 @@ impl SharedScript {
         self.name().split('/').next().unwrap_or_default()
     }
 
-    /// This worker's interpreter, which is loaded into `memory` if there is none.
-    pub(super) fn loaded(&self, memory: &Rc<Budget>) -> Result<Rc<LoadedScript>, Stop> {
+    /// This worker's interpreter, which is loaded within `budget` if there is none.
+    pub(super) fn loaded(&self, budget: &ScriptBudget) -> Result<Rc<LoadedScript>, Stop> {
         if self.0.is_active(Instant::now) {
             return Err(SUSPENDED);
         }
         let cached = INTERPRETERS.with_borrow(|all| Some(all.get(&self.address())?.1.clone()));
-        cached.map_or_else(|| self.load(memory), Ok)?.map_err(|error| self.fail(&error))
+        cached.map_or_else(|| self.load(budget), Ok)?.map_err(|error| self.fail(&error))
     }
 
     /// Also frees the interpreters of scripts that are no longer configured.
-    fn load(&self, memory: &Rc<Budget>) -> Result<LoadResult, Stop> {
+    fn load(&self, budget: &ScriptBudget) -> Result<LoadResult, Stop> {
         INTERPRETERS.with_borrow_mut(|all| all.retain(|_, (owner, _)| owner.strong_count() > 0));
-        if memory.available() < MIN_SCRIPT_BYTES {
+        if budget.memory.available() < MIN_SCRIPT_BYTES {
             return Err(OVERFLOW);
         }
-        let loaded = LoadedScript::new(&self.0.key().0, memory);
+        let loaded = LoadedScript::new(&self.0.key().0, budget);
         match &loaded {
             Ok(_) => self.0.on_success(None),
             // It may succeed once the machine or the namespace is less busy. Any other failure would be repeated.
@@ -169,10 +177,11 @@ impl SharedScript {
 }
 
 impl LoadedScript {
-    fn new(script: &LuaScript, budget: &Rc<Budget>) -> LoadResult {
-        let memory_bytes = Limits::DEFAULT.memory_bytes.min(budget.available());
-        let interpreter = Interpreter::load(script, Limits { memory_bytes, ..Limits::DEFAULT })?;
-        let mut memory = Reservation::new(budget);
+    fn new(script: &LuaScript, budget: &ScriptBudget) -> LoadResult {
+        let memory_bytes = Limits::DEFAULT.memory_bytes.min(budget.memory.available());
+        let interpreter =
+            Interpreter::load(script, Limits { memory_bytes, time: budget.time, ..Limits::DEFAULT })?;
+        let mut memory = Reservation::new(&budget.memory);
         memory.set(interpreter.used_memory());
         Ok(Rc::new(LoadedScript { interpreter, memory: RefCell::new(memory) }))
     }

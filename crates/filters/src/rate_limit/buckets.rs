@@ -5,14 +5,14 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, Hash, RandomState};
-use std::sync::Mutex;
-use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::Quota;
-use crate::limits::MAX_DISTINCT_BUCKETS;
-use crate::state::lock;
+use crate::limits::{MAX_DISTINCT_BUCKETS, NAMESPACE_BUCKETS};
+use crate::state::{SharedState, StateKey, lock};
 
 /// Enough for 584 years.
 type Nanos = u64;
@@ -31,22 +31,42 @@ pub(crate) struct TokenBuckets {
 }
 
 /// The buckets that tokens were taken from, by the hash of their values. A bucket that is not listed is full.
-#[derive(Default)]
 struct UsedBuckets {
     full_at: HashMap<u64, Nanos>,
     /// The same entries, the fullest first.
     by_fullness: BTreeSet<(Nanos, u64)>,
+    namespace_count: BucketCount,
+}
+
+/// The number of used buckets in a namespace. Each of its rules holds one reference.
+type BucketCount = Arc<SharedState<BucketCountKey>>;
+
+/// The namespace of a [`BucketCount`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct BucketCountKey(pub(super) Arc<str>);
+
+impl StateKey for BucketCountKey {
+    type State = AtomicUsize;
 }
 
 impl TokenBuckets {
-    pub(super) fn new(requests: u32, unit: Duration, now: Instant) -> TokenBuckets {
+    pub(super) fn new(
+        requests: u32,
+        unit: Duration,
+        now: Instant,
+        namespace_count: BucketCount,
+    ) -> TokenBuckets {
         TokenBuckets {
             requests,
             token: nanos(unit).div_ceil(requests.max(1).into()).max(1),
             epoch: now,
             full_at: AtomicU64::new(0),
             hasher: RandomState::new(),
-            used: Mutex::default(),
+            used: Mutex::new(UsedBuckets {
+                full_at: HashMap::new(),
+                by_fullness: BTreeSet::new(),
+                namespace_count,
+            }),
         }
     }
 
@@ -103,6 +123,7 @@ impl UsedBuckets {
         if let Some(previous) = self.full_at.insert(key, full_at) {
             self.by_fullness.remove(&(previous, key));
         } else {
+            self.namespace_count.fetch_add(1, Relaxed);
             self.evict(now);
         }
         self.by_fullness.insert((full_at, key));
@@ -113,25 +134,49 @@ impl UsedBuckets {
     fn evict(&mut self, now: Nanos) {
         for _ in 0..2 {
             let Some(&(full_at, key)) = self.by_fullness.first() else { return };
-            if full_at > now && self.full_at.len() <= MAX_DISTINCT_BUCKETS {
+            if full_at > now && self.full_at.len() <= self.limit() {
                 return;
             }
             self.by_fullness.pop_first();
             self.full_at.remove(&key);
+            self.namespace_count.fetch_sub(1, Relaxed);
+            self.full_at.shrink_to(4 * self.full_at.len());
         }
+    }
+
+    /// The buckets that the rule may have. It is always allowed its equal part, because idle rules free none.
+    fn limit(&self) -> usize {
+        let is_exhausted = self.namespace_count.load(Relaxed) > NAMESPACE_BUCKETS;
+        let rules = if is_exhausted { Arc::strong_count(&self.namespace_count) } else { 1 };
+        (NAMESPACE_BUCKETS / rules).min(MAX_DISTINCT_BUCKETS)
+    }
+}
+
+impl Drop for UsedBuckets {
+    fn drop(&mut self) {
+        self.namespace_count.fetch_sub(self.full_at.len(), Relaxed);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::StateRegistry;
 
     const MINUTE: Duration = Duration::from_secs(60);
+
+    fn new_buckets(requests: u32, unit: Duration, now: Instant) -> TokenBuckets {
+        TokenBuckets::new(requests, unit, now, count(&StateRegistry::default(), "shop"))
+    }
+
+    fn count(registry: &StateRegistry, namespace: &str) -> BucketCount {
+        registry.get_or_insert(BucketCountKey(namespace.into()), AtomicUsize::default)
+    }
 
     #[test]
     fn a_bucket_starts_full_and_is_refilled_continuously_up_to_its_size() {
         let start = Instant::now();
-        let buckets = TokenBuckets::new(3, MINUTE, start);
+        let buckets = new_buckets(3, MINUTE, start);
         // One token is added every 20 seconds.
         for (millis, remaining, reset, is_exceeded) in [
             (0, 2, 0, false),
@@ -152,16 +197,16 @@ mod tests {
     #[test]
     fn the_smallest_and_the_largest_limit_work() {
         let (now, year) = (Instant::now(), Duration::from_secs(365 * 86_400));
-        let none = TokenBuckets::new(0, MINUTE, now).take(now);
+        let none = new_buckets(0, MINUTE, now).take(now);
         assert_eq!(none, Quota { limit: 0, remaining: 0, reset: 60, is_exceeded: true });
-        let most = TokenBuckets::new(u32::MAX, year, now).take(now + year * 10);
+        let most = new_buckets(u32::MAX, year, now).take(now + year * 10);
         assert_eq!(most, Quota { limit: u32::MAX, remaining: u32::MAX - 1, reset: 0, is_exceeded: false });
     }
 
     #[test]
     fn threads_that_share_a_bucket_take_each_token_once() {
         let now = Instant::now();
-        let buckets = TokenBuckets::new(70_001, MINUTE, now);
+        let buckets = new_buckets(70_001, MINUTE, now);
         let take = || (0..50_000).filter(|_| !buckets.take(now).is_exceeded).count();
         let taken =
             std::thread::scope(|scope| [(); 2].map(|()| scope.spawn(take)).map(|it| it.join().unwrap()));
@@ -171,7 +216,7 @@ mod tests {
     #[test]
     fn a_flood_of_values_is_bounded_and_does_not_reset_an_empty_bucket() {
         let now = Instant::now();
-        let buckets = TokenBuckets::new(2, MINUTE, now);
+        let buckets = new_buckets(2, MINUTE, now);
         assert_eq!(
             [(); 3].map(|()| buckets.take_distinct(&"limited", now).is_exceeded),
             [false, false, true]
@@ -185,5 +230,20 @@ mod tests {
 
         buckets.take_distinct(&"later", now + MINUTE);
         assert_eq!(sizes(&lock(&buckets.used)), (MAX_DISTINCT_BUCKETS - 1, MAX_DISTINCT_BUCKETS - 1));
+    }
+
+    #[test]
+    fn the_rules_of_a_namespace_that_has_too_many_buckets_get_equal_parts() {
+        let (registry, now) = (StateRegistry::default(), Instant::now());
+        let rule = |namespace| TokenBuckets::new(2, MINUTE, now, count(&registry, namespace));
+        let mut noisy: Vec<_> = (0..1000).map(|_| rule("noisy")).collect();
+        count(&registry, "noisy").store(NAMESPACE_BUCKETS - 700, Relaxed);
+        let flood = |buckets: &TokenBuckets| {
+            (0..900).for_each(|value| _ = buckets.take_distinct(&value, now));
+            lock(&buckets.used).full_at.len()
+        };
+        assert_eq!([&noisy[1], &noisy[2], &rule("quiet")].map(flood), [700, 500, 900]);
+        noisy.truncate(1);
+        assert_eq!(count(&registry, "noisy").load(Relaxed), NAMESPACE_BUCKETS - 700);
     }
 }

@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -25,8 +26,9 @@ use portcullis_model::{
 use prost::Message;
 use serde_json::Value;
 
-use super::selector::select;
+use super::selector::{metered_namespace, select};
 use super::{Quota, sends_headers, too_many_requests};
+use crate::budget::run_limited;
 use crate::chain::CompileError;
 use crate::context::{ChainScope, CompileContext};
 use crate::filter::{HttpFilter, Next, ResponseHooks, Stop};
@@ -48,6 +50,7 @@ pub(crate) struct GlobalRateLimitFilter {
     /// Whether a request gets a 500 when the service fails, instead of passing.
     fail_closed: bool,
     rules: Box<[CompiledRule]>,
+    metered_namespace: Option<Arc<str>>,
 }
 
 #[derive(Debug)]
@@ -95,6 +98,10 @@ impl HttpFilter for GlobalRateLimitFilter {
             timeout: config.timeout,
             fail_closed: config.fail_closed,
             rules: config.rules.iter().map(|rule| CompiledRule::new(rule, context.scope)).collect(),
+            metered_namespace: metered_namespace(
+                config.rules.iter().map(|rule| &rule.limit.selector),
+                context.scope,
+            ),
         })
     }
 
@@ -104,8 +111,13 @@ impl HttpFilter for GlobalRateLimitFilter {
         response_edits: &mut HeaderEdits,
     ) -> Result<Next<ResponseCost>, Stop> {
         let client = host.client_address().ip();
-        let mut counters: Vec<_> =
-            self.rules.iter().filter_map(|rule| rule.counter(host.request(), client)).collect();
+        let select = |request: &RequestHead| {
+            self.rules.iter().filter_map(|rule| rule.counter(request, client)).collect()
+        };
+        let mut counters: Vec<_> = match &self.metered_namespace {
+            Some(namespace) => run_limited(host, namespace, select).await?,
+            None => select(host.request()),
+        };
         let metadata = host.metadata();
         let charges =
             counters.iter().filter_map(|counter| Some(counter.charge(counter.rule.response_cost.as_ref()?)));

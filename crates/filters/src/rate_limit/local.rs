@@ -10,9 +10,10 @@ use std::time::{Duration, Instant};
 use portcullis_http1::RequestHead;
 use portcullis_model::{ClientSelector, LocalRateLimit, Origin, RateLimitRule};
 
-use super::buckets::TokenBuckets;
-use super::selector::{DistinctValues, select};
+use super::buckets::{BucketCountKey, TokenBuckets};
+use super::selector::{DistinctValues, metered_namespace, select};
 use super::{Quota, sends_headers, too_many_requests};
+use crate::budget::run_limited;
 use crate::chain::CompileError;
 use crate::context::{ChainKey, ChainScope, CompileContext};
 use crate::filter::{HttpFilter, Next, Stop};
@@ -32,6 +33,7 @@ pub(crate) struct LocalRateLimitFilter {
     default: Option<CompiledLimit>,
     /// Whether requests that no rule limits get the headers too.
     sends_headers: bool,
+    metered_namespace: Option<Arc<str>>,
 }
 
 #[derive(Debug)]
@@ -80,6 +82,10 @@ impl HttpFilter for LocalRateLimitFilter {
             selective: selective.iter().map(compile).collect(),
             default: default.first().map(compile),
             sends_headers: sends_headers(None, context.scope.listener),
+            metered_namespace: metered_namespace(
+                config.rules.iter().map(|rule| &rule.selector),
+                context.scope,
+            ),
         })
     }
 
@@ -89,7 +95,11 @@ impl HttpFilter for LocalRateLimitFilter {
         response_edits: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
         let client = host.client_address().ip();
-        let decision = self.count(host.request(), client, Instant::now());
+        let count = |request: &RequestHead| self.count(request, client, Instant::now());
+        let decision = match &self.metered_namespace {
+            Some(namespace) => run_limited(host, namespace, count).await?,
+            None => count(host.request()),
+        };
         if let Some(quota) = decision.reported {
             quota.add_headers("", response_edits);
         }
@@ -132,11 +142,14 @@ impl CompiledLimit {
         let (requests, unit) = (rule.requests, rule.unit.duration());
         let key =
             BucketKey { chain: scope.key(), policy: rule.policy.clone(), index: rule.index, requests, unit };
+        let count = scope.registry.get_or_insert(BucketCountKey(scope.namespace()), Default::default);
         CompiledLimit {
             selector: rule.selector.clone(),
             shadow_mode: rule.shadow_mode,
             sends_headers: sends_headers(Some(rule), scope.listener),
-            buckets: scope.registry.get_or_insert(key, || TokenBuckets::new(requests, unit, Instant::now())),
+            buckets: scope
+                .registry
+                .get_or_insert(key, || TokenBuckets::new(requests, unit, Instant::now(), count)),
         }
     }
 

@@ -4,10 +4,13 @@
 
 use std::borrow::Cow;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use portcullis_http1::RequestHead;
-use portcullis_model::{ClientSelector, Invertible, ValueMatch, ValueSelector};
+use portcullis_model::{ClientSelector, Invertible, PathMatch, ValueMatch, ValueSelector};
 use portcullis_routing::query_parameter;
+
+use crate::context::ChainScope;
 
 /// The values of a selector's `Distinct` conditions: headers, then query parameters, then the client's address.
 pub(super) type DistinctValues<'r> = Vec<Cow<'r, [u8]>>;
@@ -53,6 +56,23 @@ pub(super) fn select<'r>(
         distinct.push(client.to_string().into_bytes().into());
     }
     Some(distinct)
+}
+
+/// The namespace that the time of selection counts against. `None` without regular expressions.
+pub(super) fn metered_namespace<'s>(
+    mut selectors: impl Iterator<Item = &'s ClientSelector>,
+    scope: ChainScope<'_>,
+) -> Option<Arc<str>> {
+    selectors.any(has_regex).then(|| scope.namespace())
+}
+
+fn has_regex(selector: &ClientSelector) -> bool {
+    let is_regex = |value: &ValueSelector| {
+        matches!(value, ValueSelector::Match(Invertible { condition: ValueMatch::Regex(_), .. }))
+    };
+    matches!(selector.path, Some(Invertible { condition: PathMatch::Regex(_), .. }))
+        || selector.headers.iter().any(|(_, value)| is_regex(value))
+        || selector.query.iter().any(|(_, value)| is_regex(value))
 }
 
 fn holds<T>(expected: &Invertible<T>, test: impl FnOnce(&T) -> bool) -> bool {

@@ -8,7 +8,7 @@ use std::time::Instant;
 use portcullis_filters::{LocalReply, health_check_reply, is_health_check};
 use portcullis_http1::{Framing, Known, RequestHead, TargetForm, Version};
 use portcullis_model::{
-    ClientIpSource, ClientOptions, ImpliedFilter, NormalizedPath, PathOptions, UnderscoreAction,
+    ClientIpSource, ClientOptions, CpuLimit, ImpliedFilter, NormalizedPath, PathOptions, UnderscoreAction,
 };
 use portcullis_routing::is_grpc;
 
@@ -94,17 +94,23 @@ pub(super) fn check_path(
     {
         return Ok(Some(redirect));
     }
-    let is_answered_here = is_health_check(options, head) && !is_health_check_in_chain(ctx, head, record);
+    let is_answered_here = is_health_check(options, head) && !is_health_check_in_chain(ctx, head, record)?;
     Ok(is_answered_here.then(|| Box::new(health_check_reply(ctx.worker.shared.phase() > Phase::Serving))))
 }
 
 /// Whether `filterOrder` has moved the health check among the filters of the rule that matches it.
-fn is_health_check_in_chain(ctx: &ConnectionContext<'_>, head: &RequestHead, record: &Record) -> bool {
+fn is_health_check_in_chain(
+    ctx: &ConnectionContext<'_>,
+    head: &RequestHead,
+    record: &Record,
+) -> Result<bool, ProxyError> {
     // With a record of its own, because a health check is logged without a listener.
-    route::lookup(ctx, head, &mut Record::new(record.client, head.version())).is_ok_and(|(matched, _)| {
+    let found =
+        CpuLimit::Full.run(|| route::lookup(ctx, head, &mut Record::new(record.client, head.version())));
+    Ok(found.ok_or(ProxyError::CPU_LIMIT)?.is_ok_and(|(matched, _)| {
         matched.listener.listener().moves(ImpliedFilter::HealthCheck)
             && matched.entry.compiled().policy.filters.request_hooks().is_some()
-    })
+    }))
 }
 
 /// Route matching and its check for ambiguous paths see the result, and so does the backend.

@@ -44,8 +44,12 @@ impl<D: Downstream> Exchange<'_, D> {
         };
         let routers = [rule.filters.router(), backend.filters.router()];
         if routers.iter().any(Option::is_some) {
-            RouterStep::on_request(routers, &mut self.scratch.request, prefix_len)
-                .map_err(|_| ProxyError::downstream(Stage::Route, Reason::BadRequest))?;
+            let mut modify = || RouterStep::on_request(routers, &mut self.scratch.request, prefix_len);
+            let modified = match routers.iter().flatten().any(|router| router.has_substitutions()) {
+                true => Box::pin(self.ctx.worker.run_limited(self.namespace, modify)).await?,
+                false => modify(),
+            };
+            modified.map_err(|_| ProxyError::downstream(Stage::Route, Reason::BadRequest))?;
         }
         if !self.scratch.outgoing.is_buffered() {
             self.scratch.outgoing.start(&self.scratch.request)?;

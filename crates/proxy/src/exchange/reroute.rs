@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use portcullis_http1::{RequestHead, TargetForm};
+use portcullis_model::CpuLimit;
 
 use super::filters::{HooksOutcome, RequestHooks};
 use super::route::{RouteMatch, route};
@@ -50,7 +51,7 @@ pub(super) fn rematch<'s>(
 ) -> Result<Option<RouteMatch<'s>>, RequestError> {
     record.rule = None;
     record.earlier_rules.push(Arc::clone(earlier.entry));
-    let matched = route(ctx, head, record)?;
+    let matched = route(ctx, head, record, CpuLimit::Full)?;
     if Arc::ptr_eq(matched.entry, earlier.entry) && matched.prefix_len == earlier.prefix_len {
         return Ok(None);
     }

@@ -10,6 +10,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use portcullis_http1::{Known, Method, RequestHead, TargetForm};
+use portcullis_model::CpuLimit;
 use portcullis_routing::{
     Authority, Entry, HeaderSource, Matched, Preflight, Request, Scheme, canonical_path,
 };
@@ -58,8 +59,31 @@ pub(super) fn route<'s>(
     ctx: &ConnectionContext<'s>,
     head: &mut RequestHead,
     record: &mut Record,
+    limit: CpuLimit,
 ) -> Result<RouteMatch<'s>, ProxyError> {
-    let (routed, changed_path) = lookup(ctx, head, record).map_err(|error| lookup_error(head, error))?;
+    let found = limit.run(|| lookup(ctx, head, record)).ok_or(ProxyError::CPU_LIMIT)?;
+    accept(ctx, head, record, found)
+}
+
+/// Like [`route`], for a request that has exceeded [`CpuLimit::Quick`]. Such requests take turns.
+pub(super) async fn route_in_turn<'s>(
+    ctx: &ConnectionContext<'s>,
+    head: &mut RequestHead,
+    record: &mut Record,
+) -> Result<RouteMatch<'s>, ProxyError> {
+    let found = ctx.worker.run_limited(None, || lookup(ctx, head, record)).await?;
+    accept(ctx, head, record, found)
+}
+
+/// Applies the result of [`lookup`] to the request and its record.
+#[inline(always)]
+fn accept<'s>(
+    ctx: &ConnectionContext<'s>,
+    head: &mut RequestHead,
+    record: &mut Record,
+    found: Result<(RouteMatch<'s>, Option<String>), ProxyError>,
+) -> Result<RouteMatch<'s>, ProxyError> {
+    let (routed, changed_path) = found.map_err(|error| lookup_error(head, error))?;
     if let Some(path) = changed_path {
         head.set_path(path.as_bytes());
     }

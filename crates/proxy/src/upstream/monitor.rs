@@ -23,7 +23,9 @@ use self::client::ProbeClient;
 pub(crate) use self::log::HealthLogs;
 use super::cluster::{ClusterTargets, Target};
 use super::services::UpstreamServices;
+use crate::budget::Throttle;
 use crate::clock::Clock;
+use crate::limits::TaskLimit;
 
 /// The tasks of one cluster. They end when this is dropped.
 #[derive(Debug, Default)]
@@ -126,9 +128,10 @@ fn spawn(
 
 fn start_thread(services: &UpstreamServices) -> mpsc::UnboundedSender<Job> {
     let (jobs, received) = mpsc::unbounded_channel();
-    let client = ProbeClient { dns: Arc::clone(&services.dns), addresses: services.addresses.clone() };
+    let (dns, addresses) = (Arc::clone(&services.dns), services.addresses.clone());
     let log_error = |error: std::io::Error| tracing::error!(%error, "cannot start the health checker");
     let body = move || {
+        let client = ProbeClient { dns, addresses, checks: Throttle::new(TaskLimit::HEALTH_CHECKS) };
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build_local(LocalOptions::default());
         runtime.map_or_else(log_error, |runtime| runtime.block_on(run_jobs(Rc::new(client), received)));

@@ -1,6 +1,7 @@
 //! The filters and rule options that Envoy Gateway's policies configure.
 
 mod bandwidth_limit;
+mod cpu_limit;
 mod credential;
 mod direct_response;
 mod dynamic_rewrite;

@@ -3,15 +3,17 @@
 use std::sync::Arc;
 
 use portcullis_model::{
-    Action, CustomResponse, Filter, FormatString, HeaderMutations, HeaderName, LuaScript, MirrorShare,
-    RequestBuffer, ResponseBody, Retry, ScriptAccess,
+    Action, CustomResponse, ExternalProcessor, Filter, FormatString, HeaderMutations, HeaderName, LuaScript,
+    MirrorShare, RequestBuffer, ResponseBody, Retry, ScriptAccess,
 };
 use portcullis_proxy::Bytes;
 
 use crate::auth::echo_backend;
 use crate::compression::compression;
 use crate::mirror::mirror;
-use crate::support::{Backend, Gateway, Rules, TestProxy, eventually};
+use crate::support::http2_backend::{Http2Backend, IncomingRequest};
+use crate::support::model::{cluster_key, origin, protocol_of};
+use crate::support::{Backend, Gateway, Rules, TEST_TIMEOUT, TestProxy, eventually};
 
 /// A rule for each path, whose first segment is its route's namespace. They forward to `web`.
 fn gateway<const N: usize>(rules: [(&str, Filter); N], web: &Backend) -> Gateway {
@@ -161,6 +163,18 @@ fn a_script_without_room_to_load_gives_503_until_another_is_removed() {
 }
 
 #[test]
+fn the_time_of_a_call_is_limited_by_an_option() {
+    let web = Backend::named("web");
+    let source = "function envoy_on_request() for i = 1, 3e6 do end end";
+    let gateway = gateway([("/noisy", script("noisy/slow/0", source))], &web);
+    let status = |millis| {
+        let time = std::time::Duration::from_millis(millis);
+        TestProxy::with_limits(&gateway, |limits| limits.lua_time = time).send(&get("/noisy", "")).status
+    };
+    assert_eq!([1, 60_000].map(status), [500, 200]);
+}
+
+#[test]
 fn a_script_that_exceeds_a_limit_three_times_in_a_row_is_suspended_until_it_changes() {
     let web = Backend::named("web");
     let looping = |comment| {
@@ -207,4 +221,42 @@ fn a_long_request_does_not_keep_the_series_of_a_deleted_route() {
     running.assert_metric("portcullis_http_series 0\n");
     assert_eq!(running.send(&get("/", "")).status, 200);
     running.assert_metric("/new\"");
+}
+
+/// A processor whose reply to request headers changes nothing, and has this many bytes.
+fn padding_processor(bytes: usize) -> (Filter, Http2Backend) {
+    let service =
+        Http2Backend::handling(&h2::server::Builder::new(), move |mut call: IncomingRequest| async move {
+            let message = portcullis_filters::grpc::frame(&[0x0a, 0].repeat(bytes / 2)); // field 1, empty
+            let mut response = call.respond.send_response(http::Response::new(()), false).unwrap();
+            response.send_data(message, false).unwrap();
+            std::future::pending::<()>().await;
+        });
+    let processor = ExternalProcessor {
+        origin: origin("Service", "processor-h2c"),
+        cluster: cluster_key("processor-h2c", protocol_of("processor-h2c")),
+        authority: "processor".into(),
+        request: Some(Default::default()),
+        response: None,
+        allow_mode_override: false,
+        message_timeout: TEST_TIMEOUT,
+        fail_open: false,
+        status_on_error: 500,
+        shadow_mode: false,
+        accessible_namespaces: Vec::new(),
+        writable_namespaces: Vec::new(),
+    };
+    (Filter::ExtProc(processor.into()), service)
+}
+
+#[test]
+fn the_fields_of_a_processors_message_are_limited_and_count_with_their_decoded_size() {
+    let web = Backend::named("web");
+    let status = |bytes| {
+        let (filter, service) = padding_processor(bytes);
+        let gateway = gateway([("/a", filter)], &web).backend("processor-h2c", &[service.address]);
+        let running = TestProxy::with_limits(&gateway, |limits| limits.copied_bytes = Bytes(650_005));
+        running.send(&get("/a", "")).status
+    };
+    assert_eq!([10_000, 10_002, 384 << 10, (384 << 10) + 2].map(status), [200, 503, 503, 500]);
 }

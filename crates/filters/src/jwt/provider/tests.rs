@@ -40,7 +40,7 @@ impl Provider {
         let listener = ListenerBuilder::new(origin("Gateway", "web"), "http").build();
         let scope = ChainScope { registry, listener: &listener, rule: None };
         let context = &mut CompileContext { scope, services: Services::default() };
-        Provider { compiled: CompiledProvider::new(&config, context).unwrap(), config }
+        Provider { compiled: CompiledProvider::new(&config, &"shop".into(), context).unwrap(), config }
     }
 
     fn accept(&self, token: &str, now: u64) -> Result<Rc<AcceptedToken>, TokenError> {
@@ -117,6 +117,7 @@ fn a_fetch_invalidates_cached_tokens_only_if_it_changes_the_keys() {
         }));
     });
     let ProviderKeys::Remote(fetch) = &provider.compiled.keys else { panic!("the keys are local") };
+    assert_eq!(fetch.namespace(), "shop");
     let publish = |key| fetch.on_success(jwks(&[key]).as_bytes()).unwrap();
     assert_eq!(provider.accept(&token(&old), NOW).err(), Some(TokenError::KeysUnavailable));
 
@@ -128,4 +129,27 @@ fn a_fetch_invalidates_cached_tokens_only_if_it_changes_the_keys() {
     publish(&new);
     let errors = [&old, &new].map(|key| provider.accept(&token(key), NOW).err());
     assert_eq!(errors, [Some(TokenError::WrongSignature), None]);
+}
+
+#[test]
+fn only_a_cached_token_is_accepted_without_waiting_for_a_turn() {
+    let key = key();
+    let provider = Provider::new(&StateRegistry::default(), &key, |_| {});
+    let is_accepted = |limit: CpuLimit| limit.run(|| provider.accept(&token(&key), NOW).is_ok());
+    assert_eq!(
+        [CpuLimit::Quick, CpuLimit::Full, CpuLimit::Quick].map(is_accepted),
+        [None, Some(true), Some(true)]
+    );
+}
+
+#[test]
+fn the_claim_headers_of_a_token_share_one_limit() {
+    let key = key();
+    let token = key.sign(&json!({"iss": "idp", "aud": "api", "sub": "x".repeat(1024)}));
+    let headers = |copies| {
+        let repeat = |it: &mut JwtProvider| it.claim_headers = vec![it.claim_headers[0].clone(); copies];
+        let accepted = Provider::new(&StateRegistry::default(), &key, repeat).accept(&token, NOW).unwrap();
+        accepted.headers.clone().map(|values| values.len())
+    };
+    assert_eq!([128, 129].map(headers), [Ok(128), Err(TokenError::InvalidClaimHeader)]);
 }

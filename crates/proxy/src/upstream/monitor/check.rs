@@ -21,6 +21,8 @@ pub(super) struct EndpointCheck {
     config: Arc<HealthCheck>,
     /// The endpoint, at the port to check.
     target: Target,
+    /// The backend's namespace.
+    namespace: Arc<str>,
     log: Option<EventLog>,
 }
 
@@ -34,18 +36,21 @@ impl EndpointCheck {
         EndpointCheck {
             config: Arc::clone(config),
             target: target.at_port(config.port),
+            namespace: Arc::clone(&cluster.endpoints.origin.namespace),
             log: config.log.as_ref().map(|log| logs.open(log, cluster)),
         }
     }
 
     /// Checks the endpoint for ever. The interval runs from the end of each check.
     pub(super) async fn run(self, client: Rc<ProbeClient>) {
-        let EndpointCheck { config, target, log } = self;
+        let EndpointCheck { config, target, namespace, log } = self;
         if let Some(jitter) = config.initial_jitter {
             sleep(jitter.mul_f64(Random::default().fraction())).await;
         }
         loop {
-            let result = timeout(config.timeout, probe(&client, &target, &config.probe)).await;
+            // The timeout starts after the wait, so that a delayed check does not fail.
+            let check = || timeout(config.timeout, probe(&client, &target, &config.probe));
+            let result = client.checks.run(&namespace, check).await;
             let failure = result.unwrap_or(Err(ProbeError::Timeout)).err();
             let outcome = target.health.record_check(&config, failure.as_ref().map(ProbeError::as_failure));
             if let Some((log, outcome)) = log.as_ref().zip(outcome) {

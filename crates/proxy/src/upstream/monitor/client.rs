@@ -8,6 +8,7 @@ use http::{Request, Response};
 use portcullis_filters::grpc;
 use portcullis_model::Hostname;
 
+use crate::budget::Throttle;
 use crate::reason::Reason;
 use crate::upstream::cluster::Target;
 use crate::upstream::connect::{self, AddressPolicy, ConnectRequest};
@@ -28,6 +29,7 @@ pub(super) const USER_AGENT: &str = "Portcullis/HC";
 pub(super) struct ProbeClient {
     pub(super) dns: Arc<Dns>,
     pub(super) addresses: AddressPolicy,
+    pub(super) checks: Throttle,
 }
 
 /// Why a check failed.

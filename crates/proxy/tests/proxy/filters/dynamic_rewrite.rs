@@ -5,7 +5,7 @@ use portcullis_model::{DynamicRewrite, Filter, HostSource, Substitution};
 use super::{filtered, name, request};
 use crate::support::{Backend, TestProxy, header_values};
 
-fn rewriting(
+pub(super) fn rewriting(
     path: Option<Substitution>,
     host: Option<HostSource>,
     append_forwarded_host: bool,

@@ -14,7 +14,7 @@ use crate::support::model::{forward, origin};
 use crate::support::{Backend, Rules, TestProxy, eventually};
 
 /// A limit per day, so that no token is added during a test.
-fn limit(requests: u32, selector: ClientSelector) -> RateLimitRule {
+pub(super) fn limit(requests: u32, selector: ClientSelector) -> RateLimitRule {
     RateLimitRule {
         policy: origin("BackendTrafficPolicy", "policy"),
         index: 0,
@@ -30,7 +30,7 @@ fn limit_all(requests: u32) -> RateLimitRule {
     limit(requests, ClientSelector::default())
 }
 
-fn filter(rules: Vec<RateLimitRule>) -> Filter {
+pub(super) fn filter(rules: Vec<RateLimitRule>) -> Filter {
     let rules = rules.into_iter().enumerate().map(|(index, rule)| RateLimitRule { index, ..rule });
     Filter::LocalRateLimit(LocalRateLimit { rules: rules.collect() })
 }

@@ -28,12 +28,12 @@ fn status_backend() -> Backend {
     })
 }
 
-fn on(statuses: RangeInclusive<u16>, response: CustomResponse) -> OverrideRule {
+pub(super) fn on(statuses: RangeInclusive<u16>, response: CustomResponse) -> OverrideRule {
     let action = OverrideAction::Respond(response);
     OverrideRule { statuses: vec![statuses], headers: Vec::new(), source: ResponseSource::All, action }
 }
 
-fn overriding(rules: Vec<OverrideRule>) -> Filter {
+pub(super) fn overriding(rules: Vec<OverrideRule>) -> Filter {
     Filter::ResponseOverride(ResponseOverride { rules })
 }
 

@@ -40,6 +40,7 @@ impl Decision {
             Reason::OidcLogin | Reason::OidcLogout | Reason::ClientClosed => None,
             Reason::AuthFailed
             | Reason::BasicAuthOverflow
+            | Reason::CpuLimit
             | Reason::GeoIpFailed
             | Reason::JwksUnavailable
             | Reason::OidcProviderFailed

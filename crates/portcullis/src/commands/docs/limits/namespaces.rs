@@ -1,28 +1,33 @@
 //! The limits that keep one namespace from taking what others need.
 
-use portcullis_model::{FormatString, Retry};
-use portcullis_proxy::{FILTER_TIME_SLICE, LimitValue};
+use portcullis_model::{CpuLimit, FormatString, Retry};
+use portcullis_proxy::{
+    FILTER_TIME_SLICE, LimitValue, MAX_CLAIM_HEADER_BYTES, MAX_PROCESSOR_FIELD_BYTES, NAMESPACE_BUCKETS,
+    TaskLimit,
+};
 use portcullis_resolve::MIN_INTERVAL;
 
 use super::value;
 
 pub(super) fn section() -> String {
-    budgets() + &fixed_limits()
+    budgets() + &fixed_limits() + &native_limits() + &cpu_limit()
 }
 
 fn budgets() -> String {
     format!(
         "\n## Namespaces\n\n\
-         On the native proxy, namespaces share `copied-bytes`, `compression-bytes`, `lua-bytes` and `mirror-requests`. Each may\n\
-         use the limit less half of what the others use. So a namespace that takes all 64 MiB leaves 32 MiB to the next, and\n\
+         On the native proxy, namespaces share `copied-bytes`, `compression-bytes`, `lua-bytes`, `mirror-requests` and `metric-series`.\n\
+         Each may use the limit less half of what the others use. So a namespace that takes all 64 MiB leaves 32 MiB to the next, and\n\
          both leave 16 MiB to a third. All together stay below twice the limit. A request counts against its route's namespace,\n\
          and a script's memory against its policy's. Bodies that are kept without a route asking for it, as for HTTP/2\n\
          endpoints, count as one more namespace.\n\n\
-         Compression, Lua and CEL get {} per namespace in each iteration of a worker's event loop. The namespace's further\n\
+         Compression, Lua, CEL, JWT verification, the regular expressions of filters, and decoding an external processor's\n\
+         large messages get {} per namespace in each iteration of a worker's event loop. The namespace's further\n\
          requests wait while the worker serves others. A call of a script is not interrupted, but has\n\
          [limits of its own](extension-policy.md#sandbox), and a script that keeps exceeding them is suspended.\n\n\
          Envoy has no such budgets. It limits buffers per request, and neither encoders nor scripts. Give namespaces that you\n\
-         do not trust with its availability a Gateway of their own.\n",
+         do not trust with its availability a Gateway of their own. `check --envoy` warns (PC0802) about their Lua, Wasm,\n\
+         compression and `requestBuffer`.\n",
         value(LimitValue::Time(FILTER_TIME_SLICE)),
     )
 }
@@ -42,5 +47,40 @@ fn fixed_limits() -> String {
         bytes(FormatString::MIN_VALUE_BYTES),
         Retry::MAX_ATTEMPTS,
         value(LimitValue::Time(MIN_INTERVAL)),
+    )
+}
+
+fn native_limits() -> String {
+    let bytes = |bytes| value(LimitValue::Bytes(bytes));
+    let tasks = |TaskLimit { count, period }| {
+        format!("{count} at once, and {count} in {}", value(LimitValue::Time(period)))
+    };
+    format!(
+        "\nThese are fixed too, and apply to the native proxy.\n\n| what | limit | when exceeded |\n|---|---|---|\n\
+         | Active health checks of a namespace's backends. Hosts that policies name by URL count as one more namespace. | {} | Its further checks wait. That does not count towards their timeout. |\n\
+         | JWKS fetches of a namespace's policies | {} | Its further fetches wait. |\n\
+         | `Distinct` buckets of a namespace's local rate limits | {NAMESPACE_BUCKETS} | A rule with more than an equal part of the limit drops its fullest bucket for each new one. |\n\
+         | Claims of one token that are copied to headers | {} | The token is invalid. |\n\
+         | An external processor's message, without its body | {} | The call fails. |\n",
+        tasks(TaskLimit::HEALTH_CHECKS),
+        tasks(TaskLimit::FETCHES),
+        bytes(MAX_CLAIM_HEADER_BYTES),
+        bytes(MAX_PROCESSOR_FIELD_BYTES),
+    )
+}
+
+fn cpu_limit() -> String {
+    format!(
+        "\n### CPU time of one request\n\n\
+         On the native proxy, route matching, rewrites, JWT verification and each filter with regular expressions may take\n\
+         {steps} steps each, and then another {grace}. A step is one state of an expression at one byte, in the worst case.\n\
+         Beyond that the request gets 400 (`cpu_limit`), or 500 in a response override. It never falls through to another rule.\n\n\
+         A rewrite or CEL's `matches` cannot be interrupted, so it is rejected at once if its states times the text's length exceed {steps}. An\n\
+         expression has about one state for each character, with repetitions written out: 50 states allow a text of {path} bytes.\n\n\
+         Requests whose route matching takes more than {quick} steps take turns, as one more namespace.\n",
+        steps = CpuLimit::STEPS,
+        grace = value(LimitValue::Time(CpuLimit::GRACE_TIME)),
+        path = CpuLimit::STEPS / 50,
+        quick = CpuLimit::QUICK_STEPS,
     )
 }

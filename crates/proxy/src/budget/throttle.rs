@@ -1,0 +1,57 @@
+//! Limits the rate and concurrency of each namespace's background operations.
+
+use std::sync::Arc;
+
+use portcullis_filters::budget::ByNamespace;
+use tokio::sync::Semaphore;
+use tokio::time::sleep;
+
+use crate::limits::TaskLimit;
+
+/// An operation holds one of its namespace's permits until it ends, but for at least the limit's period.
+pub(crate) struct Throttle {
+    limit: TaskLimit,
+    permits: ByNamespace<Arc<Semaphore>>,
+}
+
+impl Throttle {
+    pub(crate) fn new(limit: TaskLimit) -> Throttle {
+        Throttle { limit, permits: ByNamespace::default() }
+    }
+
+    /// Starts an operation when its turn has come, in order of arrival.
+    pub(crate) async fn run<F: Future>(&self, namespace: &str, start: impl FnOnce() -> F) -> F::Output {
+        let permits = self.permits.get_or_insert(namespace, || Arc::new(Semaphore::new(self.limit.count)));
+        let permit = Arc::new(Arc::clone(&permits).acquire_owned().await); // the semaphore is never closed
+        let (period, held) = (sleep(self.limit.period), Arc::clone(&permit));
+        tokio::spawn(async move {
+            period.await;
+            drop(held);
+        });
+        start().await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn operations_wait_for_the_rate_and_concurrency_of_their_own_namespace_only() {
+        let throttle = Throttle::new(TaskLimit { count: 2, period: Duration::from_secs(1) });
+        let epoch = Instant::now();
+        let start = |namespace, seconds| {
+            throttle.run(namespace, move || async move {
+                let started = epoch.elapsed().as_secs();
+                sleep(Duration::from_secs(seconds)).await;
+                started
+            })
+        };
+        let started = tokio::join!(start("a", 5), start("a", 0), start("a", 9), start("a", 0), start("b", 0));
+        assert_eq!(started, (0, 0, 1, 5, 0));
+    }
+}
