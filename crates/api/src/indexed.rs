@@ -19,6 +19,8 @@ pub enum IndexedValue<'a> {
     Reference(Reference<'a>),
     /// A regular expression that the control plane compiles.
     Pattern(&'a str),
+    /// A CEL expression that may have regular expressions.
+    Condition(&'a str),
 }
 
 /// The fields that all types of references share.

@@ -8,10 +8,10 @@ use std::thread;
 use cel::IdedExpr;
 use cel::common::ast::{CallExpr, Expr, LiteralValue, SelectExpr, operators};
 use jiff::SignedDuration;
-use regex::RegexBuilder;
 
 use crate::attribute::METADATA;
 use crate::condition::{ENVIRONMENT, Usage, Variable};
+use crate::pattern::Pattern;
 use crate::{Attribute, Condition, ConditionError};
 
 /// The longest expression.
@@ -89,28 +89,30 @@ fn parse_on_this_thread(source: &str) -> Result<IdedExpr, ConditionError> {
 }
 
 pub(crate) fn compile(mut expression: IdedExpr, phase: Phase) -> Result<Condition, ConditionError> {
-    let sharing = if phase == Phase::Request { count_patterns(&expression, 0).max(1) } else { 1 };
+    let sharing = if phase == Phase::Request { patterns(&expression, 0).len().max(1) } else { 1 };
     let mut compiler = Compiler { phase, pattern_bytes: MAX_PATTERN_BYTES / sharing, variables: Vec::new() };
     compiler.rewrite(&mut expression, 0)?;
     Ok(Condition { expression, variables: compiler.variables })
 }
 
-/// The calls of `matches` that [`Compiler::rewrite`] can reach.
-fn count_patterns(node: &IdedExpr, depth: usize) -> usize {
-    let count = |child: &IdedExpr| count_patterns(child, depth + 1);
+/// The patterns that [`Compiler::rewrite`] can reach and compile.
+pub(crate) fn patterns(node: &IdedExpr, depth: usize) -> Vec<&str> {
+    let below = |child| patterns(child, depth + 1);
     match &node.expr {
-        _ if depth > MAX_DEPTH => 0,
-        Expr::Call(call) if call.func_name == "matches" => 1,
-        Expr::Call(call) => call.target.as_deref().into_iter().chain(&call.args).map(count).sum(),
-        Expr::List(list) => list.elements.iter().map(count).sum(),
-        Expr::Select(select) => count(&select.operand),
-        _ => 0,
+        _ if depth > MAX_DEPTH => Vec::new(),
+        Expr::Call(call) if call.func_name == "matches" => {
+            call.args.last().and_then(literal).into_iter().collect()
+        }
+        Expr::Call(call) => call.target.as_deref().into_iter().chain(&call.args).flat_map(below).collect(),
+        Expr::List(list) => list.elements.iter().flat_map(below).collect(),
+        Expr::Select(select) => below(&select.operand),
+        _ => Vec::new(),
     }
 }
 
 struct Compiler {
     phase: Phase,
-    /// The limit of each compiled pattern, and of the cache that it fills while it matches.
+    /// The limit of each compiled pattern.
     pattern_bytes: usize,
     variables: Vec<Variable>,
 }
@@ -152,9 +154,8 @@ impl Compiler {
             (operators::IN, None, [name, map]) => (entry(map, name, self.phase), Usage::Presence),
             ("matches", Some(subject), [pattern]) | ("matches", None, [subject, pattern]) => {
                 let Some(pattern) = literal(pattern) else { return Ok(None) };
-                let limit = self.pattern_bytes;
-                let compiled = RegexBuilder::new(pattern).size_limit(limit).dfa_size_limit(limit).build();
-                let compiled = compiled.map_err(|_| ConditionError::Pattern(pattern.to_owned()))?;
+                let compiled = Pattern::new(pattern, self.pattern_bytes)
+                    .ok_or_else(|| ConditionError::Pattern(pattern.to_owned()))?;
                 (attribute(subject, self.phase)?, Usage::Matches(compiled))
             }
             _ => return Ok(None),

@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
 use cel::{Context, Env, IdedExpr, Value};
-use regex::Regex;
 use serde_json::Value as Json;
 
 use crate::compiler::{self, MAX_BYTES, MAX_DEPTH, Phase};
+use crate::pattern::Pattern;
 use crate::{Attribute, AttributeValue};
 
 /// The standard functions, without macros.
@@ -72,7 +72,7 @@ pub(crate) enum Usage {
     /// Whether the attribute has a value.
     Presence,
     /// Whether the value contains a match.
-    Matches(Regex),
+    Matches(Pattern),
 }
 
 impl Condition {
@@ -96,10 +96,20 @@ impl Condition {
     }
 
     /// Its value. `None` if its evaluation fails or does not give a boolean.
-    pub fn evaluate(&self, mut value_of: impl FnMut(&Attribute) -> Option<AttributeValue>) -> Option<bool> {
+    pub fn evaluate(&self, value_of: impl FnMut(&Attribute) -> Option<AttributeValue>) -> Option<bool> {
+        self.evaluate_within(|_| true, value_of)
+    }
+
+    /// As [`evaluate`](Self::evaluate), but a call of `matches` fails unless `may_spend` allows its worst case: the
+    /// states of its pattern times the bytes of its text.
+    pub fn evaluate_within(
+        &self,
+        may_spend: fn(usize) -> bool,
+        mut value_of: impl FnMut(&Attribute) -> Option<AttributeValue>,
+    ) -> Option<bool> {
         let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
         for Variable { name, attribute, usage } in &self.variables {
-            if let Some(value) = usage.apply(value_of(attribute)) {
+            if let Some(value) = usage.apply(value_of(attribute), may_spend) {
                 context.add_variable_from_value(name, value);
             }
         }
@@ -111,7 +121,7 @@ impl Condition {
 }
 
 impl Usage {
-    fn apply(&self, value: Option<AttributeValue>) -> Option<Value> {
+    fn apply(&self, value: Option<AttributeValue>, may_spend: fn(usize) -> bool) -> Option<Value> {
         match (self, value) {
             (Usage::Presence, value) => Some(Value::Bool(value.is_some())),
             (Usage::Value, Some(AttributeValue::Text(text))) => Some(text.into()),
@@ -121,7 +131,7 @@ impl Usage {
             }
             (Usage::Value, Some(AttributeValue::Json(json))) => Some(from_json(json)),
             (Usage::Matches(pattern), Some(AttributeValue::Text(text))) => {
-                Some(Value::Bool(pattern.is_match(&text)))
+                pattern.search(&text, may_spend).map(Value::Bool)
             }
             (Usage::Value, None) | (Usage::Matches(_), _) => None,
         }

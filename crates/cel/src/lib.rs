@@ -11,6 +11,7 @@
 mod attribute;
 mod compiler;
 mod condition;
+mod pattern;
 mod request_condition;
 mod syntax;
 

@@ -28,6 +28,15 @@ impl RequestCondition {
         })
     }
 
+    /// The regular expressions that [`new`](Self::new) would compile. None if the expression does not parse.
+    #[must_use]
+    pub fn patterns(source: &str) -> Vec<String> {
+        compiler::parse(source, |tree| {
+            Ok(compiler::patterns(&tree, 0).into_iter().map(str::to_owned).collect())
+        })
+        .unwrap_or_default()
+    }
+
     /// The expression as written.
     #[must_use]
     pub fn as_str(&self) -> &str {

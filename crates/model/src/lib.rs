@@ -20,12 +20,14 @@ mod certificate;
 mod client_options;
 mod cluster;
 mod connection_options;
+mod cpu_limit;
 mod deprecated;
 mod effective_policy;
 mod filters;
 mod header;
 mod header_mutations;
 mod hostname;
+mod interner;
 mod key_type;
 mod l4_route;
 mod listener;
@@ -72,6 +74,7 @@ pub use cluster::{
     Cluster, ClusterKey, Endpoint, EndpointAddress, EndpointState, Endpoints, EndpointsKey, UpstreamProtocol,
 };
 pub use connection_options::{Http2Keepalive, Http2Options, TcpKeepalive};
+pub use cpu_limit::CpuLimit;
 pub use deprecated::*;
 pub use effective_policy::{EffectiveField, EffectivePolicy};
 pub use filters::*;

@@ -1,7 +1,7 @@
 //! Regular expressions in the subset that all engines share.
 
 mod automaton;
-mod compiled;
+mod cache;
 mod repetition;
 mod substitution;
 
@@ -11,16 +11,17 @@ use regex_syntax::ast::{self, Ast};
 use regex_syntax::hir::Hir;
 use regex_syntax::hir::translate::TranslatorBuilder;
 
+use crate::interner::{Interned, Interner};
 use automaton::Automaton;
-use compiled::CompiledRegex;
+pub(crate) use repetition::unicode_bytes;
 pub use substitution::Substitution;
 
 /// A regular expression that matches a whole text, in time linear in the text.
 ///
 /// The common subset of RE2 and Rust's regex: no look-around, no back-references, ASCII classes (`\d`, `\w`,
 /// `\s`, `\b`), no Unicode properties and no Rust-only class operations.
-#[derive(Clone, Debug)]
-pub struct Pattern(Arc<CompiledRegex>);
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pattern(Arc<Interned<Automaton>>);
 
 /// Why a regular expression is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -55,15 +56,19 @@ impl Pattern {
     /// one without repetitions. It is enough for two UUIDs.
     pub const FREE_REPETITION_BYTES: usize = 6 * 1024;
 
+    /// The states that any pattern may keep on each thread between matches, in bytes.
+    pub const FREE_CACHE_BYTES: usize = 16 * 1024;
+
+    /// The states that all patterns of a process may keep beyond that, in bytes.
+    pub const CACHE_BUDGET_BYTES: usize = 128 << 20;
+
     /// Compiles an expression, or shares the automaton of an equal one that is in use.
     ///
     /// # Errors
     /// When it does not parse, is not in the common subset, or compiles to more than the size limit.
     pub fn new(text: &str) -> Result<Pattern, PatternError> {
-        if let Some(compiled) = CompiledRegex::find(text) {
-            return Ok(Pattern(compiled));
-        }
-        Ok(Pattern(CompiledRegex::intern(text, Automaton::new(translate(text)?)?)))
+        static IN_USE: Interner<Automaton> = Interner::new();
+        IN_USE.get_or_compile(text, |text| Automaton::new(translate(text)?)).map(Pattern)
     }
 
     /// The bytes that counted repetitions (`x{1000}`) add to an expression when it is compiled, estimated from its text
@@ -108,20 +113,12 @@ impl Pattern {
         &self.0.text
     }
 
-    /// Whether the whole text matches.
+    /// Whether the whole text matches. False once a [`CpuLimit`](crate::CpuLimit) is exceeded.
     #[must_use]
     pub fn matches(&self, text: &[u8]) -> bool {
-        self.0.automaton.matches(text)
+        self.0.compiled.matches(text)
     }
 }
-
-impl PartialEq for Pattern {
-    fn eq(&self, other: &Pattern) -> bool {
-        self.0.text == other.0.text
-    }
-}
-
-impl Eq for Pattern {}
 
 /// Parses an expression of the common subset into one over bytes.
 fn translate(text: &str) -> Result<Hir, PatternError> {
@@ -231,7 +228,7 @@ mod tests {
 
     #[test]
     fn the_estimate_covers_what_repetitions_add_with_the_slack_of_allocation() {
-        let memory = |text: &str| Pattern::new(text).unwrap().0.automaton.memory_usage();
+        let memory = |text: &str| Pattern::new(text).unwrap().0.compiled.memory_usage();
         for operand in
             ["a", "abc", ".", "[a-z0-9-]", "(a|bc|[de]f)", "(?i:word)", r"(\w+/)", "[acegikmoqsuwy]"]
         {

@@ -264,7 +264,7 @@ causes! {
         "the regular expressions of the namespace need too much memory, so the rule responds with 500",
         "write + or * in place of large counted repetitions such as {1,1000}, here or in other routes of the namespace";
     PATH_WILDCARD = "PC0423" Warning "",
-        "a * in an Exact or PathPrefix match is not a wildcard, so it matches only paths that have a literal *",
+        "a * in a path is not a wildcard: it is matched literally, or in a RegularExpression repeats the / before it",
         "use PathPrefix without the *, which matches all paths below it; in a RegularExpression, write .* instead";
     // Envoy Gateway's policies.
     POLICY_NO_EFFECT = "PC0450" Warning "NotEnforced",

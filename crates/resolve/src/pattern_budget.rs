@@ -3,15 +3,16 @@
 //! An expression's compiled size is proportional to its text, except for counted repetitions. An expression is
 //! *large* if repetitions add more than [`Pattern::FREE_REPETITION_BYTES`]. Large expressions share
 //! [`PATTERN_BUDGET_BYTES`]; all others are always compiled, and their objects do not depend on the budget. Sizes
-//! are estimated from the text, so the outcome depends only on the objects.
+//! are estimated from the text, so the outcome depends only on the objects. The patterns of a CEL expression count
+//! as one, with their whole size.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use portcullis_api::indexed::IndexedValue;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
-use portcullis_model::{Age, Pattern, PatternError};
-use portcullis_store::each_regular_expression;
+use portcullis_model::{Age, CelCondition, Pattern, PatternError};
 
 use crate::age::age;
 use crate::causes::{Cause, PATTERN_BUDGET_EXCEEDED, UNSUPPORTED_RULE_VALUE};
@@ -34,6 +35,8 @@ const KINDS: [Kind; 6] = [
 
 /// The most that one expression is charged, since compilation stops at its own size limit.
 const MAX_CHARGE: usize = 4 * Pattern::MAX_BYTES;
+/// Likewise for a CEL expression: two automata of 1 MiB, with the slack of allocation.
+const MAX_CONDITION_CHARGE: usize = 4 << 20;
 
 /// What an expression costs, if it is large.
 fn charge(text: &str) -> Option<usize> {
@@ -41,12 +44,36 @@ fn charge(text: &str) -> Option<usize> {
     (bytes > Pattern::FREE_REPETITION_BYTES).then_some(bytes.min(MAX_CHARGE))
 }
 
+/// What the patterns of a CEL expression cost, if they are large.
+fn condition_charge(source: &str) -> Option<usize> {
+    let bytes = CelCondition::pattern_bytes(source);
+    (bytes > Pattern::FREE_REPETITION_BYTES).then_some(bytes.min(MAX_CONDITION_CHARGE))
+}
+
+/// As [`check_budget`], for a CEL expression of one of `objects`.
+pub(crate) fn check_condition_budget(
+    view: &View<'_>,
+    objects: &[ObjectKey],
+    source: &str,
+) -> Result<(), String> {
+    let mut owners = objects.iter().filter(|object| is_charged(view, object, source)).peekable();
+    if owners.peek().is_none() || owners.any(|owner| *view.get(&IsWithinBudget(owner.clone()))) {
+        return Ok(());
+    }
+    Err(format!(
+        "the size of its patterns exceeds the namespace's share of {} MiB",
+        PATTERN_BUDGET_BYTES >> 20
+    ))
+}
+
+fn is_charged(view: &View<'_>, object: &ObjectKey, text: &str) -> bool {
+    view.get(&PatternCostOf(object.clone())).iter().any(|cost| cost.charges.contains_key(text))
+}
+
 /// Checks that an expression may be compiled: it is not large, or one of `objects` has it and is within the budget.
 pub(crate) fn check_budget(view: &View<'_>, objects: &[ObjectKey], text: &str) -> Result<(), String> {
-    let has_paid = |object: &ObjectKey| {
-        let cost = view.get(&PatternCostOf(object.clone()));
-        cost.iter().any(|cost| cost.charges.contains_key(text)) && *view.get(&IsWithinBudget(object.clone()))
-    };
+    let has_paid =
+        |object: &ObjectKey| is_charged(view, object, text) && *view.get(&IsWithinBudget(object.clone()));
     if charge(text).is_none() || objects.iter().any(has_paid) {
         return Ok(());
     }
@@ -123,7 +150,12 @@ impl Query for PatternCostOf {
     fn compute(&self, view: &View<'_>) -> Option<PatternCost> {
         let object = view.object(&self.0)?;
         let mut charges = BTreeMap::new();
-        each_regular_expression(object, &mut |text| {
+        object.visit_indexed(&mut |value| {
+            let (text, charge): (_, fn(&str) -> Option<usize>) = match value {
+                IndexedValue::Pattern(text) => (text, charge),
+                IndexedValue::Condition(source) => (source, condition_charge),
+                IndexedValue::Parent(_) | IndexedValue::Reference(_) => return,
+            };
             if !charges.contains_key(text) {
                 charges.extend(charge(text).map(|bytes| (Arc::from(text), bytes)));
             }

@@ -12,7 +12,8 @@ use portcullis_api::http_route::PathMatchType;
 use portcullis_api::quantity::ByteQuantity;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
-    Filter, FormatString, HeaderName, HeaderValue, Operator, Part, PathMatch, Pattern, StringMatch,
+    CelCondition, Filter, FormatString, HeaderName, HeaderValue, Operator, Part, PathMatch, Pattern,
+    StringMatch,
 };
 use serde_json::Value;
 
@@ -23,7 +24,7 @@ use crate::causes::{
 use crate::engine::Source;
 use crate::finding::Finding;
 use crate::json_paths::matching_values;
-use crate::pattern_budget::check_budget;
+use crate::pattern_budget::{check_budget, check_condition_budget};
 use crate::view::View;
 
 /// The shortest interval of health checks, outlier detection and DNS refreshes. All namespaces share the threads that
@@ -51,11 +52,15 @@ pub(crate) fn literal_wildcard(
     value: &str,
     path: impl FnOnce() -> FieldPath,
 ) -> Option<Finding> {
-    let is_literal = matches!(kind, PathMatchType::Exact | PathMatchType::PathPrefix);
-    (is_literal && value.contains('*')).then(|| {
-        let message = format!("the * in {value} is matched literally, not as a wildcard");
-        Finding::new(&PATH_WILDCARD, path().field("value"), message)
-    })
+    let effect = match kind {
+        PathMatchType::Exact | PathMatchType::PathPrefix if value.contains('*') => "is matched literally",
+        PathMatchType::RegularExpression if value.ends_with("/*") || value.contains("/*/") => {
+            "is read as any number of slashes"
+        }
+        _ => return None,
+    };
+    let message = format!("the * in {value} {effect}, not as a wildcard");
+    Some(Finding::new(&PATH_WILDCARD, path().field("value"), message))
 }
 
 /// Collects the findings about the settings of one object. A method that returns `None` has reported why.
@@ -271,6 +276,14 @@ impl<'a> Validator<'a> {
     pub(crate) fn pattern(&mut self, path: &FieldPath, text: &str) -> Option<Pattern> {
         self.within_budget(path, text)?;
         Pattern::new(text).map_or_else(|error| self.invalid(path, error), Some)
+    }
+
+    /// A CEL expression about a request.
+    pub(crate) fn condition(&mut self, path: &FieldPath, source: &str) -> Option<CelCondition> {
+        if let Err(error) = check_condition_budget(self.view, self.objects, source) {
+            return self.invalid(path, error);
+        }
+        CelCondition::new(source).map_or_else(|error| self.invalid(path, error), Some)
     }
 
     /// The `type` and `value` of the object at `path`.

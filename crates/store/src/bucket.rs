@@ -30,7 +30,7 @@ pub enum By {
     /// They refer to this object in another way: by `backendRefs`, `certificateRefs`, `caCertificateRefs`,
     /// `parametersRef`, or a reference in a filter.
     Reference(ObjectKey),
-    /// Routes with a regular expression that may have a counted repetition: it contains a `{`.
+    /// Objects with a regular expression that may have a counted repetition: it contains a `{`, or is in CEL.
     Repetitions,
     /// Policies whose `targetSelectors` select objects of this kind.
     Selecting(Kind),

@@ -111,6 +111,7 @@ fn buckets(key: &ObjectKey, object: &Object) -> HashSet<Bucket, foldhash::fast::
             IndexedValue::Parent(parent) => parent.target(namespace).map(|key| Bucket::attached(kind, key)),
             IndexedValue::Reference(to) => to.target(namespace).map(|key| Bucket::referring(kind, key)),
             IndexedValue::Pattern(text) => text.contains('{').then_some(Bucket { kind, by: By::Repetitions }),
+            IndexedValue::Condition(_) => Some(Bucket { kind, by: By::Repetitions }),
         });
     });
     buckets

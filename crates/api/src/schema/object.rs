@@ -25,6 +25,7 @@
 ///
 /// - `reference namespaced;` or `reference local;`: it names another object, with or without a `namespace` field.
 /// - `patterns |this| ..;`: its regular expressions, as an `IntoIterator` of `&str`.
+/// - `conditions |this| ..;`: likewise, its CEL expressions that may have regular expressions.
 macro_rules! object {
     (
         $(#[$meta:meta])*
@@ -38,6 +39,7 @@ macro_rules! object {
         $(inline { $($(#[$inline_meta:meta])* pub $inline:ident : $inline_type:ty,)+ })?
         $(reference $scope:ident;)?
         $(patterns |$this:ident| $patterns:expr;)?
+        $(conditions |$owner:ident| $conditions:expr;)?
         $(rules $rules:expr)?
     ) => {
         $(#[$meta])*
@@ -62,7 +64,7 @@ macro_rules! object {
         }
 
         impl $crate::schema::SchemaType for $name {
-            const IS_INDEXED: bool = $crate::schema::object!(@any $($scope)? $($this)?)
+            const IS_INDEXED: bool = $crate::schema::object!(@any $($scope)? $($this)? $($owner)?)
                 $(| <$type as $crate::schema::SchemaType>::IS_INDEXED)*
                 $($(| <$inline_type as $crate::schema::SchemaType>::IS_INDEXED)+)?;
 
@@ -107,6 +109,10 @@ macro_rules! object {
                 $(
                     let $this = self;
                     $patterns.into_iter().map($crate::indexed::IndexedValue::Pattern).for_each(&mut *visit);
+                )?
+                $(
+                    let $owner = self;
+                    $conditions.into_iter().map($crate::indexed::IndexedValue::Condition).for_each(&mut *visit);
                 )?
                 $($crate::schema::object!(@visit visit, self.$field, $type $(, $indexing)?);)*
                 $($($crate::schema::object!(@visit visit, self.$inline, $inline_type);)+)?

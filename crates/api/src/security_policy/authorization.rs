@@ -39,6 +39,7 @@ object! {
         /// A CEL expression over Envoy's request attributes.
         pub cel: Option<Arc<str>> [.sensitive().lengths(1, 4096)],
     }
+    conditions |this| this.cel.as_deref().filter(|text| text.contains("matches"));
     rules &[&rules::PRINCIPAL_OR_CEL]
 }
 

@@ -19,6 +19,8 @@ use serde::{Deserialize, Serialize};
 pub use geo_ip::{GeoCondition, GeoDatabase, GeoField, GeoIpDatabases, GeoLocation};
 pub use networks::ClientNetworks;
 
+use crate::interner::{Interned, Interner};
+use crate::pattern::unicode_bytes;
 use crate::serial::is_default;
 use crate::{HeaderName, Invertible, PathMatch};
 
@@ -120,7 +122,7 @@ pub struct HeaderPrincipal {
 
 /// A CEL expression, which is serialized as its source.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CelCondition(Arc<RequestCondition>);
+pub struct CelCondition(Arc<Interned<RequestCondition>>);
 
 impl AuthorizationRules {
     /// Whether it denies nothing.
@@ -216,12 +218,21 @@ fn is_in_list(value: &[u8], list: &[u8]) -> bool {
 }
 
 impl CelCondition {
-    /// Compiles an expression.
+    /// Compiles an expression, or shares an equal one that is in use.
     ///
     /// # Errors
     /// Those of [`RequestCondition::new`].
     pub fn new(source: &str) -> Result<CelCondition, ConditionError> {
-        RequestCondition::new(source).map(Arc::new).map(CelCondition)
+        static IN_USE: Interner<RequestCondition> = Interner::new();
+        IN_USE.get_or_compile(source, RequestCondition::new).map(CelCondition)
+    }
+
+    /// The bytes that an expression's patterns compile to, estimated from its text alone.
+    #[must_use]
+    pub fn pattern_bytes(source: &str) -> usize {
+        let patterns = RequestCondition::patterns(source);
+        // A search that is not anchored also has a reverse automaton.
+        patterns.iter().map(|text| unicode_bytes(text)).fold(0, usize::saturating_add).saturating_mul(2)
     }
 }
 
@@ -229,6 +240,6 @@ impl Deref for CelCondition {
     type Target = RequestCondition;
 
     fn deref(&self) -> &RequestCondition {
-        &self.0
+        &self.0.compiled
     }
 }

@@ -4,19 +4,23 @@
 //! engines for capture groups, which take several times the memory.
 
 use regex_automata::hybrid::dfa::{Cache, DFA};
-use regex_automata::nfa::thompson::pikevm::PikeVM;
 use regex_automata::nfa::thompson::{self, WhichCaptures};
 use regex_automata::util::pool::Pool;
 use regex_automata::{Anchored, Input};
 use regex_syntax::hir::{Hir, Look};
 
+use super::cache::{AVAILABLE_BYTES, StateCache};
 use super::{Pattern, PatternError, Reason};
+use crate::CpuLimit;
+
+/// The bytes that the DFA reads in one step of a [`CpuLimit`], where it has its transitions cached.
+const BYTES_PER_STEP: usize = 4;
 
 #[derive(Debug)]
 pub(super) struct Automaton {
     dfa: DFA,
     /// The DFA's states so far, for each thread that has matched.
-    caches: Pool<Option<Box<Cache>>>,
+    caches: Pool<Option<Box<StateCache>>>,
 }
 
 impl Automaton {
@@ -32,32 +36,43 @@ impl Automaton {
                 .size_limit()
                 .map_or_else(|| PatternError::syntax(error.to_string()), |_| PatternError(Reason::TooLarge))
         })?;
-        // As in the general engine, the DFA gives up where it keeps filling its cache for little progress.
-        let config = DFA::config()
-            .skip_cache_capacity_check(true)
-            .minimum_cache_clear_count(Some(3))
-            .minimum_bytes_per_state(Some(10));
+        let config = DFA::config().skip_cache_capacity_check(true);
         let dfa = DFA::builder().configure(config).build_from_nfa(nfa);
         let dfa = dfa.map_err(|error| PatternError::syntax(error.to_string()))?;
         Ok(Self { dfa, caches: Pool::new(|| None) })
     }
 
     pub(super) fn matches(&self, text: &[u8]) -> bool {
-        let input = Input::new(text).anchored(Anchored::Yes).earliest(true);
-        let mut cache = self.caches.get();
-        let cache = cache.get_or_insert_with(|| Box::new(self.dfa.create_cache()));
-        match self.dfa.try_search_fwd(cache, &input) {
-            Ok(found) => found.is_some(),
-            Err(_) => self.simulate(input),
+        let mut slot = self.caches.get();
+        let cache =
+            slot.get_or_insert_with(|| Box::new(StateCache::new(self.dfa.create_cache(), &AVAILABLE_BYTES)));
+        let is_match = self.search(&mut cache.states, text).unwrap_or(false);
+        if !cache.reserve_growth() {
+            *slot = None;
         }
+        is_match
     }
 
-    /// Runs the NFA directly: slower, but never gives up. Building the `PikeVM` cannot fail, since a DFA was built
-    /// from the same NFA.
-    #[cold]
-    fn simulate(&self, input: Input<'_>) -> bool {
-        PikeVM::new_from_nfa(self.dfa.get_nfa().clone())
-            .is_ok_and(|vm| vm.is_match(&mut vm.create_cache(), input))
+    /// Runs the DFA byte by byte, since the library's search cannot be interrupted. `None` only beyond the
+    /// [`CpuLimit`]: the DFA is configured never to give up.
+    fn search(&self, cache: &mut Cache, text: &[u8]) -> Option<bool> {
+        CpuLimit::charge(1 + text.len() / BYTES_PER_STEP).then_some(())?;
+        let mut state =
+            self.dfa.start_state_forward(cache, &Input::new(text).anchored(Anchored::Yes)).ok()?;
+        for &byte in text {
+            // Nothing matches before the end, so the only tagged state is the dead one.
+            if state.is_tagged() {
+                return Some(false);
+            }
+            let cached = self.dfa.next_state_untagged(cache, state, byte);
+            state = if cached.is_unknown() {
+                CpuLimit::charge(self.dfa.get_nfa().states().len()).then_some(())?;
+                self.dfa.next_state(cache, state, byte).ok()?
+            } else {
+                cached
+            };
+        }
+        Some(self.dfa.next_eoi_state(cache, state).ok()?.is_match())
     }
 
     #[cfg(test)]
@@ -73,13 +88,13 @@ mod tests {
     /// The match depends on the 41st byte from the end, so nearly every byte of a random text needs a new DFA
     /// state.
     #[test]
-    fn matching_falls_back_to_the_nfa_when_the_dfa_gives_up() {
+    fn states_that_do_not_fit_the_cache_are_rebuilt_and_count_against_the_cpu_limit() {
         let pattern = Pattern::new("[ab]*a[ab]{40}").unwrap();
         let step = |state: &u64| Some(state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1));
         let letter = |state: u64| if state >> 63 == 0 { b'a' } else { b'b' };
         let mut text: Vec<u8> = std::iter::successors(Some(1), step).map(letter).take(200_000).collect();
-        let dfa = &pattern.0.automaton.dfa;
-        assert!(dfa.try_search_fwd(&mut dfa.create_cache(), &Input::new(&text)).is_err());
+        let quick = |text: &[u8]| CpuLimit::Quick.run(|| pattern.matches(text));
+        assert_eq!([quick(&text[..10_000]), quick(&[b'a'; 10_000])], [None, Some(true)]);
         for (deciding, expected) in [(b'a', true), (b'b', false)] {
             text[200_000 - 41] = deciding;
             assert_eq!(pattern.matches(&text), expected);

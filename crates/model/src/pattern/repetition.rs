@@ -7,6 +7,7 @@
 use regex_syntax::ParserBuilder;
 use regex_syntax::ast::{self, Ast, RepetitionKind, RepetitionRange};
 use regex_syntax::hir::{Class, Hir, HirKind};
+use regex_syntax::utf8::Utf8Sequences;
 
 /// Bytes per NFA state: twice its size, because the list of states grows by doubling.
 const STATE_BYTES: usize = 48;
@@ -23,6 +24,12 @@ pub(super) fn added_bytes(text: &str) -> usize {
     parsed.map_or(0, |hir| size(&hir, u32::MAX).saturating_sub(size(&hir, 1)))
 }
 
+/// The estimated bytes of a whole expression whose classes are Unicode's, in which `\w` alone has a thousand states; 0 if
+/// it does not parse.
+pub(crate) fn unicode_bytes(text: &str) -> usize {
+    regex_syntax::parse(text).map_or(0, |hir| size(&hir, u32::MAX))
+}
+
 /// The estimated bytes of an automaton in which no repetition has more than `max_copies` copies.
 fn size(hir: &Hir, max_copies: u32) -> usize {
     let sum = |parts: &[Hir]| parts.iter().map(|part| size(part, max_copies)).fold(0, usize::saturating_add);
@@ -31,7 +38,11 @@ fn size(hir: &Hir, max_copies: u32) -> usize {
         HirKind::Empty | HirKind::Look(_) => STATE_BYTES,
         HirKind::Literal(literal) => literal.0.len() * STATE_BYTES,
         HirKind::Class(Class::Bytes(class)) => branching(class.ranges().len()),
-        HirKind::Class(Class::Unicode(class)) => branching(class.ranges().len()),
+        HirKind::Class(Class::Unicode(class)) if class.is_ascii() => branching(class.ranges().len()),
+        HirKind::Class(Class::Unicode(class)) => {
+            class.iter().flat_map(|range| Utf8Sequences::new(range.start(), range.end())).count()
+                * STATE_BYTES
+        }
         HirKind::Capture(capture) => size(&capture.sub, max_copies),
         HirKind::Concat(parts) => sum(parts),
         HirKind::Alternation(choices) => sum(choices).saturating_add(branching(choices.len())),

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use regex_automata::meta::Regex;
+use regex_automata::nfa::thompson;
 use serde::{Deserialize, Serialize};
 
 use super::{Pattern, PatternError, Reason, translate};
+use crate::CpuLimit;
 
 /// Replaces every match of a regular expression, as RE2's `GlobalReplace` does. The syntax is that of [`Pattern`], but the
 /// expression is not anchored. In the replacement, `\0` to `\9` are capture groups and `\\` is a backslash.
@@ -14,6 +16,8 @@ use super::{Pattern, PatternError, Reason, translate};
 pub struct Substitution {
     text: SubstitutionText,
     regex: Arc<Regex>,
+    /// The states of its NFA. A search may visit each of them at every byte.
+    states: usize,
     pieces: Arc<[Piece]>,
 }
 
@@ -36,17 +40,24 @@ impl Substitution {
     /// # Errors
     /// As [`Pattern::new`], and when the replacement has an unknown escape or names a group that does not exist.
     pub fn new(pattern: &str, replacement: &str) -> Result<Substitution, PatternError> {
-        let config = Regex::config().utf8_empty(false).nfa_size_limit(Some(Pattern::MAX_BYTES));
-        let regex =
-            Regex::builder().configure(config).build_from_hir(&translate(pattern)?).map_err(|error| {
-                error.size_limit().map_or_else(
-                    || PatternError::syntax(error.to_string()),
-                    |_| PatternError(Reason::TooLarge),
-                )
-            })?;
+        let hir = translate(pattern)?;
+        let to_error = |size_limit: Option<usize>, message: String| {
+            size_limit.map_or_else(|| PatternError::syntax(message), |_| PatternError(Reason::TooLarge))
+        };
+        let config = thompson::Config::new().utf8(false).nfa_size_limit(Some(Pattern::MAX_BYTES));
+        let nfa = thompson::Compiler::new().configure(config).build_from_hir(&hir);
+        let nfa = nfa.map_err(|error| to_error(error.size_limit(), error.to_string()))?;
+        // In proportion to its size, because even a short expression can have millions of DFA states.
+        let cache_bytes = (32 * nfa.memory_usage()).min(2 << 20);
+        let config = Regex::config()
+            .utf8_empty(false)
+            .nfa_size_limit(Some(Pattern::MAX_BYTES))
+            .hybrid_cache_capacity(cache_bytes);
+        let regex = Regex::builder().configure(config).build_from_hir(&hir);
+        let regex = regex.map_err(|error| to_error(error.size_limit(), error.to_string()))?;
         let pieces = parse_replacement(replacement, regex.captures_len())?.into();
         let text = SubstitutionText { pattern: pattern.into(), replacement: replacement.into() };
-        Ok(Substitution { text, regex: Arc::new(regex), pieces })
+        Ok(Substitution { text, regex: Arc::new(regex), states: nfa.states().len(), pieces })
     }
 
     /// The expression as written.
@@ -61,10 +72,16 @@ impl Substitution {
         &self.text.replacement
     }
 
-    /// The text with every match replaced. `None` if the result would exceed `limit` bytes.
+    /// The text with every match replaced. `None` if the result would exceed `limit` bytes, or the work a [`CpuLimit`].
     #[must_use]
     pub fn apply(&self, text: &[u8], limit: usize) -> Option<Vec<u8>> {
         let (mut result, mut copied) = (Vec::with_capacity(text.len()), 0);
+        // A search cannot be interrupted, so its worst case is charged before it starts.
+        let charge_search = |from: usize| {
+            CpuLimit::charge(self.states.saturating_mul(text.len() - from + 1) + self.pieces.len())
+                .then_some(())
+        };
+        charge_search(0)?;
         for captures in self.regex.captures_iter(text) {
             let matched = captures.get_match()?;
             result.extend_from_slice(text.get(copied..matched.start())?);
@@ -81,6 +98,7 @@ impl Substitution {
                 }
             }
             copied = matched.end();
+            charge_search(copied)?;
         }
         result.extend_from_slice(text.get(copied..)?);
         (result.len() <= limit).then_some(result)
@@ -160,5 +178,12 @@ mod tests {
         let error = |replacement| Substitution::new("(a)", replacement).unwrap_err().to_string();
         assert_eq!(error(r"\2"), "the expression has no group 2");
         assert_eq!(error(r"\n"), "a backslash must be followed by a digit or a backslash");
+    }
+
+    #[test]
+    fn each_search_counts_against_the_cpu_limit() {
+        let substitution = Substitution::new("a", "b").unwrap();
+        let apply = |byte| CpuLimit::Quick.run(|| substitution.apply(&[byte; 1000], 1000));
+        assert_eq!([apply(b'x'), apply(b'a')], [Some(Some(vec![b'x'; 1000])), None]);
     }
 }

@@ -201,7 +201,7 @@ fn path_condition(
 }
 
 fn expression(cx: &mut PolicyContext<'_>, path: &FieldPath, text: &str) -> Option<CelCondition> {
-    let condition = CelCondition::new(text).map_or_else(|error| cx.invalid(path, error), Some)?;
+    let condition = cx.condition(path, text)?;
     match condition.compiled() {
         Err(error) if !cx.view.engine().is_envoy() => {
             cx.invalid(path, format_args!("on the native engine, {error}"))

@@ -13,6 +13,16 @@ expect:
   HTTPRoute/r: {findings: [PC0423], messages: ["the * in /admin/* is matched literally, not as a wildcard"]}
   SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted}], findings: [PC0423]}
 ---
+name: a regular expression that is written like a glob is a warning
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80]}
+  - {HTTPRoute: glob, parentRefs: [{name: gw}], rules: [{matches: [{path: {type: RegularExpression, value: /admin/*}}], backendRefs: &app [{name: app, port: 80}]}]}
+  - {HTTPRoute: regex, parentRefs: [{name: gw}], rules: [{matches: [{path: {type: RegularExpression, value: "/*a/[^/]*/.*"}}], backendRefs: *app}]}
+expect:
+  HTTPRoute/glob: {findings: [PC0423], messages: ["the * in /admin/* is read as any number of slashes, not as a wildcard"]}
+  HTTPRoute/regex: {findings: []}
+---
 name: a selector that selects nothing, or lacks its grant, is a warning, also in a cluster
 engine: [cluster]
 given:

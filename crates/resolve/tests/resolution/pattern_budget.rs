@@ -106,7 +106,10 @@ fn places_of_expressions() -> Vec<(&'static str, &'static str, Value)> {
         |names: Value| json!({"clientValidation": {"caCertificateRefs": ca, "subjectAltNames": names}});
     let header = json!({"responseHeaders": [{"name": "a", "value": regex}]});
     let (filter, backend, client) = ("HTTPRouteFilter", "BackendTrafficPolicy", "ClientTrafficPolicy");
+    let cel = |pattern| json!({"rules": [{"action": "Allow", "cel": format!("request.path.matches(r'{pattern}')")}]});
     vec![
+        ("SecurityPolicy", "authorization", cel("x{3500}")),
+        ("SecurityPolicy", "authorization", cel(r"\w\w\w\w")),
         (filter, "matches", json!([{"cookies": [named]}])),
         (filter, "urlRewrite", json!({"path": {"type": "ReplaceRegexMatch", "replaceRegexMatch": replace}})),
         (filter, "urlRewrite", json!({"hostname": {"type": "PathRegex", "pathRegex": replace}})),

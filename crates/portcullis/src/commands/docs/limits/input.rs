@@ -22,10 +22,11 @@ their object, and count in the last line of `check`. Statuses are not capped.\n"
 
 const PATTERNS: &str = "\n### Regular expressions\n\n\
 These apply in a cluster too. An expression compiles to a size in proportion to its text, except for counted repetitions:\n\
-`x{1000}` adds about 48 KB, `[a-z0-9-]{1,63}` about 11 KB. Equal expressions are compiled once.\n";
+`x{1000}` adds about 48 KB, `[a-z0-9-]{1,63}` about 11 KB. Equal expressions are compiled once. The patterns of an\n\
+authorization rule's `cel` count as one expression, with their whole size. Its classes are Unicode's: `\\w` takes about 90 KB.\n";
 
 const PATTERN_BUDGET: &str = "\n\
-Namespaces share the budget by max-min fairness: one that needs no more than an equal share is never affected by the\n\
+Namespaces share the first budget by max-min fairness: one that needs no more than an equal share is never affected by the\n\
 others. Within a namespace older routes come first, and of equally old ones (as from files) the smaller. The requests of\n\
 a rule that exceeds either limit get 500 and do not fall through to another rule. They are matched with the repetitions\n\
 left open (`x{5000}` as `x{32,}`), so the rule may match more requests than it specifies.\n";
@@ -54,6 +55,16 @@ pub(super) fn section() -> String {
         ("Automaton of one expression", format!("{} KiB", Pattern::MAX_BYTES >> 10), "PC0410"),
         ("What repetitions may add to any expression", free, "it counts against the budget below"),
         ("Budget: what they add to all larger ones", format!("{} MiB", PATTERN_BUDGET_BYTES >> 20), "PC0422"),
+        (
+            "DFA states that any match keeps on each worker",
+            format!("{} KiB", Pattern::FREE_CACHE_BYTES >> 10),
+            "they count against the budget below",
+        ),
+        (
+            "Budget: all further states",
+            format!("{} MiB", Pattern::CACHE_BUDGET_BYTES >> 20),
+            "they are built anew for each request",
+        ),
     ];
     [
         FILES,

@@ -1,0 +1,77 @@
+//! The states that lazy DFAs have built, and the budget for them.
+//!
+//! Requests can make an expression as short as `[ab]*a[ab]{20}` fill 2 MiB on each worker. A cache that outgrows the
+//! budget is dropped after its search, so the expression gets slower and its result stays the same.
+
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use regex_automata::hybrid::dfa::Cache;
+
+use super::Pattern;
+
+/// What is left of [`Pattern::CACHE_BUDGET_BYTES`].
+pub(super) static AVAILABLE_BYTES: AtomicUsize = AtomicUsize::new(Pattern::CACHE_BUDGET_BYTES);
+
+/// The states of one expression on one thread.
+#[derive(Debug)]
+pub(super) struct StateCache {
+    pub(super) states: Cache,
+    /// The size up to which it needs nothing more from the budget.
+    allowed_bytes: usize,
+    reserved_bytes: usize,
+    budget: &'static AtomicUsize,
+}
+
+impl StateCache {
+    pub(super) fn new(states: Cache, budget: &'static AtomicUsize) -> Self {
+        let allowed_bytes = states.memory_usage() + Pattern::FREE_CACHE_BYTES;
+        Self { states, allowed_bytes, reserved_bytes: 0, budget }
+    }
+
+    /// Reserves what it has grown by. Returns false if the budget has too little left.
+    #[inline]
+    pub(super) fn reserve_growth(&mut self) -> bool {
+        let growth = self.states.memory_usage().saturating_sub(self.allowed_bytes);
+        growth == 0 || self.reserve(growth)
+    }
+
+    #[cold]
+    fn reserve(&mut self, bytes: usize) -> bool {
+        let fits =
+            self.budget.fetch_update(Relaxed, Relaxed, |available| available.checked_sub(bytes)).is_ok();
+        if fits {
+            self.allowed_bytes += bytes;
+            self.reserved_bytes += bytes;
+        }
+        fits
+    }
+}
+
+impl Drop for StateCache {
+    fn drop(&mut self) {
+        self.budget.fetch_add(self.reserved_bytes, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use regex_automata::Input;
+    use regex_automata::hybrid::dfa::DFA;
+
+    use super::*;
+
+    #[test]
+    fn a_large_cache_needs_the_budget_until_it_is_dropped_and_a_small_one_never() {
+        static BUDGET: AtomicUsize = AtomicUsize::new(0);
+        let dfa = DFA::new("^a{1000}").unwrap();
+        let [mut small, mut large, mut other] = [10, 1000, 1000].map(|length| {
+            let mut cache = StateCache::new(dfa.create_cache(), &BUDGET);
+            dfa.try_search_fwd(&mut cache.states, &Input::new(&"a".repeat(length))).unwrap();
+            cache
+        });
+        BUDGET.store(large.states.memory_usage() - large.allowed_bytes, Relaxed);
+        assert_eq!([&mut large, &mut other, &mut small].map(StateCache::reserve_growth), [true, false, true]);
+        drop(large);
+        assert!(other.reserve_growth());
+    }
+}
