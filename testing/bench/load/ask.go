@@ -18,6 +18,9 @@ func ask() {
 			seen.version = must(clients[i].ask(anyRequest())).version
 		}
 	}
+	if *announce {
+		fmt.Println("started")
+	}
 	var group sync.WaitGroup
 	start, next := time.Now(), closedLoop()
 	if *rate > 0 {

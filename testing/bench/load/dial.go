@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"sync/atomic"
-	"time"
 
 	"github.com/quic-go/quic-go"
 )
@@ -49,11 +48,11 @@ func settings(host, alpn string) *tls.Config {
 }
 
 func dial(host, alpn string) (net.Conn, error) {
-	connection, err := (&net.Dialer{Timeout: patience, KeepAlive: -1}).Dial("tcp", *address)
+	connection, err := (&net.Dialer{Deadline: deadline(), KeepAlive: -1}).Dial("tcp", *address)
 	if err != nil {
 		return nil, err
 	}
-	check(connection.SetDeadline(time.Now().Add(*duration + patience)))
+	check(connection.SetDeadline(deadline()))
 	if *roundTrip > 0 {
 		connection = delayReads(connection)
 	}

@@ -6,6 +6,7 @@
 //	load hold FLAGS      keeps connections idle until standard input ends
 //	load transfer FLAGS  times one upload or download at a -round-trip time
 //	load serve FLAGS     serves uploads and WebSockets, gRPC calls, HTML pages (-encoding) or uneven -endpoints
+//	load noisy FLAGS     is a noisy tenant: its backends, and clients that accept any response
 //
 // The results are printed as one line of JSON.
 package main
@@ -37,15 +38,21 @@ var (
 	rate        = flag.Float64("rate", 0, "requests a second, regardless of responses")
 	routeFile   = flag.String("file", "", "the file of manifests that changes")
 	template    = flag.String("template", "", "what is written there, with a rising number for @VERSION@")
+	patience    = flag.Duration("patience", time.Minute, "how long after the end of a run a response may still arrive")
+	announce    = flag.Bool("announce", false, "print a line when the measurement starts")
+	prefix      = flag.String("prefix", "", "what precedes a noisy client's number in its path")
+	cookie      = flag.Int("cookie", 1, "bytes of a noisy client's cookie")
+	pause       = flag.Bool("pause", false, "a noisy client never sends the last byte of its upload")
+	unread      = flag.Bool("unread", false, "a noisy client never reads its response's body")
 )
 
 func main() {
 	log.SetFlags(0)
 	// Garbage collection pauses would appear as proxy latency.
 	debug.SetGCPercent(800)
-	commands := map[string]func(){"ask": ask, "follow": follow, "hold": hold, "transfer": transfer, "serve": serve}
+	commands := map[string]func(){"ask": ask, "follow": follow, "hold": hold, "transfer": transfer, "serve": serve, "noisy": noisy}
 	if len(os.Args) < 2 || commands[os.Args[1]] == nil {
-		log.Fatal("usage: load ask|follow|hold|transfer|serve FLAGS")
+		log.Fatal("usage: load ask|follow|hold|transfer|serve|noisy FLAGS")
 	}
 	check(flag.CommandLine.Parse(os.Args[2:]))
 	commands[os.Args[1]]()

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// patience is how long after the end of a run a response may still arrive.
-const patience = 60 * time.Second
+// deadline is the same for all connections, so that reconnecting to a stalled server does not prolong a run.
+var deadline = sync.OnceValue(func() time.Time { return time.Now().Add(*duration + *patience) })
 
 type request struct {
 	host, path string

@@ -41,7 +41,7 @@ func (r *route) await(client client, pace *clock, oldest int, seen *tally) head 
 	for start := time.Now(); ; pace.wait() {
 		answer, err := client.ask(anyRequest())
 		switch {
-		case time.Since(start) > patience:
+		case time.Since(start) > *patience:
 			log.Fatalf("version %d is not served", r.version)
 		case err != nil:
 			seen.note(start, answer, err)

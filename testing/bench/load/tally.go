@@ -26,13 +26,15 @@ func (t *tally) note(since time.Time, answer head, err error) {
 	took := time.Since(since)
 	t.Lock()
 	defer t.Unlock()
+	// Without the requests that timed out, a stalled server would seem fast.
+	t.times = append(t.times, took)
 	if err != nil {
 		if t.wrong++; t.wrong == 1 {
 			log.Print("the first wrong answer: ", err)
 		}
 		return
 	}
-	t.times, t.size = append(t.times, took), answer.size+answer.length
+	t.size = answer.size + answer.length
 	t.bodyBytes += answer.length
 	if answer.slow {
 		t.slow++
@@ -54,7 +56,7 @@ func (t *tally) print(took time.Duration) {
 	}
 	at := func(permille int) float64 { return t.times[(len(t.times)*permille-1)/1000].Seconds() * 1e3 }
 	check(json.NewEncoder(os.Stdout).Encode(map[string]any{
-		"responses": len(t.times), "wrong": t.wrong, "size": t.size, "changes": t.changes, "seconds": took.Seconds(),
+		"responses": len(t.times) - t.wrong, "wrong": t.wrong, "size": t.size, "changes": t.changes, "seconds": took.Seconds(),
 		"body_bytes": t.bodyBytes, "slow": t.slow,
 		"mean": sum.Seconds() * 1e3 / float64(len(t.times)), "p50": at(500), "p99": at(990), "p999": at(999), "max": at(1000),
 	}))

@@ -47,7 +47,7 @@ func transfer() {
 	defer time.Sleep(*roundTrip * 3 / 2)
 	defer client.close()
 	start := time.Now()
-	time.AfterFunc(patience, func() { log.Fatal("the transfer does not end") })
+	time.AfterFunc(*patience, func() { log.Fatal("the transfer does not end") })
 	response := must(client.connection.RoundTrip(asked))
 	if response.StatusCode != 200 || response.ContentLength != int64(len(wanted)) {
 		log.Fatalf("%s %v", response.Status, response.Header)

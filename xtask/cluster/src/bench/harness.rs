@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use portcullis_golang::{Output, Program};
 use xtask::process::{self, Failure};
-use xtask::tools::{self, GO, H2LOAD, HAPROXY, NGINX, NGINX_STREAM, WRK};
+use xtask::tools::{self, GO};
 
 use super::site::{Protocol, Site};
 
@@ -47,9 +47,9 @@ pub(super) enum Core {
 }
 
 impl Harness {
-    /// Installs and builds what is missing.
+    /// Builds Portcullis and the load generator, if needed.
     pub(super) fn new(keep: bool) -> Result<Harness, Failure> {
-        tools::need(&[NGINX, NGINX_STREAM, HAPROXY, WRK, H2LOAD, GO])?;
+        tools::need(&[GO])?;
         let pid = std::process::id().to_string();
         process::run(&mut process::command("prlimit", &["--pid", &pid, OPEN_FILES]))?;
         let (sources, output) = (source("load"), Output::Package("."));

@@ -2,6 +2,7 @@
 
 mod policies;
 mod routes;
+pub(super) mod tenants;
 
 pub(super) use routes::{changing, transient};
 
@@ -12,7 +13,7 @@ use super::site::{HOST, Key, Protocol, Routes, Site, each, host};
 pub(super) fn render(site: &Site, port: u16, backend: u16) -> String {
     let gateway = format!(
         "gatewayClassName: bench, allowedListeners: {{namespaces: {{from: Same}}}}, \
-         listeners: [{{name: bench, port: {port}, protocol: {}}}]",
+         listeners: [{{name: bench, port: {port}, allowedRoutes: {{namespaces: {{from: All}}}}, protocol: {}}}]",
         protocol(site)
     );
     let mut text = object("GatewayClass", "bench", "controllerName: portcullis.dev/gateway-controller");

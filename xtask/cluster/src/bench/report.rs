@@ -106,12 +106,14 @@ fn figures(outcome: &Outcome) -> String {
     table(&rows, 3)
 }
 
-/// The main metric, tail latency, what a policy achieved, and every metric with a target. A scenario's first case adds rate and memory.
+/// The main metric, tail latency, peak memory, what a policy achieved, and every metric with a target.
+/// A scenario's first case adds rate and memory.
 fn shown_metrics(case: &CaseOutcome, is_first: bool) -> impl Iterator<Item = Metric> {
     let measured = case.rows.iter().take(1).flat_map(|row| row.figures.keys().copied());
     measured.filter(move |&metric| {
         Some(metric) == main_metric(case)
             || matches!(metric, Metric::P99 | Metric::SlowShare | Metric::Compression | Metric::Transfer)
+            || metric == Metric::Peak
             || case.results.iter().any(|result| result.metric == metric)
             || (is_first && matches!(metric, Metric::Rate | Metric::Resident))
     })

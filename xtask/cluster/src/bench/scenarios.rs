@@ -1,6 +1,7 @@
 //! The benchmark scenarios. Each is a list of cases, whose targets are limits on the measured figures.
 
 mod connections;
+mod isolation;
 mod lifecycle;
 mod requests;
 mod routing;
@@ -41,6 +42,7 @@ pub(super) fn all() -> Vec<Scenario> {
         connections::tls_passthrough(),
         requests::websocket(),
         connections::idle(),
+        isolation::tenants(),
         lifecycle::churn(),
         lifecycle::start(),
         lifecycle::control(),

@@ -55,14 +55,15 @@ impl Server {
         Server::start(harness.log_command(&mut command), slot, None)
     }
 
-    fn portcullis(
+    /// Starts Portcullis with the site, and whatever else is in the slot's folder `manifests`.
+    pub(super) fn portcullis(
         harness: &Harness,
         under_test: &ProxyUnderTest,
         slot: ServerSlot,
         backend: u16,
     ) -> Result<Server, Failure> {
         let (folder, admin) = (slot.folder.join("manifests"), harness.port()?);
-        fs::create_dir(&folder).map_err(Failure::file(&folder))?;
+        fs::create_dir_all(&folder).map_err(Failure::file(&folder))?;
         write(folder.join("site.yaml"), manifests::render(&under_test.site, slot.port, backend))?;
         if under_test.workload.changes_a_route() {
             write(folder.join("changing.yaml"), manifests::changing().replace("@VERSION@", "1"))?;
@@ -77,6 +78,9 @@ impl Server {
         if matches!(under_test.workload, Workload::Scrape) {
             command.arg(format!("--limit=metric-series={}", site.requests().lines().count()));
         }
+        if let Workload::Beside(tenant) = under_test.workload {
+            command.args(tenant.options);
+        }
         if under_test.proxy == Proxy::ManagedEnvoy {
             command.arg("--envoy").arg(portcullis_envoy::program().map_err(Failure::other)?);
         }
@@ -84,7 +88,11 @@ impl Server {
     }
 
     /// Starts a server and waits until its admin port reports ready or, without one, until it accepts connections.
-    fn start(command: &mut Command, slot: ServerSlot, admin: Option<u16>) -> Result<Server, Failure> {
+    pub(super) fn start(
+        command: &mut Command,
+        slot: ServerSlot,
+        admin: Option<u16>,
+    ) -> Result<Server, Failure> {
         let (log, address) = (slot.folder.join("log"), slot.address());
         let is_ready = || match admin {
             Some(port) => get(port, "localhost", "/readyz").is_ok(),
@@ -119,6 +127,11 @@ impl Server {
             }
         }
         Err(Failure::other("the server does not become idle"))
+    }
+
+    /// Ends the server without draining.
+    pub(super) fn kill(mut self) {
+        let _ = self.child.kill();
     }
 
     pub(super) fn pid(&self) -> u32 {

@@ -45,6 +45,7 @@ pub(super) enum Policy {
     Compression(Coding),
     /// The backend has four endpoints, of which one is slow.
     LeastRequest,
+    RequestBuffer,
 }
 
 #[derive(Clone, Copy, PartialEq)]

@@ -5,12 +5,14 @@ use std::time::Instant;
 
 use clap::builder::PossibleValuesParser;
 use xtask::process::{self, Failure};
+use xtask::tools::{self, H2LOAD, HAPROXY, NGINX, NGINX_STREAM, WRK};
 
 use super::baselines::{self, Baselines, Learning};
 use super::case::{Case, Scenario};
 use super::harness::Harness;
 use super::outcome::{CaseOutcome, Outcome, Validity};
 use super::runner::{self, RUNS_FOR_TARGET, RunLength};
+use super::workload::Workload;
 use super::{page, record, scenarios};
 
 /// Which scenarios are run, and how.
@@ -20,7 +22,7 @@ pub(super) struct Suite {
     #[arg(value_name = "NAME", required_unless_present_any = ["all", "quick"])]
     #[arg(value_parser = PossibleValuesParser::new(scenarios::all().iter().map(|scenario| scenario.name)))]
     names: Vec<String>,
-    /// Run every scenario in full: about 25 minutes.
+    /// Run every scenario in full: about 30 minutes.
     #[arg(long, conflicts_with_all = ["names", "quick"])]
     all: bool,
     #[command(flatten)]
@@ -56,6 +58,9 @@ impl Suite {
         if self.record && self.run_length.is_too_short() {
             return Err(Failure::Other(format!("--record needs at least {RUNS_FOR_TARGET} runs")));
         }
+        if self.needs_peers(&chosen) {
+            tools::need(&[NGINX, NGINX_STREAM, HAPROXY, WRK, H2LOAD])?;
+        }
         let harness = Harness::new(self.keep)?;
         let mut baselines = Baselines::read()?;
         let mut outcomes = Vec::new();
@@ -82,6 +87,12 @@ impl Suite {
                 "cases that did not meet a target, were invalid or failed: {cases}"
             ))),
         }
+    }
+
+    /// Tenants need only the project's own client and backends.
+    fn needs_peers(&self, chosen: &[Scenario]) -> bool {
+        let mut cases = chosen.iter().flat_map(|scenario| &scenario.cases);
+        self.learn.is_some() || cases.any(|case| !matches!(case.subject.workload, Workload::Beside(_)))
     }
 
     /// A new case has no baseline that could show a disturbed machine, so one that has a baseline is run first.

@@ -9,6 +9,7 @@ mod h2load;
 mod idle;
 mod rest;
 mod scrape;
+mod tenants;
 mod testbed;
 mod transfer;
 mod udp;
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 pub(super) use client::Connections;
 pub(super) use datagrams::UdpPattern;
+pub(super) use tenants::Tenant;
 
 use xtask::process::Failure;
 
@@ -59,6 +61,8 @@ pub(super) enum Workload {
     Endurance,
     /// An idle cluster with this many routes.
     IdleCluster(usize),
+    /// A fixed rate beside a noisy tenant.
+    Beside(&'static Tenant),
 }
 
 impl Workload {
@@ -118,6 +122,7 @@ pub(super) fn prepare<'a>(
         Workload::IdleCluster(routes) => {
             Ok(PreparedWorkload::new(move || rest::run_once(under_test.build(harness), routes)))
         }
+        Workload::Beside(tenant) => tenants::prepare(harness, under_test, tenant, time),
         Workload::Datagrams(pattern) => udp::prepare(harness, under_test, pattern, time),
         Workload::Paced(fraction) => {
             let testbed = warm()?;

@@ -15,6 +15,11 @@ pub(super) fn render(policy: Policy) -> String {
         Policy::Guards => security() + &rate_limit(),
         Policy::RateLimit => rate_limit(),
         Policy::LeastRequest => traffic("loadBalancer: {type: LeastRequest}"),
+        // Not for the Gateway, whose policy the routes of other namespaces would inherit.
+        Policy::RequestBuffer => envoy_gateway_object(
+            "BackendTrafficPolicy",
+            "targetSelectors: [{kind: HTTPRoute, matchLabels: {}}], requestBuffer: {limit: 1Mi}",
+        ),
         Policy::Compression(Coding::Gzip) => traffic("compressor: [{type: Gzip, gzip: {}}]"),
         Policy::Compression(Coding::Brotli) => traffic("compressor: [{type: Brotli, brotli: {}}]"),
         Policy::Compression(Coding::Zstd) => traffic("compressor: [{type: Zstd, zstd: {}}]"),
