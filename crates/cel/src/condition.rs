@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
 use cel::{Context, Env, IdedExpr, Value};
+use regex_automata::nfa::thompson::NFA;
 use serde_json::Value as Json;
 
 use crate::compiler::{self, MAX_BYTES, MAX_DEPTH, Phase};
@@ -97,19 +98,18 @@ impl Condition {
 
     /// Its value. `None` if its evaluation fails or does not give a boolean.
     pub fn evaluate(&self, value_of: impl FnMut(&Attribute) -> Option<AttributeValue>) -> Option<bool> {
-        self.evaluate_within(|_| true, value_of)
+        self.evaluate_within(|_, _| true, value_of)
     }
 
-    /// As [`evaluate`](Self::evaluate), but a call of `matches` fails unless `may_spend` allows its worst case: the
-    /// states of its pattern times the bytes of its text.
+    /// As [`evaluate`](Self::evaluate), but a call of `matches` fails unless `may_search` allows its pattern and text.
     pub fn evaluate_within(
         &self,
-        may_spend: fn(usize) -> bool,
+        may_search: fn(&NFA, &[u8]) -> bool,
         mut value_of: impl FnMut(&Attribute) -> Option<AttributeValue>,
     ) -> Option<bool> {
         let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
         for Variable { name, attribute, usage } in &self.variables {
-            if let Some(value) = usage.apply(value_of(attribute), may_spend) {
+            if let Some(value) = usage.apply(value_of(attribute), may_search) {
                 context.add_variable_from_value(name, value);
             }
         }
@@ -121,7 +121,7 @@ impl Condition {
 }
 
 impl Usage {
-    fn apply(&self, value: Option<AttributeValue>, may_spend: fn(usize) -> bool) -> Option<Value> {
+    fn apply(&self, value: Option<AttributeValue>, may_search: fn(&NFA, &[u8]) -> bool) -> Option<Value> {
         match (self, value) {
             (Usage::Presence, value) => Some(Value::Bool(value.is_some())),
             (Usage::Value, Some(AttributeValue::Text(text))) => Some(text.into()),
@@ -131,7 +131,7 @@ impl Usage {
             }
             (Usage::Value, Some(AttributeValue::Json(json))) => Some(from_json(json)),
             (Usage::Matches(pattern), Some(AttributeValue::Text(text))) => {
-                pattern.search(&text, may_spend).map(Value::Bool)
+                pattern.search(&text, may_search).map(Value::Bool)
             }
             (Usage::Value, None) | (Usage::Matches(_), _) => None,
         }

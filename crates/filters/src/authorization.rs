@@ -99,7 +99,7 @@ fn matches(rule: &AuthorizationRule, host: &mut impl Host) -> bool {
             let condition =
                 expression.compiled().ok().filter(|_| !(is_unknown && rule.has_client_expression()));
             let value = condition.and_then(|it| {
-                it.evaluate_within(CpuLimit::charge, |attribute| attributes::value(host, attribute))
+                it.evaluate_within(CpuLimit::charge_search, |attribute| attributes::value(host, attribute))
             });
             value.unwrap_or(denies)
         })

@@ -3,6 +3,8 @@
 //! Work is counted in *steps*, which estimate its worst case at about 10 ns each. The count belongs to the thread, so that
 //! it covers all the regular expressions of a route table together.
 
+mod search;
+
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 

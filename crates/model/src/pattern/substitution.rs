@@ -16,8 +16,8 @@ use crate::CpuLimit;
 pub struct Substitution {
     text: SubstitutionText,
     regex: Arc<Regex>,
-    /// The states of its NFA. A search may visit each of them at every byte.
-    states: usize,
+    /// Gives the cost of a search.
+    nfa: thompson::NFA,
     pieces: Arc<[Piece]>,
 }
 
@@ -57,7 +57,7 @@ impl Substitution {
         let regex = regex.map_err(|error| to_error(error.size_limit(), error.to_string()))?;
         let pieces = parse_replacement(replacement, regex.captures_len())?.into();
         let text = SubstitutionText { pattern: pattern.into(), replacement: replacement.into() };
-        Ok(Substitution { text, regex: Arc::new(regex), states: nfa.states().len(), pieces })
+        Ok(Substitution { text, regex: Arc::new(regex), nfa, pieces })
     }
 
     /// The expression as written.
@@ -76,9 +76,8 @@ impl Substitution {
     #[must_use]
     pub fn apply(&self, text: &[u8], limit: usize) -> Option<Vec<u8>> {
         let (mut result, mut copied) = (Vec::with_capacity(text.len()), 0);
-        // A search cannot be interrupted, so its worst case is charged before it starts.
         let charge_search = |from: usize| {
-            CpuLimit::charge(self.states.saturating_mul(text.len() - from + 1) + self.pieces.len())
+            (CpuLimit::charge_search(&self.nfa, text.get(from..)?) && CpuLimit::charge(self.pieces.len()))
                 .then_some(())
         };
         charge_search(0)?;

@@ -1,5 +1,6 @@
 //! The limits that keep one namespace from taking what others need.
 
+use portcullis_api::diagnostic::with_separators;
 use portcullis_model::{CpuLimit, FormatString, Retry};
 use portcullis_proxy::{
     FILTER_TIME_SLICE, LimitValue, MAX_CLAIM_HEADER_BYTES, MAX_PROCESSOR_FIELD_BYTES, NAMESPACE_BUCKETS,
@@ -25,6 +26,8 @@ fn budgets() -> String {
          large messages get {} per namespace in each iteration of a worker's event loop. The namespace's further\n\
          requests wait while the worker serves others. A call of a script is not interrupted, but has\n\
          [limits of its own](extension-policy.md#sandbox), and a script that keeps exceeding them is suspended.\n\n\
+         What grows only with the number of objects has no budget: routes, key sets, `routeStatName` series and ORCA streams.\n\
+         Limit a namespace's objects with a ResourceQuota.\n\n\
          Envoy has no such budgets. It limits buffers per request, and neither encoders nor scripts. Give namespaces that you\n\
          do not trust with its availability a Gateway of their own. `check --envoy` warns (PC0802) about their Lua, Wasm,\n\
          compression and `requestBuffer`.\n",
@@ -75,12 +78,11 @@ fn cpu_limit() -> String {
          On the native proxy, route matching, rewrites, JWT verification and each filter with regular expressions may take\n\
          {steps} steps each, and then another {grace}. A step is one state of an expression at one byte, in the worst case.\n\
          Beyond that the request gets 400 (`cpu_limit`), or 500 in a response override. It never falls through to another rule.\n\n\
-         A rewrite or CEL's `matches` cannot be interrupted, so it is rejected at once if its states times the text's length exceed {steps}. An\n\
-         expression has about one state for each character, with repetitions written out: 50 states allow a text of {path} bytes.\n\n\
+         A rewrite or CEL's `matches` cannot be interrupted, so its steps are counted first, and it is rejected if they exceed\n\
+         {steps}. That takes an expression that is in many states at once, such as `[a-z]{{255}}!` on 4 KiB of letters.\n\n\
          Requests whose route matching takes more than {quick} steps take turns, as one more namespace.\n",
-        steps = CpuLimit::STEPS,
+        steps = with_separators(CpuLimit::STEPS),
         grace = value(LimitValue::Time(CpuLimit::GRACE_TIME)),
-        path = CpuLimit::STEPS / 50,
-        quick = CpuLimit::QUICK_STEPS,
+        quick = with_separators(CpuLimit::QUICK_STEPS),
     )
 }
