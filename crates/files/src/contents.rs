@@ -6,6 +6,7 @@ mod non_objects;
 mod sops;
 mod templates;
 
+use crate::checkout::{Deployment, UnknownFields};
 use crate::kustomize::{Kustomization, in_namespace};
 use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_FILE_BYTES, MAX_OBJECT_NODES, MAX_REJECTED_NODES};
 use crate::positions::{Layouts, at};
@@ -34,6 +35,8 @@ pub(crate) struct Contents {
     pub(crate) non_object: Option<Position>,
     /// If the file is a kustomization, its patch files, relative to its directory.
     pub(crate) patches: Vec<PathBuf>,
+    /// The fields in which a stand-in has taken the place of a variable.
+    pub(crate) unknown: UnknownFields,
 }
 
 /// Why a file cannot be used.
@@ -51,11 +54,12 @@ impl From<Diagnostic> for UnusableFile {
 }
 
 /// Parses a file. The error holds everything that makes the file unusable, plus the diagnostics for the rest of it.
-/// `namespace` replaces `default` for objects that name none.
+/// `namespace` replaces `default` for objects that name none. With a `deployment`, objects are read as it would apply them.
 pub(crate) fn read(
     file: &Arc<PathBuf>,
     bytes: &[u8],
     namespace: Option<&str>,
+    deployment: Option<&Deployment>,
 ) -> Result<Contents, UnusableFile> {
     let decoded = decode(bytes);
     let is_test_file = match &decoded {
@@ -66,7 +70,7 @@ pub(crate) fn read(
         return Ok(Contents::default());
     }
     let text = decoded.map_err(|parse_error| diagnostic(file, parse_error))?;
-    let mut documents = DocumentCollector::new(file, namespace);
+    let mut documents = DocumentCollector { deployment, ..DocumentCollector::new(file, namespace) };
     yaml::parse(&text, |document| match document {
         Ok(node) => documents.document(&node),
         Err(invalid_document) => documents.invalid_document(invalid_document),
@@ -125,6 +129,7 @@ pub(crate) fn folder_argument(folder: Option<&Path>) -> std::path::Display<'_> {
 struct DocumentCollector<'a> {
     file: &'a Arc<PathBuf>,
     namespace: Option<&'a str>,
+    deployment: Option<&'a Deployment>,
     contents: Contents,
     layouts: Layouts,
     diagnostics: CappedDiagnostics,
@@ -143,6 +148,7 @@ impl<'a> DocumentCollector<'a> {
         Self {
             file,
             namespace,
+            deployment: None,
             contents: Contents::default(),
             layouts: Layouts::default(),
             diagnostics: CappedDiagnostics::new(MAX_DIAGNOSTICS_PER_RULE),
@@ -223,7 +229,11 @@ impl<'a> DocumentCollector<'a> {
             return self.parse_error(ParseError::object_too_large(node.location));
         }
         let source = self.layouts.source(self.file, node);
-        let admitted = admit_object(self.file, node, self.namespace);
+        let admitted = match self.deployment {
+            Some(deployment) => deployment.admit(node.to_json(), self.namespace, &mut self.contents.unknown),
+            None => admit(in_namespace(node.to_json(), self.namespace)),
+        };
+        let admitted = with_root_cause(admitted, self.file, node, self.deployment.is_some());
         self.follows_object = admitted.key.is_some();
         if admitted.key.is_none() && admitted.diagnostics.iter().any(Diagnostic::is_error) {
             self.contents.has_unidentified = true;
@@ -259,16 +269,20 @@ impl<'a> DocumentCollector<'a> {
     }
 }
 
-/// Runs admission. If the text shows a root cause, such as encryption or an unrendered template, that is reported
-/// instead.
-fn admit_object(file: &Path, node: &Node, namespace: Option<&str>) -> AdmissionResult {
-    let mut admitted = admit(in_namespace(node.to_json(), namespace));
+/// If the text shows a root cause, such as encryption or an unrendered template, that replaces admission's diagnostics.
+fn with_root_cause(
+    mut admitted: AdmissionResult,
+    file: &Path,
+    node: &Node,
+    is_substituted: bool,
+) -> AdmissionResult {
     let document = admitted.diagnostics.first().and_then(|first| first.document.clone());
     let cause = sops::encrypted(file, node, admitted.key.as_ref().map(|key| key.kind))
         .or_else(|| explain::invisible_name(node, &admitted.diagnostics));
     // With a root cause, found here or in a template, the object is rejected below. Without one, admission stands.
     match cause {
         Some(cause) => admitted.diagnostics = vec![cause],
+        None if is_substituted && admitted.object.is_some() => return admitted,
         None if templates::replace_errors(file, node, &mut admitted.diagnostics) => {}
         None => return admitted,
     }

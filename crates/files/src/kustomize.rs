@@ -58,11 +58,11 @@ impl Kustomization {
     }
 }
 
-fn text<'a>(node: &'a Node, key: &str) -> Option<&'a str> {
+pub(crate) fn text<'a>(node: &'a Node, key: &str) -> Option<&'a str> {
     node.get(key)?.as_str()
 }
 
-fn list<'a>(node: &'a Node, key: &str) -> &'a [Node] {
+pub(crate) fn list<'a>(node: &'a Node, key: &str) -> &'a [Node] {
     match node.get(key).map(|node| &node.content) {
         Some(Content::Sequence(items)) => items,
         _ => &[],
@@ -158,7 +158,7 @@ impl Patches {
 }
 
 /// Resolves a path relative to a file's directory.
-fn resolve_relative(file: &Path, relative: &Path) -> PathBuf {
+pub(crate) fn resolve_relative(file: &Path, relative: &Path) -> PathBuf {
     let mut path = file.parent().unwrap_or(file).to_owned();
     for component in relative.components() {
         match component {

@@ -10,6 +10,7 @@
 
 mod cap;
 mod catalog;
+mod checkout;
 mod contents;
 mod deprecated;
 mod document;
@@ -30,11 +31,12 @@ mod watch;
 mod yaml;
 
 pub use cap::cap_diagnostics;
+pub use checkout::{UnknownFields, not_checked};
 pub use deprecated::*;
 pub use document::{YamlValue, parse_documents, read_documents};
 pub use encoding::decode_text;
 pub use io_error::describe_io_error;
-pub use load::{LoadResult, load, load_with_kustomize_namespaces, read};
+pub use load::{LoadResult, load, load_checkout, load_with_kustomize_namespaces, read};
 pub use progress::{LoadProgress, LoadStage};
 pub use sources::SourceMap;
 pub use test_file::TEST_FILE_KEY;

@@ -1,5 +1,6 @@
 //! Loads files once.
 
+use crate::checkout::{Checkout, UnknownFields};
 use crate::kustomize::FolderNamespaces;
 use crate::reader::Reader;
 use crate::sources::SourceMap;
@@ -31,7 +32,20 @@ pub fn load(paths: &[PathBuf]) -> LoadResult {
 /// Like [`load`], but an object without a namespace gets that of the nearest kustomization beside or above its
 /// file, within `paths`. Nothing else in a kustomization is applied.
 pub fn load_with_kustomize_namespaces(paths: &[PathBuf]) -> LoadResult {
-    LoadResult::from_reader(&mut Reader::start_with(paths, &mut |_| {}, Some(FolderNamespaces::new(paths))))
+    LoadResult::from_reader(&mut Reader::start_with(
+        paths,
+        &mut |_| {},
+        Some(FolderNamespaces::new(paths)),
+        None,
+    ))
+}
+
+/// Like [`load_with_kustomize_namespaces`], for a GitOps repository that has not been rendered. What cannot be checked is
+/// reported as that, and not as an error. Standard input counts as rendered.
+pub fn load_checkout(paths: &[PathBuf]) -> (LoadResult, UnknownFields) {
+    let mut reader =
+        Reader::start_with(paths, &mut |_| {}, Some(FolderNamespaces::new(paths)), Some(Checkout::default()));
+    (LoadResult::from_reader(&mut reader), reader.checkout.unwrap_or_default().unknown)
 }
 
 /// Loads `bytes` as if they were a single file called `name`.

@@ -2,6 +2,7 @@
 
 use crate::cap::cap_diagnostics;
 use crate::catalog::{Catalog, FileId, PendingChange};
+use crate::checkout::Checkout;
 use crate::contents::{self, Contents};
 use crate::io_error::describe_io_error;
 use crate::kustomize::{FolderNamespaces, Patches};
@@ -29,6 +30,8 @@ pub(crate) struct Reader {
     patches: Patches,
     /// Present if objects inherit their kustomization's namespace.
     namespaces: Option<FolderNamespaces>,
+    /// Present if the files are a repository that has not been rendered.
+    pub(crate) checkout: Option<Checkout>,
 }
 
 /// The side results of a rescan.
@@ -48,12 +51,13 @@ impl Reader {
             catalog: Catalog::default(),
             patches: Patches::default(),
             namespaces: None,
+            checkout: None,
         }
     }
 
     /// Reads everything for the first time, standard input last.
     pub(crate) fn start(paths: &[PathBuf], watch: Watch<'_>) -> Self {
-        Self::start_with(paths, watch, None)
+        Self::start_with(paths, watch, None, None)
     }
 
     /// The same, optionally with kustomizations' namespaces.
@@ -61,11 +65,13 @@ impl Reader {
         paths: &[PathBuf],
         watch: Watch<'_>,
         namespaces: Option<FolderNamespaces>,
+        checkout: Option<Checkout>,
     ) -> Self {
         let (standard_input, paths): (Vec<PathBuf>, Vec<PathBuf>) =
             paths.iter().cloned().partition(|path| path.as_os_str() == STDIN);
-        let mut reader = Self { tree: Tree::new(&paths), namespaces, ..Self::empty() };
+        let mut reader = Self { tree: Tree::new(&paths), namespaces, checkout, ..Self::empty() };
         let result = reader.tree.scan_roots(ScanCause::Changed, &|_| false, watch);
+        reader.checkout.iter_mut().for_each(|checkout| checkout.index(&result.changed));
         reader.apply_scan(result);
         if let Some(path) = standard_input.first() {
             progress::report(LoadStage::AwaitingInput);
@@ -118,7 +124,10 @@ impl Reader {
         match bytes {
             Ok((bytes, file_id)) => {
                 let namespace = self.namespaces.as_mut().and_then(|namespaces| namespaces.for_file(&file));
-                let mut contents = contents::read(&file, &bytes, namespace.as_deref());
+                let mut contents = match self.checkout.as_mut().filter(|_| path.as_os_str() != STDIN) {
+                    Some(checkout) => Ok(checkout.read(path, &file, &bytes, namespace.as_deref())),
+                    None => contents::read(&file, &bytes, namespace.as_deref(), None),
+                };
                 if let Ok(contents) = &mut contents {
                     self.patches.set(path, &contents.patches);
                     contents.diagnostics.extend(self.possibly_truncated(path, contents));

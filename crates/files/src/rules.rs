@@ -93,6 +93,12 @@ rules! {
     /// The file may be incomplete, and its current contents may remove a protection.
     STILL_OPEN = "PC0124" Warning: "a file that is still open for writing, and whose changes are deferred",
         "close the file, or rename a complete file over it";
+    /// Something that depends on a deployment tool, or belongs to another tool.
+    NOT_CHECKED = "PC0125" Info: "something cannot be checked before it is rendered (check --for cluster)",
+        "to check it too, pipe the rendered manifests into: portcullis check --for cluster -";
+    /// The same, where a mistake could leave traffic unprotected.
+    PROTECTION_NOT_CHECKED = "PC0126" Warning: "something that may protect traffic cannot be checked before it is rendered (check --for cluster)",
+        "pipe the rendered manifests into: portcullis check --for cluster -";
 }
 
 #[cfg(test)]

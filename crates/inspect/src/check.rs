@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, Severity};
 use portcullis_controller_core::FatalError;
+use portcullis_files::rules::{NOT_CHECKED, PROTECTION_NOT_CHECKED};
 
 use crate::offline::{ForCluster, Offline, ServingOptions};
 use crate::overview::backend_diagnostics;
@@ -62,9 +63,20 @@ impl Report {
     /// # Errors
     /// If no placeholder certificate can be generated.
     pub fn for_cluster(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
-        let cluster = ForCluster::read(paths, envoy, options)?;
+        Ok(Self::of_cluster(&ForCluster::read(paths, envoy, options)?))
+    }
+
+    /// Like [`Self::for_cluster`], for a repository that has not been rendered. What cannot be checked is no error.
+    ///
+    /// # Errors
+    /// If no placeholder certificate can be generated.
+    pub fn for_checkout(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
+        Ok(Self::of_cluster(&ForCluster::new(portcullis_files::load_checkout(paths), envoy, options)?))
+    }
+
+    fn of_cluster(cluster: &ForCluster) -> Self {
         let found = cluster.adjust(findings(&cluster.offline, Timestamp::now().as_second()));
-        Ok(Self::new(sorted(found), &cluster.offline))
+        Self::new(sorted(found), &cluster.offline)
     }
 
     fn new(found: Vec<Diagnostic>, offline: &Offline) -> Self {
@@ -110,8 +122,14 @@ fn text(found: &[Diagnostic], notes: bool, objects: usize, paint: Paint) -> Stri
     };
     let has_rejections = found.iter().any(|finding| finding.is_error() && is_admission(finding));
     let rejection_note = if has_rejections { "; rejected objects were treated as missing" } else { "" };
+    let unchecked =
+        found.iter().filter(|finding| [&NOT_CHECKED, &PROTECTION_NOT_CHECKED].contains(&finding.rule));
+    let unchecked = match unchecked.map(|finding| finding.omitted.max(1)).sum::<usize>() {
+        0 => String::new(),
+        count => format!("; {count} not checked without rendering"),
+    };
     let plural = if objects == 1 { "object" } else { "objects" };
-    format!("{}{objects} {plural}: {summary}{rejection_note}\n", diagnostics_text(&shown, paint))
+    format!("{}{objects} {plural}: {summary}{unchecked}{rejection_note}\n", diagnostics_text(&shown, paint))
 }
 
 /// Whether this is an admission diagnostic (`PC02xx`). Nothing can refer to an object that fails admission.

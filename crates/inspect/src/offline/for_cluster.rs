@@ -2,20 +2,24 @@
 //!
 //! Each Gateway gets its own proxies and the addresses that it requests ([`addresses`]). Objects that are
 //! referenced but missing are replaced by placeholders ([`external`]), so that everything else is validated as if
-//! they existed.
+//! they existed. In a repository that has not been rendered, some findings cannot be trusted ([`unrendered`]).
 
 mod addresses;
+#[cfg(test)]
+mod checkout_tests;
 mod external;
 mod noise;
 #[cfg(test)]
 mod tests;
+mod unrendered;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use portcullis_api::listener::FromNamespaces;
-use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
+use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, Severity};
 use portcullis_controller_core::{FatalError, bootstrap};
+use portcullis_files::{LoadResult, UnknownFields, not_checked};
 use portcullis_model::UpstreamScope;
 use portcullis_resolve::{Engine, Source};
 use portcullis_store::{Change, Store};
@@ -47,12 +51,22 @@ pub(crate) struct ForCluster {
     external: External,
     /// One diagnostic for each object that is referenced but missing.
     absent: Vec<Diagnostic>,
+    unknown: UnknownFields,
 }
 
 impl ForCluster {
     /// Reads files and directories, for Envoy if `envoy` is set or a GatewayClass selects it.
     pub(crate) fn read(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
         let loaded = portcullis_files::load_with_kustomize_namespaces(paths);
+        Self::new((loaded, UnknownFields::new()), envoy, options)
+    }
+
+    /// The same for what has been loaded.
+    pub(crate) fn new(
+        (loaded, unknown): (LoadResult, UnknownFields),
+        envoy: bool,
+        options: ServingOptions,
+    ) -> Result<Self, FatalError> {
         let mut store = Store::new();
         store.apply(loaded.objects.into_iter().map(Change::Put));
         let external = External::find(&store);
@@ -65,7 +79,7 @@ impl ForCluster {
         store.apply(addresses::reports(&store));
         let resolver = resolve(engine, options, &mut store);
         let offline = Offline { store, sources: loaded.sources, admission: loaded.diagnostics, resolver };
-        Ok(Self { offline, external, absent })
+        Ok(Self { offline, external, absent, unknown })
     }
 
     /// Keeps the diagnostics that apply in a cluster, and adds those about missing objects.
@@ -80,18 +94,29 @@ impl ForCluster {
             .collect();
         kept.retain(|finding| !self.follows_from_set(finding, &undecided));
         kept.extend(self.absent.iter().cloned().map(|finding| self.offline.sources.with_position(finding)));
-        kept
+        kept.into_iter().map(|finding| self.downgrade_if_unrendered(finding)).collect()
+    }
+
+    fn downgrade_if_unrendered(&self, finding: Diagnostic) -> Diagnostic {
+        if finding.severity() == Severity::Info
+            || is_from_loading(&finding)
+            || !unrendered::depends_on_unknown(&finding, &self.offline.store, &self.unknown)
+        {
+            return finding;
+        }
+        let message =
+            format!("it depends on a variable, a patch or an overlay; as written, {}", finding.message);
+        not_checked(Diagnostic { message, ..finding }, false)
     }
 
     /// Whether a diagnostic is about a placeholder or otherwise does not apply in a cluster.
     fn is_irrelevant(&self, finding: &Diagnostic) -> bool {
         let code = finding.rule.code;
-        let is_load_error = code.starts_with("PC01") || code.starts_with("PC02");
         let is_placeholder = |key: &ObjectKey| self.external.contains(key);
         // A placeholder lacks what a policy reads from its Secret or ConfigMap.
         let is_about_content = code == POLICY_INVALID;
         noise::is_noise(finding, &self.offline.store)
-            || !is_load_error && finding.object.as_ref().is_some_and(is_placeholder)
+            || !is_from_loading(finding) && finding.object.as_ref().is_some_and(is_placeholder)
             || (code == POLICY_TARGET_MISSING || is_about_content)
                 && self.external.is_policy_target_of(finding, &self.offline.store)
             || (PARENT_MISSING.contains(&code) || code == KEY_EXCLUDED)
@@ -144,6 +169,10 @@ impl ForCluster {
             && named_listeners(&self.offline.store, finding)
                 .is_some_and(|(parent, _)| undecided.contains(&parent))
     }
+}
+
+fn is_from_loading(finding: &Diagnostic) -> bool {
+    finding.rule.code.starts_with("PC01") || finding.rule.code.starts_with("PC02")
 }
 
 /// Fleet mode for classes of any controller, so that manifests written for another one can be checked unchanged.

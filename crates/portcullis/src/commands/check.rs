@@ -33,7 +33,7 @@ pub(crate) struct Check {
     /// Also print notes (informational findings) in text output
     #[arg(long)]
     notes: bool,
-    /// Fail on warnings too
+    /// Fail on warnings too, and with --for cluster on what has not been rendered
     #[arg(long)]
     strict: bool,
     /// Validate for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
@@ -74,6 +74,9 @@ impl Check {
             }
             (Target::Files, None) => {
                 Ok(Report::for_files(&self.paths, self.envoy, self.resolution.settings()))
+            }
+            (Target::Cluster, None) if !self.strict => {
+                Report::for_checkout(&self.paths, self.envoy, self.resolution.settings())
             }
             (Target::Cluster, None) => {
                 Report::for_cluster(&self.paths, self.envoy, self.resolution.settings())

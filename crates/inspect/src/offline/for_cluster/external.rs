@@ -14,6 +14,11 @@ use crate::offline::references::{json, target};
 /// The most objects in a namespace that are compared with a missing name, to keep the cost linear.
 const MAX_COMPARED_NAMES: usize = 200;
 
+/// What placeholders hold under the keys that policies read.
+const HTPASSWD: &str = "user:{SHA}AAAAAAAAAAAAAAAAAAAAAAAAAAA=";
+const SCRIPT: &str = "function envoy_on_request() end";
+const KEY_SET: &str = r#"{"keys": [{"kty": "oct", "k": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}]}"#;
+
 /// The missing objects and their references.
 pub(super) struct External(BTreeMap<ObjectKey, Uses>);
 
@@ -96,9 +101,12 @@ impl External {
                 Kind::Service => ("spec", json!({"ports": uses.service_ports()})),
                 Kind::Secret => (
                     "stringData",
-                    json!({"tls.crt": certificate, "tls.key": private_key, "ca.crt": certificate}),
+                    json!({
+                        "tls.crt": certificate, "tls.key": private_key, "ca.crt": certificate, ".htpasswd": HTPASSWD,
+                        "client-id": "id", "client-secret": "secret", "credential": "credential",
+                    }),
                 ),
-                Kind::ConfigMap => ("data", json!({"ca.crt": certificate})),
+                Kind::ConfigMap => ("data", json!({"ca.crt": certificate, "lua": SCRIPT, "jwks": KEY_SET, "response.body": "body"})),
                 Kind::ClusterTrustBundle => ("spec", json!({"trustBundle": certificate})),
                 Kind::GatewayClass => ("spec", json!({"controllerName": NATIVE_CONTROLLER})),
                 Kind::EnvoyProxy => ("spec", json!({})),
@@ -157,7 +165,7 @@ fn is_filled_in_later(object: &Object) -> bool {
 }
 
 /// Collects the references to `target` in a value. Defaults have been applied, so each has its kind.
-fn find_references<'a>(
+pub(super) fn find_references<'a>(
     value: &'a Value,
     path: &FieldPath,
     target: &ObjectKey,

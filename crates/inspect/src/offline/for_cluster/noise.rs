@@ -3,6 +3,7 @@
 use portcullis_api::admission::rules::INGRESS_NOT_READ;
 use portcullis_api::{Diagnostic, Kind, ObjectKey};
 use portcullis_files::rules::{DUPLICATE, ENCRYPTED_SECRET, KUSTOMIZATION, PLACEHOLDER};
+use portcullis_resolve::CAUSES;
 use portcullis_store::{Bucket, Store};
 
 use crate::lint::NO_ENDPOINTS;
@@ -42,6 +43,14 @@ fn is_referred_to(object: &ObjectKey, store: &Store) -> bool {
 pub(super) fn reworded(mut finding: Diagnostic) -> Diagnostic {
     if finding.rule == &KUSTOMIZATION && finding.omitted == 0 {
         finding.message = "a kustomization that has not been built: only its namespace is applied".to_owned();
+    }
+    // Only from files is an EnvoyProxy's field for the other engine ignored.
+    if finding.rule.code == "PC0351"
+        && let Some(cause) = CAUSES.iter().find(|cause| cause.rule.code == "PC0350")
+    {
+        finding.rule = &cause.rule;
+        finding.message =
+            format!("{} is not supported by this engine, so its Gateways serve nothing", finding.path);
     }
     match finding.hint().split_once("portcullis check -") {
         Some((before, after)) if !after.starts_with('-') => {
