@@ -20,7 +20,7 @@ rules:
     resources: [referencegrants]
     verbs: [list, watch]
   - apiGroups: [gateway.networking.x-k8s.io]
-    resources: [xbackends, xbackendtrafficpolicies, xtelemetrypolicies]
+    resources: [xbackends, xbackendtrafficpolicies, xlistenersets, xtelemetrypolicies]
     verbs: [get, list, watch]
   - apiGroups: [gateway.envoyproxy.io]
     resources: [backends, backendtrafficpolicies, clienttrafficpolicies, envoyproxies, httproutefilters]
@@ -67,7 +67,7 @@ rules:
       - udproutes/status
     verbs: [update]
   - apiGroups: [gateway.networking.x-k8s.io]
-    resources: [xbackends/status, xbackendtrafficpolicies/status, xtelemetrypolicies/status]
+    resources: [xbackends/status, xbackendtrafficpolicies/status, xlistenersets/status, xtelemetrypolicies/status]
     verbs: [update]
   - apiGroups: [gateway.envoyproxy.io]
     resources:

@@ -14,6 +14,27 @@ pub fn canonical_group(group: &str) -> &str {
     if group == "v1" { "" } else { group }
 }
 
+/// The names of a kind before it was renamed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FormerKind {
+    /// The API group.
+    pub group: &'static str,
+    /// Its only version, which the current kind does not have.
+    pub version: &'static str,
+    /// The name in `kind:`.
+    pub name: &'static str,
+    /// The plural that URLs and RBAC rules use.
+    pub plural: &'static str,
+}
+
+/// ListenerSet in Gateway API v1.4.
+const X_LISTENER_SET: FormerKind = FormerKind {
+    group: GATEWAY_API_EXPERIMENTAL,
+    version: "v1alpha1",
+    name: "XListenerSet",
+    plural: "xlistenersets",
+};
+
 macro_rules! kinds {
     ($($(#[$meta:meta])* $kind:ident ($name:literal) = $group:expr, $plural:literal, $scope:ident, [$($version:literal),+];)+) => {
         /// A kind that we know.
@@ -125,9 +146,16 @@ kinds! {
 }
 
 impl Kind {
-    /// The kind of this group and name, if we know it.
+    /// The kind that has or [had](Kind::former) this group and name, if we know it.
     pub fn of(group: &str, kind: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|known| known.as_str() == kind && known.group() == group)
+        Self::ALL.iter().copied().find(|known| known.as_str() == kind && known.group() == group).or_else(
+            || (kind == X_LISTENER_SET.name && group == X_LISTENER_SET.group).then_some(Self::ListenerSet),
+        )
+    }
+
+    /// The names under which an earlier release had this kind, with the same schema.
+    pub const fn former(self) -> Option<FormerKind> {
+        if matches!(self, Self::ListenerSet) { Some(X_LISTENER_SET) } else { None }
     }
 
     /// The preferred `apiVersion:`, such as `gateway.networking.k8s.io/v1` or `v1`.

@@ -133,6 +133,8 @@ patterns! {
         "* or an origin without a path, such as https://app.example.com or https://*.example.com:8443";
     ISSUER = r"^https://[^/?#@]+(/[^?#]*)?$",
         "an https URL without user information, query or fragment, such as https://login.example.com/realms/shop";
+    ISSUER_OF_ANY_RELEASE = r"^https?://[^/?#@]+(/[^?#]*)?$",
+        "an http or https URL without user information, query or fragment, such as https://login.example.com/realms/shop";
     COUNTRY_CODE = r"^[A-Za-z]{2}$",
         "a country code of two letters, such as DE";
     ENVOY_ATTRIBUTE = r"^(connection\.|source\.|destination\.|request\.|response\.|upstream\.|xds\.route_)[a-z_1-9]*$",

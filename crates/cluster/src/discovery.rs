@@ -79,6 +79,23 @@ async fn served(client: &Client, previous: Option<&ServedKinds>) -> Result<Serve
         return Err(ReadError { message, code: None });
     }
     let mut served = preferred_versions(&document);
+    for kind in Kind::ALL.iter().copied() {
+        if let Some(former) = kind.former()
+            && !served.contains_key(&kind)
+            && is_served(&document, kind, former.version)
+        {
+            // The roles of earlier releases do not allow it, and the controller must still start with them.
+            match probe(client, kind, former.version).await {
+                Ok(()) => _ = served.insert(kind, former.version),
+                Err(error) if error.code != Some(403) => return Err(error),
+                Err(_) if previous.is_some() => {}
+                Err(_) => tracing::warn!(
+                    resource = former.plural,
+                    "the controller may not list this kind, so it is not read"
+                ),
+            }
+        }
+    }
     for (kind, version) in previous.into_iter().flatten() {
         if !served.contains_key(kind) && !is_removed(client, *kind, version).await {
             served.insert(*kind, version);
@@ -89,11 +106,13 @@ async fn served(client: &Client, previous: Option<&ServedKinds>) -> Result<Serve
 
 /// Whether the kind's endpoint returns 404.
 async fn is_removed(client: &Client, kind: Kind, version: &str) -> bool {
+    probe(client, kind, version).await.is_err_and(|error| error.is_not_found())
+}
+
+/// Lists one object.
+async fn probe(client: &Client, kind: Kind, version: &str) -> Result<(), ReadError> {
     let api: Api<PartialObjectMeta<RawObject>> = watch::all(client.clone(), &resource(kind, version));
-    match api.list(&ListParams::default().limit(1)).await {
-        Err(error) => ReadError::from(&error).is_not_found(),
-        Ok(_) => false,
-    }
+    api.list(&ListParams::default().limit(1)).await.map(drop).map_err(|error| ReadError::from(&error))
 }
 
 /// Our preferred version of each kind, among those served.
@@ -112,12 +131,13 @@ fn preferred_versions(document: &APIGroupDiscoveryList) -> ServedKinds {
 }
 
 fn is_served(document: &APIGroupDiscoveryList, kind: Kind, version: &str) -> bool {
+    let names = resource(kind, version);
     let groups = document.items.iter().filter(|group| {
-        group.metadata.as_ref().and_then(|metadata| metadata.name.as_deref()) == Some(kind.group())
+        group.metadata.as_ref().and_then(|metadata| metadata.name.as_deref()) == Some(&names.group)
     });
     let mut versions = groups.flat_map(|group| &group.versions);
     versions.any(|served| {
         served.version.as_deref() == Some(version)
-            && served.resources.iter().any(|resource| resource.resource.as_deref() == Some(kind.plural()))
+            && served.resources.iter().any(|resource| resource.resource.as_deref() == Some(&names.plural))
     })
 }

@@ -1,6 +1,6 @@
 //! Which kinds are watched, and how.
 
-use kube::core::ApiResource;
+use kube::core::{ApiResource, GroupVersionKind};
 use portcullis_api::Kind;
 
 /// How much of a kind is read.
@@ -65,6 +65,10 @@ pub(crate) const fn is_built_in(kind: Kind) -> bool {
 
 /// The API resource for a version of a kind.
 pub(crate) fn resource(kind: Kind, version: &str) -> ApiResource {
+    if let Some(former) = kind.former().filter(|former| former.version == version) {
+        let names = GroupVersionKind::gvk(former.group, version, former.name);
+        return ApiResource::from_gvk_with_plural(&names, former.plural);
+    }
     ApiResource {
         group: kind.group().to_owned(),
         version: version.to_owned(),

@@ -71,6 +71,10 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
         if has_our_status {
             permit(&mut needed, kind.group(), &format!("{}/status", kind.plural()), &["update"]);
         }
+        if let Some(former) = kind.former() {
+            permit(&mut needed, former.group, former.plural, &["get", "list", "watch"]);
+            permit(&mut needed, former.group, &format!("{}/status", former.plural), &["update"]);
+        }
         if matches!(kind, Kind::Service | Kind::EndpointSlice) {
             permit(&mut needed, kind.group(), kind.plural(), &["create", "delete", "patch"]);
         }

@@ -191,7 +191,7 @@ fn may_be_unused(permission: &Permission) -> bool {
         // Only OIDC needs it. `tests/cluster/controller/oidc_key.rs` uses it.
         "create" if resource == "secrets" => true,
         // These CRDs are not installed.
-        "watch" | "update" if group == "gateway.envoyproxy.io" => true,
+        "watch" | "update" if group == "gateway.envoyproxy.io" || resource == "xlistenersets" => true,
         // The profiles create no objects of these kinds.
         "update" if group == "gateway.networking.x-k8s.io" => true,
         "update" => UNTESTED_STATUS_RESOURCES.contains(&&**resource),

@@ -169,6 +169,30 @@ mod tests {
     }
 
     #[test]
+    fn an_xlistenerset_is_a_listener_set() {
+        let spec = json!({"parentRef": {"name": "web"}, "listeners": [{"name": "a", "port": 80, "protocol": "HTTP"}]});
+        let mut written = object("XListenerSet", &spec);
+        written["apiVersion"] = "gateway.networking.x-k8s.io/v1alpha1".into();
+        assert_eq!(admit(written).object, Some(admit(object("ListenerSet", &spec)).object.unwrap()));
+    }
+
+    #[test]
+    fn an_oidc_issuer_may_be_http() {
+        let is_admitted = |issuer| {
+            let target = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "web"});
+            let oidc =
+                json!({"provider": {"issuer": issuer}, "clientID": "a", "clientSecret": {"name": "a"}});
+            let mut written = object("SecurityPolicy", &json!({"targetRefs": [target], "oidc": oidc}));
+            written["apiVersion"] = "gateway.envoyproxy.io/v1alpha1".into();
+            admit(written).object.is_some()
+        };
+        assert_eq!(
+            ["http://a.test/realm", "ftp://a.test", "http://user@a.test"].map(is_admitted),
+            [true, false, false]
+        );
+    }
+
+    #[test]
     fn values_that_cannot_be_served_stay_rejected() {
         let routes = ["a\r\nb: c", "a\n", " a", "a\0"].map(|value| object("HTTPRoute", &set_header(value)));
         for written in routes.into_iter().chain([policy(json!({"caCertificateRefs": []}))]) {

@@ -37,7 +37,10 @@ pub(super) fn identify(value: &Value) -> Result<Identity, Box<Diagnostic>> {
     let kind = Kind::of(group, kind_name).ok_or_else(|| {
         Box::new(unsupported::with_targets(*not_read(api_version, group, kind_name), value))
     })?;
-    let served = kind.versions().iter().find(|served| **served == version);
+    let served = match kind.former().filter(|former| former.group == group) {
+        Some(former) => kind.versions().first().filter(|_| version == former.version),
+        None => kind.versions().iter().find(|served| **served == version),
+    };
     served
         .map(|version| Identity { kind, version })
         .ok_or_else(|| Box::new(not_served(kind, api_version, version)))
@@ -92,9 +95,6 @@ fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
         |rule| Diagnostic::new(rule, FieldPath::of("kind"), format!("{kind} of {of_group} is not read"));
     Box::new(if let Some(name) = nearest(kind, names_in(group)) {
         found(&KIND_WITHOUT_EFFECT).with_hint(format!("did you mean {name}?"))
-    } else if kind == "XListenerSet" && EXTENSION_GROUPS.contains(&group) {
-        found(&KIND_WITHOUT_EFFECT)
-            .with_hint(format!("since Gateway API v1.5 it is kind: ListenerSet in {GATEWAY_API}/v1"))
     } else if EXTENSION_GROUPS.contains(&group) {
         found(&KIND_WITHOUT_EFFECT)
     } else if let Some(known) = Kind::ALL.iter().find(|known| known.as_str() == kind)

@@ -1,4 +1,4 @@
-//! Schemas that also admit what the CRDs of Gateway API v1.4 to v1.6 admit.
+//! Schemas that also admit what the CRDs of Gateway API v1.4 to v1.6 and of Envoy Gateway v1.7 admit.
 //!
 //! Only values that have a meaning are admitted. Where a later release merely began to reject a mistake, such as a
 //! TLS listener without `tls`, the stricter rule applies to every release. `admission::earlier_releases` converts
@@ -17,6 +17,12 @@ pub(super) fn relaxed(kind: Kind, current: &Schema) -> Option<Schema> {
         Kind::HttpRoute => http_route,
         Kind::GrpcRoute => route,
         Kind::BackendTlsPolicy => backend_tls_policy,
+        Kind::SecurityPolicy => |schema| {
+            change(schema, &["spec", "oidc", "provider", "issuer"], |mut issuer| {
+                relax_patterns(&mut issuer.schema);
+                issuer
+            });
+        },
         Kind::XBackendTrafficPolicy => {
             |schema| change(schema, &["spec", "sessionPersistence"], session_persistence)
         }

@@ -10,7 +10,7 @@ use crate::{
     duration::Duration,
     envoy_proxy::telemetry::metrics::StringMatchType,
     header::HeaderName,
-    patterns::{DNS_SUBDOMAIN, ISSUER},
+    patterns::{DNS_SUBDOMAIN, ISSUER, ISSUER_OF_ANY_RELEASE},
     references::SecretObjectRef,
     schema::{RequiredField, object, open_enum},
     text::text,
@@ -83,8 +83,8 @@ object! {
 }
 
 text! {
-    /// An `https` URL without user information, query or fragment.
-    pub struct IssuerUrl { pattern: &ISSUER }
+    /// An `https` URL without user information, query or fragment. Envoy Gateway v1.7 also admits `http`.
+    pub struct IssuerUrl { pattern: &ISSUER, relaxed_pattern: &ISSUER_OF_ANY_RELEASE }
 }
 
 text! {

@@ -5,7 +5,7 @@
 
 use crate::PackedJson;
 use crate::batch::ObservedObject;
-use crate::kinds::is_deferrable;
+use crate::kinds::{is_deferrable, resource};
 use crate::raw::RawObject;
 use crate::resource_version::ResourceVersion;
 use portcullis_api::{Kind, Object, ObjectKey, admit};
@@ -63,8 +63,9 @@ pub(super) fn observed(version: &'static str, raw: &RawObject) -> ObservedObject
 fn admission(key: &ObjectKey, version: &str, mut content: Value) -> Admission {
     if let Some(fields) = content.as_object_mut() {
         // List items may omit these fields.
-        fields.insert("apiVersion".to_owned(), key.kind.api_version_of(version).into());
-        fields.insert("kind".to_owned(), key.kind.as_str().into());
+        let names = resource(key.kind, version);
+        fields.insert("apiVersion".to_owned(), names.api_version.into());
+        fields.insert("kind".to_owned(), names.kind.into());
     }
     // Deferrable kinds have a status and may fail closed, and both need the text of a rejected object.
     let copy = if is_deferrable(key.kind) { content.clone() } else { Value::Null };

@@ -95,7 +95,7 @@ impl CrdWatch {
 
     /// Records the bundle version of a Gateway API CRD. Returns whether the CRD defines one of our kinds.
     fn record(&mut self, crd: &CrdMetadata) -> bool {
-        let Some(kind) = kind_of(crd) else { return false };
+        let Some(kind) = kind_of(crd) else { return is_former_kind(crd) };
         if kind.group() == GROUP {
             let annotations = crd.metadata.annotations.as_ref();
             let version = annotations.and_then(|annotations| annotations.get(BUNDLE_VERSION));
@@ -112,6 +112,14 @@ impl CrdWatch {
         self.reported = Some(self.versions.clone());
         self.reported.clone()
     }
+}
+
+fn is_former_kind(crd: &CrdMetadata) -> bool {
+    let name = crd.metadata.name.as_deref().and_then(|name| name.split_once('.'));
+    Kind::ALL
+        .iter()
+        .filter_map(|kind| kind.former())
+        .any(|former| name == Some((former.plural, former.group)))
 }
 
 /// The kind that a CRD defines, judging by its name, if it is one of ours.

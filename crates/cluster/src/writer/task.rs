@@ -96,8 +96,9 @@ async fn put(
     let metadata = json!({
         "name": &*key.name, "namespace": namespace, "uid": &*observed.uid, "resourceVersion": &*observed.resource_version,
     });
+    let names = crate::kinds::resource(key.kind, observed.version);
     let object = json!({
-        "apiVersion": key.kind.api_version_of(observed.version), "kind": key.kind.as_str(),
+        "apiVersion": names.api_version, "kind": names.kind,
         "metadata": metadata, "status": &status,
     });
     let path = requests::path(key, observed.version);

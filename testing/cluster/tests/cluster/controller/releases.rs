@@ -53,6 +53,36 @@ async fn the_controller_starts_with_any_release_and_without_optional_kinds() {
         .await;
 }
 
+/// With the experimental CRDs of v1.4, an XListenerSet and its route are served. The roles of earlier releases do not permit
+/// that, and the controller then serves the rest.
+#[tokio::test(flavor = "multi_thread")]
+async fn xlistenersets_are_read_where_they_are_permitted() {
+    let bundle = Bundle { channel: Channel::Experimental, ..standard(RELEASES[0]) };
+    let Some(mut fixture) = Fixture::dedicated("xlistenersets", bundle).await else { return };
+    fixture.start_controller();
+    fixture.cluster.await_class(CONTROLLER, portcullis_cluster_testing::controller::CLASS).await.unwrap();
+    let address = fixture.serve_site().await;
+    let set = LISTENER_SET.replace("k8s.io/v1\nkind: ListenerSet", "x-k8s.io/v1alpha1\nkind: XListenerSet");
+    fixture.cluster.apply(&set.replace("port: 8080", "port: 80, hostname: set.example")).unwrap();
+    let parent = "{group: gateway.networking.x-k8s.io, kind: XListenerSet, name: more";
+    fixture.cluster.apply(&route("of-set", "set.example").replace("{name: web", parent)).unwrap();
+    fixture.accepted(SITE, "of-set").await;
+    let attached = "--for=jsonpath={.status.listeners[0].attachedRoutes}=1";
+    fixture.kubectl(&["wait", "--namespace", SITE, "xlistenerset/more", attached]);
+    let is_served =
+        async || get(&address, "set.example", "/").await.ok().filter(|(status, _)| *status == 200);
+    wait_for_async("the set is served", is_served).await;
+
+    let role =
+        fixture.cluster.kubectl().args(["get", "clusterrole/portcullis", "--output=yaml"]).output().unwrap();
+    fixture
+        .cluster
+        .apply(&String::from_utf8(role.stdout).unwrap().replace("- xlistenersets", "- others"))
+        .unwrap();
+    restart_and_assert_serves(&mut fixture, &address, "forbidden").await;
+    assert!(fixture.log(CONTROLLER).contains("the controller may not list this kind"));
+}
+
 /// Restarts the controller and checks that it serves a new route and writes its status.
 async fn restart_and_assert_serves(fixture: &mut Fixture, address: &str, name: &str) {
     assert!(fixture.cluster.terminate(CONTROLLER), "{name}: the controller exited unexpectedly");

@@ -13,7 +13,7 @@ use crate::controller::{
 
 /// Resources that the controller does not request in this test: kinds that the cluster does not serve or lets
 /// everyone read, and the statuses of kinds without objects.
-const NOT_REQUESTED: [&str; 16] = [
+const NOT_REQUESTED: [&str; 18] = [
     "backends",
     "backends/status",
     "backendtlspolicies/status",
@@ -29,6 +29,8 @@ const NOT_REQUESTED: [&str; 16] = [
     "udproutes/status",
     "xbackends/status",
     "xbackendtrafficpolicies/status",
+    "xlistenersets",
+    "xlistenersets/status",
     "xtelemetrypolicies/status",
 ];
 
