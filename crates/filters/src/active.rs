@@ -34,6 +34,8 @@ pub(crate) struct FilterStates {
     /// A response hook has ended the request. The reply that follows bypasses the hooks, or it could be replaced
     /// forever.
     stopped: bool,
+    /// The index of the entry that has replaced the response and kept its headers, with the changes made up to there.
+    overridden_by: Option<usize>,
     /// The status of the response once its head has passed the hooks, for the completion hooks.
     status: Option<u16>,
     /// The request as it entered a chain that may redirect it.
@@ -107,7 +109,17 @@ impl ActiveFilters {
     /// Whether the response hooks apply the listener's late response headers, because `filterOrder` has moved those.
     #[must_use]
     pub fn applies_late_headers(&self) -> bool {
-        self.0.as_ref().is_some_and(|states| !states.stopped && states.has_late_headers())
+        self.0.as_ref().is_some_and(|states| {
+            let first_applied = if states.stopped { states.overridden_by } else { Some(0) };
+            first_applied.is_some_and(|first| states.has_late_headers(first))
+        })
+    }
+
+    /// Whether the response replaces one whose headers have already been edited, and has kept them.
+    #[inline]
+    #[must_use]
+    pub fn keeps_edited_headers(&self) -> bool {
+        self.0.as_ref().is_some_and(|states| states.overridden_by.is_some())
     }
 
     /// Ready when the first `received` bytes of the request body may be sent to the backend.
@@ -159,9 +171,10 @@ impl ActiveFilters {
                 head.fields.remove_known(Known::ContentLength);
                 *framing = Framing::Length(0); // the new status implies a body
             }
-            head.set_status(redirect.status(
+            redirect.finish(
+                head,
                 context.is_local && !matches!(context.reason, Reason::DirectResponse | Reason::Redirect),
-            ));
+            );
         }
         states.status = Some(head.status());
         Poll::Ready(Ok(()))
@@ -248,14 +261,14 @@ impl ActiveFilters {
 impl FilterStates {
     pub(crate) fn push(&mut self, state: FilterState) {
         // The chain of a recomputed route has the listener's filters again.
-        if matches!(state, FilterState::LateHeaders(_)) && self.has_late_headers() {
+        if matches!(state, FilterState::LateHeaders(_)) && self.has_late_headers(0) {
             return;
         }
         self.entries.push(Entry { state, body: BodyStage::default() });
     }
 
-    fn has_late_headers(&self) -> bool {
-        self.entries.iter().any(|entry| matches!(entry.state, FilterState::LateHeaders(_)))
+    fn has_late_headers(&self, first_entry: usize) -> bool {
+        self.entries.iter().skip(first_entry).any(|entry| matches!(entry.state, FilterState::LateHeaders(_)))
     }
 
     fn poll_request_progress(&mut self, cx: &mut Context<'_>, received: u64) -> Poll<()> {
@@ -282,7 +295,12 @@ impl FilterStates {
         {
             let outcome = hook(entry, &mut ResponseBody { entries, received: &mut self.received });
             self.holds_response |= outcome.is_pending();
-            ready!(outcome).inspect_err(|_| self.stopped = true)?;
+            ready!(outcome).inspect_err(|stop| {
+                self.stopped = true;
+                let is_override =
+                    matches!((&entry.state, stop), (FilterState::ResponseOverride(_), Stop::Reply(_)));
+                self.overridden_by = is_override.then_some(index);
+            })?;
             self.done += 1;
         }
         self.done = 0;

@@ -16,7 +16,7 @@ use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
 use crate::request_values::{
-    cookie, query_parameter, remove_cookie, remove_query_parameter, set_trusted_header,
+    cookie, query_parameter, remove_cookie, remove_query_parameter, set_trusted_header, strip_scheme,
 };
 use crate::state::{SharedState, StateKey};
 
@@ -79,7 +79,9 @@ fn read<'r>(request: &'r RequestHead, source: &ApiKeySource) -> Option<Cow<'r, [
     let value: Cow<'r, [u8]> = match source {
         ApiKeySource::Header(name) => {
             let value = request.fields.get(name.as_str().as_bytes())?;
-            value.strip_prefix(b"Bearer ").unwrap_or(value).into()
+            let in_other_case =
+                || strip_scheme(value, "Bearer ").filter(|_| name.as_str() == "authorization");
+            value.strip_prefix(b"Bearer ").or_else(in_other_case).unwrap_or(value).into()
         }
         ApiKeySource::Query(name) => query_parameter(request, name)?.into(),
         ApiKeySource::Cookie(name) => cookie(request, name)?.into(),

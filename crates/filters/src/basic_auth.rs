@@ -1,5 +1,6 @@
 //! Basic authentication (RFC 7617), with the responses of Envoy's filter.
 
+mod md5_crypt;
 mod passwords;
 
 use std::convert::Infallible;
@@ -16,7 +17,7 @@ use crate::context::CompileContext;
 use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
-use crate::request_values::{realm_challenge, set_trusted_header};
+use crate::request_values::{realm_challenge, set_trusted_header, strip_scheme};
 
 const MISSING: &str = "User authentication failed. Missing username and password.";
 const OTHER_SCHEME: &str = "User authentication failed. Expected 'Basic' authentication scheme.";
@@ -71,7 +72,7 @@ impl HttpFilter for BasicAuthFilter {
 /// The credentials in the request's Authorization header, or the body of the response that rejects it.
 pub(crate) fn login(request: &RequestHead) -> Result<Login, &'static str> {
     let mut values = request.fields.get_all(b"authorization");
-    let encoded = values.next().ok_or(MISSING)?.strip_prefix(b"Basic ").ok_or(OTHER_SCHEME)?;
+    let encoded = strip_scheme(values.next().ok_or(MISSING)?, "Basic ").ok_or(OTHER_SCHEME)?;
     if values.next().is_some() {
         return Err(MALFORMED); // the backend might read the other one
     }

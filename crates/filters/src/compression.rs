@@ -103,8 +103,8 @@ impl ResponseHooks for Compressor {
             let headers = &mut response.head.fields;
             headers.push_known(Known::ContentEncoding, coding.token().as_bytes());
             // A strong validator promises identical bytes (RFC 9110 §8.8.1).
-            if headers.get(b"etag").is_some_and(|etag| !matches!(etag, [b'W' | b'w', b'/', ..])) {
-                headers.remove(b"etag");
+            if let Some(etag) = headers.get(b"etag").filter(|etag| !matches!(etag, [b'W' | b'w', b'/', ..])) {
+                headers.set(b"etag", &[b"W/", etag].concat());
             }
             response.filter_body_in_batches();
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use portcullis_http1::{Known, ResponseHead};
+use portcullis_http1::{Fields, Known, ResponseHead};
 use portcullis_model::{
     CustomResponse, FormatString, HeaderMutations, HeaderValue, Part, Reason, ResponseBody,
 };
@@ -57,17 +57,19 @@ impl CompiledResponse {
     pub fn direct_reply(&self, formatter: &dyn Formatter) -> LocalReply {
         let mut head = ResponseHead::new();
         head.set_status(self.status.unwrap_or(200));
-        self.reply(&head, Reason::DirectResponse, formatter)
+        self.reply(&head, Fields::new(), Reason::DirectResponse, formatter)
     }
 
-    /// The reply in place of `original`, to which the operators refer.
+    /// The reply in place of `original`, to which the operators refer. It starts with these headers.
     pub(crate) fn reply(
         &self,
         original: &ResponseHead,
+        headers: Fields,
         reason: Reason,
         formatter: &dyn Formatter,
     ) -> LocalReply {
-        let mut reply = LocalReply::new(self.status.unwrap_or(original.status()), reason);
+        let mut reply =
+            LocalReply { headers, ..LocalReply::new(self.status.unwrap_or(original.status()), reason) };
         reply.body = match &self.body {
             CompiledBody::Fixed(bytes) => bytes.clone(),
             CompiledBody::Formatted(format) => formatter.expand(format, Some(original), "-").into(),

@@ -60,6 +60,6 @@ impl<'m> ExpandedMutations<'m> {
 }
 
 /// Host must agree with the authority that is routed by, and framing is the proxy's own.
-fn is_mutable(name: &HeaderName) -> bool {
+pub(crate) fn is_mutable(name: &HeaderName) -> bool {
     name.as_str() != "host" && !name.is_hop_by_hop_or_framing()
 }

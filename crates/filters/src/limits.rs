@@ -103,8 +103,17 @@ pub(crate) const MAX_JWKS_BYTES: usize = 1 << 20;
 /// How long a request waits for a fetch of a key set that may have its token's key.
 pub(crate) const JWKS_WAIT: Duration = Duration::from_secs(3);
 
-/// The bcrypt verifications that a proxy runs at once. Each keeps a core busy for up to about a second.
-pub(crate) const MAX_BCRYPT_THREADS: usize = 2;
+/// The verifications of slow password hashes that a proxy runs at once. Each keeps a core busy for up to about a second.
+pub(crate) const MAX_HASHING_THREADS: usize = 2;
 
-/// The requests that may wait for bcrypt for one htpasswd file; further ones get 503. It is more than a browser sends at once.
-pub(crate) const MAX_BCRYPT_QUEUE: usize = 256;
+/// The requests that may wait for one, for each htpasswd file; further ones get 503. It is more than a browser sends at once.
+pub(crate) const MAX_HASHING_QUEUE: usize = 256;
+
+/// The longest password that MD5-crypt and SHA-crypt verify, in bytes. Their time grows with it. `htpasswd` has the same limit.
+pub(crate) const MAX_CRYPT_PASSWORD_BYTES: usize = 256;
+
+/// How long requests with a refresh token that has been replaced get the same new tokens, in seconds.
+pub(crate) const REFRESH_REUSE_SECONDS: u64 = 10;
+
+/// The refreshes of a namespace that are kept for that. Each has up to three tokens.
+pub(crate) const MAX_RECENT_REFRESHES: usize = 256;

@@ -1,12 +1,14 @@
 //! Login with OpenID Connect: the authorization code flow with PKCE (OpenID Connect Core 1.0 §3.1, RFC 7636).
 //!
-//! The proxy stores nothing. A login in progress ([`login`]) and the tokens that result from it ([`session`]) are in the
-//! browser's cookies ([`cookies`]), so any replica can serve any request. [`tokens`] talks to the provider, and [`urls`]
-//! builds the redirects. Paths, statuses and cookie names are those of Envoy's `oauth2` filter.
+//! The proxy stores no session. A login in progress ([`login`]) and the tokens that result from it ([`session`]) are in the
+//! browser's cookies ([`cookies`]), so any replica can serve any request. [`tokens`] talks to the provider, once for all
+//! requests that need the same [`refresh`], and [`urls`] builds the redirects.
+//! Paths, statuses and cookie names are those of Envoy's `oauth2` filter.
 
 mod cookies;
 mod keys;
 mod login;
+mod refresh;
 mod session;
 mod tokens;
 mod urls;
@@ -21,7 +23,8 @@ use portcullis_model::{HeaderName, OidcAuthentication, Reason, StringMatch};
 use self::cookies::SetCookies;
 use self::keys::{CookieKeys, CookieSecret};
 use self::login::Login;
-use self::session::Session;
+use self::refresh::RefreshesKey;
+use self::session::{RefreshToken, Session};
 use self::tokens::{Grant, TokenEndpoint};
 use crate::budget::run_limited;
 use crate::chain::CompileError;
@@ -29,7 +32,7 @@ use crate::context::CompileContext;
 use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::{HeaderAction, HeaderEdits};
 use crate::host::Host;
-use crate::request_values::{query_parameter, set_trusted_header};
+use crate::request_values::{query_parameter, set_trusted_header, strip_scheme};
 use crate::state::SharedState;
 
 /// The body of every 401, as in Envoy. The reason code tells the cause.
@@ -41,6 +44,8 @@ pub(crate) struct OidcFilter {
     config: Arc<OidcAuthentication>,
     keys: Arc<SharedState<CookieSecret>>,
     token_endpoint: TokenEndpoint,
+    refreshes: Arc<SharedState<RefreshesKey>>,
+    needs_id_token: bool,
     access_token_header: Option<HeaderName>,
     namespace: Arc<str>,
 }
@@ -66,7 +71,12 @@ impl HttpFilter for OidcFilter {
         Ok(OidcFilter {
             config: Arc::clone(config),
             keys: context.scope.registry.get_or_insert(secret.clone(), || CookieKeys::derive(&secret)),
-            token_endpoint: TokenEndpoint(service),
+            token_endpoint: TokenEndpoint::new(service),
+            refreshes: context
+                .scope
+                .registry
+                .get_or_insert(RefreshesKey(context.scope.namespace()), Default::default),
+            needs_id_token: context.scope.rule.is_some_and(|rule| config.needs_id_token(rule)),
             access_token_header: HeaderName::new("authorization").filter(|_| config.forward_access_token),
             namespace: context.scope.namespace(),
         })
@@ -79,7 +89,7 @@ impl HttpFilter for OidcFilter {
     ) -> Result<Next<Infallible>, Stop> {
         host.trusted_headers().note(&self.config.id_token_header);
         let request = host.request();
-        if matches_any(&self.config.pass_through, request) {
+        if self.passes_through(request) {
             self.remove_client_tokens(request);
             return Ok(Next::Continue);
         }
@@ -108,8 +118,16 @@ impl OidcFilter {
             config: &self.config,
             keys: Option::as_ref(&self.keys).ok_or_else(internal_error)?,
             domain: self.config.cookies.domain.as_deref().map_or_else(host, str::to_owned),
-            now: SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_secs()),
+            now: unix_time(),
         })
+    }
+
+    /// Whether the request has a token for the JWT filter.
+    fn passes_through(&self, request: &RequestHead) -> bool {
+        let has_bearer_token =
+            || request.fields.get(b"authorization").and_then(|it| strip_scheme(it, "Bearer ")).is_some();
+        matches_any(&self.config.pass_through, request)
+            || (self.config.passes_bearer_tokens() && has_bearer_token())
     }
 
     /// Exchanges the request's refresh token for a new session. If that is not possible, the user has to log in.
@@ -119,8 +137,11 @@ impl OidcFilter {
         host: &mut impl Host,
         response_edits: &mut HeaderEdits,
     ) -> Result<Session, Stop> {
-        if let Some(refresh_token) = session::refresh_token(cx, host.request())
-            && let Ok(tokens) = self.token_endpoint.request(cx, host, Grant::Refresh(&refresh_token)).await?
+        if let Some(refresh_token) = RefreshToken::read(cx, host.request())
+            && let Some(tokens) =
+                self.refreshes.refresh(cx, host, &self.token_endpoint, &refresh_token).await?
+            && let tokens = refresh_token.complete(cx, host.request(), tokens)
+            && (tokens.id.is_some() || !self.needs_id_token)
         {
             let mut cookies = SetCookies::new(&self.config.cookies);
             session::write(cx, &tokens, host.request(), &mut cookies).ok_or_else(internal_error)?;
@@ -220,6 +241,11 @@ fn redirect(location: &str, reason: Reason) -> LocalReply {
 
 fn unauthorized(request: &RequestHead, reason: Reason) -> LocalReply {
     LocalReply::error(request, 401, reason, FAILURE_MESSAGE)
+}
+
+/// In seconds.
+fn unix_time() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_secs())
 }
 
 fn internal_error() -> Stop {

@@ -10,7 +10,7 @@ use portcullis_model::{Listener, RateLimitRule, Reason};
 
 pub(crate) use self::global::GlobalRateLimitFilter;
 pub(crate) use self::local::LocalRateLimitFilter;
-use crate::filter::{LocalReply, Stop};
+use crate::filter::LocalReply;
 use crate::header_edits::HeaderAction::Set;
 use crate::header_edits::HeaderEdits;
 
@@ -46,6 +46,11 @@ fn sends_headers(rule: Option<&RateLimitRule>, listener: &Listener) -> bool {
     rule.and_then(|rule| rule.response_headers).unwrap_or(!listener.client.headers.omit_rate_limit_headers)
 }
 
-fn too_many_requests(request: &RequestHead, message: &'static str) -> Stop {
-    LocalReply::error(request, 429, Reason::RateLimited, message).into()
+/// `reset` is the time until a request would pass, in seconds.
+fn too_many_requests(request: &RequestHead, message: &'static str, reset: Option<u64>) -> LocalReply {
+    let mut reply = LocalReply::error(request, 429, Reason::RateLimited, message);
+    if let Some(seconds) = reset {
+        reply.headers.push(b"retry-after", itoa::Buffer::new().format(seconds.max(1)).as_bytes());
+    }
+    reply
 }

@@ -6,6 +6,12 @@ use portcullis_routing::decoded;
 
 use crate::limits::MAX_REALM_BYTES;
 
+/// What follows an authentication scheme, whose letter case does not matter (RFC 9110 §11.1). `scheme` ends in a space.
+pub(crate) fn strip_scheme<'v>(value: &'v [u8], scheme: &str) -> Option<&'v [u8]> {
+    let (start, credentials) = value.split_at_checked(scheme.len())?;
+    start.eq_ignore_ascii_case(scheme.as_bytes()).then_some(credentials)
+}
+
 /// The value of the first cookie with this name, without enclosing quotes.
 pub(crate) fn cookie<'r>(request: &'r RequestHead, name: &str) -> Option<&'r [u8]> {
     portcullis_routing::cookie(request.fields.known_values(Known::Cookie), name)

@@ -1,12 +1,13 @@
 //! The response override filter: replaces a response by a fixed one, or by that of another URL.
 //!
-//! Source: the behaviour of Envoy's custom response filter. The replaced response's headers and body are dropped.
+//! Source: the behaviour of Envoy's custom response filter. Unlike there, the replacement keeps the headers that do not
+//! describe the body, such as `WWW-Authenticate`.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use portcullis_http1::{Framing, Method, RequestHead};
+use portcullis_http1::{Fields, Framing, Known, KnownSet, Method, RequestHead, ResponseHead};
 use portcullis_model::{
     HeaderName, OverrideAction, OverrideRule, Reason, Redirect, ResponseOverride, ResponseSource, StringMatch,
 };
@@ -19,6 +20,25 @@ use crate::filter::{HttpFilter, Next, Response, ResponseHooks, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
 use crate::router::rewritten;
+
+/// The headers that describe a body, and so are replaced with it.
+const BODY_HEADERS: [&str; 15] = [
+    "accept-ranges",
+    "content-digest",
+    "content-disposition",
+    "content-encoding",
+    "content-language",
+    "content-length",
+    "content-location",
+    "content-md5",
+    "content-range",
+    "content-type",
+    "digest",
+    "etag",
+    "last-modified",
+    "repr-digest",
+    "trailer",
+];
 
 #[derive(Debug)]
 pub(crate) struct ResponseOverrideFilter {
@@ -52,6 +72,7 @@ enum Replacement {
 pub struct InternalRedirect {
     target: Redirect,
     original_status: u16,
+    kept_headers: Fields,
 }
 
 impl HttpFilter for ResponseOverrideFilter {
@@ -98,16 +119,33 @@ impl ResponseHooks for PendingOverride {
             None => find(),
         };
         let Some(rule) = found else { return Poll::Ready(Ok(())) };
+        let kept_headers = kept_headers(&response.head.fields);
         Poll::Ready(Err(match &rule.replacement {
-            Replacement::Respond(custom) => {
-                custom.reply(response.head, response.context.reason, response.context.formatter).into()
-            }
+            Replacement::Respond(custom) => custom
+                .reply(response.head, kept_headers, response.context.reason, response.context.formatter)
+                .into(),
             Replacement::Redirect(target) => Stop::Redirect(Box::new(InternalRedirect {
                 target: target.clone(),
                 original_status: response.head.status(),
+                kept_headers,
             })),
         }))
     }
+}
+
+/// The headers of a replaced response that its replacement keeps.
+fn kept_headers(original: &Fields) -> Fields {
+    let mut kept = Fields::new();
+    for (name, value, known) in original.iter() {
+        let is_dropped = known
+            .is_some_and(|known| known == Known::Date || KnownSet::NOT_FORWARDED.contains(known))
+            || original.list_has(Known::Connection, name)
+            || BODY_HEADERS.iter().any(|listed| name.eq_ignore_ascii_case(listed.as_bytes()));
+        if !is_dropped {
+            kept.push(name, value);
+        }
+    }
+    kept
 }
 
 impl CompiledOverride {
@@ -138,13 +176,16 @@ impl CompiledOverride {
 }
 
 impl InternalRedirect {
-    /// Turns the client's request into a GET for the target, without a body. Its headers and query are kept.
+    /// Turns the client's request into a GET for the target, without a body or conditions. Its query is kept.
     pub(crate) fn rewrite(&self, request: &mut RequestHead) {
         let Redirect { scheme, hostname, port, path, .. } = &self.target;
         if request.method() != Method::Head {
             request.set_method(b"GET");
         }
         request.remove_body();
+        for name in OverrideAction::CONDITIONAL_HEADERS {
+            request.fields.remove(name.as_bytes());
+        }
         if let Some(change) = path {
             let path = rewritten(change, str::from_utf8(request.path()).unwrap_or("/"), None).into_owned();
             request.set_path(path.as_bytes());
@@ -157,8 +198,15 @@ impl InternalRedirect {
         let _ = request.set_authority(authority.as_bytes()); // a request without a host stays without one
     }
 
-    /// The status for the client. If the proxy itself fails the second request, it is that of the replaced response.
-    pub(crate) fn status(&self, has_failed: bool) -> u16 {
-        if has_failed { self.original_status } else { self.target.status }
+    /// Gives the second response its status, and the replaced response's headers in place of its own of the same names.
+    /// `has_failed`: the proxy itself failed the second request.
+    pub(crate) fn finish(&self, head: &mut ResponseHead, has_failed: bool) {
+        let keeps_status = self.target.status == OverrideAction::DEFAULT_REDIRECT_STATUS
+            && !head.fields.has(Known::Location);
+        head.set_status(if has_failed || keeps_status { self.original_status } else { self.target.status });
+        for (name, ..) in self.kept_headers.iter().filter(|(.., known)| *known != Some(Known::SetCookie)) {
+            head.fields.remove(name);
+        }
+        self.kept_headers.iter().for_each(|(name, value, _)| head.fields.push(name, value));
     }
 }

@@ -20,7 +20,7 @@ pub use self::rewrite::rewritten;
 use crate::chain::CompileError;
 use crate::context::Services;
 use crate::credential;
-use crate::host::ServiceId;
+use crate::host::{Formatter, ServiceId};
 
 /// The header modifiers, URL rewrites and mirrors of a rule or of a backend, and a backend's credentials.
 #[derive(Debug, Default)]
@@ -97,6 +97,23 @@ impl RouterStep {
     /// Modifies a backend's response, a redirect or a direct response.
     pub fn on_response(&self, head: &mut ResponseHead) {
         self.response.apply(&mut head.fields);
+    }
+
+    /// As [`on_response`](RouterStep::on_response), with the command operators of its header modifiers expanded.
+    pub fn on_response_with(&self, formatter: &dyn Formatter, head: &mut ResponseHead) {
+        self.response.expand(formatter, Some(head)).apply(&mut head.fields);
+    }
+
+    /// The part of this step that modifies a request, with the command operators of its header modifiers expanded.
+    #[must_use]
+    pub fn for_request(&self, formatter: &dyn Formatter) -> RouterStep {
+        RouterStep {
+            request: self.request.expand(formatter, None),
+            rewrite: self.rewrite.clone(),
+            dynamic_rewrites: self.dynamic_rewrites.clone(),
+            credentials: self.credentials.clone(),
+            ..RouterStep::default()
+        }
     }
 
     /// The services that get a copy of this request. `random` is called once per mirror.

@@ -45,6 +45,12 @@ impl HeaderName {
                 | "upgrade"
         )
     }
+
+    /// Whether a prefix of this header's values is the Bearer scheme, whose letter case does not matter (RFC 9110 §11.1).
+    #[must_use]
+    pub fn is_bearer_scheme(&self, prefix: &str) -> bool {
+        self.as_str() == "authorization" && prefix.eq_ignore_ascii_case("Bearer ")
+    }
 }
 
 /// A header's value: no control characters but tab, no surrounding whitespace (RFC 9110 §5.5).

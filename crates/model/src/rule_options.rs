@@ -1,4 +1,4 @@
-//! Settings of a rule that come from a BackendTrafficPolicy and are neither filters nor settings of a cluster.
+//! Settings of a rule that are neither filters nor settings of a cluster. Most come from a BackendTrafficPolicy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,6 +28,9 @@ pub struct RuleOptions {
     /// The prefix of the rule's own statistics.
     #[serde(skip_serializing_if = "is_default")]
     pub stat_name: Option<Arc<str>>,
+    /// Whether the values of its header modifiers, and of its backends', are read as [`HeaderModifier::format`](crate::HeaderModifier::format).
+    #[serde(skip_serializing_if = "is_default")]
+    pub expands_header_operators: bool,
     /// Which policies the rule's settings came from.
     #[serde(skip_serializing_if = "is_default")]
     pub effective_policy: Option<Arc<EffectivePolicy>>,

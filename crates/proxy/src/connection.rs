@@ -33,6 +33,7 @@ use crate::options::ProxyOptions;
 use crate::reason::Reason;
 use crate::stream::{PrefixedStream, Stream};
 use crate::tables::{ClientSettings, ServedPort};
+use crate::telemetry::ConnectionLog;
 use crate::timer::{Timer, with_timeout};
 use crate::tls;
 use crate::worker::Worker;
@@ -109,15 +110,21 @@ impl Connection {
             self.admit(served, served.clients.listener(&listener.listener.id)).await?;
             return Ok(Box::pin(l4::serve(self, Stream::Plaintext(stream), input, Arc::clone(listener))));
         }
-        if self.uses_tls(served, &mut stream, &mut input).await? {
+        let log = ConnectionLog::start(&self.worker, served, &self.client);
+        self.client.log.clone_from(&log);
+        let on_failure = |reason: &Reason| log.iter().for_each(|log| log.on_failure(*reason));
+        if self.uses_tls(served, &mut stream, &mut input).await.inspect_err(on_failure)? {
             if (served.l4.has_tls_listeners() || !served.clients.is_empty())
-                && let Some(sni_match) = Box::pin(self.inspect_hello(served, &mut stream, &mut input)).await?
+                && let Some(sni_match) = Box::pin(self.inspect_hello(served, &mut stream, &mut input))
+                    .await
+                    .inspect_err(on_failure)?
             {
+                log.iter().for_each(|log| log.cancel());
                 return Ok(Box::pin(l4::serve_tls(self, config, stream, input, sni_match)));
             }
-            return Box::pin(self.start_tls(served, stream, input)).await;
+            return Box::pin(self.start_tls(served, stream, input)).await.inspect_err(on_failure);
         }
-        self.admit(served, served.clients.plaintext()).await?;
+        self.admit(served, served.clients.plaintext()).await.inspect_err(on_failure)?;
         Ok(Box::pin(http1::serve(self, Stream::Plaintext(stream), input, true)))
     }
 
@@ -180,6 +187,7 @@ impl Connection {
         self.client.tls_listener = Some(established.listener);
         self.client.server_principal = Some(established.server_principal);
         self.client.server_name = established.server_name;
+        self.client.log.iter().for_each(|log| log.on_handshake(&self.client));
         let stream = Stream::Tls(established.stream);
         let Some(client_auth) = established.client_auth.map(Rc::new) else {
             return Ok(self.serve_tls(stream, established.alpn, input));

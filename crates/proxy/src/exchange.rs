@@ -272,11 +272,11 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 if let Some(hooks) = RequestHooks::grpc_web(self.ctx, &self.scratch.request) {
                     Box::pin(self.run_request_hooks(hooks)).await?;
                 }
-                let ConnectionContext { client, worker, .. } = self.ctx;
+                let ctx @ ConnectionContext { client, worker, .. } = self.ctx;
                 let backend = backends.pinned(&client.pinned).or_else(|| backends.next(worker.index));
                 let backend = backend.ok_or(ProxyError::internal(Stage::Route))?;
                 if let (Some(bound), CompiledTarget::Cluster(_)) = (policy.filters.chain(), &backend.target) {
-                    let mut spawn = || mirror::spawn_all(self.ctx, self.scratch, bound, *matched);
+                    let mut spawn = || mirror::spawn_all(ctx, self.scratch, self.record, bound, *matched);
                     match bound.chain.router().has_substitutions() {
                         true => Box::pin(worker.run_limited(self.namespace, spawn)).await?,
                         false => spawn(),

@@ -84,5 +84,12 @@ pub(crate) struct ServedPort {
     secret_names: SecretNames,
 }
 
+impl ServedPort {
+    /// The listener with the highest precedence.
+    pub(crate) fn first_listener(&self) -> Option<&Arc<portcullis_model::Listener>> {
+        self.representatives.listeners.first()
+    }
+}
+
 /// A listener's table with compiled rules.
 pub(crate) type Listener = ListenerTable<CompiledRule>;

@@ -1,5 +1,6 @@
 //! The proxy's side of [`portcullis_telemetry`]: records of requests in progress, metrics and OTLP export.
 
+mod connection;
 mod date;
 pub(crate) mod endpoints;
 mod export;
@@ -9,6 +10,7 @@ mod session;
 mod tap;
 pub(crate) mod traffic;
 
+pub(crate) use connection::ConnectionLog;
 pub(crate) use date::http_date;
 pub(crate) use export::export;
 use export::with_exporter;

@@ -1,6 +1,7 @@
 //! A resolved route together with its attachments. [`variants`] applies each policy kind to it, and [`listener_routes`]
 //! collects the routes of each listener.
 
+pub(crate) mod header_operators;
 mod listener_routes;
 mod variants;
 

@@ -27,7 +27,7 @@ use crate::backend_tls::BackendTls;
 use crate::causes::{
     BACKEND_NOT_FOUND, Cause, DYNAMIC_RESOLVER_MISUSED, REF_NOT_PERMITTED, UNSUPPORTED_BACKEND_KIND,
 };
-use crate::grants::{Referrer, permits};
+use crate::grants::{Referrer, is_exempt, permits};
 use crate::memo::Query;
 use crate::origin::{namespace_or, origin};
 use crate::route_kinds::RouteProtocol;
@@ -130,7 +130,7 @@ pub(crate) fn resolve_backend(
         namespace: Arc::clone(&namespace),
         name: reference.name.shared(),
     };
-    if !permits(view, &Referrer::of(route), group, kind, &namespace, name) {
+    if !permits(view, &Referrer::of(route), group, kind, &namespace, name) && !is_exempt(view, route) {
         let message =
             format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant");
         return (backend_origin, Err(UnresolvedBackend::new(&REF_NOT_PERMITTED, message)));

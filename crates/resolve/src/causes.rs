@@ -171,7 +171,7 @@ causes! {
         "remove the field, or set the GatewayClass's controllerName to the engine that supports it";
     FIELD_IGNORED_BY_ENGINE = "PC0351" Warning "",
         "a field of the EnvoyProxy has no effect on this engine",
-        "no action needed: the manifest was written for another controller";
+        "from files it is ignored; in a cluster the Gateway would serve nothing (PC0350), so remove the field or use the other engine there";
     FIELD_NOT_SUPPORTED_YET = "PC0352" Warning "",
         "a field of the EnvoyProxy has no effect yet",
         "remove the field, or leave it until it is supported";
@@ -266,6 +266,9 @@ causes! {
     PATH_WILDCARD = "PC0423" Warning "",
         "a * in a path is not a wildcard: it is matched literally, or in a RegularExpression repeats the / before it",
         "use PathPrefix without the *, which matches all paths below it; in a RegularExpression, write .* instead";
+    HEADER_OPERATOR_NOT_EXPANDED = "PC0424" Warning "",
+        "a header modifier's value has a command operator that is not expanded",
+        "use a ClientTrafficPolicy's earlyRequestHeaders or lateResponseHeaders; header modifiers expand only operators about the request, and only in a class with Envoy Gateway's controllerName";
     // Envoy Gateway's policies.
     POLICY_NO_EFFECT = "PC0450" Warning "NotEnforced",
         "an EnvoyPatchPolicy has no effect, because the native proxy has no xDS resources to patch",
@@ -303,6 +306,9 @@ causes! {
     POLICY_REPLACES_SETTINGS = "PC0461" Warning "",
         "a policy replaces a wider one, whose other settings then do not apply to its targets",
         "to keep both, set mergeType: StrategicMerge on a route's policy, or put all settings in one policy";
+    HTPASSWD_LINE_SKIPPED = "PC0462" Warning "IgnoredField",
+        "a line of an htpasswd file is skipped, so nobody can log in with its password",
+        "set the password again with `htpasswd -B` (with Envoy, `htpasswd -s`), or remove the line";
     // HTTPRouteFilters, session persistence and experimental backends.
     ROUTE_FILTER_NOT_FOUND = "PC0470" Error "BackendNotFound",
         "the HTTPRouteFilter does not exist, so the requests that it applies to fail",
@@ -375,6 +381,9 @@ causes! {
     PATCH_FAILED = "PC0497" Error "Invalid",
         "a patch does not apply or Envoy rejects its result, so none of the policy's patches is applied",
         "compare the patch with the output of `portcullis translate --to xds`";
+    PATCH_NOT_NEEDED = "PC0498" Info "NotEnforced",
+        "an EnvoyPatchPolicy asks only for what the native proxy does anyway",
+        "remove the policy, unless Envoy serves these resources too";
     // Backends and grants.
     BACKEND_NOT_FOUND = "PC0501" Error "BackendNotFound",
         "the backend does not exist",

@@ -27,7 +27,13 @@ pub(crate) fn certificate(
         return Err((&CERTIFICATE_NOT_PERMITTED, message));
     }
     if Kind::of(group, kind) != Some(Kind::Secret) {
-        return Err((&INVALID_CERTIFICATE_REF, format!("{kind} {namespace}/{name} is not a Secret")));
+        let problem = match kind {
+            "Secret" => {
+                format!("is referred to with group {group}: a Secret's group is \"\", so leave it out")
+            }
+            _ => "is not a Secret".to_owned(),
+        };
+        return Err((&INVALID_CERTIFICATE_REF, format!("{kind} {namespace}/{name} {problem}")));
     }
     let key = ObjectKey::new(Kind::Secret, namespace, reference.name.shared());
     (*view.get(&SecretCertificate { key: key.clone() }))

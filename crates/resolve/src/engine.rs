@@ -29,6 +29,9 @@ pub const NATIVE_CONTROLLER: &str = "portcullis.dev/gateway-controller";
 /// The `controllerName` of GatewayClasses that Envoy serves.
 pub const ENVOY_CONTROLLER: &str = "portcullis.dev/envoy-gateway-controller";
 
+/// Envoy Gateway's `controllerName`. The objects of such a class mean what they mean there.
+pub(crate) const ENVOY_GATEWAY_CONTROLLER: &str = "gateway.envoyproxy.io/gatewayclass-controller";
+
 /// The data plane (native or Envoy) that will serve the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Engine {
@@ -234,7 +237,12 @@ impl Capabilities {
             redacts_any_credential: true,
             filters_fallback_backends: true,
             features: NATIVE_FEATURES.iter().copied().collect(),
-            log_subjects: BTreeSet::from([LogSubject::Everything, LogSubject::Requests]),
+            log_subjects: BTreeSet::from([
+                LogSubject::Everything,
+                LogSubject::Connections,
+                LogSubject::Requests,
+                LogSubject::Attempts,
+            ]),
             envoy_log_operators: false,
             whole_lua_api: false,
             every_telemetry_format: false,
@@ -260,7 +268,6 @@ impl Capabilities {
         envoy.expires_header_sessions = false;
         envoy.redacts_any_credential = false;
         envoy.filters_fallback_backends = false;
-        envoy.log_subjects.extend([LogSubject::Connections, LogSubject::Attempts]);
         envoy.envoy_log_operators = true;
         envoy.whole_lua_api = true;
         envoy.every_telemetry_format = true;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use portcullis_api::reference_grant::ReferenceGrantSpec;
 use portcullis_api::{Kind, ObjectKey};
 
+use crate::engine::ENVOY_GATEWAY_CONTROLLER;
 use crate::memo::Query;
 use crate::view::View;
 
@@ -39,12 +40,22 @@ pub(crate) fn permits(
             .any(|grant| admits(grant, from, group, kind, name))
 }
 
+/// Whether an object is the EnvoyProxy of a class of Envoy Gateway, where its telemetry backends need no grant. Only the
+/// cluster's operator can make it that.
+pub(crate) fn is_exempt(view: &View<'_>, referrer: &ObjectKey) -> bool {
+    referrer.kind == Kind::EnvoyProxy
+        && view
+            .referring(Kind::GatewayClass, referrer)
+            .into_iter()
+            .filter_map(|key| view.gateway_class(&key))
+            .any(|class| class.spec.controller_name.as_str() == ENVOY_GATEWAY_CONTROLLER)
+}
+
 /// Source: ReferenceGrantSpec field documentation: grants add up, every `from` may refer to every `to`, and a
 /// `to` without name means all objects of its kind.
 fn admits(grant: &ReferenceGrantSpec, from: &Referrer, group: &str, kind: &str, name: &str) -> bool {
     let from_fits = grant.from.iter().any(|entry| {
-        entry.group.as_str() == from.kind.group()
-            && entry.kind.as_str() == from.kind.as_str()
+        Kind::of(entry.group.as_str(), entry.kind.as_str()) == Some(from.kind)
             && entry.namespace.as_str() == &*from.namespace
     });
     from_fits

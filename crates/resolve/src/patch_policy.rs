@@ -5,6 +5,8 @@
 //!
 //! Source: Envoy Gateway's conditions `Accepted` and `Programmed` for this kind.
 
+mod native;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -14,8 +16,8 @@ use portcullis_model::{XdsPatch, XdsPatchSet};
 
 use crate::age::age;
 use crate::causes::{
-    PATCH_FAILED, PATCH_RESOURCE_NOT_FOUND, PATCHES_DISABLED, POLICY_INVALID, POLICY_NO_EFFECT,
-    POLICY_NO_TARGET,
+    PATCH_FAILED, PATCH_NOT_NEEDED, PATCH_RESOURCE_NOT_FOUND, PATCHES_DISABLED, POLICY_INVALID,
+    POLICY_NO_EFFECT, POLICY_NO_TARGET,
 };
 use crate::engine::Source;
 use crate::finding::{Conditions, Finding, condition};
@@ -79,6 +81,9 @@ fn rejection(view: &View<'_>, key: &ObjectKey, target: &Target) -> Option<Findin
     let spec = FieldPath::of("spec");
     let invalid = |field, message: String| Some(Finding::new(&POLICY_INVALID, spec.field(field), message));
     if !view.engine().is_envoy() {
+        if native::is_redundant(view, key, &target.object) {
+            return Some(Finding::from_cause(&PATCH_NOT_NEEDED, spec));
+        }
         let message =
             format!("only the Envoy engine has EnvoyPatchPolicy, so this has no effect on {target}");
         return Some(Finding::new(&POLICY_NO_EFFECT, spec, message));

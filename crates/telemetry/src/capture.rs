@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use portcullis_http1::{RequestHead, ResponseHead};
 use portcullis_model::{
-    AccessLog, Field, FormatString, LogService, LogServiceKind, Operator, Part, Port, SecretParameters,
+    AccessLog, Field, FormatString, LogService, LogServiceKind, LogSubject, Operator, Part, Port,
+    SecretParameters,
 };
 
 use crate::access_log::conditions::header_operators;
@@ -33,9 +34,8 @@ pub struct CapturePlan<C> {
 impl<C> CapturePlan<C> {
     /// `None` if the port neither logs nor traces. `open` creates the channel to a collector.
     pub fn new(port: &Port, open: OpenChannel<'_, C>) -> Option<Arc<CapturePlan<C>>> {
-        let per_listener = port.listeners.iter().map(|listener| &*listener.access_logs);
-        let used = per_listener.filter(|logs| logs.iter().any(|log| log.subject.covers_requests()));
-        let logs: BTreeSet<&AccessLog> = used.flatten().collect();
+        let logs: BTreeSet<&AccessLog> =
+            port.listeners.iter().flat_map(|listener| &*listener.access_logs).collect();
         let tracer = port.listeners.first().and_then(|listener| Tracer::new(listener, open));
         let exported =
             logs.iter().flat_map(|log| &log.services).flat_map(formats).flat_map(FormatString::parts);
@@ -50,6 +50,11 @@ impl<C> CapturePlan<C> {
     /// A plan that only captures the headers that these parts refer to.
     pub(crate) fn for_parts(parts: &[&Part]) -> CapturePlan<C> {
         CapturePlan::for_operators(&parts.iter().copied().filter_map(operator).collect::<Vec<_>>())
+    }
+
+    /// Whether any listener of the port has a log of connections.
+    pub fn logs_connections(&self) -> bool {
+        self.logs.iter().any(|log| log.subject == LogSubject::Connections)
     }
 
     fn for_operators(operators: &[&Operator]) -> CapturePlan<C> {

@@ -28,11 +28,11 @@ mod jwt;
 mod lua;
 pub(crate) mod mirror;
 mod module_source;
-mod oidc;
+pub(crate) mod oidc;
 mod rate_limit;
 pub(crate) mod recompute;
 pub(crate) mod redirect;
-mod response_override;
+pub(crate) mod response_override;
 mod rewrite;
 mod route_guard;
 pub(crate) mod secret_parameters;
@@ -140,12 +140,14 @@ pub(crate) struct HeaderSettings {
     pub(crate) response: HeaderChanges,
     /// The Host that the backend receives, if it is not the client's. Envoy has a separate field for it.
     pub(crate) host: Option<String>,
+    expands_operators: bool,
 }
 
 impl HeaderSettings {
     /// The changes for requests that go to a backend with these filters.
     pub(crate) fn new(rule: &Rule, backend_filters: &[Filter]) -> HeaderSettings {
-        let mut headers = HeaderSettings::default();
+        let expands_operators = rule.options.as_ref().is_some_and(|options| options.expands_header_operators);
+        let mut headers = HeaderSettings { expands_operators, ..HeaderSettings::default() };
         for filter in router_filters(rule, backend_filters) {
             translator(filter).modify_headers(&mut headers);
             headers.host = filter.host().map(str::to_owned).or(headers.host);

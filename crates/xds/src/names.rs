@@ -90,7 +90,7 @@ pub(crate) fn cluster(
         ClusterVariant::Retries => "?retries",
         ClusterVariant::SingleUse => "?single-use",
         ClusterVariant::Mirror => "?mirror",
-        ClusterVariant::PreferHttp1 => "?http1",
+        ClusterVariant::TokenRequests => "?token",
     });
     name.into()
 }

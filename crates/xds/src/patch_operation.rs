@@ -49,6 +49,8 @@ impl PatchOperation {
         for target in self.targets(document)? {
             if self.op == "add" {
                 add_parents(document, &target);
+            } else if self.op == "replace" {
+                add_field(document, &target);
             }
             let mut fields =
                 Map::from_iter([("op".to_owned(), json!(self.op)), ("path".to_owned(), json!(target))]);
@@ -92,6 +94,20 @@ fn standard_json_path(expression: &str) -> String {
     format!("{root}{}", rewritten.as_deref().unwrap_or(expression))
 }
 
+/// Creates the field to be replaced, if its message lacks it. Envoy Gateway sets fields that we leave at their default, and
+/// protobuf JSON omits those. A misspelt name is still an error when the message is encoded.
+fn add_field(document: &mut Value, pointer: &str) {
+    if let Some((parent, name)) = pointer.rsplit_once('/')
+        && let Some(Value::Object(fields)) = document.pointer_mut(parent)
+    {
+        fields.entry(unescape(name)).or_insert(Value::Null);
+    }
+}
+
+fn unescape(token: &str) -> String {
+    token.replace("~1", "/").replace("~0", "~")
+}
+
 /// Creates the missing members on the way to a pointer's target: a list before an index, otherwise an object. Protobuf
 /// JSON omits empty lists and messages.
 fn add_parents(document: &mut Value, pointer: &str) {
@@ -100,9 +116,7 @@ fn add_parents(document: &mut Value, pointer: &str) {
     for (token, next) in tokens.iter().zip(tokens.iter().skip(1)) {
         let empty = if *next == "-" || next.parse::<usize>().is_ok() { json!([]) } else { json!({}) };
         let child = match parent {
-            Value::Object(fields) => {
-                Some(fields.entry(token.replace("~1", "/").replace("~0", "~")).or_insert(empty))
-            }
+            Value::Object(fields) => Some(fields.entry(unescape(token)).or_insert(empty)),
             Value::Array(items) => token.parse().ok().and_then(|index: usize| {
                 items.extend((index == items.len()).then_some(empty));
                 items.get_mut(index)

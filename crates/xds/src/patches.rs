@@ -7,6 +7,7 @@
 //! A policy is also left out if its result is a version that Envoy has rejected. Versions are digests, so it is tried
 //! again when it changes, or the resource that it patches does.
 
+mod compressors;
 mod draft;
 mod encoding;
 mod layout;

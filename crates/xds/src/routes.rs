@@ -88,8 +88,8 @@ pub(crate) enum ClusterVariant {
     SingleUse,
     /// For mirrored requests, from which it removes what Envoy adds.
     Mirror,
-    /// It uses HTTP/2 only if the backend's settings ask for it.
-    PreferHttp1,
+    /// For an OIDC provider's token endpoint. It uses HTTP/2 only if the backend's settings ask for it.
+    TokenRequests,
 }
 
 /// The clusters that a resource uses, with their names.
@@ -378,9 +378,9 @@ impl RuleContext<'_> {
         self.upstreams.use_cluster_variant(key, self.listener, ClusterVariant::SingleUse)
     }
 
-    /// The name of the cluster variant that does not offer HTTP/2 by default.
-    pub(crate) fn http1_cluster(&self, key: &ClusterKey) -> String {
-        self.upstreams.use_cluster_variant(key, self.listener, ClusterVariant::PreferHttp1)
+    /// The name of the cluster variant for OIDC token requests.
+    pub(crate) fn token_cluster(&self, key: &ClusterKey) -> String {
+        self.upstreams.use_cluster_variant(key, self.listener, ClusterVariant::TokenRequests)
     }
 
     /// The name of the cluster variant for mirrored requests.

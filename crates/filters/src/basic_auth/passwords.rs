@@ -1,8 +1,8 @@
 //! Verifies passwords against the hashes of an htpasswd file.
 //!
-//! bcrypt is slow by design, and anyone can make the proxy run it. So it runs off the workers, once at a time for each file and a
-//! few times at once in all. Guessing at one file then delays the logins of another by one verification at most, and a user
-//! whose password has been verified not at all.
+//! All hashes but SHA-1 are slow by design, and anyone can make the proxy compute one. So that runs off the workers, once at a
+//! time for each file and a few times at once in all. Guessing at one file then delays the logins of another by one
+//! verification at most, and a user whose password has been verified not at all.
 
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, OnceLock};
@@ -11,12 +11,13 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{Digest, SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use portcullis_model::{BasicAuthentication, PasswordHash, Reason, SecretText};
+use sha_crypt::{PasswordVerifier as _, ShaCrypt};
 use tokio::sync::Semaphore;
 
-use super::Login;
+use super::{Login, md5_crypt};
 use crate::filter::Stop;
 use crate::host::Host;
-use crate::limits::{MAX_BCRYPT_QUEUE, MAX_BCRYPT_THREADS};
+use crate::limits::{MAX_CRYPT_PASSWORD_BYTES, MAX_HASHING_QUEUE, MAX_HASHING_THREADS};
 use crate::state::{SharedState, StateKey, StateRegistry};
 
 const OVERFLOW: Stop = Stop::Error { status: 503, reason: Reason::BasicAuthOverflow };
@@ -25,7 +26,7 @@ const OVERFLOW: Stop = Stop::Error { status: 503, reason: Reason::BasicAuthOverf
 #[derive(Debug)]
 pub(super) struct Passwords {
     file: Arc<SharedState<PasswordFile>>,
-    threads: Arc<SharedState<BcryptThreads>>,
+    threads: Arc<SharedState<HashingThreads>>,
 }
 
 /// Names the state of a file, which all its rules share. Any change of the file empties the cache.
@@ -43,7 +44,7 @@ impl StateKey for PasswordFile {
 }
 
 struct FileState {
-    /// For each user, the [`fingerprint`] of the password that bcrypt has accepted.
+    /// For each user, the [`fingerprint`] of the password that has been accepted.
     verified: Box<[OnceLock<Digest>]>,
     /// The places of the requests that wait for `turn`.
     queue: Semaphore,
@@ -51,11 +52,11 @@ struct FileState {
     turn: Arc<Semaphore>,
 }
 
-/// Names the proxy's permits to run bcrypt.
+/// Names the proxy's permits to compute a slow hash.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct BcryptThreads;
+struct HashingThreads;
 
-impl StateKey for BcryptThreads {
+impl StateKey for HashingThreads {
     type State = Arc<Semaphore>;
 }
 
@@ -63,12 +64,12 @@ impl Passwords {
     pub(super) fn new(config: &Arc<BasicAuthentication>, registry: &StateRegistry) -> Passwords {
         let state = || FileState {
             verified: config.users.iter().map(|_| OnceLock::new()).collect(),
-            queue: Semaphore::new(MAX_BCRYPT_QUEUE),
+            queue: Semaphore::new(MAX_HASHING_QUEUE),
             turn: Arc::new(Semaphore::new(1)),
         };
         Passwords {
             file: registry.get_or_insert(PasswordFile(Arc::clone(config)), state),
-            threads: registry.get_or_insert(BcryptThreads, || Arc::new(Semaphore::new(MAX_BCRYPT_THREADS))),
+            threads: registry.get_or_insert(HashingThreads, || Arc::new(Semaphore::new(MAX_HASHING_THREADS))),
         }
     }
 
@@ -79,27 +80,25 @@ impl Passwords {
         // An unknown user costs as much as the first one, so that the time does not tell which users exist.
         let Some(user) = users.get(index.unwrap_or(0)) else { return Ok(false) };
         let matches = match &user.hash {
-            PasswordHash::Sha1(hash) => {
-                let actual = BASE64_STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, &login.password));
-                verify_slices_are_equal(actual.as_bytes(), hash.expose().as_bytes()).is_ok()
-            }
-            PasswordHash::Bcrypt(hash) => {
+            PasswordHash::Sha1(_) => has_hash(&login.password, &user.hash),
+            PasswordHash::Bcrypt(text) | PasswordHash::Md5Crypt(text) | PasswordHash::ShaCrypt(text) => {
                 let cache = index.and_then(|index| self.file.verified.get(index));
+                let actual = fingerprint(text, &login.password);
                 // Boxed, so that other filters do not pay for the size of this future.
-                Box::pin(self.verify_bcrypt(host, hash, &login.password, cache)).await?
+                Box::pin(self.verify_slowly(host, &user.hash, &login.password, actual, cache)).await?
             }
         };
         Ok(matches && index.is_some())
     }
 
-    async fn verify_bcrypt(
+    async fn verify_slowly(
         &self,
         host: &mut impl Host,
-        hash: &SecretText,
+        hash: &PasswordHash,
         password: &[u8],
+        actual: Digest,
         cache: Option<&OnceLock<Digest>>,
     ) -> Result<bool, Stop> {
-        let actual = fingerprint(hash, password);
         let is_cached = || {
             let cached = cache.and_then(OnceLock::get);
             cached.is_some_and(|cached| verify_slices_are_equal(cached.as_ref(), actual.as_ref()).is_ok())
@@ -115,7 +114,7 @@ impl Passwords {
         let thread = host.wait_for(Arc::clone(&**self.threads).acquire_owned()).await?;
         let (hash, password) = (hash.clone(), password.to_vec());
         // The work holds the permits, because it goes on if the client disconnects.
-        let work = move || (bcrypt::verify(password, hash.expose()).unwrap_or(false), turn, thread);
+        let work = move || (has_hash(&password, &hash), turn, thread);
         let (matches, _turn, _thread) = host.run_blocking(work).await?;
         if let Some(cache) = cache.filter(|_| matches) {
             cache.get_or_init(|| actual);
@@ -124,7 +123,20 @@ impl Passwords {
     }
 }
 
-/// What the cache keeps in place of a password. The bcrypt hash salts it.
+fn has_hash(password: &[u8], hash: &PasswordHash) -> bool {
+    match hash {
+        PasswordHash::Sha1(hash) => {
+            let actual = BASE64_STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, password));
+            verify_slices_are_equal(actual.as_bytes(), hash.expose().as_bytes()).is_ok()
+        }
+        PasswordHash::Bcrypt(hash) => bcrypt::verify(password, hash.expose()).unwrap_or(false),
+        _ if password.len() > MAX_CRYPT_PASSWORD_BYTES => false,
+        PasswordHash::Md5Crypt(hash) => md5_crypt::verify(password, hash.expose()),
+        PasswordHash::ShaCrypt(hash) => ShaCrypt::default().verify_password(password, hash.expose()).is_ok(),
+    }
+}
+
+/// What the cache keeps in place of a password. The hash salts it.
 fn fingerprint(hash: &SecretText, password: &[u8]) -> Digest {
     digest(&SHA256, &[hash.expose().as_bytes(), password].concat())
 }

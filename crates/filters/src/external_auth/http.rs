@@ -60,6 +60,7 @@ pub(super) fn check_request(
 const PROTECTED: KnownSet = KnownSet::of(&[Known::Host, Known::ContentLength]);
 
 /// The service's decision. The listed response headers, or all if there is no list, are copied to the request.
+/// Its cookies go to the client, so that it can renew a session.
 ///
 /// Source: HTTPAuthConfig.allowedResponseHeaders.
 pub(super) fn decision(
@@ -69,19 +70,31 @@ pub(super) fn decision(
     if head.status() != 200 {
         return Decision::deny(head.status(), head.fields, body);
     }
-    let mut copied = Vec::new();
+    let (mut copied, mut response_headers) = (Vec::new(), Vec::new());
     for (name, value, known) in head.fields.iter() {
         let (Some(name), Some(value)) =
             (std::str::from_utf8(name).ok().and_then(HeaderName::new), HeaderValue::new(value))
         else {
             continue;
         };
+        if known == Some(Known::SetCookie) {
+            response_headers.push(HeaderChange {
+                name: name.clone(),
+                value: value.clone(),
+                action: HeaderAction::Append,
+            });
+        }
         if is_copied(&name, known, listed) {
             copied.push(HeaderChange { name, value, action: HeaderAction::Append });
         }
     }
     let removed_headers = copied.iter().map(|change| change.name.clone()).collect();
-    Decision::Allow(Mutations { removed_headers, request_headers: copied, ..Mutations::default() })
+    Decision::Allow(Mutations {
+        removed_headers,
+        request_headers: copied,
+        response_headers,
+        ..Mutations::default()
+    })
 }
 
 /// Whether a header of the service's response is copied to the request.

@@ -15,7 +15,7 @@ use super::token::{Claims, Token};
 use super::verifier::{SharedVerifier, Verifier};
 use crate::chain::CompileError;
 use crate::context::CompileContext;
-use crate::request_values::{cookie, query_parameter};
+use crate::request_values::{cookie, query_parameter, strip_scheme};
 use crate::state::{SharedState, StateKey};
 
 /// The steps of looking for a header among the most that a request has by default.
@@ -179,7 +179,8 @@ fn header_token<'r>(
     let (mut token, mut lines) = (None, 0);
     for value in request.fields.get_all(name.as_str().as_bytes()) {
         charge(value.len() / 2)?;
-        (token, lines) = (token.or_else(|| after(value, prefix.as_bytes())), lines + 1);
+        let in_any_case = || strip_scheme(value, prefix).filter(|_| name.is_bearer_scheme(prefix));
+        (token, lines) = (token.or_else(in_any_case).or_else(|| after(value, prefix.as_bytes())), lines + 1);
     }
     match token {
         Some(_) if lines > 1 => Err(TokenError::NotThreeParts),

@@ -1,12 +1,15 @@
 //! A session: a cookie for each token, one for the expiry, and one with the signature that ties them together.
 //!
-//! The refresh token is not part of the signature, because it outlives the other cookies. It is always encrypted.
+//! The refresh token is not part of the signature, because it outlives the other cookies. It is always encrypted. A second
+//! signature ties the ID token to it, so that a refresh can keep an ID token that the provider does not replace.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use portcullis_http1::RequestHead;
 
 use super::SessionContext;
 use super::cookies::{SetCookies, read_split};
-use super::tokens::Tokens;
+use super::refresh::CookieDigest;
+use super::tokens::{Token, Tokens};
 use crate::request_values::cookie;
 
 /// The tokens of a valid session.
@@ -42,11 +45,48 @@ pub(super) fn id_token(cx: &SessionContext<'_>, request: &RequestHead) -> Option
     read_token(cx, request, &cx.config.cookies.names.id_token)
 }
 
-/// The request's refresh token, if it has not expired and the policy refreshes sessions.
-pub(super) fn refresh_token(cx: &SessionContext<'_>, request: &RequestHead) -> Option<String> {
-    cx.config.refresh_token_ttl?;
-    let name = &cx.config.cookies.names.refresh_token;
-    cx.open_unexpired(name, &read_split(request, name)?)
+/// The refresh token of a session.
+pub(super) struct RefreshToken {
+    pub(super) value: String,
+    pub(super) cookie: CookieDigest,
+}
+
+impl RefreshToken {
+    /// The request's refresh token, if it has not expired and the policy refreshes sessions.
+    pub(super) fn read(cx: &SessionContext<'_>, request: &RequestHead) -> Option<RefreshToken> {
+        cx.config.refresh_token_ttl?;
+        let name = &cx.config.cookies.names.refresh_token;
+        let sealed = read_split(request, name)?;
+        let value = cx.open_unexpired(name, &sealed)?;
+        Some(RefreshToken { value, cookie: CookieDigest(digest(&SHA256, &sealed).as_ref().into()) })
+    }
+
+    /// Adds the request's ID token to a refresh that has none (OpenID Connect Core 1.0 §12.2), if it is still valid.
+    pub(super) fn complete(
+        &self,
+        cx: &SessionContext<'_>,
+        request: &RequestHead,
+        mut tokens: Tokens,
+    ) -> Tokens {
+        if tokens.id.is_none()
+            && let Some(value) = id_token(cx, request)
+            && let Some(signature) = cookie(request, &second_signature_name(cx))
+            && cx.verify([REFRESH, &self.value, &value], signature)
+            && let Some(kept) = Token::unexpired(&value, cx.now)
+        {
+            tokens.access.lifetime = tokens.access.lifetime.min(kept.lifetime);
+            tokens.id = Some(kept);
+        }
+        tokens
+    }
+}
+
+/// Stands in the second signature where the first has the expiry, so that neither is valid as the other.
+const REFRESH: &str = "refresh";
+
+/// It is named like a part of the first signature's cookie, and so is removed and deleted with that.
+fn second_signature_name(cx: &SessionContext<'_>) -> String {
+    format!("{}.1", cx.config.cookies.names.hmac)
 }
 
 fn read_token(cx: &SessionContext<'_>, request: &RequestHead, name: &str) -> Option<String> {
@@ -62,7 +102,7 @@ pub(super) fn write(
     cookies: &mut SetCookies<'_>,
 ) -> Option<()> {
     let names = &cx.config.cookies.names;
-    let expires = cx.now.saturating_add(tokens.access.lifetime).to_string();
+    let expires = tokens.issued.saturating_add(tokens.access.lifetime).to_string();
     let id_token = tokens.id.as_ref().map_or("", |token| &token.value);
     let signature = cx.sign([&expires, &tokens.access.value, id_token]);
     cookies.set(&names.hmac, &signature, "/", tokens.access.lifetime);
@@ -77,6 +117,15 @@ pub(super) fn write(
             None => cookies.delete_split(request, name),
         }
     }
+    let refresh_token = tokens.refresh.as_ref().map(|token| &token.value).or(tokens.refreshed_with.as_ref());
+    if let Some((refresh_token, id)) = refresh_token.zip(tokens.id.as_ref()) {
+        cookies.set(
+            &second_signature_name(cx),
+            &cx.sign([REFRESH, refresh_token, &id.value]),
+            "/",
+            id.lifetime,
+        );
+    }
     let name = &names.refresh_token;
     match &tokens.refresh {
         Some(token) => {
@@ -88,7 +137,7 @@ pub(super) fn write(
             );
         }
         // A refresh need not replace its token (RFC 6749 §6). After a login, the token may be another user's.
-        None if tokens.is_refreshed => {}
+        None if tokens.refreshed_with.is_some() => {}
         None => cookies.delete_split(request, name),
     }
     Some(())

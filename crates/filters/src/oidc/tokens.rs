@@ -1,5 +1,7 @@
 //! Requests to the provider's token endpoint (RFC 6749 §4.1.3 and §6), and the checks of its responses.
 
+use std::sync::Mutex;
+
 use aws_lc_rs::constant_time;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine as _};
 use portcullis_http1::{HeadLimits, Known, PseudoFields, RequestHead, Version};
@@ -9,15 +11,20 @@ use serde_json::Value;
 use super::SessionContext;
 use super::login::Login;
 use crate::filter::Stop;
-use crate::host::{Host, ServiceId, Subrequest};
+use crate::host::{Host, ServiceId, Subrequest, Subresponse};
 use crate::limits::MAX_OIDC_TOKEN_BYTES;
+use crate::state::lock;
 
 /// How far the provider's clock may be behind the proxy's, in seconds.
 const CLOCK_SKEW: u64 = 60;
 
 /// The service that issues tokens.
 #[derive(Debug)]
-pub(super) struct TokenEndpoint(pub(super) ServiceId);
+pub(super) struct TokenEndpoint {
+    service: ServiceId,
+    /// The second and the status of the last failure that was logged. Any client can cause one.
+    last_logged: Mutex<(u64, u16)>,
+}
 
 /// What is exchanged for tokens.
 #[derive(Clone, Copy)]
@@ -27,14 +34,18 @@ pub(super) enum Grant<'g> {
 }
 
 /// The tokens of one response.
+#[derive(Clone)]
 pub(super) struct Tokens {
     pub(super) access: Token,
     pub(super) id: Option<Token>,
     pub(super) refresh: Option<Token>,
-    /// Whether they result from a refresh rather than a login.
-    pub(super) is_refreshed: bool,
+    /// The refresh token that was exchanged for them. `None` after a login.
+    pub(super) refreshed_with: Option<String>,
+    /// In seconds since the Unix epoch.
+    pub(super) issued: u64,
 }
 
+#[derive(Clone)]
 pub(super) struct Token {
     /// Safe to put into a cookie or a header.
     pub(super) value: String,
@@ -43,6 +54,10 @@ pub(super) struct Token {
 }
 
 impl TokenEndpoint {
+    pub(super) fn new(service: ServiceId) -> TokenEndpoint {
+        TokenEndpoint { service, last_logged: Mutex::default() }
+    }
+
     /// The tokens, or why there are none. The outer error is that the client is gone.
     pub(super) async fn request(
         &self,
@@ -50,24 +65,40 @@ impl TokenEndpoint {
         host: &mut impl Host,
         grant: Grant<'_>,
     ) -> Result<Result<Tokens, Reason>, Stop> {
-        let (body, failure_reason) = (grant.form(), Reason::OidcProviderFailed);
+        let (body, failure_reason) = (grant.form(cx.config), Reason::OidcProviderFailed);
         let Some(head) = request_head(cx.config, body.len()) else { return Ok(Err(failure_reason)) };
         let timeout = Some(cx.config.provider.timeout);
         match host
-            .send(Subrequest { service: self.0, head, body: body.into(), timeout, failure_reason })
+            .send(Subrequest { service: self.service, head, body: body.into(), timeout, failure_reason })
             .await
         {
-            Ok(response) if response.head.status() == 200 => {
-                Ok(Tokens::parse(cx, &response.body, grant).ok_or(Reason::OidcInvalidToken))
+            Ok(response) => Ok(match response.head.status() {
+                200 => Tokens::parse(cx, &response.body, grant).ok_or(Reason::OidcInvalidToken),
+                _ => Err(failure_reason),
             }
+            .inspect_err(|reason| self.log_failure(cx, &response, *reason))),
             Err(Stop::ClientFailed) => Err(Stop::ClientFailed),
-            Ok(_) | Err(_) => Ok(Err(failure_reason)),
+            Err(_) => Ok(Err(failure_reason)),
         }
+    }
+
+    /// Logs only the error's code (RFC 6749 §5.2), because some providers quote the request in its description.
+    fn log_failure(&self, cx: &SessionContext<'_>, response: &Subresponse, reason: Reason) {
+        let status = response.head.status();
+        if std::mem::replace(&mut *lock(&self.last_logged), (cx.now, status)) == (cx.now, status) {
+            return;
+        }
+        let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        let is_code =
+            |text: &&str| text.len() <= 64 && text.bytes().all(|it| it.is_ascii_alphabetic() || it == b'_');
+        let error = body.get("error").and_then(Value::as_str).filter(is_code).unwrap_or("-");
+        let (policy, reason) = (&cx.config.policy, reason.as_str());
+        tracing::warn!(%policy, status, %error, reason, "an OIDC token request failed");
     }
 }
 
 impl Grant<'_> {
-    fn form(self) -> String {
+    fn form(self, config: &OidcAuthentication) -> String {
         let mut form = form_urlencoded::Serializer::new(String::new());
         match self {
             Grant::Code { code, login, redirect_uri } => form.extend_pairs([
@@ -76,9 +107,12 @@ impl Grant<'_> {
                 ("redirect_uri", redirect_uri),
                 ("code_verifier", &login.code_verifier),
             ]),
-            Grant::Refresh(token) => {
-                form.extend_pairs([("grant_type", "refresh_token"), ("refresh_token", token)])
-            }
+            // Some providers issue an ID token only if `openid` is requested again.
+            Grant::Refresh(token) => form.extend_pairs([
+                ("grant_type", "refresh_token"),
+                ("refresh_token", token),
+                ("scope", &config.scopes.join(" ")),
+            ]),
         };
         form.finish()
     }
@@ -94,6 +128,7 @@ fn request_head(config: &OidcAuthentication, body_length: usize) -> Option<Reque
     // Not percent-encoded first, although RFC 6749 §2.3.1 says so: Envoy does not, and one Secret must work on both engines.
     let credentials = [config.client_id.as_bytes(), b":", config.client_secret.expose().as_bytes()].concat();
     head.fields.push(b"authorization", format!("Basic {}", BASE64_STANDARD.encode(credentials)).as_bytes());
+    head.fields.push_known(Known::UserAgent, b"portcullis");
     head.fields.push(b"accept", b"application/json");
     head.fields.push_known(Known::ContentType, b"application/x-www-form-urlencoded");
     head.fields.push_known(Known::ContentLength, body_length.to_string().as_bytes());
@@ -109,11 +144,11 @@ impl Tokens {
         let lifetime = seconds(&response, "expires_in").filter(|seconds| *seconds > 0);
         let lifetime = lifetime.or(cx.config.default_token_ttl.map(|ttl| ttl.as_secs()))?;
         let access = Token::new(text("access_token")?, lifetime)?;
-        let is_refreshed = matches!(grant, Grant::Refresh(_));
+        let refreshed_with = if let Grant::Refresh(token) = grant { Some(token.to_owned()) } else { None };
         let id = match text("id_token") {
             Some(token) => Some(id_token(cx, token, grant)?),
             // A provider without a discovery document may speak plain OAuth 2.0, which has no ID tokens.
-            None if is_refreshed || cx.config.provider.issuer.is_none() => None,
+            None if refreshed_with.is_some() || cx.config.provider.issuer.is_none() => None,
             None => return None,
         };
         let refresh = match text("refresh_token").zip(cx.config.refresh_token_ttl) {
@@ -123,11 +158,16 @@ impl Tokens {
             }
             None => None,
         };
-        Some(Tokens { access, id, refresh, is_refreshed })
+        Some(Tokens { access, id, refresh, refreshed_with, issued: cx.now })
     }
 }
 
 impl Token {
+    /// A JWT with the rest of its lifetime. `None` if it has expired by `now`, in seconds since the Unix epoch.
+    pub(super) fn unexpired(value: &str, now: u64) -> Option<Token> {
+        Token::new(value, seconds(&claims(value)?, "exp").filter(|exp| *exp > now)? - now)
+    }
+
     /// `None` if the value is too long, or could end a cookie or a header.
     fn new(value: &str, lifetime: u64) -> Option<Token> {
         let is_safe = value.bytes().all(|byte| byte.is_ascii_graphic() && !b"\";".contains(&byte));

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use envoy_types::pb::envoy::config::core::v3::HeaderValue as ServiceHeader;
 use envoy_types::pb::envoy::extensions::common::ratelimit::v3::RateLimitDescriptor;
 use envoy_types::pb::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::{
     Entry, RateLimitOverride,
@@ -20,8 +21,8 @@ use envoy_types::pb::envoy::r#type::v3::RateLimitUnit as OverrideUnit;
 use envoy_types::pb::google::protobuf::UInt64Value;
 use portcullis_http1::RequestHead;
 use portcullis_model::{
-    ClientSelector, GlobalRateLimit, GlobalRateLimitRule, MetadataKey, RATE_LIMIT_DOMAIN, RateLimitCost,
-    RateLimitUnit, Reason,
+    ClientSelector, GlobalRateLimit, GlobalRateLimitRule, HeaderName, HeaderValue, MetadataKey,
+    RATE_LIMIT_DOMAIN, RateLimitCost, RateLimitUnit, Reason,
 };
 use prost::Message;
 use serde_json::Value;
@@ -32,7 +33,8 @@ use crate::budget::run_limited;
 use crate::chain::CompileError;
 use crate::context::{ChainScope, CompileContext};
 use crate::filter::{HttpFilter, Next, ResponseHooks, Stop};
-use crate::header_edits::HeaderEdits;
+use crate::header_edits::{HeaderAction, HeaderEdits};
+use crate::header_mutations::is_mutable;
 use crate::host::{DeferredSubrequest, Host, ServiceId, Subrequest};
 use crate::outcome::Verdict;
 use crate::{DynamicMetadata, grpc};
@@ -131,10 +133,7 @@ impl HttpFilter for GlobalRateLimitFilter {
         let outcome = match should_rate_limit(host, check).await? {
             Some(response) => {
                 add_headers(&counters, &response.statuses, response_edits);
-                match response.overall_code() {
-                    Code::OverLimit => Err(too_many_requests(host.request(), "")),
-                    Code::Ok | Code::Unknown => Ok(()),
-                }
+                apply(response, host.request(), response_edits)
             }
             None if self.fail_closed => Err(FAILED),
             None => {
@@ -264,6 +263,40 @@ async fn should_rate_limit(
     }
 }
 
+/// Applies the service's decision, with the headers and the body that it asks for.
+fn apply(
+    response: RateLimitResponse,
+    request: &mut RequestHead,
+    response_edits: &mut HeaderEdits,
+) -> Result<(), Stop> {
+    for (name, value) in response.response_headers_to_add.iter().filter_map(valid_header) {
+        let replaces = matches!(name.as_str(), "content-type" | "retry-after");
+        let action = if replaces { HeaderAction::Set } else { HeaderAction::Append };
+        response_edits.push(action, name.as_str().as_bytes(), value.as_bytes());
+    }
+    if response.overall_code() != Code::OverLimit {
+        for (name, value) in response.request_headers_to_add.iter().filter_map(valid_header) {
+            request.fields.push(name.as_str().as_bytes(), value.as_bytes());
+        }
+        return Ok(());
+    }
+    let exceeded = response.statuses.iter().filter(|status| status.code() == Code::OverLimit);
+    let mut reply = too_many_requests(request, "", exceeded.map(seconds_until_reset).max());
+    if grpc::content_type(request).is_none() {
+        reply.body = response.raw_body.into();
+    }
+    Err(reply.into())
+}
+
+/// `None` if it is malformed, or only the proxy may set it.
+fn valid_header(header: &ServiceHeader) -> Option<(HeaderName, HeaderValue)> {
+    HeaderName::new(&header.key).filter(is_mutable).zip(HeaderValue::new(header.value.as_bytes()))
+}
+
+fn seconds_until_reset(status: &DescriptorStatus) -> u64 {
+    status.duration_until_reset.as_ref().map_or(0, |time| u64::try_from(time.seconds).unwrap_or(0))
+}
+
 /// Reports the counter with the least remaining, followed by the limit and window of each: `3, 3;w=3600, 100;w=86400`.
 fn add_headers(counters: &[Counter<'_>], statuses: &[DescriptorStatus], response_edits: &mut HeaderEdits) {
     let limited = counters
@@ -278,10 +311,7 @@ fn add_headers(counters: &[Counter<'_>], statuses: &[DescriptorStatus], response
     let quota = Quota {
         limit: limit.requests_per_unit,
         remaining: status.limit_remaining,
-        reset: status
-            .duration_until_reset
-            .as_ref()
-            .map_or(0, |time| u64::try_from(time.seconds).unwrap_or(0)),
+        reset: seconds_until_reset(status),
         is_exceeded: status.code() == Code::OverLimit,
     };
     quota.add_headers(&policies.collect::<String>(), response_edits);

@@ -61,7 +61,8 @@ impl StateKey for BucketKey {
 
 /// The outcome for a request.
 struct Decision {
-    is_rejected: bool,
+    /// The seconds until the next token, rounded up, if the request is rejected.
+    retry_after: Option<u64>,
     /// A limit in shadow mode was exceeded.
     is_shadow_denied: bool,
     /// The quota to put in the response headers.
@@ -106,9 +107,9 @@ impl HttpFilter for LocalRateLimitFilter {
         if decision.is_shadow_denied {
             Verdict::ShadowDenied.report(host);
         }
-        match decision.is_rejected {
-            true => Err(too_many_requests(host.request(), "local_rate_limited")),
-            false => Ok(Next::Continue),
+        match decision.retry_after {
+            reset @ Some(_) => Err(too_many_requests(host.request(), "local_rate_limited", reset).into()),
+            None => Ok(Next::Continue),
         }
     }
 }
@@ -121,7 +122,7 @@ impl LocalRateLimitFilter {
         for limit in &self.selective {
             let Some(values) = select(&limit.selector, request, client) else { continue };
             let decision = limit.count(&values, now);
-            if decision.is_rejected {
+            if decision.retry_after.is_some() {
                 return decision;
             }
             let is_shadow_denied = decision.is_shadow_denied;
@@ -130,7 +131,7 @@ impl LocalRateLimitFilter {
         first
             .or_else(|| self.default.as_ref().map(|limit| limit.count(&DistinctValues::new(), now)))
             .unwrap_or(Decision {
-                is_rejected: false,
+                retry_after: None,
                 is_shadow_denied: false,
                 reported: self.sends_headers.then_some(UNLIMITED),
             })
@@ -159,7 +160,7 @@ impl CompiledLimit {
             false => self.buckets.take_distinct(values, now),
         };
         Decision {
-            is_rejected: quota.is_exceeded && !self.shadow_mode,
+            retry_after: (quota.is_exceeded && !self.shadow_mode).then_some(quota.reset.saturating_add(1)),
             is_shadow_denied: quota.is_exceeded && self.shadow_mode,
             reported: self.sends_headers.then_some(quota),
         }

@@ -1,15 +1,20 @@
 //! RequestHeaderModifier and ResponseHeaderModifier.
 
-use portcullis_http1::Fields;
-use portcullis_model::{HeaderModifier, HeaderName, HeaderValue};
+use portcullis_http1::{Fields, ResponseHead};
+use portcullis_model::{FormatString, HeaderModifier, HeaderName, HeaderValue, Operator, Part};
 
 use crate::header_edits::HeaderAction;
+use crate::host::Formatter;
 
 /// The operations of header modifiers, in order.
-#[derive(Debug, Default)]
-pub(crate) struct HeaderOps(Vec<HeaderOp>);
+#[derive(Clone, Debug, Default)]
+pub(crate) struct HeaderOps {
+    ops: Vec<HeaderOp>,
+    /// The values that have command operators, each with the index of its operation.
+    formats: Vec<(usize, FormatString)>,
+}
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum HeaderOp {
     Set(HeaderName, HeaderValue),
     Add(HeaderName, HeaderValue),
@@ -18,14 +23,38 @@ enum HeaderOp {
 
 impl HeaderOps {
     pub(crate) fn extend(&mut self, modifier: &HeaderModifier) {
+        let values = (self.ops.len()..).zip(modifier.set.iter().chain(&modifier.add));
+        self.formats
+            .extend(values.filter_map(|(index, (_, value))| Some((index, HeaderModifier::format(value)?))));
         let set = modifier.set.iter().map(|(name, value)| HeaderOp::Set(name.clone(), value.clone()));
         let add = modifier.add.iter().map(|(name, value)| HeaderOp::Add(name.clone(), value.clone()));
         let remove = modifier.remove.iter().map(|name| HeaderOp::Remove(name.clone()));
-        self.0.extend(set.chain(add).chain(remove));
+        self.ops.extend(set.chain(add).chain(remove));
+    }
+
+    /// The operations for one request. As in Envoy, one whose value turns out empty is left out.
+    pub(crate) fn expand(&self, formatter: &dyn Formatter, response: Option<&ResponseHead>) -> HeaderOps {
+        let mut formats = self.formats.iter().peekable();
+        let ops = self.ops.iter().enumerate().filter_map(|(index, op)| {
+            let Some((_, format)) = formats.next_if(|(at, _)| *at == index) else { return Some(op.clone()) };
+            let value = HeaderValue::new(formatter.expand(format, response, "").trim_ascii().as_bytes());
+            let is_envoy_only =
+                |part: &Part| matches!(part, Part::Operator { operator: Operator::EnvoyOnly(_), .. });
+            match (op, value.filter(|value| !value.as_bytes().is_empty())) {
+                (HeaderOp::Set(name, _), Some(value)) => Some(HeaderOp::Set(name.clone(), value)),
+                (HeaderOp::Add(name, _), Some(value)) => Some(HeaderOp::Add(name.clone(), value)),
+                // Envoy would have a value, such as a certificate's subject. The client's own must not take its place.
+                (HeaderOp::Set(name, _), None) if format.parts().iter().any(is_envoy_only) => {
+                    Some(HeaderOp::Remove(name.clone()))
+                }
+                _ => None,
+            }
+        });
+        HeaderOps { ops: ops.collect(), formats: Vec::new() }
     }
 
     pub(crate) fn apply(&self, fields: &mut Fields) {
-        for op in &self.0 {
+        for op in &self.ops {
             match op {
                 HeaderOp::Set(name, value) => fields.set(name.as_str().as_bytes(), value.as_bytes()),
                 HeaderOp::Add(name, value) => {

@@ -29,6 +29,23 @@ local function metered(body, ...)
   if not ok then error(failure, 0) end
 end
 
+-- To Envoy, the data of a tunnel is a body. A script that waited for it would hold up the handshake for ever.
+local function skip_tunnel_bodies(methods)
+  local function zero() return 0 end
+  local empty = { length = zero, setBytes = zero, getBytes = function() return "" end }
+  local function is_tunnel(headers)
+    local method = headers:get(":method")
+    return headers:get(":status") == "101" or method == "CONNECT" or (method and headers:get("upgrade"))
+  end
+  for _, name in ipairs({ "body", "trailers" }) do
+    local read = methods[name]
+    methods[name] = function(handle, wraps_empty)
+      if is_tunnel(handle:headers()) then return wraps_empty and empty or nil end
+      return read(handle, wraps_empty or false)
+    end
+  end
+end
+
 -- Envoy forwards the headers while a script waits in these two, and an error could then no longer stop the request.
 local function buffer_instead_of_streaming(methods)
   local body, trailers = methods.body, methods.trailers
@@ -88,7 +105,10 @@ local function restrict_methods(unavailable)
           methods[name] = method
         end
       end
-      if methods.bodyChunks then buffer_instead_of_streaming(methods) end
+      if methods.bodyChunks then
+        skip_tunnel_bodies(methods)
+        buffer_instead_of_streaming(methods)
+      end
       if methods.replace then keep_framing(methods) end
       if methods.respond then check_replies(methods) end
       metatable.__index = methods

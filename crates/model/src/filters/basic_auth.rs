@@ -36,4 +36,8 @@ pub enum PasswordHash {
     Sha1(SecretText),
     /// bcrypt as written, such as `$2y$05$…`. Only the native proxy verifies it.
     Bcrypt(SecretText),
+    /// MD5-crypt as written: `$apr1$…` or `$1$…`. Only the native proxy verifies it.
+    Md5Crypt(SecretText),
+    /// SHA-crypt as written: `$5$…` or `$6$…`. Only the native proxy verifies it.
+    ShaCrypt(SecretText),
 }

@@ -77,3 +77,11 @@ pub enum OverrideAction {
     /// The response to this redirect, which Envoy Gateway follows inside the proxy.
     Redirect(Redirect),
 }
+
+impl OverrideAction {
+    /// The status of a redirect that names none. It is useless without `Location`, so the replaced response's is kept.
+    pub const DEFAULT_REDIRECT_STATUS: u16 = 302;
+
+    /// The request headers that a redirect's target does not get. They would have it send a part of its page, or nothing.
+    pub const CONDITIONAL_HEADERS: [&str; 3] = ["if-modified-since", "if-none-match", "range"];
+}

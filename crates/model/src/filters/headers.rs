@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{HeaderName, HeaderValue};
+use crate::{FormatString, HeaderName, HeaderValue, Operator, Part};
 
 /// Header changes, applied as `set`, then `add`, then `remove`. A name appears in at most one of the lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -14,4 +14,56 @@ pub struct HeaderModifier {
     pub add: Vec<(HeaderName, HeaderValue)>,
     /// Removes all headers with this name.
     pub remove: Vec<HeaderName>,
+}
+
+impl HeaderModifier {
+    /// A value as Envoy Gateway reads it. `None` if it stays text: it has no `%`, is not a valid format, or has an operator
+    /// that is not about the request. A route's owner must not learn the proxy's environment or configuration.
+    #[must_use]
+    pub fn format(value: &HeaderValue) -> Option<FormatString> {
+        let text = str::from_utf8(value.as_bytes()).ok().filter(|text| text.contains('%'))?;
+        FormatString::new(text).ok().filter(|format| format.parts().iter().all(is_about_request))
+    }
+}
+
+fn is_about_request(part: &Part) -> bool {
+    const PREFIXES: [&str; 6] = ["DOWNSTREAM_", "GRPC_", "QUERY_", "REQUEST_", "RESPONSE_", "START_TIME"];
+    const NAMES: [&str; 10] = [
+        "CONNECTION_ID",
+        "DYNAMIC_METADATA",
+        "PATH",
+        "SPAN_ID",
+        "STREAM_ID",
+        "TRACE_ID",
+        "UNIQUE_ID",
+        "UPSTREAM_PROTOCOL",
+        "UPSTREAM_REMOTE_ADDRESS_WITHOUT_PORT",
+        "UPSTREAM_REMOTE_PORT",
+    ];
+    match part {
+        Part::Operator { operator: Operator::EnvoyOnly(name), .. } => {
+            NAMES.contains(name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+        }
+        Part::Operator { operator, .. } => *operator != Operator::Hostname,
+        Part::Literal(_) => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_operators_about_the_request_are_expanded() {
+        let is_expanded =
+            |text: &str| HeaderModifier::format(&HeaderValue::new(text.as_bytes()).unwrap()).is_some();
+        for text in ["%REQ(a)%", "for=%DOWNSTREAM_REMOTE_ADDRESS%", "%DOWNSTREAM_PEER_SUBJECT%", "100%%"] {
+            assert!(is_expanded(text), "{text}");
+        }
+        let others = "plain 50% caf%C3%A9 %PROTOCOL%%ENVIRONMENT(A)% %FILE_CONTENT(/a)% %SECRET(a)% %CEL(xds.node)% \
+                      %COALESCE({})% %METADATA(ROUTE:a)% %FILTER_STATE(a)% %HOSTNAME%";
+        for text in others.split(' ') {
+            assert!(!is_expanded(text), "{text}");
+        }
+    }
 }

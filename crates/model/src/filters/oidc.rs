@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterKey, Credential, FormatString, HeaderName, Origin, Retry, StringMatch};
+use crate::{
+    ClusterKey, Credential, Filter, FormatString, HeaderName, Origin, Retry, Rule, StringMatch, TokenLocation,
+};
 
 /// Sends browsers without a session to an OpenID provider, and keeps the tokens that it issues in cookies.
 ///
@@ -132,6 +134,25 @@ impl OidcAuthentication {
     pub fn sets_authorization(&self) -> bool {
         self.forward_access_token
             || self.id_token_header.as_ref().is_some_and(|name| name.as_str() == "authorization")
+    }
+
+    /// Whether `pass_through` has the Bearer scheme, which matches in any letter case.
+    #[must_use]
+    pub fn passes_bearer_tokens(&self) -> bool {
+        self.pass_through
+            .iter()
+            .any(|(name, value)| matches!(value, StringMatch::Prefix(it) if name.is_bearer_scheme(it)))
+    }
+
+    /// Whether a session on this rule is useless without an ID token: the policy forwards the token or names its cookie, or
+    /// a JWT provider reads that cookie.
+    #[must_use]
+    pub fn needs_id_token(&self, rule: &Rule) -> bool {
+        let OidcCookieNames { id_token, hmac, .. } = &self.cookies.names;
+        let has_default_name = id_token.strip_prefix("IdToken") == hmac.strip_prefix("OauthHMAC");
+        let cookie = TokenLocation::Cookie(Arc::clone(id_token));
+        let reads_cookie = |filter: &Filter| matches!(filter, Filter::Jwt(jwt) if jwt.providers.iter().any(|it| it.locations.contains(&cookie)));
+        self.id_token_header.is_some() || !has_default_name || rule.filters.iter().any(reads_cookie)
     }
 
     /// The request headers in which the backend receives tokens.

@@ -44,6 +44,7 @@ use crate::exchange::Client;
 use crate::limits::Limits;
 use crate::quic::HandshakePermit;
 use crate::reason::Reason;
+use crate::telemetry::ConnectionLog;
 use crate::timer::{Timer, with_timeout};
 use crate::tls::ClientAuth;
 use crate::worker::Worker;
@@ -160,6 +161,8 @@ async fn run(
     client.client_auth = client_auth.clone();
     client.server_name = selection.server_name;
     client.fingerprints = selection.fingerprints;
+    client.log =
+        worker.config().port(&address).and_then(|served| ConnectionLog::start(worker, served, &client));
     let shared = Rc::new(SharedConnectionState {
         worker: Rc::clone(worker),
         quic,

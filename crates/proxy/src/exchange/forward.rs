@@ -16,6 +16,7 @@ use portcullis_http1::RequestHead;
 use super::attempts::{Attempts, Next};
 use super::deadlines::Deadlines;
 use super::endpoint::{Endpoint, Http1, Http2};
+use super::operators::modify_request;
 use super::relay::{Relay, RelayOutcome};
 use super::{ConnectionContext, Downstream, Exchange, ExchangeOutcome, RequestError};
 use crate::buffers::InBuf;
@@ -44,7 +45,8 @@ impl<D: Downstream> Exchange<'_, D> {
         };
         let routers = [rule.filters.router(), backend.filters.router()];
         if routers.iter().any(Option::is_some) {
-            let mut modify = || RouterStep::on_request(routers, &mut self.scratch.request, prefix_len);
+            let request = &mut self.scratch.request;
+            let mut modify = || modify_request(routers, self.ctx.client, request, self.record, prefix_len);
             let modified = match routers.iter().flatten().any(|router| router.has_substitutions()) {
                 true => Box::pin(self.ctx.worker.run_limited(self.namespace, modify)).await?,
                 false => modify(),
@@ -68,7 +70,7 @@ impl<D: Downstream> Exchange<'_, D> {
             let next = match outcome {
                 Ok(Some(ended)) => return Ok(ended),
                 Ok(None) => {
-                    self.record.note_retry(self.scratch.response.status(), Reason::Ok);
+                    self.record.note_retry(self.ctx.worker, self.scratch.response.status(), Reason::Ok);
                     attempts.next_retry(false)
                 }
                 Err(error) => self.on_failure(&mut attempts, error)?,
@@ -105,7 +107,7 @@ impl<D: Downstream> Exchange<'_, D> {
             attempts.cluster.log_failure(target, error.reason, &self.ctx.worker.shared.options);
         }
         if matches!(next, Ok(Next::Retry)) {
-            self.record.note_retry(0, error.reason);
+            self.record.note_retry(self.ctx.worker, 0, error.reason);
         }
         next.map_err(|error| attempts.final_error(error))
     }

@@ -10,6 +10,7 @@ use portcullis_routing::Scheme;
 use portcullis_telemetry::TlsFingerprints;
 
 use super::ConnectionContext;
+use crate::telemetry::ConnectionLog;
 use crate::telemetry::{Record, RequestId};
 use crate::tls::{CachedPrincipal, ClientAuth};
 use crate::upstream::PinnedConnections;
@@ -39,6 +40,8 @@ pub(crate) struct Client {
     pub(crate) client_auth: Option<Rc<ClientAuth>>,
     /// The backend connections that are pinned to it.
     pub(crate) pinned: PinnedConnections,
+    /// Its line in the port's logs of connections, if there are any.
+    pub(crate) log: Option<Rc<ConnectionLog>>,
 }
 
 impl Client {
@@ -57,6 +60,7 @@ impl Client {
             server_principal: None,
             client_auth: None,
             pinned: PinnedConnections::default(),
+            log: None,
         }
     }
 
@@ -75,6 +79,7 @@ impl Client {
             fingerprints: self.fingerprints.clone(),
             server_principal: self.server_principal.clone(),
             client_auth: self.client_auth.clone(),
+            log: self.log.clone(),
             pinned: self.pinned.share(),
             ..Client::new(address, trusted)
         }

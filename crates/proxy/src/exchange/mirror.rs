@@ -11,6 +11,7 @@ use portcullis_http1::{Fields, Framing, RequestHead, ResponseHead, Version};
 
 pub(super) use self::queue::MirrorSender;
 use self::queue::Queue;
+use super::operators::RequestFormatter;
 use super::route::RouteMatch;
 use super::{Client, ConnectionContext, Downstream, Exchange, Outgoing};
 use crate::budget::Reservation;
@@ -28,6 +29,7 @@ use crate::worker::Worker;
 pub(super) fn spawn_all(
     ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
+    record: &Record,
     bound: &BoundChain,
     matched: RouteMatch<'_>,
 ) {
@@ -39,7 +41,13 @@ pub(super) fn spawn_all(
             worker.metrics.mirrors_lost.add(1);
             continue;
         };
-        let Ok(head) = router.mirrored_head(&scratch.request, matched.prefix_len) else { return };
+        let formatter = RequestFormatter::new(ctx.client, &scratch.request, record);
+        let expanded = record.expands_headers.then(|| router.for_request(&formatter));
+        let Ok(head) =
+            expanded.as_ref().unwrap_or(router).mirrored_head(&scratch.request, matched.prefix_len)
+        else {
+            return;
+        };
         worker.metrics.mirrored.add(1);
         let limit = worker.shared.options.limits.mirror_bytes.0;
         let budget = worker.body_budget(Some(matched.namespace()));

@@ -2,7 +2,7 @@
 //!
 //! Command operators are the placeholders of Envoy's access log formats, such as `%REQ(user-agent)%`.
 
-use portcullis_filters::{ExpandedMutations, Formatter};
+use portcullis_filters::{ExpandedMutations, Formatter, InvalidRewrite, RouterStep};
 use portcullis_http1::{RequestHead, ResponseHead};
 use portcullis_model::{ClientHeaderOptions, FormatString, HeaderMutations, HeaderValue, Part};
 use portcullis_telemetry::{ExpansionBudget, InFlightRequest};
@@ -39,6 +39,22 @@ impl Formatter for RequestFormatter<'_> {
         };
         request.expand_within(&self.budget, format, absent)
     }
+}
+
+/// As [`RouterStep::on_request`], and expands the operators of header modifiers if the rule asks for that.
+pub(super) fn modify_request(
+    routers: [Option<&RouterStep>; 2],
+    client: &Client,
+    request: &mut RequestHead,
+    record: &Record,
+    prefix_len: Option<usize>,
+) -> Result<(), InvalidRewrite> {
+    if !record.expands_headers {
+        return RouterStep::on_request(routers, request, prefix_len);
+    }
+    let formatter = RequestFormatter::new(client, request, record);
+    let expanded = routers.map(|router| Some(router?.for_request(&formatter)));
+    RouterStep::on_request(expanded.each_ref().map(Option::as_ref), request, prefix_len)
 }
 
 /// Applies `earlyRequestHeaders`, and prepares the record for `lateResponseHeaders`.

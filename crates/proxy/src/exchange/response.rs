@@ -45,9 +45,15 @@ impl<D: Downstream> Exchange<'_, D> {
     ) -> Poll<Result<(), ProxyError>> {
         let Exchange { ctx, scratch, down, record, filters, .. } = self;
         let head = &mut scratch.response;
-        if let Some(routers) = options.routers.take() {
+        if let Some(routers) = options.routers.take()
+            && !filters.active.keeps_edited_headers()
+        {
             filters.active.edit_response(head);
-            routers.into_iter().flatten().for_each(|router| router.on_response(head));
+            routers.into_iter().flatten().for_each(|router| match record.expands_headers {
+                true => router
+                    .on_response_with(&RequestFormatter::new(ctx.client, &scratch.request, record), head),
+                false => router.on_response(head),
+            });
         }
         if !filters.active.is_empty() {
             let formatter = &RequestFormatter::new(ctx.client, &scratch.request, record);

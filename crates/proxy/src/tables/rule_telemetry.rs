@@ -13,6 +13,8 @@ pub(crate) struct RuleTelemetry {
     pub(crate) tracer: Option<Arc<RuleTracer>>,
     /// Whether its responses may have command operators.
     pub(crate) has_operators: bool,
+    /// Whether its header modifiers have them.
+    pub(crate) expands_headers: bool,
     pub(crate) secret_parameters: Option<SecretParameters>,
 }
 
@@ -31,10 +33,13 @@ impl RuleTelemetry {
         let name = options.and_then(|options| options.stat_name.clone()).map(StatName);
         let counters = name.map(|name| registry.get_or_insert(name, RouteCounters::default));
         let tracer = options.and_then(|options| options.tracing.as_ref()).map(RuleTracer::new).map(Arc::new);
-        let has_operators = matches!(rule.action, Action::Respond(_))
+        let expands_headers = options.is_some_and(|options| options.expands_header_operators);
+        let has_operators = expands_headers
+            || matches!(rule.action, Action::Respond(_))
             || rule.filter_kinds().contains(FilterKind::ResponseOverride);
         let secret_parameters = SecretParameters::of(rule);
-        (secret_parameters.is_some() || counters.is_some() || tracer.is_some() || has_operators)
-            .then(|| Box::new(RuleTelemetry { counters, tracer, has_operators, secret_parameters }))
+        (secret_parameters.is_some() || counters.is_some() || tracer.is_some() || has_operators).then(|| {
+            Box::new(RuleTelemetry { counters, tracer, has_operators, expands_headers, secret_parameters })
+        })
     }
 }

@@ -14,7 +14,7 @@ use portcullis_telemetry::{
 };
 
 use super::tap::{RetriedAttempt, TapContext};
-use super::{traffic, with_exporter};
+use super::{ConnectionLog, traffic, with_exporter};
 use crate::exchange::Client;
 use crate::reason::Reason;
 use crate::tables::{self, CompiledRule, ExportChannel, PortLogs, RuleTelemetry};
@@ -62,11 +62,14 @@ pub(crate) struct Record {
     pub(crate) wants_debug_header: bool,
     /// The response may have command operators, which can refer to the rule and the cluster.
     pub(crate) has_operators: bool,
+    /// The rule's header modifiers have command operators to expand.
+    pub(crate) expands_headers: bool,
 }
 
 /// What the listeners' access logs and traces need beyond the record itself.
 pub(crate) struct LogContext {
     capture: RequestCapture<ExportChannel>,
+    connection: Option<Rc<ConnectionLog>>,
 }
 
 impl LogContext {
@@ -83,7 +86,7 @@ impl LogContext {
             });
         (capture.peer, capture.fingerprints) = (Some(client.peer), client.fingerprints.clone());
         capture.destination = Some(client.destination);
-        LogContext { capture }
+        LogContext { capture, connection: client.log.clone() }
     }
 }
 
@@ -113,6 +116,7 @@ impl Record {
             tap: None,
             wants_debug_header: false,
             has_operators: false,
+            expands_headers: false,
         }
     }
 
@@ -159,6 +163,7 @@ impl Record {
         worker: &Worker,
     ) {
         self.has_operators |= telemetry.has_operators;
+        self.expands_headers = telemetry.expands_headers;
         if let (Some(tracer), Some(log_context)) = (&telemetry.tracer, &mut self.log_context) {
             log_context.capture.apply_rule(tracer, head, client.scheme.as_str(), &|| worker.random());
             for earlier in &self.earlier_rules {
@@ -227,7 +232,13 @@ impl Record {
 
     /// Records that the last attempt will be retried. `status` is 0 if it got no response.
     #[cold]
-    pub(crate) fn note_retry(&mut self, status: u16, reason: Reason) {
+    pub(crate) fn note_retry(&mut self, worker: &Worker, status: u16, reason: Reason) {
+        if let Some(log_context) = &self.log_context {
+            let entry = RequestEntry { status, reason, ..self.entry() };
+            with_exporter(worker, |exporter| {
+                worker.shared.logs.write_attempt(&entry, &log_context.capture, exporter);
+            });
+        }
         if let (Some(tap), Some(endpoint)) = (&mut self.tap, &self.endpoint) {
             let endpoint = endpoint.target.label.as_str().to_owned();
             tap.retries.push(RetriedAttempt { endpoint, status, reason: reason.as_str() });
@@ -237,14 +248,15 @@ impl Record {
     /// Forgets the rule and the outcome of a request that is routed again.
     pub(crate) fn restart(&mut self) {
         (self.rule, self.cluster, self.endpoint, self.reason) = (None, None, None, Reason::Ok);
-        self.backend = None;
+        (self.backend, self.expands_headers) = (None, false);
     }
 
     /// Prepares the logging of a request that could not be parsed.
     pub(crate) fn prepare_unparsed_log(&mut self, worker: &Worker, address: &BindAddress) {
         let config = worker.config();
         let logs = config.port(address).and_then(|served| served.logs.as_ref());
-        self.log_context = logs.map(|logs| Box::new(LogContext { capture: RequestCapture::empty(logs) }));
+        self.log_context =
+            logs.map(|logs| Box::new(LogContext { capture: RequestCapture::empty(logs), connection: None }));
         self.tap = worker.shared.taps.is_active().then(Box::default);
     }
 
@@ -273,6 +285,7 @@ impl Record {
             with_exporter(worker, |exporter| {
                 worker.shared.logs.write(&self.entry(), &log_context.capture, exporter);
             });
+            log_context.connection.iter().for_each(|log| log.on_request(self.received, self.sent));
         }
         if let Some(tap) = &self.tap {
             self.publish(tap, worker);

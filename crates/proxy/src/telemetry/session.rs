@@ -91,7 +91,7 @@ impl SessionRecord {
         }
     }
 
-    fn entry(&self) -> SessionEntry<'_> {
+    pub(super) fn entry(&self) -> SessionEntry<'_> {
         SessionEntry {
             started: self.started,
             protocol: self.protocol,

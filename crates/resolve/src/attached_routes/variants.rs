@@ -9,6 +9,7 @@ use std::sync::Arc;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{Cluster, ClusterKey, L4Route, Route, Rule};
 
+use super::header_operators;
 use crate::attachment::Attachment;
 use crate::backend_traffic::TrafficApplier;
 use crate::backends::ClusterOf;
@@ -31,7 +32,7 @@ pub(crate) struct RouteVariants {
 }
 
 impl RouteVariants {
-    /// `None` if no policy governs the route, which is the common case.
+    /// `None` if no policy governs the route and it has no operators to expand, which is the common case.
     pub(crate) fn of(
         view: &View<'_>,
         key: &ObjectKey,
@@ -39,16 +40,21 @@ impl RouteVariants {
         attachments: &[Attachment],
     ) -> Option<Box<RouteVariants>> {
         let kinds = view.get(&RoutePolicyKinds);
-        if kinds.is_empty() {
+        let has_operators =
+            attachments.iter().any(|attachment| header_operators::are_expanded(route, attachment));
+        if kinds.is_empty() && !has_operators {
             return None;
         }
-        let mut effects = PolicyEffects::default();
+        let mut effects = PolicyEffects { has_applied: has_operators, ..PolicyEffects::default() };
         let mut by_listener: Vec<(ObjectKey, Arc<str>, ServedRoute)> = Vec::new();
-        for Attachment { parent, listeners, .. } in attachments {
+        for attachment @ Attachment { parent, listeners, .. } in attachments {
             for name in listeners.iter().flatten() {
                 let gateway = parent.gateway(view)?;
                 let place = RoutePlace { view, route: key, gateway, parent, listener: name, served: route };
                 let mut served = place.apply(&kinds, &mut effects);
+                if header_operators::are_expanded(route, attachment) {
+                    header_operators::enable(&mut served);
+                }
                 if let Some((_, _, same)) = by_listener.iter().find(|(_, _, other)| *other == served) {
                     served.clone_from(same);
                 }

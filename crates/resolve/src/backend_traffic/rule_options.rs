@@ -28,6 +28,7 @@ pub(super) fn rule_options(
     let upgrades = validator.each(&path.field("httpUpgrade"), &spec.http_upgrade, upgrade);
     let tracing_source = telemetry.and_then(|telemetry| telemetry.tracing.as_ref());
     RuleOptions {
+        expands_header_operators: false,
         stream_idle_timeout: timeouts.and_then(|timeouts| timeouts.stream_idle_timeout).map(ApiDuration::get),
         max_stream_duration: timeouts.and_then(|timeouts| timeouts.max_stream_duration).map(ApiDuration::get),
         upgrades: (!upgrades.is_empty()).then(|| without_duplicates(upgrades)),

@@ -33,6 +33,8 @@ pub(crate) struct ListenerClientPolicy {
     pub(crate) block: Option<PolicyBlock>,
     /// Whether HTTP/1.0 requests without a host get a default. It depends on routes, so `options` lacks it.
     pub(crate) uses_default_host: bool,
+    /// Whether it has a `path` block, which replaces the defaults of the listener's class.
+    pub(crate) sets_path: bool,
     /// The findings that depend on this listener.
     pub(crate) findings: Vec<Finding>,
     /// The finding that depends on the other listeners of its port.
@@ -106,6 +108,7 @@ impl Query for ClientPolicyOf {
             clients: None,
             block: None,
             uses_default_host: false,
+            sets_path: settings.iter().any(|settings| settings.sets_path),
             findings: Vec::new(),
             port_finding: None,
         };

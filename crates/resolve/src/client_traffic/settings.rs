@@ -25,6 +25,8 @@ pub(crate) struct ClientSettings {
     pub(super) tls: Option<TlsSettings>,
     /// Whether HTTP/1.0 requests without a host get the listener's.
     pub(super) uses_default_host: bool,
+    /// Whether it has a `path` block.
+    pub(super) sets_path: bool,
     pub(crate) findings: Vec<Finding>,
 }
 
@@ -91,6 +93,7 @@ impl Query for ClientSettingsOf {
             options,
             tls: tls.as_ref().map(|source| tls::settings(v, &root.field("tls"), &self.policy, source)),
             uses_default_host: http10.is_some_and(|http10| http10.use_default_host == Some(true)),
+            sets_path: path.is_some(),
             findings: validator.finish(),
         })
     }

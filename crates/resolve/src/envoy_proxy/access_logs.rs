@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::telemetry::access_log::{
     self, AccessLogSetting, Format, FormatType, LogType, Sink,
 };
-use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_cel::Condition;
 use portcullis_model::{AccessLog, FormatError, FormatString, LogFormat, LogSubject};
 
@@ -37,16 +37,16 @@ pub(super) fn resolve(view: &View<'_>, config: &ProxyConfig) -> Arc<[AccessLog]>
         }]
         .into();
     }
-    configured.settings.iter().filter_map(|setting| log(view, &config.proxy, setting)).collect()
+    configured.settings.iter().filter_map(|setting| log(view, config, setting)).collect()
 }
 
 fn configured(spec: &EnvoyProxySpec) -> Option<&access_log::AccessLog> {
     spec.telemetry.as_ref()?.access_log.as_ref()
 }
 
-fn log(view: &View<'_>, proxy: &ObjectKey, setting: &AccessLogSetting) -> Option<AccessLog> {
+fn log(view: &View<'_>, config: &ProxyConfig, setting: &AccessLogSetting) -> Option<AccessLog> {
     let files: Vec<Arc<str>> = setting.sinks.iter().filter_map(file).collect();
-    let services = log_services::resolve(view, proxy, setting);
+    let services = log_services::resolve(view, config, setting);
     if files.is_empty() && services.is_empty() {
         return None;
     }

@@ -8,11 +8,13 @@ use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{ClusterKey, HeaderName, HeaderValue};
 
 use super::backend_settings;
+use super::settings::ProxyConfig;
 use crate::backends;
 use crate::causes::{FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE, TELEMETRY_BACKEND_UNUSABLE};
 use crate::cluster_settings::service_settings;
 use crate::engine::FieldEffect;
 use crate::finding::Finding;
+use crate::grants::is_exempt;
 use crate::route_kinds::RouteProtocol;
 use crate::view::View;
 
@@ -29,14 +31,20 @@ struct Collector<'s> {
 /// The cluster of a collector: its first usable backend with a weight above 0.
 pub(super) fn cluster(
     view: &View<'_>,
-    proxy: &ObjectKey,
+    config: &ProxyConfig,
     backends: &[SinkBackend],
     settings: Option<&ClusterSettings>,
     route_protocol: RouteProtocol,
 ) -> Option<ClusterKey> {
+    let proxy = &config.proxy;
+    let is_own = || {
+        view.envoy_proxy(proxy)
+            .is_some_and(|own| collectors(&own.spec).iter().any(|it| it.backends == backends))
+    };
+    let referrer = config.base.as_ref().filter(|base| is_exempt(view, base) && !is_own()).unwrap_or(proxy);
     let mut usable = backends.iter().filter(|backend| backend.weight > 0);
     let plain = usable
-        .find_map(|backend| backends::resolve_as(view, proxy, &backend.into(), route_protocol).1.ok())?;
+        .find_map(|backend| backends::resolve_as(view, referrer, &backend.into(), route_protocol).1.ok())?;
     Some(ClusterKey { variant: settings.map(|settings| service_settings::variant(proxy, settings)), ..plain })
 }
 

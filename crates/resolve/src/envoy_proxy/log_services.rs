@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::telemetry::access_log::{
     AccessLogSetting, AlsHeaders, AlsSink, AlsType, Format, FormatType, OpenTelemetryLog,
 };
-use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{FormatString, HeaderName, LogFormat, LogService, LogServiceKind};
 
+use super::settings::ProxyConfig;
 use super::{collectors, tracing};
 use crate::causes::INVALID_ENVOY_PROXY_VALUE;
 use crate::engine::FieldEffect;
@@ -20,13 +21,13 @@ use crate::view::View;
 const ALS_FIELD: &str = "telemetry.accessLog.settings[].sinks[].als";
 
 /// The usable service sinks of an access log.
-pub(super) fn resolve(view: &View<'_>, proxy: &ObjectKey, setting: &AccessLogSetting) -> Vec<LogService> {
+pub(super) fn resolve(view: &View<'_>, config: &ProxyConfig, setting: &AccessLogSetting) -> Vec<LogService> {
     let has_als = view.engine().capabilities.envoy_proxy.get(ALS_FIELD) == Some(&FieldEffect::Takes);
     let sinks = setting.sinks.iter();
     let services = sinks.flat_map(|sink| {
-        let als = sink.als.as_ref().filter(|_| has_als).and_then(|sink| als(view, proxy, sink));
+        let als = sink.als.as_ref().filter(|_| has_als).and_then(|sink| als(view, config, sink));
         let format = setting.format.as_ref();
-        let otel = sink.open_telemetry.as_ref().and_then(|sink| open_telemetry(view, proxy, sink, format));
+        let otel = sink.open_telemetry.as_ref().and_then(|sink| open_telemetry(view, config, sink, format));
         als.into_iter().chain(otel)
     });
     services.collect()
@@ -48,7 +49,7 @@ pub(super) fn findings(setting: &AccessLogSetting, base_path: &FieldPath) -> Vec
     invalid.collect()
 }
 
-fn als(view: &View<'_>, proxy: &ObjectKey, sink: &AlsSink) -> Option<LogService> {
+fn als(view: &View<'_>, config: &ProxyConfig, sink: &AlsSink) -> Option<LogService> {
     let names = |list: &[Arc<str>]| list.iter().filter_map(|name| HeaderName::new(name)).collect();
     let http = sink.http.as_ref();
     let kind = match &sink.als_type {
@@ -62,22 +63,22 @@ fn als(view: &View<'_>, proxy: &ObjectKey, sink: &AlsSink) -> Option<LogService>
     };
     let cluster = collectors::cluster(
         view,
-        proxy,
+        config,
         &sink.backend_refs,
         sink.backend_settings.as_ref(),
         RouteProtocol::Grpc,
     )?;
-    Some(LogService { cluster, name: sink.log_name.clone().unwrap_or_else(|| default_name(proxy)), kind })
+    Some(LogService { cluster, name: sink.log_name.clone().unwrap_or_else(|| default_name(config)), kind })
 }
 
 /// The default log name: that of the EnvoyProxy.
-fn default_name(proxy: &ObjectKey) -> Arc<str> {
-    format!("{}/{}", proxy.namespace, proxy.name).into()
+fn default_name(config: &ProxyConfig) -> Arc<str> {
+    format!("{}/{}", config.proxy.namespace, config.proxy.name).into()
 }
 
 fn open_telemetry(
     view: &View<'_>,
-    proxy: &ObjectKey,
+    config: &ProxyConfig,
     sink: &OpenTelemetryLog,
     format: Option<&Format>,
 ) -> Option<LogService> {
@@ -92,12 +93,12 @@ fn open_telemetry(
     };
     let cluster = collectors::cluster(
         view,
-        proxy,
+        config,
         &sink.backend_refs,
         sink.backend_settings.as_ref(),
         RouteProtocol::Grpc,
     )?;
-    Some(LogService { cluster, name: default_name(proxy), kind })
+    Some(LogService { cluster, name: default_name(config), kind })
 }
 
 /// A record's body, and its attributes.

@@ -39,7 +39,7 @@ fn service(view: &View<'_>, config: &ProxyConfig, sink: &OpenTelemetryMetrics) -
     Some(MetricSink {
         cluster: collectors::cluster(
             view,
-            &config.proxy,
+            config,
             &sink.backend_refs,
             sink.backend_settings.as_ref(),
             RouteProtocol::Grpc,

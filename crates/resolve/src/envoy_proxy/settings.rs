@@ -27,7 +27,7 @@ pub(crate) struct ProxyConfig {
     /// The more specific of the EnvoyProxies that it was merged from.
     pub(crate) proxy: ObjectKey,
     /// The class's EnvoyProxy, if two were merged.
-    base: Option<ObjectKey>,
+    pub(super) base: Option<ObjectKey>,
     pub(crate) spec: EnvoyProxySpec,
 }
 

@@ -34,7 +34,7 @@ pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig
     let route_protocol = tracing_protocol(&provider.provider_type);
     let collector = collectors::cluster(
         view,
-        &config.proxy,
+        config,
         &provider.backend_refs,
         provider.backend_settings.as_ref(),
         route_protocol,

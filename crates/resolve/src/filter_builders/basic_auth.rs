@@ -5,8 +5,10 @@ mod htpasswd;
 use std::sync::Arc;
 
 use portcullis_api::{FieldPath, ObjectKey};
-use portcullis_model::{BasicAuthentication, Filter, HeaderName, PasswordHash};
+use portcullis_model::{BasicAuthentication, Filter, HeaderName};
 
+use self::htpasswd::Htpasswd;
+use crate::causes::HTPASSWD_LINE_SKIPPED;
 use crate::object_data;
 use crate::origin::origin;
 use crate::validator::Validator;
@@ -21,16 +23,17 @@ pub(crate) fn filter(
 ) -> Option<Filter> {
     let file = object_data::value(validator, path, secret, key)?;
     let secret = origin(secret);
-    let users = match htpasswd::parse(&file) {
-        Ok(users) => users,
-        Err(error) => return validator.invalid(path, format_args!("{key} of {secret}: {error}")),
-    };
-    if validator.view.engine().is_envoy()
-        && users.iter().any(|user| matches!(user.hash, PasswordHash::Bcrypt(_)))
-    {
-        let advice = "use {SHA} (`htpasswd -s`), or the native engine";
-        return validator
-            .invalid(path, format_args!("{secret} has bcrypt hashes, which Envoy cannot verify: {advice}"));
+    let Htpasswd { users, errors } = htpasswd::parse(&file, validator.view.engine().is_envoy());
+    let problem = errors.first().map(|(line, error)| match errors.len() {
+        1 => format!("line {line} {error}"),
+        count => format!("{count} lines are unusable; line {line} {error}"),
+    });
+    if users.is_empty() {
+        let problem = problem.as_deref().unwrap_or("it has no users");
+        return validator.invalid(path, format_args!("{key} of {secret}: {problem}"));
+    }
+    if let Some(problem) = problem {
+        validator.report(&HTPASSWD_LINE_SKIPPED, path, format_args!("{key} of {secret}: {problem}"));
     }
     Some(Filter::BasicAuth(Arc::new(BasicAuthentication { secret, users, username_header })))
 }

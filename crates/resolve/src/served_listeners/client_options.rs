@@ -7,16 +7,31 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
-use portcullis_model::{ClientOptions, HostPattern, Hostname};
+use portcullis_model::{ClientOptions, EscapedSlashes, HostPattern, Hostname, PathOptions};
 
 use crate::attached_routes::ListenerRoutes;
 use crate::client_traffic::client_policy;
-use crate::listeners::{DeclaredListener, DeclaredListeners};
+use crate::engine::ENVOY_GATEWAY_CONTROLLER;
+use crate::gateways::ManagedGateway;
+use crate::listeners::{DeclaredListener, DeclaredListeners, parent_of};
 use crate::memo::Query;
 use crate::view::View;
 
-/// The options of the listener with this index.
+/// The options of the listener with this index. A class of Envoy Gateway has its defaults for paths.
 pub(super) fn client_options(view: &View<'_>, owner: &ObjectKey, index: usize) -> Arc<ClientOptions> {
+    let mut options = policy_options(view, owner, index);
+    let gateway = parent_of(view, owner).map(|key| view.get(&ManagedGateway { key }));
+    let class = gateway.as_deref().and_then(Option::as_ref).map(|gateway| &gateway.class);
+    if class.is_some_and(|class| class.controller.as_str() == ENVOY_GATEWAY_CONTROLLER)
+        && client_policy(view, owner, index).is_none_or(|policy| !policy.sets_path)
+    {
+        Arc::make_mut(&mut options).path =
+            PathOptions { merge_slashes: true, escaped_slashes: EscapedSlashes::UnescapeAndRedirect };
+    }
+    options
+}
+
+fn policy_options(view: &View<'_>, owner: &ObjectKey, index: usize) -> Arc<ClientOptions> {
     let Some(policy) = client_policy(view, owner, index) else { return Arc::default() };
     if policy.uses_default_host
         && policy.block.is_none()

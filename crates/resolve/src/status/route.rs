@@ -7,7 +7,7 @@ use portcullis_api::status::{Condition, RouteParentStatus, RouteStatus};
 use portcullis_api::{FieldPath, ObjectKey};
 
 use super::unserved_routes::{self, UnservedRoute};
-use crate::attached_routes::{AttachedRoute, AttachedRouteOf};
+use crate::attached_routes::{AttachedRoute, AttachedRouteOf, header_operators};
 use crate::attachment::Attachment;
 use crate::causes::{HOSTNAME_IS_ADDRESS, ROUTE_NO_PARENT, ROUTE_PARENT_UNKNOWN};
 use crate::finding::{Conditions, Finding, condition};
@@ -61,6 +61,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         });
     }
     findings.extend(notes(&route, attachments));
+    findings.extend(header_operators::findings(&resolved_route.route, attachments, view.engine()));
     findings.extend(engine_errors);
     findings.extend(resolved_route.findings.iter().cloned());
     findings.extend(

@@ -346,7 +346,7 @@ expect:
     ancestors: [{ref: gw, Accepted: False/InvalidParameters ~ NO_SUCH}]
     findings: [PC0358]
   Gateway/gw: {Accepted: False/InvalidParameters ~ NO_SUCH}
-  EnvoyProxy/q: {ancestors: [{ref: gx, Accepted: True/Accepted}], findings: [PC0352, PC0361, PC0352, PC0362]}
+  EnvoyProxy/q: {ancestors: [{ref: gx, Accepted: True/Accepted}], findings: [PC0361, PC0352, PC0362]}
   model:
     access logs: {gx/web: [attempts json > /tmp/upstream, everything text > /dev/stdout]}
 ---

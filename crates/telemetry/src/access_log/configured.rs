@@ -8,10 +8,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
-use portcullis_model::{AccessLog, Listener};
+use portcullis_model::{AccessLog, Listener, LogSubject};
 
 use super::conditions::LogConditions;
 use super::{Values, format};
+use crate::L4Protocol;
 use crate::capture::RequestCapture;
 use crate::entry::{RequestEntry, SessionEntry};
 use crate::otlp::Exporter;
@@ -105,19 +106,56 @@ impl ConfiguredLogs {
         }
         // A request that matched no listener goes to every log of the port.
         let logs = entry.listener.map_or(capture.port_logs(), |listener| &listener.access_logs);
-        self.write_lines(logs, &values, exporter);
+        let has_line = |subject: LogSubject| {
+            subject.covers_requests() || (subject == LogSubject::Attempts && entry.attempts > 0)
+        };
+        self.write_lines(logs, has_line, &values, exporter);
+    }
+
+    /// Writes the log lines of an attempt that is retried. [`write`](Self::write) has those of the last one.
+    pub fn write_attempt<C>(
+        &self,
+        entry: &RequestEntry<'_>,
+        capture: &RequestCapture<C>,
+        exporter: &Exporter<'_, C>,
+    ) {
+        let logs = entry.listener.map_or(&[][..], |listener| &listener.access_logs);
+        self.write_lines(
+            logs,
+            |subject| subject == LogSubject::Attempts,
+            &Values::Request(entry, capture.values()),
+            exporter,
+        );
     }
 
     /// Writes the log lines of an L4 connection or UDP flow.
     pub fn write_session<C>(&self, entry: &SessionEntry<'_>, exporter: &Exporter<'_, C>) {
-        self.write_lines(&entry.listener.access_logs, &Values::Session(entry), exporter);
+        let is_connection = !matches!(entry.protocol, L4Protocol::Udp);
+        let has_line = |subject: LogSubject| {
+            subject.covers_requests() || (subject == LogSubject::Connections && is_connection)
+        };
+        self.write_lines(&entry.listener.access_logs, has_line, &Values::Session(entry), exporter);
     }
 
-    fn write_lines<C>(&self, logs: &[AccessLog], values: &Values<'_>, exporter: &Exporter<'_, C>) {
+    /// Writes the log lines of a connection that no L4 listener has taken.
+    pub fn write_connection<C>(&self, entry: &SessionEntry<'_>, exporter: &Exporter<'_, C>) {
+        self.write_lines(
+            &entry.listener.access_logs,
+            |subject| subject == LogSubject::Connections,
+            &Values::Session(entry),
+            exporter,
+        );
+    }
+
+    fn write_lines<C>(
+        &self,
+        logs: &[AccessLog],
+        has_line: impl Fn(LogSubject) -> bool,
+        values: &Values<'_>,
+        exporter: &Exporter<'_, C>,
+    ) {
         let files = self.files.load();
-        for log in
-            logs.iter().filter(|log| log.subject.covers_requests() && self.conditions.accepts(log, values))
-        {
+        for log in logs.iter().filter(|log| has_line(log.subject) && self.conditions.accepts(log, values)) {
             log.services.iter().for_each(|service| exporter.log(service, values));
             for writer in log.files.iter().filter_map(|path| files.get(path)) {
                 writer.write_with(|line| format::line(&log.format, values, line));

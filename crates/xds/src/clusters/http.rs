@@ -17,7 +17,7 @@ use portcullis_model::{Cluster, Trust, UpstreamName, UpstreamProtocol, UpstreamT
 
 use super::{load_balancing, overload};
 use crate::connection_options::{self, PING_TIMEOUT, unless_zero};
-use crate::filters::mirror;
+use crate::filters::{mirror, oidc};
 use crate::routes::{ClusterVariant, UsedCluster, default_retries};
 use crate::settings::MAX_HEADER_FIELDS;
 use crate::values::{duration, http_filter, number};
@@ -58,7 +58,7 @@ fn protocol(used: &UsedCluster, tls: Option<&UpstreamTls>) -> UpstreamProtocolOp
     // Envoy cannot omit ALPN. With a fixed protocol it offers that one alone.
     let negotiates_alpn = tls.is_some_and(|tls| match &tls.alpn {
         Some(protocols) => !protocols.is_empty(),
-        None => used.variant != ClusterVariant::PreferHttp1,
+        None => used.variant != ClusterVariant::TokenRequests,
     });
     let explicit = |config| {
         UpstreamProtocolOptions::ExplicitHttpConfig(ExplicitHttpConfig { protocol_config: Some(config) })
@@ -123,6 +123,7 @@ fn upstream_filters(used: &UsedCluster, address_filter: Option<HttpFilter>) -> V
     let admission = used.cluster.policy.admission_control.as_ref().and_then(overload::admission_filter);
     let injectors = used.extension.iter().flat_map(|extension| extension.credential_injectors());
     let mut filters: Vec<HttpFilter> = address_filter.into_iter().chain(admission).chain(injectors).collect();
+    filters.extend((used.variant == ClusterVariant::TokenRequests).then(oidc::upstream_filter));
     if used.variant == ClusterVariant::Mirror {
         filters.extend(mirror::upstream_filters());
     } else if !filters.is_empty() {

@@ -3,8 +3,6 @@
 use envoy_types::pb::envoy::extensions::filters::http::api_key_auth::v3::{
     ApiKeyAuth, ApiKeyAuthPerRoute, Credential, Forwarding, KeySource,
 };
-use envoy_types::pb::envoy::extensions::filters::http::lua::v3::LuaPerRoute;
-use envoy_types::pb::envoy::extensions::filters::http::lua::v3::lua_per_route::Override;
 use portcullis_model::{ApiKeyAuthentication, ApiKeySource, Rule};
 
 use super::Translate;
@@ -12,16 +10,17 @@ use super::authentication::{Authentication, CREDENTIAL_HEADER, IDENTITY_HEADER};
 use super::chain::{EnvoyFilter, is_route_final};
 use crate::names;
 use crate::routes::RuleContext;
-use crate::values::{any, text};
+use crate::values::any;
 
 const PLACEHOLDER: &str = "none";
 const SANITIZE: &str = include_str!("api_key_auth/sanitize.lua");
 
 impl Translate for &ApiKeyAuthentication {
     fn http_filters(&self, _index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        // When Envoy's own filters remove a query parameter, they forward the others percent-decoded.
+        // When Envoy's own filters remove a query parameter, they forward the others percent-decoded. Other cookies lose
+        // their quotes.
         let needs_script =
-            self.sanitize && self.sources.iter().any(|source| matches!(source, ApiKeySource::Query(_)));
+            self.sanitize && self.sources.iter().any(|source| !matches!(source, ApiKeySource::Header(_)));
         let header = self.client_id_header.as_ref().map_or("", |_| IDENTITY_HEADER).to_owned();
         let settings = ApiKeyAuthPerRoute {
             credentials: self
@@ -40,6 +39,7 @@ impl Translate for &ApiKeyAuthentication {
             settings: any(&settings),
             placeholder: PLACEHOLDER,
             credential_source: None,
+            scheme: self.sources.iter().any(is_authorization).then_some("Bearer"),
             sanitizer: needs_script.then(|| sanitizer(&self.sources)),
             identity_header: self.client_id_header.as_ref(),
         };
@@ -59,6 +59,10 @@ fn idle(context: &RuleContext<'_>) -> ApiKeyAuth {
     }
 }
 
+fn is_authorization(source: &ApiKeySource) -> bool {
+    matches!(source, ApiKeySource::Header(name) if name.as_str() == "authorization")
+}
+
 fn credential(client: &str, key: &str) -> Credential {
     Credential { client: client.to_owned(), key: key.to_owned() }
 }
@@ -72,7 +76,7 @@ fn key_source(source: &ApiKeySource) -> KeySource {
 }
 
 /// The script that removes the sources from a request.
-fn sanitizer(sources: &[ApiKeySource]) -> LuaPerRoute {
+fn sanitizer(sources: &[ApiKeySource]) -> String {
     let entries = sources.iter().map(|source| {
         let (set, name) = match source {
             ApiKeySource::Header(name) => ("HEADERS", name.as_str()),
@@ -82,9 +86,8 @@ fn sanitizer(sources: &[ApiKeySource]) -> LuaPerRoute {
         // Quotes, backslashes and all other unprintable bytes get escapes that Lua reads too.
         format!("{set}[\"{}\"] = true\n", name.as_bytes().escape_ascii())
     });
-    let script = format!(
+    format!(
         "local HEADERS, PARAMETERS, COOKIES = {{}}, {{}}, {{}}\n{}{SANITIZE}",
         entries.collect::<String>()
-    );
-    LuaPerRoute { r#override: Some(Override::SourceCode(text(script))), ..LuaPerRoute::default() }
+    )
 }

@@ -9,7 +9,6 @@ use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation:
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
     HeaderMutation, HeaderMutationPerRoute, Mutations,
 };
-use envoy_types::pb::envoy::extensions::filters::http::lua::v3::{Lua, LuaPerRoute};
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::google::protobuf::Any;
 use portcullis_model::HeaderName;
@@ -17,7 +16,7 @@ use portcullis_model::HeaderName;
 use super::chain::{EnvoyFilter, is_route_final};
 use crate::routes::matching::regex_escape;
 use crate::routes::{RuleContext, header_with_operators};
-use crate::values::{any, boolean, matcher, regex};
+use crate::values::{any, matcher, regex};
 
 /// The private header that holds the placeholder.
 pub(super) const CREDENTIAL_HEADER: &str = "x-portcullis-credential";
@@ -36,8 +35,10 @@ pub(super) struct Authentication<'a> {
     pub(super) placeholder: &'static str,
     /// The header that replaces the placeholder on the rule's routes, if the settings cannot name a header to read.
     pub(super) credential_source: Option<&'static str>,
+    /// The scheme that the filter expects in `Authorization`.
+    pub(super) scheme: Option<&'static str>,
     /// A script that removes the credential from a request that has passed.
-    pub(super) sanitizer: Option<LuaPerRoute>,
+    pub(super) sanitizer: Option<String>,
     /// The header to which [`IDENTITY_HEADER`] is moved.
     pub(super) identity_header: Option<&'a HeaderName>,
 }
@@ -53,9 +54,20 @@ impl Authentication<'_> {
             filter(step, any(&idle), any(&HeaderMutationPerRoute { mutations: Some(on_route) }))
         };
         let mut filters = vec![filter("1-check", self.idle, self.settings)];
-        if let Some(script) = &self.sanitizer {
-            let idle = Lua { clear_route_cache: Some(boolean(false)), ..Lua::default() };
-            filters.push(filter("2-sanitize", any(&idle), any(script)));
+        if let Some(scheme) = self.scheme {
+            filters.push(mutation(
+                "0-normalize",
+                Mutations::default(),
+                request_mutations([normalize_scheme(scheme)]),
+            ));
+        }
+        if let Some(script) = self.sanitizer {
+            filters.push(EnvoyFilter::script(
+                &format!("{}/2-sanitize", self.kind),
+                &self.key,
+                script,
+                context,
+            ));
         }
         if let Some(name) = self.identity_header.map(HeaderName::as_str) {
             let moved = [remove_trusted_header(name), copy(IDENTITY_HEADER, name), remove(IDENTITY_HEADER)];
@@ -80,6 +92,15 @@ pub(super) fn remove_trusted_header(name: &str) -> Action {
     Action::RemoveOnMatch(RemoveOnMatch {
         key_matcher: Some(matcher(MatchPattern::SafeRegex(regex(spellings)))),
     })
+}
+
+/// Gives a scheme in `Authorization` the only letter case that Envoy's filters accept (RFC 9110 §11.1 allows any).
+pub(super) fn normalize_scheme(scheme: &str) -> Action {
+    // An empty value changes nothing, and nor does a failed expression.
+    let header = "request.headers['authorization']";
+    let normalized = format!(r"re.extract({header}, '^(?i:{scheme}) (.*)', '{scheme} \\1')");
+    let value = format!("%CEL({header}.startsWith('{scheme} ') ? '' : {normalized})%");
+    Action::Append(header_with_operators("authorization", &value))
 }
 
 fn remove(name: &str) -> Action {

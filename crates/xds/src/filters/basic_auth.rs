@@ -37,6 +37,7 @@ impl Translate for &BasicAuthentication {
             settings: any(&BasicAuthPerRoute { users: Some(text(htpasswd(self))) }),
             placeholder: PLACEHOLDER,
             credential_source: Some("authorization"),
+            scheme: Some("Basic"),
             sanitizer: None,
             identity_header: self.username_header.as_ref(),
         };
@@ -44,11 +45,11 @@ impl Translate for &BasicAuthentication {
     }
 }
 
-/// Resolution lets no bcrypt entry through for this engine.
+/// Resolution lets no other hash through for this engine.
 fn htpasswd(config: &BasicAuthentication) -> String {
     let lines = config.users.iter().filter_map(|user| match &user.hash {
         PasswordHash::Sha1(hash) => Some(format!("{}:{{SHA}}{}\n", user.name.expose(), hash.expose())),
-        PasswordHash::Bcrypt(_) => None,
+        PasswordHash::Bcrypt(_) | PasswordHash::Md5Crypt(_) | PasswordHash::ShaCrypt(_) => None,
     });
     lines.fold(NO_USERS.to_owned(), |file, line| file + &line)
 }

@@ -18,6 +18,8 @@ use envoy_types::pb::envoy::config::route::v3::FilterConfig;
 use envoy_types::pb::envoy::extensions::filters::http::filter_chain::v3::{
     FilterChain, FilterChainConfig, FilterChainConfigPerRoute,
 };
+use envoy_types::pb::envoy::extensions::filters::http::lua::v3::lua_per_route::Override;
+use envoy_types::pb::envoy::extensions::filters::http::lua::v3::{Lua, LuaPerRoute};
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
     HttpFilter, http_filter,
 };
@@ -33,7 +35,7 @@ use super::{
 use crate::ambiguous_paths;
 use crate::listeners::client_filters::LATE_HEADERS_FALLBACK;
 use crate::routes::RuleContext;
-use crate::values::any;
+use crate::values::{any, boolean, text};
 
 /// The connection manager's filter that runs the chain. Renaming it would drain every connection on upgrade.
 const PLACEHOLDER: &str = "portcullis.external_auth";
@@ -87,6 +89,14 @@ impl EnvoyFilter {
             let config = SwitchedConfig { config: idle, per_route: Some(settings), per_host: None };
             EnvoyFilter { name: format!("rule/{kind}"), scope: Scope::VirtualHost, config }
         }
+    }
+
+    /// One of our own Lua scripts, as a filter [with settings](Self::with_settings). It never changes the route.
+    pub(super) fn script(kind: &str, key: &str, source: String, context: &RuleContext<'_>) -> EnvoyFilter {
+        let idle = Lua { clear_route_cache: Some(boolean(false)), ..Lua::default() };
+        let settings =
+            LuaPerRoute { r#override: Some(Override::SourceCode(text(source))), ..LuaPerRoute::default() };
+        EnvoyFilter::with_settings(kind, key, any(&idle), any(&settings), context)
     }
 
     /// This filter as an entry of [`filters_in_order`].
@@ -260,7 +270,10 @@ fn implied_in_order(listener: &Listener) -> impl Iterator<Item = ((usize, String
     })
 }
 
-fn with_chain(mut configs: PerFilterConfig, filters: Vec<TypedExtensionConfig>) -> PerFilterConfig {
+pub(crate) fn with_chain(
+    mut configs: PerFilterConfig,
+    filters: Vec<TypedExtensionConfig>,
+) -> PerFilterConfig {
     if !filters.is_empty() {
         let chain = FilterChainConfigPerRoute { filter_chain: Some(FilterChain { filters }) };
         configs.insert(PLACEHOLDER.to_owned(), any(&chain));

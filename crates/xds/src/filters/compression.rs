@@ -63,6 +63,9 @@ fn compressor(coding: ContentCoding, min_length: u32, rank: usize, count: usize)
             common_config: Some(common),
             // The backend is not asked to compress. Each filter reads the header, so only the last may remove it.
             remove_accept_encoding_header: rank + 1 == count,
+            // Its Content-Range counts uncompressed bytes.
+            uncompressible_response_codes: vec![206],
+            weaken_etag_on_compress: true,
             ..ResponseDirectionConfig::default()
         }),
         choose_first: rank == 0,

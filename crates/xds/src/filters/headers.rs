@@ -7,9 +7,11 @@ use std::collections::BTreeMap;
 
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use envoy_types::pb::envoy::config::core::v3::{HeaderValue, HeaderValueOption};
-use portcullis_model::HeaderModifier;
+use portcullis_model::{HeaderModifier, HeaderName};
 
+use super::credential::redacting;
 use super::{HeaderSettings, Translate};
+use crate::routes::header_with_operators;
 
 /// RequestHeaderModifier.
 pub(super) struct RequestHeaders<'f>(pub(super) &'f HeaderModifier);
@@ -19,13 +21,13 @@ pub(super) struct ResponseHeaders<'f>(pub(super) &'f HeaderModifier);
 
 impl Translate for RequestHeaders<'_> {
     fn modify_headers(&self, headers: &mut HeaderSettings) {
-        headers.request.extend(self.0);
+        headers.request.extend(self.0, headers.expands_operators);
     }
 }
 
 impl Translate for ResponseHeaders<'_> {
     fn modify_headers(&self, headers: &mut HeaderSettings) {
-        headers.response.extend(self.0);
+        headers.response.extend(self.0, headers.expands_operators);
     }
 }
 
@@ -37,19 +39,24 @@ pub(crate) struct HeaderChanges(BTreeMap<String, Change>);
 struct Change {
     /// Whether existing values are removed.
     replaces: bool,
-    values: Vec<Vec<u8>>,
+    values: Vec<HeaderValueOption>,
 }
 
 impl HeaderChanges {
     /// Applies a modifier after the earlier ones.
-    fn extend(&mut self, modifier: &HeaderModifier) {
+    fn extend(&mut self, modifier: &HeaderModifier, expands_operators: bool) {
+        let addition =
+            |name: &HeaderName, value| match HeaderModifier::format(value).filter(|_| expands_operators) {
+                Some(format) => header_with_operators(name.as_str(), &redacting(&format)),
+                None => literal_header(name.as_str(), value.as_bytes(), HeaderAppendAction::default()),
+            };
         for (name, value) in &modifier.set {
-            let values = vec![value.as_bytes().to_vec()];
+            let values = vec![addition(name, value)];
             self.0.insert(name.as_str().to_owned(), Change { replaces: true, values });
         }
         for (name, value) in &modifier.add {
             let change = self.0.entry(name.as_str().to_owned()).or_default();
-            change.values.push(value.as_bytes().to_vec());
+            change.values.push(addition(name, value));
         }
         for name in &modifier.remove {
             self.0.insert(name.as_str().to_owned(), Change { replaces: true, values: Vec::new() });
@@ -63,7 +70,7 @@ impl HeaderChanges {
 
     /// Values to add, in the order of names.
     pub(crate) fn to_add(&self) -> Vec<HeaderValueOption> {
-        self.0.iter().flat_map(|(name, change)| additions(name, change)).collect()
+        self.0.values().flat_map(additions).collect()
     }
 
     /// Names to remove.
@@ -73,14 +80,14 @@ impl HeaderChanges {
     }
 }
 
-fn additions<'c>(name: &'c str, change: &'c Change) -> impl Iterator<Item = HeaderValueOption> + 'c {
+fn additions(change: &Change) -> impl Iterator<Item = HeaderValueOption> {
     change.values.iter().enumerate().map(move |(index, value)| {
         let action = if change.replaces && index == 0 {
             HeaderAppendAction::OverwriteIfExistsOrAdd
         } else {
             HeaderAppendAction::AppendIfExistsOrAdd
         };
-        literal_header(name, value, action)
+        HeaderValueOption { append_action: action.into(), ..value.clone() }
     })
 }
 

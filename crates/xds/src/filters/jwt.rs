@@ -1,4 +1,5 @@
-//! JWT authentication, as Envoy's `jwt_authn` filter, after one that removes the client's claim headers.
+//! JWT authentication, as Envoy's `jwt_authn` filter, after one that removes the client's claim headers and normalizes the
+//! Bearer scheme.
 //!
 //! Each instance of `jwt_authn` fetches its own keys, so it is in the virtual host's chain, where rules share it.
 
@@ -21,7 +22,7 @@ use portcullis_model::{
 };
 
 use super::Translate;
-use super::authentication::remove_trusted_header;
+use super::authentication::{normalize_scheme, remove_trusted_header};
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
 use super::external_auth::header_mutation;
 use crate::listeners::header_mutations;
@@ -72,13 +73,18 @@ fn filters(jwt: &JwtAuthentication, config: &JwtAuthn) -> Vec<EnvoyFilter> {
         scope: Scope::VirtualHost,
         config,
     };
-    claim_header_removal(jwt).into_iter().chain([authentication]).enumerate().map(named).collect()
+    header_preparation(jwt).into_iter().chain([authentication]).enumerate().map(named).collect()
 }
 
 /// `jwt_authn` itself removes only the headers of the providers that it tries, and only in one spelling.
-fn claim_header_removal(jwt: &JwtAuthentication) -> Option<SwitchedConfig> {
+fn header_preparation(jwt: &JwtAuthentication) -> Option<SwitchedConfig> {
     let names: BTreeSet<_> = jwt.claim_headers().map(HeaderName::as_str).collect();
-    let request_mutations = header_mutations::list(names.into_iter().map(remove_trusted_header));
+    let mut locations = jwt.providers.iter().flat_map(|provider| &provider.locations);
+    let has_scheme = locations
+        .any(|it| matches!(it, TokenLocation::Header { name, prefix } if name.is_bearer_scheme(prefix)));
+    let actions =
+        names.into_iter().map(remove_trusted_header).chain(has_scheme.then(|| normalize_scheme("Bearer")));
+    let request_mutations = header_mutations::list(actions);
     (!request_mutations.is_empty())
         .then(|| header_mutation(Mutations { request_mutations, ..Mutations::default() }))
 }
@@ -134,9 +140,10 @@ fn provider(source: &JwtProvider, context: &RuleContext<'_>) -> envoy::JwtProvid
     };
     for location in &source.locations {
         match location {
-            TokenLocation::Header { name, prefix } => provider
-                .from_headers
-                .push(envoy::JwtHeader { name: name.as_str().to_owned(), value_prefix: prefix.to_string() }),
+            TokenLocation::Header { name, prefix } => provider.from_headers.push(envoy::JwtHeader {
+                name: name.as_str().to_owned(),
+                value_prefix: if name.is_bearer_scheme(prefix) { "Bearer " } else { prefix }.to_owned(),
+            }),
             TokenLocation::QueryParameter(name) => provider.from_params.push(name.to_string()),
             TokenLocation::Cookie(name) => provider.from_cookies.push(name.to_string()),
         }

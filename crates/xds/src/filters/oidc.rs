@@ -7,6 +7,7 @@ use envoy_types::pb::envoy::config::route::v3::HeaderMatcher;
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
     HeaderMutation, HeaderMutationPerRoute,
 };
+use envoy_types::pb::envoy::extensions::filters::http::lua::v3::Lua;
 use envoy_types::pb::envoy::extensions::filters::http::oauth2::v3::o_auth2_credentials::{
     CookieNames, TokenFormation,
 };
@@ -14,44 +15,74 @@ use envoy_types::pb::envoy::extensions::filters::http::oauth2::v3::{
     CookieConfig, CookieConfigs, OAuth2, OAuth2Config, OAuth2Credentials, OAuth2PerRoute,
     OAuth2TokenForwarding, cookie_config, o_auth2_config,
 };
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
 use envoy_types::pb::envoy::r#type::matcher::v3::{PathMatcher, path_matcher};
 use portcullis_model::{HeaderName, HostPattern, OidcAuthentication, Rule, SameSite, StringMatch};
 
 use super::Translate;
-use super::authentication::{remove_trusted_header, request_mutations};
+use super::authentication::{normalize_scheme, remove_trusted_header, request_mutations};
 use super::chain::EnvoyFilter;
 use crate::names;
 use crate::routes::matching::header;
 use crate::routes::{RuleContext, service_retries};
-use crate::values::{any, boolean, duration, exact, string_match};
+use crate::values::{any, boolean, duration, exact, http_filter, string_match, text};
+
+const COOKIES: &str = include_str!("oidc/cookies.lua");
+const TOKEN_REQUESTS: &str = include_str!("oidc/token_requests.lua");
 
 impl Translate for &OidcAuthentication {
-    fn http_filters(&self, _: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        let key = names::digest(self);
+    fn http_filters(&self, _: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        let needs_id_token = self.needs_id_token(rule);
+        let key = names::digest(&(self, needs_id_token));
         let filter = |step, idle, settings| EnvoyFilter::with_settings(step, &key, idle, settings, context);
         // The `oauth2` filter replaces the ID token's header, but not its spellings with underscores.
         let header =
             self.id_token_header.as_ref().map(HeaderName::as_str).filter(|name| name.contains(['-', '_']));
-        let prepare = header.map(|name| {
-            let mutations = Some(request_mutations([remove_trusted_header(name)]));
-            filter(
-                "oauth2/0-prepare",
-                any(&HeaderMutation::default()),
-                any(&HeaderMutationPerRoute { mutations }),
-            )
+        let scheme = self.passes_bearer_tokens().then(|| normalize_scheme("Bearer"));
+        let actions: Vec<_> = header.map(remove_trusted_header).into_iter().chain(scheme).collect();
+        let prepare = (!actions.is_empty()).then(|| {
+            let settings = HeaderMutationPerRoute { mutations: Some(request_mutations(actions)) };
+            filter("oauth2/0-prepare", any(&HeaderMutation::default()), any(&settings))
         });
-        let settings = any(&OAuth2PerRoute { config: Some(config(self, context)) });
-        prepare.into_iter().chain([filter("oauth2/1-check", any(&OAuth2::default()), settings)]).collect()
+        let settings = any(&OAuth2PerRoute { config: Some(config(self, needs_id_token, context)) });
+        let cookies =
+            |step, function| EnvoyFilter::script(step, &key, cookie_script(self, function), context);
+        let filters = [
+            cookies("oauth2/0-save", "save"),
+            filter("oauth2/1-check", any(&OAuth2::default()), settings),
+            cookies("oauth2/2-restore", "restore"),
+        ];
+        prepare.into_iter().chain(filters).collect()
     }
 }
 
-fn config(oidc: &OidcAuthentication, context: &RuleContext<'_>) -> OAuth2Config {
+/// The script that runs one function of [`COOKIES`].
+fn cookie_script(oidc: &OidcAuthentication, function: &str) -> String {
+    let names =
+        oidc.cookies.names.all().map(|name| format!("[\"{}\"] = true", name.as_bytes().escape_ascii()));
+    format!("local NAMES = {{ {} }}\n{COOKIES}envoy_on_request = {function}\n", names.join(", "))
+}
+
+/// The upstream filter of a token endpoint's cluster.
+pub(crate) fn upstream_filter() -> HttpFilter {
+    let default_source_code = Some(text(TOKEN_REQUESTS.to_owned()));
+    let lua = Lua { default_source_code, clear_route_cache: Some(boolean(false)), ..Lua::default() };
+    http_filter("envoy.filters.http.lua", &lua)
+}
+
+/// The token endpoint's URL, with a fragment for [`TOKEN_REQUESTS`].
+fn token_uri(oidc: &OidcAuthentication, needs_id_token: bool) -> String {
+    let scope: String = form_urlencoded::byte_serialize(oidc.scopes.join(" ").as_bytes()).collect();
+    format!("{}#{}&{needs_id_token}&{scope}", oidc.provider.token_endpoint, oidc.policy)
+}
+
+fn config(oidc: &OidcAuthentication, needs_id_token: bool, context: &RuleContext<'_>) -> OAuth2Config {
     let provider = &oidc.provider;
     // Over HTTP/2, Envoy's token requests have `:scheme: http`, even with TLS. Keycloak takes its issuer from that, and then
     // refuses its own refresh tokens.
-    let cluster = context.http1_cluster(&provider.cluster);
+    let cluster = context.token_cluster(&provider.cluster);
     let token_endpoint = HttpUri {
-        uri: provider.token_endpoint.to_string(),
+        uri: token_uri(oidc, needs_id_token),
         timeout: Some(duration(provider.timeout)),
         http_upstream_type: Some(http_uri::HttpUpstreamType::Cluster(cluster)),
     };
@@ -76,7 +107,7 @@ fn config(oidc: &OidcAuthentication, context: &RuleContext<'_>) -> OAuth2Config 
         forward_bearer_token: oidc.forward_access_token,
         forward_id_token: id_token_header.map(|header| OAuth2TokenForwarding { header }),
         preserve_authorization_header: !oidc.sets_authorization(),
-        pass_through_matcher: header_matchers(&oidc.pass_through),
+        pass_through_matcher: pass_through(oidc),
         deny_redirect_matcher: header_matchers(&oidc.deny_redirect),
         use_refresh_token: Some(boolean(oidc.refresh_token_ttl.is_some())),
         default_expires_in: oidc.default_token_ttl.map(duration),
@@ -155,6 +186,16 @@ fn redirect_domains(oidc: &OidcAuthentication, hostname: &HostPattern) -> Option
 
 fn exact_path(path: &str) -> PathMatcher {
     PathMatcher { rule: Some(path_matcher::Rule::Path(exact(path))) }
+}
+
+fn pass_through(oidc: &OidcAuthentication) -> Vec<HeaderMatcher> {
+    let normalized = oidc.pass_through.iter().map(|(name, condition)| match condition {
+        StringMatch::Prefix(prefix) if name.is_bearer_scheme(prefix) => {
+            (name.clone(), StringMatch::Prefix("Bearer ".into()))
+        }
+        _ => (name.clone(), condition.clone()),
+    });
+    header_matchers(&normalized.collect::<Vec<_>>())
 }
 
 fn header_matchers(conditions: &[(HeaderName, StringMatch)]) -> Vec<HeaderMatcher> {

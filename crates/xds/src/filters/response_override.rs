@@ -1,10 +1,13 @@
 //! Response overrides, as Envoy's `custom_response` filter.
 
+mod kept_headers;
+
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
-use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
+use envoy_types::pb::envoy::config::core::v3::{self as core, HeaderValueOption};
 use envoy_types::pb::envoy::config::route::v3::RedirectAction;
 use envoy_types::pb::envoy::config::route::v3::redirect_action::{
     PathRewriteSpecifier, SchemeRewriteSpecifier,
@@ -27,13 +30,14 @@ use envoy_types::pb::xds::r#type::matcher::v3::regex_matcher::{EngineType, Googl
 use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, RegexMatcher, StringMatcher};
 use portcullis_model::{
-    OverrideAction, OverrideRule, PathRewrite, Redirect, ResponseOverride, ResponseSource, Rule, StringMatch,
+    Filter, Listener, OverrideAction, OverrideRule, PathRewrite, Redirect, ResponseOverride, ResponseSource,
+    Rule, StringMatch,
 };
 
 use super::chain::EnvoyFilter;
 use super::{Translate, custom_response};
-use crate::routes::{RuleContext, header_with_operators};
-use crate::values::{any, number};
+use crate::routes::{LISTENER_HEADER, RuleContext, header_with_operators};
+use crate::values::{any, extension, number};
 use crate::{header_matcher, names};
 
 impl Translate for &ResponseOverride {
@@ -44,15 +48,29 @@ impl Translate for &ResponseOverride {
         let credentials: BTreeSet<&str> = rule.injected_headers().collect();
         let matchers = self.rules.iter().map(|rule| FieldMatcher {
             predicate: Some(predicate(rule)),
-            on_match: Some(header_matcher::action(policy(&rule.action, &credentials))),
+            on_match: Some(header_matcher::action(policy(&rule.action, &credentials, context))),
         });
         let list = MatcherType::MatcherList(MatcherList { matchers: matchers.collect() });
         let matcher = Matcher { matcher_type: Some(list), on_no_match: None };
         let settings = any(&OverrideFilter { custom_response_matcher: Some(matcher) });
         let idle = any(&OverrideFilter::default());
         let key = names::digest(&(self, &credentials));
-        vec![EnvoyFilter::with_settings("custom_response", &key, idle, settings, context)]
+        vec![
+            EnvoyFilter::with_settings("custom_response/0-replace", &key, idle, settings, context),
+            EnvoyFilter::script("custom_response/1-save", &key, kept_headers::script(self), context),
+        ]
     }
+}
+
+/// The filter for all routes of a table, if a rule of these listeners has a redirect. Envoy sets the status and the headers
+/// only if the redirect's target has such a filter too.
+pub(crate) fn for_redirect_targets(listeners: &[Arc<Listener>]) -> Option<core::TypedExtensionConfig> {
+    let routes = listeners.iter().flat_map(|listener| listener.routes.iter());
+    let mut filters = routes.flat_map(|route| &route.rules).flat_map(|rule| &rule.filters);
+    let is_redirect = |rule: &OverrideRule| matches!(rule.action, OverrideAction::Redirect(_));
+    filters
+        .any(|filter| matches!(filter, Filter::ResponseOverride(config) if config.rules.iter().any(is_redirect)))
+        .then(|| extension("custom_response", &OverrideFilter::default()))
 }
 
 fn predicate(rule: &OverrideRule) -> Predicate {
@@ -114,24 +132,36 @@ fn single(input: Any, pattern: MatchPattern) -> Predicate {
 }
 
 /// `credentials` are the headers that the rule injects.
-fn policy(action: &OverrideAction, credentials: &BTreeSet<&str>) -> Any {
+fn policy(action: &OverrideAction, credentials: &BTreeSet<&str>, context: &RuleContext<'_>) -> Any {
     match action {
         OverrideAction::Respond(response) => any(&LocalResponsePolicy {
             status_code: response.status.map(|status| number(status.into())),
             body_format: custom_response::body(response),
-            response_headers_to_add: custom_response::headers(response),
+            response_headers_to_add: kept_headers::for_response(&response.headers)
+                .chain(custom_response::headers(response))
+                .collect(),
             ..LocalResponsePolicy::default()
         }),
-        OverrideAction::Redirect(redirect) => any(&RedirectPolicy {
-            status_code: Some(number(redirect.status.into())),
-            redirect_action_specifier: Some(RedirectActionSpecifier::RedirectAction(target(redirect))),
-            request_headers_to_add: credentials.iter().copied().map(emptied).collect(),
-            ..RedirectPolicy::default()
-        }),
+        OverrideAction::Redirect(redirect) => {
+            let (mut request_headers_to_add, response_headers_to_add) = kept_headers::for_redirect();
+            request_headers_to_add
+                .extend(credentials.iter().copied().chain(OverrideAction::CONDITIONAL_HEADERS).map(emptied));
+            // The router has removed it, and without it the second request would be misdirected.
+            let listener = context.tls.then(|| names::tls_listener(context.listener));
+            request_headers_to_add.extend(listener.map(|name| header_with_operators(LISTENER_HEADER, &name)));
+            any(&RedirectPolicy {
+                status_code: (redirect.status != OverrideAction::DEFAULT_REDIRECT_STATUS)
+                    .then(|| number(redirect.status.into())),
+                redirect_action_specifier: Some(RedirectActionSpecifier::RedirectAction(target(redirect))),
+                request_headers_to_add,
+                response_headers_to_add,
+                ..RedirectPolicy::default()
+            })
+        }
     }
 }
 
-/// Keeps a credential from the target of a redirect, whose policy can overwrite headers but not remove them.
+/// Keeps a header from the target of a redirect, whose policy can overwrite headers but not remove them.
 fn emptied(name: &str) -> HeaderValueOption {
     HeaderValueOption {
         append_action: HeaderAppendAction::OverwriteIfExists.into(),

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::encoding::encode;
 use super::targets::{PatchScope, PatchTarget};
-use super::{PatchFailureKind, layout, rule_clusters};
+use super::{PatchFailureKind, compressors, layout, rule_clusters};
 use crate::patch_operation::{OperationError, PatchOperation};
 
 /// Resources by type and name.
@@ -94,6 +94,11 @@ impl<'d> Draft<'d> {
         };
         if targets.is_empty() {
             return Err(PatchError::NotFound(kind, Arc::clone(&patch.name)));
+        }
+        if let (Some(PatchTarget::Listener { .. }), Some(moved)) =
+            (targets.first(), compressors::for_route_table(&operation))
+        {
+            return compressors::apply(self, scope, &patch.name, (index, &moved));
         }
         for target in &targets {
             let document = self.document(kind, target.name())?;

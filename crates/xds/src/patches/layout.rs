@@ -3,9 +3,10 @@
 use std::collections::HashMap;
 
 use portcullis_model::Listener;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::targets::{ChainName, PatchTarget, listener_name};
+use crate::listeners::upgrades::WEBSOCKET;
 use crate::names;
 
 /// Runs `patch` on the target's view of a document.
@@ -20,6 +21,7 @@ pub(super) fn edit<T>(
             rename_chains(document, chains, |chain| (&chain.ours, &chain.envoy_gateways));
             let result = edit_listener(name, document, patch);
             rename_chains(document, chains, |chain| (&chain.envoy_gateways, &chain.ours));
+            keep_websocket_upgrade(document);
             result
         }
         PatchTarget::Routes { listeners, is_scheme_v2, .. } => {
@@ -28,9 +30,29 @@ pub(super) fn edit<T>(
     }
 }
 
+/// Envoy Gateway's connection managers have no `upgrade_configs`. Ours need exactly one entry for WebSocket, as which all
+/// upgrades pass, whether a patch replaces the list or adds that type.
+fn keep_websocket_upgrade(listener: &mut Value) {
+    let filters = items(listener, "filter_chains").flat_map(|chain| items(chain, "filters"));
+    for upgrades in
+        filters.filter_map(|filter| filter.pointer_mut("/typed_config/upgrade_configs")?.as_array_mut())
+    {
+        let is_websocket = |upgrade: &mut Value| {
+            let name = upgrade.get("upgrade_type").or(upgrade.get("upgradeType"));
+            name.and_then(Value::as_str).is_some_and(|name| name.eq_ignore_ascii_case(WEBSOCKET))
+        };
+        let last = upgrades.extract_if(.., is_websocket).last();
+        upgrades.insert(0, last.unwrap_or_else(|| json!({"upgrade_type": WEBSOCKET})));
+    }
+}
+
+fn items<'v>(object: &'v mut Value, field: &str) -> impl Iterator<Item = &'v mut Value> + use<'v> {
+    object.get_mut(field).and_then(Value::as_array_mut).into_iter().flatten()
+}
+
 /// Renames filter chains. `direction` selects the old and the new name.
 fn rename_chains(listener: &mut Value, names: &[ChainName], direction: fn(&ChainName) -> (&str, &str)) {
-    for chain in listener.get_mut("filter_chains").and_then(Value::as_array_mut).into_iter().flatten() {
+    for chain in items(listener, "filter_chains") {
         if let Some((_, new)) = names.iter().map(direction).find(|(old, _)| *old == name_of(chain)) {
             set(chain, "name", new.into());
         }
@@ -116,6 +138,9 @@ impl OriginalHost {
             let Some(renamed) = route_name(name_of(route), hostname) else { continue };
             route_names.insert(renamed.clone(), name_of(route).to_owned());
             set(route, "name", renamed.into());
+            if let Some(Value::Object(action)) = route.get_mut("route") {
+                action.entry("upgrade_configs").or_insert_with(default_upgrades);
+            }
         }
         let original = OriginalHost { name: name_of(host).to_owned(), route_names, around: (before, after) };
         set(host, "name", name.into());
@@ -129,11 +154,19 @@ impl OriginalHost {
             if let Some(name) = self.route_names.get(name_of(route)) {
                 set(route, "name", name.as_str().into());
             }
+            if let Some(Value::Object(action)) = route.get_mut("route") {
+                action.retain(|field, value| field != "upgrade_configs" || *value != default_upgrades());
+            }
         }
         let (before, after) = self.around;
         set(host, "name", self.name.into());
         set(host, "routes", [before, routes, after].concat().into());
     }
+}
+
+/// The `upgrade_configs` that every route has there.
+fn default_upgrades() -> Value {
+    json!([{"upgrade_type": WEBSOCKET}])
 }
 
 /// `HTTPRoute/shop/cart/0/1` is `httproute/shop/cart/rule/0/match/1/HOSTNAME` there.

@@ -2,6 +2,7 @@
 //!
 //! Source: Envoy Gateway v1.9.1, "Envoy Patch Policy" and its runtime flag `XDSNameSchemeV2`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portcullis_ads::ResourceType;
@@ -46,6 +47,17 @@ impl<'m> PatchScope<'m> {
             (address, port.listeners.iter().map(AsRef::as_ref).filter(has_set).collect::<Vec<_>>())
         });
         PatchScope(ports.filter(|(_, listeners)| !listeners.is_empty()).collect())
+    }
+
+    /// The route tables that the listener with this name uses. QUIC shares those of TCP.
+    pub(super) fn tables_of(&self, name: &str) -> BTreeSet<Arc<str>> {
+        let ports = self.0.iter().filter(|(address, listeners)| is_listener_name(name, address, listeners));
+        let tables = ports.flat_map(|(address, listeners)| {
+            listeners.iter().filter_map(|listener| {
+                table_name(&BindAddress { transport: Transport::Tcp, ..**address }, listener)
+            })
+        });
+        tables.collect()
     }
 
     /// What a name stands for. A Gateway with several addresses has a resource for each.

@@ -11,7 +11,7 @@ use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
 use envoy_types::pb::envoy::config::route::v3::{
     DirectResponseAction, RedirectAction, RouteAction, RouteMatch, Tracing, VirtualCluster,
 };
-use envoy_types::pb::google::protobuf::{Any, BoolValue};
+use envoy_types::pb::google::protobuf::{Any, BoolValue, UInt64Value};
 
 use prost::bytes::Bytes;
 
@@ -55,6 +55,8 @@ pub(crate) struct VirtualHost {
     /// An alternative to `routes`.
     #[prost(message, optional, tag = "21")]
     pub(crate) matcher: Option<Matcher>,
+    #[prost(message, optional, tag = "25")]
+    pub(crate) request_body_buffer_limit: Option<UInt64Value>,
 }
 
 /// `envoy.config.route.v3.RouteList`
@@ -89,6 +91,8 @@ pub(crate) struct Route {
     pub(crate) tracing: Option<Tracing>,
     #[prost(string, tag = "19")]
     pub(crate) stat_prefix: String,
+    #[prost(message, optional, tag = "20")]
+    pub(crate) request_body_buffer_limit: Option<UInt64Value>,
 }
 
 /// A route's `action` oneof.

@@ -13,7 +13,8 @@ use envoy_types::pb::envoy::config::route::v3::retry_policy::{
 };
 use envoy_types::pb::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use portcullis_model::{Retry, RetryTrigger, Rule, Timeouts};
+use envoy_types::pb::google::protobuf::UInt64Value;
+use portcullis_model::{Filter, Listener, Retry, RetryTrigger, Rule, Timeouts};
 
 use super::matching::{header, with_header_match};
 use super::proto::{Action, Route};
@@ -35,6 +36,27 @@ const DEFAULT_BACKOFF: Duration = Duration::from_millis(25);
 
 /// The maximum backoff as a multiple of the base, as in Envoy's default.
 const MAX_BACKOFF_FACTOR: u32 = 10;
+
+/// How much of a request body Envoy keeps for a retry, in bytes. It goes on reading while it waits to connect again, and
+/// responds 507 beyond this. Every upload may take as much memory.
+const RETRY_BUFFER_BYTES: u64 = 8 << 20;
+/// Envoy's default, in bytes.
+const DEFAULT_BUFFER_BYTES: u64 = 1 << 20;
+
+/// The body buffer limit of a listener's virtual hosts. `None` if a policy or a patch sets that of its connections.
+pub(super) fn host_buffer_limit(listener: &Listener) -> Option<UInt64Value> {
+    let mut patches = listener.tuning.patches.iter().flat_map(|set| &set.patches);
+    let is_patched = patches.any(|patch| patch.operation.contains("buffer_limit_bytes"));
+    (listener.client.socket.buffer_bytes.is_none() && !is_patched)
+        .then_some(UInt64Value { value: RETRY_BUFFER_BYTES })
+}
+
+/// Restores the default for a rule with extensions, because the same limit bounds the bodies that they get.
+pub(super) fn route_buffer_limit(rule: &Rule, listener: &Listener) -> Option<UInt64Value> {
+    let has_extension =
+        rule.filters.iter().any(|filter| matches!(filter, Filter::Lua(_) | Filter::ExtProc(_)));
+    host_buffer_limit(listener).and(has_extension.then_some(UInt64Value { value: DEFAULT_BUFFER_BYTES }))
+}
 
 /// Whether a rule has the default policy.
 pub(super) fn is_default(rule: &Rule) -> bool {

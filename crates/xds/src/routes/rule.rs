@@ -46,6 +46,7 @@ pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec
         metadata,
         typed_per_filter_config,
         tracing: tracing::for_rule(rule, context.listener),
+        request_body_buffer_limit: retry::route_buffer_limit(rule, context.listener),
         stat_prefix: stat_name.unwrap_or_default().to_owned(),
         ..Route::default()
     };
@@ -145,7 +146,7 @@ fn single_backend_route(
     context: &RuleContext<'_>,
 ) -> Route {
     let backend = destination.backend;
-    let HeaderSettings { request, response, host } = HeaderSettings::new(rule, &backend.filters);
+    let HeaderSettings { request, response, host, .. } = HeaderSettings::new(rule, &backend.filters);
     let mut action = action(rule, ranked, &backend.filters, context);
     action.cluster_specifier = Some(ClusterSpecifier::Cluster(destination.cluster.clone()));
     action.host_rewrite_specifier =
@@ -172,7 +173,7 @@ fn weighted_route(
 ) -> Route {
     let clusters = destinations.iter().map(|destination| {
         let backend = destination.backend;
-        let HeaderSettings { request, response, host } = HeaderSettings::new(rule, &backend.filters);
+        let HeaderSettings { request, response, host, .. } = HeaderSettings::new(rule, &backend.filters);
         ClusterWeight {
             name: destination.cluster.clone(),
             weight: Some(number(destination.weight)),

@@ -17,7 +17,7 @@ use super::{
     rule, tree, virtual_host,
 };
 use crate::ambiguous_paths::CheckedListeners;
-use crate::filters::recompute;
+use crate::filters::{chain, recompute, response_override};
 use crate::listeners::upgrades;
 use crate::patches::needs_route_lists;
 use crate::values::boolean;
@@ -73,7 +73,10 @@ impl Table<'_> {
             request_headers_to_remove: removed.map(str::to_owned).collect(),
             validate_clusters: Some(boolean(false)),
             ignore_port_in_host_matching: true,
-            typed_per_filter_config: path_checks.scripts(),
+            typed_per_filter_config: chain::with_chain(
+                path_checks.scripts(),
+                response_override::for_redirect_targets(self.listeners).into_iter().collect(),
+            ),
         }
     }
 

@@ -14,7 +14,7 @@ use super::matching::header;
 use super::proto::{Matcher, Route, VirtualHost};
 use super::tree::{self, HostMatches};
 use super::widened::WidenedMatches;
-use super::{RuleContext, WidenedRules, domain, misdirected, preflights, rule, tunnels};
+use super::{RuleContext, WidenedRules, domain, misdirected, preflights, retry, rule, tunnels};
 use crate::filters::chain;
 use crate::limits::MAX_LIST_ROUTES;
 use crate::names;
@@ -50,7 +50,16 @@ pub(super) fn build(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &
     let virtual_clusters =
         if listener.tuning.statistics.hosts { hostname_virtual_clusters(group, &prefix) } else { Vec::new() };
     let domains = domains().flat_map(with_trailing_dot).collect();
-    VirtualHost { name, domains, routes, virtual_clusters, typed_per_filter_config, matcher }
+    let request_body_buffer_limit = retry::host_buffer_limit(listener);
+    VirtualHost {
+        name,
+        domains,
+        routes,
+        virtual_clusters,
+        typed_per_filter_config,
+        matcher,
+        request_body_buffer_limit,
+    }
 }
 
 fn rank_matches<'r>(

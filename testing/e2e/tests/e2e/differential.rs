@@ -6,7 +6,7 @@
 //! `PORTCULLIS_ROUNDS` a minimum number of rounds. A third of the requests use HTTP/2.
 //!
 //! The other tests compare fixed cases: [`versions`] (requests that change HTTP version), [`responses`] (what
-//! backends send) and [`malformed_requests`], among others.
+//! backends send), [`whole_messages`] (what policies must leave alone) and [`malformed_requests`], among others.
 
 mod ambiguous_paths;
 mod auth_service;
@@ -27,6 +27,7 @@ mod responses;
 mod route_filters;
 mod rules;
 mod versions;
+mod whole_messages;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -3,8 +3,11 @@
 //! Where Envoy cannot be configured to agree, a test asserts both results, so that docs/tasks/envoy.md stays true.
 
 mod backend;
+mod envoy_gateway_class;
+mod error_pages;
 mod forwarding;
 mod local_replies;
+mod log_types;
 mod policies;
 mod silence;
 mod upgrades;

@@ -165,7 +165,7 @@ pub(super) fn namespace(name: &'static str, picks: &mut Picks<'_>) -> Value {
 pub(super) fn class(name: &'static str, picks: &mut Picks<'_>) -> Value {
     let mut class = json!({"GatewayClass": name});
     if name == "vendor" {
-        class["controllerName"] = json!("example.com/controller");
+        class["controllerName"] = json!("gateway.envoyproxy.io/gatewayclass-controller");
     }
     if picks.chance(4) {
         class["parametersRef"] = picks.value(json!([

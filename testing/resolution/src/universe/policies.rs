@@ -42,7 +42,10 @@ pub(super) fn telemetry(name: &'static str, picks: &mut Picks<'_>) -> Value {
 
 pub(super) fn envoy_patch(name: &'static str, picks: &mut Picks<'_>) -> Value {
     let target = json!({"group": GROUP, "kind": "Gateway", "name": picks.of(&["gw", "gx"])});
-    json!({"EnvoyPatchPolicy": name, "type": "JSONPatch", "targetRef": target})
+    let operation = json!({"op": "add", "path": "/upgrade_configs/-", "value": {"upgrade_type": "derp"}});
+    let patch = json!({"type": "type.googleapis.com/envoy.config.listener.v3.Listener", "name": "l", "operation": operation});
+    let patches = picks.value(json!([[], [patch]]));
+    json!({"EnvoyPatchPolicy": name, "type": "JSONPatch", "targetRef": target, "jsonPatches": patches})
 }
 
 /// A BackendTrafficPolicy on a Gateway, a ListenerSet or their listeners.

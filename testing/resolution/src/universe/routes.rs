@@ -124,8 +124,7 @@ fn rule(picks: &mut Picks<'_>) -> Value {
 }
 
 fn filters() -> Value {
-    let modifier =
-        |add: &str| json!({"set": [{"name": "X-A", "value": "1"}], "add": [{"name": add, "value": "2"}]});
+    let modifier = |add: &str| json!({"set": [{"name": "X-A", "value": "1"}], "add": [{"name": add, "value": "%REQ(x-a)%"}]});
     json!([
         [{"type": "RequestHeaderModifier", "requestHeaderModifier": modifier("X-B")}],
         [{"type": "ResponseHeaderModifier", "responseHeaderModifier": modifier("x-a")}],

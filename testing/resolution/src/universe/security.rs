@@ -79,7 +79,7 @@ fn attached(mut policy: Value, name: &str, picks: &mut Picks<'_>) -> Value {
 
 /// The Secret that the policies refer to.
 pub(super) fn secret(name: &'static str, picks: &mut Picks<'_>) -> Value {
-    let users = "user:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
+    let users = "user:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\ndamaged";
     let data = picks.value(json!([{".htpasswd": users, "client-secret": "a"}, {"client-secret": "b"}]));
     json!({"Secret": name, "stringData": data})
 }

@@ -3,6 +3,7 @@
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
+use envoy_types::pb::envoy::config::core::v3::HeaderValue;
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::rate_limit::Unit;
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::{
     Code, DescriptorStatus, RateLimit,
@@ -19,6 +20,7 @@ use portcullis_model::{
 use prost::Message;
 
 use super::{filtered, name, request};
+use crate::support::backend::header_values;
 use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::model::{cluster_key, origin, protocol_of};
 use crate::support::{Backend, TestProxy};
@@ -30,6 +32,8 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 enum Behaviour {
     Respond(Code, Vec<DescriptorStatus>),
+    /// With headers for the request and the response, and a body.
+    Customize(Code),
     Fail,
     Hang,
 }
@@ -38,7 +42,7 @@ enum Behaviour {
 struct Fixture {
     proxy: TestProxy,
     calls: Receiver<RateLimitRequest>,
-    _servers: (Backend, Http2Backend),
+    servers: (Backend, Http2Backend),
 }
 
 impl Fixture {
@@ -56,7 +60,7 @@ impl Fixture {
         let web = Backend::named("web");
         let gateway = filtered(vec![Filter::GlobalRateLimit(Box::new(config))], &web);
         let proxy = TestProxy::start(&gateway.backend(SERVICE, &[service.address]));
-        Fixture { proxy, calls, _servers: (web, service) }
+        Fixture { proxy, calls, servers: (web, service) }
     }
 
     /// The descriptors of the next call, each as `KEY=VALUE ... +COST`.
@@ -86,6 +90,25 @@ async fn respond(mut incoming: IncomingRequest, behaviour: Behaviour) {
     let (message, grpc_status) = match behaviour {
         Behaviour::Respond(code, statuses) => {
             (RateLimitResponse { overall_code: code.into(), statuses, ..RateLimitResponse::default() }, "0")
+        }
+        Behaviour::Customize(code) => {
+            let header = |key: &str, value: &str| HeaderValue {
+                key: key.into(),
+                value: value.into(),
+                ..HeaderValue::default()
+            };
+            let message = RateLimitResponse {
+                overall_code: code.into(),
+                statuses: vec![DescriptorStatus { code: code.into(), ..status(3, Unit::Hour, 0) }],
+                request_headers_to_add: vec![header("x-plan", "free"), header("content-length", "9")],
+                response_headers_to_add: vec![
+                    header("content-type", "application/json"),
+                    header("x-bad", "a\r\nb"),
+                ],
+                raw_body: b"{}".into(),
+                ..RateLimitResponse::default()
+            };
+            (message, "0")
         }
         Behaviour::Fail => (RateLimitResponse::default(), "14"),
         Behaviour::Hang => std::future::pending().await,
@@ -206,4 +229,23 @@ fn a_failing_or_slow_service_lets_requests_pass_unless_it_fails_closed() {
             assert_eq!(Fixture::start(config, behaviour.clone()).quota(), expected);
         }
     }
+}
+
+#[test]
+fn the_services_valid_headers_and_its_body_are_used() {
+    let fixture = Fixture::start(unconditional(1), Behaviour::Customize(Code::OverLimit));
+    let response = request(&fixture.proxy, "GET /", "");
+    let headers = ["content-type", "retry-after", "x-bad"].map(|name| response.header(name));
+    assert_eq!(
+        (response.status, &*response.body, headers),
+        (429, &b"{}"[..], [Some("application/json"), Some("7"), None])
+    );
+
+    let fixture = Fixture::start(unconditional(1), Behaviour::Customize(Code::Ok));
+    assert_eq!(request(&fixture.proxy, "GET /", "").status, 200);
+    let received = fixture.servers.0.head();
+    assert_eq!(
+        ["x-plan", "content-length"].map(|name| header_values(&received, name).join(",")),
+        ["free", ""]
+    );
 }

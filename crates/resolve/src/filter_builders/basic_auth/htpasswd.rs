@@ -1,6 +1,7 @@
-//! Parses htpasswd files. Errors name a line, and never quote it.
+//! Parses htpasswd files as nginx does. Errors name a line, and never quote it.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::ops::RangeInclusive;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -9,71 +10,113 @@ use portcullis_model::{BasicAuthUser, PasswordHash, SecretText};
 /// The bcrypt costs that are accepted. Each step doubles the time that any client can make the proxy spend; 14 takes about a
 /// second.
 const BCRYPT_COSTS: RangeInclusive<u8> = 4..=14;
-/// The characters of a bcrypt salt and digest together.
-const BCRYPT_LENGTH: usize = 53;
+/// The rounds of SHA-crypt that are accepted. The most take about as long.
+const SHA_CRYPT_ROUNDS: RangeInclusive<u32> = 1000..=1_000_000;
 const SHA1_BYTES: usize = 20;
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// Why a file cannot be used. Lines count from 1.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum HtpasswdError {
-    #[error("it is not UTF-8")]
-    Encoding,
-    #[error("it has no users")]
-    Empty,
-    #[error("line {0} is not of the form user:hash")]
-    Syntax(usize),
-    #[error("line {0} repeats a user")]
-    RepeatedUser(usize),
-    #[error("line {0} has a hash that is neither {{SHA}} (`htpasswd -s`) nor bcrypt (`htpasswd -B`)")]
-    Algorithm(usize),
-    #[error("line {0} has a malformed hash")]
-    Hash(usize),
-    #[error("line {0} has a bcrypt cost that is not between {min} and {max}", min = BCRYPT_COSTS.start(), max = BCRYPT_COSTS.end())]
-    Cost(usize),
+/// Why a line cannot be used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum LineError {
+    #[error("is not of the form user:hash in UTF-8")]
+    Syntax,
+    #[error("repeats a user, whose first line counts")]
+    RepeatedUser,
+    #[error("has a hash that is none of bcrypt, MD5, SHA-crypt and {{SHA}}")]
+    Algorithm,
+    #[error("has a hash that Envoy cannot verify: use {{SHA}} (`htpasswd -s`), or the native engine")]
+    NotSha1,
+    #[error("has a malformed hash")]
+    Hash,
+    #[error("has a bcrypt cost that is not between {} and {}", BCRYPT_COSTS.start(), BCRYPT_COSTS.end())]
+    Cost,
+    #[error("has SHA-crypt rounds that are not between {} and {}", SHA_CRYPT_ROUNDS.start(), SHA_CRYPT_ROUNDS.end())]
+    Rounds,
 }
 
-/// The users, sorted by name. Blank lines and those that start with `#` are skipped.
-pub(super) fn parse(file: &[u8]) -> Result<Vec<BasicAuthUser>, HtpasswdError> {
-    let text = std::str::from_utf8(file).map_err(|_| HtpasswdError::Encoding)?;
-    let mut users = BTreeMap::new();
-    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
-        if line.is_empty() || line.starts_with('#') {
+pub(super) struct Htpasswd {
+    /// Sorted by name.
+    pub(super) users: Vec<BasicAuthUser>,
+    /// The unusable lines, which count from 1.
+    pub(super) errors: Vec<(usize, LineError)>,
+}
+
+/// Blank lines and those that start with `#` are skipped. A user's first line counts, even if it is unusable: it may be
+/// meant to lock the user out.
+pub(super) fn parse(file: &[u8], only_sha1: bool) -> Htpasswd {
+    let (mut hashes, mut errors) = (BTreeMap::new(), Vec::new());
+    let lines = file.strip_prefix(BYTE_ORDER_MARK).unwrap_or(file).split(|byte| *byte == b'\n');
+    for (number, line) in (1..).zip(lines.map(<[u8]>::trim_ascii)) {
+        if matches!(line, [] | [b'#', ..]) {
             continue;
         }
-        let entry = line.split_once(':').filter(|(name, _)| is_valid_name(name));
-        let (name, hash) = entry.ok_or(HtpasswdError::Syntax(number))?;
-        if users.insert(name, password_hash(hash, number)?).is_some() {
-            return Err(HtpasswdError::RepeatedUser(number));
-        }
+        let error = match fields(line).map(|(name, hash)| (hashes.entry(name), hash)) {
+            None => Some(LineError::Syntax),
+            Some((Entry::Occupied(_), _)) => Some(LineError::RepeatedUser),
+            Some((Entry::Vacant(entry), hash)) => {
+                entry.insert(password_hash(hash, only_sha1)).as_ref().err().copied()
+            }
+        };
+        errors.extend(error.map(|error| (number, error)));
     }
-    if users.is_empty() {
-        return Err(HtpasswdError::Empty);
-    }
-    Ok(users.into_iter().map(|(name, hash)| BasicAuthUser { name: SecretText::new(name), hash }).collect())
+    let user = |(name, hash): (&str, Result<_, _>)| {
+        Some(BasicAuthUser { name: SecretText::new(name), hash: hash.ok()? })
+    };
+    Htpasswd { users: hashes.into_iter().filter_map(user).collect(), errors }
 }
 
-/// A name may become a header's value, which cannot end in a space: `admin ` would reach the backend as `admin`.
+/// The name and the hash. A third field is a comment.
+fn fields(line: &[u8]) -> Option<(&str, &str)> {
+    let mut fields = line.split(|byte| *byte == b':').map(|field| str::from_utf8(field).ok());
+    fields.next()?.filter(|name| is_valid_name(name)).zip(fields.next()?)
+}
+
+/// A name may become a header's value, which cannot start or end with a space: `admin ` would reach the backend as `admin`.
 fn is_valid_name(name: &str) -> bool {
     !name.is_empty() && !name.ends_with(' ') && !name.contains(char::is_control)
 }
 
-fn password_hash(hash: &str, line: usize) -> Result<PasswordHash, HtpasswdError> {
+fn password_hash(hash: &str, only_sha1: bool) -> Result<PasswordHash, LineError> {
     if let Some(encoded) = hash.strip_prefix("{SHA}") {
         let is_valid = BASE64_STANDARD.decode(encoded).is_ok_and(|digest| digest.len() == SHA1_BYTES);
-        return is_valid
-            .then(|| PasswordHash::Sha1(SecretText::new(encoded)))
-            .ok_or(HtpasswdError::Hash(line));
+        return is_valid.then(|| PasswordHash::Sha1(SecretText::new(encoded))).ok_or(LineError::Hash);
     }
-    let rest = ["$2a$", "$2b$", "$2y$"].into_iter().find_map(|prefix| hash.strip_prefix(prefix));
-    let (cost, encoded) = rest.ok_or(HtpasswdError::Algorithm(line))?.split_once('$').unwrap_or_default();
-    let is_encoded = encoded.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'/'));
-    if cost.len() != 2 || encoded.len() != BCRYPT_LENGTH || !is_encoded {
-        return Err(HtpasswdError::Hash(line));
+    let text = SecretText::new(hash);
+    match *hash.splitn(6, '$').collect::<Vec<_>>() {
+        _ if only_sha1 => Err(LineError::NotSha1),
+        ["", "2a" | "2b" | "2y", cost, encoded] if cost.len() == 2 && is_encoded(encoded, 53..=53) => {
+            let is_allowed = cost.parse().is_ok_and(|cost| BCRYPT_COSTS.contains(&cost));
+            is_allowed.then_some(PasswordHash::Bcrypt(text)).ok_or(LineError::Cost)
+        }
+        ["", "apr1" | "1", salt, digest] if salt.len() <= 8 && is_encoded(digest, 22..=22) => {
+            Ok(PasswordHash::Md5Crypt(text))
+        }
+        ["", "5", ref fields @ ..] => check_sha_crypt(fields, 43).map(|()| PasswordHash::ShaCrypt(text)),
+        ["", "6", ref fields @ ..] => check_sha_crypt(fields, 86).map(|()| PasswordHash::ShaCrypt(text)),
+        ["", "2a" | "2b" | "2y" | "apr1" | "1", ..] => Err(LineError::Hash),
+        _ => Err(LineError::Algorithm),
     }
-    if !cost.parse().is_ok_and(|cost| BCRYPT_COSTS.contains(&cost)) {
-        return Err(HtpasswdError::Cost(line));
+}
+
+/// The fields are an optional `rounds=N`, the salt, and a digest of `length` characters.
+fn check_sha_crypt(fields: &[&str], length: usize) -> Result<(), LineError> {
+    let is_allowed =
+        |field: &str| Some(SHA_CRYPT_ROUNDS.contains(&field.strip_prefix("rounds=")?.parse().ok()?));
+    match fields {
+        [rounds, _, _] if is_allowed(rounds) != Some(true) => Err(LineError::Rounds),
+        [_, salt, digest] | [salt, digest]
+            if is_encoded(salt, 1..=16) && is_encoded(digest, length..=length) =>
+        {
+            Ok(())
+        }
+        _ => Err(LineError::Hash),
     }
-    Ok(PasswordHash::Bcrypt(SecretText::new(hash)))
+}
+
+/// Whether a text is in the base64 alphabet of `crypt`.
+fn is_encoded(text: &str, lengths: RangeInclusive<usize>) -> bool {
+    lengths.contains(&text.len())
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'/'))
 }
 
 #[cfg(test)]
@@ -82,31 +125,51 @@ mod tests {
 
     const SHA: &str = "{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
 
-    #[test]
-    fn users_are_sorted_and_comments_and_line_ends_are_skipped() {
-        let bcrypt = format!("$2y$05${}", "a".repeat(BCRYPT_LENGTH));
-        let users = parse(format!("# staff\r\nzoe:{SHA}\r\n\n  ann:{bcrypt}").as_bytes()).unwrap();
-        let user = |name, hash| BasicAuthUser { name: SecretText::new(name), hash };
-        let sha1 = PasswordHash::Sha1(SecretText::new("W6ph5Mm5Pz8GgiULbPgzG37mj9g="));
-        assert_eq!(users, [user("ann", PasswordHash::Bcrypt(SecretText::new(&bcrypt))), user("zoe", sha1)]);
+    fn names(file: &Htpasswd) -> Vec<&str> {
+        file.users.iter().map(|user| user.name.expose()).collect()
     }
 
     #[test]
-    fn one_bad_line_invalidates_the_file() {
+    fn users_are_sorted_and_comments_and_line_ends_are_skipped() {
+        let bcrypt = format!("$2y$05${}", "a".repeat(53));
+        let file =
+            parse(format!("\u{feff}# staff\r\nzoe:{SHA}:Zoe: sales\r\n\n  ann:{bcrypt}").as_bytes(), false);
+        let user = |name, hash| BasicAuthUser { name: SecretText::new(name), hash };
+        let sha1 = PasswordHash::Sha1(SecretText::new("W6ph5Mm5Pz8GgiULbPgzG37mj9g="));
+        assert_eq!(
+            file.users,
+            [user("ann", PasswordHash::Bcrypt(SecretText::new(&bcrypt))), user("zoe", sha1)]
+        );
+        assert_eq!(file.errors, []);
+    }
+
+    #[test]
+    fn an_unusable_line_excludes_only_its_user() {
         for (line, error) in [
-            ("password".to_owned(), HtpasswdError::Syntax(2)),
-            (format!(":{SHA}"), HtpasswdError::Syntax(2)),
-            (format!("ann :{SHA}"), HtpasswdError::Syntax(2)),
-            (format!("ann:{SHA}"), HtpasswdError::RepeatedUser(2)),
-            ("bob:password".to_owned(), HtpasswdError::Algorithm(2)),
-            ("bob:$apr1$salt$digest".to_owned(), HtpasswdError::Algorithm(2)),
-            ("bob:{SHA}YQ==".to_owned(), HtpasswdError::Hash(2)),
-            ("bob:$2y$05$short".to_owned(), HtpasswdError::Hash(2)),
-            (format!("bob:$2y$15${}", "a".repeat(BCRYPT_LENGTH)), HtpasswdError::Cost(2)),
+            ("password".to_owned(), LineError::Syntax),
+            (format!(":{SHA}"), LineError::Syntax),
+            (format!("ann :{SHA}"), LineError::Syntax),
+            (format!("ann:{SHA}"), LineError::RepeatedUser),
+            ("bob:password".to_owned(), LineError::Algorithm),
+            ("bob:$apr1$salt$digest".to_owned(), LineError::Hash),
+            ("bob:{SHA}YQ==".to_owned(), LineError::Hash),
+            ("bob:$2y$05$short".to_owned(), LineError::Hash),
+            (format!("bob:$2y$15${}", "a".repeat(53)), LineError::Cost),
+            (format!("bob:$6$salt${}", "a".repeat(43)), LineError::Hash),
+            (format!("bob:$5$rounds=1000001$salt${}", "a".repeat(43)), LineError::Rounds),
         ] {
-            assert_eq!(parse(format!("ann:{SHA}\n{line}").as_bytes()), Err(error), "{line}");
+            let file = parse(format!("ann:{SHA}\n{line}").as_bytes(), false);
+            assert_eq!((names(&file), &*file.errors), (vec!["ann"], &[(2, error)][..]), "{line}");
         }
-        assert_eq!(parse(b"# nobody"), Err(HtpasswdError::Empty));
-        assert_eq!(parse(b"\xff"), Err(HtpasswdError::Encoding));
+    }
+
+    #[test]
+    fn a_later_line_does_not_admit_a_user_who_is_locked_out() {
+        let file = parse(&[format!("ann:!\nann:{SHA}\n").as_bytes(), b"\xff:x"].concat(), false);
+        assert_eq!(names(&file), [""; 0]);
+        assert_eq!(
+            file.errors,
+            [(1, LineError::Algorithm), (2, LineError::RepeatedUser), (3, LineError::Syntax)]
+        );
     }
 }

@@ -127,6 +127,9 @@ fn service(auth: &ExternalAuth, cluster: String) -> Services {
             }),
             authorization_response: Some(AuthorizationResponse {
                 allowed_upstream_headers: Some(allowed_upstream_headers(auth, response_headers)),
+                allowed_client_headers_on_success: Some(ListStringMatcher {
+                    patterns: vec![exact("set-cookie")],
+                }),
                 ..AuthorizationResponse::default()
             }),
         }),

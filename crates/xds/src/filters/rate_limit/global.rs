@@ -47,6 +47,7 @@ fn filter(config: &GlobalRateLimit, cluster_name: String) -> RateLimitFilter {
         domain: RATE_LIMIT_DOMAIN.to_owned(),
         timeout: Some(positive_duration(config.timeout)),
         failure_mode_deny: config.fail_closed,
+        enable_retry_after_header: true,
         disable_x_envoy_ratelimited_header: true,
         rate_limit_service: Some(RateLimitServiceConfig {
             grpc_service: Some(service),

@@ -82,6 +82,7 @@ impl Buckets<'_> {
             filter_enabled: Some(fraction(100, DenominatorType::Hundred)),
             filter_enforced: (!self.shadow_mode).then(|| fraction(100, DenominatorType::Hundred)),
             enable_x_ratelimit_headers: headers.into(),
+            enable_retry_after_header: true,
             max_dynamic_descriptors: Some(number(DISTINCT_BUCKETS)),
             rate_limits,
             descriptors,

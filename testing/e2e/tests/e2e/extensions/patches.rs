@@ -271,3 +271,72 @@ fn status_and_check_say_why_a_policy_has_no_effect() {
         );
     }
 }
+
+#[test]
+fn patches_of_compressors_upgrades_and_buffer_limits_apply() {
+    let zstd = "$.default_filter_chain.filters[*].typed_config.http_filters[?(@.name == \"envoy.filters.http.compressor.zstd\")].typed_config";
+    let library =
+        json!({"@type": "type.googleapis.com/envoy.extensions.compression.zstd.compressor.v3.Zstd"});
+    let whole = json!({
+        "@type": "type.googleapis.com/envoy.extensions.filters.http.compressor.v3.Compressor",
+        "compressor_library": {"name": "envoy.compression.zstd.compressor", "typed_config": library},
+        "response_direction_config": {"remove_accept_encoding_header": true},
+    });
+    let operations = [
+        json!({"op": "add", "jsonPath": zstd, "value": whole}),
+        json!({"op": "add", "jsonPath": zstd, "path": "choose_first", "value": true}),
+        json!({"op": "add", "path": format!("{MANAGER}/upgrade_configs"), "value": [{"upgrade_type": "derp"}]}),
+        json!({"op": "add", "path": format!("{MANAGER}/upgrade_configs/-"), "value": {"upgrade_type": "websocket"}}),
+        json!({"op": "replace", "path": "/per_connection_buffer_limit_bytes", "value": 4_194_304}),
+    ];
+    let mut patches = operations.map(|operation| patch(LISTENER, "default/web/http", &operation)).to_vec();
+    patches.push(add(
+        ROUTES,
+        "default/web/http",
+        "/virtual_hosts/0/routes/0/route/upgrade_configs/1",
+        &json!({"upgrade_type": "derp"}),
+    ));
+    let codings = "compression: [{type: Brotli}, {type: Zstd}, {type: Gzip}]";
+    let compression = manifests::policy("BackendTrafficPolicy", "Gateway", "web", codings);
+    let Some(engines) = start(|_| policy("common", 0, &patches) + &compression) else { return };
+    engines.check(&[
+        Case::get("zstd wins a tie", "/one")
+            .header("accept-encoding", "gzip, zstd")
+            .response_header("content-encoding", "zstd"),
+        Case::get("later codings still work", "/one")
+            .header("accept-encoding", "gzip")
+            .response_header("content-encoding", "gzip"),
+        Case::get("other upgrades still pass", "/one")
+            .header("connection", "upgrade")
+            .header("upgrade", "other")
+            .backend("app"),
+    ]);
+}
+
+#[test]
+fn natively_a_patch_that_asks_for_what_already_happens_is_a_note() {
+    let choose = |coding| json!({"op": "add", "jsonPath": format!("..[?(@.name=='envoy.filters.http.compressor.{coding}')].typed_config"), "path": "choose_first", "value": true});
+    let upgrade =
+        |value| json!({"op": "add", "path": format!("{MANAGER}/upgrade_configs/-"), "value": value});
+    let compression = manifests::policy(
+        "BackendTrafficPolicy",
+        "Gateway",
+        "web",
+        "compression: [{type: Zstd}, {type: Gzip}]",
+    );
+    for (operation, expected) in [
+        (choose("zstd"), "PC0498"),
+        (choose("gzip"), "PC0450"),
+        (upgrade(json!({"upgrade_type": "derp"})), "PC0498"),
+        (upgrade(json!({"upgrade_type": "CONNECT"})), "PC0450"),
+        (upgrade(json!({"upgrade_type": "websocket", "enabled": false})), "PC0450"),
+    ] {
+        let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+        let policy = policy("p", 0, &[patch(LISTENER, "default/web/http", &operation)]);
+        std::fs::write(&file, manifests::http_gateway(80) + &compression + &policy).unwrap();
+        let text =
+            String::from_utf8(output(["check", "--notes", file.path().to_str().unwrap()]).stdout).unwrap();
+        let found: Vec<_> = ["PC0450", "PC0498"].into_iter().filter(|code| text.contains(code)).collect();
+        assert_eq!(found, [expected], "{operation}");
+    }
+}

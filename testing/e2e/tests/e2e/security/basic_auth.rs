@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 use std::net::TcpStream;
+use std::process::Command;
 use std::thread;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -67,6 +68,7 @@ fn a_request_needs_a_user_and_password_of_the_secret() {
             with_header("another scheme", "Bearer YW5uOnBhc3N3b3Jk"),
             "Expected 'Basic' authentication scheme",
         ),
+        with_header("the scheme in any case", "bASIC YW5uOnBhc3N3b3Jk").backend_header("x-user", "ann"),
         Case::get("other routes are open", "/open").backend("app"),
     ]);
     assert_not_disclosed(&engines, &[ANN, BOB, "YW5uOnBhc3N3b3Jk"]);
@@ -76,7 +78,7 @@ fn a_request_needs_a_user_and_password_of_the_secret() {
 }
 
 #[test]
-fn bcrypt_is_verified_natively_and_closes_the_route_on_envoy() {
+fn bcrypt_is_verified_natively_and_its_user_is_excluded_on_envoy() {
     let users = secret("users", &[(".htpasswd", &format!("ann:{BCRYPT}\nbob:{{SHA}}{BOB}"))]);
     let Some(engines) = Engines::start(&(secured_route("a", BASIC_AUTH) + &users)) else { return };
     let native = |name, credentials| login(name, "/a", credentials).only(Engine::Native);
@@ -89,11 +91,11 @@ fn bcrypt_is_verified_natively_and_closes_the_route_on_envoy() {
         native("a cached login", "ann:secret").backend_header("x-user", "ann"),
         native("the cache admits no other password", "ann:secret2").status(401),
         native("nor another user", "eve:secret").status(401),
-        native("SHA-1 beside bcrypt", "bob:pass:word"),
-        login("Envoy serves nobody", "/a", "bob:pass:word").only(Engine::Envoy).status(500),
+        login("SHA-1 beside bcrypt", "/a", "bob:pass:word"),
+        login("Envoy cannot verify it", "/a", "ann:secret").only(Engine::Envoy).status(401),
     ]);
     let log = engines.log(Engine::Envoy);
-    assert!(log.contains("has bcrypt hashes, which Envoy cannot verify"), "{log}");
+    assert!(log.contains("line 1 has a hash that Envoy cannot verify"), "{log}");
 
     engines.replace_in_manifests(BCRYPT, &format!("{{SHA}}{ANN}"));
     engines.eventually(&login("a new password works", "/a", "ann:password"));
@@ -126,4 +128,36 @@ fn guesses_beyond_the_bcrypt_queue_get_503_and_cached_logins_pass() {
     };
     wait_for("a guess is refused", || clients.iter().any(is_refused).then_some(()).ok_or("none is"));
     native.check(&[login("a cached login needs no place", "/a", "ann:secret")]);
+}
+
+#[test]
+fn the_hashes_that_openssl_writes_are_verified_natively() {
+    let (mut file, mut cases) = (String::from("damaged line\n"), Vec::new());
+    let passwords = ["a", "sixteen bytes ok", "pässword: of more than thirty-two bytes"];
+    for (index, scheme) in ["-apr1", "-1", "-5", "-6", "-6 -salt rounds=1000$salt"].into_iter().enumerate() {
+        for password in passwords {
+            let hash = Command::new("openssl")
+                .arg("passwd")
+                .args(scheme.split(' '))
+                .arg(password)
+                .output()
+                .unwrap()
+                .stdout;
+            let user = format!("user-{index}-{}", password.len());
+            file +=
+                &format!("{user}:{}:a comment\n{user}:{{SHA}}{ANN}\n", String::from_utf8_lossy(&hash).trim());
+            cases.push(login(scheme, "/a", &format!("{user}:password")).status(401));
+            cases.push(login(scheme, "/a", &format!("{user}:{password}")).backend_header("x-user", &user));
+        }
+    }
+    let yaml =
+        secured_route("a", BASIC_AUTH) + &secret("users", &[(".htpasswd", &file)]) + &echo::service("app");
+    let native = Engines::start_each(
+        &[Engine::Native],
+        |_| Vec::new(),
+        |_, port| manifests::http_gateway(port) + &yaml,
+    )
+    .unwrap();
+    native.check(&cases);
+    native.wait_for_log(Engine::Native, "16 lines are unusable; line 1 is not of the form user:hash");
 }

@@ -153,3 +153,15 @@ fn recompute_route_matches_the_headers_that_the_service_sets() {
         by("ann", "by default the rule stays", "/once").backend("app"),
     ]);
 }
+
+#[test]
+fn the_cookies_of_an_allowing_response_reach_the_client() {
+    let port =
+        echo::spawn(|_| echo::response(200, "set-cookie: a=1\r\nset-cookie: b=2\r\nx-other: c\r\n", ""));
+    let policy = secured_route("a", "extAuth: {http: {backendRefs: [{name: auth, port: 80}]}}");
+    let Some(engines) = Engines::start(&(policy + &manifests::service("auth", port))) else { return };
+    engines.check(&[Case::get("only cookies", "/a")
+        .response_header("set-cookie", "a=1,b=2")
+        .no_response_header("x-other")
+        .no_backend_header("set-cookie")]);
+}

@@ -8,6 +8,7 @@ mod jwt_cookie;
 mod key;
 mod mock_provider;
 mod real_provider;
+mod refresh;
 mod validation;
 
 use std::net::TcpListener;

@@ -85,7 +85,11 @@ fn a_login_is_the_code_flow_with_pkce(fixture: &Fixture, engine: Engine) {
     );
 
     let names = ["AccessToken", "IdToken", "OauthExpires", "OauthHMAC", "RefreshToken"];
-    assert_eq!(Vec::from_iter(client.cookies.keys().cloned()), names.map(|name| format!("{name}-5107eaa5")));
+    let mut names = names.map(|name| format!("{name}-5107eaa5")).to_vec();
+    if engine == Engine::Native {
+        names.insert(4, "OauthHMAC-5107eaa5.1".to_owned());
+    }
+    assert_eq!(Vec::from_iter(client.cookies.keys().cloned()), names);
     assert_eq!(attributes(&response, "AccessToken"), "httponly max-age=300 path=/ secure");
     assert_eq!(attributes(&response, "RefreshToken"), "httponly max-age=604800 path=/ secure");
     assert!(!response.head.contains("-token"), "tokens are encrypted: {}", response.head);
@@ -161,6 +165,7 @@ fn a_refresh_token_renews_the_session(fixture: &Fixture, engine: Engine) {
         ("rotated", "fourth", None),
     ] {
         let mut response = json!({"access_token": access_token, "expires_in": 300});
+        response["id_token"] = tokens(&claims(&Parameters::new()))["id_token"].take();
         if let Some(next) = next {
             response["refresh_token"] = next.into();
         }
@@ -171,7 +176,8 @@ fn a_refresh_token_renews_the_session(fixture: &Fixture, engine: Engine) {
             assert_eq!(received(&client.get("/"), "authorization"), Some(format!("Bearer {access_token}")));
         }
         let [request] = &fixture.provider.take_requests()[..] else { panic!("expected one token request") };
-        assert_eq!(request.body, format!("grant_type=refresh_token&refresh_token={used}"));
+        assert_eq!(request.body, format!("grant_type=refresh_token&refresh_token={used}&scope=email+openid"));
+        assert_eq!(request.header("user-agent").as_deref(), Some("portcullis"));
     }
     client.remove_cookies("access");
     assert_eq!(location(&client.get("/")).0, "https://login.test/start", "the provider refuses a used token");
