@@ -21,19 +21,19 @@ pub(crate) fn certificate(
     let namespace = namespace_or(reference.namespace.as_ref(), &referrer.namespace);
     let name = reference.name.as_str();
     let (group, kind) = (reference.group.as_str(), reference.kind.as_str());
+    let group_problem = (kind == "Secret" && !group.is_empty())
+        .then(|| format!("is referred to with group {group}: a Secret's group is \"\", so leave it out"));
     if !permits(view, referrer, group, kind, &namespace, name) {
+        let cause = group_problem.map(|problem| format!("; it {problem}")).unwrap_or_default();
         let message =
-            format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant");
+            format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant{cause}");
         return Err((&CERTIFICATE_NOT_PERMITTED, message));
     }
     if Kind::of(group, kind) != Some(Kind::Secret) {
-        let problem = match kind {
-            "Secret" => {
-                format!("is referred to with group {group}: a Secret's group is \"\", so leave it out")
-            }
-            _ => "is not a Secret".to_owned(),
-        };
-        return Err((&INVALID_CERTIFICATE_REF, format!("{kind} {namespace}/{name} {problem}")));
+        return Err((
+            &INVALID_CERTIFICATE_REF,
+            format!("{kind} {namespace}/{name} {}", group_problem.as_deref().unwrap_or("is not a Secret")),
+        ));
     }
     let key = ObjectKey::new(Kind::Secret, namespace, reference.name.shared());
     (*view.get(&SecretCertificate { key: key.clone() }))

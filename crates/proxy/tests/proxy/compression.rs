@@ -244,8 +244,8 @@ fn a_response_without_a_body_gets_no_content_encoding() {
 }
 
 #[test]
-fn a_strong_etag_is_removed_and_a_weak_one_is_kept() {
-    for (etag, kept) in [("\"1\"", None), ("W/\"1\"", Some("W/\"1\""))] {
+fn a_strong_etag_is_weakened_and_a_weak_one_is_kept() {
+    for (etag, kept) in [("\"1\"", Some("W/\"1\"")), ("W/\"1\"", Some("W/\"1\""))] {
         let (_backend, setup) =
             serving(response(200, &format!("ETag: {etag}\r\nVary: accept-encoding\r\n"), TEXT));
         let received = setup.fetch(Protocol::Http1, "GET", "gzip");

@@ -60,7 +60,11 @@ impl Translate for &OidcAuthentication {
 fn cookie_script(oidc: &OidcAuthentication, function: &str) -> String {
     let names =
         oidc.cookies.names.all().map(|name| format!("[\"{}\"] = true", name.as_bytes().escape_ascii()));
-    format!("local NAMES = {{ {} }}\n{COOKIES}envoy_on_request = {function}\n", names.join(", "))
+    let key = format!("portcullis.cookies.{}", oidc.cookies.names.hmac);
+    format!(
+        "local KEY, NAMES = '{key}', {{ {} }}\n{COOKIES}envoy_on_request = {function}\n",
+        names.join(", ")
+    )
 }
 
 /// The upstream filter of a token endpoint's cluster.

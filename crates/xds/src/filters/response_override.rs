@@ -13,6 +13,7 @@ use envoy_types::pb::envoy::config::route::v3::redirect_action::{
     PathRewriteSpecifier, SchemeRewriteSpecifier,
 };
 use envoy_types::pb::envoy::extensions::filters::http::custom_response::v3::CustomResponse as OverrideFilter;
+use envoy_types::pb::envoy::extensions::filters::http::lua::v3::Lua;
 use envoy_types::pb::envoy::extensions::http::custom_response::local_response_policy::v3::LocalResponsePolicy;
 use envoy_types::pb::envoy::extensions::http::custom_response::redirect_policy::v3::RedirectPolicy;
 use envoy_types::pb::envoy::extensions::http::custom_response::redirect_policy::v3::redirect_policy::RedirectActionSpecifier;
@@ -37,8 +38,10 @@ use portcullis_model::{
 use super::chain::EnvoyFilter;
 use super::{Translate, custom_response};
 use crate::routes::{LISTENER_HEADER, RuleContext, header_with_operators};
-use crate::values::{any, extension, number};
+use crate::values::{any, extension, number, text};
 use crate::{header_matcher, names};
+
+const FINISH_REDIRECT: &str = include_str!("response_override/finish_redirect.lua");
 
 impl Translate for &ResponseOverride {
     fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
@@ -62,15 +65,19 @@ impl Translate for &ResponseOverride {
     }
 }
 
-/// The filter for all routes of a table, if a rule of these listeners has a redirect. Envoy sets the status and the headers
-/// only if the redirect's target has such a filter too.
-pub(crate) fn for_redirect_targets(listeners: &[Arc<Listener>]) -> Option<core::TypedExtensionConfig> {
+/// The filters for all routes of a table, if a rule of these listeners has a redirect. Envoy sets the status and the headers
+/// only if the redirect's target has a `custom_response` filter too.
+pub(crate) fn for_redirect_targets(listeners: &[Arc<Listener>]) -> Vec<core::TypedExtensionConfig> {
     let routes = listeners.iter().flat_map(|listener| listener.routes.iter());
     let mut filters = routes.flat_map(|route| &route.rules).flat_map(|rule| &rule.filters);
     let is_redirect = |rule: &OverrideRule| matches!(rule.action, OverrideAction::Redirect(_));
-    filters
-        .any(|filter| matches!(filter, Filter::ResponseOverride(config) if config.rules.iter().any(is_redirect)))
-        .then(|| extension("custom_response", &OverrideFilter::default()))
+    if !filters
+        .any(|filter| matches!(filter, Filter::ResponseOverride(it) if it.rules.iter().any(is_redirect)))
+    {
+        return Vec::new();
+    }
+    let script = Lua { default_source_code: Some(text(FINISH_REDIRECT.to_owned())), ..Lua::default() };
+    vec![extension("finish_redirect", &script), extension("custom_response", &OverrideFilter::default())]
 }
 
 fn predicate(rule: &OverrideRule) -> Predicate {

@@ -75,7 +75,7 @@ impl Table<'_> {
             ignore_port_in_host_matching: true,
             typed_per_filter_config: chain::with_chain(
                 path_checks.scripts(),
-                response_override::for_redirect_targets(self.listeners).into_iter().collect(),
+                response_override::for_redirect_targets(self.listeners),
             ),
         }
     }

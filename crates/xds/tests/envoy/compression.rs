@@ -102,7 +102,7 @@ async fn every_coding_works_over_http1_http2_and_http3() {
                 ["content-encoding", "vary", "etag", "content-length"].map(|name| header(&response, name));
             assert_eq!(
                 headers,
-                [Some(coding), Some("Accept-Encoding"), None, None],
+                [Some(coding), Some("Accept-Encoding"), Some("W/\"v1\""), None],
                 "{:?}",
                 response.version()
             );

@@ -110,7 +110,7 @@ async fn the_first_override_that_matches_replaces_the_response() {
         ("/empty", 503, "local"),
         ("/status/511", 200, "backend"),
         ("/status/512", 512, "GET /status/512 HTTP/1.1"),
-        ("/status/401", 302, "GET /login HTTP/1.1"),
+        ("/status/401", 401, "GET /login HTTP/1.1"),
         ("/plain/status/404", 404, "GET /plain/status/404 HTTP/1.1"),
     ] {
         let response = gateway.get(path, &[]).await;

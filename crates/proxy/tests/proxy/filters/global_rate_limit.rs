@@ -238,7 +238,7 @@ fn the_services_valid_headers_and_its_body_are_used() {
     let headers = ["content-type", "retry-after", "x-bad"].map(|name| response.header(name));
     assert_eq!(
         (response.status, &*response.body, headers),
-        (429, &b"{}"[..], [Some("application/json"), Some("7"), None])
+        (429, "{}", [Some("application/json"), Some("7"), None])
     );
 
     let fixture = Fixture::start(unconditional(1), Behaviour::Customize(Code::Ok));

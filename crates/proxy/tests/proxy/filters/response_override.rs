@@ -62,9 +62,9 @@ fn the_first_matching_rule_replaces_the_response() {
     let running = TestProxy::start(&filtered(vec![filter], &web));
     let mut client = running.client();
     for (path, expected) in [
-        ("/404", (404, None, "404 from real")),
-        ("/403", (404, None, "")),
-        ("/511", (503, None, "server error")),
+        ("/404", (404, Some("real"), "404 from real")),
+        ("/403", (404, Some("real"), "")),
+        ("/511", (503, Some("real"), "server error")),
         ("/410", (410, Some("real"), "original")),
     ] {
         let response = client.get("a.test", path);
@@ -148,7 +148,7 @@ fn a_redirect_is_followed_by_the_proxy_as_a_get_without_injected_credentials() {
 
     let response =
         running.send("POST /401?q HTTP/1.1\r\nHost: a.test\r\nX-Own: kept\r\nContent-Length: 1\r\n\r\nx");
-    assert_eq!((response.status, response.header("location"), &*response.body), (302, None, "error page"));
+    assert_eq!((response.status, response.header("location"), &*response.body), (401, None, "error page"));
     let head = pages.head();
     assert_eq!(head.lines().next(), Some("GET /error?q HTTP/1.1"));
     assert_eq!(
@@ -166,7 +166,7 @@ fn a_redirect_is_followed_once_and_one_that_fails_keeps_the_original_status() {
     let rules = rules.to("/down", "down").filters(vec![redirecting(None, "/500")]);
     let running = TestProxy::start(&gateway(rules, &web).backend("down", &[closed_port()]));
     let mut client = running.client();
-    for (path, expected) in [("/500", (302, "original")), ("/501", (501, "")), ("/down", (302, "original"))] {
+    for (path, expected) in [("/500", (500, "original")), ("/501", (501, "")), ("/down", (503, "original"))] {
         let response = client.get("a.test", path);
         assert_eq!((response.status, &*response.body), expected, "{path}");
     }

@@ -1,30 +1,35 @@
 -- The `oauth2` filter rebuilds the Cookie header from a hash map, which loses the order, quotes and repeated names of the
 -- application's cookies. So they are saved before it, and restored after it. NAMES is the set of its own cookies.
-local METADATA = "portcullis.oidc"
+-- They are kept in filter state under KEY, because access log services get all dynamic metadata.
 
-local function is_own(pair)
-  local name = pair:match("^[^=]*")
-  return NAMES[name] or NAMES[name:match("^(.*)%.%x+$")] or false
+local function is_own(name)
+  return NAMES[name]
 end
 
-local function cookies(headers, own)
+-- A backend may ignore spaces after a name.
+local function is_applications(name)
+  name = name:match("^%S*")
+  return not (NAMES[name] or NAMES[name:match("^(.*)%.%x+$")])
+end
+
+local function cookies(headers, is_selected)
   local selected = {}
   for index = 0, headers:getNumValues("cookie") - 1 do
     for pair in headers:getAtIndex("cookie", index):gmatch("[^;%s][^;]*") do
-      if is_own(pair) == own then selected[#selected + 1] = pair end
+      if is_selected(pair:match("^[^=]*")) then selected[#selected + 1] = pair end
     end
   end
   return selected
 end
 
 local function save(handle)
-  local saved = table.concat(cookies(handle:headers(), false), "; ")
-  handle:streamInfo():dynamicMetadata():set(METADATA, "cookies", saved)
+  local saved = table.concat(cookies(handle:headers(), is_applications), "; ")
+  handle:streamInfo():filterState():set(KEY, "envoy.string", saved)
 end
 
 local function restore(handle)
-  local headers, saved = handle:headers(), handle:streamInfo():dynamicMetadata():get(METADATA).cookies
-  local all = cookies(headers, true)
+  local headers, saved = handle:headers(), handle:streamInfo():filterState():get(KEY)
+  local all = cookies(headers, is_own)
   if saved ~= "" then table.insert(all, 1, saved) end
   headers:remove("cookie")
   if #all > 0 then headers:add("cookie", table.concat(all, "; ")) end

@@ -1,5 +1,5 @@
 //! The headers that a replacement keeps. Envoy drops them all, and no filter sees its reply. So a script saves some by name in
-//! dynamic metadata, from which the policy adds them again.
+//! filter state, from which the policy adds them again. Dynamic metadata would reach access log services.
 
 use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
@@ -8,7 +8,7 @@ use portcullis_model::{HeaderMutations, ResponseOverride};
 use crate::routes::header_with_operators;
 
 const SCRIPT: &str = include_str!("save_headers.lua");
-const METADATA: &str = "portcullis.replaced";
+const PREFIX: &str = "portcullis.replaced.";
 const MAX_COOKIES: usize = 8;
 
 /// Kept by both kinds of replacement, besides cookies.
@@ -37,7 +37,7 @@ pub(super) fn script(config: &ResponseOverride) -> String {
     let highest = ranges.map(|range| *range.end()).max().unwrap_or(u16::MAX);
     let headers = [&ALWAYS[..], &WITHOUT_REDIRECT].concat().join(" ");
     format!(
-        "local METADATA, HEADERS = '{METADATA}', '{headers}'\n\
+        "local PREFIX, HEADERS = '{PREFIX}', '{headers}'\n\
          local MAX_COOKIES, LOWEST, HIGHEST = {MAX_COOKIES}, {lowest}, {highest}\n{SCRIPT}"
     )
 }
@@ -49,7 +49,7 @@ pub(super) fn for_response(own: &HeaderMutations) -> impl Iterator<Item = Header
         .map(|(name, key)| restored(name, &saved(&key)))
 }
 
-/// The request headers and the response headers for a redirect. Its second request has no metadata of the first.
+/// The request headers and the response headers for a redirect. Its second request does not have that filter state.
 pub(super) fn for_redirect() -> (Vec<HeaderValueOption>, Vec<HeaderValueOption>) {
     let pair = |(name, key): (&str, String)| {
         let private = format!("x-portcullis-{key}");
@@ -61,14 +61,14 @@ pub(super) fn for_redirect() -> (Vec<HeaderValueOption>, Vec<HeaderValueOption>)
     entries().map(pair).unzip()
 }
 
-/// Each header's name, and its key in the metadata.
+/// Each header's name, and its key in the filter state.
 fn entries() -> impl Iterator<Item = (&'static str, String)> {
     let cookies = (0..MAX_COOKIES).map(|index| ("set-cookie", format!("set-cookie-{index}")));
     ALWAYS.map(|name| (name, name.to_owned())).into_iter().chain(cookies)
 }
 
 fn saved(key: &str) -> String {
-    format!("%DYNAMIC_METADATA({METADATA}:{key})%")
+    format!("%FILTER_STATE({PREFIX}{key}:PLAIN)%")
 }
 
 /// Envoy skips it if the value is empty.

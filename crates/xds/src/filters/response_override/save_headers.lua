@@ -3,12 +3,12 @@ function envoy_on_response(handle)
   local headers = handle:headers()
   local status = tonumber(headers:get(":status"))
   if status < LOWEST or status > HIGHEST then return end
-  local metadata = handle:streamInfo():dynamicMetadata()
+  local state = handle:streamInfo():filterState()
   for name in HEADERS:gmatch("%S+") do
     local value = headers:get(name)
-    if value then metadata:set(METADATA, name, value) end
+    if value then state:set(PREFIX .. name, "envoy.string", value) end
   end
   for index = 0, math.min(headers:getNumValues("set-cookie"), MAX_COOKIES) - 1 do
-    metadata:set(METADATA, "set-cookie-" .. index, headers:getAtIndex("set-cookie", index))
+    state:set(PREFIX .. "set-cookie-" .. index, "envoy.string", headers:getAtIndex("set-cookie", index))
   end
 end

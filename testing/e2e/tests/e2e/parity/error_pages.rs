@@ -20,6 +20,7 @@ fn app() -> String {
             echo::response(304, "", "")
         }
         "/page" => echo::response(200, "content-type: text/html\r\n", "Sorry"),
+        "/away" => echo::response(302, "location: /login\r\n", ""),
         _ => echo::response(503, headers, "down"),
     });
     service("app", port)
@@ -108,4 +109,21 @@ fn a_redirect_reaches_another_hostname_of_an_https_listener() {
         let response = Connection::over(stream).get("a.test", "/down").unwrap();
         assert_eq!((response.status, &*response.text()), (503, "Sorry"), "{engine:?}");
     }
+}
+
+#[test]
+fn a_target_with_the_same_policy_may_redirect_the_client_and_cookies_are_sent_once() {
+    let redirect = format!("redirect: {{{}}}", TO_PAGE.replace("/page", "/away"));
+    let yaml = app()
+        + &route_with_rules("all", "{backendRefs: [{name: app, port: 80}]}")
+        + &overridden("all", &redirect, "");
+    let Some(engines) =
+        Engines::start_each(&Engine::ALL, |_| Vec::new(), |_, port| http_gateway(port) + &yaml)
+    else {
+        return;
+    };
+    engines.check(&[Case::get("redirected", "/")
+        .status(302)
+        .response_header("location", "/login")
+        .response_header("set-cookie", "a=1,b=2")]);
 }

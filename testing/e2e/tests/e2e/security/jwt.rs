@@ -127,8 +127,9 @@ fn tokens_are_read_where_the_policy_says_and_required_unless_it_says_otherwise()
         bearer("the header is forwarded", "/default", &token)
             .backend_header("authorization", &format!("Bearer {token}")),
         Case::get("access_token", &format!("/default?access_token={token}")),
-        Case::get("the scheme's case", "/default")
-            .header("authorization", &format!("bearer {token}"))
+        Case::get("the scheme's case", "/default").header("authorization", &format!("bearer {token}")),
+        Case::get("an invalid token in that case", "/default")
+            .header("authorization", "bearer a.b.c")
             .status(401),
         Case::get("a header", "/listed").header("x-token", &token),
         Case::get("a header with a prefix", "/listed").header("x-key", &format!("jwt={token}")),

@@ -91,7 +91,10 @@ impl Site {
         log_in(&mut browser);
         let token = access_token(&browser.wait_for_page(&deep_link));
         let cookies = browser.cookie_names(&deep_link);
-        assert_eq!(Vec::from_iter(cookies.iter().filter_map(|name| name.split('-').next())), SESSION_COOKIES);
+        assert_eq!(
+            Vec::from_iter(cookies.iter().filter_map(|name| name.split('-').next())),
+            session_cookies(engine)
+        );
 
         browser.navigate(&self.url("two", "/"));
         assert_eq!(
@@ -163,4 +166,12 @@ impl Replicas {
         options.extend(self.envoy.iter().flat_map(|envoy| ["--envoy", envoy.to_str().unwrap()]));
         Portcullis::run_on(Ipv4Addr::new(127, 0, 0, number), &self.folder.path().join("all.yaml"), options)
     }
+}
+
+/// The native proxy has a second signature, for the ID token.
+fn session_cookies(engine: Engine) -> Vec<&'static str> {
+    let mut names = SESSION_COOKIES.to_vec();
+    names.extend((engine == Engine::Native).then_some("OauthHMAC"));
+    names.sort_unstable();
+    names
 }
