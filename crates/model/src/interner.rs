@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-type Entries<T> = BTreeMap<Arc<str>, Weak<Interned<T>>>;
+type Entries<T> = BTreeMap<Arc<str>, Weak<InternerEntry<T>>>;
 
 /// Every expression of one type that is in use. Locked when one is compiled or dropped, never to match.
 pub(crate) struct Interner<T: 'static>(Mutex<Entries<T>>);
 
 /// An expression and its compiled form. Two are equal if their text is.
-pub(crate) struct Interned<T: 'static> {
+pub(crate) struct InternerEntry<T: 'static> {
     pub(crate) text: Arc<str>,
     pub(crate) compiled: T,
     interner: &'static Interner<T>,
@@ -26,11 +26,12 @@ impl<T> Interner<T> {
         &'static self,
         text: &str,
         compile: impl FnOnce(&str) -> Result<T, E>,
-    ) -> Result<Arc<Interned<T>>, E> {
+    ) -> Result<Arc<InternerEntry<T>>, E> {
         if let Some(interned) = self.entries().get(text).and_then(Weak::upgrade) {
             return Ok(interned);
         }
-        let interned = Arc::new(Interned { compiled: compile(text)?, text: text.into(), interner: self });
+        let interned =
+            Arc::new(InternerEntry { compiled: compile(text)?, text: text.into(), interner: self });
         self.entries().insert(Arc::clone(&interned.text), Arc::downgrade(&interned));
         Ok(interned)
     }
@@ -40,7 +41,7 @@ impl<T> Interner<T> {
     }
 }
 
-impl<T> Drop for Interned<T> {
+impl<T> Drop for InternerEntry<T> {
     fn drop(&mut self) {
         let mut entries = self.interner.entries();
         // Another thread may have compiled the same text meanwhile.
@@ -50,15 +51,15 @@ impl<T> Drop for Interned<T> {
     }
 }
 
-impl<T> PartialEq for Interned<T> {
+impl<T> PartialEq for InternerEntry<T> {
     fn eq(&self, other: &Self) -> bool {
         self.text == other.text
     }
 }
 
-impl<T> Eq for Interned<T> {}
+impl<T> Eq for InternerEntry<T> {}
 
-impl<T> fmt::Debug for Interned<T> {
+impl<T> fmt::Debug for InternerEntry<T> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.text.fmt(formatter)
     }

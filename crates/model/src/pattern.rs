@@ -11,7 +11,7 @@ use regex_syntax::ast::{self, Ast};
 use regex_syntax::hir::Hir;
 use regex_syntax::hir::translate::TranslatorBuilder;
 
-use crate::interner::{Interned, Interner};
+use crate::interner::{Interner, InternerEntry};
 use automaton::Automaton;
 pub(crate) use repetition::unicode_bytes;
 pub use substitution::Substitution;
@@ -21,7 +21,7 @@ pub use substitution::Substitution;
 /// The common subset of RE2 and Rust's regex: no look-around, no back-references, ASCII classes (`\d`, `\w`,
 /// `\s`, `\b`), no Unicode properties and no Rust-only class operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pattern(Arc<Interned<Automaton>>);
+pub struct Pattern(Arc<InternerEntry<Automaton>>);
 
 /// Why a regular expression is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

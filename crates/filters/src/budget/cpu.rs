@@ -31,12 +31,12 @@ const PAUSE: Duration = Duration::from_millis(2);
 #[derive(Default)]
 pub struct CpuScheduler {
     queues: ByNamespace<Queue>,
-    throttled: Rc<Throttled>,
+    throttled: Rc<ThrottledQueues>,
 }
 
 /// The namespaces whose requests have to queue.
 #[derive(Default)]
-struct Throttled {
+struct ThrottledQueues {
     queues: RefCell<Vec<Rc<Queue>>>,
     added: Notify,
     needs_pause: Cell<bool>,
@@ -60,7 +60,7 @@ struct Queue {
 /// One request's access to the time of its namespace.
 pub(crate) struct CpuShare {
     queue: Rc<Queue>,
-    throttled: Rc<Throttled>,
+    throttled: Rc<ThrottledQueues>,
     /// Its place in the queue while it waits.
     position: Option<u64>,
     /// The round in which it last left the queue.
@@ -73,7 +73,7 @@ impl CpuScheduler {
 
     /// A scheduler that makes no request wait, and so needs no rounds.
     pub(super) fn unlimited() -> CpuScheduler {
-        let throttled = Rc::new(Throttled { is_disabled: true, ..Throttled::default() });
+        let throttled = Rc::new(ThrottledQueues { is_disabled: true, ..ThrottledQueues::default() });
         CpuScheduler { throttled, ..CpuScheduler::default() }
     }
 

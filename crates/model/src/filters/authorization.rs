@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 pub use geo_ip::{GeoCondition, GeoDatabase, GeoField, GeoIpDatabases, GeoLocation};
 pub use networks::ClientNetworks;
 
-use crate::interner::{Interned, Interner};
+use crate::interner::{Interner, InternerEntry};
 use crate::pattern::unicode_bytes;
 use crate::serial::is_default;
 use crate::{HeaderName, Invertible, PathMatch};
@@ -122,7 +122,7 @@ pub struct HeaderPrincipal {
 
 /// A CEL expression, which is serialized as its source.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CelCondition(Arc<Interned<RequestCondition>>);
+pub struct CelCondition(Arc<InternerEntry<RequestCondition>>);
 
 impl AuthorizationRules {
     /// Whether it denies nothing.
