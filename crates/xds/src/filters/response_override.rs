@@ -42,6 +42,8 @@ use crate::values::{any, extension, number, text};
 use crate::{header_matcher, names};
 
 const FINISH_REDIRECT: &str = include_str!("response_override/finish_redirect.lua");
+/// Marks the second request of a redirect. Listeners remove a client's.
+pub(crate) const REDIRECT_HEADER: &str = "x-portcullis-redirect";
 
 impl Translate for &ResponseOverride {
     fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
@@ -76,7 +78,8 @@ pub(crate) fn for_redirect_targets(listeners: &[Arc<Listener>]) -> Vec<core::Typ
     {
         return Vec::new();
     }
-    let script = Lua { default_source_code: Some(text(FINISH_REDIRECT.to_owned())), ..Lua::default() };
+    let source = format!("local REDIRECT_HEADER = '{REDIRECT_HEADER}'\n{FINISH_REDIRECT}");
+    let script = Lua { default_source_code: Some(text(source)), ..Lua::default() };
     vec![extension("finish_redirect", &script), extension("custom_response", &OverrideFilter::default())]
 }
 
@@ -153,6 +156,7 @@ fn policy(action: &OverrideAction, credentials: &BTreeSet<&str>, context: &RuleC
             let (mut request_headers_to_add, response_headers_to_add) = kept_headers::for_redirect();
             request_headers_to_add
                 .extend(credentials.iter().copied().chain(OverrideAction::CONDITIONAL_HEADERS).map(emptied));
+            request_headers_to_add.push(header_with_operators(REDIRECT_HEADER, "true"));
             // The router has removed it, and without it the second request would be misdirected.
             let listener = context.tls.then(|| names::tls_listener(context.listener));
             request_headers_to_add.extend(listener.map(|name| header_with_operators(LISTENER_HEADER, &name)));

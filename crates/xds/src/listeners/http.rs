@@ -24,6 +24,7 @@ use super::{
     tracing, upgrades,
 };
 use crate::access_log::{self, LogPoint};
+use crate::filters::response_override::REDIRECT_HEADER;
 use crate::names;
 use crate::routes::{LISTENER_HEADER, UpstreamRecorder};
 use crate::settings::Settings;
@@ -178,6 +179,7 @@ fn early_mutations(
         .chain(client_ip::early_mutations(options))
         .chain(tls_listener.map(|name| header_mutations::set(LISTENER_HEADER, name)))
         .chain(client_ip::untrusted_removals(options))
+        .chain([header_mutations::remove(REDIRECT_HEADER)])
         .chain(upgrades::early_mutations())
         .chain(certificate.early_mutations());
     extension("header_mutation", &HeaderMutation { mutations: header_mutations::list(actions) })

@@ -1,6 +1,6 @@
 -- Corrects the response to an error page's redirect, after every `custom_response` filter has applied the policy to it.
 function envoy_on_response(handle)
-  if not handle:requestHeaders():get("x-portcullis-retry-after") then return end
+  if not handle:requestHeaders():get(REDIRECT_HEADER) then return end
   local headers, cookies, seen = handle:headers(), {}, {}
   -- The target has redirected the client, which the original status would prevent.
   if headers:get("location") and tonumber(headers:get(":status")) >= 400 then headers:replace(":status", "302") end

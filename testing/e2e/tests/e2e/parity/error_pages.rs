@@ -21,6 +21,7 @@ fn app() -> String {
         }
         "/page" => echo::response(200, "content-type: text/html\r\n", "Sorry"),
         "/away" => echo::response(302, "location: /login\r\n", ""),
+        "/conflict" => echo::response(409, "location: /existing\r\n", ""),
         _ => echo::response(503, headers, "down"),
     });
     service("app", port)
@@ -126,4 +127,16 @@ fn a_target_with_the_same_policy_may_redirect_the_client_and_cookies_are_sent_on
         .status(302)
         .response_header("location", "/login")
         .response_header("set-cookie", "a=1,b=2")]);
+}
+
+#[test]
+fn a_client_cannot_mark_its_request_as_one_for_an_error_page() {
+    let redirect = overridden("down", &format!("redirect: {{{TO_PAGE}}}"), "");
+    let yaml = app() + &route("conflict", "") + &route("down", "") + &redirect;
+    let Some(engines) =
+        Engines::start_each(&Engine::ALL, |_| Vec::new(), |_, port| http_gateway(port) + &yaml)
+    else {
+        return;
+    };
+    engines.check(&[Case::get("marked", "/conflict").header("x-portcullis-redirect", "true").status(409)]);
 }
