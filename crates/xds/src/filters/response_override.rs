@@ -43,7 +43,7 @@ use crate::{header_matcher, names};
 
 const FINISH_REDIRECT: &str = include_str!("response_override/finish_redirect.lua");
 /// Marks the second request of a redirect. Listeners remove a client's.
-pub(crate) const REDIRECT_HEADER: &str = "x-portcullis-redirect";
+pub(crate) const REDIRECT_HEADER: &str = "x-portcullis-page";
 
 impl Translate for &ResponseOverride {
     fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {

@@ -138,5 +138,5 @@ fn a_client_cannot_mark_its_request_as_one_for_an_error_page() {
     else {
         return;
     };
-    engines.check(&[Case::get("marked", "/conflict").header("x-portcullis-redirect", "true").status(409)]);
+    engines.check(&[Case::get("marked", "/conflict").header("x-portcullis-page", "true").status(409)]);
 }
