@@ -90,8 +90,11 @@ async fn put(
     client: &Client,
     key: &ObjectKey,
     observed: &ObservedObject,
-    status: Value,
+    mut status: Value,
 ) -> Result<TaskResult, ApiError> {
+    if key.kind.former().is_some_and(|former| former.version == observed.version) {
+        add_listener_ports(&mut status, &get(client, key, observed.version).await?.0);
+    }
     let namespace = Some(&*key.namespace).filter(|_| key.kind.is_namespaced());
     let metadata = json!({
         "name": &*key.name, "namespace": namespace, "uid": &*observed.uid, "resourceVersion": &*observed.resource_version,
@@ -106,6 +109,17 @@ async fn put(
         requests::put(client, &format!("{path}/status?fieldManager={FIELD_MANAGER}"), &object).await?;
     let observed = observed_object(&response, observed.version).ok_or_else(ApiError::not_an_object)?;
     Ok(TaskResult::Written { status, observed })
+}
+
+/// The status of an XListenerSet must repeat each listener's port. That of a ListenerSet has no such field.
+fn add_listener_ports(status: &mut Value, object: &Value) {
+    let listeners = object.pointer("/spec/listeners").and_then(Value::as_array);
+    let entries = status.get_mut("listeners").and_then(Value::as_array_mut);
+    for entry in entries.into_iter().flatten().filter_map(Value::as_object_mut) {
+        let listener =
+            listeners.into_iter().flatten().find(|listener| listener.get("name") == entry.get("name"));
+        entry.extend(listener.and_then(|listener| Some(("port".to_owned(), listener.get("port")?.clone()))));
+    }
 }
 
 async fn get(
