@@ -111,6 +111,11 @@ async fn is_ready(admin: SocketAddrV4) -> bool {
     admin_get(admin, "/readyz").await.starts_with("HTTP/1.1 200")
 }
 
+/// Whether it has read the cluster. All controllers run on one node here, so the first holds the Gateway's port.
+async fn waits_for_ports(admin: SocketAddrV4) -> bool {
+    admin_get(admin, "/readyz").await.ends_with("no port can be bound\n")
+}
+
 async fn metric(admin: SocketAddrV4, series: &str) -> u64 {
     let metrics = admin_get(admin, "/metrics").await;
     let value = metrics.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
@@ -130,7 +135,7 @@ async fn the_dashboard_shows_the_cluster_to_allowed_peers_only() {
     fixture.serve_site().await;
     let closed = start(&mut fixture, "standby", 9976, "", &[]);
     wait_for_async("the route is shown", async || admin_get(open, "/ui/").await.contains("bystander")).await;
-    wait_for_async("the standby is ready", async || is_ready(closed).await).await;
+    wait_for_async("the standby has started", async || waits_for_ports(closed).await).await;
     assert!(admin_get(closed, "/ui/").await.starts_with("HTTP/1.1 403"));
 }
 
@@ -144,7 +149,10 @@ async fn silent_connections_are_noticed_and_nobody_leads_with_stale_objects() {
     let address = fixture.serve_site().await;
     let standby = start(&mut fixture, "standby", 9976, &relays[1].url(), &[]);
     let healthy = start(&mut fixture, "healthy", 9977, "", &["--lease", "default/other"]);
-    wait_for_async("all are ready", async || is_ready(standby).await && is_ready(healthy).await).await;
+    wait_for_async("all have started", async || {
+        waits_for_ports(standby).await && waits_for_ports(healthy).await
+    })
+    .await;
     let written = r#"portcullis_status_writes_total{result="written"}"#;
     assert_eq!(
         [metric(leader, "portcullis_leader").await, metric(standby, "portcullis_leader").await],
