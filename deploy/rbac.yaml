@@ -31,6 +31,9 @@ rules:
       - envoypatchpolicies
       - securitypolicies
     verbs: [list, watch]
+  - apiGroups: [networking.k8s.io]
+    resources: [ingressclasses, ingresses]
+    verbs: [get, list, watch]
   # Only referenced Secrets and ConfigMaps are read. For the others, only metadata is watched.
   - apiGroups: [""]
     resources: [configmaps, namespaces, secrets, services]
@@ -78,6 +81,9 @@ rules:
       - envoypatchpolicies/status
       - envoyproxies/status
       - securitypolicies/status
+    verbs: [update]
+  - apiGroups: [networking.k8s.io]
+    resources: [ingresses/status]
     verbs: [update]
   # A Service for each Gateway, so that clients in the cluster can reach it, and for each XBackend that selects pods.
   # Server-side apply needs create and patch.

@@ -118,7 +118,7 @@ mod tests {
     #[test]
     fn a_proxy_of_the_second_release_has_the_features_that_its_filters_imply() {
         let filters = ProxySupport::from_announcement(&second_release()).filters;
-        assert_eq!(filters, FilterKinds::of(&FilterKind::ALL[..26]));
+        assert_eq!(filters, FilterKinds::of(&FilterKind::VARIANTS[..26]));
         assert_eq!(features(&second_release()), [TrafficPolicies, SecurityPolicies]);
     }
 
@@ -130,8 +130,9 @@ mod tests {
             announced.into_iter().partition(|name| second_release().contains(name));
         assert_eq!(known, second_release());
         assert_eq!(
-            ignored,
-            ["portcullis.dev/feature/trafficPolicies", "portcullis.dev/feature/securityPolicies"]
+            ignored.join(" ").replace("portcullis.dev/", ""),
+            "filter/bodyLimit filter/clientRateLimit filter/addressFilter filter/forwardAuth filter/proxyHeaders \
+             feature/trafficPolicies feature/securityPolicies"
         );
     }
 

@@ -97,6 +97,8 @@ fn admit_with(status: Status, value: Value) -> AdmissionResult {
         None => core_kinds::admit(kind, fields, &mut ctx),
     };
     let object = object.filter(|_| !ctx.has_error());
+    // An Ingress is admitted even without a name.
+    let key = key.or_else(|| object.as_ref().map(Object::key));
     let mut diagnostics = ctx.diagnostics.into_vec();
     for diagnostic in &mut diagnostics {
         diagnostic.object.clone_from(&key);

@@ -67,6 +67,8 @@ impl Object {
             Self::EnvoyExtensionPolicy(object) => object.spec.visit_indexed(visit),
             Self::EnvoyPatchPolicy(object) => object.spec.visit_indexed(visit),
             Self::Service(_)
+            | Self::Ingress(_)
+            | Self::IngressClass(_)
             | Self::EndpointSlice(_)
             | Self::Secret(_)
             | Self::ConfigMap(_)

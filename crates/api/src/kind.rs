@@ -8,6 +8,8 @@ pub const GATEWAY_API: &str = "gateway.networking.k8s.io";
 pub const GATEWAY_API_EXPERIMENTAL: &str = "gateway.networking.x-k8s.io";
 /// The group of Envoy Gateway's extensions.
 pub const ENVOY_GATEWAY: &str = "gateway.envoyproxy.io";
+/// The group of Ingress.
+pub(crate) const NETWORKING: &str = "networking.k8s.io";
 
 /// The API group that a reference's `group` stands for. Envoy Gateway's policies may write `v1` for the core group.
 pub fn canonical_group(group: &str) -> &str {
@@ -143,6 +145,10 @@ kinds! {
     Namespace ("Namespace") = "", "namespaces", cluster, ["v1"];
     /// CA certificates of the cluster.
     ClusterTrustBundle ("ClusterTrustBundle") = "certificates.k8s.io", "clustertrustbundles", cluster, ["v1", "v1beta1", "v1alpha1"];
+    /// Which Gateway serves some Ingresses.
+    IngressClass ("IngressClass") = NETWORKING, "ingressclasses", cluster, ["v1"];
+    /// Hosts and paths, with the annotations of ingress-nginx.
+    Ingress ("Ingress") = NETWORKING, "ingresses", namespaced, ["v1"];
 }
 
 impl Kind {
@@ -171,7 +177,12 @@ impl Kind {
         }
     }
 
-    /// Whether routes of this kind attach to listeners.
+    /// Whether objects of this kind become routes of listeners: it [is a route](Kind::is_route) or Ingress.
+    pub const fn has_rules(self) -> bool {
+        self.is_route() || matches!(self, Self::Ingress)
+    }
+
+    /// Whether it is one of the Gateway API's routes, which name their parents.
     pub const fn is_route(self) -> bool {
         matches!(self, Self::HttpRoute | Self::GrpcRoute | Self::TlsRoute | Self::TcpRoute | Self::UdpRoute)
     }

@@ -38,6 +38,7 @@ pub mod http_filter;
 pub mod http_route;
 pub mod http_route_filter;
 pub mod indexed;
+pub mod ingress;
 pub mod intern;
 pub mod kind;
 pub mod l4_route;

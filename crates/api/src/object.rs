@@ -20,6 +20,7 @@ use crate::{
     grpc_route::GrpcRoute,
     http_route::HttpRoute,
     http_route_filter::HttpRouteFilter,
+    ingress::{Ingress, IngressClass},
     kind::Kind,
     l4_route::{TcpRoute, UdpRoute},
     listener_set::ListenerSet,
@@ -130,6 +131,10 @@ objects! {
     Namespace,
     /// CA certificates of the cluster.
     ClusterTrustBundle,
+    /// Which Gateway serves some Ingresses.
+    IngressClass,
+    /// Hosts and paths.
+    Ingress,
 }
 
 impl Object {

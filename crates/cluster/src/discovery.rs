@@ -83,17 +83,16 @@ async fn served(client: &Client, previous: Option<&ServedKinds>) -> Result<Serve
         if let Some(former) = kind.former()
             && !served.contains_key(&kind)
             && is_served(&document, kind, former.version)
+            && is_permitted(client, kind, former.version, previous).await?
         {
-            // The roles of earlier releases do not allow it, and the controller must still start with them.
-            match probe(client, kind, former.version).await {
-                Ok(()) => _ = served.insert(kind, former.version),
-                Err(error) if error.code != Some(403) => return Err(error),
-                Err(_) if previous.is_some() => {}
-                Err(_) => tracing::warn!(
-                    resource = former.plural,
-                    "the controller may not list this kind, so it is not read"
-                ),
-            }
+            served.insert(kind, former.version);
+        }
+    }
+    for kind in [Kind::IngressClass, Kind::Ingress] {
+        if let Some(version) = served.get(&kind).copied()
+            && !is_permitted(client, kind, version, previous).await?
+        {
+            served.remove(&kind);
         }
     }
     for (kind, version) in previous.into_iter().flatten() {
@@ -102,6 +101,28 @@ async fn served(client: &Client, previous: Option<&ServedKinds>) -> Result<Serve
         }
     }
     Ok(served)
+}
+
+/// Whether a kind may be listed that the roles of earlier releases do not allow. The controller must still start with them.
+async fn is_permitted(
+    client: &Client,
+    kind: Kind,
+    version: &str,
+    previous: Option<&ServedKinds>,
+) -> Result<bool, ReadError> {
+    if previous.and_then(|previous| previous.get(&kind)).is_some_and(|watched| *watched == version) {
+        return Ok(true);
+    }
+    match probe(client, kind, version).await {
+        Err(error) if error.code == Some(403) => {
+            if previous.is_none() {
+                let resource = resource(kind, version).plural;
+                tracing::warn!(resource, error = %error.message, "the controller may not list this kind, so it is not read");
+            }
+            Ok(false)
+        }
+        result => result.map(|()| true),
+    }
 }
 
 /// Whether the kind's endpoint returns 404.

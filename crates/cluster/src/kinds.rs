@@ -22,7 +22,7 @@ pub(crate) const fn watch_scope(kind: Kind) -> WatchScope {
 
 /// Whether objects of this kind are deferred until their references have been read.
 pub(crate) const fn is_deferrable(kind: Kind) -> bool {
-    writes_status_of(kind) || matches!(kind, Kind::HttpRouteFilter)
+    writes_status_of(kind) || matches!(kind, Kind::HttpRouteFilter | Kind::IngressClass)
 }
 
 /// Whether we write the status of this kind.
@@ -30,8 +30,9 @@ pub(crate) const fn writes_status_of(kind: Kind) -> bool {
     use Kind::{
         Backend, BackendTlsPolicy, BackendTrafficPolicy, ClientTrafficPolicy, ClusterTrustBundle, ConfigMap,
         EndpointSlice, EnvoyExtensionPolicy, EnvoyPatchPolicy, EnvoyProxy, Gateway, GatewayClass, GrpcRoute,
-        HttpRoute, HttpRouteFilter, ListenerSet, Namespace, ReferenceGrant, Secret, SecurityPolicy, Service,
-        TcpRoute, TlsRoute, UdpRoute, XBackend, XBackendTrafficPolicy, XTelemetryPolicy,
+        HttpRoute, HttpRouteFilter, Ingress, IngressClass, ListenerSet, Namespace, ReferenceGrant, Secret,
+        SecurityPolicy, Service, TcpRoute, TlsRoute, UdpRoute, XBackend, XBackendTrafficPolicy,
+        XTelemetryPolicy,
     };
     match kind {
         GatewayClass
@@ -52,9 +53,10 @@ pub(crate) const fn writes_status_of(kind: Kind) -> bool {
         | EnvoyPatchPolicy
         | XBackend
         | XBackendTrafficPolicy
-        | XTelemetryPolicy => true,
+        | XTelemetryPolicy
+        | Ingress => true,
         HttpRouteFilter | ReferenceGrant | Service | EndpointSlice | Secret | ConfigMap | Namespace
-        | ClusterTrustBundle => false,
+        | ClusterTrustBundle | IngressClass => false,
     }
 }
 

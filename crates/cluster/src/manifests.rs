@@ -64,7 +64,7 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
             // The excluded kinds are never read by name, only listed per namespace.
             permit(&mut needed, kind.group(), kind.plural(), &["get"]);
         }
-        let has_our_status = kind.is_route()
+        let has_our_status = kind.has_rules()
             || kind.is_policy()
             || matches!(kind, Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet)
             || matches!(kind, Kind::EnvoyProxy | Kind::Backend | Kind::XBackend);

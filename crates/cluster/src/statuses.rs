@@ -86,6 +86,11 @@ pub(crate) fn merge(
             merger.top_level(live, &desired, &mut updated)
         }
         kind if kind.is_policy() => merger.entries(&entries::ANCESTORS, live, &desired, &mut updated),
+        // It names no controller, so it is never withdrawn: another may have taken the Ingress over.
+        Kind::Ingress => {
+            updated.extend(desired.as_object().cloned().into_iter().flatten());
+            Ok(())
+        }
         Kind::XBackend => merger.entries(&entries::BACKEND_ANCESTORS, live, &desired, &mut updated),
         Kind::EnvoyProxy => merger.entries(&entries::ENVOY_PROXY_ANCESTORS, live, &desired, &mut updated),
         _ => merger.entries(&entries::PARENTS, live, &desired, &mut updated),

@@ -26,6 +26,7 @@ pub fn status_json(status: &Status) -> Value {
         Status::Route(status) => serde_json::to_value(status),
         Status::Policy(status) => serde_json::to_value(status),
         Status::Backend(status) => serde_json::to_value(status),
+        Status::Ingress(status) => serde_json::to_value(status),
         Status::EnvoyProxy(status) => serde_json::to_value(status),
     };
     json.unwrap_or_default()
@@ -144,6 +145,7 @@ fn is_route_or_set_with(status: Option<&Status>, predicate: impl Fn(&Condition) 
             .flat_map(|listener| &listener.conditions)
             .chain(&set.conditions)
             .all(predicate),
+        Some(Status::Ingress(_)) => true,
         _ => false,
     }
 }

@@ -76,7 +76,7 @@ impl Manifests {
             .map_err(|error| FatalError::new(format!("cannot watch the files: {error}")))?;
         let mut store = Store::new();
         store.apply(
-            loaded.objects.iter().filter(|object| !object.kind().is_route()).cloned().map(Change::Put),
+            loaded.objects.iter().filter(|object| !object.kind().has_rules()).cloned().map(Change::Put),
         );
         Ok(Self { loaded, watcher, store })
     }

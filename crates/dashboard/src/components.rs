@@ -224,7 +224,7 @@ impl TrafficCharts {
 
 /// Whether a route carries requests, as opposed to connections or datagrams.
 pub(crate) fn is_http_route(route: &Origin) -> bool {
-    matches!(&*route.kind, "HTTPRoute" | "GRPCRoute")
+    matches!(&*route.kind, "HTTPRoute" | "GRPCRoute" | "Ingress")
 }
 
 impl HtmlSafe for HealthBadge {}

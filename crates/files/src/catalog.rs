@@ -8,8 +8,10 @@ use crate::contents::{Contents, Definition, UnusableFile};
 use crate::positions::Source;
 use crate::rules::DUPLICATE;
 use crate::sources::SourceMap;
-use portcullis_api::{Diagnostic, FieldPath, Object, ObjectKey};
+use portcullis_api::ingress::class_gateway;
+use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
 use portcullis_store::Change;
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -287,8 +289,16 @@ impl Catalog {
     /// All current diagnostics, sorted by file and position.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
         let file_diagnostics = self.diagnostics.values().flatten();
-        let mut all: Vec<Diagnostic> =
-            file_diagnostics.chain(self.duplicates.values().flatten()).cloned().collect();
+        // Ingresses may all be another controller's.
+        let serves_ingresses = LazyCell::new(|| {
+            self.served
+                .values()
+                .any(|object| matches!(object, Object::IngressClass(class) if class_gateway(class).is_some()))
+        });
+        let counts =
+            |key: &ObjectKey| !matches!(key.kind, Kind::Ingress | Kind::IngressClass) || *serves_ingresses;
+        let duplicates = self.duplicates.iter().filter(|(key, _)| counts(key)).flat_map(|(_, found)| found);
+        let mut all: Vec<Diagnostic> = file_diagnostics.chain(duplicates).cloned().collect();
         portcullis_api::unsupported::check_targets(&mut all, self.served.iter());
         all.sort_by(|a, b| a.position.cmp(&b.position));
         all

@@ -148,8 +148,11 @@ fn relaxed(found: Diagnostic, file: &Path, text: &str, unknown: &UnknownFields) 
     if is_irrelevant { not_checked(found, false) } else { found }
 }
 
+/// An Ingress does not count, because it may be another controller's.
 fn is_known_kind(name: &str) -> bool {
-    Kind::ALL.iter().any(|kind| kind.as_str() == name.trim())
+    Kind::ALL
+        .iter()
+        .any(|kind| kind.as_str() == name.trim() && !matches!(kind, Kind::Ingress | Kind::IngressClass))
 }
 
 fn mentions_protection(text: &str) -> bool {

@@ -1,6 +1,7 @@
 //! What local and global rate limits share: selecting requests, and telling clients their quota.
 
 mod buckets;
+mod client;
 mod global;
 mod local;
 mod selector;
@@ -8,6 +9,7 @@ mod selector;
 use portcullis_http1::RequestHead;
 use portcullis_model::{Listener, RateLimitRule, Reason};
 
+pub(crate) use self::client::ClientRateLimitFilter;
 pub(crate) use self::global::GlobalRateLimitFilter;
 pub(crate) use self::local::LocalRateLimitFilter;
 use crate::filter::LocalReply;

@@ -117,22 +117,27 @@ macro_rules! register {
 
 register! {
     model: {
+        AddressFilter(crate::authorization::AuthorizationFilter),
         ApiKeyAuth(crate::api_key_auth::ApiKeyAuthFilter),
         Auth(crate::external_auth::ExternalAuthFilter),
         Authorization(crate::authorization::AuthorizationFilter),
         BandwidthLimit(crate::bandwidth_limit::BandwidthFilter),
         BasicAuth(crate::basic_auth::BasicAuthFilter),
+        BodyLimit(crate::body_limit::BodyLimitFilter),
+        ClientRateLimit(crate::rate_limit::ClientRateLimitFilter),
         Compression(crate::compression::CompressionFilter),
         Cors(crate::cors::CorsFilter),
         Credential(crate::credential::CredentialFilter),
         Csrf(crate::csrf::CsrfFilter),
         ExtProc(crate::ext_proc::ExtProcFilter),
         Fault(crate::fault::FaultFilter),
+        ForwardAuth(crate::forward_auth::ForwardAuthFilter),
         GlobalRateLimit(crate::rate_limit::GlobalRateLimitFilter),
         Jwt(crate::jwt::JwtFilter),
         LocalRateLimit(crate::rate_limit::LocalRateLimitFilter),
         Lua(crate::lua::LuaFilter),
         Oidc(crate::oidc::OidcFilter),
+        ProxyHeaders(crate::proxy_headers::ProxyHeadersFilter),
         RequestBuffer(crate::request_buffer::RequestBufferFilter),
         ResponseOverride(crate::response_override::ResponseOverrideFilter),
     }

@@ -11,7 +11,7 @@ use portcullis_files::rules::{NOT_CHECKED, PROTECTION_NOT_CHECKED};
 use crate::offline::{ForCluster, Offline, ServingOptions};
 use crate::overview::backend_diagnostics;
 use crate::render::{Paint, diagnostics_text, tally};
-use crate::{admin, lint};
+use crate::{admin, ingresses, lint};
 
 /// The result of a check.
 #[derive(Debug)]
@@ -20,6 +20,8 @@ pub struct Report {
     pub diagnostics: Vec<Diagnostic>,
     /// The number of objects that were accepted.
     objects: usize,
+    /// The line that counts the Ingresses, if there are any.
+    ingresses: String,
 }
 
 impl Report {
@@ -81,6 +83,7 @@ impl Report {
 
     fn new(found: Vec<Diagnostic>, offline: &Offline) -> Self {
         Self {
+            ingresses: ingresses::summary(&offline.store, &found),
             diagnostics: sorted(portcullis_files::cap_diagnostics(found)),
             objects: offline.defined_object_count(),
         }
@@ -88,7 +91,7 @@ impl Report {
 
     /// The diagnostics and a summary line. Notes are only counted unless `notes` is set.
     pub fn text(&self, notes: bool, paint: Paint) -> String {
-        text(&self.diagnostics, notes, self.objects, paint)
+        text(&self.diagnostics, notes, self.objects, paint) + &self.ingresses
     }
 }
 

@@ -16,6 +16,7 @@ mod explainer;
 mod explanation;
 mod extension_filters;
 mod guards;
+mod ingress_filters;
 mod l4;
 mod listeners;
 mod nearest;

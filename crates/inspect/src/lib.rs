@@ -18,6 +18,7 @@ pub mod banner;
 pub mod check;
 mod effective_policies;
 pub mod explain;
+mod ingresses;
 pub mod init;
 mod lint;
 mod offline;

@@ -1,6 +1,7 @@
 //! Lint: configuration that is valid but probably a mistake.
 
 mod certificates;
+mod ingresses;
 mod namespace_budgets;
 mod rules;
 mod shadowed;
@@ -31,6 +32,7 @@ pub(crate) fn lint(store: &Store, resolved: &Resolved, now: i64) -> Vec<Diagnost
 pub(crate) fn lint_ports(ports: &[&Arc<Port>], now: i64) -> Vec<Diagnostic> {
     let mut found = certificates::lint(ports, now);
     found.extend(shadowed::lint(ports));
+    found.extend(ingresses::lint(ports));
     found
 }
 

@@ -92,3 +92,12 @@ impl ValueMatch {
         self.matches(value)
     }
 }
+
+impl crate::FilterKind {
+    #[doc(hidden)]
+    #[deprecated(note = "use `VARIANTS`, which also has the newer kinds")]
+    pub const ALL: [Self; 26] = match Self::VARIANTS.first_chunk() {
+        Some(released) => *released,
+        None => unreachable!(),
+    };
+}

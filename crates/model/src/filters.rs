@@ -15,6 +15,7 @@ mod dynamic_rewrite;
 mod ext_proc;
 mod external_auth;
 mod fault;
+mod forward_auth;
 mod headers;
 mod jwt;
 mod kind;
@@ -41,7 +42,7 @@ pub use authorization::{
     GeoCondition, GeoDatabase, GeoField, GeoIpDatabases, GeoLocation, HeaderPrincipal, JwtPrincipal,
 };
 pub use basic_auth::{BasicAuthUser, BasicAuthentication, PasswordHash};
-pub use body_limits::{BandwidthLimit, RequestBuffer};
+pub use body_limits::{BandwidthLimit, BodyLimit, RequestBuffer};
 pub use chain::{FilterChain, FilterMove, FilterOrder, FilterPlace, ImpliedFilter};
 pub use compression::{Compression, Compressor, ContentCoding};
 pub use cors::{Cors, ListOrWildcard, OriginGlob, OriginPattern, Origins};
@@ -55,7 +56,8 @@ pub use dynamic_rewrite::{DynamicRewrite, HostSource};
 pub use ext_proc::{BodySendMode, ExternalProcessor, ProcessingOptions};
 pub use external_auth::{AuthProtocol, ContextValue, ExtAuthOptions, ExternalAuth, RouteMetadata};
 pub use fault::{AbortStatus, FaultAbort, FaultDelay, FaultInjection};
-pub use headers::HeaderModifier;
+pub use forward_auth::ForwardAuth;
+pub use headers::{HeaderModifier, ProxyHeaders};
 pub use jwt::{
     ClaimHeader, EllipticCurve, JWT_METADATA_NAMESPACE, JWT_SCOPE_CLAIMS, JsonWebKey, JwksSource,
     JwtAuthentication, JwtProvider, JwtRequirement, KeyMaterial, KeySet, KeySetError, RemoteJwks,
@@ -68,8 +70,8 @@ pub use mirror::{Mirror, MirrorShare};
 pub use module_code::ModuleCode;
 pub use oidc::{OidcAuthentication, OidcCookieNames, OidcCookies, OidcProvider, SameSite};
 pub use rate_limit::{
-    ClientSelector, GlobalRateLimit, GlobalRateLimitRule, Invertible, LocalRateLimit, MetadataKey,
-    RateLimitCost, RateLimitRule, RateLimitUnit, SourceSelector, ValueSelector,
+    ClientRateLimit, ClientSelector, GlobalRateLimit, GlobalRateLimitRule, Invertible, LocalRateLimit,
+    MetadataKey, RateLimitCost, RateLimitRule, RateLimitUnit, SourceSelector, ValueSelector,
 };
 pub use rate_limit_descriptor::{DescriptorEntry, EntrySource, RATE_LIMIT_DOMAIN};
 pub use redirect::{Redirect, RedirectPortTooHigh, RedirectTarget};
@@ -212,13 +214,38 @@ filter_table! {
         name: "authorization", stage: chain(190, "rbac"), policy_field: Some("authorization"),
         protection: Some(Auth), optional: false,
     }
+    /// Limits the size of the request body.
+    BodyLimit(BodyLimit) {
+        name: "bodyLimit", stage: chain(62, "body_size_limit"), policy_field: None,
+        protection: None, optional: false,
+    }
+    /// Limits the rate of each client's requests, before they are authenticated.
+    ClientRateLimit(Arc<ClientRateLimit>) {
+        name: "clientRateLimit", stage: chain(64, "client_ratelimit"), policy_field: None,
+        protection: Some(RequestCheck), optional: false,
+    }
+    /// Allows or denies the request by the client's address, before it is authenticated.
+    AddressFilter(Arc<AuthorizationRules>) {
+        name: "addressFilter", stage: chain(66, "address_filter"), policy_field: None,
+        protection: Some(Auth), optional: false,
+    }
+    /// Has a URL authorize the request. It follows the policies' authorization, which must not trust the headers that it sets.
+    ForwardAuth(Arc<ForwardAuth>) {
+        name: "forwardAuth", stage: chain(290, "forward_auth"), policy_field: None,
+        protection: Some(Auth), optional: false,
+    }
+    /// Sets request headers to values that depend on the request.
+    ProxyHeaders(Arc<ProxyHeaders>) {
+        name: "proxyHeaders", stage: chain(300, "proxy_headers"), policy_field: None,
+        protection: None, optional: false,
+    }
 }
 
 impl Filter {
     /// Whether it decides who has access: it is a protection other than a rate limit, and may deny a request.
     pub(crate) fn is_access_control(&self) -> bool {
         match self {
-            Filter::Authorization(rules) => !rules.allows_everything(),
+            Filter::Authorization(rules) | Filter::AddressFilter(rules) => !rules.allows_everything(),
             Filter::Csrf(csrf) => csrf.is_enforced(),
             _ => self.kind().is_access_control(),
         }
@@ -242,6 +269,7 @@ impl Filter {
             Filter::Mirror(mirror) => vec![&mirror.cluster],
             Filter::Auth(auth) => vec![&auth.cluster],
             Filter::GlobalRateLimit(limit) => vec![&limit.cluster],
+            Filter::ForwardAuth(auth) => vec![&auth.cluster],
             Filter::Oidc(oidc) => oidc.clusters().collect(),
             Filter::Jwt(jwt) => jwt.clusters().collect(),
             Filter::ExtProc(processor) => processor.clusters().collect(),
@@ -259,6 +287,10 @@ impl Filter {
             | Filter::Credential(_)
             | Filter::DynamicRewrite(_)
             | Filter::Csrf(_)
+            | Filter::BodyLimit(_)
+            | Filter::ClientRateLimit(_)
+            | Filter::AddressFilter(_)
+            | Filter::ProxyHeaders(_)
             | Filter::ApiKeyAuth(_)
             | Filter::BasicAuth(_)
             | Filter::Lua(_)
@@ -294,7 +326,7 @@ mod tests {
     use super::*;
 
     fn names(is_selected: impl Fn(FilterKind) -> bool) -> String {
-        let kinds = FilterKind::ALL.into_iter().filter(|kind| is_selected(*kind));
+        let kinds = FilterKind::VARIANTS.iter().copied().filter(|kind| is_selected(*kind));
         kinds.map(FilterKind::name).collect::<Vec<_>>().join(" ")
     }
 
@@ -303,8 +335,9 @@ mod tests {
         let order: Vec<_> = FilterOrder::default().kinds().into_iter().map(FilterKind::name).collect();
         assert_eq!(
             order.join(" "),
-            "responseOverride fault cors csrf auth apiKeyAuth basicAuth oidc jwt session requestBuffer lua extProc \
-             wasm dynamicModule authorization localRateLimit globalRateLimit bandwidthLimit credential compression"
+            "responseOverride fault cors csrf bodyLimit clientRateLimit addressFilter auth apiKeyAuth basicAuth oidc jwt \
+             session requestBuffer lua extProc wasm dynamicModule authorization localRateLimit globalRateLimit \
+             bandwidthLimit credential compression forwardAuth proxyHeaders"
         );
     }
 
@@ -312,7 +345,8 @@ mod tests {
     fn security_filters_and_extensions_are_access_controls() {
         assert_eq!(
             names(FilterKind::is_access_control),
-            "auth csrf apiKeyAuth basicAuth oidc jwt lua extProc wasm dynamicModule authorization"
+            "auth csrf apiKeyAuth basicAuth oidc jwt lua extProc wasm dynamicModule authorization clientRateLimit \
+             addressFilter forwardAuth"
         );
     }
 

@@ -1,6 +1,7 @@
 //! Hostnames and the patterns that listeners and routes match them with.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -99,6 +100,15 @@ impl HostPattern {
             std::iter::successors(name, |name| name.split_once('.').map(|(_, parent)| parent)).skip(1);
         let parents = parents.filter_map(Hostname::new).map(HostPattern::Suffix);
         itself.into_iter().chain(parents).chain([HostPattern::Any])
+    }
+
+    /// The entry of the most specific pattern that matches a host.
+    #[must_use]
+    pub fn find_in<'m, T>(map: &'m BTreeMap<HostPattern, T>, host: &str) -> Option<&'m T> {
+        if map.is_empty() {
+            return None;
+        }
+        HostPattern::Exact(Hostname::new(host)?).covering().find_map(|pattern| map.get(&pattern))
     }
 
     /// How specific the pattern is.

@@ -48,6 +48,7 @@ mod serial;
 mod shared_list;
 mod shared_map;
 mod string_match;
+mod template;
 mod tls;
 mod topology;
 mod traffic_policy;
@@ -98,14 +99,15 @@ pub use protection::Protection;
 pub use reason::Reason;
 pub use retry::{Retry, RetryOptions, RetryTrigger};
 pub use route::{Action, Failure, FailureReason, Forward, Route, Rule, Target, Timeouts, WeightedBackend};
-pub use rule_options::{RuleOptions, RuleTracing, Upgrade};
+pub use rule_options::{PathRank, PathSource, RuleOptions, RuleTracing, Upgrade};
 pub use secret_parameters::SecretParameters;
 pub use shared_list::{Difference, Items, SharedList};
 pub use shared_map::SharedMap;
 pub use string_match::StringMatch;
+pub use template::{Template, TemplatePart};
 pub use tls::{
-    Alpn, CertificateChecks, CipherSuite, ClientMode, ClientValidation, Curve, NamedTlsValue, SanKind,
-    SanMatch, SignatureScheme, TlsOptions, TlsServer, TlsVersion,
+    Alpn, CertificateChecks, CipherSuite, ClientMode, ClientValidation, Curve, HostCertificates,
+    NamedTlsValue, SanKind, SanMatch, SignatureScheme, TlsOptions, TlsServer, TlsVersion,
 };
 pub use topology::{Hints, Locality, Selection};
 pub use traffic_policy::{

@@ -108,7 +108,7 @@ impl Rule {
             | FailureReason::FilterUnresolved
             | FailureReason::BackendInvalid
             | FailureReason::BackendGuarded => true,
-            FailureReason::NoBackends | FailureReason::ZeroWeight => false,
+            FailureReason::NoBackends | FailureReason::ZeroWeight | FailureReason::NoRule => false,
         }
     }
 }

@@ -214,6 +214,7 @@ impl From<crate::FailureReason> for Reason {
             From::BackendGuarded => Reason::BackendGuarded,
             From::NoBackends => Reason::NoBackends,
             From::ZeroWeight => Reason::ZeroWeight,
+            From::NoRule => Reason::NoRule,
         }
     }
 }

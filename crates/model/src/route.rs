@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::serial::is_default;
 use crate::{
     Age, ClusterKey, Cors, CustomResponse, ExternalAuth, Filter, FilterKinds, HostPattern, Match, Mirror,
-    Origin, Redirect, Retry, RuleId, RuleOptions,
+    Origin, PathRank, Redirect, Retry, RuleId, RuleOptions,
 };
 
 /// A route as attached to one listener.
@@ -23,6 +23,14 @@ pub struct Route {
     pub hostnames: Vec<HostPattern>,
     /// Its rules in order. Invalid ones are included, with [`Action::Fail`].
     pub rules: Vec<Arc<Rule>>,
+}
+
+impl Route {
+    /// Identifies it on its listener, whose routes are sorted by this. An Ingress is one route for each of its hosts.
+    #[must_use]
+    pub fn key(&self) -> (&Origin, Option<&HostPattern>) {
+        (&self.origin, self.hostnames.first().filter(|_| &*self.origin.kind == "Ingress"))
+    }
 }
 
 /// One rule of a route.
@@ -49,6 +57,13 @@ pub struct Rule {
 }
 
 impl Rule {
+    /// Its precedence, if that is not the Gateway API's.
+    #[inline]
+    #[must_use]
+    pub fn path_rank(&self) -> Option<&PathRank> {
+        self.options.as_ref()?.path_rank.as_ref()
+    }
+
     /// The kinds of its own filters and of its backends' filters.
     #[must_use]
     pub fn filter_kinds(&self) -> FilterKinds {
@@ -182,7 +197,7 @@ pub enum Target {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Failure {
-    /// The status, 500 or 503.
+    /// The status: 404, 500 or 503.
     pub status: u16,
     /// The reason for access logs and metrics.
     pub reason: FailureReason,
@@ -206,6 +221,8 @@ pub enum FailureReason {
     NoBackends,
     /// All weights are zero.
     ZeroWeight,
+    /// No other rule of the host matches, and broader hosts are not tried.
+    NoRule,
 }
 
 impl FailureReason {
@@ -219,6 +236,7 @@ impl FailureReason {
             FailureReason::BackendGuarded => "backend_guarded",
             FailureReason::NoBackends => "no_backends",
             FailureReason::ZeroWeight => "zero_weight",
+            FailureReason::NoRule => "no_rule",
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Settings of a rule that are neither filters nor settings of a cluster. Most come from a BackendTrafficPolicy.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,6 +32,9 @@ pub struct RuleOptions {
     /// Whether the values of its header modifiers, and of its backends', are read as [`HeaderModifier::format`](crate::HeaderModifier::format).
     #[serde(skip_serializing_if = "is_default")]
     pub expands_header_operators: bool,
+    /// The precedence of a rule of an Ingress.
+    #[serde(skip_serializing_if = "is_default")]
+    pub path_rank: Option<PathRank>,
     /// Which policies the rule's settings came from.
     #[serde(skip_serializing_if = "is_default")]
     pub effective_policy: Option<Arc<EffectivePolicy>>,
@@ -44,6 +48,31 @@ impl RuleOptions {
     pub fn effective_policies(&self) -> impl Iterator<Item = &Arc<EffectivePolicy>> {
         self.filter_policies.iter().chain(&self.effective_policy)
     }
+}
+
+/// Ranks a rule as nginx ranks a location, whatever the listener's [`RouteOrder`](crate::RouteOrder). A regular expression
+/// counts as a prefix, and other conditions do not count. A rule without a rank wins a tie.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PathRank {
+    /// The length of the prefix that a regular expression counts as, in bytes.
+    pub length: u32,
+    /// Decides between equal lengths, before the age of the routes does.
+    pub source: PathSource,
+}
+
+/// What a ranked rule comes from. The smaller wins.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum PathSource {
+    /// A setting for the whole host.
+    Host,
+    /// A path with this text.
+    Path(Reverse<Arc<str>>),
+    /// The default backend.
+    DefaultBackend,
+    /// Nothing that is written: the redirect that adds a slash, or the host's 404.
+    Implied,
 }
 
 /// A way to turn a request into a tunnel.

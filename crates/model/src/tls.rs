@@ -3,6 +3,7 @@
 mod certificate_checks;
 mod names;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -11,7 +12,10 @@ pub use certificate_checks::{CertificateChecks, SanKind, SanMatch};
 pub use names::NamedTlsValue;
 
 use crate::serial::is_default;
-use crate::{CaSet, Certificate};
+use crate::{CaSet, Certificate, HostPattern};
+
+/// Certificates by the only server names that get them, whatever other names they have.
+pub type HostCertificates = BTreeMap<HostPattern, Arc<Certificate>>;
 
 /// How a listener terminates TLS.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -24,6 +28,16 @@ pub struct TlsServer {
     pub options: TlsOptions,
     /// Client certificate validation (mTLS). `None` accepts all clients.
     pub clients: Option<Arc<ClientValidation>>,
+    /// The certificates of Ingresses. They take precedence over `certificates`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub by_host: Arc<HostCertificates>,
+}
+
+impl TlsServer {
+    /// All certificates that it may present, possibly with duplicates.
+    pub fn all_certificates(&self) -> impl Iterator<Item = &Arc<Certificate>> {
+        self.certificates.iter().chain(self.by_host.values())
+    }
 }
 
 /// How client certificates are validated.

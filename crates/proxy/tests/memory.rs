@@ -62,7 +62,8 @@ fn start(model: &Arc<Model>) -> (ProxyHandle, SocketAddr) {
 /// Like [`holder::model`], with TLS.
 fn https_model(ca: &TestCa) -> Arc<Model> {
     let certificates = vec![ca.issue(&["a"]).to_model(origin("Secret", "a"))];
-    let server = TlsServer { certificates, options: TlsOptions::default(), clients: None };
+    let server =
+        TlsServer { by_host: Arc::default(), certificates, options: TlsOptions::default(), clients: None };
     let protocol = ListenerProtocol::Https(Some(Arc::new(server)));
     let listener = ListenerBuilder::new(origin("Gateway", "gateway"), "https").protocol(protocol).build();
     let address = *holder::model().ports.keys().next().unwrap();

@@ -18,7 +18,7 @@ use crate::routes::{ResolvedRoute, ResolvedRouteOf, ServedRoute};
 use crate::view::View;
 use variants::RouteVariants;
 
-pub(crate) use listener_routes::{ListenerRoutes, RouteCount};
+pub(crate) use listener_routes::{IngressCertificates, ListenerRoutes, RouteCount};
 
 /// Query: the input of both the route's status and its listeners' route lists.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -12,8 +12,10 @@ use portcullis_model::HostPattern;
 
 use crate::causes::{Cause, ROUTE_NO_MATCHING_HOSTNAME, ROUTE_NO_MATCHING_PARENT, ROUTE_NOT_ALLOWED};
 use crate::gateways::ManagedGateway;
+use crate::ingress::ingress_class;
 use crate::memo::Query;
 use crate::namespaces::AllowedNamespaces;
+use crate::origin::ancestor_reference;
 use crate::routes::CommonRouteSpec;
 use crate::view::View;
 
@@ -65,7 +67,12 @@ impl Query for AttachPoints {
             name: listener.name.shared(),
             port: listener.port,
             hostname: listener.hostname.clone(),
-            kinds: listener.kinds.clone(),
+            kinds: listener
+                .kinds
+                .iter()
+                .copied()
+                .chain(listener.accepts_ingresses.then_some(Kind::Ingress))
+                .collect(),
             namespaces: listener.namespaces.clone(),
         });
         Some(ParentListeners {
@@ -96,6 +103,9 @@ impl Query for Attachments {
     type Value = Vec<Attachment>;
 
     fn compute(&self, view: &View<'_>) -> Vec<Attachment> {
+        if self.route.kind == Kind::Ingress {
+            return Vec::from_iter(ingress_attachment(view, &self.route));
+        }
         let Some(route) = CommonRouteSpec::read(view, &self.route) else { return Vec::new() };
         let hostnames = route.hostnames();
         let parent_refs = route.all_parents(view, &self.route);
@@ -115,6 +125,18 @@ impl Query for Attachments {
         }
         attachments
     }
+}
+
+/// An Ingress attaches to the Gateway of its class, as if it had a parentRef for it.
+pub(crate) fn ingress_attachment(view: &View<'_>, key: &ObjectKey) -> Option<Attachment> {
+    let ingress = view.ingress(key)?;
+    let class = ingress_class(view, &ingress)?;
+    let found = view.get(&AttachPoints { parent: RouteParent::new(class.gateway.clone())? });
+    let ParentListeners { parent, controller, attach_points } = found.as_ref().as_ref()?;
+    let hostnames: Vec<HostPattern> = ingress.hosts().iter().map(|host| HostPattern::parse(host)).collect();
+    let listeners =
+        matching_listeners(view, attach_points, &ancestor_reference(&class.gateway)?, key, &hostnames);
+    Some(Attachment { index: 0, parent: parent.clone(), controller: controller.clone(), listeners })
 }
 
 /// Filters the listeners by section and port, then by `allowedRoutes`, then by hostname. The step that leaves none

@@ -38,7 +38,7 @@ pub(crate) use external::{describe_address, has_only_blocked_addresses};
 pub(crate) use groups::{can_group, group_cluster};
 pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};
 pub(crate) use service_cluster::ServiceCluster;
-pub(crate) use services::cannot_check_l4_names;
+pub(crate) use services::{cannot_check_l4_names, ingress_port};
 pub(crate) use slices::slice_outcome;
 pub(crate) use traffic_policy::BackendPolicyOf;
 pub(crate) use xbackend::{ResolvedXBackend, XBackendOf};

@@ -513,6 +513,28 @@ causes! {
     ACME_SKIPPED = "PC0626" Info "",
         "this command contacts no CA, so it has not checked that the listener's certificate can be obtained",
         "no action needed: run orders it, and --admin shows its state in a running process";
+    // Ingress.
+    INGRESS_CLASS_UNSERVED = "PC0901" Warning "",
+        "the IngressClass has no Gateway of this controller, so its Ingresses are not served",
+        "set spec.parameters to the apiGroup, kind, name and namespace of a Gateway, with scope: Namespace";
+    INGRESS_CLOSED = "PC0902" Error "",
+        "a setting is invalid, or may protect and cannot be enforced, so the paths that it covers respond with 500",
+        "correct it, or move the protection to a policy and then remove it; the Ingress reference lists what is supported";
+    INGRESS_SETTING_IGNORED = "PC0903" Warning "",
+        "an annotation, a directive or a ConfigMap key does not have the effect that it has in ingress-nginx",
+        "remove it if the application works without it; the Ingress reference lists what is supported";
+    INGRESS_TUNING_IGNORED = "PC0904" Info "",
+        "a setting tunes nginx, and changes neither routing nor access",
+        "no action needed";
+    INGRESS_HOST_NOT_OWNED = "PC0905" Warning "",
+        "a canary or a setting for a whole host counts only from the namespace of the host's oldest Ingress",
+        "move it to that namespace, or annotate the IngressClass with portcullis.dev/shared-hosts: \"true\"";
+    INGRESS_CERTIFICATE_UNUSABLE = "PC0906" Warning "",
+        "the certificate of an Ingress cannot be used, so its host gets the listener's",
+        "create the Secret with a certificate for the host; no action is needed while cert-manager orders it";
+    INGRESS_HOST_UNATTACHED = "PC0907" Error "",
+        "no listener of the class's Gateway accepts a host of the Ingress",
+        "an HTTP or HTTPS listener must match the host, and its allowedRoutes must admit the namespace and, if it lists kinds, Ingress of group networking.k8s.io";
 }
 
 #[cfg(test)]

@@ -46,8 +46,8 @@ const OCSP_STAPLE_KEY: &str = "tls.ocsp-staple";
 
 /// Query: the certificate in a Secret, or why it cannot be loaded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct SecretCertificate {
-    key: ObjectKey,
+pub(crate) struct SecretCertificate {
+    pub(crate) key: ObjectKey,
 }
 
 impl Query for SecretCertificate {

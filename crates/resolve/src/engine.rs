@@ -258,7 +258,8 @@ impl Capabilities {
     #[must_use]
     pub fn envoy() -> Capabilities {
         let mut envoy = Capabilities::native();
-        envoy.filters = FilterKinds::ALL;
+        envoy.filters =
+            FilterKinds::ALL.without(FilterKind::ClientRateLimit).without(FilterKind::ForwardAuth);
         envoy.tls_versions.extend([TlsVersion::V1_0, TlsVersion::V1_1]);
         envoy.cipher_suites.extend(CipherSuite::NAMES.iter().map(|(_, suite)| *suite));
         envoy.selects_ed25519 = false;

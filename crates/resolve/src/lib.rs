@@ -19,7 +19,7 @@
 //!    - Filters: `custom_response`, `filter_builders`, `filters`, `route_filters`
 //! 3. Attachment
 //!    - Parents: `acme`, `gateways`, `listener_sets`, `listeners`
-//!    - Routes: `attachment`, `grpc_routes`, `http_routes`, `l4_routes`, `routes`
+//!    - Routes: `attachment`, `grpc_routes`, `http_routes`, `ingress`, `l4_routes`, `routes`
 //!    - What all policy kinds share: `policies`
 //! 4. Policy kinds
 //!    - Traffic and patches: `backend_traffic`, `client_traffic`, `patch_policy`
@@ -59,6 +59,7 @@ mod gateways;
 mod grants;
 mod grpc_routes;
 mod http_routes;
+mod ingress;
 mod json_paths;
 mod l4_routes;
 mod listener_sets;
@@ -97,6 +98,7 @@ pub use engine::{
 };
 pub use envoy_proxy::{MetricCollector, process_metric_collectors, process_settings};
 pub use gateways::FleetSettings;
+pub use ingress::ingress_reference;
 pub use outcome::Status;
 pub use pattern_budget::PATTERN_BUDGET_BYTES;
 pub use protocol::Protocol;

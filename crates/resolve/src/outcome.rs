@@ -6,6 +6,7 @@ use portcullis_api::backend::BackendStatus;
 use portcullis_api::envoy_proxy::EnvoyProxyStatus;
 use portcullis_api::gateway::GatewayStatus;
 use portcullis_api::gateway_class::GatewayClassStatus;
+use portcullis_api::ingress::IngressStatus;
 use portcullis_api::listener_set::ListenerSetStatus;
 use portcullis_api::status::{PolicyStatus, RouteStatus};
 use portcullis_api::{Diagnostic, ObjectKey};
@@ -31,6 +32,8 @@ pub enum Status {
     EnvoyProxy(EnvoyProxyStatus),
     /// Of a Backend that a managed Gateway uses.
     Backend(BackendStatus),
+    /// Of an Ingress whose class publishes its addresses.
+    Ingress(IngressStatus),
 }
 
 /// The status and diagnostics of an object.
@@ -59,7 +62,7 @@ fn intern_status(status: Status) -> Arc<Status> {
         static RECENT: Recent<Status> = const { Recent::new() };
     }
     match status {
-        Status::Route(_) => RECENT.with(|recent| recent.intern(Arc::new(status))),
+        Status::Route(_) | Status::Ingress(_) => RECENT.with(|recent| recent.intern(Arc::new(status))),
         _ => Arc::new(status),
     }
 }

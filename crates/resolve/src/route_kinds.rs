@@ -17,11 +17,18 @@ pub(crate) enum RouteKind {
     Tls,
     Tcp,
     Udp,
+    Ingress,
 }
 
 impl RouteKind {
-    pub(crate) const ALL: [RouteKind; 5] =
-        [RouteKind::Http, RouteKind::Grpc, RouteKind::Tls, RouteKind::Tcp, RouteKind::Udp];
+    pub(crate) const ALL: [RouteKind; 6] = [
+        RouteKind::Http,
+        RouteKind::Grpc,
+        RouteKind::Tls,
+        RouteKind::Tcp,
+        RouteKind::Udp,
+        RouteKind::Ingress,
+    ];
 
     /// `None` unless objects of this kind are routes.
     pub(crate) fn of(kind: Kind) -> Option<RouteKind> {
@@ -35,6 +42,7 @@ impl RouteKind {
             RouteKind::Tls => Kind::TlsRoute,
             RouteKind::Tcp => Kind::TcpRoute,
             RouteKind::Udp => Kind::UdpRoute,
+            RouteKind::Ingress => Kind::Ingress,
         }
     }
 
@@ -53,7 +61,7 @@ impl RouteKind {
     /// For a TLSRoute, the protocol after TLS termination.
     pub(crate) const fn protocol(self) -> RouteProtocol {
         match self {
-            RouteKind::Http => RouteProtocol::Http,
+            RouteKind::Http | RouteKind::Ingress => RouteProtocol::Http,
             RouteKind::Grpc => RouteProtocol::Grpc,
             RouteKind::Tls | RouteKind::Tcp => RouteProtocol::Stream,
             RouteKind::Udp => RouteProtocol::Datagrams,
@@ -115,7 +123,7 @@ mod tests {
     #[test]
     fn every_route_kind_of_the_api_is_listed() {
         for kind in Kind::ALL {
-            assert_eq!(RouteKind::of(*kind).is_some(), kind.is_route(), "{kind}");
+            assert_eq!(RouteKind::of(*kind).is_some(), kind.has_rules(), "{kind}");
         }
     }
 }

@@ -5,6 +5,7 @@
 
 mod blocked_backends;
 mod client_options;
+mod host_certificates;
 mod name_counts;
 mod overlaps;
 mod ports;
@@ -39,6 +40,7 @@ use crate::routes::ServedRoute;
 use crate::view::View;
 use blocked_backends::BlockedBackends;
 use client_options::client_options;
+use host_certificates::WithHostCertificates;
 use ports::PortsOf;
 use tls::ListenerTls;
 
@@ -57,6 +59,19 @@ pub(crate) struct ServedListener {
 }
 
 impl ServedListener {
+    fn with_host_certificates(
+        &self,
+        view: &View<'_>,
+        index: usize,
+        listener: &DeclaredListener,
+    ) -> Option<Arc<TlsServer>> {
+        Option::clone(&view.get(&WithHostCertificates {
+            tls: ListenerTls { owner: self.owner.clone(), index },
+            routes: ListenerRoutes { owner: self.owner.clone(), name: Arc::clone(&self.name) },
+            hostname: listener.hostname.clone(),
+        }))
+    }
+
     fn index_if_served(&self, view: &View<'_>) -> Option<usize> {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
         let index = listeners.iter().position(|listener| listener.name.as_str() == &*self.name)?;
@@ -82,8 +97,12 @@ impl Query for ServedListener {
         // Requests must fail as well as handshakes, because a connection may predate the change.
         let failure = policy_blocks.first().map(PolicyBlock::failure).or(fail_closed);
         let tls = view.get(&ListenerTls { owner: self.owner.clone(), index });
+        let server = match attached.certificates.is_empty() {
+            true => tls.server.clone(),
+            false => self.with_host_certificates(view, index, listener),
+        };
         let tls_server =
-            || tls.server.clone().filter(|_| !policy_blocks.iter().any(PolicyBlock::fails_handshakes));
+            || server.clone().filter(|_| !policy_blocks.iter().any(PolicyBlock::fails_handshakes));
         let unapplied = UnappliedPolicies { gateway: self.gateway.clone() };
         let blocked_backends = BlockedBackends { view, policies: view.get(&unapplied) };
         let l4 = || with_failure(blocked_backends.block_l4(attached.l4(ServedRoute::l4)), failure.as_ref());

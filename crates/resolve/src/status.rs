@@ -8,6 +8,7 @@ mod backend_tls_policy;
 mod backend_traffic_policy;
 mod client_traffic_policy;
 mod gateway;
+mod ingress;
 mod listener;
 mod listener_set;
 mod rejected;
@@ -41,6 +42,8 @@ pub(crate) fn admitted_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         Kind::EndpointSlice => backends::slice_outcome(view, key),
         kind if kind.is_envoy_gateway_policy() => envoy_gateway_policy_outcome(view, key),
         Kind::XTelemetryPolicy => xtelemetry_policy::outcome(view, key),
+        Kind::IngressClass => ingress::class_outcome(view, key),
+        Kind::Ingress => ingress::outcome(view, key),
         _ => route::outcome(view, key),
     }
 }

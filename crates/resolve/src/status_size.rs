@@ -36,6 +36,7 @@ fn message_bytes(status: &Status) -> usize {
     match status {
         Status::GatewayClass(class) => bytes_in(&class.conditions),
         Status::Backend(backend) => bytes_in(&backend.conditions),
+        Status::Ingress(_) => 0,
         Status::Gateway(gateway) => bytes_in(&gateway.conditions) + bytes_in_listeners(&gateway.listeners),
         Status::ListenerSet(set) => bytes_in(&set.conditions) + bytes_in_listeners(&set.listeners),
         Status::Route(route) => route.parents.iter().map(|parent| bytes_in(&parent.conditions)).sum(),
@@ -71,6 +72,7 @@ fn for_each_message(status: &mut Status, mut visit: impl FnMut(&mut Arc<str>)) {
     match status {
         Status::GatewayClass(class) => all(&mut class.conditions),
         Status::Backend(backend) => all(&mut backend.conditions),
+        Status::Ingress(_) => {}
         Status::Gateway(gateway) => {
             all(&mut gateway.conditions);
             gateway.listeners.iter_mut().for_each(|listener| all(&mut listener.conditions));

@@ -101,6 +101,14 @@ impl<'a> Validator<'a> {
         self.findings.iter().filter(|finding| finding.is_error()).count()
     }
 
+    /// The message of the first finding with this cause.
+    pub(crate) fn first_message(&self, cause: &Cause) -> Option<Arc<str>> {
+        self.findings
+            .iter()
+            .find(|finding| finding.cause == cause)
+            .map(|finding| Arc::clone(&finding.message))
+    }
+
     pub(crate) fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
         self.findings.extend(findings);
     }

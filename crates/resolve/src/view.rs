@@ -12,6 +12,7 @@ use portcullis_api::gateway_class::GatewayClass;
 use portcullis_api::grpc_route::GrpcRoute;
 use portcullis_api::http_route::HttpRoute;
 use portcullis_api::http_route_filter::HttpRouteFilter;
+use portcullis_api::ingress::{Ingress, IngressClass};
 use portcullis_api::k8s_openapi::api::certificates::v1::ClusterTrustBundle;
 use portcullis_api::k8s_openapi::api::core::v1::{ConfigMap, Namespace, Service};
 use portcullis_api::k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -125,6 +126,8 @@ impl<'a> View<'a> {
         config_map: ConfigMap;
         cluster_trust_bundle: ClusterTrustBundle;
         namespace: Namespace;
+        ingress: Ingress;
+        ingress_class: IngressClass;
     }
 
     /// Why admission rejects the newest version of an object.
@@ -202,6 +205,11 @@ impl<'a> View<'a> {
     /// The objects of a kind whose regular expressions may have counted repetitions.
     pub(crate) fn with_repetitions(&self, kind: Kind) -> Vec<ObjectKey> {
         self.bucket(Bucket { kind, by: By::Repetitions })
+    }
+
+    /// The Ingresses that have a host.
+    pub(crate) fn ingresses_of(&self, host: &Arc<str>) -> Vec<ObjectKey> {
+        self.bucket(Bucket { kind: Kind::Ingress, by: By::Host(Arc::clone(host)) })
     }
 
     /// The objects of a kind in a namespace.

@@ -108,7 +108,7 @@ impl<T> Table for CallTable<T> {
             let PathMatch::Call(call) = &matched.path else { continue };
             let candidate = Candidate {
                 entry: Arc::clone(entry),
-                specificity: Specificity::new(matched, &PathKey::Call(call)),
+                specificity: Specificity::new(&entry.rule, matched, &PathKey::Call(call)),
                 match_index: u32::try_from(index).unwrap_or(u32::MAX),
                 order: self.order,
             };

@@ -83,13 +83,13 @@ impl<T> Candidate<T> {
 
 impl<T> Ranked for Candidate<T> {
     fn rank(&self) -> Rank<'_> {
-        Rank {
-            specificity: (self.order == RouteOrder::BySpecificity).then_some(self.specificity),
-            age: self.entry.route.age,
-            name: self.entry.route.origin.qualified_name(),
-            rule: self.entry.rule.id.index,
-            matched: self.match_index as usize,
-        }
+        Rank::new(
+            self.order,
+            &self.entry.route,
+            &self.entry.rule,
+            self.match_index as usize,
+            self.specificity,
+        )
     }
 
     fn belongs_to(&self, route: &Arc<Route>) -> bool {

@@ -33,14 +33,8 @@ pub fn in_order<'r>(order: RouteOrder, routes: impl IntoIterator<Item = &'r Arc<
 fn matches_of(order: RouteOrder, route: &Arc<Route>) -> impl Iterator<Item = (Rank<'_>, Ordered<'_>)> {
     route.rules.iter().flat_map(move |rule| {
         rule.matches.iter().enumerate().map(move |(match_index, matched)| {
-            let specificity = || Specificity::new(matched, &PathKey::new(&matched.path));
-            let rank = Rank {
-                specificity: (order == RouteOrder::BySpecificity).then(specificity),
-                age: route.age,
-                name: route.origin.qualified_name(),
-                rule: rule.id.index,
-                matched: match_index,
-            };
+            let specificity = Specificity::new(rule, matched, &PathKey::new(&matched.path));
+            let rank = Rank::new(order, route, rule, match_index, specificity);
             (rank, Ordered { route, rule, matched, match_index })
         })
     })

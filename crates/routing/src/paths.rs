@@ -125,7 +125,13 @@ impl<T> Table for PathTable<T> {
             return self.find_as_written(request);
         }
         let exact = self.exact.as_ref().and_then(|exact| exact.get(request.path)?.find(request));
-        exact.or_else(|| self.patterns.as_ref()?.find(request)).or_else(|| self.find_prefix(request))
+        exact.or_else(|| match self.patterns.as_ref().and_then(|all| all.find(request)) {
+            Some(pattern) if !pattern.specificity.is_ranked => Some(pattern),
+            pattern => match (pattern, self.find_prefix(request)) {
+                (Some(pattern), Some(prefix)) if pattern.rank() < prefix.rank() => Some(pattern),
+                (pattern, prefix) => prefix.or(pattern),
+            },
+        })
     }
 
     fn insert(&mut self, entry: &Arc<Entry<T>>) {
@@ -133,7 +139,7 @@ impl<T> Table for PathTable<T> {
             let key = PathKey::new(&matched.path);
             let candidate = Candidate {
                 entry: Arc::clone(entry),
-                specificity: Specificity::new(matched, &key),
+                specificity: Specificity::new(&entry.rule, matched, &key),
                 match_index: u32::try_from(index).unwrap_or(u32::MAX),
                 order: self.order,
             };

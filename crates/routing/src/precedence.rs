@@ -2,7 +2,9 @@
 
 use std::cmp::Reverse;
 
-use portcullis_model::{Age, Match, QualifiedName, ValueMatch};
+use portcullis_model::{
+    Age, Match, PathRank, PathSource, QualifiedName, Route, RouteOrder, Rule, ValueMatch,
+};
 
 use crate::paths::PathKey;
 
@@ -35,6 +37,8 @@ pub enum Criterion {
     Cookies,
     /// More query parameter matches.
     Query,
+    /// An HTTPRoute over an Ingress, and among Ingresses the [`PathSource`].
+    Source,
     /// The older route.
     Age,
     /// The route that is first by namespace and name.
@@ -56,6 +60,8 @@ pub(crate) struct Specificity {
     headers: Reverse<u16>,
     cookies: Reverse<u16>,
     query: Reverse<u16>,
+    /// Whether its rule has a [`PathRank`].
+    pub(crate) is_ranked: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,8 +73,27 @@ enum PathKind {
 }
 
 impl Specificity {
-    /// The specificity of a match with this path.
-    pub(crate) fn new(matched: &Match, path: &PathKey<'_>) -> Specificity {
+    /// The specificity of a rule's match with this path.
+    pub(crate) fn new(rule: &Rule, matched: &Match, path: &PathKey<'_>) -> Specificity {
+        let own = Specificity::of_match(matched, path);
+        let Some(PathRank { length, .. }) = rule.path_rank() else { return own };
+        let (kind, length) = match own.kind {
+            PathKind::Pattern => (PathKind::Prefix, Reverse(*length)),
+            kind => (kind, own.length),
+        };
+        let none = Reverse(0);
+        Specificity {
+            kind,
+            length,
+            method: Reverse(0),
+            headers: none,
+            cookies: none,
+            query: none,
+            is_ranked: true,
+        }
+    }
+
+    fn of_match(matched: &Match, path: &PathKey<'_>) -> Specificity {
         let characters =
             |value: &Option<ValueMatch>| value.as_ref().map_or(0, |value| value.as_str().chars().count());
         let (kind, length_of) = match path {
@@ -90,6 +115,7 @@ impl Specificity {
             headers: count(matched.headers.len()),
             cookies: count(matched.cookies.len()),
             query: count(matched.query.len()),
+            is_ranked: false,
         }
     }
 
@@ -110,10 +136,10 @@ impl Specificity {
         differences.iter().find(|(differs, _)| *differs).map(|(_, criterion)| *criterion)
     }
 
-    /// Whether the match has no predicate other than its path.
+    /// Whether the match is known to have no predicate other than its path.
     pub(crate) fn is_path_only(self) -> bool {
         let method = !self.is_call() && self.method != Reverse(0);
-        !method && [self.headers, self.cookies, self.query] == [Reverse(0); 3]
+        !method && !self.is_ranked && [self.headers, self.cookies, self.query] == [Reverse(0); 3]
     }
 
     /// Whether the match is of a GRPCRoute.
@@ -123,15 +149,16 @@ impl Specificity {
 
     /// The length of the match's prefix, if it is one.
     pub(crate) fn prefix_len(self) -> Option<usize> {
-        (self.kind == PathKind::Prefix).then_some(self.length.0 as usize)
+        (self.kind == PathKind::Prefix && !self.is_ranked).then_some(self.length.0 as usize)
     }
 }
 
 /// A match's precedence among all matches of its hostname. Smaller sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank<'t> {
-    /// `None` for all matches if rules are tried in written order.
+    /// `None` if rules are tried in written order, which ranked ones never are.
     pub(crate) specificity: Option<Specificity>,
+    source: Option<&'t PathSource>,
     pub(crate) age: Age,
     /// The route.
     pub(crate) name: QualifiedName<'t>,
@@ -139,7 +166,26 @@ pub(crate) struct Rank<'t> {
     pub(crate) matched: usize,
 }
 
-impl Rank<'_> {
+impl<'t> Rank<'t> {
+    /// The rank of a rule's match with this index.
+    #[inline]
+    pub(crate) fn new(
+        order: RouteOrder,
+        route: &'t Route,
+        rule: &'t Rule,
+        matched: usize,
+        specificity: Specificity,
+    ) -> Rank<'t> {
+        Rank {
+            specificity: (order == RouteOrder::BySpecificity || specificity.is_ranked).then_some(specificity),
+            source: rule.path_rank().map(|rank| &rank.source),
+            age: route.age,
+            name: route.origin.qualified_name(),
+            rule: rule.id.index,
+            matched,
+        }
+    }
+
     /// The first criterion by which two differ.
     pub(crate) fn deciding_criterion(&self, other: &Rank<'_>) -> Criterion {
         let specificities = self.specificity.zip(other.specificity);
@@ -147,6 +193,7 @@ impl Rank<'_> {
             return criterion;
         }
         let differences = [
+            (self.source != other.source, Criterion::Source),
             (self.age != other.age, Criterion::Age),
             (self.name != other.name, Criterion::Name),
             (self.rule != other.rule, Criterion::RuleOrder),

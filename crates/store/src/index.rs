@@ -95,6 +95,12 @@ fn buckets(key: &ObjectKey, object: &Object) -> HashSet<Bucket, foldhash::fast::
     if let Object::Gateway(gateway) = object {
         buckets.insert(Bucket::gateways_of(gateway.spec.gateway_class_name.as_str()));
     }
+    if let Object::Ingress(ingress) = object {
+        buckets.extend(ingress.hosts().into_iter().map(|host| Bucket { kind, by: By::Host(host) }));
+    }
+    references::visit_references_by_kind(object, &mut |target| {
+        buckets.insert(Bucket::referring(kind, target));
+    });
     for selector in object.policy().into_iter().flat_map(|policy| &policy.target_selectors) {
         let target = kind.intended_target(selector.group.as_str(), selector.kind.as_str());
         buckets.extend(target.map(|target| Bucket::selecting(kind, target)));

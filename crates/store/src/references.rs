@@ -3,6 +3,7 @@
 //! References to unknown kinds are skipped, since the store cannot hold their targets.
 
 use portcullis_api::indexed::IndexedValue;
+use portcullis_api::ingress::{class_config_map, class_gateway};
 use portcullis_api::references::PolicyTargetRef;
 use portcullis_api::{Kind, Object, ObjectKey};
 
@@ -24,7 +25,13 @@ pub fn any_default_gateway() -> ObjectKey {
 /// Calls `visit` with every object that this one attaches or refers to, possibly more than once.
 pub fn each_target(object: &Object, visit: &mut dyn FnMut(ObjectKey)) {
     let key = object.key();
-    visit_parents_by_kind(object, &key.namespace, visit);
+    visit_parents_by_kind(object, &key.namespace, &mut |parent| {
+        // An Ingress without a class names no object.
+        if !parent.name.is_empty() {
+            visit(parent);
+        }
+    });
+    visit_references_by_kind(object, visit);
     object.visit_indexed(&mut |value| {
         if let IndexedValue::Parent(reference) | IndexedValue::Reference(reference) = value
             && let Some(target) = reference.target(default_namespace(&key))
@@ -37,6 +44,7 @@ pub fn each_target(object: &Object, visit: &mut dyn FnMut(ObjectKey)) {
 /// Calls `visit` with every object that this one refers to without attaching to it, possibly more than once.
 pub fn each_reference(object: &Object, visit: &mut dyn FnMut(ObjectKey)) {
     let key = object.key();
+    visit_references_by_kind(object, visit);
     object.visit_indexed(&mut |value| {
         if let IndexedValue::Reference(reference) = value
             && let Some(target) = reference.target(default_namespace(&key))
@@ -60,7 +68,16 @@ pub(crate) fn default_namespace(referrer: &ObjectKey) -> &str {
     if referrer.kind == Kind::GatewayClass { PARAMETERS_NAMESPACE } else { &referrer.namespace }
 }
 
-/// The parents that are not an [`IndexedValue`]: a policy's targets and an EndpointSlice's Service.
+/// The references that are not an [`IndexedValue`], because Kubernetes' own kinds have no schema here.
+pub(crate) fn visit_references_by_kind(object: &Object, visit: &mut dyn FnMut(ObjectKey)) {
+    match object {
+        Object::Ingress(ingress) => ingress.references().for_each(visit),
+        Object::IngressClass(class) => class_config_map(class).into_iter().for_each(visit),
+        _ => {}
+    }
+}
+
+/// The parents that are not an [`IndexedValue`]: a policy's targets, and those of Kubernetes' own kinds.
 pub(crate) fn visit_parents_by_kind(object: &Object, namespace: &str, visit: &mut dyn FnMut(ObjectKey)) {
     // A policy is indexed under its intended target, even if the target's kind or group is misspelt.
     let intended = |target: &PolicyTargetRef| {
@@ -77,6 +94,8 @@ pub(crate) fn visit_parents_by_kind(object: &Object, namespace: &str, visit: &mu
                 visit(ObjectKey::new(Kind::Service, namespace, service.as_str()));
             }
         }
+        Object::Ingress(ingress) => visit(ingress.class_key()),
+        Object::IngressClass(class) => class_gateway(class).into_iter().for_each(visit),
         other => {
             if let Some(policy) = other.policy() {
                 policy.references().filter_map(intended).for_each(visit);

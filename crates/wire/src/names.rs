@@ -5,14 +5,20 @@ use std::sync::Arc;
 pub(crate) use portcullis_ads::names::{address_of, certificate, endpoints, listener, listener_id};
 use portcullis_model::Origin;
 
+use crate::references::RouteKey;
+
 /// The name of an object's CA bundle.
 pub(crate) fn authorities(origin: &Origin) -> Arc<str> {
     format!("authorities:{origin}").into()
 }
 
 /// A route. One object may resolve differently on different listeners; `variant` numbers these forms from 0.
-pub(crate) fn route(origin: &Origin, variant: usize) -> Arc<str> {
-    if variant == 0 { origin.to_string().into() } else { format!("{origin}?form={variant}").into() }
+pub(crate) fn route((origin, host): &RouteKey, variant: usize) -> Arc<str> {
+    match host {
+        None if variant == 0 => origin.to_string().into(),
+        None => format!("{origin}?form={variant}").into(),
+        Some(host) => format!("{origin}?host={host}&form={variant}").into(),
+    }
 }
 
 /// A rule, by its index in the route.

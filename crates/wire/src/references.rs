@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{ClusterKey, L4Route, Listener, Origin, Route, Rule};
+use portcullis_model::{ClusterKey, HostPattern, L4Route, Listener, Origin, Route, Rule};
 
 /// A route of any kind.
 #[derive(Clone, PartialEq, Eq)]
@@ -12,12 +12,16 @@ pub(crate) enum AnyRoute {
     L4(Arc<L4Route>),
 }
 
+/// An owned [`Route::key`].
+pub(crate) type RouteKey = (Origin, Option<HostPattern>);
+
 impl AnyRoute {
-    pub(crate) fn origin(&self) -> &Origin {
-        match self {
-            AnyRoute::Http(route) | AnyRoute::Grpc(route) => &route.origin,
-            AnyRoute::L4(route) => &route.origin,
-        }
+    pub(crate) fn key(&self) -> RouteKey {
+        let (origin, host) = match self {
+            AnyRoute::Http(route) | AnyRoute::Grpc(route) => route.key(),
+            AnyRoute::L4(route) => (&route.origin, None),
+        };
+        (origin.clone(), host.cloned())
     }
 
     pub(crate) fn rules(&self) -> &[Arc<Rule>] {

@@ -77,6 +77,10 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
         Filter::Wasm(filter) => Box::new(&**filter),
         Filter::DynamicModule(filter) => Box::new(&**filter),
         Filter::Authorization(filter) => Box::new(&**filter),
+        Filter::AddressFilter(filter) => Box::new(authorization::AddressFilter(filter)),
+        Filter::BodyLimit(limit) => Box::new(limit),
+        Filter::ProxyHeaders(headers) => Box::new(&**headers),
+        Filter::ClientRateLimit(_) | Filter::ForwardAuth(_) => Box::new(authorization::NativeOnly),
     }
 }
 

@@ -245,7 +245,7 @@ fn certificates(
 ) -> BTreeMap<Origin, (Arc<Certificate>, Arc<Resource>)> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let server_certificates = listeners.flat_map(|listener| {
-        let served = listener.protocol.tls().into_iter().flat_map(|tls| &tls.certificates);
+        let served = listener.protocol.tls().into_iter().flat_map(|tls| tls.all_certificates());
         served.chain(&listener.acme_challenge)
     });
     let client_certificates = used.iter().filter_map(|(_, used)| used.client_certificate.as_ref());

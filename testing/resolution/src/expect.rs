@@ -109,6 +109,7 @@ fn check_status(name: &str, mut fields: Map<String, Value>, status: &Status, fai
             listeners(name, &mut fields, &status.listeners, failures);
             conditions(name, &fields, &status.conditions, failures);
         }
+        Status::Ingress(_) => failures.push(format!("{name} has no conditions")),
         Status::Backend(status) => conditions(name, &fields, &status.conditions, failures),
         Status::Route(status) => {
             let found = status.parents.iter().map(|parent| (&parent.parent_ref, &parent.conditions));

@@ -108,6 +108,7 @@ fn parts(status: &Status) -> Vec<Part<'_>> {
         Status::ListenerSet(status) => {
             (("set".into(), &status.conditions, &["Accepted", "Programmed"]), Some(&status.listeners))
         }
+        Status::Ingress(_) => return Vec::new(),
         Status::Backend(status) => (("backend".into(), &status.conditions, &["Accepted"]), None),
         Status::Route(status) => {
             let parents = status.parents.iter();

@@ -7,6 +7,7 @@
 mod combinations;
 mod extensions;
 mod gateways;
+mod ingresses;
 mod others;
 mod policies;
 mod routes;
@@ -128,6 +129,11 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "report", make: others::ancestors, weight: 2 },
     Subject { key: "report", make: others::engine_rejection, weight: 1 },
     Subject { key: "report", make: others::fleet, weight: 1 },
+    // Drawn only by `edit_with_ingresses`.
+    Subject { key: "IngressClass/nginx", make: ingresses::class, weight: 0 },
+    Subject { key: "Ingress/i", make: ingresses::ingress, weight: 0 },
+    Subject { key: "Ingress/j", make: ingresses::ingress, weight: 0 },
+    Subject { key: "Ingress/other/i", make: ingresses::ingress, weight: 0 },
     // Last, and drawn only by `edit_with_acme`.
     Subject { key: "ConfigMap/ca", make: combinations::automatic_certificate, weight: 0 },
 ];
@@ -150,6 +156,14 @@ pub fn edit() -> impl Strategy<Value = Edit> {
 pub fn edit_with_acme() -> impl Strategy<Value = Edit> {
     (edit(), any::<bool>())
         .prop_map(|(edit, is_acme)| if is_acme { Edit { subject: SUBJECTS.len() - 1, ..edit } } else { edit })
+}
+
+/// Like [`edit`], but every other one is about an Ingress or its class.
+pub fn edit_with_ingresses() -> impl Strategy<Value = Edit> {
+    let subjects: Vec<usize> =
+        (0..SUBJECTS.len()).filter(|index| SUBJECTS[*index].key.starts_with("Ingress")).collect();
+    (edit(), prop::option::of(prop::sample::select(subjects)))
+        .prop_map(|(edit, subject)| Edit { subject: subject.unwrap_or(edit.subject), ..edit })
 }
 
 /// The initial objects: a Gateway with HTTP and HTTPS, a ListenerSet, routes and their backends.

@@ -6,6 +6,7 @@
 mod config_maps;
 mod decode;
 mod endpoint_slices;
+mod ingresses;
 mod secrets;
 mod services;
 
@@ -23,6 +24,7 @@ use super::{
 use crate::{
     diagnostic::Diagnostic,
     field_path::{FieldPath, Step},
+    ingress::IngressClass,
     kind::Kind,
     object::Object,
     secret::Secret,
@@ -36,6 +38,9 @@ pub(super) fn admit(
     mut fields: Map<String, Value>,
     ctx: &mut ValidationContext,
 ) -> Option<Object> {
+    if kind == Kind::Ingress {
+        return Some(ingresses::read(&Value::Object(fields)).into());
+    }
     fields.insert("apiVersion".to_owned(), Value::from(kind.api_version()));
     match kind {
         Kind::Secret => secrets::normalise(&mut fields, ctx),
@@ -70,6 +75,7 @@ pub(super) fn admit(
             namespace.into()
         }
         Kind::ConfigMap => decode::read::<ConfigMap>(&value, ctx)?.into(),
+        Kind::IngressClass => decode::read::<IngressClass>(&value, ctx)?.into(),
         Kind::ClusterTrustBundle => {
             let bundle: ClusterTrustBundle = decode::read(&value, ctx)?;
             if bundle.spec.trust_bundle.is_empty() {

@@ -8,7 +8,7 @@ use super::rules::{
 use crate::{
     diagnostic::{Diagnostic, Document},
     field_path::FieldPath,
-    kind::{ENVOY_GATEWAY, GATEWAY_API, Kind},
+    kind::{ENVOY_GATEWAY, GATEWAY_API, Kind, NETWORKING},
     spelling::{nearest, nearest_within},
     unsupported,
 };
@@ -27,6 +27,9 @@ pub(super) struct Identity {
 }
 
 pub(super) fn identify(value: &Value) -> Result<Identity, Box<Diagnostic>> {
+    if is_meant_as_ingress(value) {
+        return Ok(Identity { kind: Kind::Ingress, version: "v1" });
+    }
     let missing = |field: &str| {
         let message = format!("{field} is missing");
         Box::new(Diagnostic::new(&NO_KIND, FieldPath::of(field), message))
@@ -34,6 +37,11 @@ pub(super) fn identify(value: &Value) -> Result<Identity, Box<Diagnostic>> {
     let api_version = text(value, "apiVersion").ok_or_else(|| missing("apiVersion"))?;
     let kind_name = text(value, "kind").ok_or_else(|| missing("kind"))?;
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+    if group == NETWORKING && matches!(kind_name, "Ingress" | "IngressClass") && version != "v1" {
+        let message = format!("{kind_name} is not read as {api_version}");
+        let diagnostic = Diagnostic::new(&INGRESS_NOT_READ, FieldPath::of("apiVersion"), message);
+        return Err(Box::new(diagnostic.with_hint(format!("write it as {NETWORKING}/v1"))));
+    }
     let kind = Kind::of(group, kind_name).ok_or_else(|| {
         Box::new(unsupported::with_targets(*not_read(api_version, group, kind_name), value))
     })?;
@@ -44,6 +52,17 @@ pub(super) fn identify(value: &Value) -> Result<Identity, Box<Diagnostic>> {
     served
         .map(|version| Identity { kind, version })
         .ok_or_else(|| Box::new(not_served(kind, api_version, version)))
+}
+
+/// Also with a removed version or a typo, since its paths must then fail instead of falling through to broader ones.
+fn is_meant_as_ingress(value: &Value) -> bool {
+    let is_near = |distance, text, name| nearest_within(distance, text, std::iter::once(name)).is_some();
+    let group = text(value, "apiVersion").and_then(|text| text.split('/').next()).unwrap_or_default();
+    let is_intended = match text(value, "kind") {
+        Some(kind) => is_near(1, kind, "Ingress") && (!group.contains('.') || is_near(2, group, NETWORKING)),
+        None => group == NETWORKING && value.pointer("/spec/rules").is_some(),
+    };
+    is_intended && value.get("spec").is_some()
 }
 
 fn text<'a>(value: &'a Value, field: &str) -> Option<&'a str> {
@@ -82,10 +101,6 @@ fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
     let misspelt = misspelt_policy(api_version, group, kind);
     if let Some(diagnostic) = misspelt.or_else(|| no_such_kind(api_version, group, kind)) {
         return Box::new(diagnostic);
-    }
-    if matches!((group, kind), ("networking.k8s.io" | "extensions", "Ingress")) {
-        let message = "Ingress is not read: Portcullis implements the Gateway API only";
-        return Box::new(Diagnostic::new(&INGRESS_NOT_READ, FieldPath::of("kind"), message));
     }
     let of_group = match group {
         "" => "the core group".to_owned(),

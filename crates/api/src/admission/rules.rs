@@ -97,9 +97,9 @@ rules! {
     /// (`docs/reference/semantics.md` §4, rule 6).
     POLICY_NOT_READ = "PC0261" Warning: "an object of a kind that is not read targets something that is served",
         "whatever it configures or protects is not in effect: replace it with a supported filter or policy, or remove it";
-    /// The Ingress API.
-    INGRESS_NOT_READ = "PC0262" Warning: "Ingress is not read",
-        "convert it to a Gateway and HTTPRoutes, for example with ingress2gateway";
+    /// An Ingress of another controller, or of a removed version.
+    INGRESS_NOT_READ = "PC0262" Warning: "the Ingress is not served",
+        "name a Gateway in the parameters of its IngressClass, whose controller is portcullis.dev/ingress-controller or k8s.io/ingress-nginx";
 }
 
 /// After any of these errors, the API server skips the CEL rules.

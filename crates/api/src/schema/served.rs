@@ -98,6 +98,8 @@ fn build_served_version(kind: Kind, version: &'static str) -> Option<ServedVersi
         | Kind::Secret
         | Kind::ConfigMap
         | Kind::Namespace
+        | Kind::Ingress
+        | Kind::IngressClass
         | Kind::ClusterTrustBundle => return None,
     };
     Some(build(kind, version))

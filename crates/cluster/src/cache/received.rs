@@ -90,7 +90,7 @@ fn targets(key: &ObjectKey, object: &Object) -> Arc<[ObjectKey]> {
     if let Object::Gateway(gateway) = object {
         targets.push(ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str()));
     }
-    if key.kind.is_route() || key.kind == Kind::ListenerSet {
+    if key.kind.has_rules() || key.kind == Kind::ListenerSet {
         // Listeners also select what may attach by the labels of its namespace.
         targets.push(ObjectKey::new(Kind::Namespace, "", Arc::clone(&key.namespace)));
     }

@@ -106,7 +106,8 @@ fn awaits_the_proxy(status: &Status) -> bool {
         | Status::Route(_)
         | Status::Policy(_)
         | Status::EnvoyProxy(_)
-        | Status::Backend(_) => {
+        | Status::Backend(_)
+        | Status::Ingress(_) => {
             return false;
         }
     };

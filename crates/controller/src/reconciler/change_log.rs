@@ -65,7 +65,9 @@ impl ChangeLog {
     pub(super) fn finding(&mut self, object: &ObjectKey, finding: &Diagnostic) {
         if count_line(&mut self.problems, finding.rule.code) {
             let place = finding.position.as_ref().map(tracing::field::display);
-            tracing::warn!(%object, code = finding.rule.code, place, "{}", finding.message);
+            // The messages about annotations do not repeat their names.
+            let path = lacks_conditions(finding).then(|| tracing::field::display(&finding.path));
+            tracing::warn!(%object, code = finding.rule.code, place, path, "{}", finding.message);
         }
     }
 
@@ -116,9 +118,13 @@ fn is_recovery(transition: &Transition) -> bool {
     was_bad && is_healthy(&transition.condition, &transition.status)
 }
 
-/// Whether to log a diagnostic. Errors already appear as conditions, and notes are only for `check`.
+/// Whether to log a diagnostic. Most errors already appear as conditions, and notes are only for `check`.
 pub(super) fn should_log(finding: &Diagnostic) -> bool {
-    finding.severity() == Severity::Warning
+    finding.severity() == Severity::Warning || (finding.is_error() && lacks_conditions(finding))
+}
+
+fn lacks_conditions(finding: &Diagnostic) -> bool {
+    finding.object.as_ref().is_some_and(|object| matches!(object.kind, Kind::Ingress | Kind::IngressClass))
 }
 
 /// A summary such as `1 added (Gateway/default/web), 2 removed (…)`, or `None` if no object defined in a file

@@ -25,7 +25,7 @@ impl ExpiredSecrets {
         let listeners = model.ports.values().flat_map(|port| &port.listeners);
         let expired: BTreeSet<(ObjectKey, i64)> = listeners
             .filter_map(|listener| listener.protocol.tls())
-            .flat_map(|tls| &tls.certificates)
+            .flat_map(|tls| tls.all_certificates())
             .filter(|certificate| certificate.not_after() <= now)
             // An ACME certificate has no object. Its failed orders report its expiry.
             .filter_map(|certificate| Some((object_key(certificate.origin())?, certificate.not_after())))

@@ -2,6 +2,9 @@
 //!
 //! Only resolution knows which traffic a protection covers, so this errs on the side of "may".
 
+use std::collections::BTreeMap;
+
+use portcullis_api::ingress::{Ingress, class_config_map};
 use portcullis_api::listener::Listener;
 use portcullis_api::xbackend::XBackendTlsMode;
 use portcullis_api::{Kind, Object};
@@ -34,6 +37,8 @@ pub(super) fn is_protection(object: &Object) -> bool {
         Object::Backend(backend) => backend.spec.tls.is_some(),
         Object::XBackend(backend) => backend.spec.tls.mode != XBackendTlsMode::None,
         Object::ClientTrafficPolicy(policy) => policy.spec.tls.is_some(),
+        Object::Ingress(ingress) => ingress.nginx_annotations().next().is_some(),
+        Object::IngressClass(class) => class_config_map(class).is_some(),
         other => other.kind().can_protect(),
     }
 }
@@ -94,6 +99,8 @@ fn content(object: &Object) -> Option<Value> {
         Object::EnvoyProxy(proxy) => of(&proxy.spec.backend_tls),
         Object::Backend(backend) => of(&backend.spec.tls),
         Object::XBackend(backend) => of(&backend.spec.tls),
+        Object::Ingress(ingress) => Some(ingress_content(ingress)),
+        Object::IngressClass(class) => of(&(&class.spec, &class.metadata.annotations)),
         // It may hold a Lua script or a revocation list.
         Object::ConfigMap(map) => of(&map.data),
         Object::Secret(_) | Object::Namespace(_) | Object::ClusterTrustBundle(_) => Some(Value::Null),
@@ -106,9 +113,25 @@ fn content(object: &Object) -> Option<Value> {
     }
 }
 
+/// All of an Ingress but its backends.
+fn ingress_content(ingress: &Ingress) -> Value {
+    let paths = ingress
+        .rules
+        .iter()
+        .flat_map(|rule| rule.paths.iter().map(|one| (&rule.host, &one.path, one.path_type)));
+    json!({
+        "annotations": ingress.nginx_annotations().collect::<BTreeMap<_, _>>(),
+        "class": ingress.class,
+        "hosts": ingress.hosts(),
+        "paths": paths.collect::<Vec<_>>(),
+        "tls": ingress.tls,
+    })
+}
+
 /// Whether a new object of this kind exposes no traffic by itself.
 pub(super) const fn serves_nothing(kind: Kind) -> bool {
-    !kind.is_route() && !matches!(kind, Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet)
+    !kind.has_rules()
+        && !matches!(kind, Kind::IngressClass | Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet)
 }
 
 /// Whether `whole` has every field and, in order, every list item of `part`.

@@ -46,7 +46,15 @@ pub(super) fn syntax_error_cause(file: &Path, text: &str, lines: &[(u32, &str)])
 /// Whether a template may produce an object whose absence changes how traffic is served. Services, Secrets and the
 /// like do not count, because references to missing ones fail closed.
 fn may_render_routing(text: &str, in_chart: bool) -> bool {
-    let referenced = [Kind::Service, Kind::Secret, Kind::ConfigMap, Kind::EndpointSlice];
+    // Most charts have an Ingress template, usually for another controller.
+    let referenced = [
+        Kind::Service,
+        Kind::Secret,
+        Kind::ConfigMap,
+        Kind::EndpointSlice,
+        Kind::Ingress,
+        Kind::IngressClass,
+    ];
     let is_routing =
         |name: &str| Kind::ALL.iter().any(|kind| kind.as_str() == name && !referenced.contains(kind));
     let kinds = text.lines().filter_map(|line| line.strip_prefix("kind:"));

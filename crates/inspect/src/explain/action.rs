@@ -16,7 +16,7 @@ use super::explanation::{
     RetryView, TimeoutsView, TopologyHint,
 };
 use super::query::RequestQuery;
-use super::{extension_filters, policy_filters, security_filters};
+use super::{extension_filters, ingress_filters, policy_filters, security_filters};
 use crate::effective_policies::PolicyView;
 
 /// The host and path of a request, before filters.
@@ -259,7 +259,11 @@ impl Url<'_> {
             }
             Filter::Oidc(filter) => FilterView::Oidc { summary: security_filters::oidc(filter) },
             Filter::Jwt(filter) => FilterView::Jwt { summary: security_filters::jwt(filter) },
-            Filter::Authorization(filter) => {
+            Filter::BodyLimit(filter) => ingress_filters::body_limit(*filter),
+            Filter::ClientRateLimit(filter) => ingress_filters::rate_limit(filter),
+            Filter::ForwardAuth(filter) => ingress_filters::forward_auth(filter),
+            Filter::ProxyHeaders(filter) => ingress_filters::proxy_headers(filter),
+            Filter::Authorization(filter) | Filter::AddressFilter(filter) => {
                 FilterView::Authorization { summary: security_filters::authorization(filter) }
             }
             Filter::Lua(filter) => FilterView::Lua { summary: extension_filters::lua(filter) },

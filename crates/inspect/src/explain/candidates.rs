@@ -149,6 +149,7 @@ fn shadowing_rule(rule: &Arc<Rule>, shadows: &[Shadowed]) -> Option<Shadow> {
 fn criterion_name(criterion: Criterion) -> &'static str {
     match criterion {
         Criterion::Kind => "kind",
+        Criterion::Source => "source",
         Criterion::Hostname => "hostname",
         Criterion::PathKind => "pathKind",
         Criterion::PathLength => "pathLength",
@@ -168,6 +169,7 @@ fn criterion_name(criterion: Criterion) -> &'static str {
 fn loss_reason(criterion: Criterion) -> String {
     let why = match criterion {
         Criterion::Kind => "gRPC calls try GRPCRoutes first",
+        Criterion::Source => "an HTTPRoute comes before an Ingress, whose paths are in nginx's order",
         Criterion::Hostname => "its route's hostname is less specific",
         Criterion::PathKind => "exact paths come first, then regular expressions, then prefixes",
         Criterion::PathLength => "its path is shorter",

@@ -266,6 +266,9 @@ pub enum FilterView {
     GlobalRateLimit {
         summary: String,
     },
+    BodyLimit {
+        summary: String,
+    },
     BandwidthLimit {
         summary: String,
     },

@@ -31,7 +31,11 @@ fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
     match filter {
         Filter::Auth(auth) if auth.options.is_none() => return vec![auth_service(auth)],
         Filter::Jwt(jwt) if jwt.requirement != JwtRequirement::Required => return Vec::new(),
-        Filter::Authorization(rules) if rules.allows_everything() => return Vec::new(),
+        Filter::Authorization(rules) | Filter::AddressFilter(rules) if rules.allows_everything() => {
+            return Vec::new();
+        }
+        Filter::AddressFilter(_) | Filter::ForwardAuth(_) => return vec![rule.id.route.clone()],
+        Filter::BasicAuth(_) if is_of_ingress(filter, rule) => return vec![rule.id.route.clone()],
         _ => {}
     }
     let kind = match filter.kind().protection() {
@@ -43,6 +47,15 @@ fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
     let policies = rule.options.iter().flat_map(|options| &options.filter_policies);
     let of_kind = policies.filter(|policy| policy.policies.iter().any(|one| &*one.kind == kind.as_str()));
     of_kind.flat_map(|policy| authors(policy, block)).collect()
+}
+
+/// Whether basic authentication comes from annotations. If a policy has it too, that is the rule's last.
+fn is_of_ingress(filter: &Filter, rule: &Rule) -> bool {
+    let policies = rule.options.iter().flat_map(|options| &options.filter_policies);
+    let has_policy =
+        policies.flat_map(|policy| &policy.fields).any(|field| field.path.starts_with("basicAuth"));
+    let last = rule.filters.iter().rfind(|other| other.kind() == filter.kind());
+    rule.path_rank().is_some() && !(has_policy && last == Some(filter))
 }
 
 /// Of merged policies, those that set a field in a block of `spec`. A block with nothing but defaults lists no fields,

@@ -497,6 +497,7 @@ fn each_rejection_has_its_status() {
 fn tls(name: &str) -> ListenerProtocol {
     let certificates = vec![CertAndKey::self_signed(&[name]).to_model(origin("Secret", "cert"))];
     ListenerProtocol::Https(Some(Arc::new(TlsServer {
+        by_host: Arc::default(),
         certificates,
         options: TlsOptions::default(),
         clients: None,

@@ -225,6 +225,7 @@ fn filter(filter: &FilterView) -> String {
         | FilterView::LocalRateLimit { summary }
         | FilterView::GlobalRateLimit { summary }
         | FilterView::BandwidthLimit { summary }
+        | FilterView::BodyLimit { summary }
         | FilterView::CredentialInjection { summary }
         | FilterView::Csrf { summary }
         | FilterView::ApiKeyAuth { summary }

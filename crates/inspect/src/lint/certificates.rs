@@ -26,6 +26,8 @@ pub(super) fn lint(ports: &[&Arc<Port>], now: i64) -> Vec<Diagnostic> {
             if checked_names.insert((&listener.id, certificate.origin())) {
                 found.extend(check_hostname(listener, certificate));
             }
+        }
+        for certificate in tls.all_certificates() {
             if checked_expiry.insert(certificate.origin().clone()) {
                 let expiry = check_expiry(certificate, now);
                 found.extend(if is_automatic(certificate.origin()) {

@@ -20,6 +20,8 @@ macro_rules! rules {
 rules! {
     SHADOWED = "PC0701" Warning: "a match is shadowed, so no request reaches it",
         "remove it, or make it more specific than the one that the message names";
+    INGRESS_PATH_TAKEN = "PC0702" Warning: "a route or an older Ingress takes the requests of a protected Ingress path, and has no protection",
+        "protect the one that the message names too, or remove its path";
     CERTIFICATE_EXPIRED = CERTIFICATE_EXPIRED_CODE Warning: "a certificate that has expired",
         "renew it: it is still served, and clients will reject it";
     CERTIFICATE_EXPIRES_SOON = "PC0711" Warning: "a certificate that expires soon",

@@ -21,7 +21,8 @@ pub(super) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
         for rule in listener.routes.iter().flat_map(|route| &route.rules) {
             *listener_counts.entry(&rule.id).or_default() += 1;
         }
-        for shadow in shadowed(listener) {
+        // `ingresses` covers the ranked rules.
+        for shadow in shadowed(listener).into_iter().filter(|shadow| shadow.rule.path_rank().is_none()) {
             let entry = found.entry((shadow.rule.id.clone(), shadow.match_index));
             entry.or_insert_with(|| (0, shadow.by.id.clone())).0 += 1;
         }

@@ -10,9 +10,11 @@ use portcullis_store::{Bucket, Store};
 use super::rules::{NO_ENDPOINTS, UNUSED_BACKEND, UNUSED_CERTIFICATE, UNUSED_LISTENER};
 
 /// The kinds that refer to backends.
-const ROUTES: [Kind; 5] = [Kind::HttpRoute, Kind::GrpcRoute, Kind::TlsRoute, Kind::TcpRoute, Kind::UdpRoute];
+const ROUTES: [Kind; 6] =
+    [Kind::Ingress, Kind::HttpRoute, Kind::GrpcRoute, Kind::TlsRoute, Kind::TcpRoute, Kind::UdpRoute];
 /// The kinds that refer to certificates.
-const TLS_USERS: [Kind; 6] = [
+const TLS_USERS: [Kind; 7] = [
+    Kind::Ingress,
     Kind::Gateway,
     Kind::ListenerSet,
     Kind::Backend,
@@ -83,7 +85,8 @@ fn unused_listeners(resolved: &Resolved) -> Vec<Diagnostic> {
             | Status::Route(_)
             | Status::Policy(_)
             | Status::EnvoyProxy(_)
-            | Status::Backend(_) => {
+            | Status::Backend(_)
+            | Status::Ingress(_) => {
                 continue;
             }
         };

@@ -43,6 +43,8 @@ const POLICY_TARGET_MISSING: &str = "PC0451";
 const POLICY_INVALID: &str = "PC0510";
 /// The listener's TLS options exclude the certificate's key.
 const KEY_EXCLUDED: &str = "PC0608";
+/// The certificate of an Ingress is not valid for its host.
+const INGRESS_CERTIFICATE_UNUSABLE: &str = "PC0906";
 
 /// Manifests resolved for a cluster.
 pub(crate) struct ForCluster {
@@ -114,7 +116,7 @@ impl ForCluster {
         let code = finding.rule.code;
         let is_placeholder = |key: &ObjectKey| self.external.contains(key);
         // A placeholder lacks what a policy reads from its Secret or ConfigMap.
-        let is_about_content = code == POLICY_INVALID;
+        let is_about_content = code == POLICY_INVALID || code == INGRESS_CERTIFICATE_UNUSABLE;
         noise::is_noise(finding, &self.offline.store)
             || !is_from_loading(finding) && finding.object.as_ref().is_some_and(is_placeholder)
             || (code == POLICY_TARGET_MISSING || is_about_content)

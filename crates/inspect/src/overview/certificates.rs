@@ -23,7 +23,7 @@ pub(super) fn summaries(listeners: &ServedListeners<'_>, now: Timestamp) -> Vec<
 }
 
 pub(super) fn served_by(listener: &Listener) -> impl Iterator<Item = &Arc<Certificate>> {
-    listener.protocol.tls().into_iter().flat_map(|tls| &tls.certificates)
+    listener.protocol.tls().into_iter().flat_map(|tls| tls.all_certificates())
 }
 
 fn summary(certificate: &Certificate, now: Timestamp) -> CertificateSummary {

@@ -1,10 +1,11 @@
 //! Routes and their rules.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use portcullis_api::{FieldPath, Object};
+use portcullis_api::{FieldPath, Kind, Object};
 use portcullis_controller_core::Snapshot;
-use portcullis_model::{Action, HostPattern, Listener, Origin, Rule, Target, WeightedBackend};
+use portcullis_model::{Action, HostPattern, Listener, Origin, PathSource, Rule, Target, WeightedBackend};
 
 use super::configuration::ServedListeners;
 use super::{BackendId, BackendShare, RouteSummary, RuleAction, RuleSummary, origin};
@@ -20,12 +21,14 @@ pub(super) fn summaries(
 ) -> Vec<RouteSummary> {
     let Snapshot { store, sources, resolved, .. } = snapshot;
     let mut routes: BTreeMap<Origin, RouteSummary> = BTreeMap::new();
-    for key in resolved.statuses.keys().chain(resolved.diagnostics.keys()).filter(|key| key.kind.is_route()) {
-        let hostnames = store.get(key).map(Object::route_hostnames).unwrap_or_default();
+    let keys = resolved.statuses.keys().chain(resolved.diagnostics.keys());
+    // An Ingress has no status while another controller writes it.
+    let ingresses: Vec<_> = crate::ingresses::served(store).map(Object::key).collect();
+    for key in keys.filter(|key| key.kind.is_route()).chain(&ingresses) {
         routes.entry(origin(key)).or_insert_with_key(|object| RouteSummary {
             object: object.clone(),
             position: sources.locate(key, &FieldPath::ROOT).map(|position| position.to_string()),
-            hostnames: hostnames.iter().map(|hostname| hostname.as_str().to_owned()).collect(),
+            hostnames: store.get(key).map(hostnames).unwrap_or_default(),
             listeners: Vec::new(),
             rules: Vec::new(),
             policies: policies.on(key).iter().map(PolicyScope::summary).collect(),
@@ -35,17 +38,40 @@ pub(super) fn summaries(
     routes.into_values().collect()
 }
 
-/// Adds a listener to its routes. The first listener of a route supplies its rules.
+fn hostnames(route: &Object) -> Vec<String> {
+    match route {
+        Object::Ingress(ingress) => {
+            ingress.hosts().iter().map(|host| HostPattern::parse(host).to_string()).collect()
+        }
+        _ => route.route_hostnames().iter().map(|hostname| hostname.as_str().to_owned()).collect(),
+    }
+}
+
+/// Adds a listener to its routes. The first listener of a route supplies its rules, but for an Ingress one with TLS does,
+/// since the others may only redirect.
 fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
     let mut attach = |route: &Origin, rules: &dyn Fn() -> Vec<RuleSummary>| {
         let Some(summary) = routes.get_mut(route) else { return };
-        if summary.listeners.is_empty() {
+        if summary.listeners.is_empty()
+            || (*route.kind == *Kind::Ingress.as_str() && listener.protocol.tls().is_some())
+        {
             summary.rules = rules();
         }
         summary.listeners.push(listener.id.clone());
     };
-    for route in listener.routes.iter().chain(&listener.grpc_routes) {
-        attach(&route.origin, &|| route.rules.iter().map(|rule| http_rule(rule)).collect());
+    let is_written =
+        |rule: &&Arc<Rule>| rule.path_rank().is_none_or(|rank| rank.source != PathSource::Implied);
+    let all: Vec<_> = listener.routes.iter().chain(&listener.grpc_routes).collect();
+    for hosts in all.chunk_by(|one, next| one.origin == next.origin) {
+        let rules = || {
+            hosts
+                .iter()
+                .flat_map(|route| &route.rules)
+                .filter(is_written)
+                .map(|rule| http_rule(rule))
+                .collect()
+        };
+        hosts.first().into_iter().for_each(|route| attach(&route.origin, &rules));
     }
     for route in listener.protocol.l4_routes() {
         attach(&route.origin, &|| vec![l4_rule(&route.backends)]);

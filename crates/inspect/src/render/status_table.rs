@@ -153,7 +153,7 @@ fn summary(status: &Value) -> String {
     let more = and_more(parts.len().saturating_sub(MAX_NAMED_PARTS));
     parts.truncate(MAX_NAMED_PARTS);
     let addresses = addresses(status).map(|addresses| format!(" at {addresses}")).unwrap_or_default();
-    parts.join(", ") + &more + &addresses
+    (parts.join(", ") + &more + &addresses).trim_start().to_owned()
 }
 
 fn and_more(count: usize) -> String {

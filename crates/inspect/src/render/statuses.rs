@@ -117,7 +117,11 @@ pub(super) fn reference_text(reference: &Value) -> String {
 }
 
 pub(super) fn addresses(status: &Value) -> Option<String> {
-    let addresses: Vec<&str> = list(status, "addresses").map(|address| string(address, "value")).collect();
+    let of_ingress = status.get("loadBalancer").into_iter().flat_map(|balancer| list(balancer, "ingress"));
+    let of_ingress =
+        of_ingress.filter_map(|entry| entry.get("ip").or_else(|| entry.get("hostname"))?.as_str());
+    let addresses: Vec<&str> =
+        list(status, "addresses").map(|address| string(address, "value")).chain(of_ingress).collect();
     (!addresses.is_empty()).then(|| addresses.join(", "))
 }
 

@@ -14,6 +14,14 @@ pub struct RequestBuffer {
     pub limit: u32,
 }
 
+/// Limits the size of a request body, which is not buffered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BodyLimit {
+    /// Requests with a larger body, in bytes, get 413. At least 1.
+    pub limit: u64,
+}
+
 /// Slows bodies down. All requests of a rule in one proxy share each limit.
 ///
 /// Source: `BackendTrafficPolicy.spec.bandwidthLimit`.

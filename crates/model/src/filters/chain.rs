@@ -10,7 +10,8 @@ use crate::{Filter, FilterKind, Listener, ListenerFilters, Rule, WeightedBackend
 ///
 /// Source: `EnvoyProxy.spec.filterOrder` field documentation.
 static DEFAULT_ORDER: LazyLock<[Slot; SLOTS]> = LazyLock::new(|| {
-    let kinds = FilterKind::ALL.into_iter().filter_map(|kind| Some((kind.rank()?, Slot::Kind(kind))));
+    let kinds =
+        FilterKind::VARIANTS.iter().copied().filter_map(|kind| Some((kind.rank()?, Slot::Kind(kind))));
     let implied = IMPLIED_RANKS.map(|(rank, filter)| (rank, Slot::Implied(filter)));
     let mut ranked: Vec<_> = kinds.chain(implied).collect();
     ranked.sort_by_key(|(rank, _)| *rank);
@@ -31,7 +32,7 @@ const IMPLIED_RANKS: [(u16, ImpliedFilter); 6] = [
 
 /// The number of filters that have a rank.
 const SLOTS: usize = {
-    let (mut count, mut kinds) = (IMPLIED_RANKS.len(), FilterKind::ALL.as_slice());
+    let (mut count, mut kinds) = (IMPLIED_RANKS.len(), FilterKind::VARIANTS);
     while let [kind, rest @ ..] = kinds {
         count += kind.rank().is_some() as usize;
         kinds = rest;
@@ -308,13 +309,13 @@ mod tests {
         let entries = moves(&[("grpc_web", "before", "health_check")]);
         let filters = [ImpliedFilter::GrpcWeb, ImpliedFilter::HealthCheck, ImpliedFilter::GrpcStats];
         assert_eq!(filters.map(|filter| filter.is_named_in(&entries)), [true, true, false]);
-        assert_eq!(filters.map(|filter| FilterOrder::new(&entries).implied_position(filter)), [1, 2, 23]);
+        assert_eq!(filters.map(|filter| FilterOrder::new(&entries).implied_position(filter)), [1, 2, 26]);
     }
 
     #[test]
     fn implied_filters_have_the_default_positions_of_envoy_gateway() {
         let positions = IMPLIED_RANKS.map(|(_, filter)| FilterOrder::default().implied_position(filter));
-        assert_eq!(positions, [1, 5, 17, 22, 23, 26]);
+        assert_eq!(positions, [1, 5, 20, 25, 26, 29]);
     }
 
     #[test]
@@ -325,7 +326,7 @@ mod tests {
 
     #[test]
     fn every_kind_outside_the_router_has_a_default_position() {
-        for kind in FilterKind::ALL {
+        for &kind in FilterKind::VARIANTS {
             assert_eq!(DEFAULT_ORDER.contains(&Slot::Kind(kind)), kind.envoy_name().is_some(), "{kind}");
         }
     }

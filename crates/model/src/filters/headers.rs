@@ -1,8 +1,20 @@
-//! The RequestHeaderModifier and ResponseHeaderModifier filters.
+//! The filters that change headers.
 
 use serde::{Deserialize, Serialize};
 
-use crate::{FormatString, HeaderName, HeaderValue, Operator, Part};
+use crate::{FormatString, HeaderName, HeaderValue, Operator, Part, Template};
+
+/// Request headers that replace the client's, like nginx's `proxy_set_header`. One whose value is empty is removed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub struct ProxyHeaders(pub Vec<(HeaderName, Template)>);
+
+impl ProxyHeaders {
+    /// Adds a header, in place of an earlier one with its name.
+    pub fn set(&mut self, name: HeaderName, value: Template) {
+        self.0.retain(|(other, _)| *other != name);
+        self.0.push((name, value));
+    }
+}
 
 /// Header changes, applied as `set`, then `add`, then `remove`. A name appears in at most one of the lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]

@@ -23,7 +23,7 @@ impl FilterKind {
     /// The kind with this [`name`](FilterKind::name), if this release knows it.
     #[must_use]
     pub fn from_name(name: &str) -> Option<FilterKind> {
-        FilterKind::ALL.into_iter().find(|kind| kind.name() == name)
+        FilterKind::VARIANTS.iter().copied().find(|kind| kind.name() == name)
     }
 
     /// Whether it is a protection other than a rate limit.
@@ -48,7 +48,7 @@ impl FilterKinds {
     /// The empty set.
     pub const NONE: FilterKinds = FilterKinds(0);
     /// Every kind of this release.
-    pub const ALL: FilterKinds = FilterKinds::of(&FilterKind::ALL);
+    pub const ALL: FilterKinds = FilterKinds::of(FilterKind::VARIANTS);
 
     /// The set of these kinds.
     #[must_use]
@@ -91,9 +91,9 @@ impl FilterKinds {
         self.0 == 0
     }
 
-    /// The kinds, in the order of [`FilterKind::ALL`].
+    /// The kinds, in the order of [`FilterKind::VARIANTS`].
     pub fn iter(self) -> impl Iterator<Item = FilterKind> {
-        FilterKind::ALL.into_iter().filter(move |kind| self.contains(*kind))
+        FilterKind::VARIANTS.iter().copied().filter(move |kind| self.contains(*kind))
     }
 }
 

@@ -9,7 +9,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
-use crate::{ClusterKey, HeaderName, Origin, PathMatch, ValueMatch};
+use crate::{ClientNetworks, ClusterKey, HeaderName, Origin, PathMatch, ValueMatch};
 
 /// Token buckets in each proxy. A bucket starts full and is refilled continuously. A request takes a token from every rule
 /// that selects it, and gets 429 if any has none.
@@ -18,6 +18,24 @@ use crate::{ClusterKey, HeaderName, Origin, PathMatch, ValueMatch};
 pub struct LocalRateLimit {
     /// At most one selects every request. That one counts only the requests that no other selects.
     pub rules: Vec<RateLimitRule>,
+}
+
+/// A token bucket for each client address, like nginx's `limit_req` with `nodelay`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClientRateLimit {
+    /// The object whose rules share the buckets.
+    pub owner: Origin,
+    /// The requests allowed per unit; at least 1.
+    pub requests: u32,
+    /// The unit.
+    pub unit: RateLimitUnit,
+    /// How many requests may follow the first at once.
+    pub burst: u32,
+    /// The clients that are not limited.
+    pub exempt: ClientNetworks,
+    /// The status of a rejected request.
+    pub status: u16,
 }
 
 /// A limit on some requests.

@@ -41,7 +41,7 @@ macro_rules! filter_table {
 
         impl FilterKind {
             /// Every kind.
-            pub const ALL: [FilterKind; [$($name),+].len()] = [$(Self::$kind),+];
+            pub const VARIANTS: &'static [FilterKind] = &[$(Self::$kind),+];
 
             /// The name of the [`Filter`] variant on the wire. It never changes.
             #[must_use]

@@ -2,6 +2,7 @@
 
 mod commands;
 mod diagnostics;
+mod ingress;
 mod limits;
 
 use std::path::PathBuf;
@@ -22,10 +23,11 @@ pub(crate) struct Docs {
 /// A page: its file name and text.
 type Page = (&'static str, String);
 
-fn pages() -> [Page; 3] {
+fn pages() -> [Page; 4] {
     [
         ("commands.md", commands::page()),
         ("diagnostics.md", diagnostics::page()),
+        ("ingress-annotations.md", ingress::page()),
         ("limits.md", limits::page()),
     ]
 }

@@ -16,7 +16,7 @@ pub(crate) fn collect(shared: &ProxyState) -> Vec<MetricFamily> {
     let config = shared.config();
     let listeners = config.ports.values().flat_map(|served| served.table.listeners());
     let certificates =
-        listeners.filter_map(|table| table.listener().protocol.tls()).flat_map(|tls| &tls.certificates);
+        listeners.filter_map(|table| table.listener().protocol.tls()).flat_map(|tls| tls.all_certificates());
     let ejected = shared.endpoints.statuses().into_iter().filter_map(|(key, endpoints)| {
         let count = endpoints.iter().filter(|endpoint| endpoint.ejected.is_some()).count();
         (count > 0).then_some((key, count as u64))

@@ -1,5 +1,6 @@
 //! Choosing among the certificates of a listener.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -8,8 +9,12 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::{CertifiedKey, Signer, SigningKey};
 use rustls::{SignatureAlgorithm, SignatureScheme};
 
-/// The certificates of a listener in the order of its `certificateRefs`.
-pub(super) struct Certificates(Vec<Candidate>);
+/// The certificates of a listener.
+pub(super) struct Certificates {
+    /// In the order of its `certificateRefs`.
+    own: Vec<Candidate>,
+    by_host: BTreeMap<HostPattern, Arc<CertifiedKey>>,
+}
 
 struct Candidate {
     names: Vec<HostPattern>,
@@ -27,26 +32,32 @@ impl Certificates {
             key.ocsp.clone_from(&certified.ocsp);
             Candidate { names: certificate.names().to_vec(), key: Arc::new(key) }
         };
-        Certificates(server.certificates.iter().map(to_candidate).collect())
+        Certificates {
+            own: server.certificates.iter().map(to_candidate).collect(),
+            by_host: server.by_host.iter().map(|(host, one)| (host.clone(), to_candidate(one).key)).collect(),
+        }
     }
 }
 
 impl ResolvesServerCert for Certificates {
-    /// Prefers a certificate that matches the host and that the client can verify, then any that it can verify,
-    /// then the first.
+    /// Prefers the host's own certificate, then one that matches the host and that the client can verify, then any that it
+    /// can verify, then the first.
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let host = hello.server_name().unwrap_or_default();
+        if let Some(key) = HostPattern::find_in(&self.by_host, host) {
+            return Some(Arc::clone(key));
+        }
         let matches_host = |one: &&Candidate| one.names.iter().any(|name| name.matches(host));
         let verifiable = |one: &&Candidate| one.key.key.choose_scheme(hello.signature_schemes()).is_some();
-        let usable = || self.0.iter().filter(verifiable);
-        let chosen = usable().find(matches_host).or_else(|| usable().next()).or_else(|| self.0.first());
+        let usable = || self.own.iter().filter(verifiable);
+        let chosen = usable().find(matches_host).or_else(|| usable().next()).or_else(|| self.own.first());
         chosen.map(|one| Arc::clone(&one.key))
     }
 }
 
 impl fmt::Debug for Certificates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} certificates", self.0.len())
+        write!(f, "{} certificates", self.own.len() + self.by_host.len())
     }
 }
 

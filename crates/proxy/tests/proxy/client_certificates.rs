@@ -29,6 +29,7 @@ pub(crate) fn mtls_listener(
 fn protocol(server: &Arc<Certificate>, clients: Option<Arc<ClientValidation>>) -> ListenerProtocol {
     let certificates = vec![Arc::clone(server)];
     ListenerProtocol::Https(Some(Arc::new(TlsServer {
+        by_host: Arc::default(),
         certificates,
         options: TlsOptions::default(),
         clients,

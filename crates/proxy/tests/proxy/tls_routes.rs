@@ -343,7 +343,12 @@ fn tls_options_apply_to_terminating_listeners() {
     let ca = Ca::new();
     let backend = plain_backend("x");
     let options = TlsOptions { alpn: vec![Alpn::H2], min_version: TlsVersion::V1_3, ..TlsOptions::default() };
-    let server = TlsServer { certificates: vec![ca.server(&["a.test"])], options, clients: None };
+    let server = TlsServer {
+        by_host: Arc::default(),
+        certificates: vec![ca.server(&["a.test"])],
+        options,
+        clients: None,
+    };
     let listener = ListenerProtocol::TlsTerminate(
         Some(Arc::new(server)),
         vec![terminated_route("a", &["a.test"], "app")],

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{L4Route, Origin, Route, SharedList, SharedMap};
+use portcullis_model::{Certificate, HostPattern, L4Route, Origin, Route, SharedList, SharedMap};
 use portcullis_store::any_default_gateway;
 use smallvec::SmallVec;
 
@@ -12,9 +12,12 @@ use super::{AttachedRoute, AttachedRouteOf};
 use crate::aggregate::{Aggregate, AggregateOf};
 use crate::attachment::is_default_gateway;
 use crate::engine::Engine;
+use crate::ingress::{HostRoute, class_keys, is_valid_for};
 use crate::memo::Query;
 use crate::routes::ServedRoute;
 use crate::view::View;
+
+pub(crate) type IngressCertificates = SharedMap<(HostPattern, Origin), Arc<Certificate>>;
 
 /// The routes of a listener, by protocol and sorted by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,6 +25,8 @@ pub(crate) struct AttachedRoutes {
     pub(crate) http: SharedList<Route>,
     pub(crate) grpc: SharedList<Route>,
     l4: SharedMap<Origin, ServedRoute>,
+    /// The certificates that each Ingress has for its hosts.
+    pub(crate) certificates: IngressCertificates,
     /// Routes that are not accepted. They keep their matches and respond with an error.
     invalid: SharedMap<Origin, ()>,
 }
@@ -44,11 +49,25 @@ impl AttachedRoutes {
             ServedRoute::L4(route) | ServedRoute::Tls { terminated: route, .. } => {
                 return self.l4.update(route.origin.clone(), |_| is_attached.then(|| served.clone()));
             }
+            ServedRoute::Ingress(ingress) => {
+                return ingress.hosts.iter().for_each(|host| self.set_host(host, is_attached));
+            }
         };
         list.set(
             list.search(|other| other.origin.cmp(&route.origin)),
             is_attached.then(|| Arc::clone(route)),
         );
+    }
+
+    fn set_host(&mut self, HostRoute { route, certificate, .. }: &HostRoute, is_attached: bool) {
+        let position = self.http.search(|other| other.key().cmp(&route.key()));
+        self.http.set(position, is_attached.then(|| Arc::clone(route)));
+        let Some(certificate) = certificate else { return };
+        for host in route.hostnames.iter().filter(|host| is_valid_for(certificate, host)) {
+            self.certificates.update((host.clone(), route.origin.clone()), |_| {
+                is_attached.then(|| Arc::clone(certificate))
+            });
+        }
     }
 }
 
@@ -56,7 +75,7 @@ impl AttachedRoutes {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct RoutesOf {
     parent: ObjectKey,
-    /// The keys that its routes are indexed under: its own, and for a default Gateway that of all default Gateways.
+    /// The keys that its routes are indexed under: its own, its IngressClasses, and that of all default Gateways if it is one.
     indexed_under: SmallVec<[ObjectKey; 1]>,
 }
 
@@ -95,8 +114,10 @@ impl Aggregate for RoutesOf {
             else {
                 continue;
             };
+            // An Ingress may stay with fewer hosts.
+            let is_replaced = |name| stays_attached(name) && !matches!(route, ServedRoute::Ingress(_));
             for name in
-                attached_route.listeners(&self.parent).filter(|name| is_attached || !stays_attached(*name))
+                attached_route.listeners(&self.parent).filter(|name| is_attached || !is_replaced(*name))
             {
                 let attached = combined.entry(Arc::clone(name)).or_default();
                 let variant =
@@ -124,7 +145,10 @@ impl Query for ListenerRoutes {
 
     fn compute(&self, view: &View<'_>) -> AttachedRoutes {
         let as_default = is_default_gateway(view, &self.owner).then(any_default_gateway);
-        let indexed_under = std::iter::once(self.owner.clone()).chain(as_default).collect();
+        let indexed_under = std::iter::once(self.owner.clone())
+            .chain(as_default)
+            .chain(class_keys(view, &self.owner))
+            .collect();
         view.get(&AggregateOf(RoutesOf { parent: self.owner.clone(), indexed_under }))
             .combined
             .get(&self.name)

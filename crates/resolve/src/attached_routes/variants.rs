@@ -14,6 +14,7 @@ use crate::attachment::Attachment;
 use crate::backend_traffic::TrafficApplier;
 use crate::backends::ClusterOf;
 use crate::filter_policy::FilterApplier;
+use crate::ingress::{HostRoute, IngressRoutes};
 use crate::memo::{Barrier, Query};
 use crate::policies::{AppliedPolicy, PolicyEffects, ROUTE_POLICY_KINDS, RoutePlace};
 use crate::policy_targets::sections;
@@ -32,7 +33,7 @@ pub(crate) struct RouteVariants {
 }
 
 impl RouteVariants {
-    /// `None` if no policy governs the route and it has no operators to expand, which is the common case.
+    /// `None` if no policy governs the route, it has no operators to expand and it is no Ingress, which is the common case.
     pub(crate) fn of(
         view: &View<'_>,
         key: &ObjectKey,
@@ -40,12 +41,12 @@ impl RouteVariants {
         attachments: &[Attachment],
     ) -> Option<Box<RouteVariants>> {
         let kinds = view.get(&RoutePolicyKinds);
-        let has_operators =
-            attachments.iter().any(|attachment| header_operators::are_expanded(route, attachment));
-        if kinds.is_empty() && !has_operators {
+        let depends_on_parent = matches!(route, ServedRoute::Ingress(_))
+            || attachments.iter().any(|attachment| header_operators::are_expanded(route, attachment));
+        if kinds.is_empty() && !depends_on_parent {
             return None;
         }
-        let mut effects = PolicyEffects { has_applied: has_operators, ..PolicyEffects::default() };
+        let mut effects = PolicyEffects { has_applied: depends_on_parent, ..PolicyEffects::default() };
         let mut by_listener: Vec<(ObjectKey, Arc<str>, ServedRoute)> = Vec::new();
         for attachment @ Attachment { parent, listeners, .. } in attachments {
             for name in listeners.iter().flatten() {
@@ -114,12 +115,36 @@ impl RoutePlace<'_> {
         match self.served {
             ServedRoute::Http(route) => ServedRoute::Http(self.http_route(route, kinds, effects)),
             ServedRoute::Grpc(route) => ServedRoute::Grpc(self.http_route(route, kinds, effects)),
+            ServedRoute::Ingress(ingress) => ServedRoute::Ingress(self.ingress(ingress, kinds, effects)),
             ServedRoute::L4(route) => ServedRoute::L4(self.l4_route(route, kinds, effects)),
             ServedRoute::Tls { terminated, passthrough } => ServedRoute::Tls {
                 terminated: self.l4_route(terminated, kinds, effects),
                 passthrough: self.l4_route(passthrough, kinds, effects),
             },
         }
+    }
+
+    /// The hosts that this listener serves.
+    fn ingress(
+        &self,
+        ingress: &IngressRoutes,
+        kinds: &[Kind],
+        effects: &mut PolicyEffects,
+    ) -> Arc<IngressRoutes> {
+        effects
+            .clusters
+            .extend(ingress.clusters.iter().map(|cluster| (cluster.key.clone(), Arc::clone(cluster))));
+        let listeners = self.parent.listeners(self.view);
+        let listener = listeners.iter().find(|listener| listener.name.as_str() == &**self.listener);
+        let hosts =
+            ingress.hosts.iter().filter(|host| listener.is_some_and(|listener| host.is_for(listener)));
+        let with_policies = |host: &HostRoute| {
+            let served = &ServedRoute::Http(Arc::clone(&host.route));
+            let place = RoutePlace { served, gateway: self.gateway.clone(), ..*self };
+            HostRoute { route: place.http_route(&host.route, kinds, effects), ..host.clone() }
+        };
+        let hosts = hosts.map(with_policies).collect();
+        Arc::new(IngressRoutes { origin: ingress.origin.clone(), hosts, clusters: Vec::new() })
     }
 
     fn http_route(&self, route: &Arc<Route>, kinds: &[Kind], effects: &mut PolicyEffects) -> Arc<Route> {
@@ -139,12 +164,19 @@ impl RoutePlace<'_> {
         }
         effects.has_applied = true;
         let traffic = policies.pop_if(|last| last.policy.kind == Kind::BackendTrafficPolicy);
+        let own_options = rule.options.as_ref();
         let mut rule = Rule::clone(rule);
         if !policies.is_empty() {
             FilterApplier { place: self, effects }.rule(&mut rule, policies);
         }
         if let Some(applied) = traffic {
             rule = TrafficApplier { place: self, effects }.rule(rule, applied);
+        }
+        // Only the rules of an Ingress have options of their own.
+        if let Some((own, options)) = own_options.zip(rule.options.as_mut()) {
+            let options = Arc::make_mut(options);
+            options.path_rank.clone_from(&own.path_rank);
+            options.stream_idle_timeout = own.stream_idle_timeout.or(options.stream_idle_timeout);
         }
         Arc::new(rule)
     }

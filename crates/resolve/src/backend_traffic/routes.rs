@@ -105,8 +105,9 @@ impl TrafficApplier<'_> {
     ) {
         let variant = Variant::new(stack, &settings.traffic, self.place, index);
         for backend in backends {
-            let Some(cluster) =
-                backend.cluster().and_then(|plain| variant.cluster(self.place.view, settings, plain))
+            // The variant of an Ingress stays, since it may have TLS.
+            let plain = backend.cluster().filter(|key| key.variant.is_none());
+            let Some(cluster) = plain.and_then(|plain| variant.cluster(self.place.view, settings, plain))
             else {
                 continue;
             };

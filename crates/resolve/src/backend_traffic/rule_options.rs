@@ -36,6 +36,7 @@ pub(super) fn rule_options(
         stat_name: stat_name.filter(|name| !name.is_empty()),
         effective_policy: None,
         filter_policies: Vec::new(),
+        path_rank: None,
     }
 }
 

@@ -1,7 +1,11 @@
 //! Services as backends.
 
+use std::sync::Arc;
+
 use portcullis_api::ObjectKey;
+use portcullis_api::ingress::BackendPort;
 use portcullis_api::k8s_openapi::api::core::v1::{Service, ServicePort};
+use portcullis_api::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use portcullis_model::{Transport, UpstreamProtocol};
 
 use super::endpoints::HasFqdnSlice;
@@ -22,13 +26,7 @@ pub(super) fn resolve(
     route_protocol: RouteProtocol,
 ) -> Result<(u16, UpstreamProtocol), UnresolvedBackend> {
     let name = format!("Service {}/{}", key.namespace, key.name);
-    let Some(service) = view.service(key) else {
-        return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, format!("{name} does not exist")));
-    };
-    if is_external_name(&service) {
-        let message = format!("{name} is of type ExternalName, which is not supported");
-        return Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_TYPE, message));
-    }
+    let service = usable(view, key, &name)?;
     let Some(number) = port else {
         return Err(UnresolvedBackend::new(
             &BACKEND_NOT_FOUND,
@@ -70,6 +68,50 @@ pub(super) fn resolve(
         }
         _ => Ok((number, protocol)),
     }
+}
+
+/// The number of the port that an Ingress names. As in ingress-nginx, that may be its `targetPort`, and its `appProtocol`
+/// does not count.
+pub(crate) fn ingress_port(
+    view: &View<'_>,
+    key: &ObjectKey,
+    port: &BackendPort,
+) -> Result<u16, UnresolvedBackend> {
+    let name = format!("Service {}/{}", key.namespace, key.name);
+    let service = usable(view, key, &name)?;
+    let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
+    let mut ports = ports.filter(|port| uses_transport(port.protocol.as_deref(), Transport::Tcp));
+    let (target, text) = match port {
+        BackendPort::Number(number) => (IntOrString::Int((*number).into()), number.to_string()),
+        BackendPort::Name(name) => (IntOrString::String(name.to_string()), format!("{name:?}")),
+    };
+    let is_named = |port: &&ServicePort| match &target {
+        IntOrString::Int(number) => port.port == *number,
+        IntOrString::String(name) => port.name.as_ref() == Some(name),
+    };
+    let found = ports
+        .clone()
+        .find(is_named)
+        .or_else(|| ports.find(|port| port.target_port.as_ref() == Some(&target)));
+    let Some((port, number)) = found.and_then(|port| Some((port, u16::try_from(port.port).ok()?))) else {
+        return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, format!("{name} has no TCP port {text}")));
+    };
+    let port = Some(port.name.as_deref().unwrap_or_default().into());
+    match view.get(&BackendTls { backend: key.clone(), port }).as_ref() {
+        Some(Err(why)) => Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why)),
+        _ => Ok(number),
+    }
+}
+
+fn usable(view: &View<'_>, key: &ObjectKey, name: &str) -> Result<Arc<Service>, UnresolvedBackend> {
+    let Some(service) = view.service(key) else {
+        return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, format!("{name} does not exist")));
+    };
+    if is_external_name(&service) {
+        let message = format!("{name} is of type ExternalName, which is not supported");
+        return Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_TYPE, message));
+    }
+    Ok(service)
 }
 
 /// Whether an L4 route to the Service could reach a blocked address through a DNS name.

@@ -22,8 +22,19 @@ pub(crate) fn filter(
     username_header: Option<HeaderName>,
 ) -> Option<Filter> {
     let file = object_data::value(validator, path, secret, key)?;
+    from_file(validator, path, (secret, key), &file, username_header)
+}
+
+/// The filter for an htpasswd file. Messages say that it is `key` of the Secret.
+pub(crate) fn from_file(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    (secret, key): (&ObjectKey, &str),
+    file: &[u8],
+    username_header: Option<HeaderName>,
+) -> Option<Filter> {
     let secret = origin(secret);
-    let Htpasswd { users, errors } = htpasswd::parse(&file, validator.view.engine().is_envoy());
+    let Htpasswd { users, errors } = htpasswd::parse(file, validator.view.engine().is_envoy());
     let problem = errors.first().map(|(line, error)| match errors.len() {
         1 => format!("line {line} {error}"),
         count => format!("{count} lines are unusable; line {line} {error}"),

@@ -44,6 +44,8 @@ pub(crate) struct DeclaredListener {
     pub(crate) hostname: HostPattern,
     /// The route kinds that it accepts.
     pub(crate) kinds: Vec<Kind>,
+    /// Whether it accepts Ingresses.
+    pub(crate) accepts_ingresses: bool,
     /// The namespaces that it accepts routes from.
     pub(crate) namespaces: AllowedNamespaces,
     /// Its TLS settings, if it terminates TLS.
@@ -153,6 +155,7 @@ impl Reader<'_> {
             protocol,
             hostname: hostname(listener, protocol),
             kinds: Vec::new(),
+            accepts_ingresses: false,
             namespaces: AllowedNamespaces::read(
                 &namespaces.from,
                 namespaces.selector.as_ref(),
@@ -203,6 +206,8 @@ impl Reader<'_> {
             &self.view.engine().capabilities,
             &kinds,
         );
+        let required = if listener.allowed_routes.kinds.is_empty() { Kind::HttpRoute } else { Kind::Ingress };
+        declared.accepts_ingresses = declared.kinds.contains(&required);
         if matches!(protocol, Protocol::Https | Protocol::Tls | Protocol::Http3) {
             self.read_tls(listener.tls.as_ref(), protocol, declared);
         }

@@ -32,6 +32,10 @@ pub(super) fn supported(
     if protocol == Protocol::Tls && terminates_tls {
         compatible.extend(self::compatible(Protocol::Tcp, engine));
     }
+    // Ingress is accepted by default too, but `supportedKinds` has it only if it is listed.
+    if compatible.contains(&Kind::HttpRoute) {
+        compatible.push(Kind::Ingress);
+    }
     let mut supported = Vec::new();
     let mut findings = Vec::new();
     for (index, entry) in listed.iter().enumerate() {

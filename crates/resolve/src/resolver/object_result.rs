@@ -34,7 +34,7 @@ impl Admission {
 
 /// Whether objects of a kind get a status or diagnostics.
 pub(super) fn is_reported(kind: Kind) -> bool {
-    kind.is_route() || PARENT_KINDS.contains(&kind) || OTHER_KINDS.contains(&kind)
+    kind.has_rules() || PARENT_KINDS.contains(&kind) || OTHER_KINDS.contains(&kind)
 }
 
 /// The kinds that are [reported](is_reported), in the order in which they are first resolved.
@@ -44,7 +44,8 @@ pub(super) fn reported_kinds() -> impl Iterator<Item = Kind> {
 
 const PARENT_KINDS: [Kind; 3] = [Kind::GatewayClass, Kind::Gateway, Kind::ListenerSet];
 
-const OTHER_KINDS: [Kind; 13] = [
+const OTHER_KINDS: [Kind; 14] = [
+    Kind::IngressClass,
     Kind::BackendTlsPolicy,
     Kind::Backend,
     Kind::XBackend,
@@ -97,7 +98,7 @@ fn clusters(view: &View<'_>, key: &ObjectKey) -> Box<[Arc<Cluster>]> {
         Kind::Gateway | Kind::ListenerSet => {
             view.get(&ListenerClusters { owner: key.clone() }).as_slice().into()
         }
-        kind if kind.is_route() => attached_routes::clusters(view, key),
+        kind if kind.has_rules() => attached_routes::clusters(view, key),
         _ => Box::default(),
     }
 }

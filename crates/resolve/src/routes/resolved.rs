@@ -8,6 +8,7 @@ use portcullis_model::{ClusterKey, HostPattern, L4Route, Origin, Route};
 use super::RouteBlock;
 use crate::causes::Cause;
 use crate::finding::{Finding, messages};
+use crate::ingress::{self, IngressRoutes};
 use crate::memo::Query;
 use crate::route_kinds::RouteKind;
 use crate::view::View;
@@ -49,6 +50,8 @@ pub(crate) enum ServedRoute {
     Tls { terminated: Arc<L4Route>, passthrough: Arc<L4Route> },
     /// Connections or datagrams.
     L4(Arc<L4Route>),
+    /// HTTP requests, with a route for each host.
+    Ingress(Arc<IngressRoutes>),
 }
 
 impl ResolvedRoute {
@@ -81,6 +84,7 @@ impl ServedRoute {
         match self {
             ServedRoute::Http(route) | ServedRoute::Grpc(route) => &route.origin,
             ServedRoute::L4(route) | ServedRoute::Tls { terminated: route, .. } => &route.origin,
+            ServedRoute::Ingress(ingress) => &ingress.origin,
         }
     }
 
@@ -88,7 +92,7 @@ impl ServedRoute {
     pub(crate) fn l4(&self) -> Option<&Arc<L4Route>> {
         match self {
             ServedRoute::L4(route) | ServedRoute::Tls { terminated: route, .. } => Some(route),
-            ServedRoute::Http(_) | ServedRoute::Grpc(_) => None,
+            ServedRoute::Http(_) | ServedRoute::Grpc(_) | ServedRoute::Ingress(_) => None,
         }
     }
 
@@ -96,15 +100,18 @@ impl ServedRoute {
     pub(crate) fn passthrough(&self) -> Option<&Arc<L4Route>> {
         match self {
             ServedRoute::Tls { passthrough, .. } => Some(passthrough),
-            ServedRoute::Http(_) | ServedRoute::Grpc(_) | ServedRoute::L4(_) => None,
+            ServedRoute::Http(_) | ServedRoute::Grpc(_) | ServedRoute::L4(_) | ServedRoute::Ingress(_) => {
+                None
+            }
         }
     }
 
-    /// Its own hostnames.
+    /// Its own hostnames. Those of an Ingress belong to its routes.
     pub(crate) fn hostnames(&self) -> &[HostPattern] {
         match self {
             ServedRoute::Http(route) | ServedRoute::Grpc(route) => &route.hostnames,
             ServedRoute::L4(route) | ServedRoute::Tls { terminated: route, .. } => &route.hostnames,
+            ServedRoute::Ingress(_) => &[],
         }
     }
 
@@ -127,6 +134,9 @@ impl ServedRoute {
     pub(crate) fn clusters(&self) -> Vec<ClusterKey> {
         match self {
             ServedRoute::Http(route) | ServedRoute::Grpc(route) => http_routes::clusters(route).collect(),
+            ServedRoute::Ingress(ingress) => {
+                ingress.routes().flat_map(|route| http_routes::clusters(route)).collect()
+            }
             ServedRoute::L4(route) => route.clusters().cloned().collect(),
             ServedRoute::Tls { terminated, passthrough } => {
                 terminated.clusters().chain(passthrough.clusters()).cloned().collect()
@@ -146,6 +156,7 @@ impl Query for ResolvedRouteOf {
             RouteKind::Http => http_routes::read,
             RouteKind::Grpc => grpc_routes::read,
             RouteKind::Tls | RouteKind::Tcp | RouteKind::Udp => l4_routes::read,
+            RouteKind::Ingress => return ingress::read(view, &self.route),
         };
         let blocked = RouteBlock::of(view, &self.route);
         let mut resolved_route = read(view, &self.route, blocked.as_deref())?;

@@ -92,9 +92,9 @@ impl Query for ListenerTls {
         let unresolved_cas =
             required_validation.into_iter().flat_map(|required_validation| required_validation.unresolved);
         unresolved.extend(unresolved_cas.map(|finding| redact_for(&self.owner, listener, finding)));
-        let server = clients
-            .filter(|_| has_certificate)
-            .map(|clients| Arc::new(TlsServer { certificates, options: options.clone(), clients }));
+        let server = clients.filter(|_| has_certificate).map(|clients| {
+            Arc::new(TlsServer { by_host: Arc::default(), certificates, options: options.clone(), clients })
+        });
         TlsOutcome { unresolved, warnings, server, acme_challenge: acme.challenge }
     }
 }

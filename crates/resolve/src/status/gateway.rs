@@ -191,7 +191,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 }
 
 /// One entry for each address at which clients reach the Gateway, or may once it is bound.
-fn addresses(view: &View<'_>, gateway: &ObjectKey) -> Vec<GatewayStatusAddress> {
+pub(super) fn addresses(view: &View<'_>, gateway: &ObjectKey) -> Vec<GatewayStatusAddress> {
     if !is_eligible(view, gateway) {
         return Vec::new();
     }

@@ -40,7 +40,7 @@ pub(crate) fn statuses(view: &View<'_>, owner: &ObjectKey, generation: i64) -> V
 }
 
 fn route_kind(kind: Kind) -> Option<RouteGroupKind> {
-    Some(RouteGroupKind { group: Group::gateway_api(), kind: KindName::new(kind.as_str()).ok()? })
+    Some(RouteGroupKind { group: Group::new(kind.group()).ok()?, kind: KindName::new(kind.as_str()).ok()? })
 }
 
 /// Every listener has Accepted, Programmed and ResolvedRefs. Other conditions are written only while True.

@@ -98,7 +98,7 @@ fn unexpected(resolved: &Resolved, expected: &Value) -> Vec<String> {
         expected.as_object().into_iter().flatten().filter_map(|(name, _)| given::key_of(name).ok()).collect();
     let output = resolved.statuses.iter().filter(|(key, status)| {
         let empty = match &***status {
-            Status::GatewayClass(_) | Status::Backend(_) => true,
+            Status::GatewayClass(_) | Status::Backend(_) | Status::Ingress(_) => true,
             Status::Route(status) => status.parents.is_empty(),
             Status::Policy(status) => status.ancestors.is_empty(),
             Status::EnvoyProxy(status) => status.ancestors.is_empty(),

@@ -145,6 +145,7 @@ fn found_conditions(resolved: &Resolved, kind: Kind) -> BTreeSet<String> {
     let as_json = |status: &Status| match status {
         Status::Policy(status) => json!(status),
         Status::Backend(status) => json!(status),
+        Status::Ingress(status) => json!(status),
         _ => Value::Null,
     };
     statuses.flat_map(|(key, status)| conditions(key, &without_skipped_downloads(as_json(status)))).collect()

@@ -47,11 +47,13 @@ fn an_update_equals_a_rebuild() {
         agreement::check_edits(&engine, &edits, |store, resolved| reached.record(store, resolved))
             .map_err(TestCaseError::fail)
     };
-    // A run of its own, because these edits replace the Gateway that the others build on.
+    // Runs of their own, because these edits replace the Gateway that the others build on.
     let acme_edits = prop::collection::vec(universe::edit_with_acme(), 1..ACME_EDITS);
+    let ingress_edits = prop::collection::vec(universe::edit_with_ingresses(), 1..EDITS);
     let result = runner_for(runs)
         .run(&(edits, kind.clone()), check)
-        .and_then(|()| runner_for(runs / 3).run(&(acme_edits, kind), check));
+        .and_then(|()| runner_for(runs / 3).run(&(acme_edits, kind.clone()), check))
+        .and_then(|()| runner_for(runs / 4).run(&(ingress_edits, kind), check));
     match result {
         Ok(()) => {}
         Err(TestError::Fail(why, (edits, _))) => panic!("{why}\nafter\n{}", describe(&edits)),

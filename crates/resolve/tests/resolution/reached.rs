@@ -63,6 +63,7 @@ impl Coverage {
             match &**status {
                 Status::GatewayClass(status) => self.conditions("GatewayClass", &status.conditions),
                 Status::Backend(status) => self.conditions("Backend", &status.conditions),
+                Status::Ingress(_) => {}
                 Status::Gateway(status) => {
                     self.conditions("Gateway", &status.conditions);
                     for listener in &status.listeners {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portcullis_ads::ResourceType;
 use portcullis_model::{
-    Certificate, Listener, ListenerFilters, ListenerProtocol, Model, Port, Ports, TlsServer,
+    Certificate, HostCertificates, Listener, ListenerFilters, ListenerProtocol, Model, Port, Ports, TlsServer,
 };
 
 use super::CompleteModel;
@@ -129,7 +129,7 @@ impl<'a> Builder<'a> {
                 AnyRoute::L4(route) => l4_routes.push(route),
             }
         }
-        routes.sort_by(|one, other| one.origin.cmp(&other.origin));
+        routes.sort_by(|one, other| one.key().cmp(&other.key()));
         grpc_routes.sort_by(|one, other| one.origin.cmp(&other.origin));
         l4_routes.sort_by(|one, other| one.origin.cmp(&other.origin));
         let server = previous.and_then(|listener| listener.protocol.tls());
@@ -189,7 +189,12 @@ impl<'a> Builder<'a> {
         if certificates.is_empty() {
             return Ok(None);
         }
-        Ok(Some(reuse(previous, TlsServer { certificates, options: body.options.to_model(), clients })))
+        let mut by_host = HostCertificates::new();
+        for (host, name) in &body.by_host {
+            by_host.extend(self.upstreams.certificate(name)?.map(|certificate| (host.clone(), certificate)));
+        }
+        let (options, by_host) = (body.options.to_model(), Arc::new(by_host));
+        Ok(Some(reuse(previous, TlsServer { certificates, options, clients, by_host })))
     }
 
     /// A listener's filters, or a 500 response in their place if one of them needs an unusable cluster.

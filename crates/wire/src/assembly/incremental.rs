@@ -153,7 +153,7 @@ impl CompleteModel {
             {
                 let listener = edited.entry(Arc::clone(name)).or_insert_with(|| Listener::clone(current));
                 let (list, route) = list_for(listener, &attached.route)?;
-                match (list.search(|other| other.origin.cmp(&route.origin)), is_added) {
+                match (list.search(|other| other.key().cmp(&route.key())), is_added) {
                     (Err(index), true) => list.insert(index, Arc::clone(route)),
                     (Ok(index), false) if Arc::ptr_eq(list.get(index)?, route) => list.remove(index),
                     _ => return None,
@@ -215,7 +215,7 @@ impl CompleteModel {
     }
 }
 
-/// The listener's list for a route's kind, which is sorted by origin, and the route. `None` for an L4 route.
+/// The listener's list for a route's kind, which is sorted by key, and the route. `None` for an L4 route.
 fn list_for<'l, 'r>(
     listener: &'l mut Listener,
     route: &'r AnyRoute,

@@ -55,6 +55,8 @@ pub(crate) struct ServerBody {
     pub(crate) certificates: Vec<Reference>,
     pub(crate) options: TlsOptionsBody,
     pub(crate) clients: Option<ClientsBody>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) by_host: Vec<(HostPattern, Reference)>,
 }
 
 /// A listener's client certificate validation.
@@ -122,6 +124,11 @@ impl ServerBody {
             certificates: certificates.map(|certificate| names::certificate(certificate.origin())).collect(),
             options: TlsOptionsBody::from_model(&server.options),
             clients,
+            by_host: server
+                .by_host
+                .iter()
+                .map(|(host, one)| (host.clone(), names::certificate(one.origin())))
+                .collect(),
         }
     }
 }

@@ -120,8 +120,12 @@ fn client_validation_is_enforced_or_handshakes_fail() {
             ClientValidation { mode, authorities: Arc::clone(&authorities), checks: Arc::default() };
         Arc::make_mut(&mut clients.checks).certificate_hashes.extend(is_pinned.then_some([1; 32]));
         let certificates = vec![identity.to_model(origin("Secret", 0))];
-        let server =
-            TlsServer { certificates, options: TlsOptions::default(), clients: Some(Arc::new(clients)) };
+        let server = TlsServer {
+            by_host: Arc::default(),
+            certificates,
+            options: TlsOptions::default(),
+            clients: Some(Arc::new(clients)),
+        };
         let model =
             with_listener(|listener| listener.protocol = ListenerProtocol::Https(Some(Arc::new(server))));
         let listener = served(&model, FIRST_RELEASE_FILTERS);

@@ -8,20 +8,20 @@ use std::mem;
 use std::sync::Arc;
 
 use portcullis_ads::{Resource, ResourceType, Snapshot};
-use portcullis_model::{ClusterKey, Difference, Listener, Origin, Rule, SharedList};
+use portcullis_model::{ClusterKey, Difference, Listener, Rule, SharedList};
 
 use super::listeners::ListenerName;
 use super::upstreams::UpstreamIndex;
 use crate::body::{Reference, RouteBody, RouteTraffic};
-use crate::references::AnyRoute;
+use crate::references::{AnyRoute, RouteKey};
 use crate::{cbor, names, older_proxies};
 
 /// The routes of the last model.
 #[derive(Default)]
 pub(super) struct RouteIndex {
-    by_origin: HashMap<Origin, RouteObject>,
+    by_key: HashMap<RouteKey, RouteObject>,
     /// The objects whose attachments have changed since the last update.
-    stale: BTreeSet<Origin>,
+    stale: BTreeSet<RouteKey>,
 }
 
 #[derive(Default)]
@@ -63,13 +63,13 @@ impl RouteIndex {
     ) {
         let Difference { gone, new } = new.since(&old);
         for route in gone.into_iter().map(any_route) {
-            let (attachments, start) = self.attachments_from(route.origin(), listener);
+            let (attachments, start) = self.attachments_from(route.key(), listener);
             if let Some(offset) = attachments.iter().skip(start).position(|(_, other)| *other == route) {
                 attachments.remove(start + offset);
             }
         }
         for route in new.into_iter().map(any_route) {
-            let (attachments, start) = self.attachments_from(route.origin(), listener);
+            let (attachments, start) = self.attachments_from(route.key(), listener);
             attachments.insert(start, (Arc::clone(listener), route));
         }
     }
@@ -77,29 +77,29 @@ impl RouteIndex {
     /// Marks an object as stale. Returns its attachments, and the index at which those of a listener start.
     fn attachments_from(
         &mut self,
-        origin: &Origin,
+        key: RouteKey,
         listener: &ListenerName,
     ) -> (&mut Vec<(Arc<ListenerName>, AnyRoute)>, usize) {
-        self.stale.insert(origin.clone());
-        let attachments = &mut self.by_origin.entry(origin.clone()).or_default().attachments;
+        self.stale.insert(key.clone());
+        let attachments = &mut self.by_key.entry(key).or_default().attachments;
         let start = attachments.partition_point(|(other, _)| other.id < listener.id);
         (attachments, start)
     }
 
     /// Updates the resources of the stale objects, and the clusters that they use.
     pub(super) fn update(&mut self, upstreams: &mut UpstreamIndex, snapshot: &mut Snapshot) {
-        for origin in mem::take(&mut self.stale) {
-            let Some(object) = self.by_origin.get_mut(&origin) else { continue };
+        for key in mem::take(&mut self.stale) {
+            let Some(object) = self.by_key.get_mut(&key) else { continue };
             let old = mem::replace(&mut object.variants, variants(&object.attachments));
             let new = &object.variants;
             upstreams.replace_uses(clusters(&old), clusters(new));
             for number in 0..old.len().max(new.len()) {
-                let (name, versions) = (names::route(&origin, number), [old.get(number), new.get(number)]);
+                let (name, versions) = (names::route(&key, number), [old.get(number), new.get(number)]);
                 update_rules(&name, versions, snapshot);
                 update_route(name, versions, snapshot);
             }
             if new.is_empty() {
-                self.by_origin.remove(&origin);
+                self.by_key.remove(&key);
             }
         }
     }

@@ -89,7 +89,7 @@ impl SecretIndex {
 
 fn listener_secrets(listener: &Listener) -> Vec<Secret> {
     let server = listener.protocol.tls();
-    let served = server.into_iter().flat_map(|server| &server.certificates);
+    let served = server.into_iter().flat_map(|server| server.all_certificates());
     let certificates = listener.client_certificate.iter().chain(served).cloned().map(Secret::Certificate);
     let clients = server.and_then(|server| server.clients.as_ref());
     certificates.chain(clients.into_iter().flat_map(|clients| bundles(&clients.authorities))).collect()

@@ -37,15 +37,37 @@ pub(super) fn is_geo_ip_lookup(filter: &EnvoyFilter) -> bool {
 
 impl Translate for &AuthorizationRules {
     fn http_filters(&self, _: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        let is_client_unknown = unknown_client::predicate(&context.listener.client.client_ip);
-        let rbac =
-            Rbac { matcher: Some(matcher(self, is_client_unknown.as_ref(), rbac_action)), ..Rbac::default() };
-        let per_route = Some(any(&RbacPerRoute { rbac: Some(rbac) }));
-        let config = SwitchedConfig { config: any(&Rbac::default()), per_route, per_host: None };
         let mut filters = geo_ip::filters(&self.geo_ip);
-        filters.push(EnvoyFilter { name: NAME.to_owned(), scope: Scope::VirtualHost, config });
+        filters.push(rbac_filter(NAME, self, context));
         filters
     }
+}
+
+/// The address lists of an Ingress. A policy's authorization may run beside them.
+pub(super) struct AddressFilter<'f>(pub(super) &'f AuthorizationRules);
+
+impl Translate for AddressFilter<'_> {
+    fn http_filters(&self, _: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        vec![rbac_filter("rule/address_filter", self.0, context)]
+    }
+}
+
+/// A protection that Envoy lacks. Resolution fails its rules, and this denies every request should one get here.
+pub(super) struct NativeOnly;
+
+impl Translate for NativeOnly {
+    fn http_filters(&self, _: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        vec![rbac_filter("rule/native_only", &AuthorizationRules::default(), context)]
+    }
+}
+
+fn rbac_filter(name: &str, rules: &AuthorizationRules, context: &RuleContext<'_>) -> EnvoyFilter {
+    let is_client_unknown = unknown_client::predicate(&context.listener.client.client_ip);
+    let rbac =
+        Rbac { matcher: Some(matcher(rules, is_client_unknown.as_ref(), rbac_action)), ..Rbac::default() };
+    let per_route = Some(any(&RbacPerRoute { rbac: Some(rbac) }));
+    let config = SwitchedConfig { config: any(&Rbac::default()), per_route, per_host: None };
+    EnvoyFilter { name: name.to_owned(), scope: Scope::VirtualHost, config }
 }
 
 /// A matcher for the rules. `action` gives the configuration of an action, from the name of its rule.

@@ -17,7 +17,7 @@ const PLACEHOLDER: &str = "Basic bm9uZTpwYXNzd29yZA==";
 const PLACEHOLDER_USER: &str = "none:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
 
 impl Translate for &BasicAuthentication {
-    fn http_filters(&self, _index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+    fn http_filters(&self, index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         // Only `users` can be set per route.
         let (users, authentication_header, forward_username_header) = match &self.username_header {
             _ if !is_route_final(context) => (PLACEHOLDER_USER, CREDENTIAL_HEADER, IDENTITY_HEADER),
@@ -31,7 +31,8 @@ impl Translate for &BasicAuthentication {
             ..BasicAuth::default()
         };
         let authentication = Authentication {
-            kind: "basic_auth",
+            // A rule has two if both its Ingress and a policy ask for a password.
+            kind: if index == 0 { "basic_auth" } else { "basic_auth_2" },
             key: names::digest(&(&self.secret, &self.username_header)),
             idle: any(&idle),
             settings: any(&BasicAuthPerRoute { users: Some(text(htpasswd(self))) }),

@@ -5,7 +5,7 @@ use envoy_types::pb::envoy::extensions::filters::http::bandwidth_limit::v3::band
 use envoy_types::pb::envoy::extensions::filters::http::body_size_limit::v3::BodySizeLimit;
 use envoy_types::pb::envoy::extensions::filters::http::buffer::v3::Buffer;
 use envoy_types::pb::google::protobuf::UInt64Value;
-use portcullis_model::{BandwidthLimit, RequestBuffer, Rule};
+use portcullis_model::{BandwidthLimit, BodyLimit, RequestBuffer, Rule};
 
 use super::Translate;
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig, rule_key};
@@ -28,6 +28,14 @@ impl Translate for &RequestBuffer {
             config: SwitchedConfig { config, per_route: None, per_host: None },
         };
         [("0-limit", any(&size_limit)), ("1-buffer", any(&buffer))].map(filter).into()
+    }
+}
+
+impl Translate for &BodyLimit {
+    fn http_filters(&self, _index: usize, _rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        let config = any(&BodySizeLimit { max_request_bytes: Some(UInt64Value { value: self.limit }) });
+        let config = SwitchedConfig { config, per_route: None, per_host: None };
+        vec![EnvoyFilter { name: "rule/body_limit".to_owned(), scope: Scope::Route, config }]
     }
 }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use envoy_types::pb::envoy::config::core::v3::{HeaderValue, HeaderValueOption};
-use portcullis_model::{HeaderModifier, HeaderName};
+use portcullis_model::{HeaderModifier, HeaderName, ProxyHeaders};
 
 use super::credential::redacting;
 use super::{HeaderSettings, Translate};
@@ -28,6 +28,23 @@ impl Translate for RequestHeaders<'_> {
 impl Translate for ResponseHeaders<'_> {
     fn modify_headers(&self, headers: &mut HeaderSettings) {
         headers.response.extend(self.0, headers.expands_operators);
+    }
+}
+
+impl Translate for &ProxyHeaders {
+    fn modify_headers(&self, headers: &mut HeaderSettings) {
+        for (name, template) in &self.0 {
+            // A value that turns out empty must still replace the client's.
+            let value =
+                template.to_format().filter(|_| !template.0.is_empty()).map(|format| HeaderValueOption {
+                    keep_empty_value: true,
+                    ..header_with_operators(name.as_str(), &redacting(&format))
+                });
+            headers
+                .request
+                .0
+                .insert(name.as_str().to_owned(), Change { replaces: true, values: Vec::from_iter(value) });
+        }
     }
 }
 

@@ -38,7 +38,7 @@ pub(super) fn for_port(
 }
 
 /// The hostnames of all listeners that accept TLS connections.
-fn server_names(port: &Port) -> Hostnames<'_> {
+pub(super) fn server_names(port: &Port) -> Hostnames<'_> {
     let accepts_tls = |listener: &&Arc<Listener>| {
         !matches!(
             listener.protocol,
@@ -79,7 +79,9 @@ impl PortContext<'_> {
             ListenerProtocol::Http | ListenerProtocol::Udp(_) => Vec::new(),
             ListenerProtocol::Https(server) | ListenerProtocol::Http3(server) => {
                 let https = self.https(listener, server.as_deref());
-                std::iter::once(https).chain(self.acme_challenge(listener)).collect()
+                let of_hosts =
+                    host_chains(listener, &self.server_names, |server| self.https(listener, Some(server)));
+                std::iter::once(https).chain(of_hosts).chain(self.acme_challenge(listener)).collect()
             }
             ListenerProtocol::TlsTerminate(server, routes) => {
                 self.chains_by_sni(listener, routes, |chain| match server {
@@ -116,7 +118,12 @@ impl PortContext<'_> {
     /// The chain for a pending TLS-ALPN-01 challenge (RFC 8737). Adding and removing it drains no other chain.
     fn acme_challenge(&self, listener: &Arc<Listener>) -> Option<FilterChain> {
         let certificates = vec![Arc::clone(listener.acme_challenge.as_ref()?)];
-        let server = TlsServer { certificates, options: TlsOptions::default(), clients: None };
+        let server = TlsServer {
+            by_host: Arc::default(),
+            certificates,
+            options: TlsOptions::default(),
+            clients: None,
+        };
         let alpn = vec![ACME_TLS_ALPN.to_owned()];
         let context = tls::downstream(&server, None, alpn.clone(), self.upstreams);
         let mut chain = sni_chain(format!("{}/acme", names::listener_id(&listener.id)), &listener.hostname);
@@ -154,6 +161,25 @@ impl PortContext<'_> {
             .flatten()
             .collect()
     }
+}
+
+/// A copy of a listener's chain for each host that has a certificate of its own. In one chain, Envoy would present a
+/// certificate for all of its names.
+pub(super) fn host_chains(
+    listener: &Listener,
+    server_names: &Hostnames<'_>,
+    chain: impl Fn(&TlsServer) -> FilterChain,
+) -> Vec<FilterChain> {
+    let Some(server) = listener.protocol.tls() else { return Vec::new() };
+    let hosts = routable_hostnames(listener, server.by_host.keys(), server_names).into_iter();
+    let for_host = |host: &HostPattern| {
+        let certificates = vec![Arc::clone(server.by_host.get(host)?)];
+        let mut chain = chain(&TlsServer { certificates, ..TlsServer::clone(server) });
+        chain.name = format!("{}/{host}", chain.name);
+        chain.filter_chain_match.as_mut()?.server_names = vec![domain(host)?];
+        Some(chain)
+    };
+    hosts.filter(|host| **host != listener.hostname).filter_map(for_host).collect()
 }
 
 /// An empty chain for a server name, which closes connections.

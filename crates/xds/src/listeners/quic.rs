@@ -12,6 +12,7 @@ use envoy_types::pb::envoy::extensions::transport_sockets::quic::v3::QuicDownstr
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::CodecType;
 use portcullis_model::{BindAddress, HostPattern, Listener, ListenerProtocol, Port, TlsServer, Transport};
 
+use super::chains::{host_chains, server_names};
 use super::http::{self, Downstream};
 use super::udp::socket_config;
 use crate::routes::{UpstreamRecorder, domain};
@@ -48,6 +49,12 @@ pub(super) fn listener(
             upstreams,
         ),
     };
+    let server_names = server_names(port);
+    let of_hosts = quic_listeners.iter().filter(|(_, server)| server.is_some()).flat_map(|(listener, _)| {
+        host_chains(listener, &server_names, |server| {
+            http3_chain(address, listener, server, settings, upstreams)
+        })
+    });
     let timeouts = || quic_listeners.iter().map(|(listener, _)| listener.client.timeouts);
     let idle_timeout = longest(timeouts().map(|timeouts| timeouts.http_idle), settings.idle_timeout);
     let handshake_timeout = longest(timeouts().map(|timeouts| timeouts.tls_handshake), settings.head_timeout);
@@ -66,7 +73,7 @@ pub(super) fn listener(
             ..UdpListenerConfig::default()
         }),
         per_connection_buffer_limit_bytes: port.socket_options().buffer_bytes.map(number),
-        filter_chains: quic_listeners.iter().map(chain).collect(),
+        filter_chains: quic_listeners.iter().map(chain).chain(of_hosts).collect(),
         access_log: access_log::for_connections(port, upstreams),
         ..EnvoyListener::default()
     })

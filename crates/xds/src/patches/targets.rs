@@ -76,7 +76,8 @@ impl<'m> PatchScope<'m> {
             }
             ResourceType::Secret => {
                 let servers = ports.flat_map(|(_, listeners)| listeners).filter_map(|one| one.protocol.tls());
-                let mut origins = servers.flat_map(|server| &server.certificates).map(|one| one.origin());
+                let mut origins =
+                    servers.flat_map(|server| server.all_certificates()).map(|one| one.origin());
                 let origin = origins.find(|origin| origin.qualified_name().to_string() == name);
                 origin.map(|origin| PatchTarget::Whole(names::certificate(origin))).into_iter().collect()
             }

@@ -47,8 +47,12 @@ impl ListenerRecovery for ListenerSource {
     /// settings are stricter than the defaults.
     fn fallback(&self, accepted: Option<&Resource>) -> Fallback {
         let Some(last_good) = accepted.and_then(Resource::listener_recovery::<ListenerSource>) else {
-            let default_tls =
-                TlsServer { certificates: Vec::new(), options: TlsOptions::default(), clients: None };
+            let default_tls = TlsServer {
+                by_host: Arc::default(),
+                certificates: Vec::new(),
+                options: TlsOptions::default(),
+                clients: None,
+            };
             let mut servers = self.port.listeners.iter().filter_map(|listener| listener.protocol.tls());
             let may_be_weaker = servers.any(|server| is_stricter(server, &default_tls));
             return if may_be_weaker { Fallback::Removed } else { Fallback::LastGood };
@@ -150,9 +154,9 @@ fn listener_protects_more(listener: &Listener, earlier: Option<&Listener>) -> bo
         return true;
     }
     let previous = earlier.iter().flat_map(|earlier| earlier.routes.iter().chain(&earlier.grpc_routes));
-    let previous: HashMap<_, _> = previous.map(|route| (&route.origin, route)).collect();
+    let previous: HashMap<_, _> = previous.map(|route| (route.key(), route)).collect();
     listener.routes.iter().chain(&listener.grpc_routes).any(|route| {
-        let previous = previous.get(&route.origin).filter(|previous| previous.hostnames == route.hostnames);
+        let previous = previous.get(&route.key()).filter(|previous| previous.hostnames == route.hostnames);
         let previous = |rule: &Rule| {
             previous?.rules.iter().find(|previous| previous.id == rule.id).map(|previous| &**previous)
         };
@@ -187,7 +191,12 @@ mod tests {
         let checks = Arc::new(CertificateChecks { certificate_hashes, ..CertificateChecks::default() });
         let clients = mode
             .map(|mode| Arc::new(ClientValidation { mode, authorities: Arc::new(CaSet::empty()), checks }));
-        let server = TlsServer { certificates: Vec::new(), options: TlsOptions::default(), clients };
+        let server = TlsServer {
+            by_host: Arc::default(),
+            certificates: Vec::new(),
+            options: TlsOptions::default(),
+            clients,
+        };
         ListenerProtocol::Https(Some(Arc::new(server)))
     }
 

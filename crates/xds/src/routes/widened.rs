@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use portcullis_model::{
     Action, CallMatch, CookieMatch, Failure, FailureReason, HeaderMatch, Match, PathMatch, Pattern, Rule,
-    RuleId, ValueMatch,
+    RuleId, RuleOptions, ValueMatch,
 };
 use portcullis_routing::Ordered as RankedMatch;
 
@@ -53,7 +53,10 @@ fn starting_with(prefix: &str) -> PathMatch {
 /// A rule with the same matches that responds 500.
 pub(crate) fn as_failing_rule(rule: &Rule, message: Arc<str>) -> Rule {
     let failure = Failure { status: 500, reason: FailureReason::RuleInvalid, message };
-    Rule { filters: Vec::new(), action: Action::Fail(failure), options: None, ..rule.clone() }
+    let options = rule
+        .path_rank()
+        .map(|rank| Arc::new(RuleOptions { path_rank: Some(rank.clone()), ..RuleOptions::default() }));
+    Rule { filters: Vec::new(), action: Action::Fail(failure), options, ..rule.clone() }
 }
 
 /// The replacements for some matches of a virtual host: for each affected rule, its version that responds 500 and,

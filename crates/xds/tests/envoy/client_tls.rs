@@ -47,6 +47,7 @@ impl TlsModel {
     fn server(&self, clients: Option<ClientValidation>) -> Option<Arc<TlsServer>> {
         let certificates = vec![self.server.to_model(origin("Secret", "server"))];
         Some(Arc::new(TlsServer {
+            by_host: Arc::default(),
             certificates,
             options: TlsOptions::default(),
             clients: clients.map(Arc::new),

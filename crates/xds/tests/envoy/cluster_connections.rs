@@ -390,7 +390,8 @@ async fn a_dynamic_resolver_verifies_the_requests_host() {
     fixture.translator = Translator::new(Settings { upstreams, ..Settings::default() });
     let (mut model, ca) = (echo::model(), TestCa::default());
     let certificates = vec![ca.issue(&["localhost"]).to_model(origin("Secret", "backend"))];
-    let server = TlsServer { certificates, options: TlsOptions::default(), clients: None };
+    let server =
+        TlsServer { by_host: Arc::default(), certificates, options: TlsOptions::default(), clients: None };
     let protocol = ListenerProtocol::Https(Some(Arc::new(server)));
     let backend_port =
         echo::serve(&mut model, Listener { protocol, ..echo::listener(ClientOptions::default()) });

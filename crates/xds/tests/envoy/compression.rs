@@ -85,7 +85,12 @@ async fn every_coding_works_over_http1_http2_and_http3() {
     let Some(mut fixture) = Fixture::start().await else { return };
     let (ca, port) = (TestCa::default(), ports::free());
     let certificates = vec![ca.issue(&[HOST]).to_model(origin("Secret", "web"))];
-    let tls = Arc::new(TlsServer { certificates, options: TlsOptions::default(), clients: None });
+    let tls = Arc::new(TlsServer {
+        by_host: Arc::default(),
+        certificates,
+        options: TlsOptions::default(),
+        clients: None,
+    });
     let routes = vec![route("", vec![compress(&[Gzip, Brotli, Zstd])], &app())];
     let listener = listener(port, routes).protocol(ListenerProtocol::Http3(Some(tls))).build();
     let mut model = model(&listener);

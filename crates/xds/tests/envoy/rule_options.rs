@@ -150,7 +150,12 @@ async fn connect_for_another_listeners_host_is_refused() {
     let Some(mut gateway) = Gateway::start().await else { return };
     let (ca, port) = (TestCa::default(), gateway.listener.port);
     let certificates = vec![ca.issue(&[HOST]).to_model(origin("Secret", "web"))];
-    let tls = Arc::new(TlsServer { certificates, options: TlsOptions::default(), clients: None });
+    let tls = Arc::new(TlsServer {
+        by_host: Arc::default(),
+        certificates,
+        options: TlsOptions::default(),
+        clients: None,
+    });
     let listeners = [HOST, "other17.test"].map(|host| {
         let listener = ListenerBuilder::new(origin("Gateway", "web"), host).port(port).hostname(host);
         let routes = vec![allowing("", Upgrade::Connect { terminate: true })];

@@ -191,8 +191,17 @@ fn check(engine: Engine, steps: Vec<(Edit, Topology, Delivery)>) {
 /// At each of three stages: the translation, the deltas on the stream, and the proxy's model.
 #[test]
 fn incremental_updates_equal_a_fresh_translation() {
-    let steps = prop::collection::vec((universe::edit(), topology(), delivery()), 1..EDITS);
-    let result = runner_for(RUNS).run(&(any::<bool>(), steps), |(has_fleets, steps)| {
+    check_edits(universe::edit(), RUNS);
+}
+
+#[test]
+fn incremental_updates_of_ingresses_equal_a_fresh_translation() {
+    check_edits(universe::edit_with_ingresses(), RUNS / 3);
+}
+
+fn check_edits(edit: impl Strategy<Value = Edit>, runs: u32) {
+    let steps = prop::collection::vec((edit, topology(), delivery()), 1..EDITS);
+    let result = runner_for(runs).run(&(any::<bool>(), steps), |(has_fleets, steps)| {
         match has_fleets {
             true => check(Engine::native_fleets(UpstreamScope::Anywhere), steps),
             false => check(Engine::native_from_files(), steps),

@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portcullis_api::field_path::Step;
+use portcullis_api::ingress::{BackendPort, Ingress};
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, admit};
 use portcullis_resolve::NATIVE_CONTROLLER;
 use portcullis_store::{Bucket, Store, each_target};
 use serde_json::{Value, json};
 
+use crate::ingresses::is_foreign;
 use crate::lint::{EXTERNAL_OBJECT, OBJECT_PROBABLY_MISSING};
 use crate::offline::references::{json, target};
 
@@ -36,7 +38,7 @@ impl External {
     /// Collects the targets of all references that the store lacks, or holds only as an empty Secret or ConfigMap.
     pub(super) fn find(store: &Store) -> Self {
         let mut absent = BTreeMap::<ObjectKey, Uses>::new();
-        let mut objects: Vec<&Object> = store.objects().collect();
+        let mut objects: Vec<&Object> = store.objects().filter(|object| !is_foreign(store, object)).collect();
         objects.sort_by_cached_key(|object| object.key());
         for object in objects {
             let mut targets = BTreeSet::new();
@@ -55,7 +57,11 @@ impl External {
                 if let Some(spec) = object_json.as_ref().and_then(|object_json| object_json.get("spec")) {
                     find_references(spec, &FieldPath::of("spec"), &target, &mut references);
                 }
-                absent.entry(target).or_insert_with(|| Uses::new(object, &references)).add(&references);
+                let uses = absent.entry(target.clone()).or_insert_with(|| Uses::new(object, &references));
+                uses.add(&references);
+                if let Object::Ingress(ingress) = object {
+                    uses.add_ports(ingress, &target.name);
+                }
             }
         }
         Self(absent)
@@ -103,7 +109,7 @@ impl External {
                     "stringData",
                     json!({
                         "tls.crt": certificate, "tls.key": private_key, "ca.crt": certificate, ".htpasswd": HTPASSWD,
-                        "client-id": "id", "client-secret": "secret", "credential": "credential",
+                        "client-id": "id", "client-secret": "secret", "credential": "credential", "auth": HTPASSWD,
                     }),
                 ),
                 Kind::ConfigMap => ("data", json!({"ca.crt": certificate, "lua": SCRIPT, "jwks": KEY_SET, "response.body": "body"})),
@@ -134,6 +140,15 @@ impl Uses {
         for (_, reference) in references {
             self.ports.extend(reference.get("port").and_then(Value::as_u64));
             self.sections.extend(reference.get("sectionName").and_then(Value::as_str).map(str::to_owned));
+        }
+    }
+
+    fn add_ports(&mut self, ingress: &Ingress, service: &str) {
+        for (_, port) in ingress.services().filter(|(name, _)| ***name == *service) {
+            match port {
+                BackendPort::Number(number) => self.ports.insert((*number).into()),
+                BackendPort::Name(name) => self.sections.insert(name.to_string()),
+            };
         }
     }
 

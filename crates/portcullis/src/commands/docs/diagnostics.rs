@@ -6,7 +6,7 @@ use portcullis_api::Rule;
 use portcullis_inspect::rules;
 
 /// The title of each group of codes, by its first two digits.
-const GROUPS: [(&str, &str); 8] = [
+const GROUPS: [(&str, &str); 9] = [
     ("PC01", "Files and YAML"),
     ("PC02", "Admission: what an API server would reject"),
     ("PC03", "Classes, Gateways, listeners, ListenerSets"),
@@ -15,6 +15,7 @@ const GROUPS: [(&str, &str); 8] = [
     ("PC06", "TLS"),
     ("PC07", "Lint: valid, but probably a mistake"),
     ("PC08", "Engines"),
+    ("PC09", "Ingress"),
 ];
 
 pub(super) fn page() -> String {

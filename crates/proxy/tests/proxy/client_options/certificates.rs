@@ -110,6 +110,7 @@ impl Fixture {
         let bundle = CaBundle::parse(origin("ConfigMap", "ca"), self.ca.0.pem().as_bytes()).unwrap();
         let authorities = Arc::new(CaSet::new(vec![Arc::new(bundle)]).unwrap());
         let server = TlsServer {
+            by_host: Arc::default(),
             certificates: vec![self.server_ca.server_with_uris(&["a.test"], &["spiffe://test/gateway"])],
             options: TlsOptions::default(),
             clients: Some(Arc::new(ClientValidation { mode, authorities, checks: Arc::new(checks) })),

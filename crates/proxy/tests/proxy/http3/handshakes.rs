@@ -122,6 +122,7 @@ fn mtls_listener(name: &str, server: &Ca, client_ca: &Ca) -> ListenerProtocol {
     let mode = ClientMode::AllowValidOnly;
     let authorities = Arc::new(CaSet::new(vec![client_ca.bundle()]).unwrap());
     ListenerProtocol::Http3(Some(Arc::new(TlsServer {
+        by_host: Arc::default(),
         certificates: vec![server.server(&[name])],
         options: TlsOptions::default(),
         clients: Some(Arc::new(ClientValidation { mode, authorities, checks: Arc::default() })),

@@ -159,7 +159,12 @@ pub(crate) fn http3(https: ListenerProtocol) -> ListenerProtocol {
 }
 
 pub(crate) fn https(certificates: Vec<Arc<Certificate>>, options: TlsOptions) -> ListenerProtocol {
-    ListenerProtocol::Https(Some(Arc::new(TlsServer { certificates, options, clients: None })))
+    ListenerProtocol::Https(Some(Arc::new(TlsServer {
+        by_host: Arc::default(),
+        certificates,
+        options,
+        clients: None,
+    })))
 }
 
 /// A connection whose handshake is complete.

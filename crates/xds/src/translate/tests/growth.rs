@@ -126,7 +126,12 @@ fn cors_does_not_multiply_matches() {
 }
 
 fn https_listeners(count: u16, clients: Option<Arc<ClientValidation>>) -> Model {
-    let server = TlsServer { certificates: vec![certificate(1)], options: TlsOptions::default(), clients };
+    let server = TlsServer {
+        by_host: Arc::default(),
+        certificates: vec![certificate(1)],
+        options: TlsOptions::default(),
+        clients,
+    };
     let server = Arc::new(server);
     with_listeners((0..count).map(|number| {
         let hostname = format!("h{number}.example.com");

@@ -1,0 +1,235 @@
+//! Ingress and IngressClass (`networking.k8s.io/v1`).
+
+pub mod snippet;
+
+use std::sync::Arc;
+
+pub use k8s_openapi::api::networking::v1::IngressClass;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::Serialize;
+
+use crate::{Diagnostic, FieldPath, Kind, ObjectKey};
+
+/// The `controller` of our own IngressClasses.
+pub const CONTROLLER: &str = "portcullis.dev/ingress-controller";
+/// The `controller` of ingress-nginx. It is immutable, so a class that is taken over keeps it.
+pub const NGINX_CONTROLLER: &str = "k8s.io/ingress-nginx";
+/// What the names of ingress-nginx's annotations start with.
+pub const ANNOTATION_PREFIX: &str = "nginx.ingress.kubernetes.io/";
+/// The annotation of an IngressClass that names ingress-nginx's ConfigMap, as `namespace/name`.
+pub const CONFIG_MAP_ANNOTATION: &str = "portcullis.dev/config-map";
+
+/// An Ingress, as far as it can be read.
+///
+/// Admission never rejects one. It may be another controller's, and if it is ours, its paths must keep their requests.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Ingress {
+    /// Name, namespace, annotations and the like.
+    pub metadata: ObjectMeta,
+    /// `ingressClassName`, or else the annotation `kubernetes.io/ingress.class`. Empty without either.
+    pub class: Arc<str>,
+    /// The backend for requests that match no path.
+    pub default_backend: Option<IngressBackend>,
+    /// Its rules.
+    pub rules: Vec<IngressRule>,
+    /// Its certificates.
+    pub tls: Vec<IngressTls>,
+    /// What `kubectl apply` would reject it for.
+    pub problems: Vec<Diagnostic>,
+}
+
+/// The paths of one host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IngressRule {
+    /// In lower case. Empty for the hosts that no rule names.
+    pub host: Arc<str>,
+    /// The entries of `http.paths`.
+    pub paths: Vec<IngressPath>,
+}
+
+/// A path and its backend.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IngressPath {
+    /// It starts with a slash.
+    pub path: Arc<str>,
+    /// How it is matched.
+    pub path_type: PathType,
+    /// Where its requests go.
+    pub backend: IngressBackend,
+}
+
+/// How a path is matched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub enum PathType {
+    /// The whole path.
+    Exact,
+    /// A prefix of whole segments.
+    Prefix,
+    /// In ingress-nginx, a prefix of the text.
+    ImplementationSpecific,
+}
+
+/// Where requests go.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum IngressBackend {
+    /// A Service of the same namespace, and its port.
+    Service(Arc<str>, BackendPort),
+    /// A `resource`, or nothing that can be read.
+    Other,
+}
+
+/// A port of a Service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BackendPort {
+    /// By number.
+    Number(u16),
+    /// By name.
+    Name(Arc<str>),
+}
+
+/// An entry of `spec.tls`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct IngressTls {
+    /// In lower case.
+    pub hosts: Vec<Arc<str>>,
+    /// Without one, the hosts get the default certificate.
+    pub secret_name: Option<Arc<str>>,
+}
+
+/// The status of an Ingress.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct IngressStatus {
+    /// Where clients reach it.
+    pub load_balancer: LoadBalancerStatus,
+}
+
+/// The addresses of an Ingress.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct LoadBalancerStatus {
+    /// One entry for each.
+    pub ingress: Vec<IngressAddress>,
+}
+
+/// An address of an Ingress.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum IngressAddress {
+    /// An IP address.
+    Ip(Arc<str>),
+    /// A DNS name.
+    Hostname(Arc<str>),
+}
+
+impl Ingress {
+    /// The annotations of ingress-nginx, without their prefix.
+    pub fn nginx_annotations(&self) -> impl Iterator<Item = (&str, &str)> {
+        let all = self.metadata.annotations.iter().flatten();
+        all.filter_map(|(name, value)| Some((name.strip_prefix(ANNOTATION_PREFIX)?, value.trim())))
+    }
+
+    /// The value of one of them, unless it is empty.
+    pub fn annotation(&self, name: &str) -> Option<&str> {
+        self.nginx_annotations()
+            .find(|(other, value)| *other == name && !value.is_empty())
+            .map(|(_, value)| value)
+    }
+
+    /// The key under which it is indexed as a child. Without a class, the name is empty.
+    pub fn class_key(&self) -> ObjectKey {
+        ObjectKey::new(Kind::IngressClass, "", Arc::clone(&self.class))
+    }
+
+    /// The hosts of its rules, sorted and distinct. Without rules, its default backend has the empty host.
+    pub fn hosts(&self) -> Vec<Arc<str>> {
+        let mut hosts: Vec<Arc<str>> = self.rules.iter().map(|rule| Arc::clone(&rule.host)).collect();
+        if hosts.is_empty() && self.default_backend.is_some() {
+            hosts.push(Arc::default());
+        }
+        hosts.sort();
+        hosts.dedup();
+        hosts
+    }
+
+    /// The paths of a host, each with the indexes that [`path_field`] takes.
+    pub fn paths_of<'a>(&'a self, host: &'a str) -> impl Iterator<Item = ((usize, usize), &'a IngressPath)> {
+        let rules = self.rules.iter().enumerate().filter(move |(_, rule)| *rule.host == *host);
+        rules.flat_map(|(rule, of)| of.paths.iter().enumerate().map(move |(path, one)| ((rule, path), one)))
+    }
+
+    /// The Services and ports of its backends, possibly with duplicates.
+    pub fn services(&self) -> impl Iterator<Item = (&Arc<str>, &BackendPort)> {
+        let of_paths = self.rules.iter().flat_map(|rule| &rule.paths).map(|path| &path.backend);
+        of_paths.chain(&self.default_backend).filter_map(|backend| match backend {
+            IngressBackend::Service(name, port) => Some((name, port)),
+            IngressBackend::Other => None,
+        })
+    }
+
+    /// The object that an annotation names as `name` or `namespace/name`. `None` if it is in another namespace.
+    pub fn local_object(&self, kind: Kind, reference: &str) -> Option<ObjectKey> {
+        let own = self.metadata.namespace.as_deref().unwrap_or_default();
+        let (namespace, name) = reference.split_once('/').unwrap_or((own, reference));
+        object_key(kind, namespace, name).filter(|_| namespace == own)
+    }
+
+    /// The objects that it refers to, possibly with duplicates.
+    pub fn references(&self) -> impl Iterator<Item = ObjectKey> {
+        let services = self.services().map(|(name, _)| (Kind::Service, &**name));
+        let certificates =
+            self.tls.iter().filter_map(|tls| Some((Kind::Secret, tls.secret_name.as_deref()?)));
+        let annotated =
+            REFERRING_ANNOTATIONS.iter().filter_map(|(name, kind)| Some((*kind, self.annotation(name)?)));
+        services.chain(certificates).chain(annotated).filter_map(|(kind, name)| self.local_object(kind, name))
+    }
+}
+
+const REFERRING_ANNOTATIONS: [(&str, Kind); 3] = [
+    ("auth-secret", Kind::Secret),
+    ("auth-proxy-set-headers", Kind::ConfigMap),
+    ("custom-headers", Kind::ConfigMap),
+];
+
+/// The field of a path, by the index of its rule and its own.
+pub fn path_field((rule, path): (usize, usize)) -> FieldPath {
+    FieldPath::of("spec").field("rules").index(rule).fields("http.paths").index(path)
+}
+
+/// The Gateway that serves a class. `None` if the class is not meant for Portcullis.
+pub fn class_gateway(class: &IngressClass) -> Option<ObjectKey> {
+    let spec = class.spec.as_ref()?;
+    let parameters = spec.parameters.as_ref()?;
+    let is_ours = matches!(spec.controller.as_deref(), Some(CONTROLLER | NGINX_CONTROLLER))
+        && Kind::of(parameters.api_group.as_deref()?, &parameters.kind) == Some(Kind::Gateway);
+    object_key(Kind::Gateway, parameters.namespace.as_deref().unwrap_or("default"), &parameters.name)
+        .filter(|_| is_ours)
+}
+
+/// Whether a class is meant for the Ingresses that name none.
+pub fn is_default_class(class: &IngressClass) -> bool {
+    let annotations = class.metadata.annotations.as_ref();
+    annotations
+        .and_then(|all| all.get("ingressclass.kubernetes.io/is-default-class"))
+        .is_some_and(|value| value == "true")
+}
+
+/// The ConfigMap of a class, if it has a valid [`CONFIG_MAP_ANNOTATION`].
+pub fn class_config_map(class: &IngressClass) -> Option<ObjectKey> {
+    let (namespace, name) =
+        class.metadata.annotations.as_ref()?.get(CONFIG_MAP_ANNOTATION)?.trim().split_once('/')?;
+    object_key(Kind::ConfigMap, namespace, name)
+}
+
+/// No API server validates a name in an annotation, and it becomes part of a request's URL.
+fn object_key(kind: Kind, namespace: &str, name: &str) -> Option<ObjectKey> {
+    (is_dns_name(namespace) && is_dns_name(name)).then(|| ObjectKey::new(kind, namespace, name))
+}
+
+/// Whether this is a DNS name in lower case, which may start with `*.`.
+pub fn is_host(text: &str) -> bool {
+    is_dns_name(text.strip_prefix("*.").unwrap_or(text))
+}
+
+fn is_dns_name(text: &str) -> bool {
+    crate::names::SectionName::new(text).is_ok()
+}

@@ -1,0 +1,56 @@
+//! The limit on the size of a request body, which is checked while the body streams.
+
+use std::convert::Infallible;
+use std::task::{Context, Poll, ready};
+
+use portcullis_http1::Framing;
+use portcullis_model::{BodyLimit, Reason};
+
+use crate::body::{BodyFilter, BodySource};
+use crate::chain::CompileError;
+use crate::context::CompileContext;
+use crate::filter::{BodyChunk, HttpFilter, Next, Stop};
+use crate::header_edits::HeaderEdits;
+use crate::host::Host;
+
+const TOO_LARGE: Stop = Stop::Error { status: 413, reason: Reason::BodyTooLarge };
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BodyLimitFilter {
+    /// In bytes. A request whose length is unknown counts down its own copy.
+    remaining: u64,
+}
+
+impl HttpFilter for BodyLimitFilter {
+    type Config = BodyLimit;
+    type State = Infallible;
+
+    fn compile(config: &BodyLimit, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(BodyLimitFilter { remaining: config.limit })
+    }
+
+    async fn on_request_head(
+        &self,
+        host: &mut impl Host,
+        _: &mut HeaderEdits,
+    ) -> Result<Next<Infallible>, Stop> {
+        match host.request().framing() {
+            Framing::Length(length) if length > self.remaining => return Err(TOO_LARGE),
+            Framing::None | Framing::Length(_) | Framing::Tunnel => {}
+            _ => host.stream_body(Box::new(*self))?,
+        }
+        Ok(Next::Continue)
+    }
+}
+
+impl BodyFilter for BodyLimitFilter {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        source: &mut dyn BodySource,
+    ) -> Poll<Result<BodyChunk, Stop>> {
+        let chunk = ready!(source.poll_chunk(cx))?;
+        self.remaining = self.remaining.checked_sub(chunk.data.len() as u64).ok_or(TOO_LARGE)?;
+        Poll::Ready(Ok(chunk))
+    }
+}

@@ -1,0 +1,124 @@
+//! Forward authentication, with the responses of nginx's `auth_request`.
+
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use portcullis_http1::{
+    HeadLimits, Known, KnownSet, PseudoFields, RequestHead, ResponseHead, Version, percent_encode,
+};
+use portcullis_model::{ForwardAuth, Reason};
+
+use crate::chain::CompileError;
+use crate::context::CompileContext;
+use crate::filter::{HttpFilter, LocalReply, Next, Stop};
+use crate::header_edits::{HeaderAction, HeaderEdits};
+use crate::host::{Host, ServiceId, Subrequest};
+use crate::proxy_headers::{ExpandedHeaders, expand};
+use crate::request_values::set_trusted_header;
+
+const FAILED: Stop = Stop::Error { status: 500, reason: Reason::AuthFailed };
+const BAD_REQUEST: Stop = Stop::Error { status: 400, reason: Reason::BadRequest };
+/// The headers that do not fit a request to another host without a body.
+const NOT_COPIED: KnownSet =
+    KnownSet::NOT_FORWARDED.union(KnownSet::of(&[Known::Host, Known::ContentLength, Known::Expect]));
+
+#[derive(Debug)]
+pub(crate) struct ForwardAuthFilter {
+    service: ServiceId,
+    config: Arc<ForwardAuth>,
+}
+
+impl HttpFilter for ForwardAuthFilter {
+    type Config = Arc<ForwardAuth>;
+    type State = Infallible;
+
+    fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(ForwardAuthFilter { service: context.services.add(&config.cluster), config: Arc::clone(config) })
+    }
+
+    async fn on_request_head(
+        &self,
+        host: &mut impl Host,
+        response_edits: &mut HeaderEdits,
+    ) -> Result<Next<Infallible>, Stop> {
+        let client = host.client_address().ip();
+        let head = self.check_request(host.request(), client)?;
+        let check = Subrequest {
+            service: self.service,
+            head,
+            body: Bytes::new(),
+            timeout: None,
+            failure_reason: Reason::AuthFailed,
+        };
+        let response = match host.send(check).await {
+            Err(Stop::Error { .. }) => return Err(FAILED),
+            result => result?.head,
+        };
+        for cookie in response.fields.known_values(Known::SetCookie) {
+            response_edits.push(HeaderAction::Append, b"set-cookie", cookie);
+        }
+        if !(200..300).contains(&response.status()) {
+            return Err(self.denial(&response, host.request(), client)?.into());
+        }
+        for name in &self.config.response_headers {
+            set_trusted_header(host.request(), name, None);
+            let name = name.as_str().as_bytes();
+            response.fields.get_all(name).for_each(|value| host.request().fields.push(name, value));
+        }
+        Ok(Next::Continue)
+    }
+}
+
+impl ForwardAuthFilter {
+    fn check_request(&self, request: &RequestHead, client: IpAddr) -> Result<RequestHead, Stop> {
+        let (mut expanded, mut target) = (Vec::new(), Vec::new());
+        expand(&mut expanded, &self.config.target, request, client)?;
+        percent_encode(&mut target, &expanded, |byte| !byte.is_ascii_graphic() || byte == b'#');
+        let pseudo = PseudoFields {
+            method: self.config.method.as_bytes(),
+            scheme: Some(b"http"),
+            authority: Some(self.config.authority.as_bytes()),
+            path: Some(&target),
+        };
+        let mut check = RequestHead::new();
+        check.start_multiplexed(Version::Http11, pseudo).map_err(|_| BAD_REQUEST)?;
+        check.fields.push_known(Known::ContentLength, b"0");
+        check
+            .finish_multiplexed(HeadLimits { block: usize::MAX, fields: usize::MAX }, false)
+            .map_err(|_| BAD_REQUEST)?;
+        for (name, value, known) in request.fields.iter() {
+            if !known.is_some_and(|known| NOT_COPIED.contains(known)) {
+                check.fields.push(name, value);
+            }
+        }
+        ExpandedHeaders::new(&self.config.headers, request, client)?.apply(&mut check);
+        Ok(check)
+    }
+
+    /// The service's body is never passed on, so that a route cannot be used to read from any URL.
+    fn denial(
+        &self,
+        response: &ResponseHead,
+        request: &RequestHead,
+        client: IpAddr,
+    ) -> Result<LocalReply, Stop> {
+        match (response.status(), &self.config.sign_in) {
+            (401, Some(sign_in)) => {
+                let (mut reply, mut location) = (LocalReply::new(302, Reason::AuthDenied), Vec::new());
+                expand(&mut location, sign_in, request, client)?;
+                reply.headers.push(b"location", &location);
+                Ok(reply)
+            }
+            (401, None) => {
+                let mut reply = LocalReply::error(request, 401, Reason::AuthDenied, "Unauthorized");
+                let name = b"www-authenticate";
+                response.fields.get_all(name).for_each(|challenge| reply.headers.push(name, challenge));
+                Ok(reply)
+            }
+            (403, _) => Ok(LocalReply::error(request, 403, Reason::AuthDenied, "Forbidden")),
+            _ => Err(FAILED),
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! Describes the filters that only Ingresses have.
+
+use portcullis_model::{BodyLimit, ClientRateLimit, ForwardAuth, ProxyHeaders};
+
+use super::action::duration;
+use super::explanation::{FilterView, HeadersView, Object};
+
+pub(super) fn body_limit(BodyLimit { limit }: BodyLimit) -> FilterView {
+    FilterView::BodyLimit { summary: format!("413 for a body of more than {limit} bytes") }
+}
+
+pub(super) fn rate_limit(
+    ClientRateLimit { requests, unit, burst, status, .. }: &ClientRateLimit,
+) -> FilterView {
+    let period = duration(unit.duration());
+    FilterView::LocalRateLimit {
+        summary: format!(
+            "{status} above {requests} requests in {period} from one address, after a burst of {burst}"
+        ),
+    }
+}
+
+pub(super) fn forward_auth(ForwardAuth { cluster, target, .. }: &ForwardAuth) -> FilterView {
+    FilterView::ExternalAuth {
+        object: Object::of(&cluster.endpoints.origin),
+        port: Some(cluster.endpoints.port),
+        path: Some(target.to_string()),
+    }
+}
+
+pub(super) fn proxy_headers(headers: &ProxyHeaders) -> FilterView {
+    let texts = headers.0.iter().map(|(name, value)| (name.as_str().to_owned(), value.to_string()));
+    let (removed, set): (Vec<_>, Vec<_>) = texts.partition(|(_, value)| value.is_empty());
+    FilterView::RequestHeaderModifier(HeadersView {
+        set: set.into_iter().collect(),
+        add: Default::default(),
+        remove: removed.into_iter().map(|(name, _)| name).collect(),
+    })
+}

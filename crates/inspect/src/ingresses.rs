@@ -1,0 +1,42 @@
+//! Which Ingresses are meant for Portcullis, and how many of them it serves whole.
+
+use std::collections::BTreeMap;
+
+use portcullis_api::ingress::{class_gateway, is_default_class};
+use portcullis_api::{Diagnostic, Kind, Object, ObjectKey, Severity};
+use portcullis_store::Store;
+
+/// Whether an object is an Ingress, and its class names no Gateway.
+pub(crate) fn is_foreign(store: &Store, object: &Object) -> bool {
+    let Object::Ingress(ingress) = object else { return false };
+    !store.list(Kind::IngressClass).any(|class| {
+        let Object::IngressClass(class) = class else { return false };
+        let is_named = class.metadata.name.as_deref() == Some(&ingress.class);
+        (is_named || (ingress.class.is_empty() && is_default_class(class))) && class_gateway(class).is_some()
+    })
+}
+
+pub(crate) fn served(store: &Store) -> impl Iterator<Item = &Object> {
+    store.list(Kind::Ingress).filter(|ingress| !is_foreign(store, ingress))
+}
+
+/// One line that counts the Ingresses by their worst diagnostic. Empty without Ingresses or without classes.
+pub(crate) fn summary(store: &Store, found: &[Diagnostic]) -> String {
+    let mut worst: BTreeMap<ObjectKey, Severity> =
+        served(store).map(|ingress| (ingress.key(), Severity::Info)).collect();
+    let count = store.list(Kind::Ingress).count();
+    if count == 0 || store.list(Kind::IngressClass).next().is_none() {
+        return String::new();
+    }
+    for diagnostic in found {
+        if let Some(severity) = diagnostic.object.as_ref().and_then(|key| worst.get_mut(key)) {
+            *severity = diagnostic.severity().max(*severity);
+        }
+    }
+    let [whole, warnings, errors] = [Severity::Info, Severity::Warning, Severity::Error]
+        .map(|severity| worst.values().filter(|one| **one == severity).count());
+    let unserved = count - worst.len();
+    format!(
+        "Ingresses: {whole} served whole, {warnings} with warnings, {errors} with errors, {unserved} not served\n"
+    )
+}

@@ -1,0 +1,69 @@
+//! Text with values of the request in it, like a string with nginx's variables.
+
+use std::fmt;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{FormatString, HeaderName};
+
+/// Text that is expanded for each request.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Template(pub Vec<TemplatePart>);
+
+/// A part of a [`Template`].
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum TemplatePart {
+    /// This text, which has no control characters.
+    Text(Arc<str>),
+    /// A request header. Empty if it is absent.
+    Header(HeaderName),
+    /// The host and port, as the client sent them.
+    Authority,
+    /// The host in lower case, without the port.
+    Host,
+    /// The method.
+    Method,
+    /// The path and query.
+    Target,
+    /// The same, percent-encoded as the value of a query parameter.
+    EscapedTarget,
+    /// The client's IP address.
+    ClientIp,
+}
+
+impl Template {
+    /// The same with command operators, where the host keeps its port. `None` if a part has no operator.
+    #[must_use]
+    pub fn to_format(&self) -> Option<FormatString> {
+        let operator = |part: &TemplatePart| {
+            Some(match part {
+                TemplatePart::Text(text) => text.replace('%', "%%"),
+                TemplatePart::Header(name) => format!("%REQ({})%", name.as_str()),
+                TemplatePart::Authority | TemplatePart::Host => "%REQ(:authority)%".to_owned(),
+                TemplatePart::Method => "%REQ(:method)%".to_owned(),
+                TemplatePart::Target => "%REQ(:path)%".to_owned(),
+                TemplatePart::ClientIp => "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%".to_owned(),
+                TemplatePart::EscapedTarget => return None,
+            })
+        };
+        FormatString::new(&self.0.iter().map(operator).collect::<Option<String>>()?).ok()
+    }
+}
+
+impl fmt::Display for Template {
+    /// With nginx's names for the variables.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|part| match part {
+            TemplatePart::Text(text) => f.write_str(text),
+            TemplatePart::Header(name) => write!(f, "$http_{}", name.as_str().replace('-', "_")),
+            TemplatePart::Authority => f.write_str("$http_host"),
+            TemplatePart::Host => f.write_str("$host"),
+            TemplatePart::Method => f.write_str("$request_method"),
+            TemplatePart::Target => f.write_str("$request_uri"),
+            TemplatePart::EscapedTarget => f.write_str("$escaped_request_uri"),
+            TemplatePart::ClientIp => f.write_str("$remote_addr"),
+        })
+    }
+}

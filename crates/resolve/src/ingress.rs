@@ -1,0 +1,88 @@
+//! Lowers Ingresses to routes, with the meaning that ingress-nginx gives them.
+//!
+//! Read in this order: [`class`] (which Ingresses are ours), [`support`] (the table of annotations), [`reader`] and
+//! [`settings`] (their values), [`hosts`] (what the Ingresses of a host share), [`paths`] and [`rules`] (the result).
+
+mod access;
+mod backends;
+mod canary;
+mod class;
+mod forward_auth;
+mod headers;
+mod hosts;
+mod paths;
+mod reader;
+mod responses;
+mod rules;
+mod schemes;
+mod settings;
+mod snippets;
+mod support;
+mod variables;
+
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+use portcullis_model::{Certificate, Cluster, Origin, Route};
+
+use crate::listeners::DeclaredListener;
+use crate::origin::origin;
+use crate::protocol::Protocol;
+use crate::routes::{ResolvedRoute, ServedRoute};
+use crate::view::View;
+use reader::AnnotationReader;
+
+pub(crate) use class::{ClassOf, class_keys, ingress_class};
+pub(crate) use hosts::is_valid_for;
+pub use support::ingress_reference;
+
+/// An Ingress in the model.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct IngressRoutes {
+    pub(crate) origin: Origin,
+    pub(crate) hosts: Vec<HostRoute>,
+    /// The cluster variants that its annotations call for.
+    pub(crate) clusters: Vec<Arc<Cluster>>,
+}
+
+/// The rules of one host, for listeners with or without TLS.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct HostRoute {
+    pub(crate) route: Arc<Route>,
+    pub(crate) is_tls: bool,
+    pub(crate) certificate: Option<Arc<Certificate>>,
+}
+
+impl IngressRoutes {
+    pub(crate) fn routes(&self) -> impl Iterator<Item = &Arc<Route>> {
+        self.hosts.iter().map(|host| &host.route)
+    }
+}
+
+impl HostRoute {
+    /// Whether a listener that accepts the Ingress serves this route.
+    pub(crate) fn is_for(&self, listener: &DeclaredListener) -> bool {
+        self.is_tls != (listener.protocol == Some(Protocol::Http))
+            && self.route.hostnames.iter().any(|host| host.intersects(&listener.hostname))
+    }
+}
+
+/// Resolves an Ingress. `None` if it does not exist or is not ours.
+pub(crate) fn read(view: &View<'_>, key: &ObjectKey) -> Option<ResolvedRoute> {
+    let ingress = view.ingress(key)?;
+    let class = ingress_class(view, &ingress)?;
+    let mut reader = AnnotationReader::new(view, key, &ingress, &class);
+    reader.report_problems();
+    let hosts = hosts::attached(&mut reader);
+    let routes = if reader.is_on("canary", false) {
+        canary::check(&mut reader, &hosts);
+        IngressRoutes { origin: origin(key), hosts: Vec::new(), clusters: Vec::new() }
+    } else {
+        rules::lower(&mut reader, &hosts)
+    };
+    Some(ResolvedRoute::accepted(
+        ServedRoute::Ingress(Arc::new(routes)),
+        Vec::new(),
+        reader.validator.finish(),
+    ))
+}

@@ -1,0 +1,175 @@
+//! IngressClasses, and the ConfigMap of ingress-nginx.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portcullis_api::ingress::{
+    ANNOTATION_PREFIX, CONFIG_MAP_ANNOTATION, CONTROLLER, Ingress, IngressClass, class_config_map,
+    class_gateway, is_default_class,
+};
+use portcullis_api::spelling::nearest_within;
+use portcullis_api::{Kind, ObjectKey};
+
+use super::reader::{CAUSES, annotation_field, parse_flag};
+use super::support::{CONFIG_KEYS, Support, is_off, support_of};
+use crate::age::CreationOrder;
+use crate::causes::INGRESS_TUNING_IGNORED;
+use crate::finding::Finding;
+use crate::gateways::ManagedGateway;
+use crate::memo::Query;
+use crate::validator::Validator;
+use crate::view::View;
+
+const PUBLISH_STATUS: &str = "portcullis.dev/publish-status";
+const SHARED_HOSTS: &str = "portcullis.dev/shared-hosts";
+const PROTECTING_KEYS: [&str; 4] =
+    ["block-cidrs", "denylist-source-range", "global-auth-url", "whitelist-source-range"];
+
+/// A class that one of our Gateways serves.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct ManagedIngressClass {
+    pub(super) key: ObjectKey,
+    pub(crate) gateway: ObjectKey,
+    /// The entries of its ConfigMap that are not empty.
+    pub(super) config: BTreeMap<String, String>,
+    /// Whether any namespace may set what applies to a whole host.
+    pub(super) shares_hosts: bool,
+    pub(crate) publishes_status: bool,
+    /// An error among them closes all of its Ingresses.
+    pub(crate) findings: Vec<Finding>,
+}
+
+/// Query: a class, if it is ours. The empty name stands for the default class.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ClassOf {
+    pub(crate) key: ObjectKey,
+}
+
+impl Query for ClassOf {
+    type Value = Option<Arc<ManagedIngressClass>>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        if self.key.name.is_empty() {
+            return Option::clone(&view.get(&ClassOf { key: default_class(view)? }));
+        }
+        let class = view.ingress_class(&self.key)?;
+        let gateway = class_gateway(&class)?;
+        view.get(&ManagedGateway { key: gateway.clone() }).as_ref().as_ref()?;
+        let mut validator = Validator::new(view).with_causes(&CAUSES);
+        report_unknown_annotations(&mut validator, &class);
+        let is_own = class.spec.as_ref().and_then(|spec| spec.controller.as_deref()) == Some(CONTROLLER);
+        if !is_own && class_config_map(&class).is_none() {
+            let problem = "it is not set, so the defaults and protections in the ConfigMap of ingress-nginx do not apply";
+            validator.partly_ignored(&annotation_field(CONFIG_MAP_ANNOTATION), problem);
+        }
+        Some(Arc::new(ManagedIngressClass {
+            key: self.key.clone(),
+            gateway,
+            config: config(&mut validator, &class).unwrap_or_default(),
+            shares_hosts: flag(&class, SHARED_HOSTS) == Some(true),
+            publishes_status: flag(&class, PUBLISH_STATUS).unwrap_or(is_own),
+            findings: validator.finish(),
+        }))
+    }
+}
+
+/// The class of an Ingress, if it is ours.
+pub(crate) fn ingress_class(view: &View<'_>, ingress: &Ingress) -> Option<Arc<ManagedIngressClass>> {
+    Option::clone(&view.get(&ClassOf { key: ingress.class_key() }))
+}
+
+/// The keys under which the Ingresses that may attach to an object are indexed.
+pub(crate) fn class_keys(view: &View<'_>, parent: &ObjectKey) -> Vec<ObjectKey> {
+    if parent.kind != Kind::Gateway {
+        return Vec::new();
+    }
+    let mut keys = view.attached(Kind::IngressClass, parent);
+    if !keys.is_empty() {
+        keys.push(Ingress::default().class_key());
+    }
+    keys
+}
+
+/// Of several default classes, the API server takes the newest.
+fn default_class(view: &View<'_>) -> Option<ObjectKey> {
+    let defaults = view.all(Kind::IngressClass).into_iter().filter_map(|key| {
+        let class = view.ingress_class(&key)?;
+        is_default_class(&class).then(|| CreationOrder::new(&key, &class.metadata))
+    });
+    defaults.max().map(|newest| newest.key)
+}
+
+fn flag(class: &IngressClass, name: &str) -> Option<bool> {
+    parse_flag(class.metadata.annotations.as_ref()?.get(name)?)
+}
+
+/// A misspelt one may be the reference to the ConfigMap, and so to its protections.
+fn report_unknown_annotations(validator: &mut Validator<'_>, class: &IngressClass) {
+    let known = [CONFIG_MAP_ANNOTATION, PUBLISH_STATUS, SHARED_HOSTS];
+    for (key, value) in class.metadata.annotations.iter().flatten() {
+        let path = annotation_field(key);
+        match nearest_within(4, key, known.into_iter()) {
+            Some(CONFIG_MAP_ANNOTATION) if key != CONFIG_MAP_ANNOTATION => {
+                validator.invalid::<()>(&path, format_args!("did you mean {CONFIG_MAP_ANNOTATION}?"));
+            }
+            Some(intended) if key != intended => {
+                validator.ignored(&path, format_args!("did you mean {intended}?"));
+            }
+            Some(PUBLISH_STATUS | SHARED_HOSTS) if parse_flag(value).is_none() => {
+                validator.ignored(&path, "it is neither true nor false");
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The protection that an unknown key may be meant as.
+fn intended_protection(name: &str) -> Option<&'static str> {
+    match name.strip_prefix(ANNOTATION_PREFIX).unwrap_or(name) {
+        "allowlist-source-range" => Some("whitelist-source-range"),
+        "auth-url" => Some("global-auth-url"),
+        name => nearest_within(2, name, PROTECTING_KEYS.into_iter()),
+    }
+}
+
+fn config(validator: &mut Validator<'_>, class: &IngressClass) -> Option<BTreeMap<String, String>> {
+    class.metadata.annotations.as_ref()?.get(CONFIG_MAP_ANNOTATION)?;
+    let path = annotation_field(CONFIG_MAP_ANNOTATION);
+    let key = class_config_map(class).or_else(|| validator.invalid(&path, "must be namespace/name"))?;
+    let map = validator
+        .view
+        .config_map(&key)
+        .or_else(|| validator.invalid(&path, format_args!("{key} does not exist")))?;
+    let entries = map.data.iter().flatten().map(|(name, value)| (name.clone(), value.trim().to_owned()));
+    let config: BTreeMap<String, String> = entries.filter(|(_, value)| !value.is_empty()).collect();
+    for (name, value) in &config {
+        let is_default_tls = name == "ssl-protocols" && value.contains("TLSv1.2");
+        match support_of(CONFIG_KEYS, name) {
+            Some((Support::Both | Support::Native, _)) => {}
+            Some((Support::Closes | Support::ClosesHost, _)) if is_off(value) || is_default_tls => {}
+            Some((Support::Closes | Support::ClosesHost, note)) => {
+                validator.invalid::<()>(&path, format_args!("the key {name} is not supported. {note}"));
+            }
+            Some((Support::Tuning, _)) => {
+                validator.report(
+                    &INGRESS_TUNING_IGNORED,
+                    &path,
+                    format_args!("the key {name} is not needed"),
+                );
+            }
+            Some((Support::Ignored, note)) => {
+                validator.partly_ignored(&path, format_args!("the key {name} has no effect. {note}"));
+            }
+            None => match intended_protection(name).filter(|intended| !config.contains_key(*intended)) {
+                Some(intended) => {
+                    validator.invalid::<()>(
+                        &path,
+                        format_args!("the key {name:?} is unknown: did you mean {intended}?"),
+                    );
+                }
+                None => validator.partly_ignored(&path, format_args!("the key {name:?} has no effect")),
+            },
+        }
+    }
+    Some(config)
+}

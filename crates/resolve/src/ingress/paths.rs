@@ -1,0 +1,192 @@
+//! Paths as the locations that ingress-nginx makes of them.
+
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use portcullis_api::ingress::{IngressPath, PathType};
+use portcullis_model::{
+    PathMatch, PathRank, PathSource, Pattern, PatternError, Substitution, canonical_path,
+};
+
+/// The longest path or regular expression, in bytes, as in an HTTPRoute.
+const MAX_PATH_BYTES: usize = 1024;
+const METACHARACTERS: &str = r"\.+*?()|[]{}^$";
+
+/// Why a path cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum LocationError {
+    #[error("regular expression: {0}")]
+    Pattern(#[from] PatternError),
+    #[error("it is longer than {MAX_PATH_BYTES} bytes, or repeats too much")]
+    TooLarge,
+    #[error("a location needs a path, or ~ and a regular expression")]
+    Syntax,
+    #[error("it may have only the variables $1 to $9, and only printable ASCII")]
+    Target,
+}
+
+/// The paths of a rule, and its precedence.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Location {
+    pub(super) path: PathMatch,
+    pub(super) rank: PathRank,
+}
+
+impl Location {
+    fn new(path: PathMatch, length: usize, source: PathSource) -> Location {
+        Location { path, rank: PathRank { length: u32::try_from(length).unwrap_or(u32::MAX), source } }
+    }
+
+    /// All paths that nothing longer matches.
+    pub(super) fn root(source: PathSource) -> Location {
+        Location::new(PathMatch::Prefix(Arc::default()), 0, source)
+    }
+
+    /// Only `/`, before any path of an Ingress.
+    pub(super) fn app_root() -> Location {
+        Location::new(PathMatch::Exact("/".into()), 0, PathSource::Host)
+    }
+
+    pub(super) fn of(
+        IngressPath { path, path_type, .. }: &IngressPath,
+        is_regex: bool,
+    ) -> Result<Location, LocationError> {
+        let source = PathSource::Path(Reverse(Arc::clone(path)));
+        if is_regex && &**path != "/" {
+            return Ok(Location::new(
+                PathMatch::Regex(Pattern::new(&from_start(path)?)?),
+                path.len(),
+                source,
+            ));
+        }
+        match path_type {
+            PathType::Exact if !is_regex => {
+                Ok(Location::new(PathMatch::Exact(encoded(path)?.into()), 0, source))
+            }
+            // nginx gets it with a final slash, and so prefers it to a prefix of the same text.
+            PathType::Prefix if !path.ends_with('/') => {
+                let source = PathSource::Path(Reverse(format!("{path}/").into()));
+                Ok(Location::new(PathMatch::Prefix(encoded(path)?.into()), path.len(), source))
+            }
+            _ => Location::text_prefix(path, source),
+        }
+    }
+
+    fn text_prefix(path: &str, source: PathSource) -> Result<Location, LocationError> {
+        if path == "/" {
+            return Ok(Location::root(source));
+        }
+        let path = encoded(path)?;
+        let pattern = Pattern::new(&format!("{}.*", escaped(&path)))?;
+        Ok(Location::new(PathMatch::Regex(pattern), path.strip_suffix('/').unwrap_or(&path).len(), source))
+    }
+
+    /// What a path that cannot be compiled may have meant: all that start with its literal beginning.
+    pub(super) fn widened(path: &Arc<str>) -> Location {
+        let is_literal = |c: &char| c.is_ascii_alphanumeric() || "/-_".contains(*c);
+        let mut start: String = path.chars().take_while(is_literal).take(MAX_PATH_BYTES).collect();
+        if has_alternatives(path) {
+            start.clear();
+        } else if path.get(start.len()..).is_some_and(|rest| rest.starts_with(['?', '*', '{'])) {
+            start.pop();
+        }
+        let matched = Pattern::new(&format!("(?i){start}.*"))
+            .map_or_else(|_| PathMatch::Prefix(Arc::default()), PathMatch::Regex);
+        Location::new(matched, path.len(), PathSource::Path(Reverse(Arc::clone(path))))
+    }
+
+    /// For `/a/`, the path `/a`, which nginx redirects unless it has a location of its own.
+    pub(super) fn without_slash(path: &str) -> Option<Location> {
+        let path = encoded(path.strip_suffix('/').filter(|rest| !rest.is_empty())?).ok()?;
+        Some(Location::new(
+            PathMatch::Regex(Pattern::new(&escaped(&path)).ok()?),
+            path.len(),
+            PathSource::Implied,
+        ))
+    }
+
+    /// From the arguments of a `location` directive. nginx tries regular expressions before prefixes.
+    pub(super) fn of_snippet(words: &[String]) -> Result<Location, LocationError> {
+        match *words.iter().map(String::as_str).collect::<Vec<_>>() {
+            ["=", path] if path.starts_with('/') => {
+                Ok(Location::new(PathMatch::Exact(encoded(path)?.into()), 0, PathSource::Host))
+            }
+            ["^~", path] | [path] if path.starts_with('/') => Location::text_prefix(path, PathSource::Host),
+            [modifier @ ("~" | "~*"), text] => Ok(Location::new(
+                PathMatch::Regex(search(text, modifier == "~*")?),
+                usize::MAX,
+                PathSource::Host,
+            )),
+            _ => Err(LocationError::Syntax),
+        }
+    }
+}
+
+/// The replacement of a whole path by a `rewrite-target`.
+pub(super) fn substitution(path: &str, target: &str) -> Result<Substitution, LocationError> {
+    let is_group = |piece: &str| piece.starts_with(|c| matches!(c, '1'..='9'));
+    let is_printable = target.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
+    if !is_printable || !target.split('$').skip(1).all(is_group) {
+        return Err(LocationError::Target);
+    }
+    let (pattern, replacement) = (format!("^{}", from_start(path)?), limited(target)?.replace('$', r"\"));
+    // In nginx, a group that does not exist is empty.
+    Ok(Substitution::new(&pattern, &replacement)
+        .or_else(|_| Substitution::new(&(pattern + &"()".repeat(9)), &replacement))?)
+}
+
+/// A pattern for the texts that contain a match of an expression.
+pub(super) fn search(text: &str, ignores_case: bool) -> Result<Pattern, LocationError> {
+    let flags = if ignores_case { "(?i)" } else { "" };
+    Ok(Pattern::new(&format!("{flags}.*(?:{}).*", checked(text)?))?)
+}
+
+/// nginx's `~* "^PATH"`, as an expression for the whole path. That anchors only the first of several alternatives.
+fn from_start(path: &str) -> Result<String, LocationError> {
+    let path = checked(path)?;
+    Ok(if has_alternatives(path) { format!("(?i).*?(?:^{path}).*") } else { format!("(?i)(?:{path}).*") })
+}
+
+/// An expression that is whole, so that it cannot close the group around it, and too small to need a budget.
+fn checked(text: &str) -> Result<&str, LocationError> {
+    if Pattern::repetition_bytes(limited(text)?) > Pattern::FREE_REPETITION_BYTES {
+        return Err(LocationError::TooLarge);
+    }
+    Pattern::validate(text)?;
+    Ok(text)
+}
+
+fn limited(text: &str) -> Result<&str, LocationError> {
+    if text.len() > MAX_PATH_BYTES { Err(LocationError::TooLarge) } else { Ok(text) }
+}
+
+/// Whether an expression has a `|` outside all groups and classes.
+fn has_alternatives(text: &str) -> bool {
+    let (mut depth, mut characters) = (0usize, text.chars());
+    while let Some(next) = characters.next() {
+        match next {
+            '\\' => _ = characters.next(),
+            '[' => _ = characters.find(|c| *c == ']'),
+            '(' => depth += 1,
+            ')' => depth = depth.saturating_sub(1),
+            '|' if depth == 0 => return true,
+            _ => {}
+        }
+    }
+    false
+}
+
+/// nginx compares decoded paths, and we canonical ones.
+fn encoded(path: &str) -> Result<String, LocationError> {
+    let escape = |c: char| match c.is_ascii_control() || "% #?".contains(c) {
+        true => format!("%{:02X}", u32::from(c)),
+        false => c.to_string(),
+    };
+    let text: String = limited(path)?.chars().map(escape).collect();
+    canonical_path(&text).map(Cow::into_owned).map_err(|_| LocationError::Syntax)
+}
+
+fn escaped(text: &str) -> String {
+    text.chars().flat_map(|c| METACHARACTERS.contains(c).then_some('\\').into_iter().chain([c])).collect()
+}

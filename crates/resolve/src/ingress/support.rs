@@ -1,0 +1,276 @@
+//! What becomes of each annotation and ConfigMap key of ingress-nginx, and the reference page that says so.
+
+use std::fmt::Write;
+
+use Support::{Both, Closes, ClosesHost, Ignored, Native, Tuning};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Support {
+    /// Both engines have it.
+    Both,
+    /// Only the native engine has it, and Envoy fails closed.
+    Native,
+    /// It may protect, so its paths fail closed unless it [is off](is_off).
+    Closes,
+    /// The same for all Ingresses of the host.
+    ClosesHost,
+    /// A warning.
+    Ignored,
+    /// A note.
+    Tuning,
+}
+
+/// Each row has names, separated by spaces, and what they do or what to use in their place.
+type Table = &'static [(Support, &'static str, &'static str)];
+
+pub(super) const ANNOTATIONS: Table = &[
+    (
+        Both,
+        "use-regex rewrite-target",
+        "Every path of the host becomes a regular expression. The target may have `$1` to `$9`, or be a URL without \
+         them.",
+    ),
+    (Both, "x-forwarded-prefix upstream-vhost", "Set `X-Forwarded-Prefix` and `Host`."),
+    (Both, "ssl-redirect force-ssl-redirect", "Redirect HTTP to HTTPS."),
+    (
+        Both,
+        "permanent-redirect permanent-redirect-code temporal-redirect temporal-redirect-code",
+        "Redirect to a URL, which may have variables.",
+    ),
+    (Both, "app-root server-alias", "Redirect `/`, and give a host further names, without wildcards."),
+    (
+        Both,
+        "canary canary-by-header canary-by-header-value canary-by-header-pattern canary-by-cookie canary-weight \
+         canary-weight-total",
+        "Divert requests from the Ingress with the same host and path, whose other annotations apply.",
+    ),
+    (
+        Both,
+        "backend-protocol",
+        "`HTTP`, `HTTPS`, `GRPC` or `GRPCS`. Only a BackendTLSPolicy verifies the certificate.",
+    ),
+    (
+        Both,
+        "auth-type auth-secret auth-secret-type",
+        "Basic authentication. Envoy verifies only `{SHA}` hashes.",
+    ),
+    (
+        Native,
+        "auth-url auth-method auth-response-headers auth-proxy-set-headers auth-request-redirect auth-signin \
+         auth-signin-redirect-param auth-snippet enable-global-auth",
+        "Forward authentication. An `https` URL is verified with the system's CAs.",
+    ),
+    (
+        Both,
+        "allowlist-source-range whitelist-source-range denylist-source-range",
+        "Other clients, or the listed ones, get 403.",
+    ),
+    (Both, "satisfy", "Only `all`. With `any`, which is a warning, a client must still pass every check."),
+    (
+        Both,
+        "enable-cors cors-allow-origin cors-allow-methods cors-allow-headers cors-allow-credentials \
+         cors-expose-headers cors-max-age",
+        "CORS. The origin `*` never allows credentials.",
+    ),
+    (
+        Native,
+        "limit-rps limit-rpm limit-burst-multiplier limit-allowlist limit-whitelist",
+        "A rate limit for each client address, Ingress and proxy.",
+    ),
+    (Both, "proxy-body-size", "Larger bodies get 413. They are not buffered."),
+    (
+        Both,
+        "proxy-connect-timeout proxy-read-timeout proxy-send-timeout",
+        "In seconds. The longer of the last two limits how long a request may pass no data.",
+    ),
+    (
+        Both,
+        "proxy-next-upstream proxy-next-upstream-tries",
+        "Retries. Statuses are retried only with `non_idempotent`.",
+    ),
+    (
+        Both,
+        "affinity session-cookie-name session-cookie-path session-cookie-max-age session-cookie-expires",
+        "Sticky sessions.",
+    ),
+    (
+        Both,
+        "load-balance upstream-hash-by service-upstream",
+        "`ewma` is least request. The key of a hash is the client's address, a header, a cookie or a query parameter.",
+    ),
+    (
+        Both,
+        "custom-headers",
+        "Response headers from a ConfigMap, if `global-allowed-response-headers` lists them.",
+    ),
+    (Both, "mirror-target", "Copies requests to a URL that ends in `$request_uri`. They keep their `Host`."),
+    (Both, "configuration-snippet server-snippet", "See [Snippets](ingress.md#snippets)."),
+    (
+        ClosesHost,
+        "auth-tls-secret auth-tls-verify-client auth-tls-match-cn",
+        "Validate client certificates on a listener for the host.",
+    ),
+    (ClosesHost, "ssl-passthrough", "Use a TLSRoute."),
+    (Closes, "proxy-ssl-secret proxy-ssl-verify", "Use a BackendTLSPolicy."),
+    (
+        Closes,
+        "enable-modsecurity enable-owasp-core-rules modsecurity-snippet",
+        "Run a WAF through an EnvoyExtensionPolicy.",
+    ),
+    (Closes, "limit-connections global-rate-limit", "Use a ClientTrafficPolicy or a BackendTrafficPolicy."),
+    (Closes, "stream-snippet", "Use a TCPRoute or UDPRoute."),
+    (
+        Ignored,
+        "auth-tls-verify-depth auth-tls-error-page auth-tls-pass-certificate-to-upstream ssl-ciphers \
+         ssl-prefer-server-ciphers",
+        "Use a ClientTrafficPolicy.",
+    ),
+    (
+        Ignored,
+        "proxy-ssl-verify-depth proxy-ssl-name proxy-ssl-server-name proxy-ssl-protocols proxy-ssl-ciphers",
+        "Use a BackendTLSPolicy.",
+    ),
+    (
+        Ignored,
+        "default-backend custom-http-errors disable-proxy-intercept-errors limit-rate limit-rate-after",
+        "Use a BackendTrafficPolicy.",
+    ),
+    (
+        Ignored,
+        "from-to-www-redirect use-port-in-redirects relative-redirects",
+        "Use an HTTPRoute with a RequestRedirect.",
+    ),
+    (
+        Ignored,
+        "enable-access-log enable-opentelemetry opentelemetry-operation-name opentelemetry-trust-incoming-span",
+        "An EnvoyProxy configures logs and traces.",
+    ),
+    (
+        Ignored,
+        "affinity-canary-behavior session-cookie-change-on-failure session-cookie-conditional-samesite-none \
+         session-cookie-domain session-cookie-samesite session-cookie-secure",
+        "The session cookie has fixed attributes.",
+    ),
+    (
+        Ignored,
+        "proxy-cookie-domain proxy-cookie-path proxy-redirect-from proxy-redirect-to",
+        "`Set-Cookie` and `Location` are not rewritten.",
+    ),
+    (Ignored, "auth-cache-key auth-cache-duration", "Every request is checked."),
+    (
+        Ignored,
+        "connection-proxy-header fastcgi-index fastcgi-params-configmap http2-push-preload mirror-host \
+         mirror-request-body modsecurity-transaction-id proxy-next-upstream-timeout upstream-hash-by-subset \
+         upstream-hash-by-subset-size",
+        "It is not implemented.",
+    ),
+    (
+        Tuning,
+        "auth-always-set-cookie preserve-trailing-slash affinity-mode",
+        "The authorizer's cookies are always sent, redirects keep the path, and sessions are persistent.",
+    ),
+    (Tuning, "auth-realm", "The realm is the request's URL."),
+    (
+        Tuning,
+        "auth-keepalive auth-keepalive-requests auth-keepalive-share-vars auth-keepalive-timeout \
+         client-body-buffer-size enable-rewrite-log proxy-buffering proxy-buffer-size proxy-buffers-number \
+         proxy-busy-buffers-size proxy-http-version proxy-max-temp-file-size proxy-request-buffering",
+        "Bodies are streamed, and connections are kept alive.",
+    ),
+];
+
+pub(super) const CONFIG_KEYS: Table = &[
+    (
+        Both,
+        "proxy-body-size proxy-connect-timeout proxy-read-timeout proxy-send-timeout proxy-next-upstream \
+         proxy-next-upstream-tries ssl-redirect force-ssl-redirect load-balance service-upstream \
+         whitelist-source-range denylist-source-range",
+        "The defaults of the annotations.",
+    ),
+    (
+        Both,
+        "hsts hsts-max-age hsts-include-subdomains hsts-preload hide-headers http-redirect-code",
+        "Response headers, and the status of the redirect to HTTPS.",
+    ),
+    (Both, "allow-snippet-annotations global-allowed-response-headers", "What Ingresses may set."),
+    (Both, "block-cidrs", "These clients get 403."),
+    (
+        Both,
+        "use-forwarded-headers enable-real-ip use-proxy-protocol compute-full-forwarded-for",
+        "See [Client addresses](ingress.md#client-addresses).",
+    ),
+    (
+        Native,
+        "global-auth-url global-auth-method global-auth-response-headers global-auth-request-redirect \
+         global-auth-signin global-auth-signin-redirect-param global-auth-snippet",
+        "Forward authentication for the Ingresses without `auth-url`.",
+    ),
+    (Native, "limit-req-status-code", "The status of a rate limit, 503 by default."),
+    (Closes, "block-user-agents block-referers", "Use a SecurityPolicy's authorization on the Gateway."),
+    (
+        Closes,
+        "enable-modsecurity enable-owasp-modsecurity-crs modsecurity-snippet plugins",
+        "Use an EnvoyExtensionPolicy on the Gateway.",
+    ),
+    (
+        Closes,
+        "main-snippet http-snippet server-snippet location-snippet stream-snippet",
+        "Express it in policies on the Gateway.",
+    ),
+    (
+        Closes,
+        "ssl-protocols",
+        "Unless it lists TLSv1.2, set a ClientTrafficPolicy's `tls.minVersion` instead.",
+    ),
+    (Closes, "bind-address", "Use the Gateway's `addresses`."),
+    (Ignored, "use-gzip enable-brotli custom-http-errors", "Use a BackendTrafficPolicy on the Gateway."),
+    (
+        Ignored,
+        "add-headers proxy-set-headers keep-alive keep-alive-requests client-header-timeout client-body-timeout \
+         forwarded-for-header proxy-real-ip-cidr ssl-ciphers",
+        "Use a ClientTrafficPolicy on the Gateway.",
+    ),
+    (
+        Ignored,
+        "log-format-upstream log-format-escape-json enable-opentelemetry",
+        "An EnvoyProxy configures logs and traces.",
+    ),
+    (Ignored, "enable-ocsp", "OCSP responses are not fetched."),
+    (
+        Tuning,
+        "annotations-risk-level client-body-buffer-size client-header-buffer-size large-client-header-buffers \
+         max-worker-connections proxy-buffer-size proxy-buffering proxy-buffers-number proxy-request-buffering \
+         server-tokens strict-validate-path-type worker-processes worker-shutdown-timeout",
+        "They concern nginx itself.",
+    ),
+];
+
+pub(super) fn support_of(table: Table, name: &str) -> Option<(Support, &'static str)> {
+    let row = table.iter().find(|(_, names, _)| names.split(' ').any(|known| known == name));
+    row.map(|(support, _, note)| (*support, *note))
+}
+
+/// Whether a value turns its setting off.
+pub(super) fn is_off(value: &str) -> bool {
+    ["", "0", "false", "off"].iter().any(|off| value.eq_ignore_ascii_case(off))
+}
+
+/// The annotations and the ConfigMap keys of ingress-nginx, as two Markdown tables.
+#[must_use]
+pub fn ingress_reference() -> [String; 2] {
+    [ANNOTATIONS, CONFIG_KEYS].map(|table| {
+        let mut text = "| name | native | Envoy | notes |\n|---|---|---|---|\n".to_owned();
+        for (support, names, note) in table {
+            let engines = match support {
+                Both => "yes | yes",
+                Native => "yes | 500",
+                Closes => "500 | 500",
+                ClosesHost => "500 on the host | 500 on the host",
+                Ignored => "warning | warning",
+                Tuning => "note | note",
+            };
+            let _ = writeln!(text, "| `{}` | {engines} | {note} |", names.replace(' ', "`, `"));
+        }
+        text
+    })
+}

@@ -1,0 +1,85 @@
+//! Strings with nginx's variables, of which a closed list is known.
+
+use portcullis_model::{HeaderName, Template, TemplatePart};
+
+/// The most variables in one string.
+const MAX_VARIABLES: usize = 32;
+
+/// Why a string cannot be used.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum TemplateError {
+    #[error("the variable ${0} is not supported")]
+    Unknown(String),
+    #[error("it has control characters")]
+    ControlCharacter,
+    #[error("it has more than {MAX_VARIABLES} variables")]
+    TooManyVariables,
+}
+
+pub(super) fn template(text: &str) -> Result<Template, TemplateError> {
+    if text.contains(|c: char| c.is_ascii_control() && c != '\t') {
+        return Err(TemplateError::ControlCharacter);
+    }
+    if text.matches('$').count() > MAX_VARIABLES {
+        return Err(TemplateError::TooManyVariables);
+    }
+    let literal = |text: &str| (!text.is_empty()).then(|| TemplatePart::Text(text.into()));
+    let mut pieces = text.split('$');
+    let mut parts = Vec::from_iter(pieces.next().and_then(literal));
+    for piece in pieces {
+        let bare = || piece.split_at_checked(piece.find(|c| !is_name_character(c))?);
+        let braced = piece.strip_prefix('{').and_then(|rest| rest.split_once('}'));
+        let (name, rest) = braced.or_else(bare).unwrap_or((piece, ""));
+        parts.push(
+            variable(&name.to_ascii_lowercase()).ok_or_else(|| TemplateError::Unknown(name.to_owned()))?,
+        );
+        parts.extend(literal(rest));
+    }
+    Ok(Template(parts))
+}
+
+fn variable(name: &str) -> Option<TemplatePart> {
+    let header = |name: &str| HeaderName::new(name).map(TemplatePart::Header);
+    match name {
+        "host" => Some(TemplatePart::Host),
+        "http_host" | "best_http_host" => Some(TemplatePart::Authority),
+        "request_method" => Some(TemplatePart::Method),
+        "request_uri" => Some(TemplatePart::Target),
+        "escaped_request_uri" => Some(TemplatePart::EscapedTarget),
+        "remote_addr" => Some(TemplatePart::ClientIp),
+        // The proxy has set these three.
+        "scheme" | "pass_access_scheme" => header("x-forwarded-proto"),
+        "req_id" | "request_id" => header("x-request-id"),
+        "proxy_add_x_forwarded_for" => header("x-forwarded-for"),
+        _ => header(
+            &name.strip_prefix("http_").filter(|name| name.chars().all(is_name_character))?.replace('_', "-"),
+        ),
+    }
+}
+
+pub(super) fn is_name_character(c: char) -> bool {
+    c.is_ascii_alphanumeric() || c == '_'
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_known_variables_become_operators() {
+        let unknown = |name: &str| Err(TemplateError::Unknown(name.to_owned()));
+        for (text, expected) in [
+            ("https://${host}x$REQUEST_URI", Ok("https://%REQ(:authority)%x%REQ(:path)%")),
+            ("$http_x_user-é", Ok("%REQ(x-user)%-é")),
+            ("%ENVIRONMENT(KEY)%", Ok("%%ENVIRONMENT(KEY)%%")),
+            ("${http_a%b}", unknown("http_a%b")),
+            ("$hostname", unknown("hostname")),
+            ("5$", unknown("")),
+            ("a\r\nb: c", Err(TemplateError::ControlCharacter)),
+            (&"$host".repeat(33), Err(TemplateError::TooManyVariables)),
+        ] {
+            let format = template(text).map(|found| found.to_format().unwrap().as_str().to_owned());
+            assert_eq!(format, expected.map(str::to_owned), "{text}");
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Adds the certificates of Ingresses to the TLS settings of their listener.
+
+use std::sync::Arc;
+
+use portcullis_model::{HostPattern, TlsServer};
+
+use super::tls::ListenerTls;
+use crate::attached_routes::{IngressCertificates, ListenerRoutes};
+use crate::memo::Query;
+use crate::view::View;
+
+/// Query: a listener's TLS settings with those certificates.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct WithHostCertificates {
+    pub(super) tls: ListenerTls,
+    pub(super) routes: ListenerRoutes,
+    pub(super) hostname: HostPattern,
+}
+
+impl Query for WithHostCertificates {
+    type Value = Option<Arc<TlsServer>>;
+
+    fn compute(&self, view: &View<'_>) -> Option<Arc<TlsServer>> {
+        let server = view.get(&self.tls).server.clone()?;
+        // An Ingress replaces only a wildcard of the listener, and only for narrower hosts.
+        let is_listeners = |host: &HostPattern| {
+            let names = server.certificates.iter().flat_map(|certificate| certificate.names());
+            names.chain([&self.hostname]).any(|name| name.meet(host) == Some(name))
+        };
+        let offered = view.get(&CertificatesOf(self.routes.clone()));
+        let accepted =
+            offered.iter().filter(|((host, _), _)| host.intersects(&self.hostname) && !is_listeners(host));
+        let by_host =
+            accepted.map(|((host, _), certificate)| (host.clone(), Arc::clone(certificate))).collect();
+        Some(Arc::new(TlsServer { by_host: Arc::new(by_host), ..TlsServer::clone(&server) }))
+    }
+}
+
+/// Query: only the certificates of a listener's routes, so that other edits of routes change nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct CertificatesOf(ListenerRoutes);
+
+impl Query for CertificatesOf {
+    type Value = IngressCertificates;
+
+    fn compute(&self, view: &View<'_>) -> IngressCertificates {
+        view.get(&self.0).certificates.clone()
+    }
+}
