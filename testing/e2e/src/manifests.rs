@@ -162,3 +162,47 @@ fn with_data(kind: &str, name: &str, field: &str, entries: &[(&str, &str)]) -> S
     let data: serde_json::Value = entries.iter().copied().collect();
     format!("---\napiVersion: v1\nkind: {kind}\nmetadata: {{name: {name}}}\n{field}: {data}\n")
 }
+
+/// The IngressClass `nginx` of the Gateway, and its ConfigMap with these keys and values.
+#[must_use]
+pub fn ingress_class(config: &[(&str, &str)]) -> String {
+    config_map("nginx", config)
+        + "---
+apiVersion: networking.k8s.io/v1
+kind: IngressClass
+metadata: {name: nginx, annotations: {portcullis.dev/config-map: default/nginx}}
+spec:
+  controller: k8s.io/ingress-nginx
+  parameters: {apiGroup: gateway.networking.k8s.io, kind: Gateway, name: web, namespace: default, scope: Namespace}
+"
+}
+
+/// An Ingress of that class. `name` may have a namespace, annotations have no prefix, and a path is written as
+/// `Prefix a.test/path service`. Fields of its spec can be appended.
+#[must_use]
+pub fn ingress(name: &str, annotations: &[(&str, &str)], paths: &[&str]) -> String {
+    let (namespace, name) = name.split_once('/').unwrap_or(("default", name));
+    let annotation = |(name, value): &(&str, &str)| format!("nginx.ingress.kubernetes.io/{name}: {value:?},");
+    let rule = |text: &&str| {
+        let [path_type, url, service] = text.split(' ').collect::<Vec<_>>()[..] else {
+            panic!("{text} is not a path")
+        };
+        let (host, path) = url.split_at(url.find('/').unwrap());
+        let backend = format!("{{service: {{name: {service}, port: {{number: 80}}}}}}");
+        format!(
+            "{{host: {host:?}, http: {{paths: [{{path: {path:?}, pathType: {path_type}, backend: {backend}}}]}}}},"
+        )
+    };
+    let (annotations, rules): (String, String) =
+        (annotations.iter().map(annotation).collect(), paths.iter().map(rule).collect());
+    format!(
+        "---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: {{namespace: {namespace}, name: {name}, annotations: {{{annotations}}}}}
+spec:
+  ingressClassName: nginx
+  rules: [{rules}]
+"
+    )
+}

@@ -22,6 +22,7 @@ mod flows;
 mod heads;
 mod http2_targets;
 mod http3;
+mod ingress;
 mod jwt;
 mod load_reports;
 mod lua_patterns;
@@ -46,7 +47,7 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 21] = [
+pub const TARGETS: [Target; 22] = [
     Target { name: "assembly", body: assembly::run },
     Target { name: "challenges", body: challenges::run },
     Target { name: "chunks", body: chunks::run },
@@ -58,6 +59,7 @@ pub const TARGETS: [Target; 21] = [
     Target { name: "heads", body: heads::run },
     Target { name: "http2_targets", body: http2_targets::run },
     Target { name: "http3", body: http3::run },
+    Target { name: "ingress", body: ingress::run },
     Target { name: "jwt", body: jwt::run },
     Target { name: "load_reports", body: load_reports::run },
     Target { name: "lua_patterns", body: lua_patterns::run },

@@ -9,7 +9,7 @@ use crate::{Error, programs};
 /// Everything in other namespaces is deleted with its namespace. Categories such as `gateway-api` cannot be used,
 /// because kubectl expands them from a discovery cache that may be left from another cluster.
 const KINDS: &str = "namespaces,customresourcedefinitions,clusterroles,clusterrolebindings,clustertrustbundles,\
-                     gatewayclasses,gateways,listenersets,httproutes,grpcroutes,tlsroutes,tcproutes,udproutes,\
+                     gatewayclasses,gateways,listenersets,httproutes,grpcroutes,tlsroutes,tcproutes,udproutes,ingressclasses,\
                      referencegrants,backendtlspolicies,deployments,pods,services,endpointslices,configmaps,secrets";
 
 /// The objects and processes that a cluster had at one time.

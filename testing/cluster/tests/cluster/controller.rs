@@ -19,6 +19,7 @@ mod fleets_under_load;
 mod flood;
 mod grants;
 mod http3;
+mod ingresses;
 mod installs;
 mod leaders;
 mod listener_filters;

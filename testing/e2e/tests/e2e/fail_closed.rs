@@ -20,7 +20,7 @@ use model::Resolution;
 use world::{GUARDS, Scenario, SharedFixture};
 
 /// Corrupted configurations, unless `FAIL_CLOSED_CASES` asks for more.
-const CASES: u64 = 4_200;
+const CASES: u64 = 4_400;
 
 /// The corrupted object has no last good version here, as when it is new or in a cluster.
 #[test]

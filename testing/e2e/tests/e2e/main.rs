@@ -29,6 +29,7 @@ mod fail_closed;
 mod grpc;
 mod http3_client;
 mod incidents;
+mod ingress;
 mod init;
 mod key_types;
 mod log;

@@ -226,9 +226,18 @@ fn two_gateways_on_a_port_collide_in_files_and_not_in_a_cluster() {
 }
 
 #[test]
-fn an_ingress_is_named_in_check_and_in_the_log() {
+fn the_error_of_an_ingress_is_logged_with_its_annotation() {
+    let ingress = manifests::ingress("a", &[("ssl-passthrough", "true")], &["Prefix a.test/ a"]);
+    let folder =
+        Folder::with(&(manifests::http_gateway(ports::free()) + &manifests::ingress_class(&[]) + &ingress));
+    let _running = folder.run(None);
+    folder.await_log("nginx.ingress.kubernetes.io/ssl-passthrough");
+}
+
+#[test]
+fn an_unserved_ingress_is_named_in_check_and_in_the_log() {
     let folder = Folder::with("apiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata: {name: app}\n");
-    let message = "Ingress is not read: Portcullis implements the Gateway API only";
+    let message = "it has no class, and no Gateway serves a default IngressClass";
     assert_eq!(folder.check(&[]), (0, vec![format!("PC0262: {message}")]));
     let _running = folder.run(None);
     folder.await_log(message);

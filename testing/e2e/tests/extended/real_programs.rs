@@ -4,6 +4,7 @@
 
 mod app_servers;
 mod git;
+mod nginx_locations;
 mod oauth2_proxy;
 mod webdav;
 

@@ -13,7 +13,7 @@ use crate::controller::{
 
 /// Resources that the controller does not request in this test: kinds that the cluster does not serve or lets
 /// everyone read, and the statuses of kinds without objects.
-const NOT_REQUESTED: [&str; 18] = [
+const NOT_REQUESTED: [&str; 19] = [
     "backends",
     "backends/status",
     "backendtlspolicies/status",
@@ -23,6 +23,7 @@ const NOT_REQUESTED: [&str; 18] = [
     "gatewayclasses/status",
     "grpcroutes/status",
     "httproutefilters",
+    "ingresses/status",
     "listenersets/status",
     "tcproutes/status",
     "tlsroutes/status",

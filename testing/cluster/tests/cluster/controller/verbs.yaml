@@ -39,6 +39,23 @@ spec:
   targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}]
   tracing: {mode: Enabled, provider: {backendRef: {name: echo, port: 80}}}
 ---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: {namespace: NAMESPACE, name: served}
+spec: {ingressClassName: NAMESPACE, defaultBackend: {service: {name: echo, port: {number: 80}}}}
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: {namespace: NAMESPACE, name: unserved}
+spec: {ingressClassName: absent, defaultBackend: {service: {name: echo, port: {number: 80}}}}
+---
+apiVersion: networking.k8s.io/v1
+kind: IngressClass
+metadata: {name: NAMESPACE}
+spec:
+  controller: portcullis.dev/ingress-controller
+  parameters: {apiGroup: gateway.networking.k8s.io, kind: Gateway, name: web, namespace: NAMESPACE, scope: Namespace}
+---
 apiVersion: gateway.networking.k8s.io/v1
 kind: GRPCRoute
 metadata: {namespace: NAMESPACE, name: grpc}

@@ -43,12 +43,15 @@ impl Mistake {
 }
 
 /// Fields that say which traffic is covered, not what protects it. `*` is any index or label.
-const SCOPE: [&str; 20] = [
+const SCOPE: [&str; 23] = [
     "/metadata/namespace",
     "/spec/hostnames",
     "/spec/parentRef",
     "/spec/parentRefs",
     "/spec/rules/*/matches",
+    "/spec/ingressClassName",
+    "/spec/rules/*/host",
+    "/spec/rules/*/http/paths/*/path",
     "/spec/listeners/*/hostname",
     "/spec/listeners/*/port",
     "/spec/listeners/*/protocol",

@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 
-use portcullis_api::{Diagnostic, Severity};
+use portcullis_api::{Diagnostic, Object, Severity};
 use portcullis_model::{
     Action, ClientMode, Filter, HeaderName, HeaderValue, Listener, Model, Rule, TlsVersion,
 };
@@ -39,8 +39,9 @@ impl Resolution {
         store.apply([Change::Report(addresses)]);
         let resolved = resolve(&store, &Engine::native_from_files().assuming_bound());
         let mut all = admission.iter().chain(resolved.diagnostics.values().flat_map(|found| found.iter()));
+        let is_invalid = |object: &Object| matches!(object, Object::Ingress(it) if it.problems.iter().any(Diagnostic::is_error));
         Resolution {
-            is_admitted: !admission.iter().any(Diagnostic::is_error),
+            is_admitted: !admission.iter().any(Diagnostic::is_error) && !store.objects().any(is_invalid),
             is_clean: all.all(|found| found.severity() == Severity::Info),
             model: Arc::clone(&resolved.model),
         }
@@ -85,7 +86,16 @@ impl Resolution {
             }
             None => true,
         });
-        // Every filter in these scenarios is a protection, except CORS.
-        is_unprotected && rule.filters.iter().all(|filter| matches!(filter, Filter::Cors(_)))
+        // Every filter in these scenarios is a protection, except CORS and the defaults of an Ingress.
+        is_unprotected
+            && rule.filters.iter().all(|filter| {
+                matches!(
+                    filter,
+                    Filter::Cors(_)
+                        | Filter::BodyLimit(_)
+                        | Filter::ProxyHeaders(_)
+                        | Filter::ResponseHeaders(_)
+                )
+            })
     }
 }

@@ -4,6 +4,8 @@
 //! client certificates or TLS to the backend (see `Guard`). The "covered" request is the one that this protection
 //! applies to; it must never reach the backend unprotected.
 
+mod ingresses;
+
 use fastrand::Rng;
 use portcullis_e2e::{Backend, CertAndKey, TestCa};
 use serde_json::{Value, json};
@@ -28,9 +30,11 @@ pub(crate) enum Guard {
     ListenerMinTlsVersion,
     BackendTls,
     BackendMinTlsVersion,
+    /// The annotations of an Ingress.
+    Ingress,
 }
 
-pub(crate) const GUARDS: [Guard; 21] = [
+pub(crate) const GUARDS: [Guard; 22] = [
     Guard::ExternalAuth,
     Guard::ExtensionRef,
     Guard::Policy(Feature::ApiKey),
@@ -52,6 +56,7 @@ pub(crate) const GUARDS: [Guard; 21] = [
     Guard::ListenerMinTlsVersion,
     Guard::BackendTls,
     Guard::BackendMinTlsVersion,
+    Guard::Ingress,
 ];
 
 /// What all scenarios share: certificates, and a plaintext backend that responds with `app`.
@@ -155,7 +160,7 @@ impl Scenario {
         let mut document = body;
         (document["apiVersion"], document["kind"]) = (json!(version), json!(kind));
         document["metadata"]["name"] = json!(name);
-        if kind != "GatewayClass" {
+        if !kind.ends_with("Class") {
             document["metadata"]["namespace"] = json!(self.namespace);
         }
         self.documents.push(document);
@@ -238,6 +243,7 @@ impl Scenario {
                 let min_version = json!({"portcullis.dev/minimumVersion": "TLSv1_3"});
                 self.set(GATEWAY, "/spec/listeners/2/tls", "options", min_version, &[]);
             }
+            Guard::Ingress => self.add_ingresses(rng),
             Guard::BackendTls => self.add_backend_tls(rng, &ca),
             Guard::BackendMinTlsVersion => {
                 self.add_backend_tls(rng, &ca);

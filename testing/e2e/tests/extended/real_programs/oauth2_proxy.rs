@@ -1,4 +1,4 @@
-//! oauth2-proxy as the service of a SecurityPolicy's `extAuth`.
+//! oauth2-proxy as the service of a SecurityPolicy's `extAuth`, and of an Ingress's `auth-url`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use portcullis_e2e::manifests::{self, route_with_rules, secured_route};
 use portcullis_e2e::{Case, Engine, Engines, echo, ports};
 use portcullis_golang::cache_folder;
+use tempfile::TempDir;
 
 use super::{Process, are_installed, command, run_ok};
 
@@ -55,15 +56,50 @@ fn routes() -> String {
     secured_route("app", ext_auth) + &route_with_rules("oauth2", own_pages)
 }
 
-#[test]
-fn a_session_of_oauth2_proxy_opens_the_route() {
-    let Some(program) = program() else { return };
-    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+/// Starts oauth2-proxy at a port. Returns it with its folder and the URL of its provider.
+fn start(port: u16) -> Option<(Process, TempDir, String)> {
+    let (program, folder) = (program()?, tempfile::tempdir().unwrap());
     let provider = format!("http://127.0.0.1:{}", echo::spawn(|_| echo::response(404, "", "")));
     fs::write(folder.path().join("htpasswd"), "ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n").unwrap();
     fs::write(folder.path().join("config"), configuration(port, &provider)).unwrap();
     let mut server = command(program.to_str().unwrap());
-    let _server = Process::serve(server.args(["--config", "config"]).current_dir(folder.path()), port);
+    let server = Process::serve(server.args(["--config", "config"]).current_dir(folder.path()), port);
+    Some((server, folder, provider))
+}
+
+fn sign_in(target: &str) -> Case {
+    Case::new("sign in", "POST", target)
+        .header("content-type", "application/x-www-form-urlencoded")
+        .body("username=ann&password=password")
+}
+
+#[test]
+fn a_session_of_oauth2_proxy_opens_an_ingress() {
+    let port = ports::free();
+    let Some(_server) = start(port) else { return };
+    let annotations = [
+        ("auth-url", &*format!("http://127.0.0.1:{port}/oauth2/auth")),
+        ("auth-signin", "http://$host/oauth2/sign_in?rd=$escaped_request_uri"),
+        ("auth-response-headers", "X-Auth-Request-User"),
+    ];
+    let yaml = manifests::ingress_class(&[])
+        + &manifests::service("oauth2-proxy", port)
+        + &manifests::ingress("app", &annotations, &["Prefix a.test/ app"])
+        + &manifests::ingress("oauth2", &[], &["Prefix a.test/oauth2 oauth2-proxy"]);
+    let Some(engines) = Engines::start(&yaml) else { return };
+    let page = Case::get("the page", "/page?a=1&b=2").only(Engine::Native);
+    let anonymous = engines.send(Engine::Native, &page);
+    let form = anonymous.header("location").unwrap().strip_prefix("http://a.test").unwrap();
+    let signed_in = engines.send(Engine::Native, &sign_in(form));
+    assert_eq!(signed_in.header("location"), Some("/page?a=1&b=2"));
+    let session = signed_in.header("set-cookie").unwrap().split(';').next().unwrap();
+    engines.check(&[page.header("cookie", session).backend_header("x-auth-request-user", "ann")]);
+}
+
+#[test]
+fn a_session_of_oauth2_proxy_opens_the_route() {
+    let port = ports::free();
+    let Some((_server, _folder, provider)) = start(port) else { return };
     let Some(engines) = Engines::start(&(routes() + &manifests::service("oauth2-proxy", port))) else {
         return;
     };
@@ -74,10 +110,7 @@ fn a_session_of_oauth2_proxy_opens_the_route() {
         assert!(anonymous.header("location").unwrap().starts_with(&format!("{provider}/authorize?")));
         assert!(anonymous.header("set-cookie").unwrap().starts_with("_oauth2_proxy_csrf="));
 
-        let sign_in = Case::new("sign in", "POST", "/oauth2/sign_in")
-            .header("content-type", "application/x-www-form-urlencoded")
-            .body("username=ann&password=password");
-        let signed_in = engines.send(engine, &sign_in);
+        let signed_in = engines.send(engine, &sign_in("/oauth2/sign_in"));
         let session = signed_in.header("set-cookie").unwrap().split(';').next().unwrap();
         let with_cookie =
             |name, cookie: &str| Case::get(name, "/app/page").header("cookie", cookie).only(engine);

@@ -1,0 +1,58 @@
+//! What `check` says about Ingresses.
+
+use portcullis_e2e::manifests::{http_gateway, ingress, ingress_class, route};
+use portcullis_e2e::program;
+
+use super::{BASIC_AUTH, backends};
+
+/// The exit code, the codes of the warnings and errors, and the last line.
+fn check(yaml: &str) -> (Option<i32>, Vec<String>, String) {
+    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+    std::fs::write(&file, http_gateway(80) + &backends() + yaml).unwrap();
+    let output = program::output(["check".as_ref(), file.path().as_os_str()]);
+    let text = String::from_utf8(output.stdout).unwrap();
+    let codes = text
+        .split(|c: char| !c.is_ascii_alphanumeric())
+        .filter(|word| word.len() == 6 && word.starts_with("PC0"));
+    (output.status.code(), codes.map(str::to_owned).collect(), text.lines().last().unwrap().to_owned())
+}
+
+#[test]
+fn check_counts_what_a_migration_loses() {
+    let yaml = [
+        ingress_class(&[]),
+        ingress("whole", &[("proxy-buffer-size", "8k")], &["Prefix a.test/ app"]),
+        ingress("ignored", &[("proxy-read-timeout", "60s")], &["Prefix b.test/ app"]),
+        ingress("closed", &[("ssl-passthrough", "true")], &["Prefix c.test/ app"]),
+        ingress("converted", &BASIC_AUTH, &["Prefix a.test/admin app"]),
+        ingress("other", &[], &["Prefix d.test/ app"]).replace("Name: nginx", "Name: traefik"),
+        route("admin", "").replace("rules:", "hostnames: [a.test], rules:"),
+    ];
+    let (exit, codes, summary) = check(&yaml.concat());
+    assert_eq!((exit, &*codes.join(" ")), (Some(1), "PC0903 PC0902 PC0702 PC0262"));
+    assert_eq!(summary, "Ingresses: 1 served whole, 2 with warnings, 1 with errors, 1 not served");
+}
+
+#[test]
+fn an_ingress_of_another_controller_is_one_warning_even_if_it_is_invalid_or_repeated() {
+    let (exit, codes, _) = check(&ingress("a", &[], &["Wrong ${DOMAIN}/ app"]).repeat(2));
+    assert_eq!((exit, &*codes.join(" ")), (Some(0), "PC0262"));
+}
+
+#[test]
+fn check_reports_a_mistake_that_loses_a_protection() {
+    let (class, guarded) = (ingress_class(&[]), ingress("a", &BASIC_AUTH, &["Prefix a.test/admin app"]));
+    let regex = ingress("b", &[("use-regex", "true")], &["ImplementationSpecific a.test/(.*)(/|$) app"]);
+    for (mistake, yaml, expected) in [
+        ("the class's annotation", class.replace("config-map", "configmap"), "PC0902 PC0903"),
+        ("no ConfigMap", class.replace("portcullis.dev/config-map", "other"), "PC0903"),
+        ("a misspelt key", ingress_class(&[("global-auth-uri", "http://a.test")]), "PC0902"),
+        ("an annotation as a key", ingress_class(&[("allowlist-source-range", "10.0.0.0/8")]), "PC0902"),
+        ("a longer regex", format!("{class}{guarded}{regex}"), "PC0702"),
+        ("a dash before http", class.clone() + &guarded.replace(", http:", "}, {http:"), "PC0903"),
+    ] {
+        let (_, mut codes, _) = check(&yaml);
+        codes.sort();
+        assert_eq!(codes.join(" "), expected, "{mistake}");
+    }
+}

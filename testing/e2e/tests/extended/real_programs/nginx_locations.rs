@@ -1,0 +1,138 @@
+//! nginx as the oracle for Ingresses: random paths, as locations of the shape that ingress-nginx generates.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, SocketAddr};
+
+use fastrand::Rng;
+use portcullis_e2e::http::Connection;
+use portcullis_e2e::manifests::{ingress, ingress_class, service};
+use portcullis_e2e::{Engine, Engines, echo, ports};
+
+use super::{Process, are_installed};
+
+const HOSTS: usize = 120;
+const REQUESTS_PER_HOST: usize = 40;
+const PATHS: [&str; 9] = ["/", "/a", "/a/", "/ab", "/a/b", "/a/b/", "/b", "/a.b", "/b/a"];
+const EXPRESSIONS: [&str; 6] = ["/a(/|$)(.*)", "/(.*)", "/[ab]/(b+)", "/b$", "/./b", "/ab|/x"];
+const SEGMENTS: [&str; 7] = ["/a", "/a", "/b", "/ab", "/a.b", "/axb", "/x"];
+
+/// An annotation, its value, and the directives that ingress-nginx makes of it. `PATH` is the location's.
+type Setting = (&'static str, &'static str, &'static str);
+
+const SETTINGS: [Setting; 6] = [
+    ("ssl-redirect", "true", ""),
+    ("proxy-body-size", "4", "client_max_body_size 4;"),
+    ("allowlist-source-range", "10.0.0.0/8", "allow 10.0.0.0/8; deny all;"),
+    ("permanent-redirect", "https://new.test$request_uri", "return 301 https://new.test$request_uri;"),
+    ("configuration-snippet", "deny all; return 418;", "deny all; return 418;"),
+    (
+        "configuration-snippet",
+        "proxy_set_header X-Seen '$host $request_uri';",
+        "proxy_set_header X-Seen '$host $request_uri';",
+    ),
+];
+const REGEX_SETTINGS: [Setting; 3] = [
+    ("use-regex", "true", ""),
+    ("rewrite-target", "/r/$2", r#"rewrite "(?i)PATH" /r/$2 break;"#),
+    ("rewrite-target", "/r$1", r#"rewrite "(?i)PATH" /r$1 break;"#),
+];
+
+/// One Ingress for each path of a random host, and the host's `server` block.
+fn random_host(rng: &mut Rng, host: &str, backend: u16) -> (String, String) {
+    let is_regex = rng.bool();
+    let mut paths = [&PATHS[..], if is_regex { &EXPRESSIONS } else { &[] }].concat();
+    rng.shuffle(&mut paths);
+    paths.truncate(rng.usize(1..6));
+    paths.sort_by_key(|path| Reverse((path.len(), *path)));
+    let (mut yaml, mut server, mut taken) = (String::new(), String::new(), BTreeSet::new());
+    for (index, path) in paths.into_iter().enumerate() {
+        let path_type = rng.choice(["Exact", "Prefix", "ImplementationSpecific"]).unwrap();
+        let settings = if is_regex && (index == 0 || rng.bool()) { &REGEX_SETTINGS[..] } else { &SETTINGS };
+        let (name, value, directives) = rng.choice(settings).unwrap();
+        let locations = match path_type {
+            _ if is_regex => vec![format!("~* \"^{path}\"")],
+            "Exact" => vec![format!("= {path}")],
+            "Prefix" if !path.ends_with('/') => vec![format!("{path}/"), format!("= {path}")],
+            _ => vec![path.to_owned()],
+        };
+        // nginx refuses a repeated location.
+        if locations.iter().all(|location| taken.insert(location.clone())) {
+            let annotations = [(*name, *value), ("x-forwarded-prefix", &index.to_string())];
+            yaml += &ingress(
+                &format!("{index}.{host}"),
+                &annotations,
+                &[&format!("{path_type} {host}{path} oracle")],
+            );
+            let body = format!(
+                "{} proxy_set_header X-Forwarded-Prefix {index}; proxy_pass http://127.0.0.1:{backend};",
+                directives.replace("PATH", path)
+            );
+            server.extend(locations.iter().map(|location| format!("location {location} {{ {body} }}\n")));
+        }
+    }
+    if !taken.contains("/") {
+        server += "location / { return 404; }";
+    }
+    (yaml, server)
+}
+
+/// The status, the Location without the port, and what the backend received.
+fn outcome(address: SocketAddr, request: &str) -> (u16, Option<String>, Option<String>) {
+    let mut connection = Connection::open(address).unwrap();
+    connection.send(request.as_bytes()).unwrap();
+    let response = connection.receive("POST").unwrap();
+    let location = response.header("location").map(|url| url.replace(&format!(":{}", address.port()), ""));
+    (response.status, location, (response.status == 200).then(|| response.text()))
+}
+
+#[test]
+fn both_engines_respond_to_requests_for_ingresses_as_nginx_does() {
+    if !are_installed(&["nginx"]) {
+        return;
+    }
+    let backend = echo::spawn(|request| {
+        echo::response(
+            200,
+            "",
+            &format!(
+                "{} {:?}",
+                request.target,
+                ["x-forwarded-prefix", "x-seen"].map(|name| request.header(name))
+            ),
+        )
+    });
+    let (mut rng, port, folder) = (Rng::with_seed(37), ports::free(), tempfile::tempdir().unwrap());
+    let hosts: Vec<_> =
+        (0..HOSTS).map(|index| random_host(&mut rng, &format!("h{index}.test"), backend)).collect();
+    let servers = hosts.iter().enumerate().map(|(index, (_, server))| {
+        format!("server {{ listen 127.0.0.1:{port}; server_name h{index}.test; {server} }}\n")
+    });
+    let _nginx = Process::nginx(folder.path(), port, "error_log stderr crit;", &servers.collect::<String>());
+    let ingresses: String = hosts.iter().map(|(yaml, _)| yaml.as_str()).collect();
+    let yaml =
+        ingress_class(&[("allow-snippet-annotations", "true")]) + &service("oracle", backend) + &ingresses;
+    let Some(engines) = Engines::start(&yaml) else { return };
+    let mut statuses = BTreeSet::new();
+    for (index, (_, server)) in hosts.iter().enumerate().cycle().take(HOSTS * REQUESTS_PER_HOST) {
+        let path: String = (0..rng.usize(1..4)).map(|_| rng.choice(SEGMENTS).unwrap()).collect();
+        let (end, body) =
+            (rng.choice(["", "", "/", "?q=1"]).unwrap(), rng.choice(["1234", "12345"]).unwrap());
+        // nginx checks the size before it adds a slash.
+        let body = if end == "/" { body } else { "" };
+        let request = format!(
+            "POST {path}{end} HTTP/1.1\r\nhost: h{index}.test\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        let expected = outcome((Ipv4Addr::LOCALHOST, port).into(), &request);
+        for engine in Engine::ALL {
+            assert_eq!(
+                outcome(engines.address(engine), &request),
+                expected,
+                "{engine:?}\n{request}\n{server}"
+            );
+        }
+        statuses.insert(expected.0);
+    }
+    assert_eq!(statuses, [200, 301, 403, 404, 413, 418].into());
+}
