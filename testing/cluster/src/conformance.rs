@@ -193,7 +193,7 @@ fn may_be_unused(permission: &Permission) -> bool {
         // These CRDs are not installed.
         "watch" | "update" if group == "gateway.envoyproxy.io" || resource == "xlistenersets" => true,
         // The profiles create no objects of these kinds.
-        "update" if group == "gateway.networking.x-k8s.io" => true,
+        "update" if group == "gateway.networking.x-k8s.io" || resource == "ingresses/status" => true,
         "update" => UNTESTED_STATUS_RESOURCES.contains(&&**resource),
         _ => false,
     }
