@@ -130,9 +130,16 @@ mod tests {
             announced.into_iter().partition(|name| second_release().contains(name));
         assert_eq!(known, second_release());
         assert_eq!(
-            ignored.join(" ").replace("portcullis.dev/", ""),
-            "filter/bodyLimit filter/clientRateLimit filter/addressFilter filter/forwardAuth filter/proxyHeaders \
-             feature/trafficPolicies feature/securityPolicies"
+            ignored,
+            [
+                "portcullis.dev/filter/bodyLimit",
+                "portcullis.dev/filter/clientRateLimit",
+                "portcullis.dev/filter/addressFilter",
+                "portcullis.dev/filter/forwardAuth",
+                "portcullis.dev/filter/proxyHeaders",
+                "portcullis.dev/feature/trafficPolicies",
+                "portcullis.dev/feature/securityPolicies",
+            ]
         );
     }
 
