@@ -99,8 +99,6 @@ pub(crate) fn expand(
 
 /// The authority without its port and a final dot.
 fn host(request: &RequestHead) -> &[u8] {
-    let authority = request.authority().unwrap_or_default();
-    let port = authority.iter().rposition(|byte| *byte == b':').filter(|_| !authority.ends_with(b"]"));
-    let host = port.and_then(|start| authority.get(..start)).unwrap_or(authority);
+    let host = request.host().unwrap_or_default();
     host.strip_suffix(b".").unwrap_or(host)
 }
