@@ -94,7 +94,7 @@ fn matches(rule: &AuthorizationRule, host: &mut impl Host) -> bool {
     };
     in_networks
         && matches_head(rule, host.request())
-        && rule.jwt.iter().all(|principal| matches_token(principal, host))
+        && rule.jwt.iter().all(|principal| matches_token(principal, denies, host))
         && rule.cel.iter().all(|expression| {
             let condition =
                 expression.compiled().ok().filter(|_| !(is_unknown && rule.has_client_expression()));
@@ -117,24 +117,25 @@ fn matches_head(rule: &AuthorizationRule, request: &RequestHead) -> bool {
         })
 }
 
-fn matches_token(principal: &JwtPrincipal, host: &mut impl Host) -> bool {
+fn matches_token(principal: &JwtPrincipal, denies: bool, host: &mut impl Host) -> bool {
     let matches = |payload: &Value| {
         let has_scope = |scope: &Arc<str>| {
             let mut lists = JwtPrincipal::SCOPE_CLAIMS.iter().filter_map(|claim| payload.get(claim));
             lists.any(|list| has_item(list, scope))
         };
         principal.scopes.iter().all(has_scope)
-            && principal.claims.iter().all(|claim| has_claim(payload, claim))
+            && principal.claims.iter().all(|claim| has_claim(payload, claim, denies))
     };
     host.metadata().read_entry(JWT_METADATA_NAMESPACE, &principal.provider, matches).unwrap_or(false)
 }
 
-fn has_claim(payload: &Value, condition: &ClaimCondition) -> bool {
+/// A rule that `denies` matches a string and a list alike, or a forgotten `valueType` would let everyone pass.
+fn has_claim(payload: &Value, condition: &ClaimCondition, denies: bool) -> bool {
     let Some(claim) = condition.path.iter().try_fold(payload, |object, key| object.get(&**key)) else {
         return false;
     };
-    let mut values = condition.values.iter();
-    values.any(|value| if condition.is_list { has_item(claim, value) } else { claim.as_str() == Some(value) })
+    (denies || claim.is_array() == condition.is_list)
+        && condition.values.iter().any(|value| has_item(claim, value) || claim.as_str() == Some(value))
 }
 
 fn has_item(list: &Value, text: &str) -> bool {

@@ -111,7 +111,7 @@ fn conditions(rule: &AuthorizationRule, is_client_unknown: Option<&Predicate>) -
     let methods = any_of(rule.methods.iter().map(|method| header_equals(":method", method, true)));
     let path = rule.restricted_paths().map(|paths| negated_if(allows, is_restricted(paths)));
     let headers = rule.headers.iter().filter_map(|principal| has_header(principal, rule.action));
-    let token = rule.jwt.iter().flat_map(token_conditions);
+    let token = rule.jwt.iter().flat_map(|principal| token_conditions(principal, !allows));
     let locations = geo_ip::is_in_any(&rule.locations).map(on_client);
     let expression = rule.cel.iter().map(|expression| cel::predicate(expression.syntax(), rule.action));
     let expression =
@@ -157,7 +157,7 @@ fn is_restricted(paths: Invertible<&PathMatch>) -> Predicate {
     negated_if(paths.invert, any_of(alternatives).unwrap_or_else(predicate::always))
 }
 
-fn token_conditions(principal: &JwtPrincipal) -> impl Iterator<Item = Predicate> {
+fn token_conditions(principal: &JwtPrincipal, denies: bool) -> impl Iterator<Item = Predicate> {
     let claim_has = |path: &[Arc<str>], value: &str, is_list| {
         let path = std::iter::once(&principal.provider).chain(path);
         predicate::metadata_has(JWT_METADATA_NAMESPACE, path, value, is_list)
@@ -165,8 +165,12 @@ fn token_conditions(principal: &JwtPrincipal) -> impl Iterator<Item = Predicate>
     let scopes = principal.scopes.iter().filter_map(move |scope| {
         any_of(JwtPrincipal::SCOPE_CLAIMS.map(|claim| claim_has(&[claim.into()], scope, true)))
     });
-    let claims = principal.claims.iter().filter_map(move |claim| {
-        any_of(claim.values.iter().map(|value| claim_has(&claim.path, value, claim.is_list)))
-    });
+    let claims =
+        principal.claims.iter().filter_map(move |claim| {
+            let types = [false, true].into_iter().filter(|is_list| denies || *is_list == claim.is_list);
+            any_of(types.flat_map(|is_list| {
+                claim.values.iter().map(move |value| claim_has(&claim.path, value, is_list))
+            }))
+        });
     scopes.chain(claims)
 }
