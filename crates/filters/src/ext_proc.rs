@@ -13,7 +13,7 @@ mod message;
 mod metadata;
 mod mode;
 mod mutation;
-mod size;
+pub(crate) mod size;
 mod streamed;
 
 use std::cell::RefCell;

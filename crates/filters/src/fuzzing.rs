@@ -1,9 +1,12 @@
-//! The entry point for fuzzing the parsers of credentials and origins.
+//! The entry points for fuzzing the parsers of credentials, origins and processors' messages.
 
+use envoy_types::pb::envoy::service::ext_proc::v3::ProcessingResponse;
+use envoy_types::pb::envoy::service::ext_proc::v3::processing_response::Response;
 use portcullis_http1::RequestHead;
+use prost::Message;
 
 use crate::request_values::{cookie, query_parameter, remove_cookie, remove_query_parameter};
-use crate::{basic_auth, csrf};
+use crate::{basic_auth, csrf, ext_proc};
 
 /// Parses a request's credentials and origin, and removes its cookie and query parameter `a`. Returns whether the results are
 /// consistent: a user name has no colon, and only `a` is gone.
@@ -19,4 +22,19 @@ pub fn credentials_are_consistent(request: &mut RequestHead) -> bool {
     let has_valid_source = csrf::source_host(request).is_none_or(|host| !host.is_empty());
     let is_removed = cookie(request, "a").is_none() && query_parameter(request, "a").is_none();
     has_valid_user && has_valid_source && is_removed && others(request) == before
+}
+
+/// Whether the bytes that are counted for a processor's message cover all the header changes that it decodes to.
+#[doc(hidden)]
+#[must_use]
+pub fn processor_message_is_counted(message: &[u8]) -> bool {
+    let mutation = ProcessingResponse::decode(message).ok().and_then(|decoded| match decoded.response? {
+        Response::RequestHeaders(to) | Response::ResponseHeaders(to) => to.response?.header_mutation,
+        Response::RequestBody(to) | Response::ResponseBody(to) => to.response?.header_mutation,
+        Response::RequestTrailers(to) | Response::ResponseTrailers(to) => to.header_mutation,
+        Response::ImmediateResponse(response) => response.headers,
+        Response::StreamedImmediateResponse(_) => None,
+    });
+    let changes = mutation.map_or(0, |all| all.set_headers.len() + all.remove_headers.len());
+    (2 * changes..=message.len()).contains(&ext_proc::size::field_bytes(message))
 }

@@ -66,7 +66,7 @@ pub use chain::{Chain, CompileError};
 pub use context::ChainScope;
 pub use custom_response::CompiledResponse;
 pub use filter::{BodyChunk, LocalReply, ResponseContext, Stop};
-pub use fuzzing::credentials_are_consistent;
+pub use fuzzing::{credentials_are_consistent, processor_message_is_counted};
 pub use grpc_web::is_grpc_web;
 pub use header_mutations::ExpandedMutations;
 pub use host::{

@@ -27,6 +27,7 @@ mod jwt;
 mod load_reports;
 mod lua_patterns;
 mod multiplexed;
+mod processor_messages;
 mod resolve;
 mod route_tests;
 mod routing;
@@ -47,7 +48,7 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 22] = [
+pub const TARGETS: [Target; 23] = [
     Target { name: "assembly", body: assembly::run },
     Target { name: "challenges", body: challenges::run },
     Target { name: "chunks", body: chunks::run },
@@ -64,6 +65,7 @@ pub const TARGETS: [Target; 22] = [
     Target { name: "load_reports", body: load_reports::run },
     Target { name: "lua_patterns", body: lua_patterns::run },
     Target { name: "multiplexed", body: multiplexed::run },
+    Target { name: "processor_messages", body: processor_messages::run },
     Target { name: "resolve", body: resolve::run },
     Target { name: "route_tests", body: route_tests::run },
     Target { name: "routing", body: routing::run },

@@ -11,7 +11,7 @@ pub(super) const DECODED_FACTOR: usize = 64;
 pub(super) const FREE_FIELD_BYTES: usize = 4 << 10;
 
 /// The bytes of an encoded `ProcessingResponse` that are not a body.
-pub(super) fn field_bytes(message: &[u8]) -> usize {
+pub(crate) fn field_bytes(message: &[u8]) -> usize {
     // Fields 1 to 4 are the replies to headers and bodies, and 7 is `immediate_response`. Field 3 of the latter is `body`,
     // and that of the former's `response` is `body_mutation`.
     let common_response = field(message, &[1, 2, 3, 4]).and_then(|reply| field(reply, &[1]));
