@@ -8,6 +8,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use portcullis_model::Reason;
 
+use crate::budget::CpuShare;
 use crate::filter::{BodyChunk, Stop};
 use crate::host::{Host, Reservation};
 
@@ -103,6 +104,7 @@ pub struct BodyBuffer {
     /// In bytes.
     limit: usize,
     reservation: Box<dyn Reservation>,
+    cpu: CpuShare,
 }
 
 impl BodyBuffer {
@@ -115,7 +117,7 @@ impl BodyBuffer {
     /// A buffer of this many bytes.
     #[must_use]
     pub fn with_limit(host: &impl Host, limit: usize) -> BodyBuffer {
-        BodyBuffer { data: Vec::new(), limit, reservation: host.reservation() }
+        BodyBuffer { data: Vec::new(), limit, reservation: host.reservation(), cpu: host.cpu_share() }
     }
 
     /// Its limit, in bytes.
@@ -135,12 +137,12 @@ impl BodyBuffer {
         source: &mut dyn BodySource,
     ) -> Poll<Result<BodyChunk, Stop>> {
         loop {
-            let chunk = ready!(source.poll_chunk(cx))?;
+            let chunk = ready!(self.cpu.poll_in_turn(cx, |cx| source.poll_chunk(cx)))?;
             self.reserve(chunk.data.len())?;
             if chunk.is_last && self.data.is_empty() {
                 return Poll::Ready(Ok(chunk));
             }
-            self.data.extend_from_slice(&chunk.data);
+            self.cpu.run(|| self.data.extend_from_slice(&chunk.data));
             if chunk.is_last || self.data.len() > self.limit {
                 return Poll::Ready(Ok(BodyChunk { data: std::mem::take(&mut self.data).into(), ..chunk }));
             }

@@ -8,8 +8,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 pub use self::by_namespace::ByNamespace;
-pub use self::cpu::CpuScheduler;
-pub(crate) use self::cpu::{CpuShare, run_limited};
+pub(crate) use self::cpu::run_limited;
+pub use self::cpu::{CpuScheduler, CpuShare};
 
 /// What the filters on one worker share, besides the memory for bodies.
 pub struct FilterBudgets {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use portcullis_http1::{Fields, RequestHead, ResponseHead};
 use portcullis_model::{FilterKind, FormatString, Reason};
 
-use crate::budget::FilterBudgets;
+use crate::budget::{CpuShare, FilterBudgets};
 use crate::{BodyChunk, BodyFilter, BodySource, DynamicMetadata, FilterOutcomes, Stop, TrustedHeaders};
 
 /// The proxy's side of one request, as the request hooks see it.
@@ -137,6 +137,11 @@ pub trait Host: BodySource {
     /// The worker's budgets for everything but bodies. By default nothing is limited.
     fn budgets(&self) -> &FilterBudgets {
         FilterBudgets::unlimited()
+    }
+
+    /// The share of the worker's time that the route's namespace has.
+    fn cpu_share(&self) -> CpuShare {
+        self.budgets().cpu.share("")
     }
 
     /// Ready when the client has disconnected. Poll it before the request body, of which it may read ahead.

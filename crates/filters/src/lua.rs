@@ -35,15 +35,23 @@ pub(crate) struct LuaFilter {
     namespace: Arc<str>,
 }
 
-/// The state of a request whose script has `envoy_on_response`.
+/// The state of a request whose script may have `envoy_on_response`.
 pub(crate) struct ResponseScript {
     script: SharedScript,
     info: Rc<StreamInfo>,
     cpu: CpuShare,
     budget: ScriptBudget,
     buffer: BodyBuffer,
-    /// The call that waits for the body, and whether that is the body of a local reply.
-    waiting: Option<(ScriptCall, bool)>,
+    current: Option<ResponseCall>,
+    /// For a reply that ended the request early. That is sent as it is if the script cannot be loaded.
+    is_optional: bool,
+}
+
+struct ResponseCall {
+    running: ScriptCall,
+    /// Whether it is for a local reply.
+    is_local: bool,
+    needs_body: bool,
 }
 
 impl HttpFilter for LuaFilter {
@@ -66,8 +74,7 @@ impl HttpFilter for LuaFilter {
         _: &mut HeaderEdits,
     ) -> Result<Next<Self::State>, Stop> {
         let (mut cpu, budget) = self.shares(host);
-        cpu.ready(host).await?;
-        let loaded = cpu.run(|| self.script.loaded(&budget))?;
+        let loaded = cpu.run_slices(host, || self.script.idle_interpreter(&budget)).await?;
         let info = self.stream_info(host);
         if loaded.handles(Phase::Request) {
             let headers = message::request_headers(host.request(), info.is_tls);
@@ -81,10 +88,9 @@ impl HttpFilter for LuaFilter {
     }
 
     fn on_local_reply(&self, host: &mut impl Host, _: bool) -> Option<Self::State> {
-        let (cpu, budget) = self.shares(host);
-        let handles_response =
-            cpu.run(|| self.script.loaded(&budget)).is_ok_and(|it| it.handles(Phase::Response));
-        handles_response.then(|| self.response_script(self.stream_info(host), (cpu, budget), host))
+        let mut state = self.response_script(self.stream_info(host), self.shares(host), host);
+        state.is_optional = true;
+        Some(state)
     }
 }
 
@@ -101,7 +107,7 @@ impl LuaFilter {
         cpu: &mut CpuShare,
         host: &mut impl Host,
     ) -> Result<(), Stop> {
-        let mut progress = cpu.run(|| self.script.resume(&mut running))?;
+        let mut progress = cpu.run_slices(host, || self.script.resume(&mut running)).await?;
         if progress == Progress::NeedsBody {
             let mut buffer = BodyBuffer::new(host);
             let body = poll_fn(|cx| buffer.poll_fill(cx, host)).await?;
@@ -109,8 +115,7 @@ impl LuaFilter {
                 return Err(Stop::Error { status: 413, reason: Reason::BodyTooLarge });
             }
             running.call.set_body(message::body(body));
-            cpu.ready(host).await?;
-            progress = cpu.run(|| self.script.resume(&mut running))?;
+            progress = cpu.run_slices(host, || self.script.resume(&mut running)).await?;
         }
         if let Progress::Responded(reply) = progress {
             return Err(message::local_reply(reply).into());
@@ -146,7 +151,7 @@ impl LuaFilter {
         host: &impl Host,
     ) -> Box<ResponseScript> {
         let (script, buffer) = (self.script.clone(), BodyBuffer::new(host));
-        Box::new(ResponseScript { script, info, cpu, budget, buffer, waiting: None })
+        Box::new(ResponseScript { script, info, cpu, budget, buffer, current: None, is_optional: false })
     }
 }
 
@@ -156,34 +161,44 @@ impl ResponseHooks for Box<ResponseScript> {
         cx: &mut Context<'_>,
         response: &mut Response<'_>,
     ) -> Poll<Result<(), Stop>> {
-        let ResponseScript { script, info, cpu, budget, buffer, waiting } = &mut **self;
-        ready!(cpu.poll_ready(cx));
-        // If the backend fails while a call waits for its body, the hook is called again with the error response.
+        let ResponseScript { script, info, cpu, budget, buffer, current, is_optional } = &mut **self;
+        // If the backend fails during a call, the hook is called again with the error response.
         let is_local = response.context.is_local;
-        if waiting.as_ref().is_none_or(|(_, was_local)| *was_local != is_local) {
+        current.take_if(|call| call.is_local != is_local);
+        let call = if let Some(call) = current {
+            call
+        } else {
             buffer.clear();
-            *waiting = None;
-            let loaded = cpu.run(|| script.loaded(budget))?;
+            let loaded = match ready!(cpu.poll_slices(cx, || script.idle_interpreter(budget))) {
+                Ok(loaded) if loaded.handles(Phase::Response) => loaded,
+                Err(stop) if !*is_optional => return Poll::Ready(Err(stop)),
+                _ => return Poll::Ready(Ok(())),
+            };
             let headers = message::response_headers(response.head);
-            let mut running = script.call(&loaded, Phase::Response, stream(headers, info))?;
-            if cpu.run(|| script.resume(&mut running))? != Progress::NeedsBody {
-                return Poll::Ready(self.finish(running, response));
-            }
-            *waiting = Some((running, is_local));
-        }
-        let body = ready!(buffer.poll_fill(cx, response))?;
-        let Some((mut running, _)) = waiting.take().filter(|_| body.is_last) else {
-            return Poll::Ready(Err(Stop::Error { status: 500, reason: Reason::BodyTooLarge }));
+            let running = script.call(&loaded, Phase::Response, stream(headers, info))?;
+            current.insert(ResponseCall { running, is_local, needs_body: false })
         };
-        running.call.set_body(message::body(body));
-        cpu.run(|| script.resume(&mut running))?;
-        Poll::Ready(self.finish(running, response))
+        loop {
+            if call.needs_body {
+                let body = ready!(buffer.poll_fill(cx, response))?;
+                if !body.is_last {
+                    return Poll::Ready(Err(Stop::Error { status: 500, reason: Reason::BodyTooLarge }));
+                }
+                call.running.call.set_body(message::body(body));
+                call.needs_body = false;
+            }
+            if ready!(cpu.poll_slices(cx, || script.resume(&mut call.running)))? != Progress::NeedsBody {
+                return Poll::Ready(self.finish(response));
+            }
+            call.needs_body = true;
+        }
     }
 }
 
 impl ResponseScript {
-    fn finish(&mut self, mut running: ScriptCall, response: &mut Response<'_>) -> Result<(), Stop> {
-        let Some(Stream { headers, body, .. }) = running.call.take_stream() else { return Ok(()) };
+    fn finish(&mut self, response: &mut Response<'_>) -> Result<(), Stop> {
+        let stream = self.current.take().and_then(|mut call| call.running.call.take_stream());
+        let Some(Stream { headers, body, .. }) = stream else { return Ok(()) };
         if let Some(body) = body {
             if body.is_replaced {
                 self.buffer.reserve(body.data.len())?;

@@ -6,8 +6,10 @@
 
 use std::time::{Duration, Instant};
 
-use crate::limits::MAX_STACK_BYTES;
-use crate::{Limits, ScriptError};
+use mlua::Lua;
+
+use crate::limits::{MAX_STACK_BYTES, TIME_SLICE};
+use crate::{Limits, ScriptError, preemption};
 
 /// The budget of one call. Its clock runs between [`start`](Budget::start) and [`pause`](Budget::pause).
 #[derive(Clone, Copy)]
@@ -42,12 +44,23 @@ impl Budget {
         self.steps_left
     }
 
-    /// Takes steps from the budget, and checks all its limits.
-    pub(crate) fn charge(&mut self, steps: u64) -> Result<(), ScriptError> {
+    /// Takes steps from the budget, and checks all its limits. At the end of a time slice the call is interrupted here.
+    pub(crate) fn charge(&mut self, lua: &Lua, steps: u64) -> mlua::Result<()> {
         self.steps_left = self.steps_left.saturating_sub(steps);
+        let elapsed = self.started.elapsed();
+        self.check(elapsed).map_err(mlua::Error::external)?;
+        if elapsed >= TIME_SLICE {
+            self.time_left -= elapsed;
+            preemption::interrupt(lua)?;
+            self.started = Instant::now();
+        }
+        Ok(())
+    }
+
+    fn check(&self, elapsed: Duration) -> Result<(), ScriptError> {
         if self.steps_left == 0 {
             Err(ScriptError::Steps(self.limits.steps))
-        } else if self.started.elapsed() > self.time_left {
+        } else if elapsed > self.time_left {
             Err(ScriptError::Time(self.limits.time))
         } else if self.stack_base.abs_diff(stack_position()) > MAX_STACK_BYTES {
             Err(ScriptError::Stack)
@@ -57,7 +70,7 @@ impl Budget {
     }
 }
 
-/// An address near the top of the thread's stack.
+/// An address near the top of the stack.
 fn stack_position() -> usize {
     let marker = 0u8;
     std::ptr::from_ref(std::hint::black_box(&marker)).addr()

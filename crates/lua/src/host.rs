@@ -34,10 +34,6 @@ impl CallState {
         CallState { message, budget, reply: None, has_read_message: false, metadata_writer }
     }
 
-    pub(crate) fn charge(&mut self, steps: u64) -> mlua::Result<()> {
-        self.budget.charge(steps).map_err(mlua::Error::external)
-    }
-
     fn stream(&mut self) -> mlua::Result<&mut Stream> {
         self.message.as_mut().map(|(_, stream)| stream).ok_or_else(out_of_scope)
     }
@@ -182,9 +178,9 @@ impl<'l> HostFunctions<'l> {
     }
 
     fn add_utilities(&self, log_name: Option<Arc<str>>) -> mlua::Result<()> {
-        self.add("log", move |_, state, (level, message): (String, LuaString)| {
+        self.add("log", move |lua, state, (level, message): (String, LuaString)| {
             if let Some(script) = &log_name {
-                state.charge(LOG_STEPS)?;
+                state.budget.charge(lua, LOG_STEPS)?;
                 log(script, &level, &printable(&message.as_bytes()));
             }
             Ok(())
@@ -270,9 +266,14 @@ fn find(
     let found = if is_plain {
         Ok(pattern::find_plain(&subject, &pattern, start))
     } else {
-        pattern::find(&subject, &pattern, start, &mut steps_left)
+        let mut checked = Ok(());
+        let found = pattern::find_with_checks(&subject, &pattern, start, &mut steps_left, &mut || {
+            checked = state.budget.charge(lua, 0);
+            checked.is_ok()
+        });
+        checked.map(|()| found)?
     };
-    state.charge(available - steps_left)?;
+    state.budget.charge(lua, available - steps_left)?;
     let found = match found {
         Ok(Some(found)) => found,
         Ok(None) | Err(PatternError::OutOfSteps) => return Value::Nil.into_lua_multi(lua),

@@ -1,17 +1,18 @@
-//! A loaded script, and its calls.
+//! A loaded script.
 
 use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
 use mlua::chunk::ChunkMode;
-use mlua::{Function, HookTriggers, Lua, LuaOptions, RegistryKey, StdLib, Table, Thread, Value, VmState};
+use mlua::{Function, HookTriggers, Lua, LuaOptions, StdLib, Table, VmState};
 use portcullis_model::{LuaScript, ScriptAccess};
 
-use crate::error::printable;
+use crate::call::{SharedState, Task};
 use crate::host::{CallState, HostFunctions};
-use crate::limits::{HOOK_INTERVAL, VALIDATION_STEP_BYTES};
-use crate::{Body, Limits, Phase, Reply, SANDBOX, ScriptError, Stream};
+use crate::limits::{HOOK_INTERVAL, LARGE_HOOK_INTERVAL, LARGE_SCRIPT_BYTES, VALIDATION_STEP_BYTES};
+use crate::preemption::Executor;
+use crate::{Call, Limits, Phase, SANDBOX, ScriptError, Stream};
 
 const LIBRARY: &str = include_str!("lua/library.lua");
 const STREAM_HANDLE: &str = include_str!("lua/stream_handle.lua");
@@ -20,17 +21,25 @@ const STREAM_HANDLE: &str = include_str!("lua/stream_handle.lua");
 const RESERVED_REFERENCES: usize = 512;
 
 /// A Lua state with one script. It belongs to one thread, and the script's globals last as long as it does.
+///
+/// It runs in time slices of about a millisecond. No call starts while another is interrupted, so a script sees the
+/// same order of events as in Envoy.
 pub struct Interpreter {
+    /// First, because dropping it ends the interrupted call, which needs the rest.
+    executor: RefCell<Executor>,
     lua: Lua,
     limits: Limits,
-    /// That of the call that is running, for the hook and the host functions.
-    state: Rc<RefCell<CallState>>,
+    shared: Rc<SharedState>,
     /// The last function of `lua/stream_handle.lua`.
     run: Function,
+    /// The script's top level and its globals, until that has ended.
+    top_level: RefCell<Option<(Rc<RefCell<Task>>, Table)>>,
+    entry_points: OnceCell<EntryPoints>,
+}
+
+struct EntryPoints {
     on_request: Option<Function>,
     on_response: Option<Function>,
-    /// The first limit that a call exceeded.
-    exceeded_limit: OnceCell<ScriptError>,
 }
 
 /// Why a script is loaded.
@@ -39,27 +48,6 @@ pub(crate) enum Purpose {
     Traffic,
     /// Its log messages are discarded, and its steps are weighted by its memory.
     Validation,
-}
-
-/// A call of one of a script's functions.
-pub struct Call {
-    interpreter: Rc<Interpreter>,
-    /// Its coroutine. mlua panics beyond some thousand `Thread` values, and that many calls may wait.
-    coroutine: RegistryKey,
-    /// The phase, until the call has started.
-    unstarted: Option<Phase>,
-    state: CallState,
-}
-
-/// Why a call has returned.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Progress {
-    /// The function has ended.
-    Finished,
-    /// It waits for [`Call::set_body`].
-    NeedsBody,
-    /// It has called `respond()`, which ends it.
-    Responded(Reply),
 }
 
 impl Interpreter {
@@ -72,7 +60,27 @@ impl Interpreter {
         Interpreter::load_for(Purpose::Traffic, script, limits)
     }
 
+    /// Like [`load`](Interpreter::load), but leaves it [busy](Interpreter::is_busy) with the top level.
+    ///
+    /// # Errors
+    /// When the script is invalid.
+    pub fn start(script: &LuaScript, limits: Limits) -> Result<Rc<Interpreter>, ScriptError> {
+        Interpreter::start_for(Purpose::Traffic, script, limits)
+    }
+
     pub(crate) fn load_for(
+        purpose: Purpose,
+        script: &LuaScript,
+        limits: Limits,
+    ) -> Result<Rc<Interpreter>, ScriptError> {
+        let interpreter = Interpreter::start_for(purpose, script, limits)?;
+        while interpreter.is_busy() {
+            interpreter.run_slice()?;
+        }
+        Ok(interpreter)
+    }
+
+    fn start_for(
         purpose: Purpose,
         script: &LuaScript,
         limits: Limits,
@@ -86,20 +94,42 @@ impl Interpreter {
         let log_name = (purpose == Purpose::Traffic).then(|| Arc::clone(&script.name));
         let host = HostFunctions::create(&lua, &state, log_name, context)?;
         let (globals, run) = create_sandbox(&lua, &host, &script.access)?;
+        let executor = RefCell::new(Executor::new(lua.clone())?);
         enforce_limits(&lua, &state, limits, purpose)?;
-        let top_level = compile(&lua, &script.source, globals.clone())?;
+        let source = compile(&lua, &script.source, globals.clone())?;
 
-        let exceeded_limit = OnceCell::new();
-        let mut interpreter =
-            Interpreter { lua, limits, state, run, on_request: None, on_response: None, exceeded_limit };
-        let coroutine = interpreter.lua.create_thread(interpreter.run.clone())?;
-        interpreter.resume(&coroutine, (Some(&top_level), false), &mut CallState::new(None, limits))?;
-        interpreter.on_request = globals.raw_get(Phase::Request.entry_point())?;
-        interpreter.on_response = globals.raw_get(Phase::Response.entry_point())?;
-        if interpreter.on_request.is_none() && interpreter.on_response.is_none() {
+        let shared = Rc::new(SharedState { running: state, exceeded_limit: OnceCell::new() });
+        let task = Task::new(&lua, &run, CallState::new(None, limits))?;
+        let top_level = RefCell::new(Some((Rc::clone(&task), globals)));
+        let interpreter =
+            Interpreter { executor, lua, limits, shared, run, top_level, entry_points: OnceCell::new() };
+        interpreter.submit(task, Some(source));
+        Ok(Rc::new(interpreter))
+    }
+
+    /// Whether the top level or a call needs another time slice.
+    #[must_use]
+    pub fn is_busy(&self) -> bool {
+        self.executor.borrow().is_busy()
+    }
+
+    /// Runs what it is busy with for one time slice. A call's result goes to its [`Call`], if that still exists.
+    ///
+    /// # Errors
+    /// When the top level fails, or defines nothing to call.
+    pub fn run_slice(&self) -> Result<(), ScriptError> {
+        self.executor.borrow_mut().run_slice();
+        let Some((task, globals)) = self.top_level.borrow_mut().take_if(|_| !self.is_busy()) else {
+            return Ok(());
+        };
+        task.borrow_mut().outcome.take().transpose()?;
+        let on_request: Option<Function> = globals.raw_get(Phase::Request.entry_point())?;
+        let on_response: Option<Function> = globals.raw_get(Phase::Response.entry_point())?;
+        if on_request.is_none() && on_response.is_none() {
             return Err(ScriptError::NoEntryPoint);
         }
-        Ok(Rc::new(interpreter))
+        self.entry_points.get_or_init(|| EntryPoints { on_request, on_response });
+        Ok(())
     }
 
     /// Whether the script has the function for a phase.
@@ -112,7 +142,7 @@ impl Interpreter {
     /// on, and the script has to be loaded again.
     #[must_use]
     pub fn has_exceeded_limit(&self) -> bool {
-        self.exceeded_limit.get().is_some()
+        self.shared.exceeded_limit.get().is_some()
     }
 
     /// The bytes that it has allocated, including garbage.
@@ -135,82 +165,25 @@ impl Interpreter {
     /// # Errors
     /// When the script has no memory left.
     pub fn call(self: &Rc<Self>, phase: Phase, stream: Stream) -> Result<Call, ScriptError> {
-        let coroutine =
-            self.lua.create_thread(self.run.clone()).and_then(|it| self.lua.create_registry_value(it));
-        Ok(Call {
-            interpreter: Rc::clone(self),
-            coroutine: coroutine.map_err(|error| self.note_failure(error.into()))?,
-            unstarted: Some(phase),
-            state: CallState::new(Some((phase, stream)), self.limits),
-        })
+        let task = Task::new(&self.lua, &self.run, CallState::new(Some((phase, stream)), self.limits));
+        Ok(Call::new(Rc::clone(self), task.map_err(|error| self.shared.note_failure(error.into()))?, phase))
     }
 
-    fn entry_point(&self, phase: Phase) -> Option<&Function> {
+    pub(crate) fn entry_point(&self, phase: Phase) -> Option<&Function> {
+        let entry_points = self.entry_points.get()?;
         match phase {
-            Phase::Request => self.on_request.as_ref(),
-            Phase::Response => self.on_response.as_ref(),
+            Phase::Request => entry_points.on_request.as_ref(),
+            Phase::Response => entry_points.on_response.as_ref(),
         }
     }
 
-    /// `arguments` are those of `run`: a part of the script, and whether it gets the stream handle.
-    fn resume(
-        &self,
-        coroutine: &Thread,
-        arguments: (Option<&Function>, bool),
-        state: &mut CallState,
-    ) -> Result<Progress, ScriptError> {
-        if let Some(error) = self.exceeded_limit.get() {
-            return Err(error.clone());
-        }
-        state.budget = state.budget.start();
-        std::mem::swap(state, &mut self.state.borrow_mut());
-        let outcome = coroutine.resume::<(Value, Value)>(arguments);
-        std::mem::swap(state, &mut self.state.borrow_mut());
-        state.budget = state.budget.pause();
-        match outcome {
-            Ok((Value::Nil, _)) => Ok(match state.reply.take() {
-                Some(reply) => Progress::Responded(reply),
-                None if coroutine.is_resumable() => Progress::NeedsBody,
-                None => Progress::Finished,
-            }),
-            Ok((failure, kind)) => Err(self.note_failure(script_error(failure, &kind))),
-            Err(error) => Err(self.note_failure(error.into())),
-        }
-    }
-
-    fn note_failure(&self, error: ScriptError) -> ScriptError {
-        if error.is_limit() {
-            self.exceeded_limit.get_or_init(|| error.clone());
-        }
-        error
-    }
-}
-
-impl Call {
-    /// Runs the script until it ends or waits.
-    ///
-    /// # Errors
-    /// When the script fails. Its changes must then be discarded.
-    pub fn resume(&mut self) -> Result<Progress, ScriptError> {
-        let coroutine: Thread = self.interpreter.lua.registry_value(&self.coroutine)?;
-        let entry_point = self.unstarted.take().and_then(|phase| self.interpreter.entry_point(phase));
-        self.interpreter.resume(&coroutine, (entry_point, true), &mut self.state)
-    }
-
-    /// Provides the body after [`Progress::NeedsBody`].
-    pub fn set_body(&mut self, body: Body) {
-        if let Some((_, stream)) = &mut self.state.message {
-            stream.body = Some(body);
-        }
-    }
-
-    /// Takes the message, as the script has changed it.
-    pub fn take_stream(&mut self) -> Option<Stream> {
-        self.state.message.take().map(|(_, stream)| stream)
-    }
-
-    pub(crate) fn has_read_message(&self) -> bool {
-        self.state.has_read_message
+    /// Makes it busy with a task. `function` is what the task starts with, unless it has already started.
+    pub(crate) fn submit(&self, task: Rc<RefCell<Task>>, function: Option<Function>) {
+        let shared = Rc::clone(&self.shared);
+        self.executor.borrow_mut().submit(Box::new(move |lua| {
+            let outcome = shared.resume(lua, &task, function).map_err(|error| shared.note_failure(error));
+            task.borrow_mut().outcome = Some(outcome);
+        }));
     }
 }
 
@@ -247,36 +220,30 @@ fn enforce_limits(
     drop((0..RESERVED_REFERENCES).map(|_| lua.create_table()).collect::<mlua::Result<Vec<_>>>()?);
     lua.set_memory_limit(limits.memory_bytes)?;
     let state = Rc::clone(state);
-    let charge = move |steps| {
-        state.try_borrow_mut().map_err(mlua::Error::runtime)?.charge(steps).map(|()| VmState::Continue)
-    };
-    let every = |instructions| HookTriggers::new().every_nth_instruction(instructions);
     match purpose {
-        Purpose::Traffic => {
-            lua.set_global_hook(every(HOOK_INTERVAL), move |_, _| charge(HOOK_INTERVAL.into()))
-        }
+        Purpose::Traffic => set_traffic_hook(lua, state, HOOK_INTERVAL),
         Purpose::Validation => {
             lua.gc_collect()?;
             let sandbox_bytes = lua.used_memory();
             // At every instruction, or a large value could come and go between two calls of the hook.
-            lua.set_global_hook(every(1), move |lua, _| {
-                charge(1 + (lua.used_memory().saturating_sub(sandbox_bytes) / VALIDATION_STEP_BYTES) as u64)
+            lua.set_global_hook(HookTriggers::new().every_nth_instruction(1), move |lua, _| {
+                let weight = lua.used_memory().saturating_sub(sandbox_bytes) / VALIDATION_STEP_BYTES;
+                charge(lua, &state, 1 + weight as u64)
             })
         }
     }
 }
 
-/// The error for the results of `run`.
-fn script_error(failure: Value, kind: &Value) -> ScriptError {
-    let message = match failure {
-        Value::Error(error) => return (*error).into(),
-        Value::String(message) => printable(&message.as_bytes()),
-        _ => "the script raised an error that is not a string".to_owned(),
-    };
-    match kind {
-        Value::String(kind) if *kind == "unavailable" => ScriptError::Unavailable(message),
-        Value::String(kind) if *kind == "envoy_only" => ScriptError::EnvoyOnly(message),
-        _ if message == "not enough memory" => ScriptError::Memory,
-        _ => ScriptError::Runtime(message),
-    }
+fn set_traffic_hook(lua: &Lua, state: Rc<RefCell<CallState>>, interval: u32) -> mlua::Result<()> {
+    lua.set_global_hook(HookTriggers::new().every_nth_instruction(interval), move |lua, _| {
+        if interval > LARGE_HOOK_INTERVAL && lua.used_memory() >= LARGE_SCRIPT_BYTES {
+            set_traffic_hook(lua, Rc::clone(&state), LARGE_HOOK_INTERVAL)?;
+        }
+        charge(lua, &state, interval.into())
+    })
+}
+
+fn charge(lua: &Lua, state: &RefCell<CallState>, steps: u64) -> mlua::Result<VmState> {
+    state.try_borrow_mut().map_err(mlua::Error::runtime)?.budget.charge(lua, steps)?;
+    Ok(VmState::Continue)
 }

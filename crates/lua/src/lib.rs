@@ -4,10 +4,11 @@
 //! controller [`validate`]s it in the same way. Envoy gets the script inside the same sandbox ([`for_envoy`]).
 //!
 //! Read in this order: `lua/sandbox.lua` (what a script sees), `lua/stream_handle.lua` (Envoy's API), `interpreter`,
-//! `budget` (how limits are enforced), `host` (what the API is built on), `pattern`.
+//! `budget` (how limits are enforced), `preemption`, `host` (what the API is built on), `pattern`.
 #![forbid(unsafe_code)]
 
 mod budget;
+mod call;
 mod envoy;
 mod error;
 mod header_map;
@@ -16,15 +17,17 @@ mod interpreter;
 mod json;
 mod limits;
 pub mod pattern;
+mod preemption;
 mod stream;
 #[cfg(test)]
 mod tests;
 mod validation;
 
+pub use call::{Call, Progress};
 pub use envoy::for_envoy;
 pub use error::ScriptError;
 pub use header_map::HeaderMap;
-pub use interpreter::{Call, Interpreter, Progress};
+pub use interpreter::Interpreter;
 pub use limits::Limits;
 pub use stream::{Body, Metadata, Phase, Reply, Stream, StreamInfo};
 pub use validation::{Coverage, check_syntax, validate};

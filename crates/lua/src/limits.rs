@@ -7,7 +7,7 @@ use std::time::Duration;
 pub struct Limits {
     /// Steps for each call, and for the script's top level. A step is an instruction, or a byte that a pattern tries.
     pub steps: u64,
-    /// The time for the same, without the time that it waits for a body. It stops scripts whose instructions are
+    /// The time for the same, without the time that it is interrupted or waits for a body. It stops scripts whose instructions are
     /// few but slow, such as comparisons of long strings.
     pub time: Duration,
     /// Bytes for each interpreter, including garbage and the calls that wait for a body.
@@ -33,9 +33,22 @@ pub(crate) const VALIDATION_STEP_BYTES: usize = 2 << 10;
 /// Instructions between two checks of the limits in a proxy.
 pub(crate) const HOOK_INTERVAL: u32 = 100;
 
-/// The bytes of the thread's stack that a call may use. LuaJIT does not limit recursion through its C functions, such
+/// The same for a script that has had [`LARGE_SCRIPT_BYTES`] of memory. One of its instructions may take a millisecond.
+pub(crate) const LARGE_HOOK_INTERVAL: u32 = 8;
+pub(crate) const LARGE_SCRIPT_BYTES: usize = 1 << 20;
+
+/// The steps of a pattern between two checks.
+pub(crate) const PATTERN_CHECK_STEPS: u64 = 1 << 15;
+
+/// How long a script runs before it is interrupted at the next check.
+pub(crate) const TIME_SLICE: Duration = Duration::from_millis(1);
+
+/// The bytes of stack that a call may use. LuaJIT does not limit recursion through its C functions, such
 /// as a `__tostring` that calls `string.format`.
 pub(crate) const MAX_STACK_BYTES: usize = 256 << 10;
+
+/// The size of an interpreter's stack. It leaves room for the recursion between two checks. Unused pages cost no memory.
+pub(crate) const STACK_SIZE_BYTES: usize = 1 << 20;
 
 /// The bytes that a call may write to one set of headers, and to the dynamic metadata.
 pub(crate) const MAX_WRITTEN_BYTES: usize = 128 << 10;

@@ -5,6 +5,8 @@
 
 use std::ops::{Range, RangeInclusive};
 
+use crate::limits::PATTERN_CHECK_STEPS;
+
 /// As in LuaJIT.
 const MAX_CAPTURES: usize = 32;
 const MAX_DEPTH: usize = 200;
@@ -57,9 +59,21 @@ pub fn find(
     start: usize,
     steps_left: &mut u64,
 ) -> Result<Option<Match>, PatternError> {
+    find_with_checks(subject, pattern, start, steps_left, &mut || true)
+}
+
+/// Like [`find`]. It calls `check` every [`PATTERN_CHECK_STEPS`], and gives up if that returns false.
+pub(crate) fn find_with_checks(
+    subject: &[u8],
+    pattern: &[u8],
+    start: usize,
+    steps_left: &mut u64,
+    check: &mut dyn FnMut() -> bool,
+) -> Result<Option<Match>, PatternError> {
     let (pattern, last_start) =
         pattern.strip_prefix(b"^").map_or((pattern, subject.len()), |rest| (rest, start));
-    let mut matcher = Matcher { subject, captures: Vec::new(), open: Vec::new(), depth: 0, steps_left };
+    let mut matcher =
+        Matcher { subject, captures: Vec::new(), open: Vec::new(), depth: 0, steps_left, check };
     for start in start..=last_start {
         if let Some(end) = matcher.descend(start, pattern)? {
             if !matcher.open.is_empty() {
@@ -78,12 +92,18 @@ struct Matcher<'m> {
     open: Vec<usize>,
     depth: usize,
     steps_left: &'m mut u64,
+    check: &'m mut dyn FnMut() -> bool,
 }
 
 impl Matcher<'_> {
     fn charge(&mut self, steps: usize) -> Result<(), PatternError> {
+        let is_check_due = *self.steps_left % PATTERN_CHECK_STEPS < steps as u64;
         *self.steps_left = self.steps_left.saturating_sub(steps as u64);
-        if *self.steps_left == 0 { Err(PatternError::OutOfSteps) } else { Ok(()) }
+        if *self.steps_left == 0 || is_check_due && !(self.check)() {
+            Err(PatternError::OutOfSteps)
+        } else {
+            Ok(())
+        }
     }
 
     /// Matches the rest of a pattern at an offset. The captures are unchanged if it does not match.

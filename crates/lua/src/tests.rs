@@ -1,6 +1,7 @@
 //! Tests of the sandbox and its limits. `testing/e2e` compares the script API with Envoy's.
 
 mod library;
+mod preemption;
 
 use std::rc::Rc;
 use std::time::Duration;

@@ -3,6 +3,7 @@
 //! They use the ordinary upstream path, so TLS, load balancing, retries and the rules for addresses apply. The first
 //! worker runs all of them, so a document is fetched once per proxy.
 
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -63,7 +64,8 @@ async fn fetch_once(
 ) -> Result<(), String> {
     let settings = fetch.settings();
     let request = (settings.head.clone(), Bytes::new());
-    let response = exchange::send(worker, route, request, settings.max_bytes).await?;
+    let cpu = worker.filter_budgets.cpu.share(fetch.namespace());
+    let response = cpu.in_turns(pin!(exchange::send(worker, route, request, settings.max_bytes))).await?;
     match response.head.status() {
         200 if response.body.is_empty() => {
             Err(format!("the body is empty or over {} bytes", settings.max_bytes))

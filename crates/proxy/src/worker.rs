@@ -4,8 +4,9 @@ use std::cell::Cell;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Instant;
 
-use portcullis_filters::budget::{CpuScheduler, FilterBudgets};
+use portcullis_filters::budget::{CpuScheduler, CpuShare, FilterBudgets};
 use portcullis_model::BindAddress;
 use portcullis_telemetry::{ExportQueue, WorkerMetrics};
 use tokio::sync::Notify;
@@ -119,6 +120,11 @@ impl Worker {
         self.bodies.share(namespace.map_or(NO_NAMESPACE, |namespace| namespace))
     }
 
+    /// A namespace's share of the worker's time.
+    pub(crate) fn cpu_share(&self, namespace: Option<&Arc<str>>) -> CpuShare {
+        self.filter_budgets.cpu.share(namespace.map_or(NO_NAMESPACE, |namespace| namespace))
+    }
+
     /// Does work in a namespace's turn, and within the CPU limit.
     pub(crate) async fn run_limited<T>(
         &self,
@@ -131,13 +137,16 @@ impl Worker {
 
     /// Starts the rounds of the filters' scheduler. Never completes.
     pub(crate) async fn schedule_filters(self: Rc<Worker>) {
+        let scheduler = &self.filter_budgets.cpu;
         loop {
-            self.filter_budgets.cpu.needed().await;
+            scheduler.needed().await;
             tokio::task::yield_now().await; // returns only after the runtime has polled for I/O
-            if let Some(pause) = self.filter_budgets.cpu.take_pause() {
-                tokio::time::sleep(pause).await;
+            if let Some(end) = scheduler.paused_until()
+                && tokio::time::timeout_at(end.into(), scheduler.throttling()).await.is_ok()
+            {
+                continue;
             }
-            self.filter_budgets.cpu.start_round();
+            scheduler.start_round(Instant::now());
         }
     }
 

@@ -7,8 +7,9 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::{Duration, Instant};
 
 use portcullis_http1::RequestHead;
@@ -21,10 +22,11 @@ use crate::{Host, Stop};
 /// The fewest waiting requests of a namespace that a round wakes.
 const MIN_WOKEN: usize = 4;
 
-/// After a piece of work that took this long, the next round waits for [`PAUSE`]. An idle worker's rounds take microseconds, so
-/// without that the delayed requests would be delayed again when their backends respond.
+/// After a piece of work that took this long, its namespace is paused for [`PAUSE`]. An idle worker's rounds take microseconds,
+/// so without that the delayed requests would be delayed again when their backends respond.
 const LONG_WORK: Duration = Duration::from_millis(8);
-const PAUSE: Duration = Duration::from_millis(2);
+/// It does not grow with the work, whose time may also be that of a thread that the kernel preempted.
+const PAUSE: Duration = Duration::from_millis(8);
 
 /// A worker's scheduler. The proxy calls [`start_round`](CpuScheduler::start_round) whenever it is
 /// [`needed`](CpuScheduler::needed) and the worker has polled for I/O.
@@ -39,7 +41,6 @@ pub struct CpuScheduler {
 struct ThrottledQueues {
     queues: RefCell<Vec<Rc<Queue>>>,
     added: Notify,
-    needs_pause: Cell<bool>,
     /// No namespace is ever added, because nothing would start a round.
     is_disabled: bool,
 }
@@ -49,6 +50,7 @@ struct Queue {
     /// The time used, less a slice for each round since.
     used: Cell<Duration>,
     is_throttled: Cell<bool>,
+    paused_until: Cell<Option<Instant>>,
     round: Cell<u64>,
     /// The requests that have left the queue in this round.
     admitted: Cell<usize>,
@@ -58,7 +60,7 @@ struct Queue {
 }
 
 /// One request's access to the time of its namespace.
-pub(crate) struct CpuShare {
+pub struct CpuShare {
     queue: Rc<Queue>,
     throttled: Rc<ThrottledQueues>,
     /// Its place in the queue while it waits.
@@ -77,7 +79,8 @@ impl CpuScheduler {
         CpuScheduler { throttled, ..CpuScheduler::default() }
     }
 
-    pub(crate) fn share(&self, namespace: &str) -> CpuShare {
+    /// Access to a namespace's time, for one request.
+    pub fn share(&self, namespace: &str) -> CpuShare {
         let queue = self.queues.get_or_insert(namespace, Queue::default);
         CpuShare { queue, throttled: Rc::clone(&self.throttled), position: None, admitted_in: None }
     }
@@ -92,19 +95,28 @@ impl CpuScheduler {
     /// Completes when a namespace waits for a round.
     pub async fn needed(&self) {
         while self.throttled.queues.borrow().is_empty() {
-            self.throttled.added.notified().await;
+            self.throttling().await;
         }
     }
 
-    /// How long to wait before the next round, if at all.
-    pub fn take_pause(&self) -> Option<Duration> {
-        self.throttled.needs_pause.take().then_some(PAUSE)
+    /// When the next round is due, if all namespaces that wait are paused. [`throttling`](Self::throttling) ends that wait.
+    #[must_use]
+    pub fn paused_until(&self) -> Option<Instant> {
+        self.throttled.queues.borrow().iter().map(|queue| queue.paused_until.get()).min()?
+    }
+
+    /// Completes when one more namespace waits for a round, or spuriously.
+    pub async fn throttling(&self) {
+        self.throttled.added.notified().await;
     }
 
     /// Gives each waiting namespace another time slice.
-    pub fn start_round(&self) {
+    pub fn start_round(&self, now: Instant) {
         self.throttled.queues.borrow_mut().retain(|queue| {
-            queue.start_round();
+            queue.paused_until.set(queue.paused_until.get().filter(|end| now < *end));
+            if queue.paused_until.get().is_none() {
+                queue.start_round();
+            }
             queue.is_throttled.get()
         });
     }
@@ -182,10 +194,55 @@ impl CpuShare {
         self.run(|| CpuLimit::Full.run(work))
     }
 
+    /// Polls something in the namespace's turn, and counts the time.
+    pub fn poll_in_turn<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        poll: impl FnOnce(&mut Context<'_>) -> Poll<T>,
+    ) -> Poll<T> {
+        ready!(self.poll_ready(cx));
+        self.run(|| poll(cx))
+    }
+
+    /// Awaits a future, and polls it only in the namespace's turns.
+    pub async fn in_turns<F: Future>(mut self, mut future: Pin<&mut F>) -> F::Output {
+        poll_fn(|cx| self.poll_in_turn(cx, |cx| future.as_mut().poll(cx))).await
+    }
+
+    /// Repeats `slice` in the namespace's turns until it has a result.
+    pub(crate) fn poll_slices<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        mut slice: impl FnMut() -> Result<Option<T>, Stop>,
+    ) -> Poll<Result<T, Stop>> {
+        loop {
+            ready!(self.poll_ready(cx));
+            if let Some(output) = self.run(&mut slice)? {
+                return Poll::Ready(Ok(output));
+            }
+        }
+    }
+
+    /// Waits for [`poll_slices`](CpuShare::poll_slices), unless the client disconnects.
+    pub(crate) async fn run_slices<T>(
+        &mut self,
+        host: &mut impl Host,
+        mut slice: impl FnMut() -> Result<Option<T>, Stop>,
+    ) -> Result<T, Stop> {
+        loop {
+            self.ready(host).await?;
+            if let Some(output) = self.run(&mut slice)? {
+                return Ok(output);
+            }
+        }
+    }
+
     fn charge(&self, time: Duration) {
-        self.queue.used.set(self.queue.used.get() + time);
-        if time >= LONG_WORK {
-            self.throttled.needs_pause.set(true);
+        if time < LONG_WORK {
+            self.queue.used.set(self.queue.used.get() + time);
+        } else {
+            self.queue.used.set(CpuScheduler::TIME_SLICE);
+            self.queue.paused_until.set(Some(Instant::now() + PAUSE));
         }
         if !self.queue.has_time() && !self.throttled.is_disabled && !self.queue.is_throttled.replace(true) {
             self.throttled.queues.borrow_mut().push(Rc::clone(&self.queue));
@@ -216,22 +273,26 @@ mod tests {
         noisy.charge(SLICE * 3);
         for _ in 0..3 {
             assert_eq!([is_ready(&mut noisy), is_ready(&mut scheduler.share("quiet"))], [false, true]);
-            scheduler.start_round();
+            scheduler.start_round(Instant::now());
         }
         assert!(is_ready(&mut noisy));
-        scheduler.start_round();
+        scheduler.start_round(Instant::now());
         assert!(is_ready(&mut scheduler.share("noisy")));
         assert_eq!(scheduler.throttled.queues.borrow().len(), 0);
     }
 
     #[test]
-    fn only_long_work_is_followed_by_a_pause() {
+    fn long_work_pauses_only_its_own_namespace() {
         let scheduler = CpuScheduler::default();
-        let pause_after = |time| {
-            scheduler.share("noisy").charge(time);
-            scheduler.take_pause()
-        };
-        assert_eq!([SLICE, LONG_WORK, SLICE].map(pause_after), [None, Some(PAUSE), None]);
+        let [mut noisy, mut busy] = ["noisy", "busy"].map(|namespace| scheduler.share(namespace));
+        noisy.charge(SLICE * 1000);
+        let end = scheduler.paused_until().unwrap();
+        busy.charge(SLICE);
+        assert_eq!(scheduler.paused_until(), None);
+        scheduler.start_round(end.checked_sub(SLICE).unwrap());
+        assert_eq!([is_ready(&mut noisy), is_ready(&mut busy)], [false, true]);
+        scheduler.start_round(end);
+        assert!(is_ready(&mut noisy));
     }
 
     #[test]
@@ -264,7 +325,7 @@ mod tests {
                     served.push(task);
                 }
             }
-            scheduler.start_round();
+            scheduler.start_round(Instant::now());
         }
         assert_eq!(served, [0, 0, 1, 3, 4, 5, 6, 0]);
     }

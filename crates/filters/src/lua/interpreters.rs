@@ -2,7 +2,7 @@
 //!
 //! Their memory counts against the namespace of the script's policy, because routes of several namespaces may share them.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
@@ -59,6 +59,8 @@ pub(super) struct ScriptBudget {
 pub(super) struct LoadedScript {
     interpreter: Rc<Interpreter>,
     memory: RefCell<Reservation>,
+    /// The function that it ran last, or `None` for the top level.
+    running: Cell<Option<Phase>>,
 }
 
 /// A call of one of a script's functions.
@@ -82,37 +84,44 @@ impl SharedScript {
         self.name().split('/').next().unwrap_or_default()
     }
 
-    /// This worker's interpreter, which is loaded within `budget` if there is none.
-    pub(super) fn loaded(&self, budget: &ScriptBudget) -> Result<Rc<LoadedScript>, Stop> {
+    /// This worker's interpreter, which is loaded within `budget` if there is none. If it is busy, it gets a time slice.
+    /// `None` if it needs more.
+    pub(super) fn idle_interpreter(&self, budget: &ScriptBudget) -> Result<Option<Rc<LoadedScript>>, Stop> {
         if self.0.is_active(Instant::now) {
             return Err(SUSPENDED);
         }
         let cached = INTERPRETERS.with_borrow(|all| Some(all.get(&self.address())?.1.clone()));
-        cached.map_or_else(|| self.load(budget), Ok)?.map_err(|error| self.fail(&error))
+        let loaded = cached.map_or_else(|| self.load(budget), |it| it.map_err(|error| self.fail(&error)))?;
+        self.run_slice(&loaded)?;
+        Ok(Some(loaded).filter(|it| !it.interpreter.is_busy() && !it.interpreter.has_exceeded_limit()))
     }
 
     /// Also frees the interpreters of scripts that are no longer configured.
-    fn load(&self, budget: &ScriptBudget) -> Result<LoadResult, Stop> {
+    fn load(&self, budget: &ScriptBudget) -> Result<Rc<LoadedScript>, Stop> {
         INTERPRETERS.with_borrow_mut(|all| all.retain(|_, (owner, _)| owner.strong_count() > 0));
         if budget.memory.available() < MIN_SCRIPT_BYTES {
             return Err(OVERFLOW);
         }
-        let loaded = LoadedScript::new(&self.0.key().0, budget);
-        match &loaded {
-            Ok(_) => self.0.on_success(None),
-            // It may succeed once the machine or the namespace is less busy. Any other failure would be repeated.
-            Err(ScriptError::Time(_) | ScriptError::Memory) => {
-                self.on_violation(None);
-                return Ok(loaded);
-            }
-            Err(_) => {}
-        }
-        INTERPRETERS
-            .with_borrow_mut(|all| all.insert(self.address(), (Arc::downgrade(&self.0), loaded.clone())));
+        let loaded = LoadedScript::new(&self.0.key().0, budget).map_err(|error| self.fail_to_load(error))?;
+        self.cache(Ok(Rc::clone(&loaded)));
         Ok(loaded)
     }
 
-    /// Prepares a call, which [`resume`](SharedScript::resume) runs.
+    fn fail_to_load(&self, error: ScriptError) -> Stop {
+        let stop = self.fail(&error);
+        match error {
+            // It may succeed once the machine or the namespace is less busy. Any other failure would be repeated.
+            ScriptError::Time(_) | ScriptError::Memory => self.on_violation(None),
+            _ => self.cache(Err(error)),
+        }
+        stop
+    }
+
+    fn cache(&self, loaded: LoadResult) {
+        INTERPRETERS.with_borrow_mut(|all| all.insert(self.address(), (Arc::downgrade(&self.0), loaded)));
+    }
+
+    /// Starts a call on an idle interpreter. [`resume`](SharedScript::resume) runs it.
     pub(super) fn call(
         &self,
         loaded: &Rc<LoadedScript>,
@@ -120,41 +129,56 @@ impl SharedScript {
         stream: Stream,
     ) -> Result<ScriptCall, Stop> {
         let call = self.run(loaded, phase, || loaded.interpreter.call(phase, stream))?;
-        Ok(ScriptCall { call, phase, loaded: Rc::clone(loaded) })
+        let mut call = ScriptCall { call, phase, loaded: Rc::clone(loaded) };
+        call.submit();
+        Ok(call)
     }
 
-    /// Runs a call until it ends or waits.
-    pub(super) fn resume(
-        &self,
-        ScriptCall { call, phase, loaded }: &mut ScriptCall,
-    ) -> Result<Progress, Stop> {
-        let progress = self.run(loaded, *phase, || call.resume())?;
-        if progress != Progress::NeedsBody {
-            self.0.on_success(Some(*phase));
+    /// Runs a call for a time slice, or the call that it has to wait for. `None` if it needs more.
+    pub(super) fn resume(&self, running: &mut ScriptCall) -> Result<Option<Progress>, Stop> {
+        running.submit();
+        self.run_slice(&running.loaded)?;
+        let progress = running.call.take_outcome().transpose().map_err(|error| self.fail(&error))?;
+        if progress.as_ref().is_some_and(|progress| *progress != Progress::NeedsBody) {
+            self.0.on_success(Some(running.phase));
         }
         Ok(progress)
     }
 
-    /// Lets an interpreter work within the namespace's memory. One that exceeds a limit is discarded.
+    /// Any request may do this, because the one that the work is for may be gone.
+    fn run_slice(&self, loaded: &LoadedScript) -> Result<(), Stop> {
+        let run_slice = || loaded.interpreter.run_slice();
+        match loaded.running.get() {
+            _ if !loaded.interpreter.is_busy() => {}
+            Some(phase) => self.run(loaded, phase, run_slice)?,
+            None => {
+                loaded.within_memory(run_slice).map_err(|error| self.fail_to_load(error))?;
+                if !loaded.interpreter.is_busy() {
+                    self.0.on_success(None);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets an interpreter work on a call.
     fn run<T>(
         &self,
         loaded: &LoadedScript,
         phase: Phase,
         work: impl FnOnce() -> Result<T, ScriptError>,
     ) -> Result<T, Stop> {
-        let LoadedScript { interpreter, memory } = loaded;
-        let was_usable = !interpreter.has_exceeded_limit();
-        let limit = Limits::DEFAULT.memory_bytes.min(interpreter.used_memory() + memory.borrow().available());
-        let outcome = interpreter.set_memory_limit(limit).and_then(|()| work());
-        memory.borrow_mut().set(interpreter.used_memory());
-        if was_usable && interpreter.has_exceeded_limit() {
-            INTERPRETERS.with_borrow_mut(|all| all.remove(&self.address()));
+        let was_usable = !loaded.interpreter.has_exceeded_limit();
+        let outcome = loaded.within_memory(work);
+        if was_usable && loaded.interpreter.has_exceeded_limit() {
             self.on_violation(Some(phase));
         }
         outcome.map_err(|error| self.fail(&error))
     }
 
+    /// Discards the interpreter, which has exceeded a limit.
     fn on_violation(&self, part: Option<Phase>) {
+        INTERPRETERS.with_borrow_mut(|all| all.remove(&self.address()));
         if let Some(duration) = self.0.on_violation(part, Instant::now()) {
             let script = self.name();
             tracing::warn!(
@@ -176,14 +200,31 @@ impl SharedScript {
     }
 }
 
+impl ScriptCall {
+    fn submit(&mut self) {
+        if self.call.submit() {
+            self.loaded.running.set(Some(self.phase));
+        }
+    }
+}
+
 impl LoadedScript {
     fn new(script: &LuaScript, budget: &ScriptBudget) -> LoadResult {
         let memory_bytes = Limits::DEFAULT.memory_bytes.min(budget.memory.available());
         let interpreter =
-            Interpreter::load(script, Limits { memory_bytes, time: budget.time, ..Limits::DEFAULT })?;
+            Interpreter::start(script, Limits { memory_bytes, time: budget.time, ..Limits::DEFAULT })?;
         let mut memory = Reservation::new(&budget.memory);
         memory.set(interpreter.used_memory());
-        Ok(Rc::new(LoadedScript { interpreter, memory: RefCell::new(memory) }))
+        Ok(Rc::new(LoadedScript { interpreter, memory: RefCell::new(memory), running: Cell::new(None) }))
+    }
+
+    /// Lets the interpreter work within the namespace's memory.
+    fn within_memory<T>(&self, work: impl FnOnce() -> Result<T, ScriptError>) -> Result<T, ScriptError> {
+        let LoadedScript { interpreter, memory, .. } = self;
+        let limit = Limits::DEFAULT.memory_bytes.min(interpreter.used_memory() + memory.borrow().available());
+        let outcome = interpreter.set_memory_limit(limit).and_then(|()| work());
+        memory.borrow_mut().set(interpreter.used_memory());
+        outcome
     }
 
     /// Whether the script has the function for a phase.

@@ -1,4 +1,4 @@
-//! Suspends a script that keeps exceeding a limit, since each such call holds a worker for as long as the limits allow.
+//! Suspends a script that keeps exceeding a limit, since each such call takes as much CPU time as the limits allow.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -2,6 +2,7 @@
 
 mod queue;
 
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -53,9 +54,10 @@ pub(super) fn spawn_all(
         let budget = worker.body_budget(Some(matched.namespace()));
         let queue = Queue::new(&budget, limit, head.framing() == Framing::None);
         scratch.outgoing.mirror(MirrorSender::new(&queue));
+        let cpu = worker.cpu_share(Some(matched.namespace()));
         let (worker, mirror) = (Rc::clone(worker), Arc::clone(mirror));
         tokio::task::spawn_local(async move {
-            send(&worker, &mirror, head, queue).await;
+            cpu.in_turns(pin!(send(&worker, &mirror, head, queue))).await;
             drop(permit);
         });
     }

@@ -150,12 +150,13 @@ impl<D: Downstream> Exchange<'_, D> {
         let idle_timeout = self.ctx.worker.shared.options.limits.body_timeout;
         self.ctx.timer.set(idle_timeout);
         let mut progress = self.down.progress();
+        let mut cpu = self.ctx.worker.cpu_share(self.namespace);
         let buffered = poll_fn(|cx| {
             if progress != self.down.progress() {
                 progress = self.down.progress();
                 self.ctx.timer.set(idle_timeout);
             }
-            self.poll_buffer(cx, limit)
+            cpu.poll_in_turn(cx, |cx| self.poll_buffer(cx, limit))
         });
         let buffered = buffered.await;
         self.ctx.timer.clear();

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use portcullis_filters::budget::FilterBudgets;
+use portcullis_filters::budget::{CpuShare, FilterBudgets};
 use portcullis_filters::{
     BodyChunk, BodyFilter, ConnectionIdentities, ConnectionInfo, DeferredSubrequest, DynamicMetadata,
     FilterOutcomes, Host, ServiceId, Stop, StreamingCall, Subrequest, Subresponse, TrustedHeaders,
@@ -207,6 +207,10 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     fn budgets(&self) -> &FilterBudgets {
         &self.exchange.ctx.worker.filter_budgets
+    }
+
+    fn cpu_share(&self) -> CpuShare {
+        self.exchange.ctx.worker.cpu_share(self.exchange.namespace)
     }
 
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {

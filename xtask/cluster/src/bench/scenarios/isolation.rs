@@ -98,7 +98,7 @@ const TENANTS: &[Tenant] = &[
         name: "64 CEL rules",
         manifests: tenants::cel_rules,
         // A larger cookie is rejected before the last rules are tried.
-        load: "-connections=4 -cookie=11000",
+        load: "-connections=1 -cookie=11000",
         evidence: &[("access_denied", 1)],
         ..ABSENT
     },

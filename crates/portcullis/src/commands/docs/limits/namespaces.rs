@@ -22,10 +22,10 @@ fn budgets() -> String {
          both leave 16 MiB to a third. All together stay below twice the limit. A request counts against its route's namespace,\n\
          and a script's memory against its policy's. Bodies that are kept without a route asking for it, as for HTTP/2\n\
          endpoints, count as one more namespace.\n\n\
-         Compression, Lua, CEL, JWT verification, the regular expressions of filters, and decoding an external processor's\n\
-         large messages get {} per namespace in each iteration of a worker's event loop. The namespace's further\n\
-         requests wait while the worker serves others. A call of a script is not interrupted, but has\n\
-         [limits of its own](extension-policy.md#sandbox), and a script that keeps exceeding them is suspended.\n\n\
+         Compression, Lua, CEL, JWT verification, the regular expressions of filters, buffering bodies, mirrors, fetching key sets,\n\
+         and decoding an external processor's large messages get {} per namespace in each iteration of a worker's event loop.\n\
+         The namespace's further requests wait while the worker serves others. A script is interrupted for that. It also has\n\
+         [limits of its own](extension-policy.md#sandbox), and is suspended if it keeps exceeding them.\n\n\
          What grows only with the number of objects has no budget: routes, key sets, `routeStatName` series and ORCA streams.\n\
          Limit a namespace's objects with a ResourceQuota.\n\n\
          Envoy has no such budgets. It limits buffers per request, and neither encoders nor scripts. Give namespaces that you\n\

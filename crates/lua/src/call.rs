@@ -1,0 +1,159 @@
+//! One call of a script's function.
+
+use std::cell::{OnceCell, RefCell};
+use std::rc::Rc;
+
+use mlua::{Function, Lua, RegistryKey, Thread, Value};
+
+use crate::error::printable;
+use crate::host::CallState;
+use crate::{Body, Interpreter, Phase, Reply, ScriptError, Stream};
+
+/// A call of one of a script's functions.
+pub struct Call {
+    interpreter: Rc<Interpreter>,
+    task: Rc<RefCell<Task>>,
+    /// The phase, until the call has started.
+    unstarted: Option<Phase>,
+}
+
+/// Why a call has returned.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// The function has ended.
+    Finished,
+    /// It waits for [`Call::set_body`].
+    NeedsBody,
+    /// It has called `respond()`, which ends it.
+    Responded(Reply),
+}
+
+/// A call or the top level. Once interrupted, it outlives its [`Call`], since it may have half changed the globals.
+pub(crate) struct Task {
+    /// mlua panics beyond some thousand `Thread` values, and that many calls may wait.
+    coroutine: RegistryKey,
+    state: CallState,
+    pub(crate) outcome: Option<Result<Progress, ScriptError>>,
+}
+
+/// What the tasks of an interpreter share.
+pub(crate) struct SharedState {
+    /// The state of the task that is running, for the hook and the host functions.
+    pub(crate) running: Rc<RefCell<CallState>>,
+    /// The first limit that a task exceeded.
+    pub(crate) exceeded_limit: OnceCell<ScriptError>,
+}
+
+impl Call {
+    pub(crate) fn new(interpreter: Rc<Interpreter>, task: Rc<RefCell<Task>>, phase: Phase) -> Call {
+        Call { interpreter, task, unstarted: Some(phase) }
+    }
+
+    /// Runs the script until it ends or waits.
+    ///
+    /// # Errors
+    /// When the script fails. Its changes must then be discarded.
+    pub fn resume(&mut self) -> Result<Progress, ScriptError> {
+        loop {
+            self.submit();
+            self.interpreter.run_slice()?;
+            if let Some(outcome) = self.take_outcome() {
+                return outcome;
+            }
+        }
+    }
+
+    /// Makes it what [`Interpreter::run_slice`] runs. Returns false if the interpreter is busy, or there is an outcome to take.
+    pub fn submit(&mut self) -> bool {
+        let can_run = !self.interpreter.is_busy() && self.task.borrow().outcome.is_none();
+        if can_run {
+            let entry_point = self.unstarted.take().and_then(|phase| self.interpreter.entry_point(phase));
+            self.interpreter.submit(Rc::clone(&self.task), entry_point.cloned());
+        }
+        can_run
+    }
+
+    /// What [`resume`](Call::resume) would return, once a submitted call has ended or waits.
+    pub fn take_outcome(&mut self) -> Option<Result<Progress, ScriptError>> {
+        self.task.borrow_mut().outcome.take()
+    }
+
+    /// Provides the body after [`Progress::NeedsBody`].
+    pub fn set_body(&mut self, body: Body) {
+        if let Some((_, stream)) = &mut self.task.borrow_mut().state.message {
+            stream.body = Some(body);
+        }
+    }
+
+    /// Takes the message, as the script has changed it.
+    pub fn take_stream(&mut self) -> Option<Stream> {
+        self.task.borrow_mut().state.message.take().map(|(_, stream)| stream)
+    }
+
+    pub(crate) fn has_read_message(&self) -> bool {
+        self.task.borrow().state.has_read_message
+    }
+}
+
+impl Task {
+    /// `run` is the last function of `lua/stream_handle.lua`.
+    pub(crate) fn new(lua: &Lua, run: &Function, state: CallState) -> mlua::Result<Rc<RefCell<Task>>> {
+        let coroutine = lua.create_registry_value(lua.create_thread(run.clone())?)?;
+        Ok(Rc::new(RefCell::new(Task { coroutine, state, outcome: None })))
+    }
+}
+
+impl SharedState {
+    /// Runs a task until it ends or waits. The task is not borrowed while it is interrupted.
+    pub(crate) fn resume(
+        &self,
+        lua: &Lua,
+        task: &RefCell<Task>,
+        function: Option<Function>,
+    ) -> Result<Progress, ScriptError> {
+        if let Some(error) = self.exceeded_limit.get() {
+            return Err(error.clone());
+        }
+        let coroutine: Thread = lua.registry_value(&task.borrow().coroutine)?;
+        let has_handle = {
+            let running = &mut *self.running.borrow_mut();
+            std::mem::swap(running, &mut task.borrow_mut().state);
+            running.budget = running.budget.start();
+            running.message.is_some()
+        };
+        let outcome = coroutine.resume::<(Value, Value)>((function, has_handle));
+        let state = &mut task.borrow_mut().state;
+        std::mem::swap(state, &mut self.running.borrow_mut());
+        state.budget = state.budget.pause();
+        match outcome? {
+            (Value::Nil, _) => Ok(match state.reply.take() {
+                Some(reply) => Progress::Responded(reply),
+                None if coroutine.is_resumable() => Progress::NeedsBody,
+                None => Progress::Finished,
+            }),
+            (failure, kind) => Err(script_error(failure, &kind)),
+        }
+    }
+
+    pub(crate) fn note_failure(&self, error: ScriptError) -> ScriptError {
+        if error.is_limit() {
+            self.exceeded_limit.get_or_init(|| error.clone());
+        }
+        error
+    }
+}
+
+/// The error for the results of `run`.
+fn script_error(failure: Value, kind: &Value) -> ScriptError {
+    let message = match failure {
+        Value::Error(error) => return (*error).into(),
+        Value::String(message) => printable(&message.as_bytes()),
+        _ => "the script raised an error that is not a string".to_owned(),
+    };
+    match kind {
+        Value::String(kind) if *kind == "unavailable" => ScriptError::Unavailable(message),
+        Value::String(kind) if *kind == "envoy_only" => ScriptError::EnvoyOnly(message),
+        _ if message == "not enough memory" => ScriptError::Memory,
+        _ => ScriptError::Runtime(message),
+    }
+}

@@ -1,0 +1,95 @@
+//! Runs a script on a stack of its own, so that it can be interrupted at any instruction.
+//!
+//! A Lua coroutine would not do: it cannot yield from the hook, nor from inside a library function.
+
+use std::cell::Cell;
+
+use corosensei::stack::DefaultStack;
+use corosensei::{Coroutine, CoroutineResult, Yielder};
+use mlua::{Function, Lua};
+
+use crate::limits::STACK_SIZE_BYTES;
+
+/// The registry key of the function that switches back to the caller's stack.
+const INTERRUPT: &str = "portcullis.interrupt";
+
+type Job = Box<dyn FnOnce(&Lua)>;
+
+/// Runs one job at a time, in time slices.
+pub(crate) struct Executor {
+    coroutine: Coroutine<Command, Option<Command>, mlua::Result<()>>,
+    /// What the next time slice does. `None` without a job.
+    next: Option<Command>,
+}
+
+enum Command {
+    Start(Job),
+    Continue,
+    Stop,
+}
+
+impl Executor {
+    pub(crate) fn new(lua: Lua) -> mlua::Result<Executor> {
+        let stack = DefaultStack::new(STACK_SIZE_BYTES);
+        let stack = stack.map_err(|error| mlua::Error::MemoryError(error.to_string()))?;
+        let mut coroutine = Coroutine::with_stack(stack, move |yielder, _| run_jobs(&lua, yielder));
+        if let CoroutineResult::Return(result) = coroutine.resume(Command::Continue) {
+            result?;
+        }
+        Ok(Executor { coroutine, next: None })
+    }
+
+    pub(crate) fn is_busy(&self) -> bool {
+        self.next.is_some()
+    }
+
+    /// Sets the job of an executor that is not busy.
+    pub(crate) fn submit(&mut self, job: Job) {
+        self.next.get_or_insert(Command::Start(job));
+    }
+
+    /// Runs the job until it ends or calls [`interrupt`].
+    pub(crate) fn run_slice(&mut self) {
+        if let Some(command) = self.next.take() {
+            self.next = self.coroutine.resume(command).as_yield().flatten();
+        }
+    }
+}
+
+/// A suspended coroutine could only be dropped by unwinding, which `panic = "abort"` rules out.
+impl Drop for Executor {
+    fn drop(&mut self) {
+        while !self.coroutine.done() {
+            self.coroutine.resume(Command::Stop);
+        }
+    }
+}
+
+/// Ends the running job's time slice, and returns in its next one. Fails if the executor is dropped instead.
+/// Outside a job it does nothing.
+pub(crate) fn interrupt(lua: &Lua) -> mlua::Result<()> {
+    lua.named_registry_value::<Option<Function>>(INTERRUPT)?.map_or(Ok(()), |interrupt| interrupt.call(()))
+}
+
+fn run_jobs(lua: &Lua, yielder: &Yielder<Command, Option<Command>>) -> mlua::Result<()> {
+    // `None` while it is suspended: it must not be used from another stack.
+    let yielder = Cell::new(Some(yielder));
+    let suspend = |next| {
+        let taken = yielder.take()?;
+        let command = taken.suspend(next);
+        yielder.set(Some(taken));
+        Some(command)
+    };
+    // The hook must be `'static`, so it reaches the borrowed `yielder` through a scoped function.
+    lua.scope(|scope| {
+        let interrupt = scope.create_function(|_, ()| match suspend(Some(Command::Continue)) {
+            Some(Command::Stop) => Err(mlua::Error::runtime("the script was unloaded")),
+            _ => Ok(()),
+        })?;
+        lua.set_named_registry_value(INTERRUPT, interrupt)?;
+        while let Some(Command::Start(job)) = suspend(None) {
+            job(lua);
+        }
+        Ok(())
+    })
+}
