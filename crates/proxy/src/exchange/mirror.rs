@@ -54,7 +54,11 @@ pub(super) fn spawn_all(
         let budget = worker.body_budget(Some(matched.namespace()));
         let queue = Queue::new(&budget, limit, head.framing() == Framing::None);
         scratch.outgoing.mirror(MirrorSender::new(&queue));
-        let cpu = worker.cpu_share(Some(matched.namespace()));
+        let cpu_share = || worker.cpu_share(Some(matched.namespace()));
+        if head.framing() != Framing::None {
+            scratch.outgoing.mirror_turns.get_or_insert_with(|| Box::new(cpu_share()));
+        }
+        let cpu = cpu_share();
         let (worker, mirror) = (Rc::clone(worker), Arc::clone(mirror));
         tokio::task::spawn_local(async move {
             cpu.in_turns(pin!(send(&worker, &mirror, head, queue))).await;

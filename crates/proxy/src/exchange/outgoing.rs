@@ -14,6 +14,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use portcullis_filters::BodyChunk;
+use portcullis_filters::budget::CpuShare;
 use portcullis_http1::{
     ConnectionField, Fields, Framing, RequestHead, write_chunk, write_last_chunk, write_request,
 };
@@ -40,6 +41,8 @@ pub(crate) struct Outgoing {
     replay: ReplayBuffer,
     /// The mirrors that get copies of the body.
     mirrors: Vec<MirrorSender>,
+    /// The namespace's turns, in which the body is read while it has mirrors.
+    pub(super) mirror_turns: Option<Box<CpuShare>>,
     framing: Framing,
     /// The client has sent the whole body.
     ended: bool,
@@ -67,6 +70,7 @@ impl Outgoing {
             frames: Frames::default(),
             replay: ReplayBuffer::new(body_budget, limits.replay_bytes.0),
             mirrors: Vec::new(),
+            mirror_turns: None,
             framing: Framing::None,
             ended: true,
             buffered: false,
@@ -99,6 +103,7 @@ impl Outgoing {
     pub(crate) fn reset(&mut self) {
         self.clear();
         self.mirrors.clear();
+        self.mirror_turns = None;
         self.replay.use_default_budget();
     }
 

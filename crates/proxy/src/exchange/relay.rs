@@ -208,8 +208,13 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         if self.exchange.filters.request_body.is_some() {
             return self.poll_filtered_request_body(cx);
         }
-        let moved = self.exchange.down.poll_body(cx, &mut self.exchange.scratch.outgoing);
-        self.exchange.record.received = self.exchange.scratch.outgoing.body_bytes();
+        let Exchange { scratch, down, record, .. } = self.exchange;
+        let mut turns = scratch.outgoing.mirror_turns.take();
+        let moved = match &mut turns {
+            Some(cpu) => cpu.poll_in_turn(cx, |cx| down.poll_body(cx, &mut scratch.outgoing)),
+            None => down.poll_body(cx, &mut scratch.outgoing),
+        };
+        (scratch.outgoing.mirror_turns, record.received) = (turns, scratch.outgoing.body_bytes());
         moved
     }
 
