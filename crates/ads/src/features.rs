@@ -25,12 +25,15 @@ pub enum ProxyFeature {
     TrafficPolicies,
     /// A SecurityPolicy's settings for the ExternalAuth and CORS filters.
     SecurityPolicies,
+    /// The rules of Ingresses: their precedence, and the TLS settings of their hosts.
+    Ingresses,
 }
 
 /// Each feature and its name, which never changes. No proxy is taken to have a feature that is missing here.
-const FEATURES: [(ProxyFeature, &str); 2] = [
+const FEATURES: [(ProxyFeature, &str); 3] = [
     (ProxyFeature::TrafficPolicies, "trafficPolicies"),
     (ProxyFeature::SecurityPolicies, "securityPolicies"),
+    (ProxyFeature::Ingresses, "ingresses"),
 ];
 
 /// Proxies of the second release announce only filters. They have each of these features if they have the filter that was added
@@ -137,8 +140,13 @@ mod tests {
                 "portcullis.dev/filter/addressFilter",
                 "portcullis.dev/filter/forwardAuth",
                 "portcullis.dev/filter/proxyHeaders",
+                "portcullis.dev/filter/directives",
+                "portcullis.dev/filter/errorPages",
+                "portcullis.dev/filter/clientCertificate",
+                "portcullis.dev/filter/clientConcurrencyLimit",
                 "portcullis.dev/feature/trafficPolicies",
                 "portcullis.dev/feature/securityPolicies",
+                "portcullis.dev/feature/ingresses",
             ]
         );
     }

@@ -18,6 +18,12 @@ pub const NGINX_CONTROLLER: &str = "k8s.io/ingress-nginx";
 pub const ANNOTATION_PREFIX: &str = "nginx.ingress.kubernetes.io/";
 /// The annotation of an IngressClass that names ingress-nginx's ConfigMap, as `namespace/name`.
 pub const CONFIG_MAP_ANNOTATION: &str = "portcullis.dev/config-map";
+/// The annotation of an IngressClass that names the Service of `--default-backend-service`, as `namespace/name`.
+pub const DEFAULT_BACKEND_ANNOTATION: &str = "portcullis.dev/default-backend";
+/// The keys of ingress-nginx's ConfigMap that name further ConfigMaps.
+pub const REFERRING_KEYS: [&str; 2] = ["add-headers", "proxy-set-headers"];
+/// The most names in `server-alias`.
+pub const MAX_ALIASES: usize = 16;
 
 /// An Ingress, as far as it can be read.
 ///
@@ -151,6 +157,13 @@ impl Ingress {
         hosts
     }
 
+    /// The names in `server-alias`, in lower case.
+    pub fn aliases(&self) -> impl Iterator<Item = Arc<str>> {
+        let names =
+            self.annotation("server-alias").unwrap_or_default().split(',').flat_map(str::split_whitespace);
+        names.map(|name| name.to_ascii_lowercase().into())
+    }
+
     /// The paths of a host, each with the indexes that [`path_field`] takes.
     pub fn paths_of<'a>(&'a self, host: &'a str) -> impl Iterator<Item = ((usize, usize), &'a IngressPath)> {
         let rules = self.rules.iter().enumerate().filter(move |(_, rule)| *rule.host == *host);
@@ -184,7 +197,10 @@ impl Ingress {
     }
 }
 
-const REFERRING_ANNOTATIONS: [(&str, Kind); 3] = [
+const REFERRING_ANNOTATIONS: [(&str, Kind); 6] = [
+    ("auth-tls-secret", Kind::Secret),
+    ("proxy-ssl-secret", Kind::Secret),
+    ("default-backend", Kind::Service),
     ("auth-secret", Kind::Secret),
     ("auth-proxy-set-headers", Kind::ConfigMap),
     ("custom-headers", Kind::ConfigMap),
@@ -215,9 +231,18 @@ pub fn is_default_class(class: &IngressClass) -> bool {
 
 /// The ConfigMap of a class, if it has a valid [`CONFIG_MAP_ANNOTATION`].
 pub fn class_config_map(class: &IngressClass) -> Option<ObjectKey> {
-    let (namespace, name) =
-        class.metadata.annotations.as_ref()?.get(CONFIG_MAP_ANNOTATION)?.trim().split_once('/')?;
-    object_key(Kind::ConfigMap, namespace, name)
+    qualified_object(Kind::ConfigMap, class.metadata.annotations.as_ref()?.get(CONFIG_MAP_ANNOTATION)?)
+}
+
+/// The default backend of a class, if it has a valid [`DEFAULT_BACKEND_ANNOTATION`].
+pub fn class_default_backend(class: &IngressClass) -> Option<ObjectKey> {
+    qualified_object(Kind::Service, class.metadata.annotations.as_ref()?.get(DEFAULT_BACKEND_ANNOTATION)?)
+}
+
+/// The object that a text names as `namespace/name`.
+pub fn qualified_object(kind: Kind, text: &str) -> Option<ObjectKey> {
+    let (namespace, name) = text.trim().split_once('/')?;
+    object_key(kind, namespace, name)
 }
 
 /// No API server validates a name in an annotation, and it becomes part of a request's URL.

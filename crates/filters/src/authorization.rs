@@ -82,7 +82,9 @@ impl HttpFilter for AuthorizationFilter {
 }
 
 fn has_expression(rule: &AuthorizationRule) -> bool {
-    rule.cel.is_some() || rule.path.as_ref().is_some_and(|path| matches!(path.condition, PathMatch::Regex(_)))
+    rule.cel.is_some()
+        || rule.header_pattern.is_some()
+        || rule.path.as_ref().is_some_and(|path| matches!(path.condition, PathMatch::Regex(_)))
 }
 
 /// Whether all conditions but the locations hold. The cheap ones come first.
@@ -111,6 +113,9 @@ fn matches_head(rule: &AuthorizationRule, request: &RequestHead) -> bool {
     (rule.methods.is_empty() || rule.methods.iter().any(is_method))
         && (rule.path.is_none()
             || rule.matches_path(&text(request.path()), &text(request.query().unwrap_or_default())))
+        && rule.header_pattern.iter().all(|(name, pattern)| {
+            attributes::header(request, name.as_str()).is_some_and(|value| pattern.matches(&value))
+        })
         && rule.headers.iter().all(|principal| {
             let header = attributes::header(request, principal.name.as_str());
             header.is_some_and(|header| principal.matches(&header, rule.action))

@@ -281,6 +281,12 @@ impl LocalReply {
         LocalReply { status, reason, headers: Fields::new(), body: Bytes::new() }
     }
 
+    pub(crate) fn redirect(status: u16, reason: Reason, location: &[u8]) -> LocalReply {
+        let mut reply = LocalReply::new(status, reason);
+        reply.headers.push_known(Known::Location, location);
+        reply
+    }
+
     /// An error with a plain text body, or its trailers-only equivalent for a gRPC call.
     pub(crate) fn error(
         request: &RequestHead,

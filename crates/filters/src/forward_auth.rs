@@ -1,7 +1,6 @@
 //! Forward authentication, with the responses of nginx's `auth_request`.
 
 use std::convert::Infallible;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,8 +14,9 @@ use crate::context::CompileContext;
 use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::{HeaderAction, HeaderEdits};
 use crate::host::{Host, ServiceId, Subrequest};
-use crate::proxy_headers::{ExpandedHeaders, expand};
+use crate::proxy_headers::ExpandedHeaders;
 use crate::request_values::set_trusted_header;
+use crate::variables::Variables;
 
 const FAILED: Stop = Stop::Error { status: 500, reason: Reason::AuthFailed };
 const BAD_REQUEST: Stop = Stop::Error { status: 400, reason: Reason::BadRequest };
@@ -43,8 +43,8 @@ impl HttpFilter for ForwardAuthFilter {
         host: &mut impl Host,
         response_edits: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        let client = host.client_address().ip();
-        let head = self.check_request(host.request(), client)?;
+        let variables = &Variables::new(host);
+        let head = self.check_request(host.request(), variables)?;
         let check = Subrequest {
             service: self.service,
             head,
@@ -59,8 +59,11 @@ impl HttpFilter for ForwardAuthFilter {
         for cookie in response.fields.known_values(Known::SetCookie) {
             response_edits.push(HeaderAction::Append, b"set-cookie", cookie);
         }
+        for (name, header) in &self.config.variables {
+            variables.set(name, response.fields.get(header.as_str().as_bytes()).unwrap_or_default())?;
+        }
         if !(200..300).contains(&response.status()) {
-            return Err(self.denial(&response, host.request(), client)?.into());
+            return Err(self.denial(&response, host.request(), variables)?.into());
         }
         for name in &self.config.response_headers {
             set_trusted_header(host.request(), name, None);
@@ -72,28 +75,16 @@ impl HttpFilter for ForwardAuthFilter {
 }
 
 impl ForwardAuthFilter {
-    fn check_request(&self, request: &RequestHead, client: IpAddr) -> Result<RequestHead, Stop> {
-        let (mut expanded, mut target) = (Vec::new(), Vec::new());
-        expand(&mut expanded, &self.config.target, request, client)?;
+    fn check_request(&self, request: &RequestHead, variables: &Variables) -> Result<RequestHead, Stop> {
+        let (expanded, mut target) = (variables.expand(&self.config.target, request)?, Vec::new());
         percent_encode(&mut target, &expanded, |byte| !byte.is_ascii_graphic() || byte == b'#');
-        let pseudo = PseudoFields {
-            method: self.config.method.as_bytes(),
-            scheme: Some(b"http"),
-            authority: Some(self.config.authority.as_bytes()),
-            path: Some(&target),
-        };
-        let mut check = RequestHead::new();
-        check.start_multiplexed(Version::Http11, pseudo).map_err(|_| BAD_REQUEST)?;
-        check.fields.push_known(Known::ContentLength, b"0");
-        check
-            .finish_multiplexed(HeadLimits { block: usize::MAX, fields: usize::MAX }, false)
-            .map_err(|_| BAD_REQUEST)?;
+        let mut check = bodiless_request(&self.config.method, self.config.authority.as_bytes(), &target)?;
         for (name, value, known) in request.fields.iter() {
             if !known.is_some_and(|known| NOT_COPIED.contains(known)) {
                 check.fields.push(name, value);
             }
         }
-        ExpandedHeaders::new(&self.config.headers, request, client)?.apply(&mut check);
+        ExpandedHeaders::new(&self.config.headers, request, variables)?.apply(&mut check);
         Ok(check)
     }
 
@@ -102,14 +93,11 @@ impl ForwardAuthFilter {
         &self,
         response: &ResponseHead,
         request: &RequestHead,
-        client: IpAddr,
+        variables: &Variables,
     ) -> Result<LocalReply, Stop> {
         match (response.status(), &self.config.sign_in) {
             (401, Some(sign_in)) => {
-                let (mut reply, mut location) = (LocalReply::new(302, Reason::AuthDenied), Vec::new());
-                expand(&mut location, sign_in, request, client)?;
-                reply.headers.push(b"location", &location);
-                Ok(reply)
+                Ok(LocalReply::redirect(302, Reason::AuthDenied, &variables.expand(sign_in, request)?))
             }
             (401, None) => {
                 let mut reply = LocalReply::error(request, 401, Reason::AuthDenied, "Unauthorized");
@@ -121,4 +109,16 @@ impl ForwardAuthFilter {
             _ => Err(FAILED),
         }
     }
+}
+
+/// The head of a request to a service.
+pub(crate) fn bodiless_request(method: &str, authority: &[u8], target: &[u8]) -> Result<RequestHead, Stop> {
+    let (authority, path) = (Some(authority), Some(target));
+    let pseudo = PseudoFields { method: method.as_bytes(), scheme: Some(b"http"), authority, path };
+    let mut head = RequestHead::new();
+    head.start_multiplexed(Version::Http11, pseudo).map_err(|_| BAD_REQUEST)?;
+    head.fields.push_known(Known::ContentLength, b"0");
+    head.finish_multiplexed(HeadLimits { block: usize::MAX, fields: usize::MAX }, false)
+        .map_err(|_| BAD_REQUEST)?;
+    Ok(head)
 }

@@ -4,12 +4,14 @@
 //! implements. The name has nothing to do with the Host header.
 
 use std::net::SocketAddr;
+use std::pin::Pin;
+use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use portcullis_http1::{Fields, RequestHead, ResponseHead};
-use portcullis_model::{FilterKind, FormatString, Reason};
+use portcullis_model::{FilterKind, FormatString, Origin, Reason};
 
 use crate::budget::{CpuShare, FilterBudgets};
 use crate::{BodyChunk, BodyFilter, BodySource, DynamicMetadata, FilterOutcomes, Stop, TrustedHeaders};
@@ -38,6 +40,11 @@ pub trait Host: BodySource {
     /// The ends of the client's connection, for an authorization service. This parses their certificates.
     fn identities(&self) -> ConnectionIdentities {
         ConnectionIdentities::default()
+    }
+
+    /// What the client presented to a host with mTLS of its own. `None` unless it was validated with the CAs of this Secret.
+    fn client_certificate(&self, _secret: &Origin) -> Option<Rc<PresentedCertificate>> {
+        None
     }
 
     /// Whether this is a CORS preflight request that was routed as the actual request would be: by
@@ -164,6 +171,30 @@ pub trait Host: BodySource {
 
     /// Prepares a request to a service that may be sent after the client's request has ended.
     fn defer(&self, subrequest: Subrequest) -> DeferredSubrequest;
+
+    /// A way for a response hook to call a service. The response's body is empty if it exceeds `limit` bytes.
+    fn sender(&self, _: ServiceId, _timeout: Duration, _limit: usize) -> Option<SubrequestSender> {
+        None
+    }
+}
+
+/// Sends a request with this head and body.
+pub type SubrequestSender = Box<dyn FnOnce(RequestHead, Bytes) -> PendingSubresponse>;
+
+/// The response to it. `None` if the service gives none.
+pub type PendingSubresponse = Pin<Box<dyn Future<Output = Option<Subresponse>>>>;
+
+/// A client's certificate. All is empty if it presented none.
+#[derive(Debug, Default)]
+pub struct PresentedCertificate {
+    /// Whether it is valid.
+    pub is_verified: bool,
+    /// In the form of RFC 4514.
+    pub subject: String,
+    /// In the same form.
+    pub issuer: String,
+    /// The certificate in PEM, percent-encoded.
+    pub escaped_pem: String,
 }
 
 /// The properties of a client's connection.

@@ -22,12 +22,15 @@ mod body;
 mod body_limit;
 pub mod budget;
 mod chain;
+mod client_certificate;
 mod compression;
 mod context;
 mod cors;
 mod credential;
 mod csrf;
 mod custom_response;
+mod directives;
+mod error_pages;
 mod ext_proc;
 mod external_auth;
 mod fault;
@@ -58,6 +61,7 @@ mod sealing;
 mod state;
 #[cfg(test)]
 mod tests;
+mod variables;
 
 pub use active::ActiveFilters;
 pub use background::{BackgroundFetch, FetchSettings};
@@ -70,8 +74,9 @@ pub use fuzzing::{credentials_are_consistent, processor_message_is_counted};
 pub use grpc_web::is_grpc_web;
 pub use header_mutations::ExpandedMutations;
 pub use host::{
-    CallFailed, ConnectionIdentities, ConnectionInfo, DeferredSubrequest, Formatter, Host, Reservation,
-    ServiceId, StreamingCall, Subrequest, Subresponse, Timer,
+    CallFailed, ConnectionIdentities, ConnectionInfo, DeferredSubrequest, Formatter, Host,
+    PendingSubresponse, PresentedCertificate, Reservation, ServiceId, StreamingCall, Subrequest,
+    SubrequestSender, Subresponse, Timer,
 };
 pub use implied::{health_check_reply, is_health_check};
 pub use jwt::fuzz_token;

@@ -117,3 +117,13 @@ pub(crate) const REFRESH_REUSE_SECONDS: u64 = 10;
 
 /// The refreshes of a namespace that are kept for that. Each has up to three tokens.
 pub(crate) const MAX_RECENT_REFRESHES: usize = 256;
+
+/// The longest value of a variable in a snippet, in bytes. nginx accepts a request line or a header of half that.
+pub(crate) const MAX_VARIABLE_BYTES: usize = 16 << 10;
+
+/// How often the directives of a path may run for one request, as in nginx.
+pub(crate) const MAX_REWRITE_CYCLES: usize = 10;
+
+/// The longest error page from a service, in bytes, and how long it is waited for.
+pub(crate) const MAX_ERROR_PAGE_BYTES: usize = 256 << 10;
+pub(crate) const ERROR_PAGE_TIMEOUT: Duration = Duration::from_secs(5);

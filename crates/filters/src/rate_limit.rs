@@ -2,6 +2,7 @@
 
 mod buckets;
 mod client;
+mod concurrency;
 mod global;
 mod local;
 mod selector;
@@ -15,6 +16,7 @@ pub(crate) use self::local::LocalRateLimitFilter;
 use crate::filter::LocalReply;
 use crate::header_edits::HeaderAction::Set;
 use crate::header_edits::HeaderEdits;
+pub(crate) use concurrency::ConcurrencyLimitFilter;
 
 /// The state of a limit after a request was counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

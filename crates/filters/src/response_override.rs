@@ -134,7 +134,7 @@ impl ResponseHooks for PendingOverride {
 }
 
 /// The headers of a replaced response that its replacement keeps.
-fn kept_headers(original: &Fields) -> Fields {
+pub(crate) fn kept_headers(original: &Fields) -> Fields {
     let mut kept = Fields::new();
     for (name, value, known) in original.iter() {
         let is_dropped = known

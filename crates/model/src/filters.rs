@@ -5,11 +5,13 @@ mod authorization;
 mod basic_auth;
 mod body_limits;
 mod chain;
+mod client_certificate;
 mod compression;
 mod cors;
 mod credential;
 mod csrf;
 mod custom_response;
+mod directives;
 mod dynamic_module;
 mod dynamic_rewrite;
 mod ext_proc;
@@ -44,6 +46,7 @@ pub use authorization::{
 pub use basic_auth::{BasicAuthUser, BasicAuthentication, PasswordHash};
 pub use body_limits::{BandwidthLimit, BodyLimit, RequestBuffer};
 pub use chain::{FilterChain, FilterMove, FilterOrder, FilterPlace, ImpliedFilter};
+pub use client_certificate::ClientCertificateCheck;
 pub use compression::{Compression, Compressor, ContentCoding};
 pub use cors::{Cors, ListOrWildcard, OriginGlob, OriginPattern, Origins};
 pub use credential::{Credential, CredentialInjection, SecretText};
@@ -51,6 +54,7 @@ pub use csrf::CsrfProtection;
 pub use custom_response::{
     CustomResponse, OverrideAction, OverrideRule, ResponseBody, ResponseOverride, ResponseSource,
 };
+pub use directives::{Directive, Directives, ErrorPage, ErrorPages, ResponseEdit, RewriteFlag, ValueTest};
 pub use dynamic_module::{DynamicModuleFilter, SharedLibrary};
 pub use dynamic_rewrite::{DynamicRewrite, HostSource};
 pub use ext_proc::{BodySendMode, ExternalProcessor, ProcessingOptions};
@@ -70,8 +74,9 @@ pub use mirror::{Mirror, MirrorShare};
 pub use module_code::ModuleCode;
 pub use oidc::{OidcAuthentication, OidcCookieNames, OidcCookies, OidcProvider, SameSite};
 pub use rate_limit::{
-    ClientRateLimit, ClientSelector, GlobalRateLimit, GlobalRateLimitRule, Invertible, LocalRateLimit,
-    MetadataKey, RateLimitCost, RateLimitRule, RateLimitUnit, SourceSelector, ValueSelector,
+    ClientConcurrencyLimit, ClientRateLimit, ClientSelector, GlobalRateLimit, GlobalRateLimitRule,
+    Invertible, LocalRateLimit, MetadataKey, RateLimitCost, RateLimitRule, RateLimitUnit, SourceSelector,
+    ValueSelector,
 };
 pub use rate_limit_descriptor::{DescriptorEntry, EntrySource, RATE_LIMIT_DOMAIN};
 pub use redirect::{Redirect, RedirectPortTooHigh, RedirectTarget};
@@ -239,14 +244,35 @@ filter_table! {
         name: "proxyHeaders", stage: chain(300, "proxy_headers"), policy_field: None,
         protection: None, optional: false,
     }
+    /// Runs the directives of snippets, after the policies' checks.
+    Directives(Arc<Directives>) {
+        name: "directives", stage: chain(280, "directives"), policy_field: None,
+        protection: Some(RequestCheck), optional: false,
+    }
+    /// Replaces some responses with those of a service or a named location.
+    ErrorPages(Arc<ErrorPages>) {
+        name: "errorPages", stage: chain(12, "error_pages"), policy_field: None,
+        protection: None, optional: true,
+    }
+    /// Requires a client certificate for the request's host.
+    ClientCertificate(Arc<ClientCertificateCheck>) {
+        name: "clientCertificate", stage: chain(61, "client_certificate"), policy_field: None,
+        protection: Some(Auth), optional: false,
+    }
+    /// Limits each client's concurrent requests.
+    ClientConcurrencyLimit(Arc<ClientConcurrencyLimit>) {
+        name: "clientConcurrencyLimit", stage: chain(65, "client_concurrency_limit"), policy_field: None,
+        protection: Some(RequestCheck), optional: false,
+    }
 }
 
 impl Filter {
     /// Whether it decides who has access: it is a protection other than a rate limit, and may deny a request.
     pub(crate) fn is_access_control(&self) -> bool {
         match self {
-            Filter::Authorization(rules) | Filter::AddressFilter(rules) => !rules.allows_everything(),
+            Filter::Authorization(rules) | Filter::AddressFilter(rules) => rules.restricts_access(),
             Filter::Csrf(csrf) => csrf.is_enforced(),
+            Filter::Directives(directives) => directives.may_divert(),
             _ => self.kind().is_access_control(),
         }
     }
@@ -270,6 +296,7 @@ impl Filter {
             Filter::Auth(auth) => vec![&auth.cluster],
             Filter::GlobalRateLimit(limit) => vec![&limit.cluster],
             Filter::ForwardAuth(auth) => vec![&auth.cluster],
+            Filter::ErrorPages(pages) => pages.clusters().collect(),
             Filter::Oidc(oidc) => oidc.clusters().collect(),
             Filter::Jwt(jwt) => jwt.clusters().collect(),
             Filter::ExtProc(processor) => processor.clusters().collect(),
@@ -291,6 +318,9 @@ impl Filter {
             | Filter::ClientRateLimit(_)
             | Filter::AddressFilter(_)
             | Filter::ProxyHeaders(_)
+            | Filter::Directives(_)
+            | Filter::ClientCertificate(_)
+            | Filter::ClientConcurrencyLimit(_)
             | Filter::ApiKeyAuth(_)
             | Filter::BasicAuth(_)
             | Filter::Lua(_)

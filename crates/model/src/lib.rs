@@ -106,8 +106,8 @@ pub use shared_map::SharedMap;
 pub use string_match::StringMatch;
 pub use template::{Template, TemplatePart};
 pub use tls::{
-    Alpn, CertificateChecks, CipherSuite, ClientMode, ClientValidation, Curve, HostCertificates,
-    NamedTlsValue, SanKind, SanMatch, SignatureScheme, TlsOptions, TlsServer, TlsVersion,
+    Alpn, CertificateChecks, CipherSuite, ClientMode, ClientValidation, Curve, HostTls, NamedTlsValue,
+    SanKind, SanMatch, SignatureScheme, TlsOptions, TlsServer, TlsVersion,
 };
 pub use topology::{Hints, Locality, Selection};
 pub use traffic_policy::{

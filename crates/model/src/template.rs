@@ -15,7 +15,7 @@ pub struct Template(pub Vec<TemplatePart>);
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum TemplatePart {
-    /// This text, which has no control characters.
+    /// This text, which has no control characters unless it is a body.
     Text(Arc<str>),
     /// A request header. Empty if it is absent.
     Header(HeaderName),
@@ -25,15 +25,34 @@ pub enum TemplatePart {
     Host,
     /// The method.
     Method,
-    /// The path and query.
+    /// The path and query, before any directive has changed them.
     Target,
     /// The same, percent-encoded as the value of a query parameter.
     EscapedTarget,
     /// The client's IP address.
     ClientIp,
+    /// The path as nginx reads it: decoded, without repeated slashes and dot segments. Only `%`, `?`, `#` and bytes that are
+    /// not printable ASCII are encoded.
+    Path,
+    /// The query.
+    Query,
+    /// `?` if there is a query.
+    QuerySeparator,
+    /// A query parameter, as it was sent. The case of its name does not count.
+    Parameter(Arc<str>),
+    /// A cookie. The case of its name does not count.
+    Cookie(Arc<str>),
+    /// What a directive has set, or a group of a regular expression.
+    Variable(Arc<str>),
 }
 
 impl Template {
+    /// Its text, if it has no variables.
+    #[must_use]
+    pub fn to_text(&self) -> Option<String> {
+        self.0.iter().all(|part| matches!(part, TemplatePart::Text(_))).then(|| self.to_string())
+    }
+
     /// The same with command operators, where the host keeps its port. `None` if a part has no operator.
     #[must_use]
     pub fn to_format(&self) -> Option<FormatString> {
@@ -45,7 +64,13 @@ impl Template {
                 TemplatePart::Method => "%REQ(:method)%".to_owned(),
                 TemplatePart::Target => "%REQ(:path)%".to_owned(),
                 TemplatePart::ClientIp => "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%".to_owned(),
-                TemplatePart::EscapedTarget => return None,
+                TemplatePart::EscapedTarget
+                | TemplatePart::Path
+                | TemplatePart::Query
+                | TemplatePart::QuerySeparator
+                | TemplatePart::Parameter(_)
+                | TemplatePart::Cookie(_)
+                | TemplatePart::Variable(_) => return None,
             })
         };
         FormatString::new(&self.0.iter().map(operator).collect::<Option<String>>()?).ok()
@@ -64,6 +89,12 @@ impl fmt::Display for Template {
             TemplatePart::Target => f.write_str("$request_uri"),
             TemplatePart::EscapedTarget => f.write_str("$escaped_request_uri"),
             TemplatePart::ClientIp => f.write_str("$remote_addr"),
+            TemplatePart::Path => f.write_str("$uri"),
+            TemplatePart::Query => f.write_str("$args"),
+            TemplatePart::QuerySeparator => f.write_str("$is_args"),
+            TemplatePart::Parameter(name) => write!(f, "$arg_{name}"),
+            TemplatePart::Cookie(name) => write!(f, "$cookie_{name}"),
+            TemplatePart::Variable(name) => write!(f, "${name}"),
         })
     }
 }

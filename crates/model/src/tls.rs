@@ -14,8 +14,16 @@ pub use names::NamedTlsValue;
 use crate::serial::is_default;
 use crate::{CaSet, Certificate, HostPattern};
 
-/// Certificates by the only server names that get them, whatever other names they have.
-pub type HostCertificates = BTreeMap<HostPattern, Arc<Certificate>>;
+/// The settings of one server name of a listener.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HostTls {
+    /// It is presented only for that name, whatever other names it has.
+    pub certificate: Option<Arc<Certificate>>,
+    /// Used unless the listener validates clients itself. Only a [`ClientCertificateCheck`](crate::ClientCertificateCheck)
+    /// sees the result, since other hosts must not trust these CAs.
+    pub clients: Option<Arc<ClientValidation>>,
+}
 
 /// How a listener terminates TLS.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -28,15 +36,25 @@ pub struct TlsServer {
     pub options: TlsOptions,
     /// Client certificate validation (mTLS). `None` accepts all clients.
     pub clients: Option<Arc<ClientValidation>>,
-    /// The certificates of Ingresses. They take precedence over `certificates`.
+    /// The settings of Ingresses. Their certificates take precedence over `certificates`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub by_host: Arc<HostCertificates>,
+    pub by_host: Arc<BTreeMap<HostPattern, HostTls>>,
 }
 
 impl TlsServer {
     /// All certificates that it may present, possibly with duplicates.
     pub fn all_certificates(&self) -> impl Iterator<Item = &Arc<Certificate>> {
-        self.certificates.iter().chain(self.by_host.values())
+        self.certificates.iter().chain(self.host_certificates().map(|(_, certificate)| certificate))
+    }
+
+    /// The server names that have a certificate of their own.
+    pub fn host_certificates(&self) -> impl Iterator<Item = (&HostPattern, &Arc<Certificate>)> {
+        self.by_host.iter().filter_map(|(host, tls)| Some((host, tls.certificate.as_ref()?)))
+    }
+
+    /// The server names that ask for client certificates.
+    pub fn host_validations(&self) -> impl Iterator<Item = (&HostPattern, &Arc<ClientValidation>)> {
+        self.by_host.iter().filter_map(|(host, tls)| Some((host, tls.clients.as_ref()?)))
     }
 }
 

@@ -41,6 +41,7 @@ pub(crate) use service_cluster::ServiceCluster;
 pub(crate) use services::{cannot_check_l4_names, ingress_port};
 pub(crate) use slices::slice_outcome;
 pub(crate) use traffic_policy::BackendPolicyOf;
+pub(crate) use url_hosts::external_name_endpoints;
 pub(crate) use xbackend::{ResolvedXBackend, XBackendOf};
 
 /// The kinds that a backendRef may name.

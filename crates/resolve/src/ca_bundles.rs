@@ -2,8 +2,13 @@
 
 use std::sync::Arc;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::CaBundle;
+use rustls_pki_types::CertificateRevocationListDer;
+use rustls_pki_types::pem::PemObject;
+use webpki::OwnedCertRevocationList;
 
 use crate::memo::Query;
 use crate::origin::origin;
@@ -57,4 +62,26 @@ pub(crate) fn entry(view: &View<'_>, object: &ObjectKey, key: &str) -> Result<Ve
         }
         _ => Err(format!("{object} is not a kind that can hold {key}")),
     }
+}
+
+/// The key of a ConfigMap or Secret that holds CRLs.
+pub(crate) const CRL_KEY: &str = "ca.crl";
+
+/// The CRLs of an object.
+pub(crate) fn revocation_lists(view: &View<'_>, object: &ObjectKey) -> Result<Vec<Arc<str>>, String> {
+    parse_revocation_lists(&entry(view, object, CRL_KEY)?)
+        .ok_or_else(|| format!("{CRL_KEY} of {object} is not a version 2 CRL with nextUpdate, in PEM format"))
+}
+
+/// Each revocation list as a PEM block of its own. `None` if there is none, or one is malformed.
+fn parse_revocation_lists(pem: &[u8]) -> Option<Vec<Arc<str>>> {
+    /// Source: RFC 7468 §2. This many bytes make a line of 64 characters.
+    const BYTES_PER_LINE: usize = 48;
+    let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem);
+    let blocks = CertificateRevocationListDer::pem_slice_iter(pem).map(|der| {
+        let der = der.ok().filter(|der| OwnedCertRevocationList::from_der(der).is_ok())?;
+        let lines: Vec<String> = der.chunks(BYTES_PER_LINE).map(|line| BASE64.encode(line)).collect();
+        Some(format!("-----BEGIN X509 CRL-----\n{}\n-----END X509 CRL-----\n", lines.join("\n")).into())
+    });
+    blocks.collect::<Option<Vec<_>>>().filter(|blocks| !blocks.is_empty())
 }

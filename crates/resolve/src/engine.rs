@@ -258,8 +258,15 @@ impl Capabilities {
     #[must_use]
     pub fn envoy() -> Capabilities {
         let mut envoy = Capabilities::native();
-        envoy.filters =
-            FilterKinds::ALL.without(FilterKind::ClientRateLimit).without(FilterKind::ForwardAuth);
+        let native_only = [
+            FilterKind::ClientCertificate,
+            FilterKind::ClientConcurrencyLimit,
+            FilterKind::ClientRateLimit,
+            FilterKind::Directives,
+            FilterKind::ErrorPages,
+            FilterKind::ForwardAuth,
+        ];
+        envoy.filters = native_only.into_iter().fold(FilterKinds::ALL, FilterKinds::without);
         envoy.tls_versions.extend([TlsVersion::V1_0, TlsVersion::V1_1]);
         envoy.cipher_suites.extend(CipherSuite::NAMES.iter().map(|(_, suite)| *suite));
         envoy.selects_ed25519 = false;

@@ -4,14 +4,21 @@
 //! [`settings`] (their values), [`hosts`] (what the Ingresses of a host share), [`paths`] and [`rules`] (the result).
 
 mod access;
+mod backend_tls;
 mod backends;
 mod canary;
 mod class;
+mod client_certificates;
+mod error_pages;
 mod forward_auth;
+mod gateway_defaults;
 mod headers;
 mod hosts;
+mod log_format;
+mod passthrough;
 mod paths;
 mod reader;
+mod response_rewrites;
 mod responses;
 mod rules;
 mod schemes;
@@ -23,7 +30,7 @@ mod variables;
 use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
-use portcullis_model::{Certificate, Cluster, Origin, Route};
+use portcullis_model::{Cluster, HostTls, L4Route, Origin, Route};
 
 use crate::listeners::DeclaredListener;
 use crate::origin::origin;
@@ -33,6 +40,7 @@ use crate::view::View;
 use reader::AnnotationReader;
 
 pub(crate) use class::{ClassOf, class_keys, ingress_class};
+pub(crate) use gateway_defaults::gateway_defaults;
 pub(crate) use hosts::is_valid_for;
 pub use support::ingress_reference;
 
@@ -41,6 +49,8 @@ pub use support::ingress_reference;
 pub(crate) struct IngressRoutes {
     pub(crate) origin: Origin,
     pub(crate) hosts: Vec<HostRoute>,
+    /// For TLS listeners, with `ssl-passthrough`.
+    pub(crate) passthrough: Option<Arc<L4Route>>,
     /// The cluster variants that its annotations call for.
     pub(crate) clusters: Vec<Arc<Cluster>>,
 }
@@ -50,7 +60,7 @@ pub(crate) struct IngressRoutes {
 pub(crate) struct HostRoute {
     pub(crate) route: Arc<Route>,
     pub(crate) is_tls: bool,
-    pub(crate) certificate: Option<Arc<Certificate>>,
+    pub(crate) tls: HostTls,
 }
 
 impl IngressRoutes {
@@ -63,6 +73,7 @@ impl HostRoute {
     /// Whether a listener that accepts the Ingress serves this route.
     pub(crate) fn is_for(&self, listener: &DeclaredListener) -> bool {
         self.is_tls != (listener.protocol == Some(Protocol::Http))
+            && !listener.is_passthrough()
             && self.route.hostnames.iter().any(|host| host.intersects(&listener.hostname))
     }
 }
@@ -76,7 +87,7 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey) -> Option<ResolvedRoute> {
     let hosts = hosts::attached(&mut reader);
     let routes = if reader.is_on("canary", false) {
         canary::check(&mut reader, &hosts);
-        IngressRoutes { origin: origin(key), hosts: Vec::new(), clusters: Vec::new() }
+        IngressRoutes { origin: origin(key), hosts: Vec::new(), passthrough: None, clusters: Vec::new() }
     } else {
         rules::lower(&mut reader, &hosts)
     };

@@ -20,8 +20,8 @@ use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
-    BindAddress, Failure, FailureReason, L4Routes, Listener, ListenerFilters, ListenerId, ListenerOptions,
-    ListenerProtocol, Origin, Ports, Target, TlsServer, Transport,
+    AccessLog, BindAddress, Failure, FailureReason, L4Routes, Listener, ListenerFilters, ListenerId,
+    ListenerOptions, ListenerProtocol, Origin, Ports, Target, TlsServer, Transport,
 };
 
 use crate::acme::http_challenges;
@@ -30,6 +30,7 @@ use crate::attached_routes::ListenerRoutes;
 use crate::client_traffic::{client_policy, is_displaced};
 use crate::envoy_proxy::SettingsOf;
 use crate::gateways::{ClientCertificate, FleetOf, GroupOf, IsServed};
+use crate::ingress::gateway_defaults;
 use crate::listeners::{Decisions, DeclaredListener, DeclaredListeners, FiltersOf, supports_filters};
 use crate::memo::Query;
 use crate::origin::origin;
@@ -70,6 +71,12 @@ impl ServedListener {
             routes: ListenerRoutes { owner: self.owner.clone(), name: Arc::clone(&self.name) },
             hostname: listener.hostname.clone(),
         }))
+    }
+
+    /// Those of the EnvoyProxy, or else the one that an IngressClass configures.
+    fn access_logs(&self, view: &View<'_>, index: usize, own: &Arc<[AccessLog]>) -> Arc<[AccessLog]> {
+        let defaults = gateway_defaults(view, &self.owner, index).filter(|_| own.is_empty());
+        Arc::clone(defaults.as_ref().map_or(own, |defaults| &defaults.access_logs))
     }
 
     fn index_if_served(&self, view: &View<'_>) -> Option<usize> {
@@ -136,7 +143,7 @@ impl Query for ServedListener {
                 .cloned(),
             backend_tls: settings.backend_tls.clone(),
             route_order: settings.route_order,
-            access_logs: Arc::clone(&settings.access_logs),
+            access_logs: self.access_logs(view, index, &settings.access_logs),
             // `tuning` is the model's name for the listener options from the EnvoyProxy.
             tuning: with_patches(view, &self.gateway, &settings.listener_options),
             routes: http_challenges::added_to(routes, view, &self.gateway, listener),

@@ -207,6 +207,11 @@ impl<'a> View<'a> {
         self.bucket(Bucket { kind, by: By::Repetitions })
     }
 
+    /// The Ingresses that have a name in `server-alias`.
+    pub(crate) fn ingresses_with_alias(&self, name: &Arc<str>) -> Vec<ObjectKey> {
+        self.bucket(Bucket { kind: Kind::Ingress, by: By::Alias(Arc::clone(name)) })
+    }
+
     /// The Ingresses that have a host.
     pub(crate) fn ingresses_of(&self, host: &Arc<str>) -> Vec<ObjectKey> {
         self.bucket(Bucket { kind: Kind::Ingress, by: By::Host(Arc::clone(host)) })

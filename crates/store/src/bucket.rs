@@ -34,6 +34,8 @@ pub enum By {
     Repetitions,
     /// Policies whose `targetSelectors` select objects of this kind.
     Selecting(Kind),
+    /// Ingresses that have this name in `server-alias`.
+    Alias(Arc<str>),
     /// Ingresses that have this host, as it is written.
     Host(Arc<str>),
 }

@@ -97,6 +97,8 @@ fn buckets(key: &ObjectKey, object: &Object) -> HashSet<Bucket, foldhash::fast::
     }
     if let Object::Ingress(ingress) = object {
         buckets.extend(ingress.hosts().into_iter().map(|host| Bucket { kind, by: By::Host(host) }));
+        let aliases: BTreeSet<_> = ingress.aliases().take(portcullis_api::ingress::MAX_ALIASES).collect();
+        buckets.extend(aliases.into_iter().map(|name| Bucket { kind, by: By::Alias(name) }));
     }
     references::visit_references_by_kind(object, &mut |target| {
         buckets.insert(Bucket::referring(kind, target));

@@ -3,7 +3,9 @@
 //! References to unknown kinds are skipped, since the store cannot hold their targets.
 
 use portcullis_api::indexed::IndexedValue;
-use portcullis_api::ingress::{class_config_map, class_gateway};
+use portcullis_api::ingress::{
+    REFERRING_KEYS, class_config_map, class_default_backend, class_gateway, qualified_object,
+};
 use portcullis_api::references::PolicyTargetRef;
 use portcullis_api::{Kind, Object, ObjectKey};
 
@@ -72,7 +74,13 @@ pub(crate) fn default_namespace(referrer: &ObjectKey) -> &str {
 pub(crate) fn visit_references_by_kind(object: &Object, visit: &mut dyn FnMut(ObjectKey)) {
     match object {
         Object::Ingress(ingress) => ingress.references().for_each(visit),
-        Object::IngressClass(class) => class_config_map(class).into_iter().for_each(visit),
+        Object::IngressClass(class) => {
+            class_config_map(class).into_iter().chain(class_default_backend(class)).for_each(visit);
+        }
+        Object::ConfigMap(map) => {
+            let named = |key| qualified_object(Kind::ConfigMap, map.data.as_ref()?.get(key)?);
+            REFERRING_KEYS.into_iter().filter_map(named).for_each(visit);
+        }
         _ => {}
     }
 }

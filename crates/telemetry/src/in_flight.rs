@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::net::SocketAddr;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use portcullis_http1::{RequestHead, ResponseHead};
 use portcullis_model::{Field, FormatString};
 
@@ -52,6 +53,18 @@ impl InFlightRequest<'_> {
     }
 }
 
+/// The name in Basic credentials, verified or not, like nginx's `$remote_user`.
+#[cold]
+fn basic_user(head: &RequestHead) -> Option<Vec<u8>> {
+    let (scheme, encoded) = head.fields.get(b"authorization")?.split_at_checked(6)?;
+    let mut name = BASE64_STANDARD
+        .decode(encoded.trim_ascii())
+        .ok()
+        .filter(|_| scheme.eq_ignore_ascii_case(b"basic "))?;
+    name.truncate(name.iter().position(|byte| *byte == b':')?);
+    (!name.iter().any(u8::is_ascii_control)).then_some(name)
+}
+
 /// A request header or pseudo-header.
 pub(crate) fn request_header<'h>(
     head: &'h RequestHead,
@@ -62,6 +75,7 @@ pub(crate) fn request_header<'h>(
         ":path" => head.path_and_query(),
         ":method" => head.method_name().into(),
         ":authority" | "host" => head.authority()?.into(),
+        ":user" => basic_user(head)?.into(),
         ":scheme" => scheme.as_bytes().into(),
         _ => head.fields.get(name.as_bytes())?.into(),
     })

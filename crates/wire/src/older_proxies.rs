@@ -9,7 +9,7 @@
 
 mod telemetry;
 
-use portcullis_ads::ProxyFeature::{SecurityPolicies, TrafficPolicies};
+use portcullis_ads::ProxyFeature::{Ingresses, SecurityPolicies, TrafficPolicies};
 use portcullis_ads::ProxySupport;
 use portcullis_model::{
     Action, ClientMode, ClusterKey, Filter, FilterKind, FilterKinds, ListenerFilters, Rule, Target,
@@ -33,9 +33,16 @@ fn lacks_settings(rule: &Rule, proxy: ProxySupport) -> bool {
     !proxy.has(SecurityPolicies) && rule.filters.iter().any(is_from_policy)
 }
 
+fn is_of_ingress(rule: &Rule) -> bool {
+    rule.options.as_ref().is_some_and(|options| options.path_rank.is_some())
+}
+
 /// Whether some proxy may need another version of the rule.
 pub(crate) fn may_downgrade_rule(rule: &Rule) -> bool {
-    !rule.filter_kinds().is_empty() || uses_route_filter_features(rule) || has_variants(rule.backends())
+    !rule.filter_kinds().is_empty()
+        || is_of_ingress(rule)
+        || uses_route_filter_features(rule)
+        || has_variants(rule.backends())
 }
 
 /// Whether it has a direct response or matches cookies.
@@ -52,8 +59,9 @@ pub(crate) fn has_variants(backends: &[WeightedBackend]) -> bool {
 pub(crate) fn downgrade_rule(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     let missing: FilterKinds =
         rule.filter_kinds().iter().filter(|kind| !proxy.filters.contains(*kind)).collect();
-    let lacks_feature =
-        lacks_settings(rule, proxy) || (!proxy.has(TrafficPolicies) && uses_route_filter_features(rule));
+    let lacks_feature = lacks_settings(rule, proxy)
+        || (!proxy.has(Ingresses) && is_of_ingress(rule))
+        || (!proxy.has(TrafficPolicies) && uses_route_filter_features(rule));
     if missing.is_empty() && proxy.has(TrafficPolicies) && !lacks_feature {
         return None;
     }

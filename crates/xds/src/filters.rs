@@ -80,7 +80,12 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
         Filter::AddressFilter(filter) => Box::new(authorization::AddressFilter(filter)),
         Filter::BodyLimit(limit) => Box::new(limit),
         Filter::ProxyHeaders(headers) => Box::new(&**headers),
-        Filter::ClientRateLimit(_) | Filter::ForwardAuth(_) => Box::new(authorization::NativeOnly),
+        Filter::ClientRateLimit(_)
+        | Filter::ForwardAuth(_)
+        | Filter::Directives(_)
+        | Filter::ErrorPages(_)
+        | Filter::ClientCertificate(_)
+        | Filter::ClientConcurrencyLimit(_) => Box::new(authorization::NativeOnly),
     }
 }
 

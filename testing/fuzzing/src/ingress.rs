@@ -3,7 +3,7 @@
 //! The input is a line with the path, a line with the name of an annotation, and then its value.
 
 use portcullis_api::ingress::{ANNOTATION_PREFIX, CONFIG_MAP_ANNOTATION, CONTROLLER};
-use portcullis_model::Action;
+use portcullis_model::{Action, PathSource, Rule};
 use portcullis_resolution_testing::given;
 use portcullis_resolve::{Engine, resolve};
 use portcullis_store::Store;
@@ -31,5 +31,9 @@ pub(crate) fn run(input: &[u8]) {
     let routes = model.ports.values().flat_map(|port| &port.listeners).flat_map(|listener| &listener.routes);
     let rules: Vec<_> = routes.flat_map(|route| &route.rules).collect();
     assert!(!rules.is_empty(), "the Ingress is dropped");
-    assert!(rules.iter().all(|rule| rule.has_access_control() || !matches!(rule.action, Action::Forward(_))));
+    // As in nginx, a location of a server snippet has none of the annotations.
+    let is_own_location = |rule: &Rule| rule.path_rank().is_some_and(|rank| rank.source == PathSource::Host);
+    assert!(rules.iter().all(|rule| rule.has_access_control()
+        || !matches!(rule.action, Action::Forward(_))
+        || is_own_location(rule)));
 }

@@ -7,6 +7,9 @@ use std::str::Chars;
 pub const MAX_SNIPPET_BYTES: usize = 16 << 10;
 /// How deep blocks may be nested.
 const MAX_DEPTH: usize = 4;
+/// As the first word of a line, these show that the line before lacks its semicolon.
+pub const PROTECTING_DIRECTIVES: [&str; 7] =
+    ["allow", "auth_basic", "auth_request", "deny", "internal", "return", "rewrite"];
 
 /// A name and its arguments, which end with a semicolon or a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +29,9 @@ pub enum SnippetError {
     /// A character is out of place.
     #[error("unexpected {0:?}")]
     Unexpected(char),
+    /// A directive has swallowed a protection on the next line.
+    #[error("a line lacks its semicolon")]
+    Unterminated,
     /// It ends without this character.
     #[error("{0:?} is missing at its end")]
     Missing(char),
@@ -43,12 +49,19 @@ pub fn parse(text: &str) -> Result<Vec<Directive>, SnippetError> {
 }
 
 fn block(input: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Vec<Directive>, SnippetError> {
-    let (mut directives, mut words) = (Vec::new(), Vec::new());
+    let (mut directives, mut words, mut starts_line) = (Vec::new(), Vec::new(), false);
     while let Some(&next) = input.peek() {
+        starts_line |= matches!(next, '\n' | '#');
         if next == '#' {
             input.find(|c| *c == '\n');
         } else if input.next_if(|c| c.is_ascii_whitespace() || ";{}".contains(*c)).is_none() {
-            words.push(word(input)?);
+            let word = word(input)?;
+            let is_continuation =
+                std::mem::take(&mut starts_line) && !words.is_empty() && next.is_alphabetic();
+            if is_continuation && PROTECTING_DIRECTIVES.contains(&&*word) {
+                return Err(SnippetError::Unterminated);
+            }
+            words.push(word);
         } else if !next.is_ascii_whitespace() {
             let block = match (next, words.is_empty()) {
                 ('}', true) if depth > 0 => return Ok(directives),
@@ -103,13 +116,15 @@ mod tests {
 
     #[test]
     fn snippets_are_read_as_nginx_reads_them() {
-        use SnippetError::{Missing, TooLarge, Unexpected};
+        use SnippetError::{Missing, TooLarge, Unexpected, Unterminated};
         for (text, expected) in [
             ("# deny all;\r\nallow  all ; # more", Ok("allow|all;")),
             (r#"a "b; {c}" 'd\'"' "";"#, Ok(r#"a|b; {c}|d'"|;"#)),
             (r"location ~ \.php$ {deny all;}", Ok(r"location|~|\.php$<deny|all;>")),
             ("a ${host}b#c;", Ok("a|${host}b#c;")),
             ("} location / {", Err(Unexpected('}'))),
+            ("a 'b' # c\n  deny all;", Err(Unterminated)),
+            ("a\n 'deny' deny;", Ok("a|deny|deny;")),
             ("a;;", Err(Unexpected(';'))),
             ("a 'b'c;", Err(Unexpected('c'))),
             ("deny all", Err(Missing(';'))),

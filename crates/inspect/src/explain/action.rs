@@ -261,6 +261,10 @@ impl Url<'_> {
             Filter::Jwt(filter) => FilterView::Jwt { summary: security_filters::jwt(filter) },
             Filter::BodyLimit(filter) => ingress_filters::body_limit(*filter),
             Filter::ClientRateLimit(filter) => ingress_filters::rate_limit(filter),
+            Filter::ClientCertificate(filter) => ingress_filters::client_certificate(filter),
+            Filter::ClientConcurrencyLimit(filter) => ingress_filters::concurrency_limit(filter),
+            Filter::Directives(filter) => ingress_filters::directives(filter),
+            Filter::ErrorPages(filter) => ingress_filters::error_pages(filter),
             Filter::ForwardAuth(filter) => ingress_filters::forward_auth(filter),
             Filter::ProxyHeaders(filter) => ingress_filters::proxy_headers(filter),
             Filter::Authorization(filter) | Filter::AddressFilter(filter) => {

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{HeaderName, HeaderValue, HostPattern, Match, PathMatch, Rule, ValueMatch};
+use portcullis_model::{
+    HeaderName, HeaderValue, HostPattern, Match, PathMatch, PathSource, Rule, ValueMatch,
+};
 use portcullis_routing::{Criterion, Mismatch, Request, Shadowed, Traced, Tried, Verdict};
 use serde::Serialize;
 
@@ -97,7 +99,12 @@ pub(super) fn collect(
     // A trace can have several entries for a rule. Keep the closest, in the order in which rules were first tried.
     let mut rules: Vec<&Tried<'_, ()>> = Vec::new();
     let mut indexes = std::collections::HashMap::new();
-    for tried in traced.tried.iter().filter(|tried| winner != Some(Arc::as_ptr(tried.entry))) {
+    let is_written = |tried: &&Tried<'_, ()>| {
+        tried.entry.rule().path_rank().is_none_or(|rank| rank.source != PathSource::Implied)
+    };
+    for tried in
+        traced.tried.iter().filter(is_written).filter(|tried| winner != Some(Arc::as_ptr(tried.entry)))
+    {
         let position = *indexes.entry(Arc::as_ptr(tried.entry)).or_insert(rules.len());
         match rules.get_mut(position) {
             Some(nearest) if nearness(tried) > nearness(nearest) => *nearest = tried,

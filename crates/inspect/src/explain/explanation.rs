@@ -266,6 +266,12 @@ pub enum FilterView {
     GlobalRateLimit {
         summary: String,
     },
+    Directives {
+        summary: String,
+    },
+    ClientCertificate {
+        summary: String,
+    },
     BodyLimit {
         summary: String,
     },

@@ -31,10 +31,12 @@ fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
     match filter {
         Filter::Auth(auth) if auth.options.is_none() => return vec![auth_service(auth)],
         Filter::Jwt(jwt) if jwt.requirement != JwtRequirement::Required => return Vec::new(),
-        Filter::Authorization(rules) | Filter::AddressFilter(rules) if rules.allows_everything() => {
+        Filter::Authorization(rules) | Filter::AddressFilter(rules) if !rules.restricts_access() => {
             return Vec::new();
         }
-        Filter::AddressFilter(_) | Filter::ForwardAuth(_) => return vec![rule.id.route.clone()],
+        Filter::AddressFilter(_) | Filter::ForwardAuth(_) | Filter::ClientCertificate(_) => {
+            return vec![rule.id.route.clone()];
+        }
         Filter::BasicAuth(_) if is_of_ingress(filter, rule) => return vec![rule.id.route.clone()],
         _ => {}
     }

@@ -1,6 +1,9 @@
 //! Describes the filters that only Ingresses have.
 
-use portcullis_model::{BodyLimit, ClientRateLimit, ForwardAuth, ProxyHeaders};
+use portcullis_model::{
+    BodyLimit, ClientCertificateCheck, ClientConcurrencyLimit, ClientMode, ClientRateLimit, Directives,
+    ErrorPages, ForwardAuth, ProxyHeaders,
+};
 
 use super::action::duration;
 use super::explanation::{FilterView, HeadersView, Object};
@@ -36,4 +39,32 @@ pub(super) fn proxy_headers(headers: &ProxyHeaders) -> FilterView {
         add: Default::default(),
         remove: removed.into_iter().map(|(name, _)| name).collect(),
     })
+}
+
+pub(super) fn concurrency_limit(
+    ClientConcurrencyLimit { requests, status, .. }: &ClientConcurrencyLimit,
+) -> FilterView {
+    FilterView::LocalRateLimit {
+        summary: format!("{status} above {requests} requests at once from one address"),
+    }
+}
+
+pub(super) fn client_certificate(
+    ClientCertificateCheck { secret, mode, .. }: &ClientCertificateCheck,
+) -> FilterView {
+    let verb = if *mode == ClientMode::AllowValidOnly { "requires" } else { "asks for" };
+    FilterView::ClientCertificate { summary: format!("{verb} a client certificate from a CA in {secret}") }
+}
+
+pub(super) fn directives(directives: &Directives) -> FilterView {
+    let summary = match directives.may_divert() {
+        true => "a snippet may respond or rewrite the path, which is not evaluated here",
+        false => "snippets or annotations change the response's headers",
+    };
+    FilterView::Directives { summary: summary.to_owned() }
+}
+
+pub(super) fn error_pages(ErrorPages { pages, .. }: &ErrorPages) -> FilterView {
+    let statuses: Vec<String> = pages.iter().flat_map(|(statuses, _)| statuses).map(u16::to_string).collect();
+    FilterView::ResponseOverride { summary: format!("an error page replaces {}", statuses.join(", ")) }
 }

@@ -130,7 +130,8 @@ pub(super) fn certificate(listener: &Listener, server_name: Option<&str>) -> Opt
         server_name.is_some_and(|name| certificate.names().iter().any(|pattern| pattern.matches(name)))
     };
     let matching_certificate = server.certificates.iter().find(|certificate| names_server(certificate));
-    let of_host = server_name.and_then(|name| HostPattern::find_in(&server.by_host, name));
+    let of_host =
+        server_name.and_then(|name| HostPattern::find_in(&server.by_host, name)?.certificate.as_ref());
     let chosen = of_host.or(matching_certificate).or_else(|| server.certificates.first())?;
     let not_after = Timestamp::from_second(chosen.not_after()).unwrap_or(Timestamp::MAX);
     Some(CertificateView {

@@ -225,6 +225,8 @@ fn filter(filter: &FilterView) -> String {
         | FilterView::LocalRateLimit { summary }
         | FilterView::GlobalRateLimit { summary }
         | FilterView::BandwidthLimit { summary }
+        | FilterView::Directives { summary }
+        | FilterView::ClientCertificate { summary }
         | FilterView::BodyLimit { summary }
         | FilterView::CredentialInjection { summary }
         | FilterView::Csrf { summary }

@@ -1,12 +1,14 @@
-//! The rules of HTTPRoutes and GRPCRoutes that no case reaches.
+//! The rules of HTTPRoutes, GRPCRoutes and Ingresses that no case reaches.
 
 use std::collections::HashSet;
 use std::fmt;
 
-use portcullis_api::{FieldPath, ObjectKey, Position};
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey, Position};
+use portcullis_model::HostPattern;
 
 use crate::Offline;
 use crate::explain::{Explanation, RuleView};
+use crate::ingresses::is_foreign;
 
 /// The rules that requests have reached, by the kind, namespace and name of their route and their index.
 #[derive(Debug, Default)]
@@ -35,16 +37,32 @@ impl fmt::Display for UnreachedRule {
 }
 
 impl ReachedRules {
-    pub(super) fn add(&mut self, explanation: &Explanation) {
+    pub(super) fn add(&mut self, offline: &Offline, explanation: &Explanation) {
         if let (Some(route), Some(rule)) = (explanation.route.clone(), &explanation.rule) {
-            self.0.insert((route.kind, route.namespace, route.name, rule.index));
+            let key = ObjectKey::new(Kind::Ingress, &*route.namespace, &*route.name);
+            let indexes = match offline.store.get(&key).filter(|_| route.kind == Kind::Ingress.as_str()) {
+                // An entry of its `spec.rules` is a host, and becomes several rules.
+                Some(Object::Ingress(ingress)) => {
+                    let hosts = ingress.rules.iter().map(|rule| HostPattern::parse(&rule.host)).enumerate();
+                    hosts
+                        .filter(|(_, host)| host.matches(&explanation.request.host))
+                        .map(|(index, _)| index)
+                        .collect()
+                }
+                _ => vec![rule.index],
+            };
+            self.0.extend(
+                indexes
+                    .into_iter()
+                    .map(|index| (route.kind.clone(), route.namespace.clone(), route.name.clone(), index)),
+            );
         }
     }
 
     /// Compares with the rules as they are written, so that those of a route that no listener accepts count too.
     pub(super) fn coverage(&self, offline: &Offline) -> Coverage {
         let mut coverage = Coverage { rules: 0, unreached: Vec::new() };
-        for object in offline.store.objects() {
+        for object in offline.store.objects().filter(|object| !is_foreign(&offline.store, object)) {
             let route = object.key();
             for (index, name) in rule_names(object).into_iter().enumerate() {
                 coverage.rules += 1;
@@ -72,9 +90,9 @@ impl ReachedRules {
     }
 }
 
-/// For each rule of an HTTPRoute or GRPCRoute, its name if it has one.
-fn rule_names(object: &portcullis_api::Object) -> Vec<Option<String>> {
-    use portcullis_api::Object::{GrpcRoute, HttpRoute};
+/// For each rule of a route or an Ingress, its name if it has one.
+fn rule_names(object: &Object) -> Vec<Option<String>> {
+    use Object::{GrpcRoute, HttpRoute, Ingress};
     match object {
         HttpRoute(route) => {
             route.spec.rules.iter().map(|rule| rule.name.as_deref().map(str::to_owned)).collect()
@@ -82,6 +100,7 @@ fn rule_names(object: &portcullis_api::Object) -> Vec<Option<String>> {
         GrpcRoute(route) => {
             route.spec.rules.iter().map(|rule| rule.name.as_deref().map(str::to_owned)).collect()
         }
+        Ingress(ingress) if ingress.annotation("canary") != Some("true") => vec![None; ingress.rules.len()],
         _ => Vec::new(),
     }
 }

@@ -175,7 +175,7 @@ impl Runner<'_> {
             case.expectations.iter().filter_map(|expectation| expectation.difference(got)).collect()
         };
         let got = self.explainer.route(&case.query);
-        self.reached.add(&got);
+        self.reached.add(self.offline, &got);
         let found = differences(&got);
         self.failures += usize::from(!found.is_empty());
         if found.is_empty() || self.failures > MAX_EXPLAINED_FAILURES {

@@ -70,6 +70,9 @@ pub struct AuthorizationRule {
     /// Conditions on headers.
     #[serde(skip_serializing_if = "is_default")]
     pub headers: Vec<HeaderPrincipal>,
+    /// A header, and what its value must match.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub header_pattern: Option<(HeaderName, crate::Pattern)>,
     /// The method is one of these, ignoring case.
     #[serde(skip_serializing_if = "is_default")]
     pub methods: Vec<Arc<str>>,
@@ -130,6 +133,16 @@ impl AuthorizationRules {
     pub fn allows_everything(&self) -> bool {
         let mut actions = self.rules.iter().map(|rule| rule.action).chain([self.default_action]);
         actions.all(|action| action == AuthorizationAction::Allow)
+    }
+
+    /// Whether it denies by anything but a [`header_pattern`](AuthorizationRule::header_pattern), which any client can avoid.
+    #[must_use]
+    pub fn restricts_access(&self) -> bool {
+        let rules = self.rules.iter().filter(|rule| rule.header_pattern.is_none());
+        rules
+            .map(|rule| rule.action)
+            .chain([self.default_action])
+            .any(|action| action == AuthorizationAction::Deny)
     }
 
     /// The action for a connection or UDP flow. The rules of an L4 route have no conditions but networks.

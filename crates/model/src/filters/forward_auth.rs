@@ -22,6 +22,9 @@ pub struct ForwardAuth {
     pub headers: ProxyHeaders,
     /// The headers of the service's response that the backend gets. The client's own are removed.
     pub response_headers: Vec<HeaderName>,
+    /// The variables that are set to headers of the service's response.
+    #[serde(default)]
+    pub variables: Vec<(Arc<str>, HeaderName)>,
     /// Where a 401 redirects the client to.
     pub sign_in: Option<Template>,
 }

@@ -38,6 +38,20 @@ pub struct ClientRateLimit {
     pub status: u16,
 }
 
+/// Limits the requests that one client address has in progress, as nginx's `limit_conn` does.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ClientConcurrencyLimit {
+    /// The object whose rules share the count.
+    pub owner: Origin,
+    /// The most requests.
+    pub requests: u32,
+    /// The clients that are not limited.
+    pub exempt: ClientNetworks,
+    /// The status of further requests.
+    pub status: u16,
+}
+
 /// A limit on some requests.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]

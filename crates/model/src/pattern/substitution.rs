@@ -72,6 +72,20 @@ impl Substitution {
         &self.text.replacement
     }
 
+    /// The groups of the first match, from `\1` on. `None` without a match, or if the work exceeds a [`CpuLimit`].
+    #[must_use]
+    pub fn groups<'t>(&self, text: &'t [u8]) -> Option<Vec<&'t [u8]>> {
+        CpuLimit::charge_search(&self.nfa, text).then_some(())?;
+        let captures = self.regex.captures_iter(text).next()?;
+        Some(
+            captures
+                .iter()
+                .skip(1)
+                .map(|span| span.and_then(|at| text.get(at.range())).unwrap_or_default())
+                .collect(),
+        )
+    }
+
     /// The text with every match replaced. `None` if the result would exceed `limit` bytes, or the work a [`CpuLimit`].
     #[must_use]
     pub fn apply(&self, text: &[u8], limit: usize) -> Option<Vec<u8>> {

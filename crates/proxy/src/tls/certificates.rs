@@ -34,7 +34,10 @@ impl Certificates {
         };
         Certificates {
             own: server.certificates.iter().map(to_candidate).collect(),
-            by_host: server.by_host.iter().map(|(host, one)| (host.clone(), to_candidate(one).key)).collect(),
+            by_host: server
+                .host_certificates()
+                .map(|(host, one)| (host.clone(), to_candidate(one).key))
+                .collect(),
         }
     }
 }

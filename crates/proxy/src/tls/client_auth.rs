@@ -4,7 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use portcullis_model::{CertificateDetail, ClientValidation, Listener, ListenerId};
+use portcullis_filters::PresentedCertificate;
+use portcullis_model::{CertificateDetail, ClientValidation, HostPattern, Listener, ListenerId, Origin};
 use rustls_pki_types::CertificateDer;
 
 use super::clients::ClientValidator;
@@ -22,6 +23,8 @@ pub(crate) struct ClientAuth {
     /// The element with the listener's details, kept for the connection's next requests.
     detailed: RefCell<Option<DetailedElement>>,
     principal: CachedPrincipal,
+    /// Set if a host asked for the certificate, and not the listener. It then counts as verified for nothing else.
+    of_host: Option<(HostPattern, Rc<PresentedCertificate>)>,
     /// The settings that it was last admitted with.
     admitted_by: RefCell<Arc<ClientValidation>>,
     revoked: Cell<bool>,
@@ -38,6 +41,7 @@ impl ClientAuth {
     /// because it may have expired or its CA may no longer be trusted.
     pub(super) fn new(
         listener: &ListenerId,
+        host: Option<&HostPattern>,
         validator: &ClientValidator,
         chain: &[CertificateDer<'_>],
         is_full_handshake: bool,
@@ -50,7 +54,11 @@ impl ClientAuth {
         Ok(ClientAuth {
             listener: listener.clone(),
             chain: chain.iter().map(|certificate| certificate.clone().into_owned()).collect(),
-            forwarded: chain.first().filter(|_| is_verified).map(|leaf| forwarded::element(leaf)),
+            forwarded: chain
+                .first()
+                .filter(|_| is_verified && host.is_none())
+                .map(|leaf| forwarded::element(leaf)),
+            of_host: host.map(|host| (host.clone(), Rc::new(forwarded::presented(chain, is_verified)))),
             detailed: RefCell::new(None),
             principal: CachedPrincipal::default(),
             admitted_by: RefCell::new(Arc::clone(validator.validation())),
@@ -61,6 +69,13 @@ impl ClientAuth {
     /// Whether the client presented a valid certificate.
     pub(crate) fn is_verified(&self) -> bool {
         self.forwarded.is_some()
+    }
+
+    /// What the client presented to a host that validates with the CAs of this Secret, unless that no longer holds.
+    pub(crate) fn presented_to_host(&self, secret: &Origin) -> Option<Rc<PresentedCertificate>> {
+        let (_, presented) = self.of_host.as_ref()?;
+        let is_current = !self.is_revoked() && self.admitted_by.borrow().authorities.origins().eq([secret]);
+        is_current.then(|| Rc::clone(presented))
     }
 
     /// The principal of the client's certificate, if it is valid.
@@ -119,10 +134,12 @@ impl ClientAuth {
     pub(crate) fn is_valid_on(&self, port: &TlsPort) -> bool {
         let Some(listener) = port.get(&self.listener) else { return true };
         let Some(tls) = listener else { return false };
-        match &tls.validator {
+        let (host, presented) = self.of_host.as_ref().map(|(host, presented)| (host, presented)).unzip();
+        let is_verified = self.is_verified() || presented.is_some_and(|presented| presented.is_verified);
+        match tls.validator_of(host) {
             None => true,
             // A verified certificate must stay valid in every mode, because backends are told that it is.
-            Some(validator) if !self.is_verified() && validator.admits_unverified(&self.chain) => true,
+            Some(validator) if !is_verified && validator.admits_unverified(&self.chain) => true,
             Some(validator) => validator.verifies(&self.chain),
         }
     }

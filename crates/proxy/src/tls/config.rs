@@ -1,9 +1,11 @@
 //! A listener's TLS settings, converted for rustls.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use portcullis_model::{
-    Alpn, CipherSuite, Curve, ListenerId, NamedTlsValue, TlsOptions, TlsServer, TlsVersion, Transport,
+    Alpn, CipherSuite, ClientValidation, Curve, HostPattern, ListenerId, NamedTlsValue, TlsOptions,
+    TlsServer, TlsVersion, Transport,
 };
 use rustls::crypto::aws_lc_rs::{cipher_suite, default_provider, kx_group};
 use rustls::crypto::{CryptoProvider, SupportedKxGroup};
@@ -34,6 +36,10 @@ pub(crate) struct TlsListener {
     pub(super) validator: Option<ClientValidator>,
     /// That of its first certificate, which its connections share.
     pub(crate) principal: Arc<CachedPrincipal>,
+    /// The variants for the server names that have mTLS of their own.
+    by_host: BTreeMap<HostPattern, Arc<TlsListener>>,
+    /// The server name that this is the variant for.
+    pub(super) host: Option<HostPattern>,
 }
 
 impl TlsListener {
@@ -43,14 +49,37 @@ impl TlsListener {
         resumption: &ResumptionState,
     ) -> Result<TlsListener, rustls::Error> {
         let certificates = Arc::new(Certificates::new(server));
-        let validator = server
-            .clients
-            .as_ref()
-            .map(|clients| ClientValidator::new(clients, &server.options))
-            .transpose()?;
+        let with =
+            |clients, resumption| TlsListener::with(server, transport, &certificates, clients, resumption);
+        let mut listener = with(server.clients.as_ref(), resumption)?;
+        // A session from before the host had mTLS would resume without a certificate.
+        let no_resumption = ResumptionState::default();
+        for (host, clients) in server.host_validations().filter(|_| server.clients.is_none()) {
+            match with(Some(clients), &no_resumption) {
+                Ok(variant) => {
+                    listener
+                        .by_host
+                        .insert(host.clone(), Arc::new(TlsListener { host: Some(host.clone()), ..variant }));
+                }
+                Err(error) => {
+                    tracing::warn!(%host, %error, "cannot validate this host's clients: they get status 421");
+                }
+            }
+        }
+        Ok(listener)
+    }
+
+    fn with(
+        server: &TlsServer,
+        transport: Transport,
+        certificates: &Arc<Certificates>,
+        clients: Option<&Arc<ClientValidation>>,
+        resumption: &ResumptionState,
+    ) -> Result<TlsListener, rustls::Error> {
+        let validator = clients.map(|clients| ClientValidator::new(clients, &server.options)).transpose()?;
         let by_group = server.options.curves.iter().map(|curve| {
             let config =
-                config(&server.options, transport, *curve, &certificates, validator.as_ref(), resumption);
+                config(&server.options, transport, *curve, certificates, validator.as_ref(), resumption);
             config.map(|config| (group_of(*curve).name(), config))
         });
         let sole_alpn = match *server.options.alpn.as_slice() {
@@ -58,7 +87,24 @@ impl TlsListener {
             _ => None,
         };
         let by_group = by_group.collect::<Result<_, _>>()?;
-        Ok(TlsListener { by_group, sole_alpn, validator, principal: Arc::default() })
+        Ok(TlsListener {
+            by_group,
+            sole_alpn,
+            validator,
+            principal: Arc::default(),
+            by_host: BTreeMap::new(),
+            host: None,
+        })
+    }
+
+    /// The settings for a server name.
+    pub(super) fn for_name(self: &Arc<Self>, name: Option<&str>) -> &Arc<TlsListener> {
+        name.and_then(|name| HostPattern::find_in(&self.by_host, name)).unwrap_or(self)
+    }
+
+    /// The validator of a host's variant, or else its own.
+    pub(super) fn validator_of(&self, host: Option<&HostPattern>) -> Option<&ClientValidator> {
+        host.and_then(|host| self.by_host.get(host)).map_or(self, Arc::as_ref).validator.as_ref()
     }
 
     /// Validates the chain of a QUIC client; `None` without mTLS. quinn does not report resumption, so the chain is
@@ -68,7 +114,9 @@ impl TlsListener {
         id: &ListenerId,
         chain: &[CertificateDer<'_>],
     ) -> Option<Result<ClientAuth, Reason>> {
-        self.validator.as_ref().map(|validator| ClientAuth::new(id, validator, chain, false))
+        self.validator
+            .as_ref()
+            .map(|validator| ClientAuth::new(id, self.host.as_ref(), validator, chain, false))
     }
 
     /// The configuration with the most preferred group that the client supports.

@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::sync::OnceLock;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use portcullis_filters::PresentedCertificate;
 use portcullis_model::{CertificateDetail, Listener};
 use rustls_pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
@@ -14,6 +15,15 @@ use super::subject::distinguished_name;
 
 /// The bytes that one line of PEM encodes (RFC 7468 §2).
 const PEM_LINE_BYTES: usize = 48;
+
+/// The first certificate of a chain, for a host with mTLS of its own.
+pub(super) fn presented(chain: &[CertificateDer<'_>], is_verified: bool) -> PresentedCertificate {
+    let Some(leaf) = chain.first() else { return PresentedCertificate::default() };
+    let names = X509Certificate::from_der(leaf)
+        .map(|(_, parsed)| [parsed.subject(), parsed.issuer()].map(distinguished_name));
+    let [subject, issuer] = names.unwrap_or_default();
+    PresentedCertificate { is_verified, subject, issuer, escaped_pem: url_encoded_pem(leaf) }
+}
 
 /// The default element of `x-forwarded-client-cert`: `Hash`, the SHA-256 of the certificate; `Subject`; and each `URI`
 /// and `DNS` of its subjectAltName. The keys and their quoting are Envoy's, which backends know.

@@ -57,7 +57,7 @@ pub(crate) async fn accept<R>(
     let client_auth = validator.map(|validator| {
         let chain = session.peer_certificates().unwrap_or_default();
         let is_full_handshake = session.handshake_kind() != Some(HandshakeKind::Resumed);
-        ClientAuth::new(&listener.id, validator, chain, is_full_handshake)
+        ClientAuth::new(&listener.id, tls.host.as_ref(), validator, chain, is_full_handshake)
     });
     let client_auth = client_auth.transpose()?;
     let alpn = match session.alpn_protocol() {
@@ -94,7 +94,7 @@ pub(crate) fn choose<R>(
     let name = hello.server_name().map(|name| name.trim_end_matches('.').to_ascii_lowercase());
     let listener = table.listener_for_sni(name.as_deref()).ok_or(Reason::UnknownServerName)?;
     let listener = Arc::clone(listener.listener());
-    let tls = Arc::clone(port.listener(&listener.id).ok_or(Reason::NoCertificate)?);
+    let tls = Arc::clone(port.listener(&listener.id).ok_or(Reason::NoCertificate)?.for_name(name.as_deref()));
     let config = Arc::clone(tls.config(hello).ok_or(Reason::NoCertificate)?);
     Ok(Selection { listener, tls, config, server_name: None, fingerprints: None })
 }

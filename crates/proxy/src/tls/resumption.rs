@@ -15,8 +15,8 @@ const CACHED_SESSIONS: usize = 4096;
 /// Tickets need no memory per session, so they are the default.
 const DEFAULT_KINDS: SessionResumption = SessionResumption { stateful: false, stateless: true };
 
-/// A listener's resumption state, shared by all workers.
-#[derive(Clone)]
+/// A listener's resumption state, shared by all workers. By default nothing resumes.
+#[derive(Clone, Default)]
 pub(super) struct ResumptionState {
     tickets: Option<Arc<dyn ProducesTickets>>,
     cache: Option<Arc<dyn StoresServerSessions>>,

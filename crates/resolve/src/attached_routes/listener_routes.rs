@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{Certificate, HostPattern, L4Route, Origin, Route, SharedList, SharedMap};
+use portcullis_model::{HostPattern, HostTls, L4Route, Origin, Route, SharedList, SharedMap};
 use portcullis_store::any_default_gateway;
 use smallvec::SmallVec;
 
@@ -17,7 +17,7 @@ use crate::memo::Query;
 use crate::routes::ServedRoute;
 use crate::view::View;
 
-pub(crate) type IngressCertificates = SharedMap<(HostPattern, Origin), Arc<Certificate>>;
+pub(crate) type IngressCertificates = SharedMap<(HostPattern, Origin), HostTls>;
 
 /// The routes of a listener, by protocol and sorted by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub(crate) struct AttachedRoutes {
     pub(crate) http: SharedList<Route>,
     pub(crate) grpc: SharedList<Route>,
     l4: SharedMap<Origin, ServedRoute>,
-    /// The certificates that each Ingress has for its hosts.
+    /// The certificates and client validation that each Ingress has for its hosts.
     pub(crate) certificates: IngressCertificates,
     /// Routes that are not accepted. They keep their matches and respond with an error.
     invalid: SharedMap<Origin, ()>,
@@ -50,6 +50,9 @@ impl AttachedRoutes {
                 return self.l4.update(route.origin.clone(), |_| is_attached.then(|| served.clone()));
             }
             ServedRoute::Ingress(ingress) => {
+                if ingress.passthrough.is_some() {
+                    self.l4.update(ingress.origin.clone(), |_| is_attached.then(|| served.clone()));
+                }
                 return ingress.hosts.iter().for_each(|host| self.set_host(host, is_attached));
             }
         };
@@ -59,14 +62,16 @@ impl AttachedRoutes {
         );
     }
 
-    fn set_host(&mut self, HostRoute { route, certificate, .. }: &HostRoute, is_attached: bool) {
+    fn set_host(&mut self, HostRoute { route, tls, .. }: &HostRoute, is_attached: bool) {
         let position = self.http.search(|other| other.key().cmp(&route.key()));
         self.http.set(position, is_attached.then(|| Arc::clone(route)));
-        let Some(certificate) = certificate else { return };
-        for host in route.hostnames.iter().filter(|host| is_valid_for(certificate, host)) {
-            self.certificates.update((host.clone(), route.origin.clone()), |_| {
-                is_attached.then(|| Arc::clone(certificate))
-            });
+        for host in &route.hostnames {
+            let certificate = tls.certificate.clone().filter(|certificate| is_valid_for(certificate, host));
+            let tls = HostTls { certificate, clients: tls.clients.clone() };
+            if tls != HostTls::default() {
+                self.certificates
+                    .update((host.clone(), route.origin.clone()), |_| is_attached.then_some(tls));
+            }
         }
     }
 }

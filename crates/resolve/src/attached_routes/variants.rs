@@ -15,6 +15,7 @@ use crate::backend_traffic::TrafficApplier;
 use crate::backends::ClusterOf;
 use crate::filter_policy::FilterApplier;
 use crate::ingress::{HostRoute, IngressRoutes};
+use crate::listeners::DeclaredListener;
 use crate::memo::{Barrier, Query};
 use crate::policies::{AppliedPolicy, PolicyEffects, ROUTE_POLICY_KINDS, RoutePlace};
 use crate::policy_targets::sections;
@@ -144,7 +145,10 @@ impl RoutePlace<'_> {
             HostRoute { route: place.http_route(&host.route, kinds, effects), ..host.clone() }
         };
         let hosts = hosts.map(with_policies).collect();
-        Arc::new(IngressRoutes { origin: ingress.origin.clone(), hosts, clusters: Vec::new() })
+        let passthrough =
+            ingress.passthrough.as_ref().filter(|_| listener.is_some_and(DeclaredListener::is_passthrough));
+        let passthrough = passthrough.map(|route| self.l4_route(route, kinds, effects));
+        Arc::new(IngressRoutes { origin: ingress.origin.clone(), hosts, passthrough, clusters: Vec::new() })
     }
 
     fn http_route(&self, route: &Arc<Route>, kinds: &[Kind], effects: &mut PolicyEffects) -> Arc<Route> {

@@ -54,6 +54,9 @@ impl TrafficApplier<'_> {
             Err(_) if matches!(rule.action, Action::Fail(_)) => return rule,
             Err(failure) => return Rule { filters: Vec::new(), action: Action::Fail(failure), ..rule },
         };
+        // A rule may have only one, and that of an Ingress comes from its class's ConfigMap.
+        let is_compression = |filter: &Filter| matches!(filter, Filter::Compression(_));
+        rule.filters.retain(|own| !(is_compression(own) && settings.filters.iter().any(is_compression)));
         rule.filters
             .extend(settings.filters.iter().filter(|filter| applies_to(filter, &rule.action)).cloned());
         if let Action::Forward(forward) = &mut rule.action {

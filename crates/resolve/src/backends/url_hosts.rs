@@ -6,6 +6,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use portcullis_api::ingress::{BackendPort, is_host};
+use portcullis_api::k8s_openapi::api::core::v1::Service;
+use portcullis_api::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use portcullis_model::{
     ClusterKey, EndpointAddress, EndpointsKey, Hostname, InheritedTls, Origin, TlsOptions, Transport, Trust,
     UpstreamName, UpstreamProtocol, UpstreamTls,
@@ -30,6 +33,22 @@ pub(crate) fn url_cluster(url: &str) -> Option<ClusterKey> {
     let origin = Origin { kind: kind.into(), namespace: Arc::default(), name: host.into() };
     let port = url.port_or_known_default().filter(|port| *port != 0)?;
     Some(ClusterKey::new(EndpointsKey { origin, port, transport: Transport::Tcp }, UpstreamProtocol::Http1))
+}
+
+/// The host that a Service of type ExternalName stands for. A port number need not be listed in it.
+pub(crate) fn external_name_endpoints(service: &Service, port: &BackendPort) -> Option<EndpointsKey> {
+    let spec = service.spec.as_ref().filter(|_| super::services::is_external_name(service))?;
+    let listed = spec.ports.iter().flatten().find(|listed| match port {
+        BackendPort::Number(number) => listed.port == i32::from(*number),
+        BackendPort::Name(name) => listed.name.as_deref() == Some(name),
+    });
+    let port = match (listed.map(|listed| (&listed.target_port, listed.port)), port) {
+        (Some((&Some(IntOrString::Int(number)), _) | (_, number)), _) => number,
+        (None, BackendPort::Number(number)) => (*number).into(),
+        (None, BackendPort::Name(_)) => return None,
+    };
+    let host = spec.external_name.as_deref()?.trim_end_matches('.');
+    Some(url_cluster(&format!("http://{host}:{port}")).filter(|_| is_host(host))?.endpoints)
 }
 
 /// The only endpoint of such a backend.

@@ -16,18 +16,12 @@ use portcullis_model::{
     Alpn, CaSet, CertificateChecks, ClientMode, ClientTlsOptions, ClientValidation, SanKind, SanMatch,
     SessionResumption,
 };
-use rustls_pki_types::CertificateRevocationListDer;
-use rustls_pki_types::pem::PemObject;
-use webpki::OwnedCertRevocationList;
 
 use crate::ca_bundles::{self, CaBundleOf};
 use crate::grants::{Referrer, permits};
 use crate::origin::namespace_or;
 use crate::tls_options::of_backend::{self, RawOptions};
 use crate::validator::Validator;
-
-/// The key that holds certificate revocation lists in a ConfigMap or Secret.
-const CRL_KEY: &str = "ca.crl";
 
 /// The settings that change how a listener terminates TLS.
 #[derive(Debug, PartialEq)]
@@ -185,11 +179,7 @@ fn checks(
         crl.as_ref().map_or(&[][..], |RevocationLists { refs, only_verify_leaf_certificate: _ }| refs);
     let crls = validator.each(&path.fields("crl.refs"), crl_references, |validator, path, reference| {
         let object = referent(validator, path, policy, reference)?;
-        let lists = ca_bundles::entry(validator.view, &object, CRL_KEY).and_then(|pem| {
-            revocation_lists(&pem).ok_or_else(|| {
-                format!("{CRL_KEY} of {object} is not a version 2 CRL with nextUpdate, in PEM format")
-            })
-        });
+        let lists = ca_bundles::revocation_lists(validator.view, &object);
         lists.map_or_else(|why| validator.invalid(path, why), Some)
     });
     let names = subject_alt_names.as_ref();
@@ -211,19 +201,6 @@ fn from_hex(text: &str) -> Option<Vec<u8>> {
         text.chars().filter(|c| *c != ':').map(|c| c.to_digit(16)).collect::<Option<_>>()?;
     let (pairs, []) = digits.as_chunks::<2>() else { return None };
     pairs.iter().map(|[high, low]| u8::try_from(high * 16 + low).ok()).collect()
-}
-
-/// Each revocation list as a PEM block of its own. `None` if there is none, or one is malformed.
-fn revocation_lists(pem: &[u8]) -> Option<Vec<Arc<str>>> {
-    /// Source: RFC 7468 §2. This many bytes make a line of 64 characters.
-    const BYTES_PER_LINE: usize = 48;
-    let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem);
-    let blocks = CertificateRevocationListDer::pem_slice_iter(pem).map(|der| {
-        let der = der.ok().filter(|der| OwnedCertRevocationList::from_der(der).is_ok())?;
-        let lines: Vec<String> = der.chunks(BYTES_PER_LINE).map(|line| BASE64.encode(line)).collect();
-        Some(format!("-----BEGIN X509 CRL-----\n{}\n-----END X509 CRL-----\n", lines.join("\n")).into())
-    });
-    blocks.collect::<Option<Vec<_>>>().filter(|blocks| !blocks.is_empty())
 }
 
 fn san_matches(validator: &mut Validator<'_>, path: &FieldPath, source: &SubjectAltNames) -> Vec<SanMatch> {

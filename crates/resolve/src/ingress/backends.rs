@@ -4,19 +4,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_api::ingress::{IngressBackend, path_field};
+use portcullis_api::ingress::{BackendPort, IngressBackend, path_field};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
-    Alpn, Cluster, ClusterKey, ConsistentHash, EndpointsKey, Failure, FailureReason, Filter, HashCookie,
-    HashKey, HeaderName, InheritedTls, LoadBalancer, Mirror, MirrorShare, Retry, RetryOptions,
-    SessionCarrier, SessionPersistence, Target, TlsOptions, TrafficPolicy, Transport, Trust, UpstreamName,
-    UpstreamProtocol, UpstreamTls, WeightedBackend,
+    Cluster, ClusterKey, ConsistentHash, EndpointsKey, Failure, FailureReason, Filter, HashCookie, HashKey,
+    HeaderName, Hostname, LoadBalancer, Mirror, MirrorShare, Origin, Retry, RetryOptions, SessionCarrier,
+    SessionPersistence, Target, TrafficPolicy, Transport, UpstreamProtocol, UpstreamTls, WeightedBackend,
 };
 
+use super::backend_tls;
 use super::reader::{AnnotationReader, Setting};
+use super::support::is_off;
 use super::variables::is_name_character;
-use crate::backends::{ClusterOf, Routing, ServiceCluster, UnresolvedBackend, ingress_port, with_routing};
-use crate::causes::UNSUPPORTED_BACKEND_KIND;
+use crate::backends::{
+    ClusterOf, EndpointsOf, Routing, ServiceCluster, UnresolvedBackend, external_name_endpoints,
+    ingress_port, with_routing,
+};
+use crate::causes::{UNSUPPORTED_BACKEND_KIND, UNSUPPORTED_BACKEND_TYPE};
 use crate::finding::Finding;
 use crate::origin::origin;
 use crate::view::View;
@@ -26,14 +30,20 @@ pub(super) struct BackendResolver<'a> {
     view: &'a View<'a>,
     ingress: &'a ObjectKey,
     protocol: UpstreamProtocol,
-    uses_tls: bool,
+    tls: Option<Arc<UpstreamTls>>,
+    /// What replaces a backend without endpoints.
+    fallback: Option<EndpointsKey>,
+    allows_external_names: bool,
     uses_cluster_ip: bool,
     traffic: TrafficPolicy,
     pub(super) variants: BTreeMap<ClusterKey, Arc<Cluster>>,
 }
 
 impl<'a> BackendResolver<'a> {
-    pub(super) fn read(reader: &mut AnnotationReader<'a>) -> BackendResolver<'a> {
+    pub(super) fn read(
+        reader: &mut AnnotationReader<'a>,
+        snippet_name: Option<Hostname>,
+    ) -> BackendResolver<'a> {
         let protocol =
             reader.get("backend-protocol").and_then(|value| match value.text.to_ascii_uppercase().as_str() {
                 "HTTP" => None,
@@ -43,11 +53,17 @@ impl<'a> BackendResolver<'a> {
                 _ => reader.invalid(&value, "it must be HTTP, HTTPS, GRPC or GRPCS"),
             });
         let (protocol, uses_tls) = protocol.unwrap_or((UpstreamProtocol::Http1, false));
+        if let Some(verify) = reader.get("proxy-ssl-verify").filter(|value| !uses_tls && !is_off(value.text))
+        {
+            reader.invalid::<()>(&verify, "it needs backend-protocol HTTPS or GRPCS");
+        }
         BackendResolver {
             view: reader.validator.view,
             ingress: reader.key,
             protocol,
-            uses_tls,
+            tls: uses_tls.then(|| Arc::new(backend_tls::read(reader, protocol, snippet_name))),
+            fallback: default_backend(reader),
+            allows_external_names: reader.class.allows_external_names,
             uses_cluster_ip: reader.is_on("service-upstream", false),
             traffic: TrafficPolicy {
                 connect_timeout: seconds(reader, "proxy-connect-timeout"),
@@ -60,26 +76,27 @@ impl<'a> BackendResolver<'a> {
 
     /// A backend of `owner`, which is the Ingress or its canary.
     pub(super) fn resolve(&mut self, owner: &ObjectKey, backend: &IngressBackend) -> WeightedBackend {
-        let (service, port) = service_port(self.view, owner, backend);
-        let target = match &port {
-            Ok(port) => Target::Cluster(self.cluster(EndpointsKey {
-                origin: origin(&service),
-                port: *port,
-                transport: Transport::Tcp,
-            })),
-            Err(UnresolvedBackend { reason, message, .. }) => {
-                let status = if *reason == FailureReason::BackendGuarded { 500 } else { 503 };
-                Target::Fail(Failure { status, reason: *reason, message: Arc::clone(message) })
-            }
+        let (service, endpoints) = service_endpoints(self.view, owner, backend, self.allows_external_names);
+        let is_down = || match &endpoints {
+            Ok(key) => self.view.get(&EndpointsOf { key: key.clone() }).endpoints.is_empty(),
+            Err(error) => error.reason != FailureReason::BackendGuarded,
         };
-        WeightedBackend {
-            origin: origin(&service),
-            port: port.ok(),
-            weight: 1,
-            target,
-            filters: Vec::new(),
-            is_fallback: false,
+        match self.fallback.clone().filter(|_| owner == self.ingress && is_down()) {
+            Some(fallback) => weighted(fallback.origin.clone(), Ok(fallback), |key| {
+                ClusterKey::new(key, UpstreamProtocol::Http1)
+            }),
+            None => weighted(service, endpoints, |key| self.cluster(key)),
         }
+    }
+
+    /// A backend of the Ingress, without the effect of its annotations.
+    pub(super) fn resolve_plain(
+        &self,
+        backend: &IngressBackend,
+        protocol: UpstreamProtocol,
+    ) -> WeightedBackend {
+        let (service, endpoints) = service_endpoints(self.view, self.ingress, backend, false);
+        weighted(service, endpoints, |key| ClusterKey::new(key, protocol))
     }
 
     fn cluster(&mut self, endpoints: EndpointsKey) -> ClusterKey {
@@ -89,12 +106,12 @@ impl<'a> BackendResolver<'a> {
             endpoints
         };
         let key = ClusterKey::new(endpoints, self.protocol);
-        if !self.uses_tls && self.traffic.is_default() {
+        if self.tls.is_none() && self.traffic.is_default() {
             return key;
         }
         let plain = self.view.get(&ClusterOf { key: key.clone() });
         let key = ClusterKey { variant: Some(self.ingress.to_string().into()), ..key };
-        let tls = plain.tls.clone().or_else(|| self.uses_tls.then(|| Arc::new(self.unverified_tls())));
+        let tls = plain.tls.clone().or_else(|| self.tls.clone());
         let policy =
             Arc::new(TrafficPolicy { retry_budget: plain.policy.retry_budget, ..self.traffic.clone() });
         self.variants.insert(
@@ -103,40 +120,80 @@ impl<'a> BackendResolver<'a> {
         );
         key
     }
-
-    /// As nginx connects by default: without SNI or verification.
-    fn unverified_tls(&self) -> UpstreamTls {
-        UpstreamTls {
-            origin: origin(self.ingress),
-            server_name: UpstreamName::OfEndpoints(BTreeMap::new()),
-            names: Vec::new(),
-            trust: Trust::Unchecked,
-            options: TlsOptions::for_backends(),
-            inherits: InheritedTls::default(),
-            alpn: (self.protocol == UpstreamProtocol::Http1).then(|| vec![Alpn::Http11]),
-            identity: None,
-        }
-    }
 }
 
-fn service_port(
+fn weighted(
+    origin: Origin,
+    endpoints: Result<EndpointsKey, UnresolvedBackend>,
+    cluster: impl FnOnce(EndpointsKey) -> ClusterKey,
+) -> WeightedBackend {
+    let port = endpoints.as_ref().ok().map(|key| key.port);
+    let target = match endpoints {
+        Ok(key) => Target::Cluster(cluster(key)),
+        Err(UnresolvedBackend { reason, message, .. }) => {
+            let status = if reason == FailureReason::BackendGuarded { 500 } else { 503 };
+            Target::Fail(Failure { status, reason, message })
+        }
+    };
+    WeightedBackend { origin, port, weight: 1, target, filters: Vec::new(), is_fallback: false }
+}
+
+fn service_endpoints(
     view: &View<'_>,
     owner: &ObjectKey,
     backend: &IngressBackend,
-) -> (ObjectKey, Result<u16, UnresolvedBackend>) {
+    allows_external_names: bool,
+) -> (Origin, Result<EndpointsKey, UnresolvedBackend>) {
     let IngressBackend::Service(name, port) = backend else {
         let message = "the backend is not a service with a name and a port".to_owned();
-        return (owner.clone(), Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_KIND, message)));
+        return (origin(owner), Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_KIND, message)));
     };
     let service = ObjectKey::new(Kind::Service, &owner.namespace, Arc::clone(name));
-    let port = ingress_port(view, &service, port);
-    (service, port)
+    let endpoints = match view.service(&service).and_then(|service| external_name_endpoints(&service, port)) {
+        Some(external) if allows_external_names => Ok(external),
+        Some(_) => {
+            let message = format!(
+                "{service} is of type ExternalName, which needs portcullis.dev/external-names on the class"
+            );
+            Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_TYPE, message))
+        }
+        None => ingress_port(view, &service, port).map(|port| EndpointsKey {
+            origin: origin(&service),
+            port,
+            transport: Transport::Tcp,
+        }),
+    };
+    (origin(&service), endpoints)
+}
+
+/// The endpoints of a Service's first port, which is what ingress-nginx takes of a default backend.
+pub(super) fn first_port(view: &View<'_>, service: &ObjectKey) -> Option<EndpointsKey> {
+    let port = view.service(service)?.spec.as_ref()?.ports.as_ref()?.first()?.port.try_into().ok()?;
+    service_endpoints(
+        view,
+        service,
+        &IngressBackend::Service(Arc::clone(&service.name), BackendPort::Number(port)),
+        false,
+    )
+    .1
+    .ok()
+}
+
+/// That of the annotation.
+pub(super) fn default_backend(reader: &mut AnnotationReader<'_>) -> Option<EndpointsKey> {
+    let value = reader.get("default-backend")?;
+    let service = reader.ingress.local_object(Kind::Service, value.text);
+    let endpoints = service.and_then(|service| first_port(reader.validator.view, &service));
+    endpoints
+        .or_else(|| reader.ignored(&value, "it must name a Service with a port, in the Ingress's namespace"))
 }
 
 /// Reports the backends that cannot be used. Only their own paths fail.
 pub(super) fn report_unresolved(reader: &mut AnnotationReader<'_>) {
     let mut check = |backend, path: &dyn Fn() -> FieldPath| {
-        if let (_, Err(error)) = service_port(reader.validator.view, reader.key, backend) {
+        if let (_, Err(error)) =
+            service_endpoints(reader.validator.view, reader.key, backend, reader.class.allows_external_names)
+        {
             reader.validator.add([Finding::new(error.cause, path(), error.message)]);
         }
     };
@@ -222,7 +279,7 @@ pub(super) fn mirror(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
 
 /// The cookie of sticky sessions.
 pub(super) struct Affinity {
-    name: Arc<str>,
+    pub(super) name: Arc<str>,
     path: Option<Arc<str>>,
     max_age: Option<Duration>,
 }

@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_api::ingress::{
-    ANNOTATION_PREFIX, CONFIG_MAP_ANNOTATION, CONTROLLER, Ingress, IngressClass, class_config_map,
-    class_gateway, is_default_class,
+    ANNOTATION_PREFIX, CONFIG_MAP_ANNOTATION, CONTROLLER, DEFAULT_BACKEND_ANNOTATION, Ingress, IngressClass,
+    class_config_map, class_default_backend, class_gateway, is_default_class,
 };
 use portcullis_api::spelling::nearest_within;
 use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{AuthorizationAction, AuthorizationRule, HeaderName};
 
+use super::gateway_defaults::{GatewayDefaults, requires_tls13};
+use super::paths::any_key;
 use super::reader::{CAUSES, annotation_field, parse_flag};
 use super::support::{CONFIG_KEYS, Support, is_off, support_of};
 use crate::age::CreationOrder;
@@ -22,6 +25,8 @@ use crate::view::View;
 
 const PUBLISH_STATUS: &str = "portcullis.dev/publish-status";
 const SHARED_HOSTS: &str = "portcullis.dev/shared-hosts";
+const CONFIGURE_GATEWAY: &str = "portcullis.dev/configure-gateway";
+const EXTERNAL_NAMES: &str = "portcullis.dev/external-names";
 const PROTECTING_KEYS: [&str; 4] =
     ["block-cidrs", "denylist-source-range", "global-auth-url", "whitelist-source-range"];
 
@@ -34,7 +39,14 @@ pub(crate) struct ManagedIngressClass {
     pub(super) config: BTreeMap<String, String>,
     /// Whether any namespace may set what applies to a whole host.
     pub(super) shares_hosts: bool,
+    pub(super) allows_external_names: bool,
     pub(crate) publishes_status: bool,
+    /// The Service for error pages.
+    pub(super) default_backend: Option<ObjectKey>,
+    /// The rules of `block-user-agents` and `block-referers`.
+    pub(super) blocked_headers: Vec<AuthorizationRule>,
+    /// `None` unless it configures its Gateway.
+    pub(super) defaults: Option<Arc<GatewayDefaults>>,
     /// An error among them closes all of its Ingresses.
     pub(crate) findings: Vec<Finding>,
 }
@@ -62,10 +74,17 @@ impl Query for ClassOf {
             let problem = "it is not set, so the defaults and protections in the ConfigMap of ingress-nginx do not apply";
             validator.partly_ignored(&annotation_field(CONFIG_MAP_ANNOTATION), problem);
         }
+        let config = config(&mut validator, &class).unwrap_or_default();
+        let configures_gateway = flag(&class, CONFIGURE_GATEWAY) == Some(true);
+        report_keys(&mut validator, &config, configures_gateway);
         Some(Arc::new(ManagedIngressClass {
             key: self.key.clone(),
             gateway,
-            config: config(&mut validator, &class).unwrap_or_default(),
+            allows_external_names: flag(&class, EXTERNAL_NAMES) == Some(true),
+            default_backend: class_default_backend(&class),
+            blocked_headers: blocked_headers(&mut validator, &config),
+            defaults: configures_gateway.then(|| Arc::new(GatewayDefaults::read(&mut validator, &config))),
+            config,
             shares_hosts: flag(&class, SHARED_HOSTS) == Some(true),
             publishes_status: flag(&class, PUBLISH_STATUS).unwrap_or(is_own),
             findings: validator.finish(),
@@ -105,7 +124,14 @@ fn flag(class: &IngressClass, name: &str) -> Option<bool> {
 
 /// A misspelt one may be the reference to the ConfigMap, and so to its protections.
 fn report_unknown_annotations(validator: &mut Validator<'_>, class: &IngressClass) {
-    let known = [CONFIG_MAP_ANNOTATION, PUBLISH_STATUS, SHARED_HOSTS];
+    let known = [
+        CONFIG_MAP_ANNOTATION,
+        CONFIGURE_GATEWAY,
+        DEFAULT_BACKEND_ANNOTATION,
+        EXTERNAL_NAMES,
+        PUBLISH_STATUS,
+        SHARED_HOSTS,
+    ];
     for (key, value) in class.metadata.annotations.iter().flatten() {
         let path = annotation_field(key);
         match nearest_within(4, key, known.into_iter()) {
@@ -115,7 +141,9 @@ fn report_unknown_annotations(validator: &mut Validator<'_>, class: &IngressClas
             Some(intended) if key != intended => {
                 validator.ignored(&path, format_args!("did you mean {intended}?"));
             }
-            Some(PUBLISH_STATUS | SHARED_HOSTS) if parse_flag(value).is_none() => {
+            Some(CONFIGURE_GATEWAY | EXTERNAL_NAMES | PUBLISH_STATUS | SHARED_HOSTS)
+                if parse_flag(value).is_none() =>
+            {
                 validator.ignored(&path, "it is neither true nor false");
             }
             _ => {}
@@ -141,13 +169,52 @@ fn config(validator: &mut Validator<'_>, class: &IngressClass) -> Option<BTreeMa
         .config_map(&key)
         .or_else(|| validator.invalid(&path, format_args!("{key} does not exist")))?;
     let entries = map.data.iter().flatten().map(|(name, value)| (name.clone(), value.trim().to_owned()));
-    let config: BTreeMap<String, String> = entries.filter(|(_, value)| !value.is_empty()).collect();
-    for (name, value) in &config {
-        let is_default_tls = name == "ssl-protocols" && value.contains("TLSv1.2");
+    Some(entries.filter(|(_, value)| !value.is_empty()).collect())
+}
+
+fn blocked_headers(
+    validator: &mut Validator<'_>,
+    config: &BTreeMap<String, String>,
+) -> Vec<AuthorizationRule> {
+    let rule = |(key, header): (&str, &str)| {
+        let invalid = |error| {
+            validator
+                .invalid(&annotation_field(CONFIG_MAP_ANNOTATION), format_args!("the key {key}: {error}"))
+        };
+        let pattern = any_key(config.get(key)?.split(',')).map_or_else(invalid, Some)?;
+        let header_pattern = Some((HeaderName::new(header)?, pattern));
+        Some(AuthorizationRule {
+            name: key.into(),
+            action: AuthorizationAction::Deny,
+            header_pattern,
+            ..AuthorizationRule::default()
+        })
+    };
+    [("block-user-agents", "user-agent"), ("block-referers", "referer")]
+        .into_iter()
+        .filter_map(rule)
+        .collect()
+}
+
+fn report_keys(validator: &mut Validator<'_>, config: &BTreeMap<String, String>, configures_gateway: bool) {
+    let path = annotation_field(CONFIG_MAP_ANNOTATION);
+    for (name, value) in config {
         match support_of(CONFIG_KEYS, name) {
-            Some((Support::Both | Support::Native, _)) => {}
-            Some((Support::Closes | Support::ClosesHost, _)) if is_off(value) || is_default_tls => {}
-            Some((Support::Closes | Support::ClosesHost, note)) => {
+            Some((Support::Gateway, _)) if !configures_gateway && !is_off(value) => {
+                let problem = format_args!("the key {name} has no effect without {CONFIGURE_GATEWAY}");
+                if name != "ssl-protocols" {
+                    validator.partly_ignored(&path, problem);
+                } else if requires_tls13(config) {
+                    validator.invalid::<()>(&path, problem);
+                }
+            }
+            Some((Support::NativeOrIgnored, _)) if validator.view.engine().is_envoy() => {
+                validator
+                    .partly_ignored(&path, format_args!("only the native engine supports the key {name}"));
+            }
+            Some((Support::Both | Support::Native | Support::NativeOrIgnored | Support::Gateway, _)) => {}
+            Some((Support::Closes, _)) if is_off(value) => {}
+            Some((Support::Closes, note)) => {
                 validator.invalid::<()>(&path, format_args!("the key {name} is not supported. {note}"));
             }
             Some((Support::Tuning, _)) => {
@@ -171,5 +238,4 @@ fn config(validator: &mut Validator<'_>, class: &IngressClass) -> Option<BTreeMa
             },
         }
     }
-    Some(config)
 }

@@ -6,7 +6,7 @@ use portcullis_model::{Filter, ForwardAuth, HeaderName, HostPattern, ProxyHeader
 
 use super::headers::{self, header_name, read_template, request_header, within_limit};
 use super::reader::{AnnotationReader, Setting};
-use super::snippets;
+use super::snippets::{self, Snippet};
 use super::variables::is_name_character;
 use crate::backends::ServiceCluster;
 
@@ -24,7 +24,11 @@ const CHECK_HEADERS: [(&str, &str); 7] = [
 ];
 
 /// The filter for one host, which the URL may name as `$host`.
-pub(super) fn filter(reader: &mut AnnotationReader<'_>, host: &HostPattern) -> Option<Filter> {
+pub(super) fn filter(
+    reader: &mut AnnotationReader<'_>,
+    host: &HostPattern,
+    snippet: &Snippet,
+) -> Option<Filter> {
     let is_global =
         reader.is_on("enable-global-auth", true) && reader.ingress.annotation("auth-url").is_none();
     let mut source = AuthReader { reader, is_global };
@@ -56,9 +60,10 @@ pub(super) fn filter(reader: &mut AnnotationReader<'_>, host: &HostPattern) -> O
         target: read_template(reader, &url, &format!("/{}", target.strip_prefix('/').unwrap_or(target)))?,
         headers: headers?,
         response_headers: response_headers?,
+        variables: snippet.auth_variables.clone(),
         sign_in,
     }));
-    reader.validator.require_filters(&url.path, std::slice::from_ref(&filter));
+    reader.require_native(&url);
     Some(filter)
 }
 

@@ -2,7 +2,8 @@
 
 use std::sync::{Arc, LazyLock};
 
-use portcullis_api::Kind;
+use portcullis_api::ingress::{REFERRING_KEYS, qualified_object};
+use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
     Cors, Filter, HeaderModifier, HeaderName, HeaderValue, Origins, ProxyHeaders, Template,
 };
@@ -23,19 +24,25 @@ pub(super) fn fixed(entries: &[(&str, &str)]) -> ProxyHeaders {
     ProxyHeaders(
         entries
             .iter()
-            .filter_map(|(name, value)| Some((HeaderName::new(name)?, template(value).ok()?)))
+            .filter_map(|(name, value)| Some((HeaderName::new(name)?, template(value, &[]).ok()?)))
             .collect(),
     )
 }
 
 /// The headers that an Ingress changes.
-#[derive(Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct HeaderSettings {
     pub(super) request: ProxyHeaders,
-    /// The Host that the backend receives, if not the client's.
-    pub(super) host: Option<HeaderValue>,
+    /// The Host that the backend receives, if that is set.
+    pub(super) host: Option<BackendHost>,
     /// One for each change, because a name may be changed repeatedly.
     pub(super) response: Vec<HeaderModifier>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum BackendHost {
+    OfRequest,
+    Fixed(HeaderValue),
 }
 
 impl HeaderSettings {
@@ -47,8 +54,23 @@ impl HeaderSettings {
         if let Some(value) = reader.config("hide-headers") {
             value.items().for_each(|name| _ = headers.set_response(reader, &value, name, ""));
         }
+        for key in REFERRING_KEYS {
+            reader.config(key).and_then(|value| headers.set_global(reader, &value, key == "add-headers"));
+        }
         reader.get("custom-headers").and_then(|value| headers.set_custom(reader, &value));
         headers
+    }
+
+    fn set_global(
+        &mut self,
+        reader: &mut AnnotationReader<'_>,
+        at: &Setting<'_>,
+        is_response: bool,
+    ) -> Option<()> {
+        let key = qualified_object(Kind::ConfigMap, at.text)
+            .or_else(|| reader.invalid(at, "must be namespace/name"))?;
+        let set = if is_response { HeaderSettings::set_response } else { HeaderSettings::set_request };
+        entries_of(reader, at, &key)?.iter().try_for_each(|(name, value)| set(self, reader, at, name, value))
     }
 
     fn set_custom(&mut self, reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<()> {
@@ -74,14 +96,16 @@ impl HeaderSettings {
         match name.to_ascii_lowercase().as_str() {
             // What nginx needs for WebSockets, and what it does anyway.
             "connection" | "upgrade" => {}
-            "host" if matches!(value, "$host" | "$http_host" | "$best_http_host") => {}
+            "host" if matches!(value, "$host" | "$http_host" | "$best_http_host") => {
+                self.host = Some(BackendHost::OfRequest);
+            }
             "host"
                 if value.is_empty()
                     || !value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:".contains(&byte)) =>
             {
                 return reader.invalid(at, "the Host must be a fixed name");
             }
-            "host" => self.host = HeaderValue::new(value.as_bytes()),
+            "host" => self.host = HeaderValue::new(value.as_bytes()).map(BackendHost::Fixed),
             _ => {
                 let (name, value) = request_header(reader, at, name, value)?;
                 if value.to_format().is_none() && reader.validator.view.engine().is_envoy() {
@@ -94,7 +118,7 @@ impl HeaderSettings {
     }
 
     /// An empty value removes the header.
-    pub(super) fn set_response(
+    fn set_response(
         &mut self,
         reader: &mut AnnotationReader<'_>,
         at: &Setting<'_>,
@@ -105,20 +129,6 @@ impl HeaderSettings {
         self.response.push(match value.is_empty() {
             true => HeaderModifier { remove: vec![header.0], ..HeaderModifier::default() },
             false => HeaderModifier { set: vec![header], ..HeaderModifier::default() },
-        });
-        within_limit(reader, at, self.response.len())
-    }
-
-    pub(super) fn add_response(
-        &mut self,
-        reader: &mut AnnotationReader<'_>,
-        at: &Setting<'_>,
-        name: &str,
-        value: &str,
-    ) -> Option<()> {
-        self.response.push(HeaderModifier {
-            add: vec![response_header(reader, at, name, value)?],
-            ..HeaderModifier::default()
         });
         within_limit(reader, at, self.response.len())
     }
@@ -154,11 +164,16 @@ impl HeaderSettings {
     }
 
     /// The other filters.
-    pub(super) fn into_filters(self) -> impl Iterator<Item = Filter> {
-        let host = HeaderName::new("host")
-            .zip(self.host)
-            .map(|host| HeaderModifier { set: vec![host], ..HeaderModifier::default() });
-        self.response.into_iter().map(Filter::ResponseHeaders).chain(host.map(Filter::RequestHeaders))
+    pub(super) fn filters(&self) -> impl Iterator<Item = Filter> {
+        let host = match &self.host {
+            Some(BackendHost::Fixed(value)) => {
+                HeaderName::new("host").map(|name| vec![(name, value.clone())])
+            }
+            Some(BackendHost::OfRequest) | None => None,
+        };
+        let host =
+            host.map(|set| Filter::RequestHeaders(HeaderModifier { set, ..HeaderModifier::default() }));
+        self.response.iter().cloned().map(Filter::ResponseHeaders).chain(host)
     }
 }
 
@@ -173,7 +188,15 @@ pub(super) fn within_limit(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, 
 /// The entries of the ConfigMap that a value names.
 pub(super) fn entries(reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<Vec<(String, String)>> {
     let key = reader.object(at, Kind::ConfigMap)?;
-    let data = object_data::read(&mut reader.validator, &at.path, &key)?;
+    entries_of(reader, at, &key)
+}
+
+fn entries_of(
+    reader: &mut AnnotationReader<'_>,
+    at: &Setting<'_>,
+    key: &ObjectKey,
+) -> Option<Vec<(String, String)>> {
+    let data = object_data::read(&mut reader.validator, &at.path, key)?;
     within_limit(reader, at, data.len())?;
     Some(
         data.into_iter()
@@ -209,7 +232,7 @@ pub(super) fn read_template(
     at: &Setting<'_>,
     text: &str,
 ) -> Option<Template> {
-    template(text).map_or_else(|error| reader.invalid(at, error), Some)
+    reader.valid(at, template(text, &reader.variables))
 }
 
 fn response_header(
@@ -219,7 +242,7 @@ fn response_header(
     value: &str,
 ) -> Option<(HeaderName, HeaderValue)> {
     if value.contains('$') {
-        return reader.invalid(at, "variables in response headers are not supported");
+        return reader.invalid(at, "variables in response headers are supported only in a snippet");
     }
     Some((header_name(reader, at, name)?, reader.validator.header_value(&at.path, value.trim())?))
 }

@@ -5,24 +5,24 @@
 
 use std::sync::Arc;
 
-use portcullis_api::ingress::{Ingress, is_host};
+use portcullis_api::ingress::{Ingress, MAX_ALIASES, is_host};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{Certificate, HostPattern};
 
 use super::canary::Canary;
 use super::class::ingress_class;
+use super::client_certificates::{self, HostClientAuth};
+use super::passthrough;
 use super::reader::{AnnotationReader, nginx_field, stray_protections};
-use super::snippets;
-use super::support::{ANNOTATIONS, Support, is_off, support_of};
+use super::snippets::{self, Snippet};
 use crate::age::CreationOrder;
-use crate::attachment::{AttachPoints, ingress_attachment};
 use crate::causes::{INGRESS_CERTIFICATE_UNUSABLE, INGRESS_HOST_NOT_OWNED, INGRESS_HOST_UNATTACHED};
 use crate::certificates::SecretCertificate;
 use crate::finding::Finding;
 use crate::memo::Query;
 use crate::view::View;
 
-const MAX_ALIASES: usize = 16;
+pub(super) const HOST_PROTECTIONS: [&str; 3] = ["auth-tls-secret", "server-snippet", "ssl-passthrough"];
 /// The most paths of an Ingress, and the most hosts.
 pub(super) const MAX_PATHS: usize = 512;
 
@@ -43,6 +43,9 @@ pub(super) struct HostSettings {
     pub(super) has_tls: bool,
     pub(super) certificate: Option<Arc<Certificate>>,
     pub(super) aliases: Vec<HostPattern>,
+    /// The name with or without `www.` that redirects to it.
+    pub(super) www_alias: Option<HostPattern>,
+    pub(super) protections: HostProtections,
     /// The oldest first.
     pub(super) canaries: Vec<(ObjectKey, Canary)>,
     /// An Ingress with a protection for the whole host that cannot be enforced.
@@ -61,7 +64,38 @@ pub(super) struct HostClaim {
     is_regex: bool,
     has_tls: bool,
     aliases: Vec<Arc<str>>,
+    redirects_www: bool,
     closes_hosts: bool,
+    protections: HostProtections,
+}
+
+/// What the annotations of [`HOST_PROTECTIONS`] set for all Ingresses of a host.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct HostProtections {
+    /// A server snippet that has more than locations, without those.
+    pub(super) server: Option<Arc<Snippet>>,
+    pub(super) client_auth: Option<HostClientAuth>,
+    pub(super) is_passthrough: bool,
+}
+
+impl HostProtections {
+    /// Also returns the whole server snippet, which includes the ConfigMap's.
+    pub(super) fn read(reader: &mut AnnotationReader<'_>) -> (HostProtections, Snippet) {
+        let whole = snippets::server(reader);
+        let shared = Snippet { locations: Vec::new(), ..whole.clone() };
+        let is_set = reader.ingress.annotation("server-snippet").is_some() && shared != Snippet::default();
+        let (client_auth, is_passthrough) = (client_certificates::read(reader), passthrough::is_on(reader));
+        (HostProtections { server: is_set.then(|| Arc::new(shared)), client_auth, is_passthrough }, whole)
+    }
+
+    /// Each setting from this, or else from `newer`.
+    pub(super) fn or(self, newer: &HostProtections) -> HostProtections {
+        HostProtections {
+            server: self.server.or_else(|| newer.server.clone()),
+            client_auth: self.client_auth.or_else(|| newer.client_auth.clone()),
+            is_passthrough: self.is_passthrough || newer.is_passthrough,
+        }
+    }
 }
 
 impl HostClaim {
@@ -79,20 +113,26 @@ impl Query for ClaimOf {
     /// Its findings are dropped here, and found again when the Ingress is lowered.
     fn compute(&self, view: &View<'_>) -> Self::Value {
         let ingress = view.ingress(&self.0)?;
-        let (class, attachment) = (ingress_class(view, &ingress)?, ingress_attachment(view, &self.0)?);
-        let parent = view.get(&AttachPoints { parent: attachment.parent });
-        let hostname = |name: &Arc<str>| parent.as_ref().as_ref()?.hostname(name).cloned();
+        let class = ingress_class(view, &ingress)?;
         let reader = &mut AnnotationReader::new(view, &self.0, &ingress, &class);
+        let protections = HostProtections::read(reader).0;
+        let is_invalid = reader.validator.has_errors();
+        let mut listeners = passthrough::listener_hostnames(reader, false);
+        if protections.is_passthrough {
+            listeners.extend(passthrough::listener_hostnames(reader, true));
+        }
         Some(Arc::new(HostClaim {
             order: CreationOrder::new(&self.0, &ingress.metadata),
             gateway: class.gateway.clone(),
-            listeners: attachment.listeners.iter().flatten().filter_map(hostname).collect(),
+            listeners,
             shares_hosts: class.shares_hosts,
             canary: reader.is_on("canary", false).then(|| Canary::read(reader)),
             is_regex: is_regex(reader),
             has_tls: !ingress.tls.is_empty(),
             aliases: aliases(reader),
-            closes_hosts: closes_hosts(reader),
+            redirects_www: reader.is_on("from-to-www-redirect", false),
+            closes_hosts: is_invalid || closes_hosts(reader),
+            protections,
         }))
     }
 }
@@ -107,16 +147,9 @@ fn closes_hosts(reader: &mut AnnotationReader<'_>) -> bool {
     reader.report_problems();
     let has_lost_paths =
         reader.validator.has_errors() && ingress.rules.iter().any(|rule| rule.paths.is_empty());
-    let is_unsupported = |(name, value)| {
-        matches!(support_of(ANNOTATIONS, name), Some((Support::ClosesHost, _))) && !is_off(value)
-    };
     has_lost_paths
         || is_too_large(ingress)
-        || ingress.nginx_annotations().any(is_unsupported)
-        || stray_protections(ingress)
-            .into_iter()
-            .any(|(_, name)| name == "server-snippet" || is_unsupported((name, "on")))
-        || snippets::server(reader).is_none()
+        || stray_protections(ingress).iter().any(|(_, name)| HOST_PROTECTIONS.contains(name))
 }
 
 pub(super) fn is_too_large(ingress: &Ingress) -> bool {
@@ -132,8 +165,7 @@ pub(super) fn is_regex(reader: &mut AnnotationReader<'_>) -> bool {
 
 pub(super) fn aliases(reader: &mut AnnotationReader<'_>) -> Vec<Arc<str>> {
     let Some(value) = reader.get("server-alias") else { return Vec::new() };
-    let names: Vec<Arc<str>> =
-        value.items().flat_map(str::split_whitespace).map(|name| name.to_ascii_lowercase().into()).collect();
+    let names: Vec<Arc<str>> = reader.ingress.aliases().collect();
     if names.len() > MAX_ALIASES || names.iter().any(|name| name.starts_with('*') || !is_host(name)) {
         return reader
             .ignored(&value, format_args!("it must be at most {MAX_ALIASES} DNS names without wildcards"))
@@ -152,9 +184,28 @@ struct SettingsOf {
 impl SettingsOf {
     /// The claims on a host, the oldest first.
     fn claims(&self, view: &View<'_>, host: &Arc<str>) -> Vec<Arc<HostClaim>> {
+        self.accepted(view, host, &view.ingresses_of(host))
+    }
+
+    /// The namespace of the oldest Ingress that has a name as a host or an alias. `None` if its class shares hosts.
+    fn owner(&self, view: &View<'_>, name: &Arc<str>) -> Option<Arc<str>> {
+        let claims =
+            self.accepted(view, name, &[view.ingresses_of(name), view.ingresses_with_alias(name)].concat());
+        let oldest =
+            claims.iter().find(|claim| claim.canary.is_none()).filter(|oldest| !oldest.shares_hosts)?;
+        Some(Arc::clone(&oldest.order.key.namespace))
+    }
+
+    /// Whether a name belongs to this namespace, and is not a host of its own there.
+    fn is_free_alias(&self, view: &View<'_>, name: &Arc<str>, owner: Option<&Arc<str>>) -> bool {
+        let is_foreign =
+            |claim: &Arc<HostClaim>| owner.is_some_and(|owner| *owner != claim.order.key.namespace);
+        self.owner(view, name).as_ref() == owner && self.claims(view, name).iter().all(is_foreign)
+    }
+
+    fn accepted(&self, view: &View<'_>, host: &str, ingresses: &[ObjectKey]) -> Vec<Arc<HostClaim>> {
         let pattern = HostPattern::parse(host);
-        let mut claims: Vec<_> =
-            view.ingresses_of(host).iter().filter_map(|key| claim_of(view, key)).collect();
+        let mut claims: Vec<_> = ingresses.iter().filter_map(|key| claim_of(view, key)).collect();
         claims.retain(|claim| claim.gateway == self.gateway && claim.is_accepted_for(&pattern));
         claims.sort_by(|one, other| one.order.cmp(&other.order));
         claims
@@ -166,17 +217,28 @@ impl Query for SettingsOf {
 
     fn compute(&self, view: &View<'_>) -> HostSettings {
         let mut claims = self.claims(view, &self.host);
-        let Some(oldest) = claims.iter().find(|claim| claim.canary.is_none()) else {
+        if claims.iter().all(|claim| claim.canary.is_some()) {
             return HostSettings::default();
-        };
-        let owner = (!oldest.shares_hosts).then(|| Arc::clone(&oldest.order.key.namespace));
+        }
+        let owner = self.owner(view, &self.host);
         claims.retain(|claim| owner.as_ref().is_none_or(|owner| *owner == claim.order.key.namespace));
         let mains = || claims.iter().filter(|claim| claim.canary.is_none());
         let with_tls = || mains().filter(|claim| claim.has_tls);
         let is_exact = matches!(HostPattern::parse(&self.host), HostPattern::Exact(_));
         let aliases = mains().map(|claim| &claim.aliases).find(|aliases| is_exact && !aliases.is_empty());
-        let free_aliases = aliases.into_iter().flatten().filter(|alias| self.claims(view, alias).is_empty());
+        let free_aliases =
+            aliases.into_iter().flatten().filter(|alias| self.is_free_alias(view, alias, owner.as_ref()));
+        let www_alias = (is_exact && mains().any(|claim| claim.redirects_www)).then(|| {
+            self.host.strip_prefix("www.").map_or_else(|| format!("www.{}", self.host).into(), Arc::from)
+        });
         HostSettings {
+            www_alias: www_alias
+                .filter(|alias| {
+                    self.claims(view, alias).is_empty() && view.ingresses_with_alias(alias).is_empty()
+                })
+                .map(|alias| HostPattern::parse(&alias)),
+            protections: mains()
+                .fold(HostProtections::default(), |older, claim| older.or(&claim.protections)),
             is_regex: mains().any(|claim| claim.is_regex),
             has_tls: with_tls().next().is_some(),
             certificate: with_tls()
@@ -259,6 +321,14 @@ pub(super) fn attached(reader: &mut AnnotationReader<'_>) -> Vec<Host> {
             None => reader.validator.add(certificate(view, reader.ingress, &name).and_then(Result::err)),
         }
         let is_owned = shared.owner.as_ref().is_none_or(|owner| *owner == reader.key.namespace);
+        for alias in claim.aliases.iter().filter(|alias| {
+            is_owned && **alias != name && !shared.aliases.contains(&HostPattern::parse(alias))
+        }) {
+            let problem = format_args!(
+                "{alias} is not served: no listener accepts it, or another rule or Ingress takes precedence"
+            );
+            reader.validator.partly_ignored(&nginx_field("server-alias"), problem);
+        }
         hosts.push(Host { name, pattern, shared, is_owned });
     }
     hosts
@@ -272,6 +342,7 @@ fn report_not_owned(reader: &mut AnnotationReader<'_>, claim: &HostClaim, reason
         (claim.canary.is_some(), nginx_field("canary"), "it has no effect"),
         (has_certificate, FieldPath::of("spec").field("tls"), "the certificate is not used"),
         (has("server-alias"), nginx_field("server-alias"), "it has no effect"),
+        (claim.redirects_www, nginx_field("from-to-www-redirect"), "it has no effect"),
         (has("app-root"), nginx_field("app-root"), "it has no effect"),
         (claim.is_regex, nginx_field(regex), "only this Ingress's paths become regular expressions"),
     ] {

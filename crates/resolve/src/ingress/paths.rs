@@ -22,6 +22,10 @@ pub(super) enum LocationError {
     TooLarge,
     #[error("a location needs a path, or ~ and a regular expression")]
     Syntax,
+    #[error(
+        "a regular expression sees the encoded path, so it cannot match spaces, <, >, quotes or what is not ASCII"
+    )]
+    Encoded,
     #[error("it may have only the variables $1 to $9, and only printable ASCII")]
     Target,
 }
@@ -107,14 +111,14 @@ impl Location {
     }
 
     /// From the arguments of a `location` directive. nginx tries regular expressions before prefixes.
-    pub(super) fn of_snippet(words: &[String]) -> Result<Location, LocationError> {
-        match *words.iter().map(String::as_str).collect::<Vec<_>>() {
+    pub(super) fn of_snippet(words: &[&str]) -> Result<Location, LocationError> {
+        match *words {
             ["=", path] if path.starts_with('/') => {
                 Ok(Location::new(PathMatch::Exact(encoded(path)?.into()), 0, PathSource::Host))
             }
             ["^~", path] | [path] if path.starts_with('/') => Location::text_prefix(path, PathSource::Host),
             [modifier @ ("~" | "~*"), text] => Ok(Location::new(
-                PathMatch::Regex(search(text, modifier == "~*")?),
+                PathMatch::Regex(search(for_path(text)?, modifier == "~*")?),
                 usize::MAX,
                 PathSource::Host,
             )),
@@ -142,9 +146,25 @@ pub(super) fn search(text: &str, ignores_case: bool) -> Result<Pattern, Location
     Ok(Pattern::new(&format!("{flags}.*(?:{}).*", checked(text)?))?)
 }
 
+/// An expression whose groups are needed.
+pub(super) fn capturing(text: &str, ignores_case: bool) -> Result<Substitution, LocationError> {
+    Ok(Substitution::new(&format!("{}{}", if ignores_case { "(?i)" } else { "" }, checked(text)?), "")?)
+}
+
+/// A pattern for the keys of nginx's `map`: whole texts in any case, and expressions after `~` or `~*`.
+pub(super) fn any_key<'k>(keys: impl Iterator<Item = &'k str>) -> Result<Pattern, LocationError> {
+    let alternative = |key: &str| match key.strip_prefix('~').map(|rest| (rest.strip_prefix('*'), rest)) {
+        Some((Some(text), _)) => checked(text).map(|text| format!(".*(?i:{text}).*")),
+        Some((None, text)) => checked(text).map(|text| format!(".*(?:{text}).*")),
+        None => Ok(format!("(?i:{})", escaped(key))),
+    };
+    let keys = keys.map(|key| key.trim().trim_matches('"')).filter(|key| !key.is_empty());
+    Ok(Pattern::new(&keys.map(alternative).collect::<Result<Vec<_>, _>>()?.join("|"))?)
+}
+
 /// nginx's `~* "^PATH"`, as an expression for the whole path. That anchors only the first of several alternatives.
 fn from_start(path: &str) -> Result<String, LocationError> {
-    let path = checked(path)?;
+    let path = checked(for_path(path)?)?;
     Ok(if has_alternatives(path) { format!("(?i).*?(?:^{path}).*") } else { format!("(?i)(?:{path}).*") })
 }
 
@@ -155,6 +175,13 @@ fn checked(text: &str) -> Result<&str, LocationError> {
     }
     Pattern::validate(text)?;
     Ok(text)
+}
+
+/// An expression that would miss the paths that nginx matches after decoding them is an error.
+fn for_path(text: &str) -> Result<&str, LocationError> {
+    let names_group = text.contains("(?<") || text.contains("(?P<");
+    let is_encoded = |c: char| !c.is_ascii_graphic() || c == '"' || (matches!(c, '<' | '>') && !names_group);
+    if text.contains(is_encoded) || text.contains(r"\s") { Err(LocationError::Encoded) } else { Ok(text) }
 }
 
 fn limited(text: &str) -> Result<&str, LocationError> {

@@ -5,13 +5,14 @@
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use portcullis_api::ingress::{ANNOTATION_PREFIX, Ingress};
 use portcullis_api::spelling::{nearest, nearest_within};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 
 use super::class::ManagedIngressClass;
-use super::support::{ANNOTATIONS, CONFIG_KEYS, Support, is_off, support_of};
+use super::support::{ANNOTATIONS, CONFIG_KEYS, Support, Table, is_off, support_of};
 use crate::causes::{INGRESS_CLOSED, INGRESS_SETTING_IGNORED, INGRESS_TUNING_IGNORED};
 use crate::engine::Source;
 use crate::finding::Finding;
@@ -57,6 +58,8 @@ pub(super) struct AnnotationReader<'a> {
     pub(super) key: &'a ObjectKey,
     pub(super) ingress: &'a Ingress,
     pub(super) class: &'a ManagedIngressClass,
+    /// The variables that the snippets set, as far as they have been read.
+    pub(super) variables: Vec<Arc<str>>,
     read: Vec<&'static str>,
 }
 
@@ -72,6 +75,7 @@ impl<'a> AnnotationReader<'a> {
             key,
             ingress,
             class,
+            variables: Vec::new(),
             read: Vec::new(),
         }
     }
@@ -79,10 +83,7 @@ impl<'a> AnnotationReader<'a> {
     /// An annotation, which then counts as having an effect.
     pub(super) fn get(&mut self, name: &'static str) -> Option<Setting<'a>> {
         let text = self.ingress.annotation(name)?;
-        debug_assert!(
-            matches!(support_of(ANNOTATIONS, name), Some((Support::Both | Support::Native, _))),
-            "{name}"
-        );
+        self.is_supported(ANNOTATIONS, name).then_some(())?;
         self.read.push(name);
         Some(Setting { text, path: nginx_field(name) })
     }
@@ -90,7 +91,15 @@ impl<'a> AnnotationReader<'a> {
     /// A key of the class's ConfigMap.
     pub(super) fn config(&self, name: &str) -> Option<Setting<'a>> {
         Some(Setting { text: self.class.config.get(name)?, path: FieldPath::of("ConfigMap").key(name) })
-            .filter(|_| matches!(support_of(CONFIG_KEYS, name), Some((Support::Both | Support::Native, _))))
+            .filter(|_| self.is_supported(CONFIG_KEYS, name))
+    }
+
+    fn is_supported(&self, table: Table, name: &str) -> bool {
+        match support_of(table, name) {
+            Some((Support::Both | Support::Native | Support::Gateway, _)) => true,
+            Some((Support::NativeOrIgnored, _)) => !self.validator.view.engine().is_envoy(),
+            _ => false,
+        }
     }
 
     /// An annotation, or else its default in the ConfigMap.
@@ -140,6 +149,19 @@ impl<'a> AnnotationReader<'a> {
         self.validator.invalid(&value.path, problem)
     }
 
+    /// The result of parsing a value, whose error closes the Ingress.
+    pub(super) fn valid<T>(&mut self, value: &Setting<'_>, parsed: Result<T, impl Display>) -> Option<T> {
+        parsed.map_or_else(|error| self.invalid(value, error), Some)
+    }
+
+    /// Closes the Ingress if the engine is Envoy.
+    pub(super) fn require_native(&mut self, value: &Setting<'_>) -> Option<()> {
+        match self.validator.view.engine().is_envoy() {
+            true => self.invalid(value, "only the native engine supports it"),
+            false => Some(()),
+        }
+    }
+
     /// Reports a value that has no effect. Returns `None`, for the caller to pass on.
     pub(super) fn ignored<T>(&mut self, value: &Setting<'_>, reason: impl Display) -> Option<T> {
         self.validator.ignored(&value.path, reason);
@@ -162,11 +184,24 @@ impl<'a> AnnotationReader<'a> {
         for (name, value) in self.ingress.nginx_annotations().filter(|(name, _)| !self.read.contains(name)) {
             let (path, validator) = (nginx_field(name), &mut self.validator);
             match support_of(ANNOTATIONS, name) {
-                Some((Support::Both | Support::Native, _)) => {
+                _ if value.is_empty()
+                    && PROTECTIONS.contains(&name)
+                    && !name.ends_with("snippet")
+                    && !name.starts_with("deny") =>
+                {
+                    validator.invalid::<()>(
+                        &path,
+                        "it is empty, as after a template's missing value: set it or remove it",
+                    );
+                }
+                Some((Support::NativeOrIgnored, _)) if validator.view.engine().is_envoy() => {
+                    validator.ignored(&path, "only the native engine supports it");
+                }
+                Some((Support::Both | Support::Native | Support::NativeOrIgnored | Support::Gateway, _)) => {
                     validator.ignored(&path, if value.is_empty() { "it is empty" } else { reason });
                 }
-                Some((Support::Closes | Support::ClosesHost, _)) if is_off(value) => {}
-                Some((Support::Closes | Support::ClosesHost, note)) => {
+                Some((Support::Closes, _)) if is_off(value) => {}
+                Some((Support::Closes, note)) => {
                     validator.report(&INGRESS_CLOSED, &path, format_args!("it is not supported. {note}"));
                 }
                 Some((Support::Ignored, note)) => {

@@ -1,11 +1,11 @@
 //! The responses that an Ingress gives itself: redirects, and nginx's `return`.
 
-use portcullis_model::{Action, CustomResponse, FormatString, HeaderMutations, HeaderName, ResponseBody};
+use portcullis_model::{
+    Action, CustomResponse, Directive, HeaderMutations, HeaderName, ResponseBody, Template,
+};
 
 use super::headers::read_template;
 use super::reader::{AnnotationReader, Setting};
-
-pub(super) const REDIRECT_STATUSES: [u16; 5] = [301, 302, 303, 307, 308];
 
 /// The redirect that the annotations ask for, if any.
 pub(super) fn redirect(reader: &mut AnnotationReader<'_>) -> Option<Action> {
@@ -14,43 +14,41 @@ pub(super) fn redirect(reader: &mut AnnotationReader<'_>) -> Option<Action> {
         None => (reader.get("permanent-redirect")?, reader.get("permanent-redirect-code"), 301),
     };
     let status = code.and_then(|code| redirect_status(reader, &code)).unwrap_or(default);
-    respond(reader, &url, status, Some(url.text))
+    redirect_to(reader, &url, status, url.text)
 }
 
 pub(super) fn redirect_status(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<u16> {
-    let status = value.text.parse().ok().filter(|status| REDIRECT_STATUSES.contains(status));
+    let status = value.text.parse().ok().filter(|status| Directive::REDIRECT_STATUSES.contains(status));
     status.or_else(|| reader.ignored(value, "it is not the status of a redirect"))
 }
 
-/// `text` is the Location of a redirect, and otherwise the body.
-pub(super) fn respond(
+pub(super) fn redirect_to(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
     status: u16,
-    text: Option<&str>,
+    url: &str,
 ) -> Option<Action> {
+    fixed_response(status, &read_template(reader, at, url)?)
+        .or_else(|| reader.invalid(at, "one of its variables is supported only in a snippet"))
+}
+
+/// `text` is the Location of a redirect, and otherwise the body. `None` if it has a variable without a command operator.
+pub(super) fn fixed_response(status: u16, text: &Template) -> Option<Action> {
     let mut response = CustomResponse {
         status: Some(status),
         content_type: None,
         headers: HeaderMutations::default(),
         body: None,
     };
-    match text {
-        Some(url) if REDIRECT_STATUSES.contains(&status) => {
-            response.headers.set.push((HeaderName::new("location")?, format(reader, at, url)?));
+    match text.to_text() {
+        _ if text.0.is_empty() => {}
+        _ if Directive::REDIRECT_STATUSES.contains(&status) => {
+            response.headers.set.push((HeaderName::new("location")?, text.to_format()?));
         }
-        Some(text) if text.contains('$') => {
-            response.body = Some(ResponseBody::Text(format(reader, at, text)?));
-        }
-        text => response.body = text.map(|text| ResponseBody::Binary(text.into())),
+        Some(text) => response.body = Some(ResponseBody::Binary(text.into())),
+        None => response.body = Some(ResponseBody::Text(text.to_format()?)),
     }
     Some(Action::Respond(Box::new(response)))
-}
-
-fn format(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, text: &str) -> Option<FormatString> {
-    read_template(reader, at, text)?
-        .to_format()
-        .or_else(|| reader.invalid(at, "one of its variables is not supported in a response"))
 }
 
 /// Whether nginx takes a target for a URL to redirect to.

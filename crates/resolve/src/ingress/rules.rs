@@ -5,18 +5,22 @@ use std::sync::Arc;
 use portcullis_api::FieldPath;
 use portcullis_api::ingress::{IngressBackend, IngressPath, path_field};
 use portcullis_model::{
-    Action, DynamicRewrite, Failure, FailureReason, Filter, Forward, HostPattern, PathRewrite, PathSource,
-    Redirect, ReplacementPath, WeightedBackend,
+    Action, AuthorizationAction, AuthorizationRule, Directives, DynamicRewrite, Failure, FailureReason,
+    Filter, Forward, HostPattern, PathRewrite, PathSource, Redirect, ReplacementPath, Template,
+    WeightedBackend,
 };
 
 use super::backends::{BackendResolver, report_unresolved};
 use super::canary::{Canary, is_same_path};
-use super::hosts::{Host, is_too_large};
-use super::paths::{Location, substitution};
-use super::reader::{AnnotationReader, nginx_field};
+use super::hosts::{HOST_PROTECTIONS, Host, HostProtections, is_too_large};
+use super::paths::{Location, LocationError, substitution};
+use super::reader::{AnnotationReader, Setting, nginx_field};
+use super::responses::{fixed_response, is_url};
 use super::schemes::{HostRule, RouteBuilder};
 use super::settings::IngressSettings;
-use super::{IngressRoutes, forward_auth};
+use super::snippets::{self, Snippet};
+use super::support::is_off;
+use super::{IngressRoutes, access, error_pages, forward_auth, passthrough};
 use crate::causes::INGRESS_CLOSED;
 use crate::origin::origin;
 
@@ -24,15 +28,24 @@ use crate::origin::origin;
 const ACME_PREFIX: &str = "/.well-known/acme-challenge";
 
 pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> IngressRoutes {
-    let (settings, mut backends) = (IngressSettings::read(reader), BackendResolver::read(reader));
-    let forward_auth: Vec<_> = hosts.iter().map(|host| forward_auth::filter(reader, &host.pattern)).collect();
+    let settings = IngressSettings::read(reader);
+    let backend_name =
+        settings.location.backend_name.clone().or_else(|| settings.server.backend_name.clone());
+    let mut backends = BackendResolver::read(reader, backend_name);
+    let forward_auth: Vec<_> =
+        hosts.iter().map(|host| forward_auth::filter(reader, &host.pattern, &settings.location)).collect();
     if !hosts.is_empty() {
         reader.report_unread("it needs another annotation, or another takes precedence");
     }
+    let passthrough = settings.protections.is_passthrough.then(|| {
+        let open = hosts.iter().filter(|host| host.is_owned && host.shared.closed_by.is_none());
+        let is_protected = settings.has_access_control() || forward_auth.iter().any(Option::is_some);
+        passthrough::route(reader, &backends, open.map(|host| host.pattern.clone()).collect(), is_protected)
+    });
     let error = reader.validator.first_message(&INGRESS_CLOSED);
     let mut routes = RouteBuilder::new(reader.key, reader.ingress, &settings);
     for (host, forward_auth) in hosts.iter().zip(forward_auth) {
-        let error = error.clone().or_else(|| host_error(reader, host));
+        let error = error.clone().or_else(|| host_error(reader, host, &settings.protections));
         let mut builder = HostBuilder {
             reader,
             settings: &settings,
@@ -49,6 +62,7 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
     IngressRoutes {
         origin: origin(reader.key),
         hosts: routes.finish(),
+        passthrough: passthrough.flatten(),
         clusters: backends.variants.into_values().collect(),
     }
 }
@@ -57,14 +71,21 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
 fn host_error(
     reader: &mut AnnotationReader<'_>,
     Host { pattern, shared, is_owned, .. }: &Host,
+    own: &HostProtections,
 ) -> Option<Arc<str>> {
+    let annotation = || {
+        HOST_PROTECTIONS
+            .into_iter()
+            .find(|name| reader.ingress.annotation(name).is_some_and(|value| !is_off(value)))
+    };
     let (path, problem) = match &shared.closed_by {
         Some(other) => (
             FieldPath::of("spec").field("rules"),
             format!("{other} has an error that covers all of {pattern}"),
         ),
-        None if !is_owned && reader.ingress.annotation("server-snippet").is_some() => {
-            (nginx_field("server-snippet"), format!("{pattern} belongs to another namespace"))
+        None if !is_owned => (nginx_field(annotation()?), format!("{pattern} belongs to another namespace")),
+        None if own.clone().or(&shared.protections) != shared.protections => {
+            (nginx_field(annotation()?), format!("an older Ingress sets it differently for {pattern}"))
         }
         None => return None,
     };
@@ -83,17 +104,15 @@ struct HostBuilder<'b, 'a> {
     rules: Vec<HostRule>,
 }
 
-impl HostBuilder<'_, '_> {
+impl<'b> HostBuilder<'b, '_> {
     fn add_all(&mut self) {
         let (ingress, host) = (self.reader.ingress, self.host);
         if !is_too_large(ingress) {
             ingress.paths_of(&host.name).for_each(|(indexes, path)| self.add_path(indexes, path));
         }
-        for (location, action) in self.settings.host_locations.iter().filter(|_| host.is_owned) {
-            self.rules.push(HostRule::new(
-                location.clone(),
-                self.error.clone().map_or_else(|| action.clone(), closed),
-            ));
+        for (location, snippet) in self.settings.server.locations.iter().filter(|_| host.is_owned) {
+            let rule = self.location_rule(location.clone(), snippet, without_content(snippet));
+            self.rules.push(rule);
         }
         let (root, rest) = (Location::root(PathSource::DefaultBackend), Location::root(PathSource::Implied));
         if self.rules.iter().any(|rule| rule.location.path == root.path) {
@@ -105,11 +124,14 @@ impl HostBuilder<'_, '_> {
         } else if let Some(error) = self.error.clone().filter(|_| self.rules.is_empty()) {
             self.rules.push(HostRule::new(rest, closed(error)));
         } else if host.pattern != HostPattern::Any {
-            let message = "no path of the host's Ingresses matches".into();
-            self.rules.push(HostRule::new(
-                rest,
-                Action::Fail(Failure { status: 404, reason: FailureReason::NoRule, message }),
-            ));
+            // The server's directives may yet find a path for it.
+            let rule = match self.server().directives.is_empty() && self.server().action.is_none()
+                || self.error.is_some()
+            {
+                true => HostRule::new(rest, not_found()),
+                false => self.location_rule(rest, &Snippet::default(), not_found()),
+            };
+            self.rules.push(rule);
         }
     }
 
@@ -120,13 +142,22 @@ impl HostBuilder<'_, '_> {
             Ok(location) => location,
             Err(error) => {
                 self.reader.validator.invalid::<()>(&field(), &error);
-                return self
-                    .rules
-                    .push(HostRule::new(Location::widened(&path.path), closed(error.to_string().into())));
+                let mut widened = Location::widened(&path.path);
+                if !self.host.is_owned && !self.settings.has_access_control() && self.forward_auth.is_none() {
+                    // It has nothing to protect, and must not close the paths of the host's namespace.
+                    widened.rank = Location::root(PathSource::Implied).rank;
+                }
+                return self.rules.push(HostRule::new(widened, closed(error.to_string().into())));
             }
         };
         let mut rule = self.forwarding_rule(location, &path.path, &path.backend);
-        self.apply_response_or_rewrite(&mut rule, &path.path);
+        if let Some(target) =
+            self.settings.rewrite_target.as_ref().filter(|target| *target.text != *path.path)
+            && matches!(rule.action, Action::Forward(_))
+            && self.rewrite(&mut rule.filters, &path.path, target).is_none()
+        {
+            rule = HostRule::new(rule.location, closed("its rewrite-target cannot be used".into()));
+        }
         self.add_with_canary(rule, path);
         if !is_regex {
             if path.path.contains(['*', '(', '[']) {
@@ -136,41 +167,87 @@ impl HostBuilder<'_, '_> {
         }
     }
 
-    fn forwarding_rule(&mut self, location: Location, path: &str, backend: &IngressBackend) -> HostRule {
+    /// The server snippet in effect. Without one of an Ingress, that is the ConfigMap's.
+    fn server(&self) -> &'b Snippet {
+        self.host.shared.protections.server.as_deref().unwrap_or(&self.settings.server)
+    }
+
+    /// The rule of a location, with what it inherits. `action` applies unless a snippet has one.
+    fn location_rule(&mut self, location: Location, snippet: &Snippet, action: Action) -> HostRule {
+        let (server, settings) = (self.server(), self.settings);
+        let error_pages = error_pages::filter(self.reader, &settings.error_pages, snippet, server);
         if let Some(error) = &self.error {
             return HostRule::new(location, closed(Arc::clone(error)));
         }
-        let is_acme = path.starts_with(ACME_PREFIX);
-        let authentication = self.settings.basic_auth.iter().chain(&self.forward_auth).filter(|_| !is_acme);
-        let session = self.settings.affinity.as_ref().map(|affinity| affinity.filter(path));
-        HostRule {
-            filters: self.settings.filters.iter().chain(authentication).cloned().chain(session).collect(),
-            allows_plaintext: is_acme,
-            ..HostRule::new(location, forward(vec![self.backends.resolve(self.reader.key, backend)]))
+        let mut rule = HostRule::new(
+            location,
+            server.action.clone().or_else(|| snippet.action.clone()).unwrap_or(action),
+        );
+        let directives =
+            Directives { server: server.directives.clone(), location: snippet.directives.clone() };
+        rule.filters
+            .extend((directives != Directives::default()).then(|| Filter::Directives(Arc::new(directives))));
+        rule.filters.extend(self.host.shared.protections.client_auth.iter().map(|auth| auth.filter.clone()));
+        rule.filters.extend(server.headers.filters().chain(snippet.headers.filters()).chain(error_pages));
+        // nginx responds before it checks access.
+        if !matches!(rule.action, Action::Respond(_)) {
+            rule.filters.extend(access::body_limit(snippet, server));
+            rule.filters.extend(access::address_filter(&settings.blocked, snippet, server));
+            rule.proxy_headers =
+                Some([false, true].map(|is_tls| snippet.headers.request_filter(self.reader, is_tls)));
         }
+        rule
     }
 
-    fn apply_response_or_rewrite(&mut self, rule: &mut HostRule, path: &str) {
-        match (&self.settings.response, &self.settings.rewrite_target) {
-            _ if self.error.is_some() => {}
-            // nginx responds before it checks access.
-            (Some(response), _) => {
-                rule.filters.retain(|filter| matches!(filter, Filter::ResponseHeaders(_) | Filter::Cors(_)));
-                rule.action = response.clone();
-            }
-            (None, Some(target)) if target.text != path => match substitution(path, target.text) {
-                Ok(path) => {
-                    let rewrite =
-                        DynamicRewrite { path: Some(path), host: None, append_forwarded_host: false };
-                    rule.filters.push(Filter::DynamicRewrite(Box::new(rewrite)));
-                }
-                Err(error) => {
-                    self.reader.invalid::<()>(target, &error);
-                    *rule = HostRule::new(rule.location.clone(), closed(error.to_string().into()));
-                }
-            },
-            (None, _) => {}
+    fn forwarding_rule(&mut self, location: Location, path: &str, backend: &IngressBackend) -> HostRule {
+        let (settings, action) =
+            (self.settings, forward(vec![self.backends.resolve(self.reader.key, backend)]));
+        let mut rule = self.location_rule(location, &settings.location, action);
+        if self.error.is_some() {
+            return rule;
         }
+        rule.allows_plaintext = path.starts_with(ACME_PREFIX);
+        if !matches!(rule.action, Action::Forward(_)) {
+            rule.filters
+                .extend(settings.filters.iter().filter(|filter| matches!(filter, Filter::Cors(_))).cloned());
+            return rule;
+        }
+        rule.filters.extend(settings.filters.iter().cloned());
+        if rule.allows_plaintext {
+            rule.filters.retain(|filter| !matches!(filter, Filter::ClientCertificate(_)));
+        } else {
+            rule.filters.extend(settings.basic_auth.iter().chain(&self.forward_auth).cloned());
+        }
+        rule.filters.extend(settings.affinity.as_ref().map(|affinity| affinity.filter(path)));
+        rule
+    }
+
+    /// A target that both engines can write is a filter of its own, unless it has to follow a snippet's `rewrite`.
+    fn rewrite(&mut self, filters: &mut Vec<Filter>, path: &str, target: &Setting<'_>) -> Option<()> {
+        let existing = filters.iter_mut().find_map(|filter| match filter {
+            Filter::Directives(directives) => Some(directives),
+            _ => None,
+        });
+        let substitution = substitution(path, target.text);
+        if existing.is_none() && !is_url(target.text) && !matches!(substitution, Err(LocationError::Target)) {
+            let path = Some(self.reader.valid(target, substitution)?);
+            filters.push(Filter::DynamicRewrite(Box::new(DynamicRewrite {
+                path,
+                host: None,
+                append_forwarded_host: false,
+            })));
+            return Some(());
+        }
+        self.reader.require_native(target)?;
+        let directive = snippets::rewrite(self.reader, target, &format!("(?i){path}"), target.text, "break")?;
+        match existing {
+            Some(directives) => Arc::make_mut(directives).location.push(directive),
+            None => filters.push(Filter::Directives(Arc::new(Directives {
+                server: Vec::new(),
+                location: vec![directive],
+            }))),
+        }
+        Some(())
     }
 
     /// Adds a rule for each condition of the path's canary, and then the rule itself with the canary's weight.
@@ -209,6 +286,20 @@ fn slash_redirect(path: &str) -> Option<HostRule> {
         location,
         Action::Redirect(Redirect { scheme: None, hostname: None, port: None, path, status: 301 }),
     ))
+}
+
+/// nginx would look for a file.
+fn without_content(snippet: &Snippet) -> Action {
+    let denies_all = |first: &AuthorizationRule| {
+        first.action == AuthorizationAction::Deny && first.client_networks.is_none()
+    };
+    let status = if snippet.addresses.first().is_some_and(denies_all) { 403 } else { 404 };
+    fixed_response(status, &Template::default()).unwrap_or_else(not_found)
+}
+
+fn not_found() -> Action {
+    let message = "no path of the host's Ingresses matches".into();
+    Action::Fail(Failure { status: 404, reason: FailureReason::NoRule, message })
 }
 
 fn forward(backends: Vec<WeightedBackend>) -> Action {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use portcullis_api::ObjectKey;
 use portcullis_api::ingress::Ingress;
 use portcullis_model::{
-    Action, Age, Filter, HeaderMatch, HeaderName, HostPattern, Match, Origin, Pattern, Redirect, Route, Rule,
-    RuleId, RuleOptions, Timeouts, ValueMatch,
+    Action, Age, Failure, FailureReason, Filter, HeaderMatch, HeaderName, HostPattern, HostTls, Match,
+    Origin, PathSource, Pattern, Redirect, Route, Rule, RuleId, RuleOptions, Timeouts, ValueMatch,
 };
 
 use super::HostRoute;
@@ -23,6 +23,8 @@ pub(super) struct HostRule {
     pub(super) location: Location,
     pub(super) condition: Option<Condition>,
     pub(super) filters: Vec<Filter>,
+    /// The request headers, on listeners without and with TLS.
+    pub(super) proxy_headers: Option<[Filter; 2]>,
     pub(super) action: Action,
     /// Whether it is exempt from the redirect to HTTPS.
     pub(super) allows_plaintext: bool,
@@ -31,7 +33,14 @@ pub(super) struct HostRule {
 impl HostRule {
     pub(super) fn new(location: Location, action: Action) -> HostRule {
         let allows_plaintext = matches!(action, Action::Fail(_));
-        HostRule { location, condition: None, filters: Vec::new(), action, allows_plaintext }
+        HostRule {
+            location,
+            condition: None,
+            filters: Vec::new(),
+            proxy_headers: None,
+            action,
+            allows_plaintext,
+        }
     }
 }
 
@@ -61,18 +70,40 @@ impl<'s> RouteBuilder<'s> {
         let (mut plaintext, mut tls) = (Vec::new(), Vec::new());
         for source in rules {
             let base = self.rule(&host.pattern, source);
-            let secure = self.for_scheme(base.clone(), true);
+            let secure = self.for_scheme(base.clone(), source, true);
             if source.allows_plaintext || !redirects {
-                plaintext.push(self.for_scheme(base, false));
+                plaintext.push(self.for_scheme(base, source, false));
             } else {
                 plaintext
                     .extend(redirect.trusts_forwarded.then(|| behind_tls_proxy(secure.clone())).flatten());
                 plaintext.extend(source.condition.is_none().then(|| to_https(base, redirect.status)));
             }
-            tls.push(secure);
+            // The backend may check client certificates, so it gets no request that the proxy has decrypted.
+            tls.push(if host.shared.protections.is_passthrough { misdirected(secure) } else { secure });
         }
-        self.add_route(host, plaintext, false);
-        self.add_route(host, tls, true);
+        let hostnames: Vec<_> = std::iter::once(&host.pattern).chain(&host.shared.aliases).cloned().collect();
+        let clients = host.shared.protections.client_auth.as_ref().map(|auth| Arc::clone(&auth.validation));
+        self.add_route(hostnames.clone(), plaintext, None);
+        self.add_route(
+            hostnames,
+            tls,
+            Some(HostTls { certificate: host.shared.certificate.clone(), clients }),
+        );
+        if let (Some(alias), HostPattern::Exact(name)) = (&host.shared.www_alias, &host.pattern) {
+            let to_host = Redirect {
+                scheme: None,
+                hostname: Some(name.clone()),
+                port: None,
+                path: None,
+                status: redirect.status,
+            };
+            let rule = self
+                .rule(alias, &HostRule::new(Location::root(PathSource::Implied), Action::Redirect(to_host)));
+            let tls = HostTls { certificate: host.shared.certificate.clone(), clients: None };
+            for tls in [None, Some(tls)] {
+                self.add_route(vec![alias.clone()], vec![rule.clone()], tls);
+            }
+        }
     }
 
     pub(super) fn finish(self) -> Vec<HostRoute> {
@@ -113,10 +144,10 @@ impl<'s> RouteBuilder<'s> {
         }
     }
 
-    fn for_scheme(&self, mut rule: Rule, is_tls: bool) -> Rule {
-        let [plaintext, tls] = &self.settings.proxy_headers;
+    fn for_scheme(&self, mut rule: Rule, source: &HostRule, is_tls: bool) -> Rule {
         let request =
-            matches!(rule.action, Action::Forward(_)).then_some(if is_tls { tls } else { plaintext });
+            source.proxy_headers.as_ref().map(|[plaintext, tls]| if is_tls { tls } else { plaintext });
+        let request = request.filter(|_| matches!(rule.action, Action::Forward(_)));
         let hsts = self.settings.hsts.as_ref().filter(|_| is_tls && !matches!(rule.action, Action::Fail(_)));
         // First, so that a snippet can replace the header.
         rule.filters = hsts.into_iter().chain(request).cloned().chain(rule.filters).collect();
@@ -124,25 +155,21 @@ impl<'s> RouteBuilder<'s> {
     }
 
     /// Rules are numbered through all hosts, since a listener tells them apart by their index.
-    fn add_route(&mut self, host: &Host, rules: Vec<Rule>, is_tls: bool) {
+    fn add_route(&mut self, hostnames: Vec<HostPattern>, rules: Vec<Rule>, tls: Option<HostTls>) {
+        let is_tls = tls.is_some();
         let earlier =
             self.routes.iter().filter(|other| other.is_tls == is_tls).map(|other| other.route.rules.len());
         let numbered = rules.into_iter().zip(earlier.sum::<usize>()..).map(|(mut rule, index)| {
             rule.id.index = index;
             Arc::new(rule)
         });
-        let hostnames = std::iter::once(&host.pattern).chain(&host.shared.aliases).cloned().collect();
         let route = Arc::new(Route {
             origin: self.origin.clone(),
             age: self.age,
             hostnames,
             rules: numbered.collect(),
         });
-        self.routes.push(HostRoute {
-            route,
-            is_tls,
-            certificate: host.shared.certificate.clone().filter(|_| is_tls),
-        });
+        self.routes.push(HostRoute { route, is_tls, tls: tls.unwrap_or_default() });
     }
 }
 
@@ -159,6 +186,15 @@ fn behind_tls_proxy(mut rule: Rule) -> Option<Rule> {
         HeaderMatch { name: HeaderName::new("x-forwarded-proto")?, value: ValueMatch::Exact("https".into()) };
     rule.matches.first_mut()?.headers.push(is_https);
     Some(rule)
+}
+
+fn misdirected(rule: Rule) -> Rule {
+    let message = "the host's TLS is passed through".into();
+    let failure = Failure { status: 421, reason: FailureReason::RuleInvalid, message };
+    match rule.action {
+        Action::Fail(_) => rule,
+        _ => Rule { filters: Vec::new(), action: Action::Fail(failure), retry: None, ..rule },
+    }
 }
 
 fn to_https(rule: Rule, status: u16) -> Rule {

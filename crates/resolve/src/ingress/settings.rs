@@ -3,15 +3,19 @@
 use std::time::Duration;
 
 use portcullis_api::FieldPath;
-use portcullis_model::{Action, Filter, RateLimitUnit, Retry};
+use portcullis_model::{
+    AuthorizationRule, Compression, Compressor, ContentCoding, Directive, ErrorPages, Filter, RateLimitUnit,
+    Retry,
+};
 
 use super::backends::{self, Affinity};
 use super::headers::{self, HeaderSettings};
-use super::hosts::{self, MAX_PATHS};
+use super::hosts::{self, HostProtections, MAX_PATHS};
 use super::paths::Location;
 use super::reader::{AnnotationReader, Setting};
-use super::responses::{self, is_url, respond};
-use super::{access, snippets};
+use super::responses::{self, is_url, redirect_to};
+use super::snippets::{self, Snippet};
+use super::{access, error_pages, response_rewrites};
 use crate::finding::Finding;
 
 const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -22,18 +26,19 @@ pub(super) struct IngressSettings<'a> {
     /// The filters of every path that forwards.
     pub(super) filters: Vec<Filter>,
     pub(super) basic_auth: Option<Filter>,
-    /// The request headers, on listeners without and with TLS.
-    pub(super) proxy_headers: [Filter; 2],
+    /// The directives of every path. Its action replaces forwarding.
+    pub(super) location: Snippet,
+    /// Its server snippet, whose locations include that of `app-root`.
+    pub(super) server: Snippet,
+    pub(super) protections: HostProtections,
+    pub(super) blocked: Vec<AuthorizationRule>,
+    pub(super) error_pages: ErrorPages,
     pub(super) hsts: Option<Filter>,
     pub(super) affinity: Option<Affinity>,
     pub(super) retry: Retry,
     pub(super) idle_timeout: Duration,
     pub(super) is_regex: bool,
     pub(super) rewrite_target: Option<Setting<'a>>,
-    /// What the paths respond with, in place of forwarding.
-    pub(super) response: Option<Action>,
-    /// The responses for the whole host.
-    pub(super) host_locations: Vec<(Location, Action)>,
     pub(super) https_redirect: HttpsRedirect,
 }
 
@@ -48,40 +53,54 @@ pub(super) struct HttpsRedirect {
 }
 
 impl<'a> IngressSettings<'a> {
+    /// Whether it checks addresses, passwords or certificates, or may respond itself.
+    pub(super) fn has_access_control(&self) -> bool {
+        let checks_addresses = access::address_filter(&[], &self.location, &self.server).is_some();
+        let may_respond = self.location.action.is_some() || !self.location.directives.is_empty();
+        checks_addresses || may_respond || self.basic_auth.is_some() || self.protections.client_auth.is_some()
+    }
+
     pub(super) fn read(reader: &mut AnnotationReader<'a>) -> IngressSettings<'a> {
-        let (mut headers, mut addresses) = (HeaderSettings::read(reader), access::address_rules(reader));
-        let basic_auth = access::basic_auth(reader);
-        if basic_auth.is_some() {
-            headers.request.0.extend(headers::fixed(&[("authorization", "")]).0);
-        }
-        let returned = snippets::configuration(reader, &mut headers, &mut addresses);
+        let (protections, mut server) = HostProtections::read(reader);
+        let (basic_auth, affinity) = (access::basic_auth(reader), Affinity::read(reader));
+        let mut location = path_snippet(reader, basic_auth.is_some());
+        let edits = response_rewrites::read(reader, affinity.as_ref().map(|affinity| &affinity.name));
+        location.directives.extend(edits.into_iter().map(Directive::Response));
         let mut rewrite_target = reader.get("rewrite-target");
+        let has_groups =
+            |url: &str| url.split('$').skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
         let rewritten = rewrite_target
-            .take_if(|target| is_url(target.text))
-            .and_then(|url| respond(reader, &url, 302, Some(url.text)));
+            .take_if(|target| is_url(target.text) && !has_groups(target.text))
+            .and_then(|url| redirect_to(reader, &url, 302, url.text));
+        location.action = location.action.or(responses::redirect(reader)).or(rewritten);
+        server.locations.splice(..0, app_root(reader));
         let filters = [
             headers::cors(reader),
-            access::body_limit(reader),
             access::rate_limit(reader, "limit-rps", RateLimitUnit::Second),
             access::rate_limit(reader, "limit-rpm", RateLimitUnit::Minute),
-            access::address_filter(addresses),
+            access::concurrency_limit(reader),
             backends::mirror(reader),
+            compression(reader),
         ];
         let timeouts =
             ["proxy-read-timeout", "proxy-send-timeout"].map(|name| backends::seconds(reader, name));
-        check_whole(reader, &headers);
+        let of_backend = timeouts.into_iter().flatten().max().unwrap_or(DEFAULT_IDLE_TIMEOUT);
+        check_whole(reader, &location.headers);
         IngressSettings {
-            proxy_headers: [false, true].map(|is_tls| headers.request_filter(reader, is_tls)),
-            filters: filters.into_iter().flatten().chain(headers.into_filters()).collect(),
+            filters: filters.into_iter().flatten().collect(),
+            location,
+            server,
+            protections,
+            blocked: access::blocked(reader),
+            error_pages: error_pages::read(reader),
             basic_auth,
             hsts: headers::hsts(reader),
-            affinity: Affinity::read(reader),
+            affinity,
             retry: backends::retry(reader),
-            idle_timeout: timeouts.into_iter().flatten().max().unwrap_or(DEFAULT_IDLE_TIMEOUT),
+            idle_timeout: of_backend
+                .max(backends::seconds(reader, "client-body-timeout").unwrap_or_default()),
             is_regex: hosts::is_regex(reader),
             rewrite_target,
-            response: returned.or(responses::redirect(reader)).or(rewritten),
-            host_locations: host_locations(reader),
             https_redirect: HttpsRedirect {
                 with_tls: reader.is_on("ssl-redirect", true),
                 always: reader.is_on("force-ssl-redirect", false),
@@ -95,19 +114,44 @@ impl<'a> IngressSettings<'a> {
     }
 }
 
-fn host_locations(reader: &mut AnnotationReader<'_>) -> Vec<(Location, Action)> {
-    hosts::aliases(reader);
-    let app_root = reader.get("app-root").and_then(|value| match value.text.starts_with('/') {
-        true => respond(reader, &value, 302, Some(&format!("$scheme://$http_host{}", value.text))),
+/// The directives that ingress-nginx writes for annotations, and then those of snippets.
+fn path_snippet(reader: &mut AnnotationReader<'_>, has_basic_auth: bool) -> Snippet {
+    let (mut headers, addresses) = (HeaderSettings::read(reader), access::address_rules(reader));
+    if has_basic_auth {
+        headers.request.0.extend(headers::fixed(&[("authorization", "")]).0);
+    }
+    let body_limit = access::body_size(reader);
+    snippets::configuration(reader, Snippet { headers, addresses, body_limit, ..Snippet::default() })
+}
+
+fn app_root(reader: &mut AnnotationReader<'_>) -> Option<(Location, Snippet)> {
+    let value = reader.get("app-root")?;
+    let redirect = match value.text.starts_with('/') {
+        true => redirect_to(reader, &value, 302, &format!("$scheme://$http_host{}", value.text)),
         false => reader.ignored(&value, "it must start with /"),
-    });
-    let app_root = app_root.map(|redirect| (Location::app_root(), redirect));
-    app_root.into_iter().chain(snippets::server(reader).into_iter().flatten()).collect()
+    };
+    Some((Location::app_root(), Snippet { action: Some(redirect?), ..Snippet::default() }))
+}
+
+fn compression(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
+    let codings = [
+        (ContentCoding::Brotli, "enable-brotli", "brotli-min-length", Compression::DEFAULT_MIN_LENGTH),
+        (ContentCoding::Gzip, "use-gzip", "gzip-min-length", 256),
+    ];
+    let compressor = |(coding, key, length_key, default)| {
+        reader.is_configured(key, false).then_some(())?;
+        Some(Compressor { coding, min_length: reader.number(length_key, 0..=u32::MAX).unwrap_or(default) })
+    };
+    let compressors: Vec<_> = codings.into_iter().filter_map(compressor).collect();
+    (!compressors.is_empty()).then_some(Filter::Compression(Compression { compressors }))
 }
 
 /// Reports what is wrong with the class, or with the list of rules.
 fn check_whole(reader: &mut AnnotationReader<'_>, headers: &HeaderSettings) {
     let (ingress, class) = (reader.ingress, reader.class);
+    // The host's settings have these two. They are read here for their diagnostics.
+    hosts::aliases(reader);
+    reader.is_on("from-to-www-redirect", false);
     let field = |name| FieldPath::of("spec").field(name);
     if class.findings.iter().any(Finding::is_error) {
         reader

@@ -1,118 +1,89 @@
 //! The directives of snippets, as filters and rules. Any other directive is an error, since it may protect.
+//!
+//! [`block`] reads one context, and [`rewrite_module`] the directives that run for each request. A block without
+//! conditions becomes filters that Envoy has too.
 
-use portcullis_api::ingress::snippet::{self, Directive};
-use portcullis_model::{Action, AuthorizationAction, AuthorizationRule};
+mod block;
+mod rewrite_module;
 
-use super::access::address_rule;
-use super::headers::{HeaderSettings, within_limit};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portcullis_api::ingress::snippet::{self, Directive as Source};
+use portcullis_model::{Action, AuthorizationRule, Directive, HeaderName, Hostname};
+
+use self::block::{BlockReader, Context};
+pub(super) use self::rewrite_module::rewrite;
+use super::headers::HeaderSettings;
 use super::paths::Location;
 use super::reader::{AnnotationReader, Setting};
-use super::responses::{is_url, respond};
+use crate::causes::INGRESS_TUNING_IGNORED;
 
-/// The directives that neither route nor protect.
-const HARMLESS: [&str; 24] = [
-    "access_log",
-    "chunked_transfer_encoding",
-    "client_body_buffer_size",
-    "client_body_timeout",
-    "client_header_buffer_size",
-    "client_header_timeout",
-    "default_type",
-    "error_log",
-    "grpc_read_timeout",
-    "grpc_send_timeout",
-    "gzip",
-    "gzip_types",
-    "keepalive_timeout",
-    "large_client_header_buffers",
-    "log_not_found",
-    "proxy_buffer_size",
-    "proxy_buffering",
-    "proxy_buffers",
-    "proxy_busy_buffers_size",
-    "proxy_cache_bypass",
-    "proxy_http_version",
-    "proxy_read_timeout",
-    "proxy_send_timeout",
-    "server_tokens",
-];
+/// The most directives of a snippet, with those in its blocks.
+const MAX_DIRECTIVES: usize = 128;
 
-/// Adds the directives of `configuration-snippet`. Returns the response of its `return`, if it has one.
-pub(super) fn configuration(
-    reader: &mut AnnotationReader<'_>,
-    headers: &mut HeaderSettings,
-    addresses: &mut Vec<AuthorizationRule>,
-) -> Option<Action> {
-    let at = &reader.get("configuration-snippet")?;
-    let mut response = None;
-    for directive in parse(reader, at, false)? {
-        match *arguments(&directive) {
-            ["proxy_set_header" | "grpc_set_header", name, value] => {
-                headers.set_request(reader, at, name, value)?;
-            }
-            ["add_header", name, value] | ["add_header", name, value, "always"] => {
-                headers.add_response(reader, at, name, value)?;
-            }
-            ["proxy_hide_header", name] => headers.set_response(reader, at, name, "")?,
-            [name @ ("more_set_headers" | "more_clear_headers"), ref lines @ ..]
-                if !lines.iter().any(|line| line.starts_with('-')) =>
-            {
-                for line in lines {
-                    let (header, value) = line.split_once(':').unwrap_or((line, ""));
-                    headers.set_response(
-                        reader,
-                        at,
-                        header.trim(),
-                        if name == "more_set_headers" { value.trim() } else { "" },
-                    )?;
-                }
-            }
-            [name @ ("allow" | "deny"), text] => {
-                let action =
-                    if name == "allow" { AuthorizationAction::Allow } else { AuthorizationAction::Deny };
-                addresses.push(address_rule(reader, &Setting { text, path: at.path.clone() }, action)?);
-                within_limit(reader, at, addresses.len())?;
-            }
-            ["return", ref rest @ ..] => response = response.or(Some(returned(reader, at, rest)?)),
-            _ => other(reader, at, &directive)?,
-        }
-    }
-    response
+/// The directives that tune what the proxy does not have.
+const TUNING: &str = "chunked_transfer_encoding client_body_buffer_size client_header_buffer_size \
+    large_client_header_buffers log_not_found proxy_buffer_size proxy_buffering proxy_buffers proxy_busy_buffers_size \
+    proxy_cache_bypass proxy_http_version proxy_request_buffering proxy_ssl_server_name server_tokens";
+
+/// The other directives that neither route nor protect.
+const HARMLESS: &str = "access_log client_body_timeout client_header_timeout error_log expires grpc_read_timeout \
+    grpc_send_timeout gzip gzip_types keepalive_timeout proxy_connect_timeout proxy_read_timeout proxy_send_timeout send_timeout";
+
+/// The directives of a server or a location.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Snippet {
+    pub(super) headers: HeaderSettings,
+    pub(super) addresses: Vec<AuthorizationRule>,
+    /// The methods of `limit_except`, and the rules for all others.
+    pub(super) limit_except: Option<(Vec<Arc<str>>, Vec<AuthorizationRule>)>,
+    /// What only the native engine can run.
+    pub(super) directives: Vec<Directive>,
+    /// An unconditional `return`, or `proxy_pass`.
+    pub(super) action: Option<Action>,
+    /// In bytes. Zero is no limit.
+    pub(super) body_limit: Option<u64>,
+    pub(super) auth_variables: Vec<(Arc<str>, HeaderName)>,
+    pub(super) error_pages: Vec<(Vec<u16>, ErrorTarget)>,
+    pub(super) intercepts_errors: Option<bool>,
+    pub(super) backend_name: Option<Hostname>,
+    pub(super) locations: Vec<(Location, Snippet)>,
+    pub(super) named_locations: BTreeMap<String, Vec<Directive>>,
 }
 
-/// The locations of `server-snippet`, each with its response. `None` if it is invalid.
-pub(super) fn server(reader: &mut AnnotationReader<'_>) -> Option<Vec<(Location, Action)>> {
-    let mut locations = Vec::new();
-    let Some(at) = &reader.get("server-snippet") else { return Some(locations) };
-    for directive in parse(reader, at, false)? {
-        match (directive.words.split_first(), &directive.block) {
-            (Some((name, words)), Some(block)) if name == "location" => {
-                let location =
-                    Location::of_snippet(words).map_or_else(|error| reader.invalid(at, error), Some)?;
-                locations.push((location, location_response(reader, at, block)?));
-                within_limit(reader, at, locations.len())?;
-            }
-            _ => other(reader, at, &directive)?,
-        }
-    }
-    Some(locations)
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum ErrorTarget {
+    Redirect(Directive),
+    Named(String),
 }
 
-/// nginx runs `return` before `deny`, wherever it stands.
-fn location_response(
+/// Adds the ConfigMap's `location-snippet` and `configuration-snippet` to what the other annotations set.
+pub(super) fn configuration(reader: &mut AnnotationReader<'_>, snippet: Snippet) -> Snippet {
+    let sources = [(reader.get("configuration-snippet"), false), (reader.config("location-snippet"), true)];
+    read(reader, sources, Context::Path, snippet)
+}
+
+/// The `server-snippet` of the Ingress and of the ConfigMap.
+pub(super) fn server(reader: &mut AnnotationReader<'_>) -> Snippet {
+    let sources = [(reader.get("server-snippet"), false), (reader.config("server-snippet"), true)];
+    read(reader, sources, Context::Server, Snippet::default())
+}
+
+fn read(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
-    block: &[Directive],
-) -> Option<Action> {
-    let (mut response, mut denial) = (None, None);
-    for directive in block {
-        match *arguments(directive) {
-            ["return", ref rest @ ..] => response = response.or(Some(returned(reader, at, rest)?)),
-            ["deny", "all"] => denial = respond(reader, at, 403, None),
-            _ => other(reader, at, directive)?,
-        }
+    sources: [(Option<Setting<'_>>, bool); 2],
+    context: Context,
+    mut snippet: Snippet,
+) -> Snippet {
+    let parsed = sources.map(|(at, is_global)| Some((parse(reader, at.as_ref()?, is_global)?, at?)));
+    for (block, at) in parsed.iter().flatten() {
+        BlockReader { reader, at, context, snippet: &mut snippet }.read(block);
     }
-    response.or(denial).or_else(|| reader.invalid(at, "a location needs return or deny all"))
+    if let Some((_, at)) = parsed.iter().flatten().next() {
+        BlockReader { reader, at, context, snippet: &mut snippet }.finish();
+    }
+    snippet
 }
 
 /// The headers that `auth-snippet` sets.
@@ -123,41 +94,54 @@ pub(super) fn auth_headers(
 ) -> Option<Vec<(String, String)>> {
     let mut headers = Vec::new();
     for directive in parse(reader, at, is_global)? {
-        match *arguments(&directive) {
-            ["proxy_set_header", name, value] => headers.push((name.to_owned(), value.to_owned())),
+        match (&*words(&directive), &directive.block) {
+            (&["proxy_set_header", name, value], None) => headers.push((name.to_owned(), value.to_owned())),
             _ => other(reader, at, &directive)?,
         }
     }
     Some(headers)
 }
 
-fn parse(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, is_global: bool) -> Option<Vec<Directive>> {
+/// Also declares the variables that it sets.
+fn parse(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, is_global: bool) -> Option<Vec<Source>> {
     if !is_global && !reader.is_configured("allow-snippet-annotations", false) {
         return reader.invalid(at, "the class's ConfigMap does not set allow-snippet-annotations");
     }
-    snippet::parse(at.text).map_or_else(|error| reader.invalid(at, error), Some)
-}
-
-/// The words of a directive without a block.
-fn arguments(directive: &Directive) -> Vec<&str> {
-    directive.words.iter().map(String::as_str).filter(|_| directive.block.is_none()).collect()
-}
-
-fn returned(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, arguments: &[&str]) -> Option<Action> {
-    let status =
-        arguments.first().and_then(|text| text.parse().ok()).filter(|status| (200..600).contains(status));
-    match (status, arguments) {
-        (Some(status), [_] | [_, _]) => respond(reader, at, status, arguments.get(1).copied()),
-        (None, [url]) if is_url(url) => respond(reader, at, 302, Some(url)),
-        _ => reader.invalid(at, "return takes a status and a text, or a URL"),
+    let block = reader.valid(at, snippet::parse(at.text))?;
+    let (mut pending, mut count) = (Vec::from_iter(&block), 0);
+    while let Some(directive) = pending.pop() {
+        pending.extend(directive.block.iter().flatten());
+        count += 1;
+        if let ["set" | "auth_request_set", name, _] = *words(directive) {
+            reader.variables.extend(rewrite_module::variable_name(name));
+        }
     }
+    if count > MAX_DIRECTIVES {
+        return reader.invalid(at, format_args!("it has more than {MAX_DIRECTIVES} directives"));
+    }
+    Some(block)
 }
 
-fn other(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, directive: &Directive) -> Option<()> {
+fn words(directive: &Source) -> Vec<&str> {
+    directive.words.iter().map(String::as_str).collect()
+}
+
+fn other(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, directive: &Source) -> Option<()> {
     let name = directive.words.first().map_or("", String::as_str);
-    if directive.block.is_some() || !HARMLESS.contains(&name) {
+    let has_swallowed = words(directive).iter().any(|word| snippet::PROTECTING_DIRECTIVES.contains(word));
+    let is_in = |list: &str| {
+        directive.block.is_none() && !has_swallowed && list.split(' ').any(|known| known == name)
+    };
+    if is_in(TUNING) {
+        reader.validator.report(
+            &INGRESS_TUNING_IGNORED,
+            &at.path,
+            format_args!("the directive {name} is not needed"),
+        );
+    } else if is_in(HARMLESS) {
+        reader.validator.partly_ignored(&at.path, format_args!("the directive {name} has no effect"));
+    } else {
         return reader.invalid(at, format_args!("this use of the directive {name:?} is not supported"));
     }
-    reader.validator.partly_ignored(&at.path, format_args!("the directive {name} has no effect"));
     Some(())
 }

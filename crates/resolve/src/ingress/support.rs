@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use Support::{Both, Closes, ClosesHost, Ignored, Native, Tuning};
+use Support::{Both, Closes, Gateway, Ignored, Native, NativeOrIgnored, Tuning};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Support {
@@ -12,8 +12,10 @@ pub(super) enum Support {
     Native,
     /// It may protect, so its paths fail closed unless it [is off](is_off).
     Closes,
-    /// The same for all Ingresses of the host.
-    ClosesHost,
+    /// Only the native engine has it, and with Envoy it is a warning.
+    NativeOrIgnored,
+    /// Both have it, if the class configures its Gateway.
+    Gateway,
     /// A warning.
     Ignored,
     /// A note.
@@ -21,14 +23,14 @@ pub(super) enum Support {
 }
 
 /// Each row has names, separated by spaces, and what they do or what to use in their place.
-type Table = &'static [(Support, &'static str, &'static str)];
+pub(super) type Table = &'static [(Support, &'static str, &'static str)];
 
 pub(super) const ANNOTATIONS: Table = &[
     (
         Both,
         "use-regex rewrite-target",
-        "Every path of the host becomes a regular expression. The target may have `$1` to `$9`, or be a URL without \
-         them.",
+        "Every path of the host becomes a regular expression. The target may have `$1` to `$9`, or be a URL. Other \
+         variables in a path, and groups in a URL, need the native engine.",
     ),
     (Both, "x-forwarded-prefix upstream-vhost", "Set `X-Forwarded-Prefix` and `Host`."),
     (Both, "ssl-redirect force-ssl-redirect", "Redirect HTTP to HTTPS."),
@@ -37,7 +39,11 @@ pub(super) const ANNOTATIONS: Table = &[
         "permanent-redirect permanent-redirect-code temporal-redirect temporal-redirect-code",
         "Redirect to a URL, which may have variables.",
     ),
-    (Both, "app-root server-alias", "Redirect `/`, and give a host further names, without wildcards."),
+    (
+        Both,
+        "app-root from-to-www-redirect server-alias",
+        "Redirect `/` or the `www.` name, and give a host further names, without wildcards.",
+    ),
     (
         Both,
         "canary canary-by-header canary-by-header-value canary-by-header-pattern canary-by-cookie canary-weight \
@@ -47,7 +53,7 @@ pub(super) const ANNOTATIONS: Table = &[
     (
         Both,
         "backend-protocol",
-        "`HTTP`, `HTTPS`, `GRPC` or `GRPCS`. Only a BackendTLSPolicy verifies the certificate.",
+        "`HTTP`, `HTTPS`, `GRPC` or `GRPCS`. By default the certificate is not verified.",
     ),
     (
         Both,
@@ -74,8 +80,8 @@ pub(super) const ANNOTATIONS: Table = &[
     ),
     (
         Native,
-        "limit-rps limit-rpm limit-burst-multiplier limit-allowlist limit-whitelist",
-        "A rate limit for each client address, Ingress and proxy.",
+        "limit-connections limit-rps limit-rpm limit-burst-multiplier limit-allowlist limit-whitelist",
+        "Limits on concurrent requests and on their rate, for each client address, Ingress and proxy.",
     ),
     (Both, "proxy-body-size", "Larger bodies get 413. They are not buffered."),
     (
@@ -106,40 +112,45 @@ pub(super) const ANNOTATIONS: Table = &[
     (Both, "mirror-target", "Copies requests to a URL that ends in `$request_uri`. They keep their `Host`."),
     (Both, "configuration-snippet server-snippet", "See [Snippets](ingress.md#snippets)."),
     (
-        ClosesHost,
-        "auth-tls-secret auth-tls-verify-client auth-tls-match-cn",
-        "Validate client certificates on a listener for the host.",
+        Native,
+        "auth-tls-secret auth-tls-verify-client auth-tls-match-cn auth-tls-error-page auth-tls-pass-certificate-to-upstream",
+        "See [Client certificates](ingress.md#client-certificates).",
     ),
-    (ClosesHost, "ssl-passthrough", "Use a TLSRoute."),
-    (Closes, "proxy-ssl-secret proxy-ssl-verify", "Use a BackendTLSPolicy."),
+    (Both, "ssl-passthrough", "See [Passthrough](ingress.md#passthrough)."),
+    (
+        Both,
+        "proxy-ssl-secret proxy-ssl-verify proxy-ssl-name proxy-ssl-protocols",
+        "A client certificate, CAs and the name for HTTPS backends. Verification needs the Secret and the name. \
+         A BackendTLSPolicy takes precedence.",
+    ),
+    (Both, "default-backend", "The Service for error pages, and in place of a backend without endpoints."),
+    (
+        NativeOrIgnored,
+        "custom-http-errors disable-proxy-intercept-errors",
+        "See [Error pages](ingress.md#error-pages).",
+    ),
+    (
+        NativeOrIgnored,
+        "proxy-cookie-domain proxy-cookie-path proxy-redirect-from proxy-redirect-to",
+        "Rewrite `Set-Cookie`, `Location` and `Refresh`, without regular expressions.",
+    ),
+    (
+        NativeOrIgnored,
+        "session-cookie-domain session-cookie-samesite session-cookie-secure",
+        "Attributes of the session cookie.",
+    ),
     (
         Closes,
         "enable-modsecurity enable-owasp-core-rules modsecurity-snippet",
         "Run a WAF through an EnvoyExtensionPolicy.",
     ),
-    (Closes, "limit-connections global-rate-limit", "Use a ClientTrafficPolicy or a BackendTrafficPolicy."),
+    (Closes, "global-rate-limit", "Use a BackendTrafficPolicy."),
     (Closes, "stream-snippet", "Use a TCPRoute or UDPRoute."),
-    (
-        Ignored,
-        "auth-tls-verify-depth auth-tls-error-page auth-tls-pass-certificate-to-upstream ssl-ciphers \
-         ssl-prefer-server-ciphers",
-        "Use a ClientTrafficPolicy.",
-    ),
-    (
-        Ignored,
-        "proxy-ssl-verify-depth proxy-ssl-name proxy-ssl-server-name proxy-ssl-protocols proxy-ssl-ciphers",
-        "Use a BackendTLSPolicy.",
-    ),
-    (
-        Ignored,
-        "default-backend custom-http-errors disable-proxy-intercept-errors limit-rate limit-rate-after",
-        "Use a BackendTrafficPolicy.",
-    ),
-    (
-        Ignored,
-        "from-to-www-redirect use-port-in-redirects relative-redirects",
-        "Use an HTTPRoute with a RequestRedirect.",
-    ),
+    (Ignored, "auth-tls-verify-depth proxy-ssl-verify-depth", "Intermediate CAs are accepted."),
+    (Ignored, "ssl-ciphers ssl-prefer-server-ciphers", "Use a ClientTrafficPolicy."),
+    (Ignored, "proxy-ssl-ciphers", "Use an EnvoyProxy's `backendTLS`."),
+    (Ignored, "limit-rate limit-rate-after", "Use a BackendTrafficPolicy."),
+    (Ignored, "use-port-in-redirects relative-redirects", "Use an HTTPRoute with a RequestRedirect."),
     (
         Ignored,
         "enable-access-log enable-opentelemetry opentelemetry-operation-name opentelemetry-trust-incoming-span",
@@ -147,14 +158,8 @@ pub(super) const ANNOTATIONS: Table = &[
     ),
     (
         Ignored,
-        "affinity-canary-behavior session-cookie-change-on-failure session-cookie-conditional-samesite-none \
-         session-cookie-domain session-cookie-samesite session-cookie-secure",
-        "The session cookie has fixed attributes.",
-    ),
-    (
-        Ignored,
-        "proxy-cookie-domain proxy-cookie-path proxy-redirect-from proxy-redirect-to",
-        "`Set-Cookie` and `Location` are not rewritten.",
+        "affinity-canary-behavior session-cookie-change-on-failure session-cookie-conditional-samesite-none",
+        "A session stays on its endpoint while that is healthy.",
     ),
     (Ignored, "auth-cache-key auth-cache-duration", "Every request is checked."),
     (
@@ -169,6 +174,7 @@ pub(super) const ANNOTATIONS: Table = &[
         "auth-always-set-cookie preserve-trailing-slash affinity-mode",
         "The authorizer's cookies are always sent, redirects keep the path, and sessions are persistent.",
     ),
+    (Tuning, "proxy-ssl-server-name", "`proxy-ssl-name` is always sent as SNI."),
     (Tuning, "auth-realm", "The realm is the request's URL."),
     (
         Tuning,
@@ -193,7 +199,7 @@ pub(super) const CONFIG_KEYS: Table = &[
         "Response headers, and the status of the redirect to HTTPS.",
     ),
     (Both, "allow-snippet-annotations global-allowed-response-headers", "What Ingresses may set."),
-    (Both, "block-cidrs", "These clients get 403."),
+    (Both, "block-cidrs block-user-agents block-referers", "These clients get 403."),
     (
         Both,
         "use-forwarded-headers enable-real-ip use-proxy-protocol compute-full-forwarded-for",
@@ -205,40 +211,52 @@ pub(super) const CONFIG_KEYS: Table = &[
          global-auth-signin global-auth-signin-redirect-param global-auth-snippet",
         "Forward authentication for the Ingresses without `auth-url`.",
     ),
-    (Native, "limit-req-status-code", "The status of a rate limit, 503 by default."),
-    (Closes, "block-user-agents block-referers", "Use a SecurityPolicy's authorization on the Gateway."),
+    (Native, "limit-req-status-code limit-conn-status-code", "The status of a limit, 503 by default."),
+    (
+        NativeOrIgnored,
+        "custom-http-errors proxy-cookie-domain proxy-cookie-path proxy-redirect-from proxy-redirect-to",
+        "The defaults of the annotations.",
+    ),
+    (
+        Both,
+        "use-gzip gzip-min-length enable-brotli brotli-min-length",
+        "[Compression](../tasks/compression.md), unless a BackendTrafficPolicy has its own.",
+    ),
+    (Both, "add-headers proxy-set-headers", "Response and request headers from another ConfigMap."),
+    (Both, "client-body-timeout", "A request may pass no data for at least this many seconds."),
+    (
+        Both,
+        "server-snippet location-snippet",
+        "[Snippets](ingress.md#snippets) for every host and every path.",
+    ),
+    (
+        Gateway,
+        "keep-alive keep-alive-requests client-header-timeout forwarded-for-header proxy-real-ip-cidr ssl-protocols \
+         log-format-upstream log-format-escape-json disable-access-log",
+        "See [Settings for the Gateway](ingress.md#settings-for-the-gateway).",
+    ),
     (
         Closes,
         "enable-modsecurity enable-owasp-modsecurity-crs modsecurity-snippet plugins",
         "Use an EnvoyExtensionPolicy on the Gateway.",
     ),
-    (
-        Closes,
-        "main-snippet http-snippet server-snippet location-snippet stream-snippet",
-        "Express it in policies on the Gateway.",
-    ),
-    (
-        Closes,
-        "ssl-protocols",
-        "Unless it lists TLSv1.2, set a ClientTrafficPolicy's `tls.minVersion` instead.",
-    ),
+    (Closes, "main-snippet http-snippet stream-snippet", "Express it in policies on the Gateway."),
     (Closes, "bind-address", "Use the Gateway's `addresses`."),
-    (Ignored, "use-gzip enable-brotli custom-http-errors", "Use a BackendTrafficPolicy on the Gateway."),
+    (Ignored, "ssl-ciphers", "Use a ClientTrafficPolicy on the Gateway."),
+    (Ignored, "enable-opentelemetry", "An EnvoyProxy configures traces."),
+    (Ignored, "gzip-types brotli-types", "The list of compressed types is fixed."),
+    (Tuning, "use-geoip2", "It only defines variables, and each use of one is reported."),
     (
-        Ignored,
-        "add-headers proxy-set-headers keep-alive keep-alive-requests client-header-timeout client-body-timeout \
-         forwarded-for-header proxy-real-ip-cidr ssl-ciphers",
-        "Use a ClientTrafficPolicy on the Gateway.",
-    ),
-    (
-        Ignored,
-        "log-format-upstream log-format-escape-json enable-opentelemetry",
-        "An EnvoyProxy configures logs and traces.",
+        Tuning,
+        "generate-request-id preserve-trailing-slash",
+        "Requests always get an ID, and redirects keep the path.",
     ),
     (Ignored, "enable-ocsp", "OCSP responses are not fetched."),
     (
         Tuning,
-        "annotations-risk-level client-body-buffer-size client-header-buffer-size large-client-header-buffers \
+        "annotations-risk-level brotli-level gzip-level ssl-early-data server-name-hash-bucket-size \
+         upstream-keepalive-connections upstream-keepalive-requests upstream-keepalive-time upstream-keepalive-timeout \
+         client-body-buffer-size client-header-buffer-size large-client-header-buffers \
          max-worker-connections proxy-buffer-size proxy-buffering proxy-buffers-number proxy-request-buffering \
          server-tokens strict-validate-path-type worker-processes worker-shutdown-timeout",
         "They concern nginx itself.",
@@ -262,10 +280,10 @@ pub fn ingress_reference() -> [String; 2] {
         let mut text = "| name | native | Envoy | notes |\n|---|---|---|---|\n".to_owned();
         for (support, names, note) in table {
             let engines = match support {
-                Both => "yes | yes",
+                Both | Gateway => "yes | yes",
                 Native => "yes | 500",
                 Closes => "500 | 500",
-                ClosesHost => "500 on the host | 500 on the host",
+                NativeOrIgnored => "yes | warning",
                 Ignored => "warning | warning",
                 Tuning => "note | note",
             };

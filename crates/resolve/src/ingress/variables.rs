@@ -1,5 +1,7 @@
 //! Strings with nginx's variables, of which a closed list is known.
 
+use std::sync::Arc;
+
 use portcullis_model::{HeaderName, Template, TemplatePart};
 
 /// The most variables in one string.
@@ -16,7 +18,8 @@ pub(super) enum TemplateError {
     TooManyVariables,
 }
 
-pub(super) fn template(text: &str) -> Result<Template, TemplateError> {
+/// `declared` are the variables that snippets set.
+pub(super) fn template(text: &str, declared: &[Arc<str>]) -> Result<Template, TemplateError> {
     if text.contains(|c: char| c.is_ascii_control() && c != '\t') {
         return Err(TemplateError::ControlCharacter);
     }
@@ -26,16 +29,26 @@ pub(super) fn template(text: &str) -> Result<Template, TemplateError> {
     let literal = |text: &str| (!text.is_empty()).then(|| TemplatePart::Text(text.into()));
     let mut pieces = text.split('$');
     let mut parts = Vec::from_iter(pieces.next().and_then(literal));
-    for piece in pieces {
-        let bare = || piece.split_at_checked(piece.find(|c| !is_name_character(c))?);
-        let braced = piece.strip_prefix('{').and_then(|rest| rest.split_once('}'));
-        let (name, rest) = braced.or_else(bare).unwrap_or((piece, ""));
-        parts.push(
-            variable(&name.to_ascii_lowercase()).ok_or_else(|| TemplateError::Unknown(name.to_owned()))?,
-        );
+    for (name, rest) in pieces.map(split_variable) {
+        let own = || {
+            declared.iter().find(|own| own.eq_ignore_ascii_case(name)).cloned().map(TemplatePart::Variable)
+        };
+        let part = variable(&name.to_ascii_lowercase()).or_else(own);
+        parts.push(part.ok_or_else(|| TemplateError::Unknown(name.to_owned()))?);
         parts.extend(literal(rest));
     }
     Ok(Template(parts))
+}
+
+/// The name at the start of what follows a `$`, and the rest. That of a group is one digit.
+pub(super) fn split_variable(text: &str) -> (&str, &str) {
+    let end = if text.starts_with(|c: char| c.is_ascii_digit()) {
+        Some(1)
+    } else {
+        text.find(|c| !is_name_character(c))
+    };
+    let braced = text.strip_prefix('{').and_then(|rest| rest.split_once('}'));
+    braced.or_else(|| text.split_at_checked(end?)).unwrap_or((text, ""))
 }
 
 fn variable(name: &str) -> Option<TemplatePart> {
@@ -51,9 +64,15 @@ fn variable(name: &str) -> Option<TemplatePart> {
         "scheme" | "pass_access_scheme" => header("x-forwarded-proto"),
         "req_id" | "request_id" => header("x-request-id"),
         "proxy_add_x_forwarded_for" => header("x-forwarded-for"),
-        _ => header(
-            &name.strip_prefix("http_").filter(|name| name.chars().all(is_name_character))?.replace('_', "-"),
-        ),
+        "uri" | "document_uri" => Some(TemplatePart::Path),
+        "args" | "query_string" => Some(TemplatePart::Query),
+        "is_args" => Some(TemplatePart::QuerySeparator),
+        _ => match name.split_once('_').filter(|_| name.chars().all(is_name_character))? {
+            ("http", name) => header(&name.replace('_', "-")),
+            ("arg", name) => Some(TemplatePart::Parameter(name.into())),
+            ("cookie", name) => Some(TemplatePart::Cookie(name.into())),
+            _ => None,
+        },
     }
 }
 
@@ -78,7 +97,7 @@ mod tests {
             ("a\r\nb: c", Err(TemplateError::ControlCharacter)),
             (&"$host".repeat(33), Err(TemplateError::TooManyVariables)),
         ] {
-            let format = template(text).map(|found| found.to_format().unwrap().as_str().to_owned());
+            let format = template(text, &[]).map(|found| found.to_format().unwrap().as_str().to_owned());
             assert_eq!(format, expected.map(str::to_owned), "{text}");
         }
     }

@@ -33,7 +33,8 @@ pub(super) fn supported(
         compatible.extend(self::compatible(Protocol::Tcp, engine));
     }
     // Ingress is accepted by default too, but `supportedKinds` has it only if it is listed.
-    if compatible.contains(&Kind::HttpRoute) {
+    // Passthrough has to be allowed by listing it.
+    if compatible.contains(&Kind::HttpRoute) || (protocol == Protocol::Tls && !terminates_tls) {
         compatible.push(Kind::Ingress);
     }
     let mut supported = Vec::new();

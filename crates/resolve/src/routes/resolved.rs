@@ -100,9 +100,8 @@ impl ServedRoute {
     pub(crate) fn passthrough(&self) -> Option<&Arc<L4Route>> {
         match self {
             ServedRoute::Tls { passthrough, .. } => Some(passthrough),
-            ServedRoute::Http(_) | ServedRoute::Grpc(_) | ServedRoute::L4(_) | ServedRoute::Ingress(_) => {
-                None
-            }
+            ServedRoute::Ingress(ingress) => ingress.passthrough.as_ref(),
+            ServedRoute::Http(_) | ServedRoute::Grpc(_) | ServedRoute::L4(_) => None,
         }
     }
 
@@ -135,7 +134,8 @@ impl ServedRoute {
         match self {
             ServedRoute::Http(route) | ServedRoute::Grpc(route) => http_routes::clusters(route).collect(),
             ServedRoute::Ingress(ingress) => {
-                ingress.routes().flat_map(|route| http_routes::clusters(route)).collect()
+                let of_l4 = ingress.passthrough.iter().flat_map(|route| route.clusters().cloned());
+                ingress.routes().flat_map(|route| http_routes::clusters(route)).chain(of_l4).collect()
             }
             ServedRoute::L4(route) => route.clusters().cloned().collect(),
             ServedRoute::Tls { terminated, passthrough } => {

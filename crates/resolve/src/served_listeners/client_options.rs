@@ -13,6 +13,7 @@ use crate::attached_routes::ListenerRoutes;
 use crate::client_traffic::client_policy;
 use crate::engine::ENVOY_GATEWAY_CONTROLLER;
 use crate::gateways::ManagedGateway;
+use crate::ingress::gateway_defaults;
 use crate::listeners::{DeclaredListener, DeclaredListeners, parent_of};
 use crate::memo::Query;
 use crate::view::View;
@@ -32,7 +33,11 @@ pub(super) fn client_options(view: &View<'_>, owner: &ObjectKey, index: usize) -
 }
 
 fn policy_options(view: &View<'_>, owner: &ObjectKey, index: usize) -> Arc<ClientOptions> {
-    let Some(policy) = client_policy(view, owner, index) else { return Arc::default() };
+    let Some(policy) = client_policy(view, owner, index) else {
+        return gateway_defaults(view, owner, index)
+            .map(|defaults| Arc::clone(&defaults.client))
+            .unwrap_or_default();
+    };
     if policy.uses_default_host
         && policy.block.is_none()
         && let Some(options) = view.get(&OptionsWithDefaultHost { owner: owner.clone(), index }).as_ref()

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{HostPattern, TlsServer};
+use portcullis_model::{HostPattern, HostTls, TlsServer};
 
 use super::tls::ListenerTls;
 use crate::attached_routes::{IngressCertificates, ListenerRoutes};
@@ -28,10 +28,13 @@ impl Query for WithHostCertificates {
             names.chain([&self.hostname]).any(|name| name.meet(host) == Some(name))
         };
         let offered = view.get(&CertificatesOf(self.routes.clone()));
-        let accepted =
-            offered.iter().filter(|((host, _), _)| host.intersects(&self.hostname) && !is_listeners(host));
-        let by_host =
-            accepted.map(|((host, _), certificate)| (host.clone(), Arc::clone(certificate))).collect();
+        let accepted = offered.iter().filter(|((host, _), _)| host.intersects(&self.hostname)).map(
+            |((host, _), tls)| {
+                let certificate = tls.certificate.clone().filter(|_| !is_listeners(host));
+                (host.clone(), HostTls { certificate, clients: tls.clients.clone() })
+            },
+        );
+        let by_host = accepted.filter(|(_, tls)| *tls != HostTls::default()).collect();
         Some(Arc::new(TlsServer { by_host: Arc::new(by_host), ..TlsServer::clone(&server) }))
     }
 }

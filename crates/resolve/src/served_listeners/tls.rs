@@ -11,6 +11,7 @@ use crate::certificates::certificate;
 use crate::client_traffic::client_policy;
 use crate::finding::Finding;
 use crate::grants::Referrer;
+use crate::ingress::gateway_defaults;
 use crate::listeners::{DeclaredListener, DeclaredListeners, required_validation};
 use crate::memo::Query;
 use crate::protocol::Protocol;
@@ -51,6 +52,10 @@ impl Query for ListenerTls {
         let Some(tls) = &listener.tls else { return TlsOutcome::default() };
         let policy = client_policy(view, &self.owner, self.index);
         let options = policy.as_ref().and_then(|policy| policy.tls_options.as_ref()).unwrap_or(&tls.options);
+        let mut options = options.clone();
+        if let Some(defaults) = gateway_defaults(view, &self.owner, self.index) {
+            options.min_version = options.min_version.max(defaults.min_version);
+        }
         let path = listener.path.fields("tls.certificateRefs");
         let referrer = Referrer::of(&self.owner);
         let mut unresolved = Vec::new();
@@ -58,7 +63,7 @@ impl Query for ListenerTls {
         for (index, reference) in tls.certificates.iter().enumerate() {
             match certificate(view, &referrer, reference) {
                 Ok(certificate) => {
-                    warnings.extend(excluded_key(&certificate, options, path.index(index)));
+                    warnings.extend(excluded_key(&certificate, &options, path.index(index)));
                     certificates.push(certificate);
                 }
                 Err((cause, message)) => unresolved.push(Finding::new(cause, path.index(index), message)),
@@ -73,7 +78,7 @@ impl Query for ListenerTls {
         let acme = acme::outcome(view, &self.owner, (self.index, listener));
         let has_certificate = !certificates.is_empty() || acme.certificate.is_some() || acme.is_skipped();
         if let Some(certificate) = acme.certificate {
-            warnings.extend(excluded_key(&certificate, options, listener.path.fields("tls.options")));
+            warnings.extend(excluded_key(&certificate, &options, listener.path.fields("tls.options")));
             certificates.push(certificate);
         }
         if let Some(finding) = acme.finding {
@@ -92,9 +97,9 @@ impl Query for ListenerTls {
         let unresolved_cas =
             required_validation.into_iter().flat_map(|required_validation| required_validation.unresolved);
         unresolved.extend(unresolved_cas.map(|finding| redact_for(&self.owner, listener, finding)));
-        let server = clients.filter(|_| has_certificate).map(|clients| {
-            Arc::new(TlsServer { by_host: Arc::default(), certificates, options: options.clone(), clients })
-        });
+        let server = clients
+            .filter(|_| has_certificate)
+            .map(|clients| Arc::new(TlsServer { by_host: Arc::default(), certificates, options, clients }));
         TlsOutcome { unresolved, warnings, server, acme_challenge: acme.challenge }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portcullis_ads::ResourceType;
 use portcullis_model::{
-    Certificate, HostCertificates, Listener, ListenerFilters, ListenerProtocol, Model, Port, Ports, TlsServer,
+    Certificate, HostTls, Listener, ListenerFilters, ListenerProtocol, Model, Port, Ports, TlsServer,
 };
 
 use super::CompleteModel;
@@ -189,9 +189,14 @@ impl<'a> Builder<'a> {
         if certificates.is_empty() {
             return Ok(None);
         }
-        let mut by_host = HostCertificates::new();
+        let mut by_host: std::collections::BTreeMap<_, HostTls> = Default::default();
         for (host, name) in &body.by_host {
-            by_host.extend(self.upstreams.certificate(name)?.map(|certificate| (host.clone(), certificate)));
+            by_host.entry(host.clone()).or_default().certificate = self.upstreams.certificate(name)?;
+        }
+        for (host, clients) in &body.clients_by_host {
+            let existing = previous.and_then(|server| server.by_host.get(host)?.clients.as_ref());
+            by_host.entry(host.clone()).or_default().clients =
+                self.upstreams.client_validation(clients, existing)?;
         }
         let (options, by_host) = (body.options.to_model(), Arc::new(by_host));
         Ok(Some(reuse(previous, TlsServer { certificates, options, clients, by_host })))

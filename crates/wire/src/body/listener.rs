@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use portcullis_model::{
-    AccessLog, CertificateChecks, ClientMode, ClientOptions, HostPattern, Listener, ListenerFilters,
-    ListenerId, ListenerOptions, ListenerProtocol, Origin, RouteOrder, TlsServer,
+    AccessLog, CertificateChecks, ClientMode, ClientOptions, ClientValidation, HostPattern, Listener,
+    ListenerFilters, ListenerId, ListenerOptions, ListenerProtocol, Origin, RouteOrder, TlsServer,
 };
 use serde::{Deserialize, Serialize};
 
@@ -57,6 +57,8 @@ pub(crate) struct ServerBody {
     pub(crate) clients: Option<ClientsBody>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) by_host: Vec<(HostPattern, Reference)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) clients_by_host: Vec<(HostPattern, ClientsBody)>,
 }
 
 /// A listener's client certificate validation.
@@ -115,18 +117,21 @@ impl ProtocolBody {
 impl ServerBody {
     fn from_model(server: &TlsServer) -> ServerBody {
         let certificates = server.certificates.iter();
-        let clients = server.clients.as_ref().map(|clients| ClientsBody {
+        let clients = |clients: &Arc<ClientValidation>| ClientsBody {
             mode: clients.mode,
             authorities: clients.authorities.origins().map(names::authorities).collect(),
             checks: unless_default(&clients.checks),
-        });
+        };
         ServerBody {
             certificates: certificates.map(|certificate| names::certificate(certificate.origin())).collect(),
             options: TlsOptionsBody::from_model(&server.options),
-            clients,
+            clients: server.clients.as_ref().map(clients),
+            clients_by_host: server
+                .host_validations()
+                .map(|(host, one)| (host.clone(), clients(one)))
+                .collect(),
             by_host: server
-                .by_host
-                .iter()
+                .host_certificates()
                 .map(|(host, one)| (host.clone(), names::certificate(one.origin())))
                 .collect(),
         }

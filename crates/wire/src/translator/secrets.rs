@@ -91,8 +91,10 @@ fn listener_secrets(listener: &Listener) -> Vec<Secret> {
     let server = listener.protocol.tls();
     let served = server.into_iter().flat_map(|server| server.all_certificates());
     let certificates = listener.client_certificate.iter().chain(served).cloned().map(Secret::Certificate);
-    let clients = server.and_then(|server| server.clients.as_ref());
-    certificates.chain(clients.into_iter().flat_map(|clients| bundles(&clients.authorities))).collect()
+    let clients = server
+        .into_iter()
+        .flat_map(|server| server.clients.iter().chain(server.host_validations().map(|(_, one)| one)));
+    certificates.chain(clients.flat_map(|clients| bundles(&clients.authorities))).collect()
 }
 
 fn cluster_secrets(cluster: &Cluster) -> Vec<Secret> {

@@ -111,6 +111,9 @@ fn conditions(rule: &AuthorizationRule, is_client_unknown: Option<&Predicate>) -
     let methods = any_of(rule.methods.iter().map(|method| header_equals(":method", method, true)));
     let path = rule.restricted_paths().map(|paths| negated_if(allows, is_restricted(paths)));
     let headers = rule.headers.iter().filter_map(|principal| has_header(principal, rule.action));
+    let pattern = rule.header_pattern.iter();
+    let headers = headers
+        .chain(pattern.map(|(name, pattern)| header_matches(name.as_str(), pattern.as_str().to_owned())));
     let token = rule.jwt.iter().flat_map(|principal| token_conditions(principal, !allows));
     let locations = geo_ip::is_in_any(&rule.locations).map(on_client);
     let expression = rule.cel.iter().map(|expression| cel::predicate(expression.syntax(), rule.action));

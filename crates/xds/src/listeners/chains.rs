@@ -173,7 +173,7 @@ pub(super) fn host_chains(
     let Some(server) = listener.protocol.tls() else { return Vec::new() };
     let hosts = routable_hostnames(listener, server.by_host.keys(), server_names).into_iter();
     let for_host = |host: &HostPattern| {
-        let certificates = vec![Arc::clone(server.by_host.get(host)?)];
+        let certificates = vec![Arc::clone(server.by_host.get(host)?.certificate.as_ref()?)];
         let mut chain = chain(&TlsServer { certificates, ..TlsServer::clone(server) });
         chain.name = format!("{}/{host}", chain.name);
         chain.filter_chain_match.as_mut()?.server_names = vec![domain(host)?];

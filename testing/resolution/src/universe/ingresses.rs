@@ -11,17 +11,19 @@ pub(super) fn class(name: &'static str, picks: &mut Picks<'_>) -> Value {
     let gateway = json!({"Gateway": "gw", "listeners": [
         {"name": "http", "port": 80, "protocol": "HTTP", "allowedRoutes": all},
         {"name": "https", "port": 443, "protocol": "HTTPS", "allowedRoutes": all, "tls": {"certificateRefs": [{"name": "cert"}]}},
+        {"name": "tls", "port": 8443, "protocol": "TLS", "tls": {"mode": "Passthrough"}, "allowedRoutes": {"kinds": [{"group": "networking.k8s.io", "kind": "Ingress"}]}},
     ]});
     let parameters = json!({"apiGroup": "gateway.networking.k8s.io", "kind": "Gateway", "name": picks.of(&["gw", "gw", "gw", "gx"])});
     let annotations = json!({
         "ingressclass.kubernetes.io/is-default-class": picks.of(&["true", "false"]),
         "portcullis.dev/shared-hosts": picks.of(&["false", "true"]),
+        "portcullis.dev/configure-gateway": picks.of(&["false", "true"]),
         "portcullis.dev/config-map": "default/nginx",
     });
     let controller = picks.of(&[CONTROLLER, NGINX_CONTROLLER]);
     let class = json!({"IngressClass": name, "controller": controller, "parameters": parameters, "annotations": annotations});
     let data = picks.value(json!([
-        {"allow-snippet-annotations": "true"}, {"use-forwarded-headers": "true", "worker-processes": "2"}, {"hsts": "false"}, {"http-snippet": "a;"},
+        {"allow-snippet-annotations": "true"}, {"use-forwarded-headers": "true", "worker-processes": "2"}, {"hsts": "false", "ssl-protocols": "TLSv1.3"}, {"http-snippet": "a;"},
     ]));
     let secret = json!({"Secret": "site", "certificate": picks.value(json!([["*.i.test"], ["a.i.test"]]))});
     json!({"given": [gateway, class, {"ConfigMap": "nginx", "data": data}, secret]})
@@ -45,6 +47,9 @@ fn annotation(picks: &mut Picks<'_>) -> (String, Value) {
         ("auth-url", "https://$host/auth"),
         ("backend-protocol", "HTTPS"),
         ("canary", "true"),
+        ("from-to-www-redirect", "true"),
+        ("server-snippet", "deny all;"),
+        ("ssl-passthrough", "true"),
         ("canary-weight", "10"),
         ("limit-rps", "5"),
         ("rewrite-target", "/$1"),

@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::pin;
+use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
@@ -10,10 +11,11 @@ use bytes::Bytes;
 use portcullis_filters::budget::{CpuShare, FilterBudgets};
 use portcullis_filters::{
     BodyChunk, BodyFilter, ConnectionIdentities, ConnectionInfo, DeferredSubrequest, DynamicMetadata,
-    FilterOutcomes, Host, ServiceId, Stop, StreamingCall, Subrequest, Subresponse, TrustedHeaders,
+    FilterOutcomes, Host, PresentedCertificate, ServiceId, Stop, StreamingCall, Subrequest, SubrequestSender,
+    Subresponse, TrustedHeaders,
 };
 use portcullis_http1::RequestHead;
-use portcullis_model::FilterKind;
+use portcullis_model::{FilterKind, Origin};
 
 use super::{RequestHooks, body, subrequest};
 use crate::budget::Reservation;
@@ -96,6 +98,10 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
         }
     }
 
+    fn client_certificate(&self, secret: &Origin) -> Option<Rc<PresentedCertificate>> {
+        self.exchange.ctx.client.client_auth.as_ref()?.presented_to_host(secret)
+    }
+
     fn is_preflight(&self) -> bool {
         self.hooks.matched.is_some_and(|matched| matched.preflight)
     }
@@ -113,7 +119,9 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     fn has_route_changed(&mut self) -> Result<bool, Stop> {
-        let (RouteState::Stale, Some(earlier)) = (&self.route, self.hooks.matched) else { return Ok(false) };
+        let (RouteState::Stale, Some(earlier)) = (&self.route, self.hooks.matched) else {
+            return Ok(matches!(self.route, RouteState::Changed(_)));
+        };
         let Exchange { ctx, scratch, record, .. } = self.exchange;
         let changed = rematch(ctx, &mut scratch.request, record, earlier)
             .map_err(|RequestError { error, status }| Stop::Error { status, reason: error.reason })?;
@@ -227,6 +235,10 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
         Box::pin(subrequest::forward(self, subrequest)).await.map_err(|RequestError { error, status }| {
             if error.is_client_fault() { self.client_failed(error) } else { Stop::Error { status, reason } }
         })
+    }
+
+    fn sender(&self, service: ServiceId, timeout: Duration, limit: usize) -> Option<SubrequestSender> {
+        Some(subrequest::sender(self.exchange.ctx.worker, self.hooks.bound.service(service)?, timeout, limit))
     }
 
     fn defer(&self, subrequest: Subrequest) -> DeferredSubrequest {

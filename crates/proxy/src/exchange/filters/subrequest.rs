@@ -1,16 +1,18 @@
 //! The requests that filters send to their services.
 
 use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
 
-use portcullis_filters::{DeferredSubrequest, Subrequest, Subresponse};
+use portcullis_filters::{DeferredSubrequest, Subrequest, SubrequestSender, Subresponse};
 use portcullis_http1::Version;
 
 use super::host::FilterHost;
 use crate::error::{ProxyError, Stage};
 use crate::exchange::subrequest_client::SubrequestClient;
-use crate::exchange::{ConnectionContext, Downstream, Exchange, RequestError, call};
+use crate::exchange::{ConnectionContext, Downstream, Exchange, RequestError, call, send};
 use crate::tables::BoundChain;
-use crate::tables::rule::{CompiledTarget, RoutePolicy};
+use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
 use crate::telemetry::Record;
 use crate::timer::with_timeout;
 use crate::worker::Worker;
@@ -63,4 +65,18 @@ pub(super) fn defer(worker: &Rc<Worker>, bound: &BoundChain, subrequest: Subrequ
         }
     };
     Box::new(move |body| drop(tokio::task::spawn_local(send(body))))
+}
+
+/// Prepares a request that does not borrow the exchange, so that a response hook can wait for it.
+pub(super) fn sender(
+    worker: &Rc<Worker>,
+    backend: &Arc<Backend>,
+    timeout: Duration,
+    limit: usize,
+) -> SubrequestSender {
+    let (worker, backend) = (Rc::clone(worker), Arc::clone(backend));
+    Box::new(move |head, body| {
+        let policy = RoutePolicy { request_timeout: Some(timeout), ..RoutePolicy::default() };
+        Box::pin(async move { send(&worker, (&policy, &backend), (head, body), limit).await.ok() })
+    })
 }

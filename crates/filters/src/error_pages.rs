@@ -1,0 +1,122 @@
+//! Error pages from a service or a named location, as by nginx's `error_page`.
+
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use portcullis_http1::{Fields, Known, RequestHead};
+use portcullis_model::{ErrorPage, ErrorPages, Reason};
+
+use crate::budget::CpuShare;
+use crate::chain::CompileError;
+use crate::context::CompileContext;
+use crate::directives::Evaluation;
+use crate::filter::{HttpFilter, LocalReply, Next, Response, ResponseHooks, Stop};
+use crate::forward_auth::bodiless_request;
+use crate::header_edits::HeaderEdits;
+use crate::host::{Host, PendingSubresponse, Reservation, ServiceId, SubrequestSender, Subresponse};
+use crate::limits::{ERROR_PAGE_TIMEOUT, MAX_ERROR_PAGE_BYTES};
+use crate::proxy_headers::ExpandedHeaders;
+use crate::response_override::kept_headers;
+use crate::variables::Variables;
+
+/// The headers of the replaced response that a client needs to try again.
+const KEPT: [&[u8]; 4] = [b"www-authenticate", b"retry-after", b"set-cookie", b"strict-transport-security"];
+
+#[derive(Debug)]
+pub(crate) struct ErrorPagesFilter {
+    config: Arc<ErrorPages>,
+    /// That of the first page with a service. No rule has a second.
+    service: Option<ServiceId>,
+}
+
+/// The filter's state for a request.
+pub(crate) struct PendingErrorPage {
+    config: Arc<ErrorPages>,
+    request: RequestHead,
+    /// `None` once a page has been chosen.
+    variables: Option<Variables>,
+    cpu: CpuShare,
+    memory: Box<dyn Reservation>,
+    sender: Option<SubrequestSender>,
+    page: Option<PendingSubresponse>,
+}
+
+impl HttpFilter for ErrorPagesFilter {
+    type Config = Arc<ErrorPages>;
+    type State = Box<PendingErrorPage>;
+
+    fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        let service = config.clusters().next().map(|cluster| context.services.add(cluster));
+        Ok(ErrorPagesFilter { config: Arc::clone(config), service })
+    }
+
+    async fn on_request_head(
+        &self,
+        host: &mut impl Host,
+        _: &mut HeaderEdits,
+    ) -> Result<Next<Self::State>, Stop> {
+        Ok(Next::ContinueWith(Box::new(PendingErrorPage {
+            config: Arc::clone(&self.config),
+            request: host.request().clone(),
+            variables: Some(Variables::new(host)),
+            cpu: host.cpu_share(),
+            memory: host.reservation(),
+            sender: self.service.and_then(|id| host.sender(id, ERROR_PAGE_TIMEOUT, MAX_ERROR_PAGE_BYTES)),
+            page: None,
+        })))
+    }
+}
+
+impl ResponseHooks for Box<PendingErrorPage> {
+    fn poll_response_head(
+        &mut self,
+        cx: &mut Context<'_>,
+        response: &mut Response<'_>,
+    ) -> Poll<Result<(), Stop>> {
+        if self.config.intercepts || response.context.is_local {
+            self.start(response.head.status())?;
+        }
+        let Some(pending) = &mut self.page else { return Poll::Ready(Ok(())) };
+        let page = ready!(pending.as_mut().poll(cx));
+        self.page = None;
+        Poll::Ready(
+            page.map_or(Ok(()), |page| {
+                Err(reply(page, &response.head.fields, response.context.reason).into())
+            }),
+        )
+    }
+}
+
+impl PendingErrorPage {
+    fn start(&mut self, status: u16) -> Result<(), Stop> {
+        let Some((_, page)) = self.config.pages.iter().find(|(statuses, _)| statuses.contains(&status))
+        else {
+            return Ok(());
+        };
+        match (page, self.variables.take()) {
+            (ErrorPage::Directives(block), Some(variables)) => {
+                Evaluation::new(variables).run(&self.cpu, block, &mut self.request)?;
+            }
+            (ErrorPage::Service(_, headers), Some(variables)) if self.memory.grow(MAX_ERROR_PAGE_BYTES) => {
+                let mut head = bodiless_request("GET", self.request.authority().unwrap_or_default(), b"/")?;
+                head.fields.push(b"x-code", status.to_string().as_bytes());
+                ExpandedHeaders::new(headers, &self.request, &variables)?.apply(&mut head);
+                self.page = self.sender.take().map(|send| send(head, Bytes::new()));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+fn reply(Subresponse { head, body, .. }: Subresponse, replaced: &Fields, reason: Reason) -> LocalReply {
+    let mut headers = kept_headers(&head.fields);
+    head.fields
+        .known_values(Known::ContentType)
+        .for_each(|value| headers.push_known(Known::ContentType, value));
+    for name in KEPT {
+        replaced.get_all(name).for_each(|value| headers.push(name, value));
+    }
+    LocalReply { status: head.status(), reason, headers, body }
+}

@@ -1,0 +1,172 @@
+//! Expands the variables of a [`Template`].
+
+use std::io::Write;
+use std::net::IpAddr;
+
+use portcullis_http1::{RequestHead, percent_encode};
+use portcullis_model::{FormatString, Reason, Template, TemplatePart};
+use serde_json::Value;
+
+use crate::DynamicMetadata;
+use crate::filter::Stop;
+use crate::host::Host;
+use crate::limits::MAX_VARIABLE_BYTES;
+use crate::request_values::cookies;
+
+/// The namespace of the dynamic metadata that holds what directives have set.
+const NAMESPACE: &str = "portcullis.variables";
+/// It is set when the target is first changed.
+const ORIGINAL_TARGET: &str = "request_uri";
+const TOO_LARGE: Stop = Stop::Error { status: 431, reason: Reason::HeadTooLarge };
+
+/// What variables read besides the request's head.
+pub(crate) struct Variables {
+    client: IpAddr,
+    metadata: Option<DynamicMetadata>,
+}
+
+impl Variables {
+    pub(crate) fn new(host: &mut impl Host) -> Variables {
+        Variables { metadata: Some(host.metadata()), ..Variables::stateless(host) }
+    }
+
+    /// For templates that [need no state](Self::need_state). It allocates nothing.
+    pub(crate) fn stateless(host: &impl Host) -> Variables {
+        Variables { client: host.client_address().ip().to_canonical(), metadata: None }
+    }
+
+    pub(crate) fn need_state(template: &Template) -> bool {
+        use TemplatePart::{EscapedTarget, Target, Variable};
+        template.0.iter().any(|part| matches!(part, Target | EscapedTarget | Variable(_)))
+    }
+
+    pub(crate) fn set(&self, name: &str, value: &[u8]) -> Result<(), Stop> {
+        let metadata =
+            self.metadata.as_ref().filter(|_| value.len() <= MAX_VARIABLE_BYTES).ok_or(TOO_LARGE)?;
+        metadata.set(NAMESPACE, name, String::from_utf8_lossy(value).into());
+        Ok(())
+    }
+
+    /// A policy's script can write the metadata too, and the result must be fit for a header.
+    fn get(&self, name: &str) -> Option<Vec<u8>> {
+        let read =
+            |value: &Value| Some(value.as_str()?.bytes().filter(|byte| !byte.is_ascii_control()).collect());
+        self.metadata.as_ref()?.read_entry(NAMESPACE, name, read)?
+    }
+
+    /// Keeps `$request_uri` as it is, for a request whose target is about to change.
+    pub(crate) fn keep_target(&self, request: &RequestHead) -> Result<(), Stop> {
+        self.set(ORIGINAL_TARGET, &self.target(request))
+    }
+
+    pub(crate) fn is_target_changed(&self) -> bool {
+        self.get(ORIGINAL_TARGET).is_some()
+    }
+
+    fn target(&self, request: &RequestHead) -> Vec<u8> {
+        self.get(ORIGINAL_TARGET).unwrap_or_else(|| request.path_and_query().to_vec())
+    }
+
+    pub(crate) fn expand(&self, template: &Template, request: &RequestHead) -> Result<Vec<u8>, Stop> {
+        let mut text = Vec::new();
+        self.append(&mut text, template, request).map(|()| text)
+    }
+
+    /// Appends a template's text. The request fails if `out` grows beyond [`FormatString::MAX_EXPANSION_BYTES`].
+    pub(crate) fn append(
+        &self,
+        out: &mut Vec<u8>,
+        template: &Template,
+        request: &RequestHead,
+    ) -> Result<(), Stop> {
+        let query = || request.query().unwrap_or_default();
+        for part in &template.0 {
+            match part {
+                TemplatePart::Text(text) => out.extend_from_slice(text.as_bytes()),
+                TemplatePart::Header(name) => append_header(out, request, name.as_str()),
+                TemplatePart::Authority => out.extend_from_slice(request.authority().unwrap_or_default()),
+                TemplatePart::Host => out.extend(host(request).iter().map(u8::to_ascii_lowercase)),
+                TemplatePart::Method => out.extend_from_slice(request.method_name()),
+                TemplatePart::Target => out.extend(self.target(request)),
+                TemplatePart::EscapedTarget => escape(out, &self.target(request)),
+                TemplatePart::ClientIp => drop(write!(out, "{}", self.client)),
+                TemplatePart::Path => out.extend(normalized_path(request.path())),
+                TemplatePart::Query => out.extend_from_slice(query()),
+                TemplatePart::QuerySeparator => out.extend((!query().is_empty()).then_some(b'?')),
+                TemplatePart::Parameter(name) => out.extend_from_slice(named(parameters(query()), name)),
+                TemplatePart::Cookie(name) => out.extend_from_slice(named(cookies(request), name)),
+                TemplatePart::Variable(name) => out.extend(self.get(name).unwrap_or_default()),
+            }
+            if out.len() > FormatString::MAX_EXPANSION_BYTES {
+                return Err(TOO_LARGE);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Percent-encodes all but the unreserved characters.
+fn escape(out: &mut Vec<u8>, text: &[u8]) {
+    percent_encode(out, text, |byte| !byte.is_ascii_alphanumeric() && !b"-._~".contains(&byte));
+}
+
+fn append_header(out: &mut Vec<u8>, request: &RequestHead, name: &str) {
+    for (index, value) in request.fields.get_all(name.as_bytes()).enumerate() {
+        if index > 0 {
+            out.extend_from_slice(if name == "cookie" { b"; " } else { b", " });
+        }
+        out.extend_from_slice(value);
+    }
+}
+
+fn parameters(query: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    query.split(|byte| *byte == b'&').filter_map(|pair| {
+        let mut parts = pair.splitn(2, |byte| *byte == b'=');
+        parts.next().zip(parts.next())
+    })
+}
+
+fn named<'r>(mut pairs: impl Iterator<Item = (&'r [u8], &'r [u8])>, name: &str) -> &'r [u8] {
+    pairs.find(|(other, _)| other.eq_ignore_ascii_case(name.as_bytes())).map_or(&[], |(_, value)| value)
+}
+
+/// The authority without its port and a final dot.
+pub(crate) fn host(request: &RequestHead) -> &[u8] {
+    let host = request.host().unwrap_or_default();
+    host.strip_suffix(b".").unwrap_or(host)
+}
+
+/// See [`TemplatePart::Path`].
+pub(crate) fn normalized_path(path: &[u8]) -> Vec<u8> {
+    let decoded: Vec<u8> = percent_encoding::percent_decode(path).collect();
+    let (mut segments, mut is_folder) = (Vec::new(), true);
+    for segment in decoded.split(|byte| *byte == b'/') {
+        is_folder = matches!(segment, b"" | b"." | b"..");
+        match segment {
+            b".." => drop(segments.pop()),
+            _ => segments.extend((!is_folder).then_some(segment)),
+        }
+    }
+    let mut normalized = Vec::with_capacity(path.len());
+    for segment in segments.into_iter().chain(is_folder.then_some(&[][..])) {
+        normalized.push(b'/');
+        percent_encode(&mut normalized, segment, |byte| !byte.is_ascii_graphic() || b"%?#".contains(&byte));
+    }
+    normalized
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_path_is_normalized_as_by_nginx_and_stays_printable() {
+        for (path, expected) in [
+            ("/", "/"),
+            ("//a%2Fb/", "/a/b/"),
+            ("/x%2F..%2F..%2Fadmin", "/admin"),
+            ("/a/b%2F..", "/a/"),
+            ("/%40%0D%0A%3F%252F", "/@%0D%0A%3F%252F"),
+        ] {
+            assert_eq!(super::normalized_path(path.as_bytes()), expected.as_bytes(), "{path}");
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! mTLS for one host of a listener.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{ClientMode, Origin, Pattern, Template};
+
+/// Checks the certificate that [`HostTls::clients`](crate::HostTls::clients) asked for, and describes it in `ssl-client-` headers.
+/// A request whose connection was not validated for its host gets 421.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ClientCertificateCheck {
+    /// The Secret with the CAs.
+    pub secret: Origin,
+    /// Which clients pass. The others get 400.
+    pub mode: ClientMode,
+    /// Where those are redirected to instead.
+    pub error_page: Option<Template>,
+    /// What the subject must match, in the form of RFC 4514. Others get 403.
+    pub subject: Option<Pattern>,
+    /// Whether the backend gets the certificate itself.
+    pub passes_certificate: bool,
+}

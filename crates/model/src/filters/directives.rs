@@ -1,0 +1,146 @@
+//! What depends on the request in nginx's snippets: the directives of its rewrite module, and changes of the response.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{ClusterKey, HeaderName, ProxyHeaders, Substitution, Template};
+
+/// The directives of a rule. A changed path is matched again, unless it was changed with `break` in `location`.
+///
+/// Source: the documentation of `ngx_http_rewrite_module`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Directives {
+    /// Those of the host. They run first, and once for a request.
+    pub server: Vec<Directive>,
+    /// Those of the path.
+    pub location: Vec<Directive>,
+}
+
+/// One directive. A regular expression is a [`Substitution`] without a replacement, whose groups become `$1` to `$9`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum Directive {
+    /// Runs a block if a value passes a test.
+    If {
+        /// What is tested.
+        value: Template,
+        /// The test.
+        test: ValueTest,
+        /// Whether it must fail instead.
+        invert: bool,
+        /// The directives.
+        block: Vec<Directive>,
+    },
+    /// Sets a variable.
+    Set(Arc<str>, Template),
+    /// Replaces a path that matches.
+    Rewrite {
+        /// What the normalized path must match.
+        pattern: Substitution,
+        /// The new path, or a URL. The query is appended to it, unless it ends in `?`.
+        target: Template,
+        /// What follows.
+        flag: RewriteFlag,
+    },
+    /// Responds with a status. The text is the Location of a redirect, and otherwise the body.
+    Return(u16, Template),
+    /// Changes the response if its block is entered, wherever it stands in that.
+    Response(ResponseEdit),
+}
+
+/// The condition of [`Directive::If`].
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ValueTest {
+    /// It is neither empty nor `0`.
+    IsTrue,
+    /// It equals this.
+    Equals(Template),
+    /// It contains a match.
+    Matches(Substitution),
+}
+
+/// What follows a [`Directive::Rewrite`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum RewriteFlag {
+    /// The next directive.
+    Continue,
+    /// Route matching.
+    Last,
+    /// The rule's action.
+    Break,
+    /// A redirect with this status.
+    Redirect(u16),
+}
+
+/// A change of a response's headers.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ResponseEdit {
+    /// Replaces a header. An empty value removes it.
+    Set(HeaderName, Template),
+    /// Adds a header, unless the value is empty.
+    Add(HeaderName, Template),
+    /// In `Location` and `Refresh`, replaces this start of the URL with that.
+    Location(Template, Template),
+    /// In `Set-Cookie`, replaces this start of `Path` with that.
+    CookiePath(Template, Template),
+    /// In `Set-Cookie`, replaces this `Domain` with that.
+    CookieDomain(Template, Template),
+    /// Appends attributes, each after a semicolon, to the cookie with this name.
+    CookieAttributes(Arc<str>, Arc<str>),
+}
+
+/// Replaces responses by status.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ErrorPages {
+    /// The first with the status applies.
+    pub pages: Vec<(Vec<u16>, ErrorPage)>,
+    /// Whether a backend's responses are replaced too, and not only the proxy's.
+    pub intercepts: bool,
+}
+
+/// What replaces a response.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ErrorPage {
+    /// A service's response to `GET /` with these headers and `X-Code`. If it gives none, the original stays.
+    Service(ClusterKey, ProxyHeaders),
+    /// What these directives return.
+    Directives(Vec<Directive>),
+}
+
+impl Directive {
+    /// The statuses for which the text of a [`Directive::Return`] is a URL.
+    pub const REDIRECT_STATUSES: [u16; 5] = [301, 302, 303, 307, 308];
+
+    fn may_divert(&self) -> bool {
+        match self {
+            Directive::If { block, .. } => block.iter().any(Directive::may_divert),
+            Directive::Rewrite { .. } | Directive::Return(..) => true,
+            Directive::Set(..) | Directive::Response(_) => false,
+        }
+    }
+}
+
+impl Directives {
+    /// Whether they may keep a request from the path that it asks for.
+    #[must_use]
+    pub fn may_divert(&self) -> bool {
+        self.server.iter().chain(&self.location).any(Directive::may_divert)
+    }
+}
+
+impl ErrorPages {
+    /// The services of its pages.
+    pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
+        self.pages.iter().filter_map(|(_, page)| match page {
+            ErrorPage::Service(cluster, _) => Some(cluster),
+            ErrorPage::Directives(_) => None,
+        })
+    }
+}

@@ -1,0 +1,113 @@
+//! The keys of the ConfigMap that configure listeners. They affect the Gateway's other routes too, so a class has to ask for them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_api::ingress::CONFIG_MAP_ANNOTATION;
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{AccessLog, ClientIpSource, ClientOptions, HeaderName, ProxyProtocolMode, TlsVersion};
+
+use super::access::parse_network;
+use super::class::ClassOf;
+use super::log_format;
+use super::reader::{annotation_field, parse_flag};
+use crate::listeners::DeclaredListeners;
+use crate::memo::Query;
+use crate::validator::Validator;
+use crate::view::View;
+
+/// The keys that say that clients connect through a load balancer.
+pub(super) const CLIENT_ADDRESS_KEYS: [&str; 3] =
+    ["use-proxy-protocol", "use-forwarded-headers", "enable-real-ip"];
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct GatewayDefaults {
+    /// For the listeners without a ClientTrafficPolicy.
+    pub(crate) client: Arc<ClientOptions>,
+    pub(crate) min_version: TlsVersion,
+    /// For a Gateway whose EnvoyProxy has none.
+    pub(crate) access_logs: Arc<[AccessLog]>,
+}
+
+/// The defaults of the listener with this index, if it accepts Ingresses.
+pub(crate) fn gateway_defaults(
+    view: &View<'_>,
+    owner: &ObjectKey,
+    index: usize,
+) -> Option<Arc<GatewayDefaults>> {
+    let query = (owner.kind == Kind::Gateway).then(|| DefaultsOf(owner.clone()))?;
+    let defaults = Option::clone(&view.get(&query))?;
+    view.get(&DeclaredListeners { owner: owner.clone() }).get(index)?.accepts_ingresses.then_some(defaults)
+}
+
+/// Query: the defaults of a Gateway, from the first of its classes that has any.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct DefaultsOf(pub(super) ObjectKey);
+
+impl Query for DefaultsOf {
+    type Value = Option<Arc<GatewayDefaults>>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        let mut classes = view.attached(Kind::IngressClass, &self.0).into_iter();
+        classes.find_map(|key| view.get(&ClassOf { key }).as_ref().as_ref()?.defaults.clone())
+    }
+}
+
+impl GatewayDefaults {
+    pub(super) fn read(validator: &mut Validator<'_>, config: &BTreeMap<String, String>) -> GatewayDefaults {
+        let (path, is_envoy) = (annotation_field(CONFIG_MAP_ANNOTATION), validator.view.engine().is_envoy());
+        let mut warn = |key: &str, problem: &str| {
+            validator.partly_ignored(&path, format_args!("the key {key} {problem}"));
+        };
+        let is_on = |key: &str| config.get(key).and_then(|value| parse_flag(value)) == Some(true);
+        let mut number = |key: &str| {
+            config.get(key)?.parse::<u32>().map_err(|_| warn(key, "has no effect: it is not a number")).ok()
+        };
+        let seconds = |seconds: u32| (seconds > 0).then(|| Duration::from_secs(seconds.into()));
+        let (mut client, keep_alive) = (ClientOptions::default(), number("keep-alive"));
+        client.timeouts.http_idle = keep_alive.and_then(seconds);
+        client.timeouts.request_head = number("client-header-timeout").and_then(seconds);
+        let requests = if keep_alive == Some(0) { Some(1) } else { number("keep-alive-requests") };
+        client.connection.max_requests = requests.map(|count| count.max(1));
+        if is_on("use-proxy-protocol") {
+            client.socket.proxy_protocol = Some(ProxyProtocolMode::Required);
+        } else if CLIENT_ADDRESS_KEYS.into_iter().any(is_on) {
+            let source = client_ip_source(config).map_err(|problem| warn("proxy-real-ip-cidr", problem));
+            client.client_ip.source = source.unwrap_or_default();
+        }
+        let format = config.get("log-format-upstream").filter(|_| !is_on("disable-access-log"));
+        if is_envoy && format.is_some_and(|text| text.contains("remote_user")) {
+            warn("log-format-upstream", "has $remote_user, which only the native engine logs");
+        }
+        let log = format.and_then(|text| {
+            log_format::access_log(text, &mut |problem| warn("log-format-upstream", problem))
+        });
+        let min_version = if requires_tls13(config) { TlsVersion::V1_3 } else { TlsVersion::V1_0 };
+        GatewayDefaults { client: Arc::new(client), min_version, access_logs: log.into_iter().collect() }
+    }
+
+    /// Whether the client's address is taken from a load balancer.
+    pub(super) fn finds_clients(&self) -> bool {
+        self.client.socket.proxy_protocol.is_some() || self.client.client_ip.source != ClientIpSource::Peer
+    }
+}
+
+pub(super) fn requires_tls13(config: &BTreeMap<String, String>) -> bool {
+    config.get("ssl-protocols").is_some_and(|versions| !versions.contains("TLSv1.2"))
+}
+
+fn client_ip_source(config: &BTreeMap<String, String>) -> Result<ClientIpSource, &'static str> {
+    let networks =
+        config.get("proxy-real-ip-cidr").map_or("0.0.0.0/0", String::as_str).split(',').map(str::trim);
+    let networks: Option<Vec<_>> = networks.filter(|text| !text.is_empty()).map(parse_network).collect();
+    let networks = networks.ok_or("is not a list of CIDRs, so no header is trusted")?;
+    let header = config.get("forwarded-for-header").and_then(|name| HeaderName::new(name));
+    match header.filter(|name| name.as_str() != "x-forwarded-for") {
+        None => Ok(ClientIpSource::TrustedCidrs(networks)),
+        Some(name) if networks.iter().any(|network| network.prefix_len() == 0) => {
+            Ok(ClientIpSource::Header { name, fail_closed: false })
+        }
+        Some(_) => Err("cannot be combined with forwarded-for-header, so no header is trusted"),
+    }
+}
