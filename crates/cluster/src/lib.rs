@@ -23,6 +23,7 @@ mod cache;
 mod connect;
 mod deprecated;
 mod discovery;
+mod events;
 mod finalizers;
 mod fleets;
 mod freshness;
@@ -51,6 +52,7 @@ mod writer;
 pub use batch::{Batch, Observation, ObservedObject, ProblemSubject, ReadProblem};
 pub use connect::{ConnectError, ConnectOptions, connect};
 pub use deprecated::*;
+pub use events::EventWriter;
 pub use finalizers::ClassFinalizer;
 pub use fleets::{
     DesiredFleet, EffectiveEnvoyProxy, FleetInputs, FleetServiceTracker, FleetStatus, FleetWriter,
@@ -61,6 +63,7 @@ pub use kube::Client;
 pub use leases::{Candidate, LeaderElection};
 pub use node::zone_of;
 pub use packed::PackedJson;
+pub use requests::read_config_map;
 pub use secrets::{ManagedSecret, ObservedSecret};
 pub use services::{ClusterIpTracker, ServiceWriter, XBackendServiceWriter};
 pub use watcher::ClusterWatcher;

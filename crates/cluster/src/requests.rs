@@ -120,6 +120,20 @@ pub(crate) fn to_json(object: &impl Serialize) -> Result<Value, ApiError> {
     serde_json::to_value(object).map_err(|error| ApiError::NoResponse(error.to_string()))
 }
 
+/// Reads a ConfigMap that no object refers to. `None` if it does not exist.
+///
+/// # Errors
+/// If the API server gives any other response.
+pub async fn read_config_map(
+    client: &Client,
+    key: &ObjectKey,
+) -> Result<Option<Value>, impl std::error::Error + use<>> {
+    match get(client, &path(key, "v1")).await {
+        Err(ApiError::NotFound) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
 async fn send<T: DeserializeOwned>(
     client: &Client,
     method: Method,

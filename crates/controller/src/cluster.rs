@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_cluster::{
-    Batch, Candidate, ClassFinalizer, Client, ClusterWatcher, ConnectOptions, FleetStatus, LeaderElection,
-    ProblemSubject, ReadProblem, WriteCounts, XBackendServiceWriter,
+    Batch, Candidate, ClassFinalizer, Client, ClusterWatcher, ConnectOptions, EventWriter, FleetStatus,
+    LeaderElection, ProblemSubject, ReadProblem, WriteCounts, XBackendServiceWriter,
 };
 use portcullis_controller_core::{bootstrap, connect};
 use portcullis_files::SourceMap;
@@ -221,6 +221,7 @@ struct ControlLoop {
     gateways: Gateways,
     xbackend_services: XBackendServiceWriter,
     class_finalizer: ClassFinalizer,
+    events: EventWriter,
     /// The Kubernetes objects of fleets, in fleet mode.
     objects: Option<FleetObjects>,
     leading: watch::Receiver<bool>,
@@ -251,6 +252,7 @@ impl ControlLoop {
         let own_name = controllers.first().cloned().unwrap_or_default();
         let xbackend_services = XBackendServiceWriter::new(client.clone(), own_name, leading.clone());
         let class_finalizer = ClassFinalizer::new(client.clone(), controllers.clone(), leading.clone());
+        let events = EventWriter::start(client.clone(), leading.clone());
         let gateways = Gateways::new(&config.addresses, has_fleets, &controllers, client, leading.clone());
         Self {
             watcher,
@@ -260,6 +262,7 @@ impl ControlLoop {
             gateways,
             xbackend_services,
             class_finalizer,
+            events,
             objects: None,
             leading,
             unreadable: BTreeSet::new(),
@@ -309,7 +312,10 @@ impl ControlLoop {
                 Some(report) = self.oidc_key.next() => self.reconcile(vec![report], false).await?,
                 overdue = self.statuses.overdue() => self.statuses.update_desired(&self.reconciler, overdue),
                 // A new leader must recheck everything.
-                Ok(()) = self.leading.changed() => self.reconcile(Vec::new(), true).await?,
+                Ok(()) = self.leading.changed() => {
+                    self.reconcile(Vec::new(), true).await?;
+                    self.write_events(self.reconciler.diagnostics().keys());
+                }
                 status = next_fleet_status(&mut self.objects) => self.reconcile(engines.observe(&status), false).await?,
                 report = self.gateways.published() => {
                     self.reconcile(vec![Change::Report(report)], false).await?;
@@ -367,12 +373,21 @@ impl ControlLoop {
         if resync || ClassFinalizer::is_affected_by(&result.changes) {
             self.class_finalizer.update(self.reconciler.store());
         }
+        self.write_events(&result.changed_objects);
         self.statuses.update_desired(&self.reconciler, result.changed_objects);
         self.gateways.update_services(&self.reconciler, &result.changes, resync);
         if let Some(objects) =
             self.objects.as_ref().filter(|objects| resync || objects.is_affected_by(&result.changes))
         {
             objects.update(&self.reconciler);
+        }
+    }
+
+    fn write_events<'k>(&self, keys: impl IntoIterator<Item = &'k portcullis_api::ObjectKey>) {
+        for key in keys.into_iter().filter(|key| EventWriter::reports(key.kind)) {
+            if let Some(object) = self.reconciler.store().get(key) {
+                self.events.update(object, self.reconciler.diagnostics().get(key).map_or(&[], |found| found));
+            }
         }
     }
 

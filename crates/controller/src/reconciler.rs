@@ -330,6 +330,11 @@ impl Reconciler {
         self.resolver.http3_ports(&self.store, owner)
     }
 
+    /// The diagnostics of resolution, by object.
+    pub(crate) fn diagnostics(&self) -> &BTreeMap<ObjectKey, Arc<[Diagnostic]>> {
+        &self.resolver.resolved().diagnostics
+    }
+
     pub(crate) fn model(&self) -> Arc<Model> {
         Arc::clone(&self.resolver.resolved().model)
     }

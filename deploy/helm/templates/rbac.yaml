@@ -87,6 +87,10 @@ rules:
   - apiGroups: [networking.k8s.io]
     resources: [ingresses/status]
     verbs: [update]
+  # The problems of Ingresses, which have no conditions.
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [create]
   # A Service for each Gateway, so that clients in the cluster can reach it, and for each XBackend that selects pods.
   # Server-side apply needs create and patch.
   - apiGroups: [""]
