@@ -16,6 +16,7 @@ mod acme;
 mod admin;
 pub mod banner;
 pub mod check;
+pub mod convert;
 mod effective_policies;
 pub mod explain;
 mod ingresses;

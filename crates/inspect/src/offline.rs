@@ -25,7 +25,7 @@ use portcullis_store::Store;
 use crate::acme::ACME_CODES;
 pub(crate) use consequences::listener_index;
 use consequences::without_consequences;
-pub(crate) use for_cluster::ForCluster;
+pub(crate) use for_cluster::{ForCluster, placeholders};
 pub use parents::UnservedRoute;
 pub(crate) use parents::unserved_routes;
 use references::References;
@@ -64,6 +64,18 @@ impl Offline {
         options: ServingOptions,
     ) -> Result<Self, FatalError> {
         cluster::read(access, controller_names, options)
+    }
+
+    /// Adds ConfigMaps of a cluster that no object refers to, as far as they exist.
+    ///
+    /// # Errors
+    /// If the cluster cannot be read.
+    pub fn read_config_maps(
+        &mut self,
+        access: &ConnectOptions,
+        keys: Vec<portcullis_api::ObjectKey>,
+    ) -> Result<(), FatalError> {
+        cluster::add_config_maps(access, keys, &mut self.store)
     }
 
     /// Reads files and directories, for Envoy if `envoy` is set or a GatewayClass selects it.
@@ -124,7 +136,7 @@ impl Offline {
         )
     }
 
-    /// The warnings about protections and other settings that no status has a condition for.
+    /// The warnings about protections and other settings that no status has a condition for, and the errors of Ingresses.
     pub fn warnings_without_conditions(&self) -> Vec<Diagnostic> {
         let resolved = self.resolver.resolved();
         let has_reason = |found: &Diagnostic| {
@@ -133,9 +145,15 @@ impl Offline {
         let hidden = resolved.diagnostics.iter().flat_map(|(key, found)| {
             found.iter().filter(move |found| !(has_reason(found) && resolved.statuses.contains_key(key)))
         });
+        let is_shown = |found: &Diagnostic| match found.severity() {
+            Severity::Error => found
+                .object
+                .as_ref()
+                .is_some_and(|key| matches!(key.kind, Kind::Ingress | Kind::IngressClass)),
+            severity => severity == Severity::Warning,
+        };
         // Those about ACME are in `acme_warnings`.
-        let warnings = hidden
-            .filter(|found| found.severity() == Severity::Warning && !ACME_CODES.contains(&found.rule.code));
+        let warnings = hidden.filter(|found| is_shown(found) && !ACME_CODES.contains(&found.rule.code));
         portcullis_files::cap_diagnostics(
             warnings.map(|found| self.sources.with_position(found.clone())).collect(),
         )

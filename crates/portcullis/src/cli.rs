@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    Check, Completions, Controller, Docs, Drain, Echo, Explain, Init, Install, Launch, Man, Proxy, Run,
-    Secret, Status, Tap, Test, Translate, Version,
+    Check, Completions, Controller, Convert, Docs, Drain, Echo, Explain, Init, Install, Launch, Man, Proxy,
+    Run, Secret, Status, Tap, Test, Translate, Version,
 };
 use crate::exit;
 
@@ -31,6 +31,7 @@ enum Command {
     Explain(Explain),
     Tap(Tap),
     Translate(Translate),
+    Convert(Convert),
     Secret(Secret),
     Echo(Echo),
     Version(Version),
@@ -62,6 +63,7 @@ pub fn main() -> ExitCode {
         Command::Proxy(command) => command.run(),
         Command::Check(command) => command.run(),
         Command::Test(command) => command.run(),
+        Command::Convert(command) => command.run(),
         Command::Status(command) => command.run(),
         Command::Explain(command) => command.run(),
         Command::Tap(command) => command.run(),

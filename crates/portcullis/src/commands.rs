@@ -3,6 +3,7 @@
 mod check;
 mod completions;
 mod controller;
+mod convert;
 mod docs;
 mod drain;
 mod echo;
@@ -23,6 +24,7 @@ mod version;
 pub(crate) use check::Check;
 pub(crate) use completions::Completions;
 pub(crate) use controller::Controller;
+pub(crate) use convert::Convert;
 pub(crate) use docs::Docs;
 pub(crate) use drain::Drain;
 pub(crate) use echo::Echo;

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use portcullis_api::Kind;
+use portcullis_api::admission::admit;
 use portcullis_cluster::addresses::status_addresses;
 use portcullis_cluster::{Batch, ClusterWatcher, ConnectOptions, Observation, ProblemSubject, ReadProblem};
 use portcullis_controller_core::{FatalError, bootstrap, connect, runtime};
 use portcullis_files::SourceMap;
 use portcullis_model::UpstreamScope;
 use portcullis_resolve::{ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER, Placement, Source};
-use portcullis_store::{Change, Report, Store};
+use portcullis_store::{Change, Report, Store, each_target};
 use tokio::time::timeout;
 
 use super::{Offline, ServingOptions, resolve, selects_envoy};
@@ -30,6 +31,28 @@ pub(super) fn read(
     store.apply(batch.seen.iter().filter_map(allocated_addresses));
     let resolver = resolve(engine(&store).with_controller_names(controller_names), options, &mut store);
     Ok(Offline { store, sources: SourceMap::default(), admission: Vec::new(), resolver })
+}
+
+/// Also reads the ConfigMaps that they refer to.
+pub(super) fn add_config_maps(
+    access: &ConnectOptions,
+    mut keys: Vec<portcullis_api::ObjectKey>,
+    store: &mut Store,
+) -> Result<(), FatalError> {
+    runtime()?.block_on(async {
+        let client = connect(access).await?;
+        while let Some(key) = keys.pop() {
+            let read = portcullis_cluster::read_config_map(&client, &key).await;
+            let read = read.map_err(|error| FatalError::new(format!("cannot read {key}: {error}")))?;
+            if let Some(object) =
+                read.filter(|_| store.get(&key).is_none()).and_then(|value| admit(value).object)
+            {
+                each_target(&object, &mut |target| keys.push(target));
+                store.apply([Change::Put(object)]);
+            }
+        }
+        Ok(())
+    })
 }
 
 /// The engine that serves a cluster, as far as its objects show. Gateways of fleets are also looked up by their

@@ -56,6 +56,11 @@ pub(crate) struct ForCluster {
     unknown: UnknownFields,
 }
 
+/// Valid objects in place of those that the store refers to and lacks.
+pub(crate) fn placeholders(store: &Store) -> Result<Vec<Object>, FatalError> {
+    External::find(store).placeholders()
+}
+
 impl ForCluster {
     /// Reads files and directories, for Envoy if `envoy` is set or a GatewayClass selects it.
     pub(crate) fn read(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
@@ -74,9 +79,7 @@ impl ForCluster {
         let external = External::find(&store);
         let absent = external.findings(&store, &loaded.diagnostics);
         let engine = engine(envoy || selects_envoy(&store));
-        let placeholders = external.placeholders().map_err(|error| {
-            FatalError::new(format!("cannot generate a placeholder certificate: {error}"))
-        })?;
+        let placeholders = external.placeholders()?;
         store.apply(placeholders.into_iter().map(Change::Put));
         store.apply(addresses::reports(&store));
         let resolver = resolve(engine, options, &mut store);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use portcullis_api::field_path::Step;
 use portcullis_api::ingress::{BackendPort, Ingress};
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, admit};
+use portcullis_controller_core::FatalError;
 use portcullis_resolve::NATIVE_CONTROLLER;
 use portcullis_store::{Bucket, Store, each_target};
 use serde_json::{Value, json};
@@ -99,8 +100,10 @@ impl External {
 
     /// Valid placeholders for the missing objects. Gateways and ListenerSets get none, since their listeners cannot
     /// be guessed.
-    pub(super) fn placeholders(&self) -> Result<Vec<Object>, rcgen::Error> {
-        let generated = rcgen::generate_simple_self_signed([])?;
+    pub(super) fn placeholders(&self) -> Result<Vec<Object>, FatalError> {
+        let generated = rcgen::generate_simple_self_signed([]).map_err(|error| {
+            FatalError::new(format!("cannot generate a placeholder certificate: {error}"))
+        })?;
         let (certificate, private_key) = (generated.cert.pem(), generated.signing_key.serialize_pem());
         let placeholders = self.0.iter().filter_map(|(key, uses)| {
             let (field, content) = match key.kind {

@@ -1,0 +1,93 @@
+//! References to Services, and Backends for what such a reference cannot say.
+
+use std::net::IpAddr;
+
+use portcullis_api::ingress::BackendPort;
+use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_model::{
+    ClusterKey, EndpointsKey, Origin, Target, TlsVersion, Trust, UpstreamName, UpstreamProtocol, UpstreamTls,
+    WeightedBackend,
+};
+use serde_json::{Value, json};
+
+use super::output::reference;
+use super::rules::{Inexpressible, RuleConverter};
+
+impl RuleConverter<'_, '_> {
+    pub(super) fn backend(
+        &mut self,
+        backend: &WeightedBackend,
+        is_weighted: bool,
+    ) -> Result<Value, Inexpressible> {
+        let key = match &backend.target {
+            Target::Cluster(key) => key,
+            Target::Fail(failure) => return self.inexpressible(&failure.message),
+        };
+        let (service, is_url) = (&backend.origin, key.endpoints.origin.namespace.is_empty());
+        if !is_url && service.namespace != self.ingress.namespace {
+            return self.inexpressible("its canary is in another namespace");
+        }
+        if !is_url && self.has_unknown_port(service) {
+            return self.inexpressible(format_args!(
+                "a port of {service} is named, and that Service is not in the input"
+            ));
+        }
+        let has_own_tls = self.tls(key).is_some_and(|tls| tls.origin == *self.ingress);
+        let mut written = if is_url || has_own_tls || key.protocol == UpstreamProtocol::Http2 {
+            self.backend_object(key)
+        } else {
+            if key.endpoints.origin != *service {
+                self.parts.policies.traffic.insert("routingType".into(), "Service".into());
+            }
+            json!({"name": service.name, "port": backend.port})
+        };
+        written
+            .as_object_mut()
+            .filter(|_| is_weighted)
+            .and_then(|fields| fields.insert("weight".into(), backend.weight.into()));
+        Ok(written)
+    }
+
+    /// Adds a Backend, and returns the reference to it.
+    pub(super) fn backend_object(&mut self, key: &ClusterKey) -> Value {
+        let EndpointsKey { origin: Origin { namespace, name, .. }, port, .. } = &key.endpoints;
+        let endpoint = if !namespace.is_empty() {
+            self.differs("an HTTPS or gRPC Service is reached by its DNS name in cluster.local, so kube-proxy balances the load");
+            json!({"fqdn": {"hostname": format!("{name}.{namespace}.svc.cluster.local"), "port": port}})
+        } else if name.parse::<IpAddr>().is_ok() {
+            json!({"ip": {"address": name, "port": port}})
+        } else {
+            json!({"fqdn": {"hostname": name, "port": port}})
+        };
+        let protocols = (key.protocol == UpstreamProtocol::Http2).then_some(["gateway.envoyproxy.io/h2c"]);
+        let spec = json!({"endpoints": [endpoint], "appProtocols": protocols, "tls": self.tls(key).map(tls_settings)});
+        reference(&self.host.add(Kind::Backend, (self.ingress, ""), &spec))
+    }
+
+    fn tls(&self, key: &ClusterKey) -> Option<&UpstreamTls> {
+        self.host.source.resolved.model.clusters.get(key)?.tls.as_deref()
+    }
+
+    /// A placeholder gives named ports arbitrary numbers.
+    fn has_unknown_port(&self, Origin { namespace, name, .. }: &Origin) -> bool {
+        let store = &self.host.source.input.store;
+        let names_port = |object: &Object| {
+            matches!(object, Object::Ingress(ingress) if ingress.metadata.namespace.as_deref() == Some(namespace)
+                && ingress.services().any(|(other, port)| other == name && matches!(port, BackendPort::Name(_))))
+        };
+        store.get(&ObjectKey::new(Kind::Service, namespace, &**name)).is_none()
+            && store.list(Kind::Ingress).any(names_port)
+    }
+}
+
+fn tls_settings(UpstreamTls { server_name, trust, identity, options, .. }: &UpstreamTls) -> Value {
+    let local = |origin: &Origin| json!({"group": "", "kind": origin.kind, "name": origin.name});
+    json!({
+        "sni": if let UpstreamName::Given(name) = server_name { Some(name) } else { None },
+        "insecureSkipVerify": (*trust == Trust::Unchecked).then_some(true),
+        "wellKnownCACertificates": (*trust == Trust::System).then_some("System"),
+        "caCertificateRefs": if let Trust::Given(set) = trust { set.origins().map(local).collect() } else { Vec::new() },
+        "clientCertificateRef": identity.as_ref().map(|certificate| local(certificate.origin())),
+        "minVersion": (options.min_version == TlsVersion::V1_3).then_some("1.3"),
+    })
+}

@@ -1,0 +1,153 @@
+//! The filters of a rule.
+
+use portcullis_model::{
+    Cors, Filter, HeaderModifier, HeaderName, HeaderValue, ListOrWildcard, Origins, ProxyHeaders,
+    SessionCarrier, SessionPersistence,
+};
+use serde_json::{Value, json};
+
+use super::output::duration;
+use super::rules::{Inexpressible, RuleConverter, header};
+
+impl RuleConverter<'_, '_> {
+    pub(super) fn filter(&mut self, filter: &Filter) -> Result<(), Inexpressible> {
+        match filter {
+            Filter::ProxyHeaders(headers) => self.proxy_headers(headers),
+            Filter::RequestHeaders(changes) => merge(&mut self.parts.request_headers, changes),
+            Filter::ResponseHeaders(changes) => merge(&mut self.parts.response_headers, changes),
+            Filter::DynamicRewrite(rewrite) => {
+                let regex = rewrite
+                    .path
+                    .as_ref()
+                    .map(|path| json!({"pattern": path.pattern(), "substitution": path.replacement()}));
+                self.parts.extension.insert(
+                    "urlRewrite".into(),
+                    json!({"path": {"type": "ReplaceRegexMatch", "replaceRegexMatch": regex}}),
+                );
+            }
+            Filter::Cors(settings) => {
+                self.parts.filters.push(json!({"type": "CORS", "cors": cors(settings)}));
+            }
+            Filter::Mirror(mirror) => {
+                let backend = self.backend_object(&mirror.cluster);
+                self.parts
+                    .filters
+                    .push(json!({"type": "RequestMirror", "requestMirror": {"backendRef": backend}}));
+            }
+            Filter::Session(session) => self.session(session),
+            Filter::BodyLimit(_) => self.differs(
+                "request bodies have no limit, since requestBuffer would buffer them and exclude WebSockets",
+            ),
+            Filter::ErrorPages(_) => self.differs("error pages are left out"),
+            Filter::Directives(directives) if directives.may_divert() => {
+                return self.inexpressible(
+                    "a route cannot run a snippet's if or rewrite, or a target with variables",
+                );
+            }
+            Filter::Directives(_) => self.differs(
+                "response headers with variables, rewrites of Location and Set-Cookie, and the session cookie's \
+                 Domain, SameSite and Secure are left out",
+            ),
+            Filter::Compression(compression) => self.compression(compression),
+            Filter::ClientRateLimit(limit) => self.rate_limit(limit),
+            Filter::AddressFilter(rules) => self.authorization(rules),
+            Filter::BasicAuth(users) => self.basic_auth(&users.secret),
+            Filter::ForwardAuth(auth) => self.external_auth(auth)?,
+            Filter::ClientCertificate(_) => {
+                return self
+                    .inexpressible("auth-tls-secret needs a listener for the host that validates clients");
+            }
+            Filter::ClientConcurrencyLimit(_) => {
+                return self.inexpressible("no policy has limit-connections");
+            }
+            other => {
+                return self.inexpressible(format_args!("the filter {} cannot be converted", other.kind()));
+            }
+        }
+        Ok(())
+    }
+
+    fn session(&mut self, SessionPersistence { carrier, absolute_timeout }: &SessionPersistence) {
+        let SessionCarrier::Cookie { name, path, permanent } = carrier else { return };
+        let cookie = json!({"name": name, "path": path, "lifetimeType": permanent.then_some("Permanent")});
+        let timeout = absolute_timeout.map(duration);
+        self.parts.session = Some(json!({"type": "Cookie", "cookie": cookie, "absoluteTimeout": timeout}));
+        self.differs("sessionPersistence needs the experimental CRDs of the Gateway API");
+    }
+
+    /// A header that cannot be set is removed, because the backend may trust it.
+    fn proxy_headers(&mut self, headers: &ProxyHeaders) {
+        for (name, value) in &headers.0 {
+            let is_scheme = value.to_string() == "$http_x_forwarded_proto";
+            let text = value
+                .to_text()
+                .or_else(|| is_scheme.then(|| if self.is_tls { "https" } else { "http" }.to_owned()));
+            match (&text, name.as_str()) {
+                (None, "x-forwarded-for") => {
+                    self.differs("x-forwarded-for is that of any route, not only the client's address");
+                    continue;
+                }
+                (None, name) => self.differs(format_args!(
+                    "backends get no {name}, because its value depends on the request"
+                )),
+                (Some(_), _) => {}
+            }
+            let mut change = HeaderModifier::default();
+            match text.filter(|text| !text.is_empty()).and_then(|text| HeaderValue::new(text.as_bytes())) {
+                Some(value) => change.set.push((name.clone(), value)),
+                None => change.remove.push(name.clone()),
+            }
+            merge(&mut self.parts.request_headers, &change);
+        }
+    }
+}
+
+/// A route has one modifier, in which a name may appear once.
+fn merge(all: &mut HeaderModifier, later: &HeaderModifier) {
+    let is_replaced =
+        |name: &HeaderName| later.remove.contains(name) || later.set.iter().any(|(other, _)| other == name);
+    all.set.retain(|(name, _)| !is_replaced(name));
+    all.add.retain(|(name, _)| !is_replaced(name));
+    all.remove.retain(|name| !is_replaced(name));
+    all.set.extend_from_slice(&later.set);
+    all.remove.extend_from_slice(&later.remove);
+    for added @ (name, value) in &later.add {
+        if let Some((_, earlier)) = all.set.iter_mut().chain(&mut all.add).find(|(other, _)| other == name) {
+            *earlier = HeaderValue::new(&[earlier.as_bytes(), b", ", value.as_bytes()].concat())
+                .unwrap_or_else(|| value.clone());
+        } else if all.remove.extract_if(.., |other| other == name).count() > 0 {
+            all.set.push(added.clone());
+        } else {
+            all.add.push(added.clone());
+        }
+    }
+}
+
+pub(super) fn header_modifier(
+    changes @ HeaderModifier { set, add, remove }: &HeaderModifier,
+) -> Option<Value> {
+    let [set, add] = [set, add].map(|all| {
+        Vec::from_iter(
+            all.iter().map(|(name, value)| header(name, &String::from_utf8_lossy(value.as_bytes()))),
+        )
+    });
+    (*changes != HeaderModifier::default()).then(|| json!({"set": set, "add": add, "remove": remove}))
+}
+
+fn cors(Cors { origins, credentials, methods, request_headers, exposed_headers, max_age }: &Cors) -> Value {
+    fn list<T: serde::Serialize>(items: &ListOrWildcard<T>) -> Value {
+        match items {
+            ListOrWildcard::All => json!(["*"]),
+            ListOrWildcard::Only(items) => json!(items),
+        }
+    }
+    let origins = match origins {
+        Origins::Any => vec!["*".to_owned()],
+        Origins::Matching(patterns) => patterns.iter().map(ToString::to_string).collect(),
+        Origins::Globs(globs) => globs.iter().map(|glob| glob.as_str().to_owned()).collect(),
+    };
+    json!({
+        "allowOrigins": origins, "allowCredentials": credentials, "allowMethods": list(methods),
+        "allowHeaders": list(request_headers), "exposeHeaders": list(exposed_headers), "maxAge": max_age.map(|age| age.max(1)),
+    })
+}
