@@ -190,6 +190,8 @@ fn may_be_unused(permission: &Permission) -> bool {
         "list" | "get" => true,
         // Only OIDC needs it. `tests/cluster/controller/oidc_key.rs` uses it.
         "create" if resource == "secrets" => true,
+        // Only Ingresses get Events. `tests/cluster/controller/ingresses.rs` uses it.
+        "create" if resource == "events" => true,
         // These CRDs are not installed.
         "watch" | "update" if group == "gateway.envoyproxy.io" || resource == "xlistenersets" => true,
         // The profiles create no objects of these kinds.

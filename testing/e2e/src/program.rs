@@ -111,7 +111,8 @@ impl Portcullis {
         running
     }
 
-    /// Starts `portcullis` with these arguments, a free admin address and a log file. Does not wait for readiness.
+    /// Starts `portcullis` with these arguments, a free admin address and a log file. Standard output goes to
+    /// that path with the extension `out`. Does not wait for readiness.
     pub fn begin<S: AsRef<OsStr>>(log: &Path, arguments: impl IntoIterator<Item = S>) -> Portcullis {
         let admin = SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free()));
         let child = Command::new(binary())
@@ -119,7 +120,7 @@ impl Portcullis {
             .args(["--admin", &admin.to_string()])
             .current_dir(root())
             .stdin(Stdio::null())
-            .stdout(Stdio::null())
+            .stdout(File::create(log.with_extension("out")).expect("the output can be written"))
             .stderr(File::create(log).expect("the log can be written"))
             .spawn()
             .expect("it starts");

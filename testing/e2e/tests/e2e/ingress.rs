@@ -1,10 +1,15 @@
 //! Ingresses on both engines. `extended` compares them with nginx.
 
 mod access;
+mod client_certificates;
 mod commands;
+mod config_map;
+mod convert;
 mod fail_closed;
 mod matching;
 mod proxying;
+mod responses;
+mod snippets;
 mod tls;
 
 use portcullis_e2e::manifests::{gateway, ingress_class, secret};

@@ -1,5 +1,8 @@
 //! Taking over the IngressClass of ingress-nginx, as docs/start/migrate-from-ingress-nginx.md describes.
 
+mod conformance;
+
+use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::Api;
 use portcullis_cluster_testing::controller::{CLASS, ENVOY_CLASS};
@@ -122,7 +125,61 @@ async fn the_embedded_proxy_takes_over_the_class_reversibly() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn fleets_of_both_engines_take_over_the_class_reversibly() {
+async fn problems_become_events_and_the_api_server_admits_what_is_converted() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let address = fixture.serve_site().await;
+    fixture.cluster.apply(OBJECTS).unwrap();
+    let annotate = |name: &str, setting: &str| {
+        fixture.kubectl(&[
+            "annotate",
+            "ingress",
+            name,
+            "--namespace",
+            SITE,
+            &format!("nginx.ingress.kubernetes.io/{setting}"),
+        ]);
+    };
+    let events: Api<Event> = Api::namespaced(fixture.client.clone(), SITE);
+    let reasons = async || {
+        let all = events
+            .list(&kube::api::ListParams::default().fields("involvedObject.kind=Ingress"))
+            .await
+            .unwrap();
+        let mut found: Vec<_> = all
+            .into_iter()
+            .map(|event| format!("{} {}", event.involved_object.name.unwrap(), event.reason.unwrap()))
+            .collect();
+        found.sort();
+        found
+    };
+    annotate("shop", "limit-rate=1");
+    fixture.kubectl(&["patch", "ingressclass/nginx", "--type=merge", "--patch", PARAMETERS]);
+    wait_for_async("a warning", async || (reasons().await == ["shop PC0903"]).then_some(())).await;
+
+    let mut convert = tokio::process::Command::new(&fixture.program);
+    let output = convert
+        .args(["convert", "--config-map=site/nginx", "--kubeconfig"])
+        .arg(&fixture.kubeconfig)
+        .output()
+        .await
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+
+    annotate("shop", "enable-modsecurity=true");
+    wait_for_async("an error, and no second warning", async || {
+        (reasons().await == ["shop PC0902", "shop PC0903"]).then_some(())
+    })
+    .await;
+
+    fixture.cluster.apply(&String::from_utf8(output.stdout).unwrap()).unwrap();
+    wait_for_async("the route redirects, as the ConfigMap says", async || {
+        get(&address, "shop.example", "/").await.ok().filter(|(status, _)| *status == 308)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fleets_of_both_engines_take_over_the_class_reversibly_and_conform() {
     for (engine, class) in [("native", CLASS), ("envoy", ENVOY_CLASS)] {
         let Some(fixture) = Fixture::start_fleets(engine).await else { return };
         let site = [
@@ -131,6 +188,8 @@ async fn fleets_of_both_engines_take_over_the_class_reversibly() {
             service("echo", fixture.cluster.network().address(), 3000),
         ];
         fixture.cluster.apply(&site.join("---\n")).unwrap();
-        take_over_and_give_back(&fixture, &fixture.address(SITE, "web").await).await;
+        let address = fixture.address(SITE, "web").await;
+        take_over_and_give_back(&fixture, &address).await;
+        conformance::run(&fixture, &address).await;
     }
 }

@@ -13,12 +13,13 @@ use crate::controller::{
 
 /// Resources that the controller does not request in this test: kinds that the cluster does not serve or lets
 /// everyone read, and the statuses of kinds without objects.
-const NOT_REQUESTED: [&str; 19] = [
+const NOT_REQUESTED: [&str; 20] = [
     "backends",
     "backends/status",
     "backendtlspolicies/status",
     "clustertrustbundles",
     "envoyproxies",
+    "events",
     "envoyproxies/status",
     "gatewayclasses/status",
     "grpcroutes/status",

@@ -41,7 +41,7 @@ spec:
 ---
 apiVersion: networking.k8s.io/v1
 kind: Ingress
-metadata: {namespace: NAMESPACE, name: served}
+metadata: {namespace: NAMESPACE, name: served, annotations: {nginx.ingress.kubernetes.io/limit-rate: "1"}}
 spec: {ingressClassName: NAMESPACE, defaultBackend: {service: {name: echo, port: {number: 80}}}}
 ---
 apiVersion: networking.k8s.io/v1

@@ -5,7 +5,7 @@ use portcullis_e2e::manifests::{ingress, ingress_class, policy};
 
 use super::{BASIC_AUTH, SNIPPETS, get, start};
 
-const ANNOTATIONS: [&[(&str, &str)]; 14] = [
+const ANNOTATIONS: [&[(&str, &str)]; 20] = [
     &[("auth-type", "digest"), ("auth-secret", "users")],
     &[("auth-secret", "users")],
     &[("auth-type", "basic"), ("auth-secret", "missing")],
@@ -17,7 +17,13 @@ const ANNOTATIONS: [&[(&str, &str)]; 14] = [
     &[("limit-rps", "5/s")],
     &[("enable-modsecurity", "true")],
     &[("proxy-ssl-verify", "on")],
-    &[("configuration-snippet", "if ($http_x) { return 403; }")],
+    &[("configuration-snippet", "if (-f /maintenance) { return 403; }")],
+    &[("configuration-snippet", "if ($http_x) { deny all; }")],
+    &[("configuration-snippet", "set $proxy_upstream_name other;")],
+    &[("configuration-snippet", "if ($uri ~ '/a b') { return 403; }")],
+    &[("configuration-snippet", "more_set_headers 'X: y'\ndeny all;")],
+    &[("configuration-snippet", "access_log off return 403;")],
+    &[("whitelist-source-range", "")],
     &[("configuration-snippet", "deny all")],
     &[("configuration-snippet", "proxy_set_header X $ssl_client_s_dn;")],
 ];
@@ -127,11 +133,40 @@ fn the_class_and_the_listener_decide_what_is_served() {
         get("another class", "c.test/").status(404),
         get("a namespace that is not allowed", "d.test/").status(404),
     ]);
-    engines.replace_in_manifests("worker-processes", "block-user-agents");
+    engines.replace_in_manifests("worker-processes", "http-snippet");
     engines.eventually(&get("a protection in the ConfigMap", "a.test/").status(500));
     engines.replace_in_manifests(
         "protocol: HTTP",
         "protocol: HTTP, allowedRoutes: {kinds: [{kind: HTTPRoute}]}",
     );
     engines.eventually(&get("a kind that is not allowed", "a.test/").status(404));
+}
+
+#[test]
+fn another_namespace_neither_takes_an_alias_nor_closes_a_host_by_a_path() {
+    let (alias, snippet) =
+        (("server-alias", "alias.test"), ("server-snippet", "location ~ / { return 418; }"));
+    let objects = [
+        ingress("a", &[alias], &["Prefix a.test/ app"]),
+        ingress("tenant/b", &[alias, snippet], &["Prefix b.test/ other"]),
+        ingress("tenant/c", &[snippet], &["Prefix alias.test/c other"]),
+        ingress("tenant/d", &[("use-regex", "true")], &["Prefix a.test/(?!api).* other"]),
+    ];
+    let Some(engines) = start(&[SNIPPETS], &objects) else { return };
+    engines.check(&[
+        get("the alias", "alias.test/").backend("app"),
+        get("a newer rule on it", "alias.test/c").status(500),
+        get("the host", "a.test/x").backend("app"),
+    ]);
+}
+
+#[test]
+fn an_expression_that_would_miss_encoded_characters_is_an_error() {
+    let objects = [
+        ingress("a", &[("use-regex", "true")], &["Prefix a.test/ app"]),
+        ingress("b", &BASIC_AUTH, &["Prefix a.test/café app"]),
+        ingress("c", &[("server-snippet", "location ~ '^/my admin' { deny all; }")], &["Prefix c.test/ app"]),
+    ];
+    let Some(engines) = start(&[SNIPPETS], &objects) else { return };
+    engines.check(&["a.test/caf%C3%A9", "c.test/my%20admin"].map(|url| get("closed", url).status(500)));
 }

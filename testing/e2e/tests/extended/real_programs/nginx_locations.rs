@@ -136,3 +136,71 @@ fn both_engines_respond_to_requests_for_ingresses_as_nginx_does() {
     }
     assert_eq!(statuses, [200, 301, 403, 404, 413, 418].into());
 }
+
+/// Any sequence of them rewrites a request to another location at most once, which is all that the proxy follows.
+const DIRECTIVES: [&str; 14] = [
+    "set $v $arg_q;",
+    "set $v 0;",
+    "if ($v) { return 418; }",
+    "if ($uri ~* ^/A/(b+)) { set $v x$1; }",
+    "if ( $request_uri !~ b ) { set $v ''; }",
+    "if ($args = \"\") { rewrite ^/a/a(.*) /a/e$1; }",
+    "if ($v != 1) { rewrite x$ /a/b?v=$v break; }",
+    "if ($uri = /a/b/) { return 301 https://$host$uri$is_args$args; }",
+    "rewrite ^/a/x(.*)$ /other$1 last;",
+    "rewrite ^/a/ab/(.*) /a/$1 last;",
+    "rewrite ^/a/(b)/(a) /$2/$1? break;",
+    "rewrite ^/a/axb(.*) https://new.test$1?from=a permanent;",
+    "limit_except GET { deny all; }",
+    "proxy_set_header X-Seen '$v $request_uri';",
+];
+
+#[test]
+fn snippets_and_forward_authentication_give_the_responses_of_nginx() {
+    if !are_installed(&["nginx"]) {
+        return;
+    }
+    let backend = echo::spawn(|request| {
+        echo::response(200, "", &format!("{} {:?}", request.target, request.header("x-seen")))
+    });
+    let authorizer = echo::spawn(|request| {
+        let length = request.header("x-original-uri").unwrap().len();
+        echo::response([200, 204, 401, 200, 403, 302][length % 6], "", "")
+    });
+    let (mut rng, port, folder) = (Rng::with_seed(37), ports::free(), tempfile::tempdir().unwrap());
+    let (mut yaml, mut servers) =
+        (ingress_class(&[("allow-snippet-annotations", "true")]) + &service("oracle", backend), Vec::new());
+    for host in (0..HOSTS).map(|index| format!("h{index}.test")) {
+        let mut directives = DIRECTIVES;
+        rng.shuffle(&mut directives);
+        let (snippet, url) = (
+            format!("set $v ''; {}", directives[..rng.usize(1..8)].join(" ")),
+            format!("http://127.0.0.1:{authorizer}/"),
+        );
+        yaml += &ingress(
+            &format!("a.{host}"),
+            &[("configuration-snippet", &snippet)],
+            &[&format!("ImplementationSpecific {host}/a oracle")],
+        );
+        yaml += &ingress(&host, &[("auth-url", &url)], &[&format!("Prefix {host}/ oracle")]);
+        servers.push(format!(
+            "server {{ listen 127.0.0.1:{port}; server_name {host}; location /a {{ {snippet} proxy_pass http://127.0.0.1:{backend}; }}
+             location / {{ auth_request /_auth; proxy_pass http://127.0.0.1:{backend}; }}
+             location = /_auth {{ internal; proxy_set_header X-Original-URI $request_uri; proxy_pass {url}; }} }}\n"
+        ));
+    }
+    let _nginx = Process::nginx(folder.path(), port, "error_log stderr crit;", &servers.concat());
+    let Some(engines) = Engines::start(&yaml) else { return };
+    let mut statuses = BTreeSet::new();
+    for (index, server) in servers.iter().enumerate().cycle().take(HOSTS * REQUESTS_PER_HOST) {
+        let path: String = (0..rng.usize(1..4)).map(|_| rng.choice(SEGMENTS).unwrap()).collect();
+        let (start, end) =
+            (rng.choice(["/a", "/a", ""]).unwrap(), rng.choice(["", "/", "?q=1", "?Q=0"]).unwrap());
+        let method = rng.choice(["GET", "GET", "DELETE"]).unwrap();
+        let request = format!("{method} {start}{path}{end} HTTP/1.1\r\nhost: h{index}.test\r\n\r\n");
+        let expected = outcome((Ipv4Addr::LOCALHOST, port).into(), &request);
+        assert_eq!(outcome(engines.address(Engine::Native), &request), expected, "\n{request}\n{server}");
+        statuses.insert(expected.0);
+    }
+    assert_eq!(statuses, [200, 301, 401, 403, 418, 500].into());
+}

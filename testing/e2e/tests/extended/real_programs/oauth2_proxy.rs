@@ -4,8 +4,9 @@ use std::fs;
 use std::path::PathBuf;
 
 use portcullis_e2e::manifests::{self, route_with_rules, secured_route};
-use portcullis_e2e::{Case, Engine, Engines, echo, ports};
+use portcullis_e2e::{Browser, Case, Engine, Engines, echo, ports};
 use portcullis_golang::cache_folder;
+use portcullis_testkit::CertAndKey;
 use tempfile::TempDir;
 
 use super::{Process, are_installed, command, run_ok};
@@ -57,13 +58,14 @@ fn routes() -> String {
 }
 
 /// Starts oauth2-proxy at a port. Returns it with its folder and the URL of its provider.
-fn start(port: u16) -> Option<(Process, TempDir, String)> {
+fn start(port: u16, options: &[&str]) -> Option<(Process, TempDir, String)> {
     let (program, folder) = (program()?, tempfile::tempdir().unwrap());
     let provider = format!("http://127.0.0.1:{}", echo::spawn(|_| echo::response(404, "", "")));
     fs::write(folder.path().join("htpasswd"), "ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n").unwrap();
     fs::write(folder.path().join("config"), configuration(port, &provider)).unwrap();
     let mut server = command(program.to_str().unwrap());
-    let server = Process::serve(server.args(["--config", "config"]).current_dir(folder.path()), port);
+    let server =
+        Process::serve(server.args(["--config", "config"]).args(options).current_dir(folder.path()), port);
     Some((server, folder, provider))
 }
 
@@ -74,9 +76,12 @@ fn sign_in(target: &str) -> Case {
 }
 
 #[test]
-fn a_session_of_oauth2_proxy_opens_an_ingress() {
+fn a_login_in_a_browser_opens_an_ingress() {
+    if !Browser::is_usable() {
+        return;
+    }
     let port = ports::free();
-    let Some(_server) = start(port) else { return };
+    let Some(_server) = start(port, &["--skip-provider-button=false"]) else { return };
     let annotations = [
         ("auth-url", &*format!("http://127.0.0.1:{port}/oauth2/auth")),
         ("auth-signin", "http://$host/oauth2/sign_in?rd=$escaped_request_uri"),
@@ -87,19 +92,23 @@ fn a_session_of_oauth2_proxy_opens_an_ingress() {
         + &manifests::ingress("app", &annotations, &["Prefix a.test/ app"])
         + &manifests::ingress("oauth2", &[], &["Prefix a.test/oauth2 oauth2-proxy"]);
     let Some(engines) = Engines::start(&yaml) else { return };
-    let page = Case::get("the page", "/page?a=1&b=2").only(Engine::Native);
-    let anonymous = engines.send(Engine::Native, &page);
-    let form = anonymous.header("location").unwrap().strip_prefix("http://a.test").unwrap();
-    let signed_in = engines.send(Engine::Native, &sign_in(form));
-    assert_eq!(signed_in.header("location"), Some("/page?a=1&b=2"));
-    let session = signed_in.header("set-cookie").unwrap().split(';').next().unwrap();
-    engines.check(&[page.header("cookie", session).backend_header("x-auth-request-user", "ann")]);
+    let resolver_rules = format!("MAP a.test {}", engines.address(Engine::Native));
+    let mut browser = Browser::start(&resolver_rules, &CertAndKey::self_signed(&["a.test"]), &[]);
+    browser.navigate("http://a.test/page?a=1&b=2");
+    browser.wait_for_page("http://a.test/oauth2/sign_in");
+    for (field, text) in [("username", "ann"), ("password", "password")] {
+        browser.evaluate(&format!("document.getElementById('{field}').focus()")).unwrap();
+        browser.type_text(text);
+    }
+    browser.press("Enter");
+    let request = browser.wait_for_page("http://a.test/page?a=1&b=2");
+    assert!(request.contains("x-auth-request-user: ann"), "{request}");
 }
 
 #[test]
 fn a_session_of_oauth2_proxy_opens_the_route() {
     let port = ports::free();
-    let Some((_server, _folder, provider)) = start(port) else { return };
+    let Some((_server, _folder, provider)) = start(port, &[]) else { return };
     let Some(engines) = Engines::start(&(routes() + &manifests::service("oauth2-proxy", port))) else {
         return;
     };

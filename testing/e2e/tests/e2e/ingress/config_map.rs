@@ -1,0 +1,82 @@
+//! The keys of the ConfigMap that no annotation has, and the class's own annotations.
+
+use portcullis_e2e::manifests::{config_map, ingress, ingress_class, service};
+use portcullis_e2e::{Engine, Engines, echo};
+
+use super::{ANN, get, start};
+
+#[test]
+fn keys_block_clients_add_headers_and_compress() {
+    let config = [
+        ("block-user-agents", "A.Bot, ~*gpt, ~^curl"),
+        ("block-referers", "~spam"),
+        ("add-headers", "default/response"),
+        ("proxy-set-headers", "default/request"),
+        ("use-gzip", "true"),
+        ("enable-brotli", "true"),
+    ];
+    let objects = [
+        config_map("response", &[("X-Frame-Options", "DENY")])
+            + &config_map("request", &[("X-Method", "$request_method")]),
+        service(
+            "page",
+            echo::spawn(|_| echo::response(200, "content-type: text/html\r\n", &"text ".repeat(100))),
+        ),
+        ingress("a", &[], &["Prefix a.test/ app", "Prefix a.test/page page"]),
+    ];
+    let Some(engines) = start(&config, &objects) else { return };
+    let agents = [
+        ("a.bot", 403),
+        ("axbot", 200),
+        ("A.Bot/2", 200),
+        ("My GPT 4", 403),
+        ("curl/8", 403),
+        ("Curl/8", 200),
+    ];
+    engines.check(
+        &agents.map(|(agent, status)| get(agent, "a.test/").header("user-agent", agent).status(status)),
+    );
+    engines.check(&["gzip", "br"].map(|coding| {
+        get(coding, "a.test/page")
+            .header("accept-encoding", coding)
+            .response_header("content-encoding", coding)
+    }));
+    engines.check(&[
+        get("a referrer", "a.test/").header("referer", "https://spam.test/").status(403),
+        get("headers", "a.test/")
+            .response_header("x-frame-options", "DENY")
+            .backend_header("x-method", "GET"),
+    ]);
+}
+
+#[test]
+fn keys_for_listeners_and_external_names_need_the_consent_of_the_class() {
+    let config = [
+        ("use-forwarded-headers", "true"),
+        ("proxy-real-ip-cidr", "127.0.0.0/8"),
+        ("keep-alive-requests", "1"),
+        ("log-format-upstream", r#"{"status": $status, "who": "$remote_addr $request_method $remote_user"}"#),
+    ];
+    let port = echo::spawn(|_| echo::response(200, "", "outside"));
+    let yaml = ingress_class(&config)
+        + &ingress("a", &[("allowlist-source-range", "192.0.2.0/24")], &["Prefix a.test/ app"])
+        + &ingress("b", &[], &["Prefix b.test/ outside"])
+        + &format!(
+            "---\n{{apiVersion: v1, kind: Service, metadata: {{name: outside}}, \
+             spec: {{type: ExternalName, externalName: 127.0.0.1, ports: [{{port: 80, targetPort: {port}}}]}}}}\n"
+        );
+    let Some(engines) = Engines::start(&yaml) else { return };
+    let from = |chain| get(chain, "a.test/").header("x-forwarded-for", chain).header("authorization", ANN);
+    engines.check(&[from("192.0.2.7").status(500), get("ExternalName", "b.test/").status(503)]);
+
+    let consent = "portcullis.dev/configure-gateway: 'true', portcullis.dev/external-names: 'true', portcullis.dev/config-map";
+    engines.replace_in_manifests("portcullis.dev/config-map", consent);
+    engines.eventually(
+        &from("192.0.2.7").backend_header("x-real-ip", "192.0.2.7").response_header("connection", "close"),
+    );
+    engines.eventually(&get("ExternalName", "b.test/").response_body("outside"));
+    engines.check(&[from("192.0.2.7, 198.51.100.1").status(403)]);
+    let output = || std::fs::read_to_string(engines.file(Engine::Native).with_extension("out")).unwrap();
+    let line = r#"{"status":200,"who":"192.0.2.7 GET ann"}"#;
+    portcullis_testkit::wait_for("the access log's line", || output().contains(line).then_some(()));
+}

@@ -1,0 +1,192 @@
+//! `portcullis convert`: the routes respond as the Ingresses did.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use fastrand::Rng;
+use portcullis_e2e::manifests::{config_map, http_gateway, ingress, ingress_class, policy};
+use portcullis_e2e::{Case, Engine, Engines, echo, ports, program};
+
+use super::{ANN, BASIC_AUTH, SNIPPETS, backends};
+
+const HOSTS: usize = 60;
+const REQUESTS: usize = 2400;
+const PATHS: [&str; 10] =
+    ["/", "/a", "/a/", "/ab", "/a/b", "/a/b/", "/b", "/a.b", "/a(/|$)(.*)", "/[ab]/(b+)"];
+const SETTINGS: [&[(&str, &str)]; 12] = [
+    &[],
+    &[
+        ("proxy-read-timeout", "600"),
+        ("load-balance", "ewma"),
+        ("proxy-next-upstream-tries", "2"),
+        ("affinity", "cookie"),
+    ],
+    &BASIC_AUTH,
+    &[("allowlist-source-range", "10.0.0.0/8")],
+    &[("denylist-source-range", "10.0.0.0/8"), ("upstream-vhost", "inner.test")],
+    &[("permanent-redirect", "https://new.test$request_uri")],
+    &[("force-ssl-redirect", "true")],
+    &[("rewrite-target", "/r/$1"), ("upstream-vhost", "inner.test")],
+    &[("app-root", "/b"), ("enable-cors", "true"), ("cors-allow-origin", "https://app.test")],
+    &[("configuration-snippet", "limit_except GET { deny all; } add_header X-Seen 1; add_header X-Seen 2;")],
+    &[("configuration-snippet", "return 418 '100% tea';")],
+    &[("server-snippet", "location ~ /x$ { deny all; }")],
+];
+
+/// The exit code, standard output and standard error of a command on these manifests.
+fn run(arguments: &[&str], yaml: &str) -> (Option<i32>, String, String) {
+    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+    fs::write(&file, yaml).unwrap();
+    let output = program::output([arguments, &[file.path().to_str().unwrap()]].concat());
+    (
+        output.status.code(),
+        String::from_utf8(output.stdout).unwrap(),
+        String::from_utf8(output.stderr).unwrap(),
+    )
+}
+
+fn random_host(rng: &mut Rng, host: &str) -> String {
+    let mut yaml = String::new();
+    for index in 0..rng.usize(1..6) {
+        let path = format!(
+            "{} {host}{}",
+            rng.choice(["Exact", "Prefix", "ImplementationSpecific"]).unwrap(),
+            rng.choice(PATHS).unwrap()
+        );
+        let (number, is_regex) = (index.to_string(), path.contains('(').to_string());
+        let annotations =
+            [rng.choice(SETTINGS).unwrap(), &[("x-forwarded-prefix", &number), ("use-regex", &is_regex)]]
+                .concat();
+        let name = format!("i{index}.{}", host.replace('*', "any"));
+        yaml += &ingress(&name, &annotations, &[&format!("{path} one")]);
+        if rng.u8(..4) == 0 {
+            let canary =
+                [("canary", "true"), ("canary-by-header", "x-canary"), ("canary-by-cookie", "canary")];
+            yaml += &ingress(&format!("canary-{name}"), &canary, &[&format!("{path} two")]);
+        }
+    }
+    yaml
+}
+
+fn random_request(rng: &mut Rng) -> Case {
+    let path: String = (0..rng.usize(..4))
+        .map(|_| rng.choice(["/a", "/a", "/b", "/ab", "/A", "/a.b", "/x"]).unwrap())
+        .collect();
+    let target =
+        if path.is_empty() { "/".to_owned() } else { path + rng.choice(["", "", "/", "?q=1"]).unwrap() };
+    let host = format!("h{}.x.test", rng.usize(..HOSTS + 3));
+    let case = Case::new(&format!("{host}{target}"), rng.choice(["GET", "DELETE"]).unwrap(), &target)
+        .header("host", &host);
+    let headers = [
+        ("authorization", ANN),
+        ("x-canary", rng.choice(["always", "never"]).unwrap()),
+        ("cookie", "canary=always"),
+        ("origin", "https://app.test"),
+    ];
+    headers.into_iter().filter(|_| rng.bool()).fold(case, |case, (name, value)| case.header(name, value))
+}
+
+fn outcome(engines: &Engines, case: &Case) -> (u16, String) {
+    let (response, port) = (engines.send(Engine::Native, case), engines.address(Engine::Native).port());
+    let headers = ["location", "x-backend", "access-control-allow-origin"].map(|name| response.header(name));
+    let received = echo::received(&response).map(|request| {
+        (["host", "x-forwarded-prefix", "authorization"].map(|name| request.header(name)), request.target)
+    });
+    let body = (response.status == 418).then(|| response.text());
+    (response.status, format!("{headers:?} {received:?} {body:?}").replace(&format!(":{port}"), ""))
+}
+
+#[test]
+fn converted_routes_respond_to_random_requests_as_their_ingresses_do() {
+    let (mut rng, backends, port) = (Rng::with_seed(37), backends(), ports::free());
+    let hosts = (0..HOSTS).map(|index| format!("h{index}.x.test")).chain(["*.x.test".to_owned()]);
+    let ingresses =
+        ingress_class(&[SNIPPETS]) + &hosts.map(|host| random_host(&mut rng, &host)).collect::<String>();
+    let (code, routes, report) = run(&["convert"], &(http_gateway(port) + &backends + &ingresses));
+    assert_eq!(code, Some(0), "{report}");
+    let (code, problems, _) = run(&["check"], &(http_gateway(port) + &backends + &routes));
+    assert_eq!(code, Some(0), "{problems}");
+
+    let [before, after] = [ingresses, routes].map(|yaml| {
+        let manifests = |_, own: u16| {
+            http_gateway(own) + &backends + &yaml.replace(&format!("port: {port}"), &format!("port: {own}"))
+        };
+        Engines::start_each(&[Engine::Native], |_| Vec::new(), manifests).unwrap()
+    });
+    let mut statuses = BTreeSet::new();
+    for case in (0..REQUESTS).map(|_| random_request(&mut rng)) {
+        let expected = outcome(&before, &case);
+        assert_eq!(outcome(&after, &case), expected, "{case:?}");
+        statuses.insert(expected.0);
+    }
+    assert!(statuses.is_superset(&[200, 301, 302, 308, 401, 403, 404, 418].into()), "{statuses:?}");
+}
+
+#[test]
+fn a_host_with_a_protection_that_cannot_be_expressed_gets_no_route() {
+    let of_gateway = policy("SecurityPolicy", "Gateway", "web", "authorization: {defaultAction: Deny}");
+    for (annotations, others, reason) in [
+        (&[("limit-connections", "5")][..], "", "no policy has limit-connections"),
+        (
+            &[("auth-url", "http://auth.test/"), ("auth-signin", "http://auth.test/in")],
+            "",
+            "neither auth-signin",
+        ),
+        (&[("configuration-snippet", "if ($arg_a) { return 403; }")], "", "a route cannot run"),
+        (&[("enable-modsecurity", "true")], "", "it is not supported"),
+        (&BASIC_AUTH, &of_gateway, "would replace the Gateway's"),
+    ] {
+        let yaml = http_gateway(8080)
+            + &ingress_class(&[SNIPPETS])
+            + others
+            + &ingress("a", &[], &["Prefix kept.test/ app", "Prefix open.test/ app"])
+            + &ingress("b", annotations, &["Prefix kept.test/admin app"]);
+        let (code, routes, report) = run(&["convert"], &yaml);
+        assert_eq!(
+            (code, routes.contains("open.test"), routes.contains("kept.test")),
+            (Some(1), true, false),
+            "{reason}"
+        );
+        assert!(report.split_once("not converted: host kept.test").unwrap().1.contains(reason), "{report}");
+    }
+}
+
+#[test]
+fn without_a_class_the_gateway_and_l4_routes_are_written_too() {
+    let config = [
+        ("use-proxy-protocol", "true"),
+        ("keep-alive", "90"),
+        ("client-header-timeout", "9"),
+        ("keep-alive-requests", "7"),
+        ("use-gzip", "true"),
+        ("block-user-agents", r#"~a\."b"#),
+    ];
+    let annotations = [
+        ("backend-protocol", "GRPCS"),
+        ("limit-rps", "5"),
+        ("auth-url", "https://auth.test/check?a"),
+        ("mirror-target", "http://192.0.2.1$request_uri"),
+        ("upstream-hash-by", "$arg_id"),
+    ];
+    let yaml = config_map("nginx", &config)
+        + &config_map("ports", &[("53", "dns/resolver:5353")])
+        + &ingress("shop/a", &annotations, &["Prefix a.test/ app"])
+        + "  tls: [{secretName: site}]\n";
+    let (code, objects, report) = run(
+        &[
+            "convert",
+            "--config-map=default/nginx",
+            "--tcp-services=default/ports",
+            "--udp-services=default/ports",
+        ],
+        &yaml,
+    );
+    assert_eq!(code, Some(0), "{report}");
+    let kinds: BTreeSet<_> = objects.lines().filter_map(|line| line.strip_prefix("kind: ")).collect();
+    assert_eq!(
+        Vec::from_iter(kinds).join(" "),
+        "Backend BackendTrafficPolicy ClientTrafficPolicy Gateway HTTPRoute ReferenceGrant SecurityPolicy TCPRoute UDPRoute"
+    );
+    let (code, problems, _) = run(&["check", "--for=cluster"], &objects);
+    assert_eq!(code, Some(0), "{problems}");
+}

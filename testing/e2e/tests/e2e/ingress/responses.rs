@@ -1,0 +1,133 @@
+//! Error pages, rewritten response headers, redirects, and the limit on concurrent requests.
+
+use std::sync::{Arc, Barrier};
+
+use portcullis_e2e::Engine::{Envoy, Native};
+use portcullis_e2e::echo;
+use portcullis_e2e::manifests::{ingress, service};
+
+use super::{BASIC_AUTH, get, start};
+
+#[test]
+fn a_service_gives_the_error_pages_and_stands_in_for_a_missing_backend() {
+    let pages = echo::spawn(|request| {
+        let status = request.header("x-code").map_or(200, |code| code.parse().unwrap());
+        echo::response(
+            status,
+            "content-type: text/html\r\n",
+            &request.header("x-original-uri").unwrap_or_default(),
+        )
+    });
+    let errors = [("custom-http-errors", "401, 404"), ("default-backend", "pages")];
+    let objects = [
+        service("pages", pages) + &service("failing", echo::spawn(|_| echo::response(404, "", "own"))),
+        ingress(
+            "a",
+            &errors,
+            &["Prefix a.test/a failing", "Prefix a.test/ok app", "Prefix a.test/missing absent"],
+        ),
+        ingress("b", &[errors, BASIC_AUTH].concat(), &["Prefix a.test/b app"]),
+        ingress(
+            "c",
+            &[errors[0], errors[1], ("disable-proxy-intercept-errors", "true")],
+            &["Prefix a.test/c failing"],
+        ),
+    ];
+    let Some(engines) = start(&[], &objects) else { return };
+    engines.check(&[
+        get("a backend's error", "a.test/a?q")
+            .only(Native)
+            .status(404)
+            .response_body("/a?q")
+            .response_header("content-type", "text/html"),
+        get("not supported", "a.test/a").only(Envoy).status(404).response_body("own"),
+        get("a denial keeps its challenge", "a.test/b")
+            .only(Native)
+            .status(401)
+            .response_body("/b")
+            .response_header("www-authenticate", "Basic realm=\"http://a.test/b\""),
+        get("not intercepted", "a.test/c").status(404).response_body("own"),
+        get("no error", "a.test/ok").backend("app"),
+        get("no Service", "a.test/missing").response_header("content-type", "text/html"),
+    ]);
+}
+
+#[test]
+fn locations_and_cookies_are_rewritten() {
+    let headers = "location: http://inner/x\r\nrefresh: 3; url=http://inner/y\r\nset-cookie: path=/a; Path=/in/b; domain=.Inner\r\n";
+    let rewrites = [
+        ("proxy-redirect-from", "http://inner/"),
+        ("proxy-redirect-to", "https://$host/out/"),
+        ("proxy-cookie-path", "/in /out"),
+        ("proxy-cookie-domain", "inner a.test"),
+    ];
+    let session = [
+        ("affinity", "cookie"),
+        ("session-cookie-domain", "a.test"),
+        ("session-cookie-samesite", "none"),
+        ("session-cookie-secure", "true"),
+    ];
+    let objects = [
+        service("inner", echo::spawn(move |_| echo::response(302, headers, ""))),
+        ingress("a", &rewrites, &["Prefix a.test/a inner"]),
+        ingress("b", &session, &["Prefix a.test/b app"]),
+        ingress(
+            "c",
+            &[("rewrite-target", "https://new.test/$1"), ("from-to-www-redirect", "true")],
+            &["Prefix www.c.test/old/(.*) app"],
+        ),
+    ];
+    let Some(engines) = start(&[], &objects) else { return };
+    engines.check(&[
+        get("rewritten", "a.test/a")
+            .only(Native)
+            .status(302)
+            .response_header("location", "https://a.test/out/x")
+            .response_header("refresh", "3; url=https://a.test/out/y")
+            .response_header("set-cookie", "path=/a; Path=/out/b; domain=a.test"),
+        get("not supported", "a.test/a")
+            .only(Envoy)
+            .status(302)
+            .response_header("location", "http://inner/x"),
+        get("groups in a URL", "www.c.test/old/x")
+            .only(Native)
+            .status(302)
+            .response_header("location", "https://new.test/x"),
+    ]);
+    for engine in [Native, Envoy] {
+        let location = format!("http://www.c.test:{}/p?q", engines.address(engine).port());
+        engines.check(&[get("without www", "c.test/p?q")
+            .only(engine)
+            .status(308)
+            .response_header("location", &location)]);
+    }
+    let response = engines.send(Native, &get("a session", "a.test/b"));
+    let (_, attributes) = response.header("set-cookie").unwrap().split_once(';').unwrap();
+    assert_eq!(attributes, " Path=/b; HttpOnly; Domain=a.test; SameSite=None; Secure");
+}
+
+#[test]
+fn a_client_has_only_so_many_requests_at_once() {
+    let barrier = Arc::new(Barrier::new(2));
+    let of_backend = Arc::clone(&barrier);
+    let slow = echo::spawn(move |_| {
+        (0..2).for_each(|_| _ = of_backend.wait());
+        echo::response(200, "", "")
+    });
+    let objects = [
+        service("slow", slow),
+        ingress("a", &[("limit-connections", "1")], &["Prefix a.test/slow slow", "Prefix a.test/ app"]),
+    ];
+    let Some(engines) = start(&[("limit-conn-status-code", "429")], &objects) else { return };
+    let address = engines.address(Native);
+    let first =
+        std::thread::spawn(move || portcullis_e2e::http::get(address, "a.test", "/slow").unwrap().status);
+    barrier.wait();
+    engines.check(&[
+        get("a second", "a.test/").only(Native).status(429),
+        get("not supported", "a.test/").only(Envoy).status(500),
+    ]);
+    barrier.wait();
+    assert_eq!(first.join().unwrap(), 200);
+    engines.eventually(&get("after the first", "a.test/").only(Native).backend("app"));
+}
