@@ -29,7 +29,7 @@ pub(super) fn nginx(site: &Site, slot: &ServerSlot, backend: u16) -> Result<Comm
         Routes::Expressions(count) => {
             (each(count, |n| location(&format!("~ ^{}$", expression(n)))), String::new())
         }
-        Routes::Hosts(count) => ("return 404;".to_owned(), each(count, server)),
+        Routes::Hosts(count) | Routes::Ingresses(count) => ("return 404;".to_owned(), each(count, server)),
         _ => return Err(Failure::other("nginx has no such routes")),
     };
     let values = vec![("BACKEND", backend.to_string()), ("LOCATIONS", locations), ("SERVERS", servers)];

@@ -43,6 +43,7 @@ pub(super) fn all() -> Vec<Scenario> {
         requests::websocket(),
         connections::idle(),
         isolation::tenants(),
+        routing::ingress(),
         lifecycle::churn(),
         lifecycle::start(),
         lifecycle::control(),

@@ -66,7 +66,10 @@ impl Server {
         fs::create_dir_all(&folder).map_err(Failure::file(&folder))?;
         write(folder.join("site.yaml"), manifests::render(&under_test.site, slot.port, backend))?;
         if under_test.workload.changes_a_route() {
-            write(folder.join("changing.yaml"), manifests::changing().replace("@VERSION@", "1"))?;
+            write(
+                folder.join("changing.yaml"),
+                manifests::changing(&under_test.site).replace("@VERSION@", "1"),
+            )?;
         }
         let site = &under_test.site;
         let cores = if site.workers > 1 { Core::Both } else { Core::Proxy };

@@ -89,6 +89,8 @@ pub(super) enum Routes {
     Expressions(usize),
     /// Hosts with a Service and endpoints each.
     Services(usize),
+    /// Like `Services`, with an Ingress for each host.
+    Ingresses(usize),
     /// Each with a host, a certificate and [`ROUTES_PER_SET`] routes.
     ListenerSets(usize),
     /// One route that sets ten headers, rewrites the path, has CORS and mirrors 1 %.
@@ -176,7 +178,9 @@ impl Site {
             Routes::Prefixes(count) | Routes::PackedPrefixes(count) | Routes::Expressions(count) => {
                 each(count, |n| format!("{HOST} {}/42\n", prefix(n)))
             }
-            Routes::Hosts(count) | Routes::Services(count) => each(count, |n| format!("{} /\n", host(n))),
+            Routes::Hosts(count) | Routes::Services(count) | Routes::Ingresses(count) => {
+                each(count, |n| format!("{} /\n", host(n)))
+            }
             Routes::Headers(count) => each(count, |n| format!("{HOST} / X-Tenant: tenant-{n:05}\n")),
             Routes::ListenerSets(count) => each(count * ROUTES_PER_SET, |n| {
                 format!("{} {}\n", host(n / ROUTES_PER_SET), prefix(n % ROUTES_PER_SET))
@@ -191,6 +195,7 @@ impl Site {
             self.tls.map(|_| "tls"),
             (self.routes == Routes::Filtered).then_some("filters"),
             (self.upload.max(self.download) >= LARGE_BODY_BYTES).then_some("large"),
+            matches!(self.routes, Routes::Ingresses(_)).then_some("ingress"),
             self.browser.then_some("browser"),
             self.access_log.then_some("log"),
             (self.policy == Some(Policy::Guards)).then_some("guards"),

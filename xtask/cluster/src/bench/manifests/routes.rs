@@ -8,6 +8,14 @@ const RULES_PER_ROUTE: usize = 16;
 
 const PARENT: &str = "parentRefs: [{name: bench}]";
 const BACKEND: &str = "{group: gateway.envoyproxy.io, kind: Backend, name: bench}";
+const INGRESS_CLASS: &str = "---
+apiVersion: networking.k8s.io/v1
+kind: IngressClass
+metadata: {name: bench, annotations: {portcullis.dev/config-map: default/bench}}
+spec: {controller: k8s.io/ingress-nginx, parameters: {apiGroup: gateway.networking.k8s.io, kind: Gateway, name: bench}}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: bench}, data: {allow-snippet-annotations: 'true'}}
+";
 
 pub(super) fn render(site: &Site, backend: u16) -> String {
     let only = |kind, hosts: &str, rule| object(kind, "bench", &format!("{PARENT}, {hosts} rules: [{rule}]"));
@@ -39,6 +47,13 @@ fn http(site: &Site, backend: u16) -> String {
             matching(n, format!("path: {{type: RegularExpression, value: '{}'}}", expression(n)))
         }),
         Routes::Services(count) => each(count, |n| with_service(&format!("service-{n}"), &host(n), backend)),
+        Routes::Ingresses(count) => {
+            let with_service = |n| {
+                ingress(&format!("name: ingress-{n}"), &host(n), n)
+                    + &service(&format!("service-{n}"), backend)
+            };
+            INGRESS_CLASS.to_owned() + &each(count, with_service)
+        }
         Routes::ListenerSets(count) => each(count * ROUTES_PER_SET, |n| {
             let (set, rule) = (n / ROUTES_PER_SET, under_prefix(n % ROUTES_PER_SET));
             let spec = format!("parentRefs: [{{kind: ListenerSet, name: set-{set}}}], rules: [{rule}]");
@@ -48,7 +63,11 @@ fn http(site: &Site, backend: u16) -> String {
 }
 
 /// A route for `/changing` whose responses carry its `@VERSION@` in a header.
-pub(in crate::bench) fn changing() -> String {
+pub(in crate::bench) fn changing(site: &Site) -> String {
+    if let Routes::Ingresses(_) = site.routes {
+        let snippet = "nginx.ingress.kubernetes.io/configuration-snippet: 'add_header x-version @VERSION@;'";
+        return ingress(&format!("name: changing, annotations: {{{snippet}}}"), HOST, 0);
+    }
     let rule_fields = "matches: [{path: {value: /changing}}], filters: [{type: ResponseHeaderModifier, \
                    responseHeaderModifier: {set: [{name: x-version, value: '@VERSION@'}]}}],";
     route("changing", HOST, &rule(rule_fields))
@@ -68,6 +87,14 @@ fn filtered() -> String {
          {{type: CORS, cors: {{allowOrigins: ['https://app.example']}}}}, \
          {{type: RequestMirror, requestMirror: {{backendRef: {BACKEND}, percent: 1}}}}],"
     ))
+}
+
+fn ingress(metadata: &str, host: &str, service: usize) -> String {
+    format!(
+        "---\napiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata: {{{metadata}}}\nspec: {{ingressClassName: bench, \
+         rules: [{{host: {host}, http: {{paths: [{{path: /, pathType: Prefix, \
+         backend: {{service: {{name: service-{service}, port: {{number: 80}}}}}}}}]}}}}]}}\n"
+    )
 }
 
 fn with_service(name: &str, host: &str, backend: u16) -> String {

@@ -1,8 +1,8 @@
 //! Scenarios for large route tables and for rules with filters.
 
 use super::{HTTP1, RESIDENT_AT_10_000};
-use crate::bench::case::{Case, Proxy, Scenario};
-use crate::bench::metric::Metric::{Cpu, Resident};
+use crate::bench::case::{Case, NGINX, Proxy, Scenario};
+use crate::bench::metric::Metric::{Cpu, Incorrect, Mean, Resident, Start};
 use crate::bench::site::Routes;
 use crate::bench::workload::Workload;
 
@@ -58,5 +58,21 @@ pub(super) fn filters() -> Scenario {
         name: "filters",
         description: "A rule that sets ten request headers, rewrites the path, allows an origin (CORS) and mirrors 1 % of requests.",
         cases: vec![case.with_nginx().quick()],
+    }
+}
+
+pub(super) fn ingress() -> Scenario {
+    let many = |name, workload| {
+        Case::new(name, HTTP1.with_routes(Routes::Ingresses(5000)), workload).at_most(Incorrect, 0.0)
+    };
+    Scenario {
+        name: "ingress",
+        description: "Ingresses with default settings, each with a host, a Service and an EndpointSlice. nginx sets the same headers, and\n\
+                runs none of ingress-nginx's Lua. Starts and changes are measured as in `start` and `churn`.",
+        cases: vec![
+            table("one Ingress", Routes::Ingresses(1)).with_nginx().at_most_times(Cpu, 0.8, NGINX).quick(),
+            many("start with 5,000", Workload::Cold).at_most(Start, 3.0).at_most(Resident, 150.0),
+            many("one change among 5,000", Workload::Changes).at_most(Mean, 10.0),
+        ],
     }
 }

@@ -57,7 +57,9 @@ pub(super) fn endurance(testbed: &Testbed<'_>) -> Result<Sample, Failure> {
 /// Runs a client that keeps rewriting the changing route, together with the manifests in `extra_manifests`.
 fn run(testbed: &Testbed<'_>, command: &mut Command, extra_manifests: &str) -> Result<ClientReport, Failure> {
     let folder = &testbed.proxy.slot.folder;
-    command.arg("-template").arg(write(folder.join("template"), manifests::changing() + extra_manifests)?);
+    command
+        .arg("-template")
+        .arg(write(folder.join("template"), manifests::changing(testbed.site) + extra_manifests)?);
     client::run(testbed, command.arg("-file").arg(folder.join("manifests/changing.yaml")))
 }
 
