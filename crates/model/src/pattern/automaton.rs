@@ -15,6 +15,10 @@ use crate::CpuLimit;
 
 /// The bytes that the DFA reads in one step of a [`CpuLimit`], where it has its transitions cached.
 const BYTES_PER_STEP: usize = 4;
+/// The steps for allocating and indexing a DFA state, which is most of the cost when the NFA is small.
+const STEPS_PER_NEW_STATE: usize = 150;
+/// The cache misses of a search that are exempt from those, so that a large table of cold expressions stays within the limit.
+const WARM_UP_MISSES: usize = 64;
 
 #[derive(Debug)]
 pub(super) struct Automaton {
@@ -59,6 +63,7 @@ impl Automaton {
         CpuLimit::charge(1 + text.len() / BYTES_PER_STEP).then_some(())?;
         let mut state =
             self.dfa.start_state_forward(cache, &Input::new(text).anchored(Anchored::Yes)).ok()?;
+        let mut misses = 0;
         for &byte in text {
             // Nothing matches before the end, so the only tagged state is the dead one.
             if state.is_tagged() {
@@ -66,7 +71,9 @@ impl Automaton {
             }
             let cached = self.dfa.next_state_untagged(cache, state, byte);
             state = if cached.is_unknown() {
-                CpuLimit::charge(self.dfa.get_nfa().states().len()).then_some(())?;
+                misses += 1;
+                let overhead = if misses > WARM_UP_MISSES { STEPS_PER_NEW_STATE } else { 0 };
+                CpuLimit::charge(self.dfa.get_nfa().states().len() + overhead).then_some(())?;
                 self.dfa.next_state(cache, state, byte).ok()?
             } else {
                 cached
@@ -94,6 +101,7 @@ mod tests {
         let letter = |state: u64| if state >> 63 == 0 { b'a' } else { b'b' };
         let mut text: Vec<u8> = std::iter::successors(Some(1), step).map(letter).take(200_000).collect();
         let quick = |text: &[u8]| CpuLimit::Quick.run(|| pattern.matches(text));
+        assert_eq!(quick(&text[..300]), None, "each new state has a fixed cost too");
         assert_eq!([quick(&text[..10_000]), quick(&[b'a'; 10_000])], [None, Some(true)]);
         for (deciding, expected) in [(b'a', true), (b'b', false)] {
             text[200_000 - 41] = deciding;
