@@ -295,12 +295,14 @@ fn claims_and_scopes_are_those_of_the_named_provider() {
     };
     let claims =
         "[{name: sub, values: [ann, bob]}, {name: user.roles, valueType: StringArray, values: [admin]}]";
+    // A token whose `sub` is a list is invalid.
+    let denied = claims.replace("sub", "alias");
     let yaml = route("claims", &format!("principal: {{jwt: {{provider: main, claims: {claims}}}}}"))
         + &manifests::secured_route(
             "denied",
             &format!(
                 "{jwt}, authorization: {{defaultAction: Allow, \
-                 rules: [{{action: Deny, principal: {{jwt: {{provider: main, claims: {claims}}}}}}}]}}"
+                 rules: [{{action: Deny, principal: {{jwt: {{provider: main, claims: {denied}}}}}}}]}}"
             ),
         )
         + &route("scopes", "principal: {jwt: {provider: main, scopes: [read, write]}}")
@@ -320,9 +322,9 @@ fn claims_and_scopes_are_those_of_the_named_provider() {
         with("one claim differs", "/claims", json!({"sub": "eve", "user": {"roles": ["admin"]}})).status(403),
         with("a string for a list", "/claims", json!({"sub": "bob", "user": {"roles": "admin"}})).status(403),
         with("a missing claim", "/claims", json!({"sub": "bob"})).status(403),
-        with("a denial of either type", "/denied", json!({"sub": ["bob"], "user": {"roles": "admin"}}))
+        with("a denial of either type", "/denied", json!({"alias": ["bob"], "user": {"roles": "admin"}}))
             .status(403),
-        with("no denial", "/denied", json!({"sub": ["eve"], "user": {"roles": "admin"}})),
+        with("no denial", "/denied", json!({"alias": ["eve"], "user": {"roles": "admin"}})),
         with("all scopes", "/scopes", json!({"scope": "write x read"})),
         with("scp", "/scopes", json!({"scp": ["read", "write"]})),
         with("a missing scope", "/scopes", json!({"scope": "read writer"})).status(403),
