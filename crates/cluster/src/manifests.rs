@@ -81,6 +81,7 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
     }
     permit(&mut needed, Kind::GatewayClass.group(), "gatewayclasses", &["patch"]); // the finalizer
     permit(&mut needed, "", "nodes", &["get"]); // its own node, for the zone
+    permit(&mut needed, "", "events", &["create"]); // the problems of Ingresses
     permit(&mut needed, "apiextensions.k8s.io", "customresourcedefinitions", &["list", "watch"]);
     assert_eq!(permissions(&object("ClusterRole")), needed);
 }

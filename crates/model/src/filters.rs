@@ -365,9 +365,10 @@ mod tests {
         let order: Vec<_> = FilterOrder::default().kinds().into_iter().map(FilterKind::name).collect();
         assert_eq!(
             order.join(" "),
-            "responseOverride fault cors csrf bodyLimit clientRateLimit addressFilter auth apiKeyAuth basicAuth oidc jwt \
+            "responseOverride errorPages fault cors csrf clientCertificate bodyLimit clientRateLimit \
+             clientConcurrencyLimit addressFilter auth apiKeyAuth basicAuth oidc jwt \
              session requestBuffer lua extProc wasm dynamicModule authorization localRateLimit globalRateLimit \
-             bandwidthLimit credential compression forwardAuth proxyHeaders"
+             bandwidthLimit credential compression directives forwardAuth proxyHeaders"
         );
     }
 
@@ -376,7 +377,7 @@ mod tests {
         assert_eq!(
             names(FilterKind::is_access_control),
             "auth csrf apiKeyAuth basicAuth oidc jwt lua extProc wasm dynamicModule authorization clientRateLimit \
-             addressFilter forwardAuth"
+             addressFilter forwardAuth directives clientCertificate clientConcurrencyLimit"
         );
     }
 
@@ -384,7 +385,8 @@ mod tests {
     fn only_filters_that_neither_authorize_nor_modify_requests_are_optional() {
         assert_eq!(
             names(FilterKind::is_optional),
-            "compression responseOverride fault session requestBuffer localRateLimit globalRateLimit bandwidthLimit"
+            "compression responseOverride fault session requestBuffer localRateLimit globalRateLimit bandwidthLimit \
+             errorPages"
         );
     }
 }

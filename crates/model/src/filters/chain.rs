@@ -309,13 +309,13 @@ mod tests {
         let entries = moves(&[("grpc_web", "before", "health_check")]);
         let filters = [ImpliedFilter::GrpcWeb, ImpliedFilter::HealthCheck, ImpliedFilter::GrpcStats];
         assert_eq!(filters.map(|filter| filter.is_named_in(&entries)), [true, true, false]);
-        assert_eq!(filters.map(|filter| FilterOrder::new(&entries).implied_position(filter)), [1, 2, 26]);
+        assert_eq!(filters.map(|filter| FilterOrder::new(&entries).implied_position(filter)), [2, 3, 29]);
     }
 
     #[test]
     fn implied_filters_have_the_default_positions_of_envoy_gateway() {
         let positions = IMPLIED_RANKS.map(|(_, filter)| FilterOrder::default().implied_position(filter));
-        assert_eq!(positions, [1, 5, 20, 25, 26, 29]);
+        assert_eq!(positions, [2, 6, 23, 28, 29, 32]);
     }
 
     #[test]
