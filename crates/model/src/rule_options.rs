@@ -32,6 +32,9 @@ pub struct RuleOptions {
     /// Whether the values of its header modifiers, and of its backends', are read as [`HeaderModifier::format`](crate::HeaderModifier::format).
     #[serde(skip_serializing_if = "is_default")]
     pub expands_header_operators: bool,
+    /// Whether its requests are left out of access logs.
+    #[serde(skip_serializing_if = "is_default")]
+    pub skips_access_log: bool,
     /// The precedence of a rule of an Ingress.
     #[serde(skip_serializing_if = "is_default")]
     pub path_rank: Option<PathRank>,

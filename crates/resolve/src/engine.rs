@@ -264,7 +264,6 @@ impl Capabilities {
             FilterKind::ClientRateLimit,
             FilterKind::Directives,
             FilterKind::ErrorPages,
-            FilterKind::ForwardAuth,
         ];
         envoy.filters = native_only.into_iter().fold(FilterKinds::ALL, FilterKinds::without);
         envoy.tls_versions.extend([TlsVersion::V1_0, TlsVersion::V1_1]);

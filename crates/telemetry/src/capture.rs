@@ -165,13 +165,17 @@ impl<C> RequestCapture<C> {
 
     /// Cuts the captured query off at the first credential.
     pub fn redact(&mut self, secrets: &SecretParameters) {
-        let index = self.plan.request.binary_search_by(|name| (**name).cmp(":path")).ok();
-        if let Some(range) = index.and_then(|index| self.ranges.get_mut(index)?.as_mut()) {
-            range.end =
-                range.start + secrets.loggable_length(self.text.get(range.clone()).unwrap_or_default());
-        }
+        self.truncate(":path", |target| secrets.loggable_length(target));
+        self.truncate(":query", |query| secrets.loggable_length(&[b"?", query].concat()).saturating_sub(1));
         if let Some(rule) = self.trace.as_mut().and_then(|trace| trace.rule.as_mut()) {
             rule.capture.redact(secrets);
+        }
+    }
+
+    fn truncate(&mut self, header: &str, length: impl FnOnce(&[u8]) -> usize) {
+        let index = self.plan.request.binary_search_by(|name| (**name).cmp(header)).ok();
+        if let Some(range) = index.and_then(|index| self.ranges.get_mut(index)?.as_mut()) {
+            range.end = range.start + length(self.text.get(range.clone()).unwrap_or_default());
         }
     }
 

@@ -73,6 +73,7 @@ pub(crate) fn request_header<'h>(
 ) -> Option<Cow<'h, [u8]>> {
     Some(match name {
         ":path" => head.path_and_query(),
+        ":query" => head.query()?.into(),
         ":method" => head.method_name().into(),
         ":authority" | "host" => head.authority()?.into(),
         ":user" => basic_user(head)?.into(),

@@ -22,6 +22,7 @@ pub(crate) mod dynamic_rewrite;
 mod ext_proc;
 pub(crate) mod external_auth;
 mod fault;
+mod forward_auth;
 mod headers;
 mod implied;
 mod jwt;
@@ -78,10 +79,10 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
         Filter::DynamicModule(filter) => Box::new(&**filter),
         Filter::Authorization(filter) => Box::new(&**filter),
         Filter::AddressFilter(filter) => Box::new(authorization::AddressFilter(filter)),
+        Filter::ForwardAuth(auth) => Box::new(&**auth),
         Filter::BodyLimit(limit) => Box::new(limit),
         Filter::ProxyHeaders(headers) => Box::new(&**headers),
         Filter::ClientRateLimit(_)
-        | Filter::ForwardAuth(_)
         | Filter::Directives(_)
         | Filter::ErrorPages(_)
         | Filter::ClientCertificate(_)

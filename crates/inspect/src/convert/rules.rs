@@ -65,6 +65,9 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         let matches: Vec<Value> =
             rule.matches.iter().map(|matched| converter.conditions(matched, path)).collect();
         rule.filters.iter().try_for_each(|filter| converter.filter(filter))?;
+        if rule.options.as_ref().is_some_and(|options| options.skips_access_log) {
+            converter.differs("its requests are logged");
+        }
         let backends = converter.action(rule)?;
         let RuleParts {
             mut filters, extension, request_headers, response_headers, session, policies, ..

@@ -10,7 +10,8 @@ use portcullis_http1::{Known, RequestHead, ResponseHead, Version};
 use portcullis_model::{Action, BindAddress, Listener, SecretParameters};
 use portcullis_routing::Entry;
 use portcullis_telemetry::{
-    Decisions, RequestCapture, RequestEntry, RequestOutcome, RequestSummary, Trace, WorkerMetrics,
+    ConfiguredLogs, Decisions, RequestCapture, RequestEntry, RequestOutcome, RequestSummary, Trace,
+    WorkerMetrics,
 };
 
 use super::tap::{RetriedAttempt, TapContext};
@@ -278,12 +279,16 @@ impl Record {
 
     /// Writes the access log lines, and queues the spans and the taps' line.
     pub(crate) fn log(&self, worker: &Worker) {
-        if let Some(log) = &worker.shared.access_log {
+        let is_skipped = || {
+            self.rule.iter().flat_map(|entry| &entry.rule().options).any(|options| options.skips_access_log)
+        };
+        if let Some(log) = worker.shared.access_log.as_ref().filter(|_| !is_skipped()) {
             log.write(&self.entry());
         }
         if let Some(log_context) = &self.log_context {
-            with_exporter(worker, |exporter| {
-                worker.shared.logs.write(&self.entry(), &log_context.capture, exporter);
+            with_exporter(worker, |exporter| match is_skipped() {
+                true => ConfiguredLogs::export_spans(&self.entry(), &log_context.capture, exporter),
+                false => worker.shared.logs.write(&self.entry(), &log_context.capture, exporter),
             });
             log_context.connection.iter().for_each(|log| log.on_request(self.received, self.sent));
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Filter, ForwardAuth, HeaderName, HostPattern, ProxyHeaders, Template};
+use portcullis_model::{Filter, ForwardAuth, HeaderName, HostPattern, ProxyHeaders, Template, TemplatePart};
 
 use super::headers::{self, header_name, read_template, request_header, within_limit};
 use super::reader::{AnnotationReader, Setting};
@@ -53,7 +53,7 @@ pub(super) fn filter(
     }
     let service =
         ServiceCluster::of_url(&mut reader.validator, &url.path, &format!("{scheme}://{authority}"))?;
-    let filter = Filter::ForwardAuth(Arc::new(ForwardAuth {
+    let auth = ForwardAuth {
         cluster: service.cluster,
         authority: authority.into(),
         method: method?.into(),
@@ -62,9 +62,19 @@ pub(super) fn filter(
         response_headers: response_headers?,
         variables: snippet.auth_variables.clone(),
         sign_in,
-    }));
-    reader.require_native(&url);
-    Some(filter)
+    };
+    if reader.validator.view.engine().is_envoy() && !has_only_envoy_variables(&auth) {
+        return reader.invalid(&url, "Envoy lacks a variable in the auth- annotations");
+    }
+    Some(Filter::ForwardAuth(Arc::new(auth)))
+}
+
+fn has_only_envoy_variables(ForwardAuth { target, headers, sign_in, .. }: &ForwardAuth) -> bool {
+    let mut parts =
+        headers.0.iter().map(|(_, value)| value).chain([target]).chain(sign_in).flat_map(|text| &text.0);
+    parts.all(|part| {
+        *part == TemplatePart::EscapedTarget || Template(vec![part.clone()]).to_format().is_some()
+    })
 }
 
 /// Reads either the annotations, or the ConfigMap's keys that start with `global-`.

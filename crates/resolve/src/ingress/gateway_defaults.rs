@@ -77,8 +77,9 @@ impl GatewayDefaults {
             client.client_ip.source = source.unwrap_or_default();
         }
         let format = config.get("log-format-upstream").filter(|_| !is_on("disable-access-log"));
-        if is_envoy && format.is_some_and(|text| text.contains("remote_user")) {
-            warn("log-format-upstream", "has $remote_user, which only the native engine logs");
+        for name in log_format::native_only_variables(format.filter(|_| is_envoy).map_or("", String::as_str))
+        {
+            warn("log-format-upstream", &format!("has ${name}, which only the native engine logs"));
         }
         let log = format.and_then(|text| {
             log_format::access_log(text, &mut |problem| warn("log-format-upstream", problem))

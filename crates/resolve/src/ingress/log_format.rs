@@ -7,7 +7,8 @@ use portcullis_model::{AccessLog, FormatString, LogFormat, LogSubject};
 use super::variables::{is_name_character, split_variable, template};
 
 /// The variables that only logs have, or that are written differently there.
-const OPERATORS: [(&str, &str); 14] = [
+const OPERATORS: [(&str, &str); 15] = [
+    ("args query_string", "%REQ(:query)%"),
     ("body_bytes_sent bytes_sent upstream_response_length", "%BYTES_SENT%"),
     ("msec", "%START_TIME(%s.%3f)%"),
     ("proxy_protocol_addr", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
@@ -23,6 +24,12 @@ const OPERATORS: [(&str, &str); 14] = [
     ("upstream_addr", "%UPSTREAM_HOST%"),
     ("uri", "%REQ(:path)%"),
 ];
+
+/// The variables of a format that Envoy logs as `-`.
+pub(super) fn native_only_variables(text: &str) -> impl Iterator<Item = &str> {
+    let names = text.split('$').skip(1).map(|piece| split_variable(piece).0);
+    names.filter(|name| matches!(*name, "args" | "query_string" | "remote_user"))
+}
 
 /// The log on standard output. `warn` is told what it lacks.
 pub(super) fn access_log(text: &str, warn: &mut impl FnMut(&str)) -> Option<AccessLog> {

@@ -130,6 +130,7 @@ impl<'s> RouteBuilder<'s> {
         }
         let options = RuleOptions {
             path_rank: Some(location.rank.clone()),
+            skips_access_log: !self.settings.is_logged,
             stream_idle_timeout: Some(self.settings.idle_timeout),
             ..RuleOptions::default()
         };

@@ -37,6 +37,7 @@ pub(super) struct IngressSettings<'a> {
     pub(super) affinity: Option<Affinity>,
     pub(super) retry: Retry,
     pub(super) idle_timeout: Duration,
+    pub(super) is_logged: bool,
     pub(super) is_regex: bool,
     pub(super) rewrite_target: Option<Setting<'a>>,
     pub(super) https_redirect: HttpsRedirect,
@@ -99,6 +100,7 @@ impl<'a> IngressSettings<'a> {
             retry: backends::retry(reader),
             idle_timeout: of_backend
                 .max(backends::seconds(reader, "client-body-timeout").unwrap_or_default()),
+            is_logged: reader.is_on("enable-access-log", true),
             is_regex: hosts::is_regex(reader),
             rewrite_target,
             https_redirect: HttpsRedirect {

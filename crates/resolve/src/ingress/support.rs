@@ -61,7 +61,7 @@ pub(super) const ANNOTATIONS: Table = &[
         "Basic authentication. Envoy verifies only `{SHA}` hashes.",
     ),
     (
-        Native,
+        Both,
         "auth-url auth-method auth-response-headers auth-proxy-set-headers auth-request-redirect auth-signin \
          auth-signin-redirect-param auth-snippet enable-global-auth",
         "Forward authentication. An `https` URL is verified with the system's CAs.",
@@ -116,6 +116,7 @@ pub(super) const ANNOTATIONS: Table = &[
         "auth-tls-secret auth-tls-verify-client auth-tls-match-cn auth-tls-error-page auth-tls-pass-certificate-to-upstream",
         "See [Client certificates](ingress.md#client-certificates).",
     ),
+    (NativeOrIgnored, "enable-access-log", "With `false`, its requests are in no access log."),
     (Both, "ssl-passthrough", "See [Passthrough](ingress.md#passthrough)."),
     (
         Both,
@@ -153,8 +154,8 @@ pub(super) const ANNOTATIONS: Table = &[
     (Ignored, "use-port-in-redirects relative-redirects", "Use an HTTPRoute with a RequestRedirect."),
     (
         Ignored,
-        "enable-access-log enable-opentelemetry opentelemetry-operation-name opentelemetry-trust-incoming-span",
-        "An EnvoyProxy configures logs and traces.",
+        "enable-opentelemetry opentelemetry-operation-name opentelemetry-trust-incoming-span",
+        "An EnvoyProxy configures traces.",
     ),
     (
         Ignored,
@@ -206,7 +207,7 @@ pub(super) const CONFIG_KEYS: Table = &[
         "See [Client addresses](ingress.md#client-addresses).",
     ),
     (
-        Native,
+        Both,
         "global-auth-url global-auth-method global-auth-response-headers global-auth-request-redirect \
          global-auth-signin global-auth-signin-redirect-param global-auth-snippet",
         "Forward authentication for the Ingresses without `auth-url`.",

@@ -101,15 +101,25 @@ impl ConfiguredLogs {
         exporter: &Exporter<'_, C>,
     ) {
         let values = Values::Request(entry, capture.values());
-        if let Some((tracer, trace)) = capture.sampled() {
-            tracer.export(trace, entry, &values, exporter.queue);
-        }
+        Self::export_spans(entry, capture, exporter);
         // A request that matched no listener goes to every log of the port.
         let logs = entry.listener.map_or(capture.port_logs(), |listener| &listener.access_logs);
         let has_line = |subject: LogSubject| {
             subject.covers_requests() || (subject == LogSubject::Attempts && entry.attempts > 0)
         };
         self.write_lines(logs, has_line, &values, exporter);
+    }
+
+    /// Exports a request's spans if it is sampled, and writes no line.
+    #[inline]
+    pub fn export_spans<C>(
+        entry: &RequestEntry<'_>,
+        capture: &RequestCapture<C>,
+        exporter: &Exporter<'_, C>,
+    ) {
+        if let Some((tracer, trace)) = capture.sampled() {
+            tracer.export(trace, entry, &Values::Request(entry, capture.values()), exporter.queue);
+        }
     }
 
     /// Writes the log lines of an attempt that is retried. [`write`](Self::write) has those of the last one.

@@ -112,17 +112,24 @@ fn forward_authentication_has_the_responses_of_nginx() {
     let objects = [
         ingress("a", &[own, copied], &["Prefix a.test/a app"]),
         ingress("b", &options, &["Prefix a.test/b app"]) + &config_map("extra", &[("X-A", "fixed")]),
+        ingress(
+            "e",
+            &[("auth-url", &format!("http://127.0.0.1:{}/", portcullis_e2e::ports::free()))],
+            &["Prefix a.test/down app"],
+        ),
         ingress("c", &[], &["Prefix a.test/global app"]),
         ingress("d", &[("enable-global-auth", "false")], &["Prefix a.test/open app"]),
     ];
     let Some(engines) = start(&[SNIPPETS, ("global-auth-url", &url)], &objects) else { return };
-    let with = |status, rule, url| get(rule, url).header("cookie", status).only(Native);
+    let with = |status, rule, url| get(rule, url).header("cookie", status);
     engines.check(&[
         with("202", "any 2xx", "a.test:80/a?q=1")
             .header("x-original-url", "forged")
             .header("x-user", "root")
             .backend_header("x-seen", "GET /check?host=a.test http://a.test:80/a?q=1 GET /a?q=1 - -")
+            .header("x_user", "root")
             .no_backend_header("x-user")
+            .no_backend_header("x_user")
             .response_header("set-cookie", "s=1"),
         with("401", "a challenge", "a.test/a")
             .status(401)
@@ -137,7 +144,11 @@ fn forward_authentication_has_the_responses_of_nginx() {
             .response_header("location", "https://login.test/?a=1&to=http://a.test%2Fb%3Fx%3D1%26y"),
         with("403", "the ConfigMap's", "a.test/global").status(403),
         get("an exemption from that", "a.test/open").backend("app"),
-        get("Envoy fails closed", "a.test/a").only(Envoy).status(500),
+        get("no authorizer", "a.test/down").status(500),
+        portcullis_e2e::Case::new("a body waits", "POST", "/a")
+            .header("cookie", "200")
+            .body("text")
+            .backend_body("text"),
     ]);
 }
 

@@ -55,18 +55,20 @@ fn keys_for_listeners_and_external_names_need_the_consent_of_the_class() {
         ("use-forwarded-headers", "true"),
         ("proxy-real-ip-cidr", "127.0.0.0/8"),
         ("keep-alive-requests", "1"),
-        ("log-format-upstream", r#"{"status": $status, "who": "$remote_addr $request_method $remote_user"}"#),
+        ("log-format-upstream", r#"{"status": $status, "who": "$remote_addr $args $remote_user"}"#),
     ];
     let port = echo::spawn(|_| echo::response(200, "", "outside"));
     let yaml = ingress_class(&config)
         + &ingress("a", &[("allowlist-source-range", "192.0.2.0/24")], &["Prefix a.test/ app"])
-        + &ingress("b", &[], &["Prefix b.test/ outside"])
+        + &ingress("b", &[("enable-access-log", "false")], &["Prefix b.test/ outside"])
+        + &ingress("c", &[("allowlist-source-range", "invalid")], &["Prefix c.test/ app"])
         + &format!(
             "---\n{{apiVersion: v1, kind: Service, metadata: {{name: outside}}, \
              spec: {{type: ExternalName, externalName: 127.0.0.1, ports: [{{port: 80, targetPort: {port}}}]}}}}\n"
         );
     let Some(engines) = Engines::start(&yaml) else { return };
-    let from = |chain| get(chain, "a.test/").header("x-forwarded-for", chain).header("authorization", ANN);
+    let from =
+        |chain| get(chain, "a.test/?q=1").header("x-forwarded-for", chain).header("authorization", ANN);
     engines.check(&[from("192.0.2.7").status(500), get("ExternalName", "b.test/").status(503)]);
 
     let consent = "portcullis.dev/configure-gateway: 'true', portcullis.dev/external-names: 'true', portcullis.dev/config-map";
@@ -75,8 +77,12 @@ fn keys_for_listeners_and_external_names_need_the_consent_of_the_class() {
         &from("192.0.2.7").backend_header("x-real-ip", "192.0.2.7").response_header("connection", "close"),
     );
     engines.eventually(&get("ExternalName", "b.test/").response_body("outside"));
-    engines.check(&[from("192.0.2.7, 198.51.100.1").status(403)]);
+    let with_key = get("a failing rule", "c.test/?key=hunter2").header("x-forwarded-for", "192.0.2.8");
+    engines.check(&[from("192.0.2.7, 198.51.100.1").status(403), with_key.status(500)]);
     let output = || std::fs::read_to_string(engines.file(Engine::Native).with_extension("out")).unwrap();
-    let line = r#"{"status":200,"who":"192.0.2.7 GET ann"}"#;
+    let line = r#"{"status":200,"who":"192.0.2.7 q=1 ann"}"#;
     portcullis_testkit::wait_for("the access log's line", || output().contains(line).then_some(()));
+    portcullis_testkit::wait_for("the last line", || output().contains("192.0.2.8").then_some(()));
+    assert!(!output().contains("hunter2"), "{}", output());
+    assert!(!output().contains(r#""who":"127.0.0.1"#), "b.test is not logged: {}", output());
 }

@@ -92,17 +92,19 @@ fn a_login_in_a_browser_opens_an_ingress() {
         + &manifests::ingress("app", &annotations, &["Prefix a.test/ app"])
         + &manifests::ingress("oauth2", &[], &["Prefix a.test/oauth2 oauth2-proxy"]);
     let Some(engines) = Engines::start(&yaml) else { return };
-    let resolver_rules = format!("MAP a.test {}", engines.address(Engine::Native));
-    let mut browser = Browser::start(&resolver_rules, &CertAndKey::self_signed(&["a.test"]), &[]);
-    browser.navigate("http://a.test/page?a=1&b=2");
-    browser.wait_for_page("http://a.test/oauth2/sign_in");
-    for (field, text) in [("username", "ann"), ("password", "password")] {
-        browser.evaluate(&format!("document.getElementById('{field}').focus()")).unwrap();
-        browser.type_text(text);
+    for engine in Engine::ALL {
+        let resolver_rules = format!("MAP a.test {}", engines.address(engine));
+        let mut browser = Browser::start(&resolver_rules, &CertAndKey::self_signed(&["a.test"]), &[]);
+        browser.navigate("http://a.test/page?a=1&b=2");
+        browser.wait_for_page("http://a.test/oauth2/sign_in");
+        for (field, text) in [("username", "ann"), ("password", "password")] {
+            browser.evaluate(&format!("document.getElementById('{field}').focus()")).unwrap();
+            browser.type_text(text);
+        }
+        browser.press("Enter");
+        let request = browser.wait_for_page("http://a.test/page?a=1&b=2");
+        assert!(request.contains("x-auth-request-user: ann"), "{engine:?}: {request}");
     }
-    browser.press("Enter");
-    let request = browser.wait_for_page("http://a.test/page?a=1&b=2");
-    assert!(request.contains("x-auth-request-user: ann"), "{request}");
 }
 
 #[test]
