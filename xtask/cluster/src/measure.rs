@@ -60,6 +60,16 @@ impl Counters {
     }
 }
 
+/// The steal time of all CPUs since boot: how long the hypervisor has kept them from running.
+pub(crate) fn steal_time() -> Duration {
+    parse_steal_time(&read(Path::new("/proc"), "stat")).unwrap_or_default()
+}
+
+/// It is the eighth number, in hundredths of a second.
+fn parse_steal_time(stat: &str) -> Option<Duration> {
+    Some(Duration::from_millis(10 * stat.split_whitespace().nth(8)?.parse::<u64>().ok()?))
+}
+
 /// Resident memory, in millions of bytes.
 pub(crate) fn resident(pid: u32) -> f64 {
     memory(pid, "VmRSS:")
@@ -101,6 +111,12 @@ mod tests {
 
     fn counters(nanoseconds: u64, user_ticks: u64, system_ticks: u64) -> Counters {
         Counters { nanoseconds, user_ticks, system_ticks }
+    }
+
+    #[test]
+    fn steal_time_is_that_of_all_cpus() {
+        let stat = "cpu  1 2 3 4 5 6 7 80 9 10\ncpu0 1 2 3 4 5 6 7 40 9 10";
+        assert_eq!(parse_steal_time(stat), Some(Duration::from_millis(800)));
     }
 
     #[test]

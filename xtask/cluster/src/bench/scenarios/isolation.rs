@@ -30,14 +30,20 @@ const ABSENT: Tenant = Tenant {
     manifests: String::new,
     load: "-connections=0",
     evidence: &[],
+    // Work with a period of a second recurs in such a run.
+    length_factor: 3,
     options: &[],
 };
+
+/// Scripts run in time slices, so they take a while to reach a limit of time or memory.
+const UNTIL_LUA_LIMIT: u32 = 9;
 
 const SLOW_CALLS: Tenant = Tenant {
     name: "endless Lua loop of slow calls",
     manifests: || tenants::script("local text = string.rep('x', 1e6) while true do text:upper() end"),
     load: "",
     evidence: &[("lua_failed", 1)],
+    length_factor: UNTIL_LUA_LIMIT,
     ..ABSENT
 };
 
@@ -55,6 +61,7 @@ const TENANTS: &[Tenant] = &[
         manifests: tenants::hungry_scripts,
         load: "-connections=96",
         evidence: &[("status 200", 1), ("reason=\"lua_", 1)],
+        length_factor: UNTIL_LUA_LIMIT,
         ..ABSENT
     },
     Tenant {

@@ -17,8 +17,9 @@ use crate::bench::metric::{Metric, Sample};
 use crate::bench::server::{Server, get};
 use crate::measure;
 
-/// Runs are this many times as long as others, so that work with a period of a second recurs in them.
-const LENGTH_FACTOR: u32 = 3;
+/// A run with more steal time is repeated, whatever its latency: one pause of a virtual machine decides the p99.
+const MAX_STEAL_TIME: Duration = Duration::from_millis(50);
+const MAX_REPEATS: usize = 2;
 const QUIET_LOAD: [&str; 4] = ["-rate=500", "-connections=32", "-patience=2s", "-announce"];
 
 /// A noisy tenant.
@@ -30,6 +31,8 @@ pub(in crate::bench) struct Tenant {
     /// What shows that the load happened: part of the name of the proxy's metrics or the load's events, and their
     /// lowest sum.
     pub(in crate::bench) evidence: &'static [(&'static str, u64)],
+    /// Its runs are this many times as long as those of other scenarios.
+    pub(in crate::bench) length_factor: u32,
     /// Further options of the proxy.
     pub(in crate::bench) options: &'static [&'static str],
 }
@@ -70,13 +73,25 @@ pub(super) fn prepare<'a>(
     time: Duration,
 ) -> Result<PreparedWorkload<'a>, Failure> {
     tenant.require_accepted(harness, under_test)?;
-    Ok(PreparedWorkload::new(move || {
+    let attempt = move || {
         let noisy = start_load(harness, under_test, "noisy", tenant.load)?;
         let testbed = start_testbed(harness, under_test, &tenant.render(noisy.slot.port))?;
-        let sample = run_once(&testbed, tenant, &noisy, time * LENGTH_FACTOR);
+        let before = measure::steal_time();
+        let sample = run_once(&testbed, tenant, &noisy, time * tenant.length_factor);
+        let stolen = measure::steal_time().saturating_sub(before);
         // The noisy tenant's requests would never drain.
         testbed.proxy.kill();
-        sample
+        sample.map(|sample| (sample, stolen))
+    };
+    Ok(PreparedWorkload::new(move || {
+        for _ in 0..MAX_REPEATS {
+            let (sample, stolen) = attempt()?;
+            let has_failures = sample.get(&Metric::Incorrect).is_some_and(|count| *count > 0.0);
+            if has_failures || stolen <= MAX_STEAL_TIME {
+                return Ok(sample);
+            }
+        }
+        Ok(attempt()?.0)
     }))
 }
 
@@ -154,7 +169,8 @@ mod tests {
     #[test]
     fn a_run_needs_all_of_its_evidence() {
         let evidence = &[("status 200", 1), ("lua_", 3)];
-        let tenant = Tenant { name: "", manifests: String::new, load: "", evidence, options: &[] };
+        let tenant =
+            Tenant { name: "", manifests: String::new, load: "", evidence, length_factor: 1, options: &[] };
         let counters = ["status 200 1\nlua_a 1\nlua_b 2", "status 200 1\nlua_a 2", "status 500 9\nlua_a 3"];
         assert_eq!(counters.map(|it| tenant.require_evidence(it).is_ok()), [true, false, false]);
     }
