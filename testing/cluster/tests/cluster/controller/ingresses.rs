@@ -6,6 +6,7 @@ use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::Api;
 use portcullis_cluster_testing::controller::{CLASS, ENVOY_CLASS};
+use portcullis_golang::Module;
 use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
@@ -66,7 +67,9 @@ async fn take_over_and_give_back(fixture: &Fixture, address: &str) {
     // Once a later route has its status, the controller has had its turn at the Ingresses.
     let catch_up = async |name: &str| {
         fixture.cluster.apply(&route(name, "later.example")).unwrap();
-        fixture.accepted(SITE, name).await;
+        fixture
+            .wait_for_status("HTTPRoute", SITE, name, "resolved", |status| status["parents"][0].is_object())
+            .await;
     };
 
     fixture.cluster.apply(OBJECTS).unwrap();
@@ -127,6 +130,11 @@ async fn the_embedded_proxy_takes_over_the_class_reversibly() {
 #[tokio::test(flavor = "multi_thread")]
 async fn problems_become_events_and_the_api_server_admits_what_is_converted() {
     let Some(mut fixture) = Fixture::start().await else { return };
+    for plural in ["httproutefilters", "securitypolicies", "backendtrafficpolicies"] {
+        let definition = std::fs::read_to_string(Module::envoy_gateway_crd(plural).unwrap()).unwrap();
+        fixture.cluster.apply(&definition).unwrap();
+    }
+    fixture.cluster.wait_for_crds().unwrap();
     let address = fixture.serve_site().await;
     fixture.cluster.apply(OBJECTS).unwrap();
     let annotate = |name: &str, setting: &str| {

@@ -84,7 +84,8 @@ fn rule((path_type, host, path): (&str, &str, &str), index: usize) -> String {
 }
 
 pub(super) async fn run(fixture: &Fixture, address: &str) {
-    let (own, mut objects, mut rules) = (fixture.cluster.network().address(), Vec::new(), String::new());
+    let (own, mut objects, mut rules) =
+        (fixture.cluster.network().machine_address(), Vec::new(), String::new());
     for (index, entry) in RULES.into_iter().enumerate() {
         let port = backend(own, index).await;
         let slice =
