@@ -1,10 +1,11 @@
 //! The rate limit for each client address.
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use portcullis_model::{ClientRateLimit, Origin, Reason};
+use portcullis_model::{ClientNetworks, ClientRateLimit, Origin, Reason};
 
 use super::buckets::{BucketCountKey, TokenBuckets};
 use crate::chain::CompileError;
@@ -51,12 +52,21 @@ impl HttpFilter for ClientRateLimitFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        let client = host.client_address().ip().to_canonical();
-        let is_exempt = self.config.exempt.contains(client) && !host.is_client_unknown();
-        if is_exempt || !self.buckets.take_distinct(&client, Instant::now()).is_exceeded {
-            return Ok(Next::Continue);
+        match limited_client(host, &self.config.exempt) {
+            Some(client) if self.buckets.take_distinct(&client, Instant::now()).is_exceeded => {
+                Err(rejection(host, self.config.status))
+            }
+            _ => Ok(Next::Continue),
         }
-        Err(LocalReply::error(host.request(), self.config.status, Reason::RateLimited, "local_rate_limited")
-            .into())
     }
+}
+
+/// The address that a request counts against, unless it is exempt. An unknown client never is.
+pub(super) fn limited_client(host: &impl Host, exempt: &ClientNetworks) -> Option<IpAddr> {
+    let client = host.client_address().ip().to_canonical();
+    (!exempt.contains(client) || host.is_client_unknown()).then_some(client)
+}
+
+pub(super) fn rejection(host: &mut impl Host, status: u16) -> Stop {
+    LocalReply::error(host.request(), status, Reason::RateLimited, "local_rate_limited").into()
 }

@@ -5,11 +5,12 @@ use std::collections::hash_map::Entry;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
-use portcullis_model::{ClientConcurrencyLimit, Origin, Reason};
+use portcullis_model::{ClientConcurrencyLimit, Origin};
 
+use super::client::{limited_client, rejection};
 use crate::chain::CompileError;
 use crate::context::CompileContext;
-use crate::filter::{HttpFilter, LocalReply, Next, ResponseHooks, Stop};
+use crate::filter::{HttpFilter, Next, ResponseHooks, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
 use crate::state::{SharedState, StateKey, lock};
@@ -48,20 +49,11 @@ impl HttpFilter for ConcurrencyLimitFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<CountedRequest>, Stop> {
-        let client = host.client_address().ip().to_canonical();
-        if self.config.exempt.contains(client) && !host.is_client_unknown() {
-            return Ok(Next::Continue);
-        }
+        let Some(client) = limited_client(host, &self.config.exempt) else { return Ok(Next::Continue) };
         let count = *lock(&self.counts).entry(client).and_modify(|count| *count += 1).or_insert(1);
         let counted = CountedRequest { counts: Arc::clone(&self.counts), client };
         if count > self.config.requests {
-            return Err(LocalReply::error(
-                host.request(),
-                self.config.status,
-                Reason::RateLimited,
-                "local_rate_limited",
-            )
-            .into());
+            return Err(rejection(host, self.config.status));
         }
         Ok(Next::ContinueWith(counted))
     }
