@@ -1,10 +1,7 @@
 //! The Helm chart in a cluster.
 
-use std::fs;
-
 use kube::Api;
 use portcullis_cluster_testing::chart;
-use portcullis_golang::Module;
 use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
@@ -36,11 +33,7 @@ impl Fixture {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_release_serves_gateways() {
     let Some(mut fixture) = Fixture::dedicated("chart", Default::default()).await else { return };
-    for plural in ["backends", "envoyproxies"] {
-        let definition = Module::envoy_gateway_crd(plural).unwrap();
-        fixture.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
-    }
-    fixture.cluster.wait_for_crds().unwrap();
+    fixture.install_crds(&["backends", "envoyproxies"]);
     // Cluster IPs are not routed here, so Envoy reaches the controllers through a load balancer.
     let xds_service = "apiVersion: v1
 kind: Service

@@ -1,12 +1,11 @@
 //! Backends that are reached through cluster DNS and ClusterIPs, by each data plane.
 
-use std::{fs, net::SocketAddr};
+use std::net::SocketAddr;
 
 use portcullis_cluster_testing::{
     IpFamilies, Networking,
     controller::{CLASS, ENVOY_CLASS},
 };
-use portcullis_golang::Module;
 use portcullis_testkit::wait_for;
 use serde_json::{Value, json};
 
@@ -51,11 +50,7 @@ async fn backends_are_reached_by_cluster_name_and_cluster_ip_without_ipv4() {
 
 async fn start(name: &str, families: IpFamilies) -> Option<Fixture> {
     let fixture = Fixture::with_networking(name, Networking { families, addons: true }).await?;
-    for plural in ["backends", "envoyproxies"] {
-        let definition = Module::envoy_gateway_crd(plural).unwrap();
-        fixture.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
-    }
-    fixture.cluster.wait_for_crds().unwrap();
+    fixture.install_crds(&["backends", "envoyproxies"]);
     deploy_shop(&fixture.cluster);
     Some(fixture)
 }

@@ -1,7 +1,5 @@
 //! Envoy fleets (the proxy pods deployed for a Gateway) behind a load balancer, and the setup of other fleet tests.
 
-use std::fs;
-
 use k8s_openapi::api::{
     apps::v1::Deployment,
     core::v1::{Pod, Service},
@@ -11,7 +9,6 @@ use kube::{
     api::{DeleteParams, ListParams},
     runtime::wait::await_condition,
 };
-use portcullis_golang::Module;
 use portcullis_testkit::wait_for_async;
 use serde_json::Value;
 use tokio::time::timeout;
@@ -33,11 +30,7 @@ impl Fixture {
 
     /// Installs what fleets need, and starts a backend and a controller that deploys fleets of this engine.
     pub(crate) fn with_fleets(mut self, engine: &str) -> Self {
-        for plural in ["backends", "envoyproxies"] {
-            let definition = Module::envoy_gateway_crd(plural).unwrap();
-            self.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
-        }
-        self.cluster.wait_for_crds().unwrap();
+        self.install_crds(&["backends", "envoyproxies"]);
         self.cluster.install_fleets().unwrap();
         let host = self.cluster.network().address();
         let mut echo = self.cluster.network().command(&self.program);

@@ -9,13 +9,12 @@ mod load_balancers;
 mod node_ports;
 mod zones;
 
-use std::{fs, net::IpAddr};
+use std::net::IpAddr;
 
 use portcullis_cluster_testing::{
     IpFamilies, Networking, chart,
     controller::{CLASS, ENVOY_CLASS},
 };
-use portcullis_golang::Module;
 use portcullis_testkit::wait_for_async;
 use serde_json::{Value, json};
 
@@ -150,11 +149,7 @@ fn with_service(service: &Value) -> Value {
 async fn default_releases_serve_in_an_ipv6_only_cluster() {
     let networking = Networking { families: IpFamilies::Ipv6, addons: true };
     let Some(mut fixture) = Fixture::with_networking("ipv6-fleets", networking).await else { return };
-    fixture
-        .cluster
-        .apply(&fs::read_to_string(Module::envoy_gateway_crd("envoyproxies").unwrap()).unwrap())
-        .unwrap();
-    fixture.cluster.wait_for_crds().unwrap();
+    fixture.install_crds(&["envoyproxies"]);
     let node = fixture.cluster.network().primary().node;
     let mut echo = fixture.cluster.network().command(&fixture.program);
     fixture.cluster.run("echo", echo.args(["echo", &format!("[{node}]:3000")])).unwrap();

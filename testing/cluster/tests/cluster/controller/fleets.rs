@@ -16,7 +16,6 @@ use portcullis_fleet::{
     ca::CertificateAuthority,
     cluster::{ADMIN_SOCKET, BOOTSTRAP_FOLDER, CERTIFICATES},
 };
-use portcullis_golang::Module;
 use portcullis_testkit::wait_for_async;
 use serde_json::Value;
 
@@ -156,10 +155,7 @@ async fn install_expiring_ca(fixture: &Fixture) {
 /// A cluster with a controller in fleet mode and a site to serve.
 async fn start_fixture() -> Option<Fixture> {
     let mut fixture = Fixture::shared().await?;
-    for plural in ["backends", "envoyproxies"] {
-        let definition = Module::envoy_gateway_crd(plural).unwrap();
-        fixture.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
-    }
+    fixture.install_crds(&["backends", "envoyproxies"]);
     let rights = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/rbac-fleets.yaml");
     fixture.cluster.apply(&fs::read_to_string(rights).unwrap()).unwrap();
     install_expiring_ca(&fixture).await;

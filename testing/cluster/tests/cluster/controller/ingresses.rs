@@ -6,7 +6,6 @@ use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::Api;
 use portcullis_cluster_testing::controller::{CLASS, ENVOY_CLASS};
-use portcullis_golang::Module;
 use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
@@ -130,11 +129,7 @@ async fn the_embedded_proxy_takes_over_the_class_reversibly() {
 #[tokio::test(flavor = "multi_thread")]
 async fn problems_become_events_and_the_api_server_admits_what_is_converted() {
     let Some(mut fixture) = Fixture::start().await else { return };
-    for plural in ["httproutefilters", "securitypolicies", "backendtrafficpolicies"] {
-        let definition = std::fs::read_to_string(Module::envoy_gateway_crd(plural).unwrap()).unwrap();
-        fixture.cluster.apply(&definition).unwrap();
-    }
-    fixture.cluster.wait_for_crds().unwrap();
+    fixture.install_crds(&["httproutefilters", "securitypolicies", "backendtrafficpolicies"]);
     let address = fixture.serve_site().await;
     fixture.cluster.apply(OBJECTS).unwrap();
     let annotate = |name: &str, setting: &str| {

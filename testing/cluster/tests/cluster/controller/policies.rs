@@ -27,7 +27,12 @@ pub(crate) const POLICIES: [(&str, &str); 5] = [
 impl Fixture {
     /// Installs Envoy Gateway's CRDs of the policies.
     pub(crate) fn install_policies(&self) {
-        for (_, plural) in POLICIES {
+        self.install_crds(&POLICIES.map(|(_, plural)| plural));
+    }
+
+    /// Installs these CRDs of Envoy Gateway, and waits until they are established.
+    pub(crate) fn install_crds(&self, plurals: &[&str]) {
+        for plural in plurals {
             self.cluster
                 .apply(&fs::read_to_string(Module::envoy_gateway_crd(plural).unwrap()).unwrap())
                 .unwrap();

@@ -5,7 +5,6 @@ use std::{collections::BTreeSet, fs};
 use k8s_openapi::api::{core::v1::Service, rbac::v1::ClusterRole};
 use kube::{Api, ResourceExt, api::PostParams};
 use portcullis_cluster_testing::{Error, Networking, chart, controller::CLASS};
-use portcullis_golang::Module;
 use portcullis_testkit::wait_for_async;
 use serde_json::Value;
 
@@ -151,11 +150,7 @@ async fn without_permission_for_the_finalizer_the_controller_warns_once_and_serv
 #[tokio::test(flavor = "multi_thread")]
 async fn fleets_survive_upgrades_and_a_rollback_and_an_uninstallation_is_clean() {
     let Some(fixture) = Fixture::with_networking("upgrades", Networking::default()).await else { return };
-    fixture
-        .cluster
-        .apply(&fs::read_to_string(Module::envoy_gateway_crd("envoyproxies").unwrap()).unwrap())
-        .unwrap();
-    fixture.cluster.wait_for_crds().unwrap();
+    fixture.install_crds(&["envoyproxies"]);
     fixture.kubectl(&["delete", "gatewayclass", CLASS]); // the chart's default name
     fixture.kubectl(&["create", "namespace", RELEASE]);
     let mut release = Release { fixture: &fixture, objects: BTreeSet::new() };

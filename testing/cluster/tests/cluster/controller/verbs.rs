@@ -1,11 +1,10 @@
 //! Each verb that `deploy/rbac.yaml` grants is used, and is reported when it is missing.
 
-use std::{collections::BTreeSet, fs};
+use std::collections::BTreeSet;
 
 use k8s_openapi::api::rbac::v1::{ClusterRole, PolicyRule, Role};
 use kube::{Api, api::PostParams};
 use portcullis_cluster_testing::rights::{self, Permission};
-use portcullis_golang::Module;
 use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
@@ -44,10 +43,7 @@ const WRITTEN_STATUS_MARKER: &str = "observedGeneration";
 #[tokio::test(flavor = "multi_thread")]
 async fn every_permission_is_used_and_reported_when_missing() {
     let Some(mut fixture) = Fixture::start_dedicated("verbs").await else { return };
-    for plural in ["backends", "envoyproxies", "httproutefilters"] {
-        let definition = Module::envoy_gateway_crd(plural).unwrap();
-        fixture.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
-    }
+    fixture.install_crds(&["backends", "envoyproxies", "httproutefilters"]);
     fixture.install_policies();
     fixture.serve_site().await;
     let exempt = exempt(&fixture).await;
