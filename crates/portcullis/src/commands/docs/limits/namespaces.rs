@@ -77,6 +77,7 @@ fn cpu_limit() -> String {
         "\n### CPU time of one request\n\n\
          On the native proxy, route matching, rewrites, JWT verification and each filter with regular expressions may take\n\
          {steps} steps each, and then another {grace}. A step is one state of an expression at one byte, in the worst case.\n\
+         After its first 64, each DFA transition that a match has to build costs 150 more.\n\
          Beyond that the request gets 400 (`cpu_limit`), or 500 in a response override. It never falls through to another rule.\n\n\
          A rewrite or CEL's `matches` cannot be interrupted, so its steps are counted first, and it is rejected if they exceed\n\
          {steps}. That takes an expression that is in many states at once, such as `[a-z]{{255}}!` on 4 KiB of letters.\n\n\
