@@ -1,7 +1,8 @@
 //! `cargo xtask test`: the checks that must pass before a change lands.
 //!
 //! Read in this order: [`steps`] (the table of all checks), [`scope`] and [`packages`] (what a change can affect),
-//! [`suites`] (running tests), [`history`] (`--resume`), [`report`] (the closing table).
+//! [`lanes`] (what runs at the same time), [`suites`] (running tests), [`history`] (`--resume`), [`report`] (the closing
+//! table).
 //!
 //! The workspace is compiled once, unoptimised, and every test runs against that build. Only `--all` adds an optimised
 //! build. `.config/nextest.toml` says which tests belong to which step.
@@ -10,6 +11,7 @@ mod git;
 mod go;
 mod history;
 mod javascript;
+mod lanes;
 mod libtest;
 mod packages;
 mod portability;
@@ -18,18 +20,22 @@ mod report;
 mod rust;
 mod scope;
 mod steps;
+mod subprocess;
 mod suites;
 
+use std::sync::Mutex;
 use std::time::Instant;
 
 use clap::builder::{PossibleValue, PossibleValuesParser};
+use portcullis_golang::{BackgroundBuilds, conformance_suite, control_plane, echo_basic};
 use xtask::process::Failure;
 
 use history::History;
 use packages::Workspace;
-use report::{Outcome, Report, StepResult};
+use report::{Outcome, StepResult};
 use scope::Scope;
 use steps::{CONFORMANCE, EDITED_CRATES, Level, STEPS, Step};
+use subprocess::Invocation;
 
 /// Which checks to run.
 #[derive(clap::Parser)]
@@ -56,6 +62,9 @@ pub(crate) struct Options {
     /// Skip the steps that have passed with the same files, compiler and filters.
     #[arg(long)]
     resume: bool,
+    /// Run only this step, for the process that has started this one.
+    #[arg(long, hide = true)]
+    subprocess: Option<String>,
 }
 
 fn step_names() -> PossibleValuesParser {
@@ -99,39 +108,40 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
         println!("nothing to check: no change since {base} affects the selected crates and steps");
         return Ok(());
     }
-    let history = History::open(&scope)?;
+    if let Some(step) = steps.iter().find(|step| Some(step.name) == options.subprocess.as_deref()) {
+        return subprocess::report(step, &outcome((step.run)(&scope)));
+    }
+    let (history, invocation, start) = (History::open(&scope)?, Invocation::current()?, Instant::now());
     // The earlier steps leave a core idle while they download, link or wait.
     let starts_cluster = steps.iter().any(|step| step.name == CONFORMANCE);
-    let mut control_plane =
-        starts_cluster.then(|| portcullis_golang::control_plane().compile_in_background());
-    let report = run_steps(&steps, options.all, |step| {
+    let programs = [control_plane(), conformance_suite(), echo_basic()];
+    let go_build = Mutex::new(starts_cluster.then(|| BackgroundBuilds::start(programs.into())));
+    let mut report = lanes::run_steps(&steps, options.all, |step, is_concurrent| {
         if step.name == CONFORMANCE {
-            drop(control_plane.take());
+            drop(go_build.lock().map(|mut build| build.take()));
         }
-        let execute = || execute(step, &scope);
-        history.run(step.name, options.resume, git::tree_id, execute)
+        let run = || if is_concurrent { invocation.run(step) } else { (step.run)(&scope) };
+        history.run(step.name, options.resume, git::tree_id, || execute(step.name, run))
     });
+    report.seconds = seconds_since(start);
     print!("\n{report}");
     report.check(&options.names)
 }
 
-fn run_steps(steps: &[&Step], keep_going: bool, mut run: impl FnMut(&Step) -> StepResult) -> Report {
-    let mut report = Report::default();
-    for step in steps {
-        let should_run = keep_going || report.failed_steps().is_empty();
-        report.steps.push((step.name, should_run.then(|| run(step))));
-    }
-    report
+fn execute(step: &str, run: impl FnOnce() -> Result<Outcome, Failure>) -> StepResult {
+    println!("── {step}");
+    let start = Instant::now();
+    let result = StepResult { outcome: outcome(run()), seconds: seconds_since(start), is_resumed: false };
+    println!("── {step}: {result}");
+    result
 }
 
-fn execute(step: &Step, scope: &Scope) -> StepResult {
-    println!("── {}", step.name);
-    let start = Instant::now();
-    let outcome = (step.run)(scope).unwrap_or_else(|failure| Outcome::Failed(failure.to_string()));
-    let result =
-        StepResult { outcome, seconds: start.elapsed().as_secs_f64().round() as u64, is_resumed: false };
-    println!("── {}: {result}", step.name);
-    result
+fn outcome(result: Result<Outcome, Failure>) -> Outcome {
+    result.unwrap_or_else(|failure| Outcome::Failed(failure.to_string()))
+}
+
+fn seconds_since(start: Instant) -> u64 {
+    start.elapsed().as_secs_f64().round() as u64
 }
 
 #[cfg(test)]
@@ -183,17 +193,5 @@ mod tests {
         ] {
             assert_eq!(selected(arguments, &[]).unwrap_err().to_string(), expected);
         }
-    }
-
-    #[test]
-    fn only_all_continues_after_a_failure_and_reports_every_failure() {
-        let steps: Vec<&Step> = STEPS.iter().take(3).collect();
-        let run = |step: &Step| {
-            let passes = step.name == "edited-crates";
-            let outcome = if passes { Outcome::Passed } else { Outcome::Failed("broken".into()) };
-            StepResult { outcome, seconds: 0, is_resumed: false }
-        };
-        assert_eq!(run_steps(&steps, false, run).failed_steps(), ["format"]);
-        assert_eq!(run_steps(&steps, true, run).failed_steps(), ["format", "clippy"]);
     }
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::Stdio;
 
-use portcullis_golang::cache_folder;
+use portcullis_golang::{cache_folder, lock_directory};
 
 use crate::process::{self, Failure};
 
@@ -77,6 +77,8 @@ pub fn need(tools: &[Tool]) -> Result<(), Failure> {
     if missing.is_empty() {
         return Ok(());
     }
+    // apt-get fails if another step is running it.
+    let _lock = lock_directory(&cache_folder().join("apt")).map_err(Failure::other)?;
     println!("installing {}", missing.join(", "));
     process::run(&mut process::command("apt-get", &["update", "-qq"]))?;
     let mut install = process::command("apt-get", &["install", "-y", "-qq", "--no-install-recommends"]);

@@ -4,15 +4,18 @@
 //! Any Go from 1.21 on works, because it downloads the toolchain that a module requires.
 #![forbid(unsafe_code)]
 
+mod background;
 mod deprecated;
 mod module;
 mod program;
 mod toolchain;
 
+pub use background::BackgroundBuilds;
 pub use deprecated::*;
 pub use module::{CONFORMANCE, ENVOY_GATEWAY, ENVOY_GATEWAY_TAGS, GATEWAY_API, Module};
 pub use program::{
-    BackgroundBuild, Output, Program, cache_folder, control_plane, lock_directory, pebble, rate_limit_service,
+    BackgroundBuild, Output, Program, cache_folder, conformance_suite, control_plane, echo_basic,
+    lock_directory, pebble, rate_limit_service,
 };
 pub use toolchain::{configure_compiler, imports_kubernetes, is_usable};
 

@@ -54,6 +54,12 @@ impl Drop for BackgroundBuild {
     }
 }
 
+impl BackgroundBuild {
+    pub(crate) fn has_ended(&mut self) -> bool {
+        !matches!(self.go.try_wait(), Ok(None))
+    }
+}
+
 impl Program {
     /// Starts compiling on idle cores, to shorten a later [`Self::build`]. `None` if the binary is cached, or on any
     /// error, which that call then reports.
@@ -148,6 +154,25 @@ pub fn control_plane() -> Program {
         linker_flags: "-s -w -X k8s.io/component-base/version.gitVersion=v1.37.2",
         output: Output::Package("."),
     }
+}
+
+/// The official conformance suite as a test binary, which takes the flags of `go test` and its own.
+#[must_use]
+pub fn conformance_suite() -> Program {
+    Program {
+        sources: Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("conformance"),
+        name: "conformance-suite",
+        toolchain: "go1.27.3",
+        linker_flags: "-s -w",
+        output: Output::Tests,
+    }
+}
+
+/// The backend in the manifests of the official conformance suite.
+#[must_use]
+pub fn echo_basic() -> Program {
+    let output = Output::Package("sigs.k8s.io/gateway-api-conformance-images/echo-basic");
+    Program { name: "echo-basic", output, ..conformance_suite() }
 }
 
 /// The binary of Envoy's rate limit service, built from `testing/ratelimit`.

@@ -44,6 +44,8 @@ pub(super) struct StepResult {
 #[derive(Default)]
 pub(super) struct Report {
     pub(super) steps: Vec<(&'static str, Option<StepResult>)>,
+    /// The wall-clock time of the run. Steps overlap, so it can be less than the sum of theirs.
+    pub(super) seconds: u64,
 }
 
 impl Outcome {
@@ -144,7 +146,7 @@ impl fmt::Display for Report {
                 None => row(name, "not run", "", "")?,
             }
         }
-        row("total", "", &minutes(self.results().map(|(_, result)| result.seconds).sum()), "")?;
+        row("total", "", &minutes(self.seconds), "")?;
         let counts = self.test_counts();
         if counts == TestCounts::default() { Ok(()) } else { writeln!(formatter, "\ntests: {counts}") }
     }
@@ -172,7 +174,7 @@ mod tests {
             ("extended", tests(1, 1, 1)),
             ("macos", None),
         ];
-        let report = Report { steps };
+        let report = Report { steps, seconds: 130 };
         let expected = "\
 step      verdict          min:s
 format    passed earlier    0:04
@@ -180,7 +182,7 @@ tests     partly skipped    1:05  7 passed, 0 failed, 2 skipped
 cluster   skipped           1:05  0 passed, 0 failed, 3 skipped
 extended  FAILED            1:05  1 passed, 1 failed, 1 skipped
 macos     not run
-total                       3:19
+total                       2:10
 
 tests: 8 passed, 1 failed, 6 skipped
 ";
@@ -191,7 +193,7 @@ tests: 8 passed, 1 failed, 6 skipped
     #[test]
     fn a_name_must_match_a_test_of_some_step() {
         let names = ["crsf".to_owned()];
-        let mut report = Report { steps: vec![("tests", tests(0, 0, 0))] };
+        let mut report = Report { steps: vec![("tests", tests(0, 0, 0))], seconds: 0 };
         assert_eq!(report.check(&names).unwrap_err().to_string(), "no test of these steps matches crsf");
         assert_eq!(tests(0, 0, 0).unwrap().label(), "no tests");
         report.steps.push(("extended", tests(1, 0, 0)));
