@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use portcullis_api::ingress::{Ingress, class_config_map};
+use portcullis_api::ingress::{Ingress, class_config_map, snippet};
 use portcullis_api::listener::Listener;
 use portcullis_api::xbackend::XBackendTlsMode;
 use portcullis_api::{Kind, Object};
@@ -13,6 +13,26 @@ use serde_json::{Value, json, to_value};
 
 /// The fields of a policy's spec that protect nothing.
 const NEUTRAL_POLICY_FIELDS: [&str; 5] = ["targetRef", "targetRefs", "targetSelectors", "mergeType", "cors"];
+
+/// How the names of the annotations start that neither protect nor decide which rule a request gets.
+const NEUTRAL_ANNOTATIONS: [&str; 16] = [
+    "affinity",
+    "canary-weight",
+    "client-body-buffer-size",
+    "cors-",
+    "enable-cors",
+    "load-balance",
+    "proxy-body-size",
+    "proxy-buffer",
+    "proxy-connect-timeout",
+    "proxy-cookie-",
+    "proxy-next-upstream",
+    "proxy-read-timeout",
+    "proxy-redirect-",
+    "proxy-send-timeout",
+    "session-cookie-",
+    "upstream-hash-by",
+];
 
 /// Whether an object may hold a protection.
 pub(super) fn is_protection(object: &Object) -> bool {
@@ -37,7 +57,7 @@ pub(super) fn is_protection(object: &Object) -> bool {
         Object::Backend(backend) => backend.spec.tls.is_some(),
         Object::XBackend(backend) => backend.spec.tls.mode != XBackendTlsMode::None,
         Object::ClientTrafficPolicy(policy) => policy.spec.tls.is_some(),
-        Object::Ingress(ingress) => ingress.nginx_annotations().next().is_some(),
+        Object::Ingress(ingress) => protecting_annotations(ingress).next().is_some(),
         Object::IngressClass(class) => class_config_map(class).is_some(),
         other => other.kind().can_protect(),
     }
@@ -113,14 +133,27 @@ fn content(object: &Object) -> Option<Value> {
     }
 }
 
-/// All of an Ingress but its backends.
+/// The annotations that may protect, or select traffic. Like a route's header modifier, a snippet that only adds response
+/// headers does neither.
+fn protecting_annotations(ingress: &Ingress) -> impl Iterator<Item = (&str, &str)> {
+    let adds_header = |directive: &snippet::Directive| {
+        directive.block.is_none()
+            && directive.words.first().is_some_and(|name| name == "add_header" || name == "more_set_headers")
+    };
+    ingress.nginx_annotations().filter(move |(name, value)| match *name {
+        "configuration-snippet" => !snippet::parse(value).is_ok_and(|all| all.iter().all(adds_header)),
+        name => !NEUTRAL_ANNOTATIONS.iter().any(|start| name.starts_with(start)),
+    })
+}
+
+/// All of an Ingress that a protection may depend on.
 fn ingress_content(ingress: &Ingress) -> Value {
     let paths = ingress
         .rules
         .iter()
         .flat_map(|rule| rule.paths.iter().map(|one| (&rule.host, &one.path, one.path_type)));
     json!({
-        "annotations": ingress.nginx_annotations().collect::<BTreeMap<_, _>>(),
+        "annotations": protecting_annotations(ingress).collect::<BTreeMap<_, _>>(),
         "class": ingress.class,
         "hosts": ingress.hosts(),
         "paths": paths.collect::<Vec<_>>(),
@@ -146,5 +179,37 @@ fn contains(whole: &Value, part: &Value) -> bool {
             part.iter().all(|part| whole.any(|whole| contains(whole, part)))
         }
         _ => whole == part,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portcullis_api::admit;
+    use portcullis_api::ingress::ANNOTATION_PREFIX;
+
+    use super::*;
+
+    fn ingress(name: &str, value: &str) -> Object {
+        let metadata = json!({"name": "a", "annotations": {format!("{ANNOTATION_PREFIX}{name}"): value}});
+        let spec = json!({"defaultBackend": {"service": {"name": "app", "port": {"number": 80}}}});
+        let manifest = json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata, "spec": spec});
+        admit(manifest).object.unwrap()
+    }
+
+    #[test]
+    fn only_an_edit_of_an_annotation_that_may_protect_has_to_wait() {
+        for (name, old, new, waits) in [
+            ("canary-weight", "10", "20", false),
+            ("proxy-body-size", "1m", "8m", false),
+            ("configuration-snippet", "add_header a 1;", "add_header a 2;", false),
+            ("configuration-snippet", "add_header a 1;", "add_header a 1; deny all;", false),
+            ("configuration-snippet", "add_header a 1; deny all;", "add_header a 1;", true),
+            ("configuration-snippet", "add_header a 1; deny", "add_header a 1;", true),
+            ("whitelist-source-range", "10.0.0.0/24", "10.0.0.0/2", true),
+            ("proxy-ssl-verify", "on", "o", true),
+            ("unknown", "1", "2", true),
+        ] {
+            assert_eq!(loses_content(&ingress(name, old), Some(&ingress(name, new))), waits, "{name}: {old}");
+        }
     }
 }
