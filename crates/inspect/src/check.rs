@@ -37,8 +37,8 @@ impl Report {
         Self::new(findings(&offline, Timestamp::now().as_second()), &offline)
     }
 
-    /// Like [`Self::for_files`], and also reports the backends that are down, the ACME orders that have failed and the
-    /// listeners without a valid certificate, for the process with this admin address.
+    /// Like [`Self::for_files`], and also reports the ports that are taken, the backends that are down, the ACME orders
+    /// that have failed and the listeners without a valid certificate, for the process with this admin address.
     ///
     /// # Errors
     /// If the admin endpoint cannot be queried.
@@ -51,6 +51,7 @@ impl Report {
         let live = admin::endpoints(admin)?;
         let mut offline = Offline::read(paths, envoy, options);
         offline.read_acme_states(admin)?;
+        offline.read_unavailable_ports(admin);
         let now = Timestamp::now().as_second();
         let mut found = findings(&offline, now);
         let expired = lint::listeners_without_valid_certificate(&offline.resolver.resolved().model, now);
@@ -101,6 +102,7 @@ fn findings(offline: &Offline, now: i64) -> Vec<Diagnostic> {
     let mut lint = lint::lint(&offline.store, offline.resolver.resolved(), now);
     if offline.resolver.engine().is_envoy() {
         lint.extend(lint::unlimited_on_envoy(&offline.store, offline.resolver.resolved()));
+        lint.extend(lint::peer_address_on_envoy(&offline.resolver.resolved().model));
     }
     found.extend(lint.into_iter().map(|finding| offline.sources.with_position(finding)));
     sorted(found)
@@ -151,6 +153,12 @@ mod tests {
         text(&findings(&offline, 0), false, offline.defined_object_count(), Paint::PLAIN)
     }
 
+    fn report_of(yaml: &str, envoy: bool) -> Report {
+        let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+        std::fs::write(&file, yaml).unwrap();
+        Report::for_files(&[file.path().to_owned()], envoy, ServingOptions::default())
+    }
+
     #[test]
     fn the_summary_counts_diagnostics_beyond_the_cap() {
         let route = |index| {
@@ -189,11 +197,49 @@ metadata: {{name: p, namespace: {namespace}}}
 spec: {{targetRefs: [{{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r}}], requestBuffer: {{limit: 1Gi}}}}
 "
             );
-            let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
-            std::fs::write(&file, yaml).unwrap();
-            let report = Report::for_files(&[file.path().to_owned()], envoy, ServingOptions::default());
+            let report = report_of(&yaml, envoy);
             let found = report.diagnostics.iter().find(|found| found.rule.code == "PC0802");
             assert_eq!(found.map(|found| found.message.as_str()), expected, "{namespace} {envoy}");
+        }
+    }
+
+    #[test]
+    fn a_grpc_authorization_service_behind_a_load_balancer_is_a_warning_on_envoy() {
+        let warning = "Envoy sends Service/default/auth the load balancer's address as source.address";
+        let from_header = "clientIPDetection: {xForwardedFor: {numTrustedHops: 1}}";
+        for (client, protocol, envoy, expected) in [
+            (from_header, "grpc", true, Some(warning)),
+            (from_header, "grpc", false, None),
+            (from_header, "http", true, None),
+            ("proxyProtocol: {}", "grpc", true, None),
+        ] {
+            let gateway = sample::gateway("{name: l, protocol: HTTP, port: 80}");
+            let target = "targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}]";
+            let yaml = format!(
+                "{gateway}apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {{name: r}}
+spec: {{parentRefs: [{{name: web}}], rules: [{{backendRefs: [{{name: auth, port: 80}}]}}]}}
+---
+apiVersion: v1
+kind: Service
+metadata: {{name: auth}}
+spec: {{ports: [{{port: 80}}]}}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: ClientTrafficPolicy
+metadata: {{name: p}}
+spec: {{{target}, {client}}}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: SecurityPolicy
+metadata: {{name: p}}
+spec: {{{target}, extAuth: {{{protocol}: {{backendRefs: [{{name: auth, port: 80}}]}}}}}}
+"
+            );
+            let report = report_of(&yaml, envoy);
+            let found = report.diagnostics.iter().find(|found| found.rule.code == "PC0803");
+            assert_eq!(found.map(|found| found.message.as_str()), expected, "{client} {protocol} {envoy}");
         }
     }
 

@@ -1,6 +1,7 @@
 //! Lint: configuration that is valid but probably a mistake.
 
 mod certificates;
+mod client_ip;
 mod ingresses;
 mod namespace_budgets;
 mod rules;
@@ -15,6 +16,7 @@ use portcullis_resolve::Resolved;
 use portcullis_store::Store;
 
 pub(crate) use certificates::{EXPIRY_WARNING_SECONDS, is_automatic, listeners_without_valid_certificate};
+pub(crate) use client_ip::peer_address_on_envoy;
 pub(crate) use namespace_budgets::unlimited_on_envoy;
 pub(crate) use rules::{
     BACKEND_DEGRADED, BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, EXTERNAL_OBJECT,

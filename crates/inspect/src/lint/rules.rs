@@ -48,4 +48,6 @@ rules! {
         "check the instances that the message names; the others take their requests";
     UNLIMITED_ON_ENVOY = "PC0802" Warning: "Envoy has no budgets for namespaces, so this policy can stall or end a proxy that others share",
         "unless you trust the namespace with that, give it a Gateway of its own, or use the native engine";
+    PEER_ADDRESS_ON_ENVOY = "PC0803" Warning: "Envoy tells a gRPC authorization service the connection's peer, not the client of clientIPDetection",
+        "if the service decides by address, use the PROXY protocol, an IP allow list in the SecurityPolicy, or the native engine";
 }

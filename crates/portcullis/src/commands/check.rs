@@ -42,7 +42,7 @@ pub(crate) struct Check {
     /// Where the manifests will be used
     #[arg(long = "for", value_name = "TARGET", default_value = "files")]
     target: Target,
-    /// Admin address of the process that serves these files, to also report backends that are down,
+    /// Admin address of the process that serves these files, to also report taken ports, backends that are down,
     /// failed ACME orders and listeners without a valid certificate
     #[arg(long, value_name = "ADDR", value_parser = values::resolved_address, conflicts_with = "target")]
     admin: Option<SocketAddr>,

@@ -1,4 +1,4 @@
-//! Ports that another process holds: `status --admin` reports each, and `/readyz` fails only if all are taken.
+//! Ports that another process holds: `status --admin` and `check --admin` report each, and `/readyz` fails only if all are taken.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
@@ -43,6 +43,10 @@ fn taken_ports_are_reported(options: &[&str]) {
     assert!(table.contains("\nFailing   Gateway/default/web ") && table.contains("\n1 failing, "), "{table}");
     drop(first);
     wait_for_state(&file, &running, 200, &[b]);
+    let check = program::output(["check", file.to_str().unwrap(), "--admin", &running.admin.to_string()]);
+    let text = String::from_utf8(check.stdout).unwrap();
+    assert_eq!(check.status.code(), Some(1), "{text}");
+    assert!(text.contains(&format!("cannot listen on 127.0.0.1:{b}: the port is in use")), "{text}");
     drop(second);
     wait_for_state(&file, &running, 200, &[]);
 }
