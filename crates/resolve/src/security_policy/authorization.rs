@@ -177,6 +177,12 @@ fn claim(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::JwtClaim) -
             "dots separate the keys of nested claims, and no key may be empty",
         );
     }
+    // Such as `example.com/role`: a Deny rule would never match.
+    if claim_keys(name).nth(1).is_some_and(|key| key.contains('/')) {
+        let problem =
+            "dots separate the keys of nested claims, so it does not match a claim with this whole name";
+        cx.partly_ignored(&path.field("name"), problem);
+    }
     let keys = claim_keys(name).map(Arc::from).collect();
     Some(ClaimCondition { path: keys, is_list, values: values.clone() })
 }

@@ -19,6 +19,12 @@ then:
     expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ the expression cannot be parsed}]}}
   - given: [{SecurityPolicy: p, targetRefs: *r, authorization: {rules: [{action: Deny, cel: "response.code == 200"}]}}]
     expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ the attribute response.code is not supported}]}}
+  - given:
+      - SecurityPolicy: p
+        targetRefs: *r
+        jwt: {providers: [{name: login, remoteJWKS: {uri: "https://login.test/keys"}}]}
+        authorization: {rules: [{action: Deny, principal: {jwt: {provider: login, claims: [{name: example.com/role, values: [a]}]}}}]}
+    expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted, Warning: True/IgnoredField ~ a claim with this whole name}]}}
 ---
 name: the rules of a TCPRoute can match only the client's address
 given:
