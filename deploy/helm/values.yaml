@@ -32,6 +32,20 @@ gatewayClass:
   # Default parameters for its Gateways: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: ..., name: ...}
   parametersRef: {}
 
+# An IngressClass, with a Gateway on ports 80 and 443 that serves its Ingresses from all namespaces. Helm never deletes the Gateway.
+ingress:
+  create: false
+  # Defaults to portcullis, or for another release to NAMESPACE-NAME.
+  className: ""
+  # Also serves the Ingresses that name no class.
+  isDefault: false
+  # The keys of ingress-nginx's ConfigMap, as in its chart's controller.config.
+  config: {}
+  # More annotations of the class, such as {portcullis.dev/default-backend: NAMESPACE/NAME}.
+  annotations: {}
+  # A TLS Secret in the release's namespace, for the hosts without a certificate. Defaults to a self-signed one.
+  defaultCertificate: ""
+
 fleet:
   # "envoy", or "native" for Portcullis's own proxy.
   engine: envoy

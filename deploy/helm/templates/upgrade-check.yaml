@@ -5,6 +5,11 @@ It renders nothing. `lookup` finds nothing in `helm template`, or before the fir
 {{- $name := include "portcullis.name" . }}
 {{- $running := lookup "apps/v1" "Deployment" .Release.Namespace $name }}
 {{- if and $running (not .Values.allowDisruptiveUpgrade) }}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-ingress" $name) }}
+{{- if or (not ($.Values.ingress).create) (and .data (not $.Values.ingress.config)) }}
+{{- fail "The release's IngressClass would be deleted or lose its settings: check ingress.create and ingress.config. If this is intended, set allowDisruptiveUpgrade=true." }}
+{{- end }}
+{{- end }}
 {{- if lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "gateways.gateway.networking.k8s.io" }}
 {{- $before := list }}
 {{- range $running.spec.template.spec.containers }}

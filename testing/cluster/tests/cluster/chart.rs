@@ -119,6 +119,31 @@ fn two_releases_do_not_conflict() {
 }
 
 #[test]
+fn the_ingress_values_become_a_class_with_its_gateway_and_config_map() {
+    if !portcullis_golang::is_usable() {
+        return;
+    }
+    let config = "{hsts-max-age: 31449600, use-gzip: true, proxy-body-size: 8m}";
+    let objects = rendered("edge", "team-a", &format!("ingress: {{create: true, config: {config}}}"));
+    let class = &objects["\"IngressClass\" \"team-a-edge\""];
+    assert_eq!(class["metadata"]["annotations"]["portcullis.dev/config-map"], "team-a/edge-ingress");
+    assert_eq!(
+        objects["\"ConfigMap\" \"edge-ingress\""]["data"],
+        json!({"hsts-max-age": "31449600", "use-gzip": "true", "proxy-body-size": "8m"})
+    );
+    let certificate = |objects: &Objects| {
+        let listener = &objects["\"Gateway\" \"edge-ingress\""]["spec"]["listeners"][1];
+        (
+            listener["tls"]["certificateRefs"][0]["name"].clone(),
+            objects.contains_key("\"Secret\" \"edge-ingress\""),
+        )
+    };
+    assert_eq!(certificate(&objects), ("edge-ingress".into(), true));
+    let with_own = rendered("edge", "team-a", "ingress: {create: true, defaultCertificate: wildcard}");
+    assert_eq!(certificate(&with_own), ("wildcard".into(), false));
+}
+
+#[test]
 fn rate_limit_values_become_options_and_a_port() {
     if !portcullis_golang::is_usable() {
         return;

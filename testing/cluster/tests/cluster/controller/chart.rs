@@ -16,6 +16,12 @@ const CLASS: &str = portcullis_cluster_testing::controller::ENVOY_CLASS;
 /// The release's namespace.
 const NAMESPACE: &str = "portcullis";
 
+const INGRESS: &str = "apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: {namespace: site, name: all}
+spec: {defaultBackend: {service: {name: echo, port: {number: 80}}}}
+";
+
 impl Fixture {
     /// The address of a Service's load balancer.
     async fn load_balancer_address(&self, name: &str) -> String {
@@ -29,7 +35,8 @@ impl Fixture {
     }
 }
 
-/// The API server accepts a release, and its controllers can serve a Gateway with Envoy using the chart's RBAC.
+/// The API server accepts a release, and its controllers can serve a Gateway and the chart's IngressClass with
+/// Envoy, using the chart's RBAC.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_release_serves_gateways() {
     let Some(mut fixture) = Fixture::dedicated("chart", Default::default()).await else { return };
@@ -43,7 +50,9 @@ spec: {type: LoadBalancer, selector: {app.kubernetes.io/name: edge}, ports: [{po
     fixture.cluster.apply(xds_service).unwrap();
     let address = fixture.load_balancer_address("front").await;
     // The fixture's ServiceAccount and RBAC from `deploy/` have other names.
-    let values = format!("fleet: {{xdsAddress: '{address}:18000'}}");
+    let fleet = format!("fleet: {{xdsAddress: '{address}:18000'}}");
+    let values =
+        format!("{fleet}\ningress: {{create: true, isDefault: true, config: {{block-user-agents: bot}}}}");
     fixture.cluster.apply(&chart::render("edge", NAMESPACE, &values).unwrap()).unwrap();
     fixture.cluster.wait(&["deployment/edge", "--namespace", NAMESPACE], "condition=Available").unwrap();
 
@@ -73,4 +82,17 @@ spec:
         get(&address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == 200)
     })
     .await;
+
+    fixture.cluster.apply(INGRESS).unwrap();
+    let address = fixture.address(NAMESPACE, "edge-ingress").await;
+    wait_for_async("the Ingress is served", async || {
+        get(&address, "any.example", "/").await.ok().filter(|(status, _)| *status == 200)
+    })
+    .await;
+    let is_refused = |values: &str| {
+        let upgrade = chart::render_in(&fixture.cluster, "edge", NAMESPACE, values);
+        upgrade.is_err_and(|error| error.to_string().contains("check ingress.create and ingress.config"))
+    };
+    let without_config = format!("{fleet}\ningress: {{create: true}}");
+    assert_eq!([&values, &fleet, &without_config].map(|values| is_refused(values)), [false, true, true]);
 }

@@ -1,0 +1,77 @@
+{{- if (.Values.ingress).create }}
+{{- $name := printf "%s-ingress" (include "portcullis.name" .) }}
+apiVersion: networking.k8s.io/v1
+kind: IngressClass
+metadata:
+  name: {{ .Values.ingress.className | default (include "portcullis.clusterName" .) | quote }}
+  labels:
+    {{- include "portcullis.labels" . | nindent 4 }}
+  annotations:
+    ingressclass.kubernetes.io/is-default-class: {{ .Values.ingress.isDefault | default false | quote }}
+    portcullis.dev/config-map: {{ .Release.Namespace }}/{{ $name }}
+    portcullis.dev/configure-gateway: "true"
+    {{- with .Values.ingress.annotations }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  controller: portcullis.dev/ingress-controller
+  parameters:
+    apiGroup: gateway.networking.k8s.io
+    kind: Gateway
+    name: {{ $name }}
+    namespace: {{ .Release.Namespace }}
+    scope: Namespace
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "portcullis.labels" . | nindent 4 }}
+data:
+  {{- range $key, $value := .Values.ingress.config }}
+  {{- /* Helm reads every number as a float, and would print a large one with an exponent. */}}
+  {{ $key | quote }}: {{ ternary (toJson $value) $value (kindIs "float64" $value) | quote }}
+  {{- end }}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "portcullis.labels" . | nindent 4 }}
+  annotations:
+    # Its load balancer would lose its address with it.
+    helm.sh/resource-policy: keep
+spec:
+  gatewayClassName: {{ include "portcullis.class" . }}
+  listeners:
+    - name: http
+      protocol: HTTP
+      port: 80
+      allowedRoutes: {namespaces: {from: All}}
+    - name: https
+      protocol: HTTPS
+      port: 443
+      allowedRoutes: {namespaces: {from: All}}
+      tls:
+        certificateRefs:
+          - name: {{ .Values.ingress.defaultCertificate | default $name | quote }}
+{{- if not .Values.ingress.defaultCertificate }}
+{{- $generated := genSelfSignedCert "ingress.invalid" nil (list "ingress.invalid") 3650 }}
+{{- $data := dict "tls.crt" (b64enc $generated.Cert) "tls.key" (b64enc $generated.Key) }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "portcullis.labels" . | nindent 4 }}
+type: kubernetes.io/tls
+data:
+  {{- (lookup "v1" "Secret" .Release.Namespace $name).data | default $data | toYaml | nindent 2 }}
+{{- end }}
+{{- end }}
