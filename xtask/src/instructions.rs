@@ -19,13 +19,14 @@ use record::Record;
 type Counts = BTreeMap<String, BTreeMap<u64, u64>>;
 
 /// Scenarios, the sizes that are checked, and further sizes that only the docs page shows.
-const SCENARIOS: [(&str, &[u64], &[u64]); 9] = [
+const SCENARIOS: [(&str, &[u64], &[u64]); 10] = [
     ("sets", &[2_500, 10], &[100, 1_000]),
     ("hosts", &[10_000, 10], &[1, 100, 1_000]),
     ("paths", &[10_000, 10, 1], &[100, 1_000]),
     ("policies-hosts", &[10_000, 10], &[100, 1_000]),
     ("policies-paths", &[10_000, 10], &[100, 1_000]),
     ("requests", &[1], &[]),
+    ("requests-ingress", &[1], &[]),
     ("requests-logged", &[1], &[]),
     ("requests-compressed", &[1], &[]),
     ("codec", &[1], &[]),

@@ -68,7 +68,8 @@ impl ProxySupport {
     }
 
     /// Reads an announcement. Names of a later release are ignored.
-    pub(crate) fn from_announcement(announced: &[String]) -> ProxySupport {
+    #[must_use]
+    pub fn from_announcement(announced: &[String]) -> ProxySupport {
         let names = |prefix| announced.iter().filter_map(move |name| name.strip_prefix(prefix));
         let filters = match names(FILTER_PREFIX).next() {
             Some(_) => names(FILTER_PREFIX).filter_map(FilterKind::from_name).collect(),

@@ -47,6 +47,9 @@ pub enum CompileError {
     /// A configured URL is not a valid request target.
     #[error("invalid URL")]
     Url,
+    /// The texts of a body rewrite cannot be compiled.
+    #[error("too many texts to replace")]
+    BodyRewrite,
     /// A backend has a filter that must run before the backend is selected.
     #[error("a backend cannot have a {0} filter")]
     NotForBackends(FilterKind),

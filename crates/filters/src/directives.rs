@@ -1,15 +1,18 @@
 //! Runs the directives of snippets: `if`, `set`, `rewrite`, `return`, and changes of the response.
 
+mod body_rewrite;
 mod evaluation;
 mod response_edits;
 
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use portcullis_http1::RequestHead;
 use portcullis_model::{Directive, Directives, Reason};
 
+use self::body_rewrite::CompiledBodyRewrite;
 pub(crate) use self::evaluation::Evaluation;
+use crate::budget::CpuShare;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::filter::{HttpFilter, Next, Response, ResponseHooks, Stop};
@@ -19,12 +22,17 @@ use crate::limits::MAX_REWRITE_CYCLES;
 use crate::variables::Variables;
 
 #[derive(Debug)]
-pub(crate) struct DirectivesFilter(Arc<Directives>);
+pub(crate) struct DirectivesFilter {
+    config: Arc<Directives>,
+    body: Option<Arc<CompiledBodyRewrite>>,
+}
 
 /// The changes that wait for the response. Their variables are expanded then, since an authorizer may yet set some.
 pub(crate) struct PendingEdits {
     evaluation: Evaluation,
     request: RequestHead,
+    cpu: CpuShare,
+    body: Option<(Arc<CompiledBodyRewrite>, CpuShare)>,
 }
 
 impl HttpFilter for DirectivesFilter {
@@ -32,7 +40,9 @@ impl HttpFilter for DirectivesFilter {
     type State = Box<PendingEdits>;
 
     fn compile(config: &Self::Config, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        Ok(DirectivesFilter(Arc::clone(config)))
+        let body = config.body.as_ref().map(CompiledBodyRewrite::new).transpose();
+        let body = body.map_err(|_| CompileError::BodyRewrite)?.map(Arc::new);
+        Ok(DirectivesFilter { config: Arc::clone(config), body })
     }
 
     async fn on_request_head(
@@ -41,7 +51,7 @@ impl HttpFilter for DirectivesFilter {
         _: &mut HeaderEdits,
     ) -> Result<Next<Self::State>, Stop> {
         let variables = Variables::new(host);
-        let server = if variables.is_target_changed() { &[][..] } else { &self.0.server };
+        let server = if variables.is_target_changed() { &[][..] } else { &self.config.server };
         let mut evaluation = Evaluation::new(variables);
         run(&mut evaluation, server, host).await?;
         let of_server = evaluation.edits.len();
@@ -51,13 +61,16 @@ impl HttpFilter for DirectivesFilter {
             if is_stale {
                 host.recompute_route();
             }
-            is_stale = !host.has_route_changed()? && run(&mut evaluation, &self.0.location, host).await?;
+            is_stale =
+                !host.has_route_changed()? && run(&mut evaluation, &self.config.location, host).await?;
             if !is_stale {
-                return Ok(match evaluation.edits.is_empty() {
+                return Ok(match evaluation.edits.is_empty() && self.body.is_none() {
                     true => Next::Continue,
                     false => Next::ContinueWith(Box::new(PendingEdits {
                         evaluation,
                         request: host.request().clone(),
+                        cpu: host.cpu_share(),
+                        body: self.body.clone().map(|body| (body, host.cpu_share())),
                     })),
                 });
             }
@@ -67,6 +80,9 @@ impl HttpFilter for DirectivesFilter {
 }
 
 async fn run(evaluation: &mut Evaluation, block: &[Directive], host: &mut impl Host) -> Result<bool, Stop> {
+    if block.is_empty() {
+        return Ok(false);
+    }
     let mut cpu = host.cpu_share();
     cpu.ready(host).await?;
     evaluation.run(&cpu, block, host.request())
@@ -75,9 +91,12 @@ async fn run(evaluation: &mut Evaluation, block: &[Directive], host: &mut impl H
 impl ResponseHooks for Box<PendingEdits> {
     fn poll_response_head(
         &mut self,
-        _: &mut Context<'_>,
+        cx: &mut Context<'_>,
         response: &mut Response<'_>,
     ) -> Poll<Result<(), Stop>> {
-        Poll::Ready(self.evaluation.edit_response(&self.request, &mut response.head.fields))
+        ready!(self.cpu.poll_ready(cx));
+        self.evaluation.edit_response(&self.cpu, &self.request, &mut response.head.fields)?;
+        let Some((body, cpu)) = self.body.take() else { return Poll::Ready(Ok(())) };
+        Poll::Ready(body.apply(response, (&self.evaluation.variables, &self.request), cpu))
     }
 }

@@ -15,13 +15,9 @@ use crate::filter::{HttpFilter, LocalReply, Next, Response, ResponseHooks, Stop}
 use crate::forward_auth::bodiless_request;
 use crate::header_edits::HeaderEdits;
 use crate::host::{Host, PendingSubresponse, Reservation, ServiceId, SubrequestSender, Subresponse};
-use crate::limits::{ERROR_PAGE_TIMEOUT, MAX_ERROR_PAGE_BYTES};
 use crate::proxy_headers::ExpandedHeaders;
 use crate::response_override::kept_headers;
 use crate::variables::Variables;
-
-/// The headers of the replaced response that a client needs to try again.
-const KEPT: [&[u8]; 4] = [b"www-authenticate", b"retry-after", b"set-cookie", b"strict-transport-security"];
 
 #[derive(Debug)]
 pub(crate) struct ErrorPagesFilter {
@@ -62,7 +58,9 @@ impl HttpFilter for ErrorPagesFilter {
             variables: Some(Variables::new(host)),
             cpu: host.cpu_share(),
             memory: host.reservation(),
-            sender: self.service.and_then(|id| host.sender(id, ERROR_PAGE_TIMEOUT, MAX_ERROR_PAGE_BYTES)),
+            sender: self
+                .service
+                .and_then(|id| host.sender(id, ErrorPages::TIMEOUT, ErrorPages::MAX_PAGE_BYTES)),
             page: None,
         })))
     }
@@ -74,8 +72,13 @@ impl ResponseHooks for Box<PendingErrorPage> {
         cx: &mut Context<'_>,
         response: &mut Response<'_>,
     ) -> Poll<Result<(), Stop>> {
-        if self.config.intercepts || response.context.is_local {
-            self.start(response.head.status())?;
+        let status = response.head.status();
+        if self.variables.is_some()
+            && (self.config.intercepts || response.context.is_local)
+            && self.config.page(status).is_some()
+        {
+            ready!(self.cpu.poll_ready(cx));
+            self.start(status)?;
         }
         let Some(pending) = &mut self.page else { return Poll::Ready(Ok(())) };
         let page = ready!(pending.as_mut().poll(cx));
@@ -90,15 +93,13 @@ impl ResponseHooks for Box<PendingErrorPage> {
 
 impl PendingErrorPage {
     fn start(&mut self, status: u16) -> Result<(), Stop> {
-        let Some((_, page)) = self.config.pages.iter().find(|(statuses, _)| statuses.contains(&status))
-        else {
-            return Ok(());
-        };
-        match (page, self.variables.take()) {
-            (ErrorPage::Directives(block), Some(variables)) => {
+        match (self.config.page(status), self.variables.take()) {
+            (Some(ErrorPage::Directives(block)), Some(variables)) => {
                 Evaluation::new(variables).run(&self.cpu, block, &mut self.request)?;
             }
-            (ErrorPage::Service(_, headers), Some(variables)) if self.memory.grow(MAX_ERROR_PAGE_BYTES) => {
+            (Some(ErrorPage::Service(_, headers)), Some(variables))
+                if self.memory.grow(ErrorPages::MAX_PAGE_BYTES) =>
+            {
                 let mut head = bodiless_request("GET", self.request.authority().unwrap_or_default(), b"/")?;
                 head.fields.push(b"x-code", status.to_string().as_bytes());
                 ExpandedHeaders::new(headers, &self.request, &variables)?.apply(&mut head);
@@ -115,7 +116,7 @@ fn reply(Subresponse { head, body, .. }: Subresponse, replaced: &Fields, reason:
     head.fields
         .known_values(Known::ContentType)
         .for_each(|value| headers.push_known(Known::ContentType, value));
-    for name in KEPT {
+    for name in ErrorPages::KEPT_HEADERS.map(str::as_bytes) {
         replaced.get_all(name).for_each(|value| headers.push(name, value));
     }
     LocalReply { status: head.status(), reason, headers, body }

@@ -124,6 +124,5 @@ pub(crate) const MAX_VARIABLE_BYTES: usize = 16 << 10;
 /// How often the directives of a path may run for one request, as in nginx.
 pub(crate) const MAX_REWRITE_CYCLES: usize = 10;
 
-/// The longest error page from a service, in bytes, and how long it is waited for.
-pub(crate) const MAX_ERROR_PAGE_BYTES: usize = 256 << 10;
-pub(crate) const ERROR_PAGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// About the most bytes that `sub_filter` reads or writes in one turn of its namespace.
+pub(crate) const MAX_REWRITE_STEP_BYTES: usize = 16 << 10;

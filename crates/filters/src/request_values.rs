@@ -82,14 +82,7 @@ fn query(request: &RequestHead) -> Option<&str> {
 /// names differ in `_` and `-`, since CGI and similar interfaces (RFC 3875 §4.1.18) map both to the same variable.
 pub(crate) fn set_trusted_header(request: &mut RequestHead, name: &HeaderName, value: Option<&[u8]>) {
     let name = name.as_str().as_bytes();
-    let folded = |byte: &u8| if *byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
-    let is_alias =
-        |other: &&[u8]| other.len() == name.len() && other.iter().map(folded).eq(name.iter().map(folded));
-    let sent: Vec<Vec<u8>> =
-        request.fields.iter().map(|(other, ..)| other).filter(is_alias).map(<[u8]>::to_vec).collect();
-    for other in sent {
-        request.fields.remove(&other);
-    }
+    request.fields.remove_with_aliases(name);
     if let Some(value) = value {
         request.fields.push(name, value);
     }

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::net::IpAddr;
 
 use portcullis_http1::{RequestHead, percent_encode};
-use portcullis_model::{FormatString, Reason, Template, TemplatePart};
+use portcullis_model::{FormatString, Reason, Substitution, Template, TemplatePart};
 use serde_json::Value;
 
 use crate::DynamicMetadata;
@@ -17,6 +17,7 @@ use crate::request_values::cookies;
 const NAMESPACE: &str = "portcullis.variables";
 /// It is set when the target is first changed.
 const ORIGINAL_TARGET: &str = "request_uri";
+const GROUPS: [&str; 9] = ["1", "2", "3", "4", "5", "6", "7", "8", "9"];
 const TOO_LARGE: Stop = Stop::Error { status: 431, reason: Reason::HeadTooLarge };
 
 /// What variables read besides the request's head.
@@ -45,6 +46,13 @@ impl Variables {
             self.metadata.as_ref().filter(|_| value.len() <= MAX_VARIABLE_BYTES).ok_or(TOO_LARGE)?;
         metadata.set(NAMESPACE, name, String::from_utf8_lossy(value).into());
         Ok(())
+    }
+
+    /// Whether a text contains a match, which then sets `$1` to `$9`.
+    pub(crate) fn capture(&self, pattern: &Substitution, text: &[u8]) -> Result<bool, Stop> {
+        let Some(groups) = pattern.groups(text) else { return Ok(false) };
+        let mut values = GROUPS.into_iter().zip(groups.into_iter().chain(std::iter::repeat(&[][..])));
+        values.try_for_each(|(name, value)| self.set(name, value)).map(|()| true)
     }
 
     /// A policy's script can write the metadata too, and the result must be fit for a header.
@@ -89,7 +97,7 @@ impl Variables {
                 TemplatePart::Method => out.extend_from_slice(request.method_name()),
                 TemplatePart::Target => out.extend(self.target(request)),
                 TemplatePart::EscapedTarget => escape(out, &self.target(request)),
-                TemplatePart::ClientIp => drop(write!(out, "{}", self.client)),
+                TemplatePart::ClientIp => append_ip(out, self.client),
                 TemplatePart::Path => out.extend(normalized_path(request.path())),
                 TemplatePart::Query => out.extend_from_slice(query()),
                 TemplatePart::QuerySeparator => out.extend((!query().is_empty()).then_some(b'?')),
@@ -108,6 +116,16 @@ impl Variables {
 /// Percent-encodes all but the unreserved characters.
 fn escape(out: &mut Vec<u8>, text: &[u8]) {
     percent_encode(out, text, |byte| !byte.is_ascii_alphanumeric() && !b"-._~".contains(&byte));
+}
+
+/// Every request of an Ingress needs this twice, and `Display` takes five times as long for IPv4.
+fn append_ip(out: &mut Vec<u8>, ip: IpAddr) {
+    let IpAddr::V4(ip) = ip else { return drop(write!(out, "{ip}")) };
+    for octet in ip.octets() {
+        let digits = [b'0' + octet / 100, b'0' + octet / 10 % 10, b'0' + octet % 10, b'.'];
+        out.extend(digits.into_iter().skip(usize::from(octet < 100) + usize::from(octet < 10)));
+    }
+    out.pop();
 }
 
 fn append_header(out: &mut Vec<u8>, request: &RequestHead, name: &str) {
@@ -157,6 +175,16 @@ pub(crate) fn normalized_path(path: &[u8]) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn an_address_is_written_as_the_standard_library_writes_it() {
+        let all = (0..=255).map(|octet| [octet, 0, 255 - octet, 10].into());
+        for ip in all.chain([std::net::IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, 1])]) {
+            let mut text = b"for ".to_vec();
+            super::append_ip(&mut text, ip);
+            assert_eq!(text, format!("for {ip}").as_bytes());
+        }
+    }
+
     #[test]
     fn a_path_is_normalized_as_by_nginx_and_stays_printable() {
         for (path, expected) in [

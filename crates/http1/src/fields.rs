@@ -193,6 +193,21 @@ impl Fields {
         });
     }
 
+    /// Removes every line with this name, or with one that differs from it only in underscores and hyphens.
+    pub fn remove_with_aliases(&mut self, name: &[u8]) {
+        let folded = |byte: &u8| if *byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
+        let Fields { text, entries, known, .. } = self;
+        entries.retain(|e| {
+            // From the end, because many names start alike.
+            let is_alias = e.name.end.wrapping_sub(e.name.start) as usize == name.len()
+                && e.name.slice(text).iter().zip(name).rev().all(|(one, other)| folded(one) == folded(other));
+            if is_alias && let Some(removed) = e.known {
+                known.remove(removed);
+            }
+            !is_alias
+        });
+    }
+
     /// Removes every line with an underscore in its name, and returns whether there was one.
     pub fn remove_underscored(&mut self) -> bool {
         let (before, text) = (self.entries.len(), &self.text);

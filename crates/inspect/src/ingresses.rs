@@ -6,6 +6,9 @@ use portcullis_api::ingress::{class_gateway, is_default_class};
 use portcullis_api::{Diagnostic, Kind, Object, ObjectKey, Severity};
 use portcullis_store::Store;
 
+/// The warning about a setting that a migration does not lose.
+const IGNORED_BY_NGINX_TOO: &str = "PC0909";
+
 /// Whether an object is an Ingress, and its class names no Gateway.
 pub(crate) fn is_foreign(store: &Store, object: &Object) -> bool {
     let Object::Ingress(ingress) = object else { return false };
@@ -28,7 +31,7 @@ pub(crate) fn summary(store: &Store, found: &[Diagnostic]) -> String {
     if count == 0 || store.list(Kind::IngressClass).next().is_none() {
         return String::new();
     }
-    for diagnostic in found {
+    for diagnostic in found.iter().filter(|one| one.rule.code != IGNORED_BY_NGINX_TOO) {
         if let Some(severity) = diagnostic.object.as_ref().and_then(|key| worst.get_mut(key)) {
             *severity = diagnostic.severity().max(*severity);
         }

@@ -54,7 +54,9 @@ pub use csrf::CsrfProtection;
 pub use custom_response::{
     CustomResponse, OverrideAction, OverrideRule, ResponseBody, ResponseOverride, ResponseSource,
 };
-pub use directives::{Directive, Directives, ErrorPage, ErrorPages, ResponseEdit, RewriteFlag, ValueTest};
+pub use directives::{
+    BodyRewrite, Directive, Directives, ErrorPage, ErrorPages, Replaced, ResponseEdit, RewriteFlag, ValueTest,
+};
 pub use dynamic_module::{DynamicModuleFilter, SharedLibrary};
 pub use dynamic_rewrite::{DynamicRewrite, HostSource};
 pub use ext_proc::{BodySendMode, ExternalProcessor, ProcessingOptions};

@@ -53,6 +53,18 @@ impl Template {
         self.0.iter().all(|part| matches!(part, TemplatePart::Text(_))).then(|| self.to_string())
     }
 
+    /// Whether its variables are only headers, the request line and the client's address, which both engines can expand.
+    #[must_use]
+    pub fn is_basic(&self) -> bool {
+        use TemplatePart::{Authority, ClientIp, EscapedTarget, Header, Host, Method, Target, Text};
+        self.0.iter().all(|part| {
+            matches!(
+                part,
+                Text(_) | Header(_) | Authority | Host | Method | Target | EscapedTarget | ClientIp
+            )
+        })
+    }
+
     /// The same with command operators, where the host keeps its port. `None` if a part has no operator.
     #[must_use]
     pub fn to_format(&self) -> Option<FormatString> {

@@ -258,14 +258,7 @@ impl Capabilities {
     #[must_use]
     pub fn envoy() -> Capabilities {
         let mut envoy = Capabilities::native();
-        let native_only = [
-            FilterKind::ClientCertificate,
-            FilterKind::ClientConcurrencyLimit,
-            FilterKind::ClientRateLimit,
-            FilterKind::Directives,
-            FilterKind::ErrorPages,
-        ];
-        envoy.filters = native_only.into_iter().fold(FilterKinds::ALL, FilterKinds::without);
+        envoy.filters = FilterKinds::ALL.without(FilterKind::ClientConcurrencyLimit);
         envoy.tls_versions.extend([TlsVersion::V1_0, TlsVersion::V1_1]);
         envoy.cipher_suites.extend(CipherSuite::NAMES.iter().map(|(_, suite)| *suite));
         envoy.selects_ed25519 = false;

@@ -12,6 +12,7 @@ mod client_certificates;
 mod error_pages;
 mod forward_auth;
 mod gateway_defaults;
+mod gateway_owner;
 mod headers;
 mod hosts;
 mod log_format;
@@ -25,6 +26,7 @@ mod schemes;
 mod settings;
 mod snippets;
 mod support;
+mod tracing;
 mod variables;
 
 use std::sync::Arc;
@@ -40,7 +42,7 @@ use crate::view::View;
 use reader::AnnotationReader;
 
 pub(crate) use class::{ClassOf, class_keys, ingress_class};
-pub(crate) use gateway_defaults::gateway_defaults;
+pub(crate) use gateway_defaults::{default_tracing, gateway_defaults};
 pub(crate) use hosts::is_valid_for;
 pub use support::ingress_reference;
 

@@ -30,7 +30,7 @@ use crate::attached_routes::ListenerRoutes;
 use crate::client_traffic::{client_policy, is_displaced};
 use crate::envoy_proxy::SettingsOf;
 use crate::gateways::{ClientCertificate, FleetOf, GroupOf, IsServed};
-use crate::ingress::gateway_defaults;
+use crate::ingress::{default_tracing, gateway_defaults};
 use crate::listeners::{Decisions, DeclaredListener, DeclaredListeners, FiltersOf, supports_filters};
 use crate::memo::Query;
 use crate::origin::origin;
@@ -77,6 +77,19 @@ impl ServedListener {
     fn access_logs(&self, view: &View<'_>, index: usize, own: &Arc<[AccessLog]>) -> Arc<[AccessLog]> {
         let defaults = gateway_defaults(view, &self.owner, index).filter(|_| own.is_empty());
         Arc::clone(defaults.as_ref().map_or(own, |defaults| &defaults.access_logs))
+    }
+
+    /// The options of the EnvoyProxy, with the tracing that an IngressClass configures if they have none.
+    fn with_tracing(
+        &self,
+        view: &View<'_>,
+        index: usize,
+        own: &Arc<ListenerOptions>,
+    ) -> Arc<ListenerOptions> {
+        match default_tracing(view, &self.owner, index) {
+            None => Arc::clone(own),
+            tracing => Arc::new(ListenerOptions { tracing, ..ListenerOptions::clone(own) }),
+        }
     }
 
     fn index_if_served(&self, view: &View<'_>) -> Option<usize> {
@@ -145,7 +158,11 @@ impl Query for ServedListener {
             route_order: settings.route_order,
             access_logs: self.access_logs(view, index, &settings.access_logs),
             // `tuning` is the model's name for the listener options from the EnvoyProxy.
-            tuning: with_patches(view, &self.gateway, &settings.listener_options),
+            tuning: with_patches(
+                view,
+                &self.gateway,
+                &self.with_tracing(view, index, &settings.listener_options),
+            ),
             routes: http_challenges::added_to(routes, view, &self.gateway, listener),
             grpc_routes: blocked_backends.block_http(attached.grpc.clone()),
             client: client_options(view, &self.owner, index),

@@ -12,6 +12,7 @@ pub(crate) mod authorization;
 mod basic_auth;
 mod body_limits;
 pub(crate) mod chain;
+pub(crate) mod client_certificate;
 mod compression;
 pub(crate) mod cors;
 pub(crate) mod credential;
@@ -19,6 +20,7 @@ mod csrf;
 pub(crate) mod custom_response;
 mod dynamic_module;
 pub(crate) mod dynamic_rewrite;
+mod error_pages;
 mod ext_proc;
 pub(crate) mod external_auth;
 mod fault;
@@ -33,9 +35,11 @@ pub(crate) mod oidc;
 mod rate_limit;
 pub(crate) mod recompute;
 pub(crate) mod redirect;
+mod response_edits;
 pub(crate) mod response_override;
 mod rewrite;
 mod route_guard;
+mod scripted;
 pub(crate) mod secret_parameters;
 pub(crate) mod session;
 pub(crate) mod wasm;
@@ -82,11 +86,11 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
         Filter::ForwardAuth(auth) => Box::new(&**auth),
         Filter::BodyLimit(limit) => Box::new(limit),
         Filter::ProxyHeaders(headers) => Box::new(&**headers),
-        Filter::ClientRateLimit(_)
-        | Filter::Directives(_)
-        | Filter::ErrorPages(_)
-        | Filter::ClientCertificate(_)
-        | Filter::ClientConcurrencyLimit(_) => Box::new(authorization::NativeOnly),
+        Filter::ClientRateLimit(limit) => Box::new(&**limit),
+        Filter::Directives(directives) => Box::new(&**directives),
+        Filter::ErrorPages(pages) => Box::new(&**pages),
+        Filter::ClientCertificate(check) => Box::new(&**check),
+        Filter::ClientConcurrencyLimit(_) => Box::new(authorization::NativeOnly),
     }
 }
 

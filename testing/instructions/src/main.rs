@@ -29,6 +29,7 @@ fn main() -> Outcome {
     match scenario.as_str() {
         "codec" => codec::run(),
         "requests" => requests::run(),
+        "requests-ingress" => requests::run_ingress(),
         "requests-logged" => requests::run_logged(),
         "requests-compressed" => requests::run_compressed(),
         "paths" => changes::measure_routes(Layout::Paths, size),

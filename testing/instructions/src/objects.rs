@@ -88,6 +88,28 @@ pub(crate) fn policy(number: usize, generation: usize) -> Outcome<Object> {
     }))
 }
 
+/// An Ingress for all paths of a host, and its class.
+pub(crate) fn ingress(host: &str) -> Outcome<[Object; 2]> {
+    let object = |kind: &str, spec: Value| {
+        admitted(
+            json!({"apiVersion": "networking.k8s.io/v1", "kind": kind, "metadata": {"name": "web"}, "spec": spec}),
+        )
+    };
+    let parameters = json!({"apiGroup": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gw"});
+    let backend = json!({"service": {"name": name(0), "port": {"number": 80}}});
+    let paths = json!([{"path": "/", "pathType": "Prefix", "backend": backend}]);
+    Ok([
+        object(
+            "IngressClass",
+            json!({"controller": portcullis_api::ingress::CONTROLLER, "parameters": parameters}),
+        )?,
+        object(
+            "Ingress",
+            json!({"ingressClassName": "web", "rules": [{"host": host, "http": {"paths": paths}}]}),
+        )?,
+    ])
+}
+
 pub(crate) fn service(number: usize) -> Outcome<Object> {
     let spec = json!({"ports": [{"name": "http", "port": 80}]});
     admitted(json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name(number)}, "spec": spec}))

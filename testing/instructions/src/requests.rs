@@ -48,6 +48,14 @@ pub(crate) fn run() -> Outcome {
     })
 }
 
+/// Requests through an Ingress with default settings.
+pub(crate) fn run_ingress() -> Outcome {
+    let mut connections = Connections::open(objects::ingress(wire::HOST)?.into(), ProxyOptions::default())?;
+    counter::begin()?;
+    let request = wire::request("/plain/17");
+    count("whole request through an Ingress", TIMES, || connections.exchange(&request, b"GET /plain/17 "))
+}
+
 /// Requests with an access log, without policies and with them.
 pub(crate) fn run_logged() -> Outcome {
     let key = SigningKey::generate(Algorithm::Rs256, "key");

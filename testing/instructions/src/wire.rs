@@ -23,7 +23,8 @@ pub(crate) const LAST_CHUNK: &[u8] = b"\r\n0\r\n\r\n";
 /// How long to wait for a connection or a message.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
-const HOST: &str = "www.example.com";
+/// The host of all requests.
+pub(crate) const HOST: &str = "www.example.com";
 
 const BROWSER_FIELDS: &str = "User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:130.0) Gecko/20100101 Firefox/130.0\r\n\
     Accept: text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8\r\n\

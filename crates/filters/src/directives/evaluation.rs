@@ -3,17 +3,15 @@
 use std::ops::ControlFlow;
 
 use portcullis_http1::{Fields, Known, RequestHead, percent_encode};
-use portcullis_model::{
-    Directive, FormatString, Reason, ResponseEdit, RewriteFlag, Substitution, Template, ValueTest,
-};
+use portcullis_model::{Directive, Reason, ResponseEdit, RewriteFlag, Template, ValueTest};
 
-use super::response_edits;
+use super::response_edits::ResponseEditor;
 use crate::budget::CpuShare;
 use crate::filter::{LocalReply, Stop};
-use crate::request_values::set_target;
+use crate::request_values::{set_target, set_trusted_header};
 use crate::variables::{Variables, normalized_path};
 
-const GROUPS: [&str; 9] = ["1", "2", "3", "4", "5", "6", "7", "8", "9"];
+const CPU_LIMIT: Stop = Stop::Error { status: 400, reason: Reason::CpuLimit };
 
 pub(crate) struct Evaluation {
     pub(super) variables: Variables,
@@ -35,25 +33,22 @@ impl Evaluation {
         block: &[Directive],
         request: &mut RequestHead,
     ) -> Result<bool, Stop> {
-        let outcome = cpu.run_limited(|| self.run_block(block, request));
-        let mut outcome = outcome.ok_or(Stop::Error { status: 400, reason: Reason::CpuLimit })?;
+        let mut outcome = cpu.run_limited(|| self.run_block(block, request)).ok_or(CPU_LIMIT)?;
         if let Err(Stop::Reply(reply)) = &mut outcome {
-            self.edit_response(request, &mut reply.headers)?;
+            self.edit_response(cpu, request, &mut reply.headers)?;
         }
         outcome.map(|_| std::mem::take(&mut self.is_stale))
     }
 
-    /// All edits together may add [`FormatString::MAX_EXPANSION_BYTES`].
-    pub(super) fn edit_response(&self, request: &RequestHead, headers: &mut Fields) -> Result<(), Stop> {
-        let mut left = FormatString::MAX_EXPANSION_BYTES;
-        let mut expand = |template: &Template| {
-            let text = self.variables.expand(template, request)?;
-            left = left
-                .checked_sub(text.len())
-                .ok_or(Stop::Error { status: 500, reason: Reason::HeadTooLarge })?;
-            Ok(text)
-        };
-        self.edits.iter().try_for_each(|edit| response_edits::apply(edit, headers, &mut expand))
+    pub(super) fn edit_response(
+        &self,
+        cpu: &CpuShare,
+        request: &RequestHead,
+        headers: &mut Fields,
+    ) -> Result<(), Stop> {
+        let mut editor = ResponseEditor::new(&self.variables, request);
+        cpu.run_limited(|| self.edits.iter().try_for_each(|edit| editor.apply(edit, headers)))
+            .ok_or(CPU_LIMIT)?
     }
 
     fn run_block(&mut self, block: &[Directive], request: &mut RequestHead) -> Result<ControlFlow<()>, Stop> {
@@ -73,8 +68,16 @@ impl Evaluation {
                 Directive::Set(name, value) => {
                     self.variables.set(name, &self.variables.expand(value, request)?)?;
                 }
+                Directive::RequestHeader(name, value) => {
+                    let value = self.variables.expand(value, request)?;
+                    set_trusted_header(
+                        request,
+                        name,
+                        Some(value.trim_ascii()).filter(|value| !value.is_empty()),
+                    );
+                }
                 Directive::Rewrite { pattern, target, flag } => {
-                    if self.matches(pattern, &normalized_path(request.path()))? {
+                    if self.variables.capture(pattern, &normalized_path(request.path()))? {
                         self.rewrite(target, *flag, request)?;
                         if *flag != RewriteFlag::Continue {
                             return Ok(ControlFlow::Break(()));
@@ -95,15 +98,8 @@ impl Evaluation {
         match test {
             ValueTest::IsTrue => Ok(!matches!(&*value, b"" | b"0")),
             ValueTest::Equals(other) => Ok(value == self.variables.expand(other, request)?),
-            ValueTest::Matches(pattern) => self.matches(pattern, &value),
+            ValueTest::Matches(pattern) => self.variables.capture(pattern, &value),
         }
-    }
-
-    /// A match sets `$1` to `$9`.
-    fn matches(&self, pattern: &Substitution, text: &[u8]) -> Result<bool, Stop> {
-        let Some(groups) = pattern.groups(text) else { return Ok(false) };
-        let mut values = GROUPS.into_iter().zip(groups.into_iter().chain(std::iter::repeat(&[][..])));
-        values.try_for_each(|(name, value)| self.variables.set(name, value)).map(|()| true)
     }
 
     fn rewrite(

@@ -1,71 +1,115 @@
 //! Changes of a response's headers.
 
-use portcullis_http1::Fields;
-use portcullis_model::{ResponseEdit, Template};
+use portcullis_http1::{Fields, RequestHead};
+use portcullis_model::{FormatString, Reason, Replaced, ResponseEdit, Template};
 
 use crate::filter::Stop;
+use crate::variables::Variables;
 
-pub(super) fn apply(
-    edit: &ResponseEdit,
-    headers: &mut Fields,
-    expand: &mut impl FnMut(&Template) -> Result<Vec<u8>, Stop>,
-) -> Result<(), Stop> {
-    let mut text = |template| expand(template).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    match edit {
-        ResponseEdit::Set(name, value) | ResponseEdit::Add(name, value) => {
-            let (name, value) = (name.as_str().as_bytes(), text(value)?);
-            if matches!(edit, ResponseEdit::Set(..)) {
-                headers.remove(name);
-            }
-            if !value.is_empty() {
-                headers.push(name, value.trim().as_bytes());
-            }
-        }
-        ResponseEdit::Location(from, to) => {
-            let (from, to) = (text(from)?, text(to)?);
-            let replace = |url: &str| Some(format!("{to}{}", url.strip_prefix(&from)?));
-            change(headers, "location", replace);
-            change(headers, "refresh", |value| with_attribute(value, "url", replace));
-        }
-        ResponseEdit::CookiePath(from, to) => {
-            let (from, to) = (text(from)?, text(to)?);
-            let replace = |path: &str| Some(format!("{to}{}", path.strip_prefix(&from)?));
-            change(headers, "set-cookie", |cookie| with_attribute(cookie, "path", replace));
-        }
-        ResponseEdit::CookieDomain(from, to) => {
-            let (from, to) = (text(from)?, text(to)?);
-            let is_same = |domain: &str| {
-                domain.trim_start_matches('.').eq_ignore_ascii_case(from.trim_start_matches('.'))
-            };
-            let replace = |domain: &str| is_same(domain).then(|| to.clone());
-            change(headers, "set-cookie", |cookie| with_attribute(cookie, "domain", replace));
-        }
-        ResponseEdit::CookieAttributes(name, attributes) => change(headers, "set-cookie", |cookie| {
-            cookie.strip_prefix(&**name)?.starts_with('=').then(|| format!("{cookie}{attributes}"))
-        }),
+/// Applies edits to one response. All together may add [`FormatString::MAX_EXPANSION_BYTES`].
+pub(super) struct ResponseEditor<'r> {
+    variables: &'r Variables,
+    request: &'r RequestHead,
+    bytes_left: usize,
+}
+
+impl<'r> ResponseEditor<'r> {
+    pub(super) fn new(variables: &'r Variables, request: &'r RequestHead) -> Self {
+        ResponseEditor { variables, request, bytes_left: FormatString::MAX_EXPANSION_BYTES }
     }
-    Ok(())
+
+    pub(super) fn apply(&mut self, edit: &ResponseEdit, headers: &mut Fields) -> Result<(), Stop> {
+        match edit {
+            ResponseEdit::Set(name, value) | ResponseEdit::Add(name, value) => {
+                let (name, value) = (name.as_str().as_bytes(), self.expand(value)?);
+                if matches!(edit, ResponseEdit::Set(..)) {
+                    headers.remove(name);
+                }
+                if !value.is_empty() {
+                    headers.push(name, value.trim().as_bytes());
+                }
+                Ok(())
+            }
+            ResponseEdit::Location(from, to) => {
+                change(headers, "location", |url| self.replace(url, from, to))?;
+                change(headers, "refresh", |value| {
+                    with_attribute(value, "url", |url| self.replace(url, from, to))
+                })
+            }
+            ResponseEdit::CookiePath(from, to) => change(headers, "set-cookie", |cookie| {
+                with_attribute(cookie, "path", |path| self.replace(path, from, to))
+            }),
+            ResponseEdit::CookieDomain(from, to) => change(headers, "set-cookie", |cookie| {
+                with_attribute(cookie, "domain", |domain| self.replace_domain(domain, from, to))
+            }),
+            ResponseEdit::CookieAttributes(name, attributes) => change(headers, "set-cookie", |cookie| {
+                let is_named = cookie.strip_prefix(&**name).is_some_and(|rest| rest.starts_with('='));
+                Ok(is_named.then(|| format!("{cookie}{attributes}")))
+            }),
+        }
+    }
+
+    fn expand(&mut self, template: &Template) -> Result<String, Stop> {
+        let text = self.variables.expand(template, self.request)?;
+        let left = self.bytes_left.checked_sub(text.len());
+        self.bytes_left = left.ok_or(Stop::Error { status: 500, reason: Reason::HeadTooLarge })?;
+        Ok(String::from_utf8_lossy(&text).into_owned())
+    }
+
+    fn replace(&mut self, value: &str, from: &Replaced, to: &Template) -> Result<Option<String>, Stop> {
+        let kept = match from {
+            Replaced::Text(start) => value.strip_prefix(&self.expand(start)?),
+            Replaced::Matching(pattern) => self.variables.capture(pattern, value.as_bytes())?.then_some(""),
+        };
+        kept.map(|kept| Ok(self.expand(to)? + kept)).transpose()
+    }
+
+    fn replace_domain(
+        &mut self,
+        domain: &str,
+        from: &Replaced,
+        to: &Template,
+    ) -> Result<Option<String>, Stop> {
+        let domain = domain.trim_start_matches('.');
+        let Replaced::Text(name) = from else { return self.replace(domain, from, to) };
+        let is_same = domain.eq_ignore_ascii_case(self.expand(name)?.trim_start_matches('.'));
+        is_same.then(|| self.expand(to)).transpose()
+    }
 }
 
 /// Replaces the values of a header for which `replace` has a result.
-fn change(headers: &mut Fields, name: &str, replace: impl Fn(&str) -> Option<String>) {
+fn change(
+    headers: &mut Fields,
+    name: &str,
+    mut replace: impl FnMut(&str) -> Result<Option<String>, Stop>,
+) -> Result<(), Stop> {
     let replaced = |value: &[u8]| {
-        str::from_utf8(value).ok().and_then(&replace).map_or_else(|| value.to_vec(), Vec::from)
+        let new = str::from_utf8(value).map_or(Ok(None), &mut replace)?;
+        Ok(new.map_or_else(|| value.to_vec(), Vec::from))
     };
-    let values: Vec<Vec<u8>> = headers.get_all(name.as_bytes()).map(replaced).collect();
+    let values: Vec<Vec<u8>> = headers.get_all(name.as_bytes()).map(replaced).collect::<Result<_, Stop>>()?;
     headers.remove(name.as_bytes());
     for value in values {
         headers.push(name.as_bytes(), &value);
     }
+    Ok(())
 }
 
 /// A value of the form `first; name=value; …`, with one attribute replaced.
-fn with_attribute(text: &str, name: &str, replace: impl Fn(&str) -> Option<String>) -> Option<String> {
+fn with_attribute(
+    text: &str,
+    name: &str,
+    mut replace: impl FnMut(&str) -> Result<Option<String>, Stop>,
+) -> Result<Option<String>, Stop> {
     let mut parts: Vec<String> = text.split(';').map(str::to_owned).collect();
-    parts.iter_mut().skip(1).find_map(|part| {
-        let (key, value) = part.split_once('=').filter(|(key, _)| key.trim().eq_ignore_ascii_case(name))?;
-        *part = format!("{key}={}", replace(value.trim())?);
-        Some(())
-    })?;
-    Some(parts.join(";"))
+    for part in parts.iter_mut().skip(1) {
+        if let Some((key, value)) =
+            part.split_once('=').filter(|(key, _)| key.trim().eq_ignore_ascii_case(name))
+            && let Some(value) = replace(value.trim())?
+        {
+            *part = format!("{key}={value}");
+            return Ok(Some(parts.join(";")));
+        }
+    }
+    Ok(None)
 }

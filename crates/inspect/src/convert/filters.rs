@@ -45,7 +45,7 @@ impl RuleConverter<'_, '_> {
                 );
             }
             Filter::Directives(_) => self.differs(
-                "response headers with variables, rewrites of Location and Set-Cookie, and the session cookie's \
+                "headers with variables or conditions, sub_filter, rewrites of Location and Set-Cookie, and the session cookie's \
                  Domain, SameSite and Secure are left out",
             ),
             Filter::Compression(compression) => self.compression(compression),

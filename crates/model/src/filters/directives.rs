@@ -1,6 +1,7 @@
 //! What depends on the request in nginx's snippets: the directives of its rewrite module, and changes of the response.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,22 @@ pub struct Directives {
     pub server: Vec<Directive>,
     /// Those of the path.
     pub location: Vec<Directive>,
+    /// The texts to replace in the response's body.
+    pub body: Option<BodyRewrite>,
+}
+
+/// Replaces texts in a response's body while it streams, unless it is compressed.
+///
+/// Source: the documentation of `ngx_http_sub_module`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct BodyRewrite {
+    /// Each text, which is not empty and whose ASCII case does not count, with its replacement.
+    pub replacements: Vec<(Arc<str>, Template)>,
+    /// Whether only the first occurrence of each is replaced.
+    pub once: bool,
+    /// The media types of the bodies. `*` stands for all.
+    pub media_types: Vec<Arc<str>>,
 }
 
 /// One directive. A regular expression is a [`Substitution`] without a replacement, whose groups become `$1` to `$9`.
@@ -35,6 +52,8 @@ pub enum Directive {
     },
     /// Sets a variable.
     Set(Arc<str>, Template),
+    /// Replaces a header of the request. An empty value removes it.
+    RequestHeader(HeaderName, Template),
     /// Replaces a path that matches.
     Rewrite {
         /// What the normalized path must match.
@@ -84,14 +103,24 @@ pub enum ResponseEdit {
     Set(HeaderName, Template),
     /// Adds a header, unless the value is empty.
     Add(HeaderName, Template),
-    /// In `Location` and `Refresh`, replaces this start of the URL with that.
-    Location(Template, Template),
-    /// In `Set-Cookie`, replaces this start of `Path` with that.
-    CookiePath(Template, Template),
-    /// In `Set-Cookie`, replaces this `Domain` with that.
-    CookieDomain(Template, Template),
+    /// Rewrites the URL in `Location` and `Refresh`.
+    Location(Replaced, Template),
+    /// Rewrites `Path` in `Set-Cookie`.
+    CookiePath(Replaced, Template),
+    /// Rewrites `Domain` in `Set-Cookie`. A [`Replaced::Text`] has to be the whole domain.
+    CookieDomain(Replaced, Template),
     /// Appends attributes, each after a semicolon, to the cookie with this name.
     CookieAttributes(Arc<str>, Arc<str>),
+}
+
+/// What a [`ResponseEdit`] replaces in a value.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Replaced {
+    /// This start.
+    Text(Template),
+    /// All of it, if it contains a match. The replacement may have the groups.
+    Matching(Substitution),
 }
 
 /// Replaces responses by status.
@@ -118,11 +147,29 @@ impl Directive {
     /// The statuses for which the text of a [`Directive::Return`] is a URL.
     pub const REDIRECT_STATUSES: [u16; 5] = [301, 302, 303, 307, 308];
 
+    /// Whether it only changes the response, without a regular expression and with [basic](Template::is_basic) templates.
+    #[must_use]
+    pub fn is_basic_edit(&self) -> bool {
+        use ResponseEdit::{Add, CookieAttributes, CookieDomain, CookiePath, Location, Set};
+        match self {
+            Directive::Response(Set(_, value) | Add(_, value)) => value.is_basic(),
+            Directive::Response(Location(from, to) | CookiePath(from, to) | CookieDomain(from, to)) => {
+                matches!(from, Replaced::Text(from) if from.is_basic()) && to.is_basic()
+            }
+            Directive::Response(CookieAttributes(..)) => true,
+            Directive::If { .. }
+            | Directive::Set(..)
+            | Directive::RequestHeader(..)
+            | Directive::Rewrite { .. }
+            | Directive::Return(..) => false,
+        }
+    }
+
     fn may_divert(&self) -> bool {
         match self {
             Directive::If { block, .. } => block.iter().any(Directive::may_divert),
             Directive::Rewrite { .. } | Directive::Return(..) => true,
-            Directive::Set(..) | Directive::Response(_) => false,
+            Directive::Set(..) | Directive::RequestHeader(..) | Directive::Response(_) => false,
         }
     }
 }
@@ -136,6 +183,20 @@ impl Directives {
 }
 
 impl ErrorPages {
+    /// The headers of the replaced response that a client needs to try again.
+    pub const KEPT_HEADERS: [&str; 4] =
+        ["www-authenticate", "retry-after", "set-cookie", "strict-transport-security"];
+    /// The largest page of a service, in bytes. A larger one is sent empty.
+    pub const MAX_PAGE_BYTES: usize = 256 << 10;
+    /// How long a service may take before the original response is sent.
+    pub const TIMEOUT: Duration = Duration::from_secs(5);
+
+    /// The page for a status.
+    #[must_use]
+    pub fn page(&self, status: u16) -> Option<&ErrorPage> {
+        self.pages.iter().find(|(statuses, _)| statuses.contains(&status)).map(|(_, page)| page)
+    }
+
     /// The services of its pages.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
         self.pages.iter().filter_map(|(_, page)| match page {

@@ -180,6 +180,7 @@ impl RoutePlace<'_> {
         if let Some((own, options)) = own_options.zip(rule.options.as_mut()) {
             let options = Arc::make_mut(options);
             options.skips_access_log = own.skips_access_log;
+            options.tracing = options.tracing.take().or_else(|| own.tracing.clone());
             options.path_rank.clone_from(&own.path_rank);
             options.stream_idle_timeout = own.stream_idle_timeout.or(options.stream_idle_timeout);
         }

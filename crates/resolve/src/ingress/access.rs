@@ -147,6 +147,8 @@ pub(super) fn rate_limit(
 }
 
 pub(super) fn concurrency_limit(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
+    let value = reader.get("limit-connections").filter(|value| value.text != "0")?;
+    reader.require_native(&value);
     let (requests, exempt, status) = limit(reader, "limit-connections", "limit-conn-status-code")?;
     let limit = ClientConcurrencyLimit { owner: origin(reader.key), requests, exempt, status };
     Some(Filter::ClientConcurrencyLimit(Arc::new(limit)))
@@ -159,7 +161,6 @@ fn limit(
     status_key: &str,
 ) -> Option<(u32, ClientNetworks, u16)> {
     let value = reader.get(name).filter(|value| value.text != "0")?;
-    reader.require_native(&value);
     let requests =
         reader.validator.integer(&value.path, value.text.parse().unwrap_or(0i64), 1..=1_000_000)?;
     let exempt = reader.get("limit-allowlist").or_else(|| reader.get("limit-whitelist"));

@@ -16,7 +16,7 @@ use super::paths::any_key;
 use super::reader::{CAUSES, annotation_field, parse_flag};
 use super::support::{CONFIG_KEYS, Support, is_off, support_of};
 use crate::age::CreationOrder;
-use crate::causes::INGRESS_TUNING_IGNORED;
+use crate::causes::{INGRESS_SETTING_UNKNOWN, INGRESS_TUNING_IGNORED};
 use crate::finding::Finding;
 use crate::gateways::ManagedGateway;
 use crate::memo::Query;
@@ -224,7 +224,15 @@ fn report_keys(validator: &mut Validator<'_>, config: &BTreeMap<String, String>,
                     format_args!("the key {name} is not needed"),
                 );
             }
-            Some((Support::Ignored, note)) => {
+            Some((Support::Removed, note)) => {
+                validator.report(
+                    &INGRESS_SETTING_UNKNOWN,
+                    &path,
+                    format_args!("the key {name} has no effect. {note}"),
+                );
+            }
+            Some((Support::AlwaysOn, _)) if !is_off(value) => {}
+            Some((Support::Ignored | Support::AlwaysOn, note)) => {
                 validator.partly_ignored(&path, format_args!("the key {name} has no effect. {note}"));
             }
             None => match intended_protection(name).filter(|intended| !config.contains_key(*intended)) {

@@ -36,16 +36,16 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<HostClientAuth> 
         }
     };
     let Some(named) = named else { return reader.invalid(&verify.or(subject)?, "it needs auth-tls-secret") };
-    let (secret, view) = (reader.object(&named, Kind::Secret)?, reader.validator.view);
     let error_page = reader.get("auth-tls-error-page").and_then(|url| read_template(reader, &url, url.text));
+    let passes_certificate = reader.is_on("auth-tls-pass-certificate-to-upstream", false);
+    let (secret, view) = (reader.object(&named, Kind::Secret)?, reader.validator.view);
     let filter = Filter::ClientCertificate(Arc::new(ClientCertificateCheck {
         secret: origin(&secret),
         mode,
         error_page,
         subject: subject.and_then(|value| reader.valid(&value, search(value.text, false))),
-        passes_certificate: reader.is_on("auth-tls-pass-certificate-to-upstream", false),
+        passes_certificate,
     }));
-    reader.require_native(&named);
     let crls = entry(view, &secret, CRL_KEY).map_or(Ok(Vec::new()), |_| revocation_lists(view, &secret));
     let checks =
         Arc::new(CertificateChecks { crls: reader.valid(&named, crls)?, ..CertificateChecks::default() });

@@ -11,10 +11,16 @@ use super::snippets::{ErrorTarget, Snippet};
 
 /// The page of the annotations. It has none without `custom-http-errors`.
 pub(super) fn read(reader: &mut AnnotationReader<'_>) -> ErrorPages {
-    let pages = Vec::from_iter(service_page(reader));
-    ErrorPages {
-        intercepts: !pages.is_empty() && !reader.is_on("disable-proxy-intercept-errors", false),
-        pages,
+    let page = service_page(reader);
+    let disabled = page.as_ref().and_then(|_| reader.inherited("disable-proxy-intercept-errors"));
+    match disabled.filter(|value| reader.flag(value) == Some(true)) {
+        Some(value) if reader.validator.view.engine().is_envoy() => {
+            reader.validator.partly_ignored(&value.path, "with Envoy, it turns off all error pages");
+            ErrorPages { pages: Vec::new(), intercepts: false }
+        }
+        disabled => {
+            ErrorPages { intercepts: page.is_some() && disabled.is_none(), pages: Vec::from_iter(page) }
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Filter, ForwardAuth, HeaderName, HostPattern, ProxyHeaders, Template, TemplatePart};
+use portcullis_model::{Filter, ForwardAuth, HeaderName, HostPattern, ProxyHeaders, Template};
 
 use super::headers::{self, header_name, read_template, request_header, within_limit};
 use super::reader::{AnnotationReader, Setting};
@@ -70,11 +70,7 @@ pub(super) fn filter(
 }
 
 fn has_only_envoy_variables(ForwardAuth { target, headers, sign_in, .. }: &ForwardAuth) -> bool {
-    let mut parts =
-        headers.0.iter().map(|(_, value)| value).chain([target]).chain(sign_in).flat_map(|text| &text.0);
-    parts.all(|part| {
-        *part == TemplatePart::EscapedTarget || Template(vec![part.clone()]).to_format().is_some()
-    })
+    headers.0.iter().map(|(_, value)| value).chain([target]).chain(sign_in).all(Template::is_basic)
 }
 
 /// Reads either the annotations, or the ConfigMap's keys that start with `global-`.

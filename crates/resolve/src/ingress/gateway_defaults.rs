@@ -4,14 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_api::ingress::CONFIG_MAP_ANNOTATION;
+use portcullis_api::ingress::{CONFIG_MAP_ANNOTATION, snippet};
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{AccessLog, ClientIpSource, ClientOptions, HeaderName, ProxyProtocolMode, TlsVersion};
+use portcullis_model::{
+    AccessLog, ClientIpSource, ClientOptions, HeaderName, ProxyProtocolMode, TlsVersion, Tracing,
+};
 
 use super::access::parse_network;
 use super::class::ClassOf;
-use super::log_format;
 use super::reader::{annotation_field, parse_flag};
+use super::{log_format, tracing};
+use crate::envoy_proxy::SettingsOf;
 use crate::listeners::DeclaredListeners;
 use crate::memo::Query;
 use crate::validator::Validator;
@@ -28,6 +31,8 @@ pub(crate) struct GatewayDefaults {
     pub(crate) min_version: TlsVersion,
     /// For a Gateway whose EnvoyProxy has none.
     pub(crate) access_logs: Arc<[AccessLog]>,
+    /// Likewise.
+    pub(crate) tracing: Option<Tracing>,
 }
 
 /// The defaults of the listener with this index, if it accepts Ingresses.
@@ -39,6 +44,12 @@ pub(crate) fn gateway_defaults(
     let query = (owner.kind == Kind::Gateway).then(|| DefaultsOf(owner.clone()))?;
     let defaults = Option::clone(&view.get(&query))?;
     view.get(&DeclaredListeners { owner: owner.clone() }).get(index)?.accepts_ingresses.then_some(defaults)
+}
+
+/// The tracing in those defaults, unless the Gateway has its own.
+pub(crate) fn default_tracing(view: &View<'_>, owner: &ObjectKey, index: usize) -> Option<Tracing> {
+    let tracing = gateway_defaults(view, owner, index)?.tracing.clone()?;
+    view.get(&SettingsOf { gateway: owner.clone() }).listener_options.tracing.is_none().then_some(tracing)
 }
 
 /// Query: the defaults of a Gateway, from the first of its classes that has any.
@@ -85,7 +96,23 @@ impl GatewayDefaults {
             log_format::access_log(text, &mut |problem| warn("log-format-upstream", problem))
         });
         let min_version = if requires_tls13(config) { TlsVersion::V1_3 } else { TlsVersion::V1_0 };
-        GatewayDefaults { client: Arc::new(client), min_version, access_logs: log.into_iter().collect() }
+        GatewayDefaults {
+            client: Arc::new(client),
+            min_version,
+            access_logs: log.into_iter().collect(),
+            tracing: tracing::of_listeners(validator, config),
+        }
+    }
+
+    /// Whether the client's address is taken from this header, or from `proxy_protocol`.
+    pub(super) fn finds_clients_in(&self, source: &str) -> bool {
+        let protocol = self.client.socket.proxy_protocol.map(|_| "proxy_protocol");
+        self.client
+            .client_ip
+            .source
+            .header_name()
+            .or(protocol)
+            .is_some_and(|own| own.eq_ignore_ascii_case(source))
     }
 
     /// Whether the client's address is taken from a load balancer.
@@ -103,12 +130,22 @@ fn client_ip_source(config: &BTreeMap<String, String>) -> Result<ClientIpSource,
         config.get("proxy-real-ip-cidr").map_or("0.0.0.0/0", String::as_str).split(',').map(str::trim);
     let networks: Option<Vec<_>> = networks.filter(|text| !text.is_empty()).map(parse_network).collect();
     let networks = networks.ok_or("is not a list of CIDRs, so no header is trusted")?;
-    let header = config.get("forwarded-for-header").and_then(|name| HeaderName::new(name));
+    let header = real_ip_header(config).or_else(|| HeaderName::new(config.get("forwarded-for-header")?));
     match header.filter(|name| name.as_str() != "x-forwarded-for") {
         None => Ok(ClientIpSource::TrustedCidrs(networks)),
         Some(name) if networks.iter().any(|network| network.prefix_len() == 0) => {
             Ok(ClientIpSource::Header { name, fail_closed: false })
         }
-        Some(_) => Err("cannot be combined with forwarded-for-header, so no header is trusted"),
+        Some(_) => Err(
+            "cannot be combined with forwarded-for-header, so no header is trusted: remove that key if the load balancer appends to X-Forwarded-For too, as Cloudflare does",
+        ),
     }
+}
+
+/// The header that the ConfigMap's `server-snippet` names for all hosts.
+fn real_ip_header(config: &BTreeMap<String, String>) -> Option<HeaderName> {
+    snippet::parse(config.get("server-snippet")?).ok()?.iter().find_map(|directive| match &*directive.words {
+        [name, header] if name == "real_ip_header" => HeaderName::new(header),
+        _ => None,
+    })
 }

@@ -1,15 +1,21 @@
 //! `log-format-upstream`, with command operators in place of nginx's variables.
 
-use std::collections::BTreeMap;
-
 use portcullis_model::{AccessLog, FormatString, LogFormat, LogSubject};
+use serde_json::{Map, Value};
 
 use super::variables::{is_name_character, split_variable, template};
 
 /// The variables that only logs have, or that are written differently there.
-const OPERATORS: [(&str, &str); 15] = [
+const OPERATORS: [(&str, &str); 21] = [
     ("args query_string", "%REQ(:query)%"),
     ("body_bytes_sent bytes_sent upstream_response_length", "%BYTES_SENT%"),
+    ("content_length", "%REQ(content-length)%"),
+    ("content_type", "%REQ(content-type)%"),
+    ("ingress_name", "%REQ(:route-name)%"),
+    ("namespace", "%REQ(:route-namespace)%"),
+    // `$proxy_upstream_name` names a canary itself.
+    ("proxy_alternative_upstream_name", ""),
+    ("proxy_protocol_port remote_port", "%DOWNSTREAM_REMOTE_PORT%"),
     ("msec", "%START_TIME(%s.%3f)%"),
     ("proxy_protocol_addr", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
     ("proxy_upstream_name service_name", "%UPSTREAM_CLUSTER%"),
@@ -28,15 +34,22 @@ const OPERATORS: [(&str, &str); 15] = [
 /// The variables of a format that Envoy logs as `-`.
 pub(super) fn native_only_variables(text: &str) -> impl Iterator<Item = &str> {
     let names = text.split('$').skip(1).map(|piece| split_variable(piece).0);
-    names.filter(|name| matches!(*name, "args" | "query_string" | "remote_user"))
+    names.filter(|name| {
+        matches!(*name, "args" | "ingress_name" | "namespace" | "query_string" | "remote_user")
+    })
 }
 
 /// The log on standard output. `warn` is told what it lacks.
 pub(super) fn access_log(text: &str, warn: &mut impl FnMut(&str)) -> Option<AccessLog> {
     let mut unknown = Vec::new();
     let format = log_format(text, &mut unknown);
+    if matches!(format, Some(LogFormat::Json(_)))
+        && object(text).iter().flatten().any(|(_, value)| value.is_object())
+    {
+        warn("has nested objects, whose fields are logged as outer.inner");
+    }
     if format.is_none() {
-        warn("has no effect: it is neither one line of text nor a flat JSON object");
+        warn("has no effect: it is neither one line of text nor a JSON object");
     } else if !unknown.is_empty() {
         warn(&format!("has variables that are logged as \"-\": ${}", unknown.join(", $")));
     }
@@ -54,9 +67,22 @@ fn log_format(text: &str, unknown: &mut Vec<String>) -> Option<LogFormat> {
     if !text.starts_with('{') {
         return translated(&format!("{text}\n"), unknown).map(LogFormat::Text);
     }
-    let fields: BTreeMap<String, String> = serde_json::from_str(&with_quoted_variables(text)).ok()?;
-    let fields = fields.into_iter().map(|(name, value)| Some((name.into(), translated(&value, unknown)?)));
+    let fields = flattened("", object(text)?).into_iter();
+    let fields = fields.map(|(name, value)| Some((name.into(), translated(&value, unknown)?)));
     fields.collect::<Option<_>>().map(LogFormat::Json)
+}
+
+fn object(text: &str) -> Option<Map<String, Value>> {
+    serde_json::from_str(&with_quoted_variables(text)).ok()
+}
+
+fn flattened(prefix: &str, object: Map<String, Value>) -> Vec<(String, String)> {
+    let fields = |(name, value): (String, Value)| match value {
+        Value::Object(inner) => flattened(&format!("{prefix}{name}."), inner),
+        Value::String(text) => vec![(format!("{prefix}{name}"), text)],
+        other => vec![(format!("{prefix}{name}"), other.to_string())],
+    };
+    object.into_iter().flat_map(fields).collect()
 }
 
 /// Makes JSON of a format with numbers such as `"status": $status`.
@@ -102,6 +128,16 @@ fn operator(name: &str) -> Option<String> {
 mod tests {
     use super::*;
     use crate::validator::envoy_only_operators;
+
+    #[test]
+    fn nested_objects_are_flattened_with_a_warning() {
+        let (text, mut warnings) = (r#"{"http": {"status": $status, "v": 1}}"#, Vec::new());
+        let log = access_log(text, &mut |warning| warnings.push(warning.to_owned())).unwrap();
+        let fields = [("http.status", "%RESPONSE_CODE%"), ("http.v", "1")];
+        let expected = fields.map(|(name, text)| (name.into(), FormatString::new(text).unwrap()));
+        assert_eq!(log.format, LogFormat::Json(expected.into_iter().collect()));
+        assert_eq!(warnings, ["has nested objects, whose fields are logged as outer.inner"]);
+    }
 
     #[test]
     fn both_engines_have_every_operator() {

@@ -13,7 +13,9 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 
 use super::class::ManagedIngressClass;
 use super::support::{ANNOTATIONS, CONFIG_KEYS, Support, Table, is_off, support_of};
-use crate::causes::{INGRESS_CLOSED, INGRESS_SETTING_IGNORED, INGRESS_TUNING_IGNORED};
+use crate::causes::{
+    INGRESS_CLOSED, INGRESS_SETTING_IGNORED, INGRESS_SETTING_UNKNOWN, INGRESS_TUNING_IGNORED,
+};
 use crate::engine::Source;
 use crate::finding::Finding;
 use crate::validator::{ValidationCauses, Validator};
@@ -132,6 +134,14 @@ impl<'a> AnnotationReader<'a> {
         value: &Setting<'_>,
         range: RangeInclusive<T>,
     ) -> Option<T> {
+        if value.text.parse::<i64>().is_err() {
+            self.validator.report(
+                &INGRESS_SETTING_UNKNOWN,
+                &value.path,
+                "it is not a plain number, so the default applies",
+            );
+            return None;
+        }
         let number = value.text.parse().ok().filter(|number| range.contains(number));
         number.or_else(|| {
             self.ignored(value, format_args!("it is not a number from {} to {}", range.start(), range.end()))
@@ -204,15 +214,20 @@ impl<'a> AnnotationReader<'a> {
                 Some((Support::Closes, note)) => {
                     validator.report(&INGRESS_CLOSED, &path, format_args!("it is not supported. {note}"));
                 }
-                Some((Support::Ignored, note)) => {
+                Some((Support::Removed, note)) => validator.report(&INGRESS_SETTING_UNKNOWN, &path, note),
+                Some((Support::AlwaysOn, _)) if !is_off(value) => {}
+                Some((Support::Ignored | Support::AlwaysOn, note)) => {
                     validator.partly_ignored(&path, format_args!("it has no effect. {note}"));
                 }
                 Some((Support::Tuning, note)) => validator.report(&INGRESS_TUNING_IGNORED, &path, note),
                 None if intended_protection(self.ingress, name).is_some() => {}
-                None => match intended_annotation(name) {
-                    Some(known) => validator.ignored(&path, format_args!("did you mean {known}?")),
-                    None => validator.ignored(&path, "ingress-nginx has no such annotation"),
-                },
+                None => {
+                    let suggestion =
+                        intended_annotation(name).map(|known| format!(": did you mean {known}?"));
+                    let problem =
+                        format_args!("there is no such annotation{}", suggestion.unwrap_or_default());
+                    validator.report(&INGRESS_SETTING_UNKNOWN, &path, problem);
+                }
             }
         }
         for (path, intended) in stray_protections(self.ingress) {

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{ResponseEdit, Template};
+use portcullis_model::{Directive, Replaced, ResponseEdit, Template};
 
 use super::backend_tls::host_name;
+use super::paths::capturing;
 use super::reader::{AnnotationReader, Setting};
 use super::variables::template;
 
@@ -16,15 +17,20 @@ pub(super) fn read(
     let location = setting("proxy-redirect-from").zip(setting("proxy-redirect-to"));
     let cookies = [setting("proxy-cookie-path"), setting("proxy-cookie-domain")];
     let [path, domain] = cookies.map(|value| {
-        let words: Vec<&str> =
-            value.as_ref()?.text.split_whitespace().map(|word| word.trim_matches('"')).collect();
-        pair(reader, &value?, &words)
+        let words = value.as_ref()?.text.split_whitespace().map(|word| word.trim_matches('"')).collect();
+        Some((value?, words))
     });
-    let location = location.and_then(|(from, to)| pair(reader, &from, &[from.text, to.text]));
+    let location = location.map(|(from, to)| {
+        let words = vec![from.text, to.text];
+        (from, words)
+    });
+    let mut rewrite = |setting: Option<(Setting<'_>, Vec<&str>)>, edit| {
+        setting.and_then(|(at, words)| replacement(reader, &at, &words, edit))
+    };
     let edits = [
-        location.map(|(from, to)| ResponseEdit::Location(from, to)),
-        path.map(|(from, to)| ResponseEdit::CookiePath(from, to)),
-        domain.map(|(from, to)| ResponseEdit::CookieDomain(from, to)),
+        rewrite(location, ResponseEdit::Location as NewEdit),
+        rewrite(path, ResponseEdit::CookiePath),
+        rewrite(domain, ResponseEdit::CookieDomain),
         session_cookie.and_then(|name| {
             Some(ResponseEdit::CookieAttributes(Arc::clone(name), session_attributes(reader)?))
         }),
@@ -32,14 +38,38 @@ pub(super) fn read(
     edits.into_iter().flatten().collect()
 }
 
-fn pair(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, words: &[&str]) -> Option<(Template, Template)> {
-    let both = match words {
-        [from, to] if !from.starts_with('~') => template(from, &[]).ok().zip(template(to, &[]).ok()),
+type NewEdit = fn(Replaced, Template) -> ResponseEdit;
+
+fn replacement(
+    reader: &mut AnnotationReader<'_>,
+    at: &Setting<'_>,
+    words: &[&str],
+    edit: NewEdit,
+) -> Option<ResponseEdit> {
+    let both = match *words {
+        [from, to] => arguments(from, to),
         _ => None,
     };
-    both.or_else(|| {
-        reader.ignored(at, "it needs two texts, without a regular expression or unknown variables")
-    })
+    let (from, to) = both.or_else(|| {
+        reader.ignored(
+            at,
+            "it needs a text or a regular expression, and a replacement without unknown variables",
+        )
+    })?;
+    let edit = edit(from, to);
+    if reader.validator.view.engine().is_envoy() && !Directive::Response(edit.clone()).is_basic_edit() {
+        return reader.ignored(at, "only the native engine supports its regular expression or its variables");
+    }
+    Some(edit)
+}
+
+fn arguments(from: &str, to: &str) -> Option<(Replaced, Template)> {
+    let Some(expression) = from.strip_prefix('~') else {
+        return Some((Replaced::Text(template(from, &[]).ok()?), template(to, &[]).ok()?));
+    };
+    let pattern = capturing(expression.trim_start_matches('*'), expression.starts_with('*')).ok()?;
+    let groups: Vec<Arc<str>> = (1..=9).map(|number| number.to_string().into()).collect();
+    Some((Replaced::Matching(pattern), template(to, &groups).ok()?))
 }
 
 fn session_attributes(reader: &mut AnnotationReader<'_>) -> Option<Arc<str>> {

@@ -20,12 +20,12 @@ use super::schemes::{HostRule, RouteBuilder};
 use super::settings::IngressSettings;
 use super::snippets::{self, Snippet};
 use super::support::is_off;
-use super::{IngressRoutes, access, error_pages, forward_auth, passthrough};
+use super::{IngressRoutes, access, error_pages, forward_auth, gateway_owner, passthrough};
 use crate::causes::INGRESS_CLOSED;
 use crate::origin::origin;
 
 /// Paths below it are neither redirected to HTTPS nor authenticated.
-const ACME_PREFIX: &str = "/.well-known/acme-challenge";
+pub(super) const ACME_PREFIX: &str = "/.well-known/acme-challenge";
 
 pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> IngressRoutes {
     let settings = IngressSettings::read(reader);
@@ -59,6 +59,7 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
         routes.add(host, &builder.rules);
     }
     report_unresolved(reader);
+    gateway_owner::report_guarded_challenge(reader);
     IngressRoutes {
         origin: origin(reader.key),
         hosts: routes.finish(),
@@ -183,8 +184,12 @@ impl<'b> HostBuilder<'b, '_> {
             location,
             server.action.clone().or_else(|| snippet.action.clone()).unwrap_or(action),
         );
-        let directives =
-            Directives { server: server.directives.clone(), location: snippet.directives.clone() };
+        rule.skips_access_log = snippet.skips_access_log || server.skips_access_log;
+        let directives = Directives {
+            server: server.directives.clone(),
+            location: snippet.directives.clone(),
+            body: snippet.sub_filters.within(&server.sub_filters),
+        };
         rule.filters
             .extend((directives != Directives::default()).then(|| Filter::Directives(Arc::new(directives))));
         rule.filters.extend(self.host.shared.protections.client_auth.iter().map(|auth| auth.filter.clone()));
@@ -243,8 +248,8 @@ impl<'b> HostBuilder<'b, '_> {
         match existing {
             Some(directives) => Arc::make_mut(directives).location.push(directive),
             None => filters.push(Filter::Directives(Arc::new(Directives {
-                server: Vec::new(),
                 location: vec![directive],
+                ..Directives::default()
             }))),
         }
         Some(())

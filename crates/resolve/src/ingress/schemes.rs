@@ -28,6 +28,7 @@ pub(super) struct HostRule {
     pub(super) action: Action,
     /// Whether it is exempt from the redirect to HTTPS.
     pub(super) allows_plaintext: bool,
+    pub(super) skips_access_log: bool,
 }
 
 impl HostRule {
@@ -40,6 +41,7 @@ impl HostRule {
             proxy_headers: None,
             action,
             allows_plaintext,
+            skips_access_log: false,
         }
     }
 }
@@ -113,7 +115,7 @@ impl<'s> RouteBuilder<'s> {
     fn rule(
         &self,
         host: &HostPattern,
-        HostRule { location, condition, filters, action, .. }: &HostRule,
+        HostRule { location, condition, filters, action, skips_access_log, .. }: &HostRule,
     ) -> Rule {
         let headers = Vec::from_iter(one_label(host));
         let mut matched = Match {
@@ -130,7 +132,8 @@ impl<'s> RouteBuilder<'s> {
         }
         let options = RuleOptions {
             path_rank: Some(location.rank.clone()),
-            skips_access_log: !self.settings.is_logged,
+            skips_access_log: *skips_access_log,
+            tracing: self.settings.tracing.clone(),
             stream_idle_timeout: Some(self.settings.idle_timeout),
             ..RuleOptions::default()
         };

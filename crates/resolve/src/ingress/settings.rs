@@ -5,7 +5,7 @@ use std::time::Duration;
 use portcullis_api::FieldPath;
 use portcullis_model::{
     AuthorizationRule, Compression, Compressor, ContentCoding, Directive, ErrorPages, Filter, RateLimitUnit,
-    Retry,
+    Retry, RuleTracing,
 };
 
 use super::backends::{self, Affinity};
@@ -15,7 +15,7 @@ use super::paths::Location;
 use super::reader::{AnnotationReader, Setting};
 use super::responses::{self, is_url, redirect_to};
 use super::snippets::{self, Snippet};
-use super::{access, error_pages, response_rewrites};
+use super::{access, error_pages, gateway_owner, response_rewrites, tracing};
 use crate::finding::Finding;
 
 const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -37,7 +37,7 @@ pub(super) struct IngressSettings<'a> {
     pub(super) affinity: Option<Affinity>,
     pub(super) retry: Retry,
     pub(super) idle_timeout: Duration,
-    pub(super) is_logged: bool,
+    pub(super) tracing: Option<RuleTracing>,
     pub(super) is_regex: bool,
     pub(super) rewrite_target: Option<Setting<'a>>,
     pub(super) https_redirect: HttpsRedirect,
@@ -100,7 +100,7 @@ impl<'a> IngressSettings<'a> {
             retry: backends::retry(reader),
             idle_timeout: of_backend
                 .max(backends::seconds(reader, "client-body-timeout").unwrap_or_default()),
-            is_logged: reader.is_on("enable-access-log", true),
+            tracing: tracing::of_rules(reader),
             is_regex: hosts::is_regex(reader),
             rewrite_target,
             https_redirect: HttpsRedirect {
@@ -123,7 +123,12 @@ fn path_snippet(reader: &mut AnnotationReader<'_>, has_basic_auth: bool) -> Snip
         headers.request.0.extend(headers::fixed(&[("authorization", "")]).0);
     }
     let body_limit = access::body_size(reader);
-    snippets::configuration(reader, Snippet { headers, addresses, body_limit, ..Snippet::default() })
+    let log_is_off = reader.get("enable-access-log").filter(|value| reader.flag(value) == Some(false));
+    let skips_access_log = log_is_off.is_some_and(|value| gateway_owner::may_skip_access_log(reader, &value));
+    snippets::configuration(
+        reader,
+        Snippet { headers, addresses, body_limit, skips_access_log, ..Snippet::default() },
+    )
 }
 
 fn app_root(reader: &mut AnnotationReader<'_>) -> Option<(Location, Snippet)> {

@@ -5,6 +5,7 @@
 
 mod block;
 mod rewrite_module;
+mod sub_filter;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use portcullis_model::{Action, AuthorizationRule, Directive, HeaderName, Hostnam
 
 use self::block::{BlockReader, Context};
 pub(super) use self::rewrite_module::rewrite;
+use self::sub_filter::SubFilters;
 use super::headers::HeaderSettings;
 use super::paths::Location;
 use super::reader::{AnnotationReader, Setting};
@@ -23,7 +25,7 @@ use crate::causes::INGRESS_TUNING_IGNORED;
 const MAX_DIRECTIVES: usize = 128;
 
 /// The directives that tune what the proxy does not have.
-const TUNING: &str = "chunked_transfer_encoding client_body_buffer_size client_header_buffer_size \
+const TUNING: &str = "chunked_transfer_encoding client_body_buffer_size client_header_buffer_size etag \
     large_client_header_buffers log_not_found proxy_buffer_size proxy_buffering proxy_buffers proxy_busy_buffers_size \
     proxy_cache_bypass proxy_http_version proxy_request_buffering proxy_ssl_server_name server_tokens";
 
@@ -40,6 +42,9 @@ pub(super) struct Snippet {
     pub(super) limit_except: Option<(Vec<Arc<str>>, Vec<AuthorizationRule>)>,
     /// What only the native engine can run.
     pub(super) directives: Vec<Directive>,
+    pub(super) sub_filters: SubFilters,
+    /// `access_log off`.
+    pub(super) skips_access_log: bool,
     /// An unconditional `return`, or `proxy_pass`.
     pub(super) action: Option<Action>,
     /// In bytes. Zero is no limit.

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use Support::{Both, Closes, Gateway, Ignored, Native, NativeOrIgnored, Tuning};
+use Support::{AlwaysOn, Both, Closes, Gateway, Ignored, Native, NativeOrIgnored, Removed, Tuning};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Support {
@@ -18,6 +18,10 @@ pub(super) enum Support {
     Gateway,
     /// A warning.
     Ignored,
+    /// A warning if it is off.
+    AlwaysOn,
+    /// A warning that ingress-nginx no longer has it.
+    Removed,
     /// A note.
     Tuning,
 }
@@ -79,10 +83,11 @@ pub(super) const ANNOTATIONS: Table = &[
         "CORS. The origin `*` never allows credentials.",
     ),
     (
-        Native,
-        "limit-connections limit-rps limit-rpm limit-burst-multiplier limit-allowlist limit-whitelist",
-        "Limits on concurrent requests and on their rate, for each client address, Ingress and proxy.",
+        Both,
+        "limit-rps limit-rpm limit-burst-multiplier limit-allowlist limit-whitelist",
+        "Rate limits for each client address, Ingress and proxy. Envoy counts each host and scheme apart.",
     ),
+    (Native, "limit-connections", "A limit on the concurrent requests of a client address."),
     (Both, "proxy-body-size", "Larger bodies get 413. They are not buffered."),
     (
         Both,
@@ -112,11 +117,16 @@ pub(super) const ANNOTATIONS: Table = &[
     (Both, "mirror-target", "Copies requests to a URL that ends in `$request_uri`. They keep their `Host`."),
     (Both, "configuration-snippet server-snippet", "See [Snippets](ingress.md#snippets)."),
     (
-        Native,
+        Both,
         "auth-tls-secret auth-tls-verify-client auth-tls-match-cn auth-tls-error-page auth-tls-pass-certificate-to-upstream",
         "See [Client certificates](ingress.md#client-certificates).",
     ),
-    (NativeOrIgnored, "enable-access-log", "With `false`, its requests are in no access log."),
+    (
+        NativeOrIgnored,
+        "enable-access-log",
+        "With `false`, its requests are not logged, unless an EnvoyProxy configures the logs.",
+    ),
+    (Both, "enable-opentelemetry", "Turns the ConfigMap's tracing on or off for the Ingress."),
     (Both, "ssl-passthrough", "See [Passthrough](ingress.md#passthrough)."),
     (
         Both,
@@ -125,18 +135,14 @@ pub(super) const ANNOTATIONS: Table = &[
          A BackendTLSPolicy takes precedence.",
     ),
     (Both, "default-backend", "The Service for error pages, and in place of a backend without endpoints."),
+    (Both, "custom-http-errors disable-proxy-intercept-errors", "See [Error pages](ingress.md#error-pages)."),
     (
-        NativeOrIgnored,
-        "custom-http-errors disable-proxy-intercept-errors",
-        "See [Error pages](ingress.md#error-pages).",
-    ),
-    (
-        NativeOrIgnored,
+        Both,
         "proxy-cookie-domain proxy-cookie-path proxy-redirect-from proxy-redirect-to",
-        "Rewrite `Set-Cookie`, `Location` and `Refresh`, without regular expressions.",
+        "Rewrite `Set-Cookie`, `Location` and `Refresh`. With Envoy, a regular expression is a warning.",
     ),
     (
-        NativeOrIgnored,
+        Both,
         "session-cookie-domain session-cookie-samesite session-cookie-secure",
         "Attributes of the session cookie.",
     ),
@@ -154,7 +160,7 @@ pub(super) const ANNOTATIONS: Table = &[
     (Ignored, "use-port-in-redirects relative-redirects", "Use an HTTPRoute with a RequestRedirect."),
     (
         Ignored,
-        "enable-opentelemetry opentelemetry-operation-name opentelemetry-trust-incoming-span",
+        "opentelemetry-operation-name opentelemetry-trust-incoming-span",
         "An EnvoyProxy configures traces.",
     ),
     (
@@ -212,9 +218,9 @@ pub(super) const CONFIG_KEYS: Table = &[
          global-auth-signin global-auth-signin-redirect-param global-auth-snippet",
         "Forward authentication for the Ingresses without `auth-url`.",
     ),
-    (Native, "limit-req-status-code limit-conn-status-code", "The status of a limit, 503 by default."),
+    (Both, "limit-req-status-code limit-conn-status-code", "The status of a limit, 503 by default."),
     (
-        NativeOrIgnored,
+        Both,
         "custom-http-errors proxy-cookie-domain proxy-cookie-path proxy-redirect-from proxy-redirect-to",
         "The defaults of the annotations.",
     ),
@@ -233,7 +239,8 @@ pub(super) const CONFIG_KEYS: Table = &[
     (
         Gateway,
         "keep-alive keep-alive-requests client-header-timeout forwarded-for-header proxy-real-ip-cidr ssl-protocols \
-         log-format-upstream log-format-escape-json disable-access-log",
+         log-format-upstream disable-access-log enable-opentelemetry otlp-collector-host \
+         otlp-collector-port otel-service-name otel-sampler otel-sampler-ratio",
         "See [Settings for the Gateway](ingress.md#settings-for-the-gateway).",
     ),
     (
@@ -244,21 +251,42 @@ pub(super) const CONFIG_KEYS: Table = &[
     (Closes, "main-snippet http-snippet stream-snippet", "Express it in policies on the Gateway."),
     (Closes, "bind-address", "Use the Gateway's `addresses`."),
     (Ignored, "ssl-ciphers", "Use a ClientTrafficPolicy on the Gateway."),
-    (Ignored, "enable-opentelemetry", "An EnvoyProxy configures traces."),
+    (
+        Ignored,
+        "opentelemetry-operation-name opentelemetry-trust-incoming-span",
+        "An EnvoyProxy configures traces.",
+    ),
     (Ignored, "gzip-types brotli-types", "The list of compressed types is fixed."),
+    (Tuning, "log-format-escape-json", "Values in a JSON log are always escaped."),
     (Tuning, "use-geoip2", "It only defines variables, and each use of one is reported."),
     (
         Tuning,
         "generate-request-id preserve-trailing-slash",
         "Requests always get an ID, and redirects keep the path.",
     ),
+    (
+        AlwaysOn,
+        "use-http2 enable-underscores-in-headers",
+        "To turn it off, use a ClientTrafficPolicy on the Gateway.",
+    ),
+    (AlwaysOn, "otel-sampler-parent-based", "To turn it off, configure traces with an EnvoyProxy."),
+    (
+        Removed,
+        "enable-opentracing jaeger-collector-host jaeger-propagation-format zipkin-collector-host datadog-collector-host",
+        "It was removed in ingress-nginx 1.10: use `enable-opentelemetry`.",
+    ),
     (Ignored, "enable-ocsp", "OCSP responses are not fetched."),
     (
         Tuning,
-        "annotations-risk-level brotli-level gzip-level ssl-early-data server-name-hash-bucket-size \
+        "annotations-risk-level brotli-level gzip-level ssl-early-data opentelemetry-config otel-max-queuesize \
+         otel-max-export-batch-size otel-schedule-delay-millis server-name-hash-bucket-size \
          upstream-keepalive-connections upstream-keepalive-requests upstream-keepalive-time upstream-keepalive-timeout \
          client-body-buffer-size client-header-buffer-size large-client-header-buffers \
          max-worker-connections proxy-buffer-size proxy-buffering proxy-buffers-number proxy-request-buffering \
+         disable-ipv6-dns enable-multi-accept error-log-level map-hash-bucket-size max-worker-open-files \
+         proxy-busy-buffers-size proxy-headers-hash-bucket-size proxy-headers-hash-max-size proxy-max-temp-file-size \
+         reuse-port server-name-hash-max-size ssl-buffer-size ssl-session-cache-size variables-hash-bucket-size \
+         variables-hash-max-size worker-cpu-affinity \
          server-tokens strict-validate-path-type worker-processes worker-shutdown-timeout",
         "They concern nginx itself.",
     ),
@@ -285,7 +313,8 @@ pub fn ingress_reference() -> [String; 2] {
                 Native => "yes | 500",
                 Closes => "500 | 500",
                 NativeOrIgnored => "yes | warning",
-                Ignored => "warning | warning",
+                Ignored | Removed => "warning | warning",
+                AlwaysOn => "if true | if true",
                 Tuning => "note | note",
             };
             let _ = writeln!(text, "| `{}` | {engines} | {note} |", names.replace(' ', "`, `"));

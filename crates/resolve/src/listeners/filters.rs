@@ -20,6 +20,7 @@ use crate::engine::Capabilities;
 use crate::envoy_proxy::collector_clusters;
 use crate::filters::{self, FilterError, extension_ref, external_auth};
 use crate::finding::{Finding, messages};
+use crate::ingress::default_tracing;
 use crate::memo::Query;
 use crate::protocol::Protocol;
 use crate::view::View;
@@ -192,6 +193,7 @@ impl Query for ListenerClusters {
         for (index, _) in holding {
             let outcome = view.get(&FiltersOf { owner: self.owner.clone(), index });
             keys.extend(outcome.filters.clusters().cloned());
+            keys.extend(default_tracing(view, &self.owner, index).map(|tracing| tracing.collector));
         }
         let mut clusters: Vec<_> =
             keys.into_iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key }))).collect();

@@ -16,6 +16,8 @@ mod golden_files;
 #[cfg(test)]
 mod incremental;
 #[cfg(test)]
+mod ingress_settings;
+#[cfg(test)]
 mod pattern_budget;
 #[cfg(test)]
 mod policy_fields;

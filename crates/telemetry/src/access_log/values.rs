@@ -57,9 +57,10 @@ fn captured_value(
     into: &mut String,
 ) -> bool {
     match operator {
-        Operator::Request(field) => {
-            captured.request_header(field).is_some_and(|value| header(into, value, limit))
-        }
+        Operator::Request(field) => match captured.request_header(field) {
+            Some(value) => header(into, value, limit),
+            None => route_part(entry, &field.name).is_some_and(|part| text(into, part)),
+        },
         Operator::Response(field) => {
             captured.response_header(field).is_some_and(|value| header(into, value, limit))
         }
@@ -71,6 +72,15 @@ fn captured_value(
             fingerprint(into, captured.fingerprints, operator)
         }
         _ => request_value(entry, operator, into),
+    }
+}
+
+/// The pseudo-headers for the `$namespace` and `$ingress_name` of ingress-nginx.
+fn route_part<'e>(entry: &RequestEntry<'e>, name: &str) -> Option<&'e str> {
+    match name {
+        ":route-namespace" => Some(&entry.rule?.route.namespace),
+        ":route-name" => Some(&entry.rule?.route.name),
+        _ => None,
     }
 }
 

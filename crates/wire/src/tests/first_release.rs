@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use portcullis_ads::{FIRST_RELEASE_FILTERS, ProxySupport, ReceivedResource};
 use portcullis_model::{
-    AccessLog, CaBundle, CaSet, ClientMode, ClientValidation, FilterKinds, Hostname, ListenerProtocol,
-    LogFormat, LogSubject, TlsOptions, TlsServer, Trust, UpstreamName, UpstreamTls,
+    AccessLog, CaBundle, CaSet, ClientMode, ClientValidation, FilterKind, FilterKinds, Hostname,
+    ListenerProtocol, LogFormat, LogSubject, PathRank, PathSource, RuleOptions, TlsOptions, TlsServer, Trust,
+    UpstreamName, UpstreamTls,
 };
 use portcullis_testkit::CertAndKey;
 use serde::Deserialize;
@@ -32,8 +33,7 @@ struct OldCluster {
     tls: OldTls,
 }
 
-fn sent(model: &Model, kind: ResourceType, supported: FilterKinds) -> Vec<ReceivedResource> {
-    let proxy = ProxySupport::with_filters(supported);
+fn sent(model: &Model, kind: ResourceType, proxy: ProxySupport) -> Vec<ReceivedResource> {
     let mut translator = NativeTranslator::new();
     let resources = translator.update(&Arc::new(model.clone())).of(kind).filter(|one| one.is_sent_to(proxy));
     let resources = resources.map(|one| Arc::clone(one).adapted_to(proxy));
@@ -48,9 +48,13 @@ fn sent(model: &Model, kind: ResourceType, supported: FilterKinds) -> Vec<Receiv
 
 /// The listener that a proxy with these filters serves.
 fn served(model: &Model, supported: FilterKinds) -> Arc<Listener> {
+    served_by(model, ProxySupport::with_filters(supported))
+}
+
+fn served_by(model: &Model, proxy: ProxySupport) -> Arc<Listener> {
     let mut assembler = ModelAssembler::new();
     for kind in ResourceType::NATIVE {
-        assert_eq!(assembler.apply(kind, sent(model, kind, supported), &[]), []);
+        assert_eq!(assembler.apply(kind, sent(model, kind, proxy), &[]), []);
     }
     let model = assembler.model().expect("a complete model");
     model.ports.values().flat_map(|port| &port.listeners).next().cloned().expect("a listener")
@@ -80,7 +84,7 @@ fn a_backend_that_is_verified_for_each_requests_host_gets_500() {
     Arc::make_mut(&mut model.clusters)
         .insert(cluster(0), Arc::new(Cluster::new(cluster(0), Some(Arc::new(tls)))));
     let old_name = |supported| {
-        let clusters = sent(&model, ResourceType::NativeCluster, supported);
+        let clusters = sent(&model, ResourceType::NativeCluster, ProxySupport::with_filters(supported));
         cbor::read::<OldCluster>(&clusters[0].body).ok().map(|cluster| cluster.tls.server_name)
     };
     assert_eq!(old_name(FilterKinds::ALL), None);
@@ -133,4 +137,20 @@ fn client_validation_is_enforced_or_handshakes_fail() {
             listener.protocol.tls().map(|server| server.clients.as_ref().map(|clients| clients.mode));
         assert_eq!(enforced, is_served.then_some(Some(mode)), "{mode:?}, pinned: {is_pinned}");
     }
+}
+
+#[test]
+fn a_rule_of_an_ingress_gets_500_from_the_proxies_of_both_releases() {
+    let path_rank = Some(PathRank { length: 0, source: PathSource::Implied });
+    let options = Some(Arc::new(RuleOptions { path_rank, ..RuleOptions::default() }));
+    let rules = vec![Arc::new(Rule { options, ..Rule::clone(&rule(0, 0, "/")) })];
+    let model = model(vec![Arc::new(Route { rules, ..Route::clone(&route(0)) })]);
+    let status = |proxy| match &served_by(&model, proxy).routes.first().expect("a route").rules[0].action {
+        Action::Fail(failure) => failure.status,
+        _ => 200,
+    };
+    let of_second = FilterKind::VARIANTS[..26].iter().map(|kind| format!("portcullis.dev/filter/{kind}"));
+    let [first, second] =
+        [Vec::new(), of_second.collect()].map(|names| ProxySupport::from_announcement(&names));
+    assert_eq!([first, second, ProxySupport::with_filters(FilterKinds::ALL)].map(status), [500, 500, 200]);
 }

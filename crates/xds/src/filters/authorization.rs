@@ -61,7 +61,7 @@ impl Translate for NativeOnly {
     }
 }
 
-fn rbac_filter(name: &str, rules: &AuthorizationRules, context: &RuleContext<'_>) -> EnvoyFilter {
+pub(super) fn rbac_filter(name: &str, rules: &AuthorizationRules, context: &RuleContext<'_>) -> EnvoyFilter {
     let is_client_unknown = unknown_client::predicate(&context.listener.client.client_ip);
     let rbac =
         Rbac { matcher: Some(matcher(rules, is_client_unknown.as_ref(), rbac_action)), ..Rbac::default() };

@@ -30,7 +30,8 @@ use portcullis_model::{
 
 use super::authorization::is_geo_ip_lookup;
 use super::{
-    dynamic_rewrite, external_auth, implied, recompute, route_guard, secret_parameters, session, translator,
+    dynamic_rewrite, external_auth, implied, recompute, response_edits, route_guard, secret_parameters,
+    session, translator,
 };
 use crate::ambiguous_paths;
 use crate::listeners::client_filters::LATE_HEADERS_FALLBACK;
@@ -232,6 +233,9 @@ fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, 
                 let position = match filter {
                     Filter::Authorization(_) if is_geo_ip_lookup(&part) => {
                         order.implied_position(ImpliedFilter::GeoIp)
+                    }
+                    Filter::Directives(_) if response_edits::edits_session_cookie(&part) => {
+                        order.position(FilterKind::Session)
                     }
                     _ => order.filter_position(filter),
                 };

@@ -1,46 +1,6 @@
--- Forward authentication, with the responses of the native filter. The filter context has the settings.
+-- Forward authentication, with the responses of the native filter.
 local NAMESPACE, TIMEOUT_MS = "portcullis.forward_auth", 10000
 local NOT_COPIED = { connection = true, expect = true, te = true, upgrade = true, ["transfer-encoding"] = true }
-
-local function encoded(text, class)
-  return (text:gsub(class, function(character) return ("%%%02X"):format(character:byte()) end))
-end
-
-local function list(value)
-  return type(value) == "table" and value or { value }
-end
-
--- Returns a function that expands templates, up to a number of bytes in all.
-local function expander(handle, bytes_left)
-  local headers = handle:headers()
-  local authority, target = headers:get(":authority"), headers:get(":path")
-  local values = {
-    authority = authority,
-    host = authority:lower():gsub(":%d*$", ""):gsub("%.$", ""),
-    method = headers:get(":method"),
-    target = target,
-    clientIp = handle:streamInfo():downstreamRemoteAddress():gsub(":%d*$", ""):gsub("[][]", ""),
-    escapedTarget = encoded(target, "[^%w._~-]"),
-  }
-  return function(template)
-    local parts = {}
-    for index, part in ipairs(template) do
-      parts[index] = values[part] or part.text or handle:headers():get(part.header) or ""
-      bytes_left = bytes_left - #parts[index]
-      assert(bytes_left >= 0, "the variables are too long")
-    end
-    return table.concat(parts)
-  end
-end
-
--- Backends may read `_` in a name as `-`.
-local function aliases(headers, name)
-  local found = {}
-  for other in pairs(headers) do
-    if other:gsub("_", "-") == name:gsub("_", "-") then found[#found + 1] = other end
-  end
-  return found
-end
 
 local function check_request(handle, auth, expand)
   local request = {}
@@ -60,10 +20,8 @@ local function check_request(handle, auth, expand)
   return request
 end
 
--- Returns the headers and the body of a denial, or nothing.
-local function authenticate(handle)
-  local auth = handle:filterContext():get("auth")
-  local expand = expander(handle, auth.max_bytes)
+local function authenticate(handle, auth)
+  local expand = expander(handle)
   local options = { timeout_ms = TIMEOUT_MS, return_duplicate_headers = true, send_xff = false }
   local response = handle:httpCall(auth.cluster, check_request(handle, auth, expand), nil, options)
   local status, cookies = response[":status"], response["set-cookie"]
@@ -78,22 +36,12 @@ local function authenticate(handle)
     return reply, "Forbidden"
   end
   assert(status:find("^2"), "status " .. status)
-  local headers = handle:headers()
-  for _, name in ipairs(auth.response_headers) do
-    for _, alias in ipairs(aliases(headers, name)) do headers:remove(alias) end
-    for _, value in ipairs(list(response[name])) do headers:add(name, value) end
-  end
+  for _, name in ipairs(auth.response_headers) do set_trusted(handle:headers(), name, response[name]) end
   if cookies then handle:streamInfo():dynamicMetadata():set(NAMESPACE, "cookies", list(cookies)) end
 end
 
--- Envoy would forward a request whose script fails.
 function envoy_on_request(handle)
-  local is_done, reply, body = pcall(authenticate, handle)
-  if not is_done then
-    handle:logWarn("forward authentication failed: " .. tostring(reply))
-    reply, body = { [":status"] = "500" }, nil
-  end
-  if reply then handle:respond(reply, body) end
+  enforce(handle, authenticate)
 end
 
 function envoy_on_response(handle)

@@ -1,5 +1,6 @@
 //! Local and global rate limits.
 
+mod client;
 mod global;
 mod local;
 mod selector;

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use envoy_types::pb::envoy::config::listener::v3::{FilterChain, FilterChainMatch};
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::CodecType;
-use portcullis_model::{ACME_TLS_ALPN, TlsOptions, BindAddress, HostPattern, L4Routes, Listener, ListenerProtocol, Port, TlsServer};
+use portcullis_model::{ACME_TLS_ALPN, TlsOptions, BindAddress, HostPattern, L4Routes, Listener, ListenerProtocol, Port, SessionResumption, TlsServer};
 
 use super::authorization::split_by_client;
 use super::http::{self, Downstream};
 use super::{l4, plaintext};
 use crate::connection_options::unless_zero;
+use crate::filters::client_certificate::record_authorities;
 use crate::names;
 use crate::routes::{Hostnames, UpstreamRecorder, domain, routable_hostnames};
 use crate::settings::Settings;
@@ -78,9 +79,9 @@ impl PortContext<'_> {
         match &listener.protocol {
             ListenerProtocol::Http | ListenerProtocol::Udp(_) => Vec::new(),
             ListenerProtocol::Https(server) | ListenerProtocol::Http3(server) => {
-                let https = self.https(listener, server.as_deref());
-                let of_hosts =
-                    host_chains(listener, &self.server_names, |server| self.https(listener, Some(server)));
+                let https = self.https(listener, &listener.hostname, server.as_deref());
+                let of_host = |host: &_, server: &_| self.https(listener, host, Some(server));
+                let of_hosts = host_chains(listener, &self.server_names, of_host);
                 std::iter::once(https).chain(of_hosts).chain(self.acme_challenge(listener)).collect()
             }
             ListenerProtocol::TlsTerminate(server, routes) => {
@@ -102,8 +103,8 @@ impl PortContext<'_> {
         }
     }
 
-    /// The chain for HTTPS. Without a certificate it closes connections, so that no broader listener gets them.
-    fn https(&self, listener: &Arc<Listener>, server: Option<&TlsServer>) -> FilterChain {
+    /// The chain for HTTPS to a host. Without a certificate it closes connections, so that no broader listener gets them.
+    fn https(&self, listener: &Arc<Listener>, host: &HostPattern, server: Option<&TlsServer>) -> FilterChain {
         let chain = sni_chain(names::listener_id(&listener.id), &listener.hostname);
         let Some(server) = server else { return chain };
         let table = names::tls_routes(self.address, listener);
@@ -112,7 +113,16 @@ impl PortContext<'_> {
             _ => Downstream::Tls(server),
         };
         let filters = http::network_filters(&table, &downstream, &[listener], self.upstreams, self.settings);
-        with_tls(FilterChain { filters, ..chain }, listener, server, self.upstreams)
+        let Some(clients) =
+            server.by_host.get(host).and_then(|own| own.clients.clone()).filter(|_| server.clients.is_none())
+        else {
+            return with_tls(FilterChain { filters, ..chain }, listener, server, self.upstreams);
+        };
+        let filters = [vec![record_authorities(&clients)], filters].concat();
+        let server = TlsServer { clients: Some(clients), ..server.clone() };
+        // Envoy does not report the certificate of a resumed session as validated.
+        let resumption = Some(SessionResumption { stateful: false, stateless: false });
+        with_tls_and(resumption, FilterChain { filters, ..chain }, listener, &server, self.upstreams)
     }
 
     /// The chain for a pending TLS-ALPN-01 challenge (RFC 8737). Adding and removing it drains no other chain.
@@ -163,18 +173,19 @@ impl PortContext<'_> {
     }
 }
 
-/// A copy of a listener's chain for each host that has a certificate of its own. In one chain, Envoy would present a
+/// A copy of a listener's chain for each host that has TLS settings of its own. In one chain, Envoy would present a
 /// certificate for all of its names.
 pub(super) fn host_chains(
     listener: &Listener,
     server_names: &Hostnames<'_>,
-    chain: impl Fn(&TlsServer) -> FilterChain,
+    chain: impl Fn(&HostPattern, &TlsServer) -> FilterChain,
 ) -> Vec<FilterChain> {
     let Some(server) = listener.protocol.tls() else { return Vec::new() };
     let hosts = routable_hostnames(listener, server.by_host.keys(), server_names).into_iter();
     let for_host = |host: &HostPattern| {
-        let certificates = vec![Arc::clone(server.by_host.get(host)?.certificate.as_ref()?)];
-        let mut chain = chain(&TlsServer { certificates, ..TlsServer::clone(server) });
+        let own = server.by_host.get(host)?.certificate.clone();
+        let certificates = own.map_or_else(|| server.certificates.clone(), |own| vec![own]);
+        let mut chain = chain(host, &TlsServer { certificates, ..TlsServer::clone(server) });
         chain.name = format!("{}/{host}", chain.name);
         chain.filter_chain_match.as_mut()?.server_names = vec![domain(host)?];
         Some(chain)
@@ -207,8 +218,17 @@ fn with_tls(
     server: &TlsServer,
     upstreams: &UpstreamRecorder<'_>,
 ) -> FilterChain {
-    let context =
-        tls::downstream(server, listener.client.tls.resumption, tls::alpn(&server.options), upstreams);
+    with_tls_and(listener.client.tls.resumption, chain, listener, server, upstreams)
+}
+
+fn with_tls_and(
+    resumption: Option<SessionResumption>,
+    chain: FilterChain,
+    listener: &Listener,
+    server: &TlsServer,
+    upstreams: &UpstreamRecorder<'_>,
+) -> FilterChain {
+    let context = tls::downstream(server, resumption, tls::alpn(&server.options), upstreams);
     FilterChain {
         transport_socket: Some(transport_socket(TLS_SOCKET, &context)),
         transport_socket_connect_timeout: listener.client.timeouts.tls_handshake.and_then(unless_zero),

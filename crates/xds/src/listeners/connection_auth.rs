@@ -88,7 +88,7 @@ fn pool_key() -> FilterStateValue {
 }
 
 /// Sets a filter state object from a format string. An empty `factory` means the one registered for the key.
-pub(super) fn filter_state_value(key: &str, factory: &str, format: &str) -> FilterStateValue {
+pub(crate) fn filter_state_value(key: &str, factory: &str, format: &str) -> FilterStateValue {
     let format = Format::TextFormatSource(text(format.to_owned()));
     FilterStateValue {
         key: Some(Key::ObjectKey(key.to_owned())),

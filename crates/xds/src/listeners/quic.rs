@@ -51,7 +51,7 @@ pub(super) fn listener(
     };
     let server_names = server_names(port);
     let of_hosts = quic_listeners.iter().filter(|(_, server)| server.is_some()).flat_map(|(listener, _)| {
-        host_chains(listener, &server_names, |server| {
+        host_chains(listener, &server_names, |_, server| {
             http3_chain(address, listener, server, settings, upstreams)
         })
     });

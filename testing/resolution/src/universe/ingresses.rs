@@ -23,10 +23,14 @@ pub(super) fn class(name: &'static str, picks: &mut Picks<'_>) -> Value {
     let controller = picks.of(&[CONTROLLER, NGINX_CONTROLLER]);
     let class = json!({"IngressClass": name, "controller": controller, "parameters": parameters, "annotations": annotations});
     let data = picks.value(json!([
-        {"allow-snippet-annotations": "true"}, {"use-forwarded-headers": "true", "worker-processes": "2"}, {"hsts": "false", "ssl-protocols": "TLSv1.3"}, {"http-snippet": "a;"},
+        {"allow-snippet-annotations": "true"}, {"use-forwarded-headers": "true", "worker-processes": "2"}, {"hsts": "false", "otlp-collector-host": "otel.test", "ssl-protocols": "TLSv1.3"}, {"http-snippet": "a;"},
     ]));
     let secret = json!({"Secret": "site", "certificate": picks.value(json!([["*.i.test"], ["a.i.test"]]))});
-    json!({"given": [gateway, class, {"ConfigMap": "nginx", "data": data}, secret]})
+    let target =
+        json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": picks.of(&["gx", "gw"])});
+    let guard =
+        json!({"SecurityPolicy": "edge", "targetRefs": [target], "authorization": {"defaultAction": "Deny"}});
+    json!({"given": [gateway, class, {"ConfigMap": "nginx", "data": data}, secret, guard]})
 }
 
 pub(super) fn ingress(name: &'static str, picks: &mut Picks<'_>) -> Value {
@@ -47,6 +51,9 @@ fn annotation(picks: &mut Picks<'_>) -> (String, Value) {
         ("auth-url", "https://$host/auth"),
         ("backend-protocol", "HTTPS"),
         ("canary", "true"),
+        ("websocket-services", "app"),
+        ("enable-access-log", "false"),
+        ("enable-opentelemetry", "true"),
         ("from-to-www-redirect", "true"),
         ("server-snippet", "deny all;"),
         ("ssl-passthrough", "true"),
@@ -63,7 +70,9 @@ fn annotation(picks: &mut Picks<'_>) -> (String, Value) {
 fn rule(picks: &mut Picks<'_>) -> Value {
     let host = picks.of(&["a.i.test", "a.i.test", "b.i.test", "*.i.test", ""]);
     let backend = json!({"service": {"name": "app", "port": {"number": 80}}});
-    let (path, path_type) =
-        (picks.of(&["/", "/a", "/a/", "/(.*)"]), picks.of(&["Prefix", "Exact", "ImplementationSpecific"]));
+    let (path, path_type) = (
+        picks.of(&["/", "/a", "/a/", "/(.*)", "/.well-known/acme-challenge/t"]),
+        picks.of(&["Prefix", "Exact", "ImplementationSpecific"]),
+    );
     json!({"host": host, "http": {"paths": [{"path": path, "pathType": path_type, "backend": backend}]}})
 }

@@ -115,6 +115,8 @@ impl External {
                         "client-id": "id", "client-secret": "secret", "credential": "credential", "auth": HTPASSWD,
                     }),
                 ),
+                // Its keys would be read as settings or headers.
+                Kind::ConfigMap if matches!(uses.referrer.kind, Kind::Ingress | Kind::IngressClass) => ("data", json!({})),
                 Kind::ConfigMap => ("data", json!({"ca.crt": certificate, "lua": SCRIPT, "jwks": KEY_SET, "response.body": "body"})),
                 Kind::ClusterTrustBundle => ("spec", json!({"trustBundle": certificate})),
                 Kind::GatewayClass => ("spec", json!({"controllerName": NATIVE_CONTROLLER})),

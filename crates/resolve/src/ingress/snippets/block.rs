@@ -11,6 +11,7 @@ use crate::backends::ServiceCluster;
 use crate::ingress::access::{address_rule, size};
 use crate::ingress::backend_tls::host_name;
 use crate::ingress::error_pages::statuses;
+use crate::ingress::gateway_owner::may_skip_access_log;
 use crate::ingress::headers::{BackendHost, header_name, read_template};
 use crate::ingress::paths::Location;
 use crate::ingress::reader::{AnnotationReader, Setting};
@@ -67,7 +68,9 @@ impl BlockReader<'_, '_> {
             self.snippet.headers.response.extend(headers);
             self.snippet.action = action.or(self.snippet.action.take());
         }
-        if lowered.is_none() || !self.snippet.error_pages.is_empty() {
+        if !self.snippet.directives.iter().all(Directive::is_basic_edit)
+            || !self.snippet.error_pages.is_empty()
+        {
             self.reader.require_native(self.at);
         }
     }
@@ -153,6 +156,15 @@ impl BlockReader<'_, '_> {
                     self.header(header, value, false)?;
                 }
             }
+            [name @ ("more_set_input_headers" | "more_clear_input_headers"), ref lines @ ..]
+                if self.context == Context::Conditional =>
+            {
+                for (header, value) in header_lines(name, lines)? {
+                    let (header, value) =
+                        (header_name(reader, at, header)?, rewrite_module::with_groups(reader, at, value)?);
+                    self.snippet.directives.push(Directive::RequestHeader(header, value));
+                }
+            }
             _ if self.context == Context::Conditional => return None,
             _ => self.setting(words)?,
         }
@@ -184,6 +196,12 @@ impl BlockReader<'_, '_> {
                     header_name(reader, at, &value.strip_prefix("$upstream_http_")?.replace('_', "-"))?;
                 snippet.auth_variables.push((rewrite_module::variable_name(name)?, header));
             }
+            ["sub_filter" | "sub_filter_once" | "sub_filter_types", ..] => {
+                snippet.sub_filters.read(reader, at, words)?;
+            }
+            ["access_log", "off"] if !reader.validator.view.engine().is_envoy() => {
+                snippet.skips_access_log = may_skip_access_log(reader, at);
+            }
             ["client_max_body_size", text] => snippet.body_limit = Some(size(text)?),
             ["error_page", ref arguments @ .., target] => self.error_page(arguments, target)?,
             ["proxy_intercept_errors", flag @ ("on" | "off")] => {
@@ -193,8 +211,14 @@ impl BlockReader<'_, '_> {
             ["proxy_ssl_name", name] if self.context != Context::Location => {
                 snippet.backend_name = Some(host_name(name)?);
             }
+            ["real_ip_header", source] => {
+                if !reader.class.defaults.as_ref().is_some_and(|defaults| defaults.finds_clients_in(source)) {
+                    let problem = "real_ip_header must name the source that the ConfigMap configures for the whole Gateway";
+                    return reader.invalid(at, problem);
+                }
+            }
             // The defaults.
-            ["proxy_ssl_verify" | "proxy_redirect", "off"] => {}
+            ["real_ip_recursive", "on"] | ["proxy_ssl_verify" | "proxy_redirect", "off"] => {}
             _ => return None,
         }
         Some(())

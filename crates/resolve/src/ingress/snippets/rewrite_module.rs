@@ -135,7 +135,11 @@ fn with_pattern(
 }
 
 /// A text in which `$1` to `$9` are known too.
-fn with_groups(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, text: &str) -> Option<Template> {
+pub(super) fn with_groups(
+    reader: &mut AnnotationReader<'_>,
+    at: &Setting<'_>,
+    text: &str,
+) -> Option<Template> {
     let declared = reader.variables.len();
     reader.variables.extend((1..=9).map(|group: u8| group.to_string().into()));
     let result = read_template(reader, at, text);

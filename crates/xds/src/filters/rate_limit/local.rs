@@ -50,7 +50,7 @@ impl Translate for &LocalRateLimit {
 }
 
 /// The filter's own configuration, which limits nothing. The buckets are in a per-route configuration.
-fn idle() -> RateLimitFilter {
+pub(super) fn idle() -> RateLimitFilter {
     RateLimitFilter { stat_prefix: STAT_PREFIX.to_owned(), ..RateLimitFilter::default() }
 }
 
@@ -120,17 +120,19 @@ impl Buckets<'_> {
             && rule.and_then(|rule| rule.response_headers).unwrap_or(self.listener_sends_headers)
     }
 
-    /// A rule's bucket. Envoy requires one even where there is no limit; that one never runs out.
     fn bucket(&self, rule: Option<&RateLimitRule>) -> TokenBucket {
-        let (requests, period) = match rule.filter(|rule| rule.shadow_mode == self.shadow_mode) {
-            Some(rule) => (rule.requests, rule.unit.duration()),
-            None => (u32::MAX, Duration::from_secs(1)),
-        };
-        TokenBucket {
-            max_tokens: requests,
-            // Envoy rejects a fill of zero. A bucket without capacity stays empty anyway.
-            tokens_per_fill: Some(number(requests.max(1))),
-            fill_interval: Some(duration(period)),
-        }
+        bucket(rule.filter(|rule| rule.shadow_mode == self.shadow_mode))
+    }
+}
+
+/// A rule's bucket. Envoy requires one even where there is no limit; that one never runs out.
+pub(super) fn bucket(rule: Option<&RateLimitRule>) -> TokenBucket {
+    let (requests, period) =
+        rule.map_or((u32::MAX, Duration::from_secs(1)), |rule| (rule.requests, rule.unit.duration()));
+    TokenBucket {
+        max_tokens: requests,
+        // Envoy rejects a fill of zero. A bucket without capacity stays empty anyway.
+        tokens_per_fill: Some(number(requests.max(1))),
+        fill_interval: Some(duration(period)),
     }
 }

@@ -12,10 +12,12 @@ use envoy_types::pb::envoy::config::route::v3::rate_limit::action::{
     ActionSpecifier, GenericKey, HeaderValueMatch, QueryParameterValueMatch, QueryParameters, RemoteAddress,
     RemoteAddressMatch, RequestHeaders,
 };
+use envoy_types::pb::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::Entry;
 use envoy_types::pb::envoy::r#type::matcher::v3::AddressMatcher;
 use envoy_types::pb::xds::core::v3::CidrRange;
+use ipnet::IpNet;
 use portcullis_model::{
-    DescriptorEntry, EntrySource, Invertible, PathMatch, QueryMatch, SourceSelector, ValueMatch,
+    ClientNetworks, DescriptorEntry, EntrySource, Invertible, PathMatch, QueryMatch, ValueMatch,
     ValueSelector,
 };
 
@@ -53,10 +55,25 @@ pub(super) fn action(entry: &DescriptorEntry<'_>) -> Action {
         }
         EntrySource::Methods(methods) => yielded.if_any_method(methods),
         EntrySource::Path(path) => yielded.if_path(path),
-        EntrySource::Network(source) => yielded.if_source(source),
+        EntrySource::Network(source) => yielded.if_client_in(&[source.network], source.invert),
         EntrySource::ClientAddress => ActionSpecifier::RemoteAddress(RemoteAddress {}),
     };
     Action { action_specifier: Some(specifier) }
+}
+
+/// The actions that give each client a descriptor of its own, unless it is exempt, each with the entry that matches it.
+pub(super) fn each_client_except(exempt: &ClientNetworks) -> impl Iterator<Item = (Action, Entry)> {
+    let is_limited = (!exempt.as_slice().is_empty()).then(|| {
+        let entry = ConditionalEntry { key: "exempt".to_owned(), value: "false".to_owned() };
+        (
+            Entry { key: entry.key.clone(), value: entry.value.clone() },
+            entry.if_client_in(exempt.as_slice(), true),
+        )
+    });
+    // An empty value stands for any, with a bucket for each.
+    let any_address = Entry { key: "remote_address".to_owned(), value: String::new() };
+    let all = is_limited.into_iter().chain([(any_address, ActionSpecifier::RemoteAddress(RemoteAddress {}))]);
+    all.map(|(entry, specifier)| (Action { action_specifier: Some(specifier) }, entry))
 }
 
 /// The descriptor entry that an action yields if its condition holds. Each method builds the action for one condition.
@@ -125,15 +142,18 @@ impl ConditionalEntry {
         self.if_header(header_regex(":path", expression), path.invert)
     }
 
-    fn if_source(self, source: &SourceSelector) -> ActionSpecifier {
-        let range = CidrRange {
-            address_prefix: source.network.network().to_string(),
-            prefix_len: Some(number(source.network.prefix_len().into())),
+    fn if_client_in(self, networks: &[IpNet], invert_match: bool) -> ActionSpecifier {
+        let range = |network: &IpNet| CidrRange {
+            address_prefix: network.network().to_string(),
+            prefix_len: Some(number(network.prefix_len().into())),
         };
         ActionSpecifier::RemoteAddressMatch(RemoteAddressMatch {
             descriptor_key: self.key,
             descriptor_value: self.value,
-            address_matcher: Some(AddressMatcher { ranges: vec![range], invert_match: source.invert }),
+            address_matcher: Some(AddressMatcher {
+                ranges: networks.iter().map(range).collect(),
+                invert_match,
+            }),
             ..RemoteAddressMatch::default()
         })
     }

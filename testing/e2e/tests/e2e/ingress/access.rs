@@ -1,8 +1,7 @@
 //! Authentication, address lists and rate limits.
 
-use portcullis_e2e::Engine::{Envoy, Native};
-use portcullis_e2e::echo;
 use portcullis_e2e::manifests::{config_map, ingress, policy, secret};
+use portcullis_e2e::{Engine, echo};
 
 use super::{ANN, BASIC_AUTH, PASSWORD_HASH, SNIPPETS, get, start};
 
@@ -156,7 +155,12 @@ fn forward_authentication_has_the_responses_of_nginx() {
 fn the_paths_of_an_ingress_share_a_rate_limit_with_a_burst() {
     let limit = [("limit-rpm", "1"), ("limit-burst-multiplier", "1")];
     let objects = [
-        ingress("a", &limit, &["Prefix a.test/a app", "Prefix b.test/ app"]),
+        ingress("a", &limit, &["Prefix a.test/a app", "Prefix a.test/b app", "Prefix b.test/ app"]),
+        ingress(
+            "c",
+            &[limit[0], limit[1], ("limit-rps", "100"), ("limit-allowlist", "10.0.0.0/8")],
+            &["Prefix a.test/listed app"],
+        ),
         ingress(
             "b",
             &[limit[0], limit[1], ("limit-allowlist", "127.0.0.0/8")],
@@ -164,8 +168,12 @@ fn the_paths_of_an_ingress_share_a_rate_limit_with_a_burst() {
         ),
     ];
     let Some(engines) = start(&[], &objects) else { return };
-    let status = |url| engines.send(Native, &get("counted", url)).status;
-    assert_eq!(["a.test/a", "b.test/", "a.test/a"].map(status), [200, 200, 503]);
-    assert_eq!(["a.test/exempt"; 3].map(status), [200; 3]);
-    engines.check(&[get("Envoy fails closed", "a.test/a").only(Envoy).status(500)]);
+    // Envoy counts each host apart.
+    for (engine, of_other_host) in [(Engine::Native, 503), (Engine::Envoy, 200)] {
+        let status = |url| engines.send(engine, &get("counted", url)).status;
+        let expected = [200, 200, 503, of_other_host];
+        assert_eq!(["a.test/a", "a.test/b", "a.test/a", "b.test/"].map(status), expected, "{engine:?}");
+        assert_eq!(["a.test/exempt"; 3].map(status), [200; 3], "{engine:?}");
+        assert_eq!(["a.test/listed"; 3].map(status), [200, 200, 503], "{engine:?}");
+    }
 }

@@ -75,12 +75,17 @@ fn a_host_validates_its_own_clients_and_no_other_host_trusts_them() {
         ingress("a", &[MTLS, ("auth-tls-match-cn", "CN=ann")], &["Prefix a.x.test/a app"]),
         ingress("b", &[], &["Prefix a.x.test/ app", "Prefix open.x.test/ app"]),
         ingress("c", &optional, &["Prefix optional.x.test/ app"]),
+        ingress(
+            "e",
+            &[MTLS, ("auth-tls-verify-client", "optional_no_ca")],
+            &["Prefix untrusted.x.test/ app"],
+        ),
         ingress("d", &[("auth-tls-secret", "others")], &["Prefix other.x.test/ app"]),
     ];
     let Some(site) = Site::start(|_| objects) else { return };
     let headers =
         ["ssl-client-verify", "ssl-client-subject-dn", "ssl-client-cert", "x-forwarded-client-cert"];
-    for (name, host, client, expected) in [
+    let cases = [
         ("a", "a", Some(&ann), "200 SUCCESS CN=ann"),
         ("a", "a", Some(&bob), "403"),
         ("a", "a", Some(&forged), "400"),
@@ -91,9 +96,13 @@ fn a_host_validates_its_own_clients_and_no_other_host_trusts_them() {
         ("optional", "optional", None, "200 NONE"),
         ("optional", "optional", Some(&bob), "200 SUCCESS CN=bob -----BEGIN%20"),
         ("optional", "optional", Some(&forged), "302"),
-    ] {
+        ("untrusted", "untrusted", Some(&forged), "200 FAILED CN=ann"),
+    ];
+    for (engine, (name, host, client, expected)) in
+        Engine::ALL.into_iter().flat_map(|engine| cases.map(|case| (engine, case)))
+    {
         let response = site
-            .connect(Engine::Native, &format!("{name}.x.test"), client)
+            .connect(engine, &format!("{name}.x.test"), client)
             .get(&format!("{host}.x.test"), "/")
             .unwrap();
         let seen =
@@ -101,21 +110,48 @@ fn a_host_validates_its_own_clients_and_no_other_host_trusts_them() {
         assert_eq!(
             response.status.to_string() + &seen.into_iter().flatten().collect::<String>(),
             expected,
-            "{name} {host}"
+            "{engine:?} {name} {host}"
         );
     }
-    assert_eq!(site.connect(Engine::Envoy, "a.x.test", Some(&ann)).get("a.x.test", "/").unwrap().status, 500);
-    site.engines.check(&[get("plaintext", "a.x.test/").only(Engine::Native).status(400)]);
+    site.engines.check(&[get("plaintext", "a.x.test/").status(400)]);
+}
 
-    let mut open = site.connect(Engine::Native, "a.x.test", Some(&ann));
-    assert_eq!(open.get("a.x.test", "/").unwrap().status, 200);
-    site.engines.replace_in_manifests(
-        &secret("clients", &[("ca.crt", &ca.pem())]),
-        &secret("clients", &[("ca.crt", &other.pem())]),
-    );
-    portcullis_testkit::wait_for("the replaced CA is no longer trusted", || {
-        (!open.get("a.x.test", "/").is_ok_and(|it| it.status == 200)).then_some(())
-    });
+#[test]
+fn an_open_connection_is_no_longer_trusted_once_its_ca_is_replaced() {
+    let [ca, other] = [(); 2].map(|()| TestCa::default());
+    let [before, after] = [&ca, &other].map(|ca| secret("clients", &[("ca.crt", &ca.pem())]));
+    let objects = vec![before.clone(), ingress("a", &[MTLS], &["Prefix a.x.test/ app"])];
+    let Some(site) = Site::start(|_| objects) else { return };
+    let ann = client("ann", &ca);
+    let mut open = Engine::ALL.map(|engine| site.connect(engine, "a.x.test", Some(&ann)));
+    assert_eq!(open.each_mut().map(|open| open.get("a.x.test", "/").unwrap().status), [200; 2]);
+    site.engines.replace_in_manifests(&before, &after);
+    for open in &mut open {
+        portcullis_testkit::wait_for("the replaced CA is no longer trusted", || {
+            (!open.get("a.x.test", "/").is_ok_and(|it| it.status == 200)).then_some(())
+        });
+    }
+}
+
+#[test]
+fn a_connection_that_was_validated_with_another_secret_is_misdirected() {
+    let [ca, other] = [(); 2].map(|()| TestCa::default());
+    let objects = vec![
+        secret("clients", &[("ca.crt", &ca.pem())]) + &secret("others", &[("ca.crt", &other.pem())]),
+        ingress("wide", &[("auth-tls-secret", "others")], &["Prefix *.x.test/ app"]),
+        ingress("narrow", &[MTLS], &["Prefix unused.x.test/ app"]),
+    ];
+    let Some(site) = Site::start(|_| objects) else { return };
+    let forged = client("ann", &other);
+    let mut open = Engine::ALL.map(|engine| site.connect(engine, "a.x.test", Some(&forged)));
+    assert_eq!(open.each_mut().map(|open| open.get("a.x.test", "/").unwrap().status), [200; 2]);
+    site.engines.replace_in_manifests("unused.x.test", "a.x.test");
+    for open in &mut open {
+        let status = portcullis_testkit::wait_for("the narrow host's rules apply", || {
+            Some(open.get("a.x.test", "/").unwrap().status).filter(|status| *status != 200)
+        });
+        assert_eq!(status, 421);
+    }
 }
 
 #[test]

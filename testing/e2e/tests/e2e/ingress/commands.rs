@@ -1,6 +1,6 @@
 //! What `check` says about Ingresses.
 
-use portcullis_e2e::manifests::{http_gateway, ingress, ingress_class, route};
+use portcullis_e2e::manifests::{http_gateway, ingress, ingress_class, policy, route};
 use portcullis_e2e::program;
 
 use super::{BASIC_AUTH, backends};
@@ -22,15 +22,20 @@ fn check_counts_what_a_migration_loses() {
     let yaml = [
         ingress_class(&[]),
         ingress("whole", &[("proxy-buffer-size", "8k")], &["Prefix a.test/ app"]),
-        ingress("ignored", &[("proxy-read-timeout", "60s")], &["Prefix b.test/ app"]),
+        ingress(
+            "as-before",
+            &[("proxy-read-timeout", "60s"), ("websocket-services", "app")],
+            &["Prefix e.test/ app"],
+        ),
+        ingress("ignored", &[("limit-rate", "60")], &["Prefix b.test/ app"]),
         ingress("closed", &[("ssl-passthrough", "true")], &["Prefix c.test/ app"]),
         ingress("converted", &BASIC_AUTH, &["Prefix a.test/admin app"]),
         ingress("other", &[], &["Prefix d.test/ app"]).replace("Name: nginx", "Name: traefik"),
         route("admin", "").replace("rules:", "hostnames: [a.test], rules:"),
     ];
     let (exit, codes, summary) = check(&yaml.concat());
-    assert_eq!((exit, &*codes.join(" ")), (Some(1), "PC0903 PC0902 PC0702 PC0262"));
-    assert_eq!(summary, "Ingresses: 1 served whole, 2 with warnings, 1 with errors, 1 not served");
+    assert_eq!((exit, &*codes.join(" ")), (Some(1), "PC0909 PC0909 PC0903 PC0902 PC0702 PC0262"));
+    assert_eq!(summary, "Ingresses: 2 served whole, 2 with warnings, 1 with errors, 1 not served");
 }
 
 #[test]
@@ -55,4 +60,24 @@ fn check_reports_a_mistake_that_loses_a_protection() {
         codes.sort();
         assert_eq!(codes.join(" "), expected, "{mistake}");
     }
+}
+
+#[test]
+fn check_warns_if_a_policy_of_the_gateway_may_deny_an_acme_challenge() {
+    let solver = ingress("solver", &[], &["Exact a.test/.well-known/acme-challenge/t app"]);
+    for (settings, expected) in
+        [("authorization: {defaultAction: Deny}", "PC0908"), ("cors: {allowOrigins: ['https://a.test']}", "")]
+    {
+        let (_, codes, _) =
+            check(&(ingress_class(&[]) + &solver + &policy("SecurityPolicy", "Gateway", "web", settings)));
+        assert_eq!(codes.join(" "), expected, "{settings}");
+    }
+}
+
+#[test]
+fn an_empty_config_map_has_no_keys_to_warn_about_in_a_cluster() {
+    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+    std::fs::write(&file, http_gateway(80) + &ingress_class(&[])).unwrap();
+    let output = program::output(["check", "--strict", "--for=cluster", file.path().to_str().unwrap()]);
+    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stdout));
 }

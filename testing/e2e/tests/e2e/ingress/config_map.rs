@@ -1,9 +1,13 @@
 //! The keys of the ConfigMap that no annotation has, and the class's own annotations.
 
-use portcullis_e2e::manifests::{config_map, ingress, ingress_class, service};
-use portcullis_e2e::{Engine, Engines, echo};
+use portcullis_e2e::manifests::{
+    config_map, http_gateway, ingress, ingress_class, service, with_envoy_proxy,
+};
+use portcullis_e2e::{Collector, Engine, Engines, echo};
 
-use super::{ANN, get, start};
+use super::{ANN, SNIPPETS, backends, get, start};
+
+const CONFIGURE_GATEWAY: &str = "portcullis.dev/configure-gateway: 'true', portcullis.dev/config-map";
 
 #[test]
 fn keys_block_clients_add_headers_and_compress() {
@@ -55,7 +59,10 @@ fn keys_for_listeners_and_external_names_need_the_consent_of_the_class() {
         ("use-forwarded-headers", "true"),
         ("proxy-real-ip-cidr", "127.0.0.0/8"),
         ("keep-alive-requests", "1"),
-        ("log-format-upstream", r#"{"status": $status, "who": "$remote_addr $args $remote_user"}"#),
+        (
+            "log-format-upstream",
+            r#"{"status": $status, "who": "$remote_addr $args $remote_user $namespace/$ingress_name"}"#,
+        ),
     ];
     let port = echo::spawn(|_| echo::response(200, "", "outside"));
     let yaml = ingress_class(&config)
@@ -80,9 +87,69 @@ fn keys_for_listeners_and_external_names_need_the_consent_of_the_class() {
     let with_key = get("a failing rule", "c.test/?key=hunter2").header("x-forwarded-for", "192.0.2.8");
     engines.check(&[from("192.0.2.7, 198.51.100.1").status(403), with_key.status(500)]);
     let output = || std::fs::read_to_string(engines.file(Engine::Native).with_extension("out")).unwrap();
-    let line = r#"{"status":200,"who":"192.0.2.7 q=1 ann"}"#;
+    let line = r#"{"status":200,"who":"192.0.2.7 q=1 ann default/a"}"#;
     portcullis_testkit::wait_for("the access log's line", || output().contains(line).then_some(()));
     portcullis_testkit::wait_for("the last line", || output().contains("192.0.2.8").then_some(()));
     assert!(!output().contains("hunter2"), "{}", output());
     assert!(!output().contains(r#""who":"127.0.0.1"#), "b.test is not logged: {}", output());
+}
+
+#[test]
+fn keys_and_an_annotation_choose_the_ingresses_that_are_traced() {
+    for engine in Engine::ALL {
+        let collector = Collector::grpc();
+        let port = collector.address.port().to_string();
+        let config = [
+            ("otlp-collector-host", "127.0.0.1"),
+            ("otlp-collector-port", &port),
+            ("otel-service-name", "the-edge"),
+        ];
+        let yaml = backends()
+            + &ingress_class(&config).replace("portcullis.dev/config-map", CONFIGURE_GATEWAY)
+            + &ingress("a", &[], &["Prefix a.test/ app"])
+            + &ingress("b", &[("enable-opentelemetry", "true")], &["Prefix b.test/ app"]);
+        let Some(engines) =
+            Engines::start_each(&[engine], |_| Vec::new(), |_, port| http_gateway(port) + &yaml)
+        else {
+            return;
+        };
+        engines.check(&[
+            get("off", "a.test/left-out").backend("app"),
+            get("on", "b.test/traced").backend("app"),
+        ]);
+        let exports = collector.until(|export| export.contains("b.test/traced"));
+        let has = |text| exports.iter().any(|export| export.contains(text));
+        assert_eq!(["the-edge", "a.test/left-out"].map(has), [true, false], "{engine:?}");
+    }
+}
+
+#[test]
+fn an_ingress_cannot_hide_its_requests_from_the_logs_of_an_envoy_proxy() {
+    let logs = "telemetry: {accessLog: {settings: [{format: {type: Text, text: \"seen %REQ(:path)%\\n\"}, \
+                sinks: [{type: File, file: {path: /dev/stdout}}]}]}}";
+    let yaml = backends()
+        + &ingress_class(&[])
+        + &ingress("a", &[("enable-access-log", "false")], &["Prefix a.test/ app"]);
+    let manifests = |_, port| with_envoy_proxy(port, logs) + &yaml;
+    let Some(engines) = Engines::start_each(&[Engine::Native], |_| Vec::new(), manifests) else { return };
+    engines.check(&[get("logged", "a.test/hidden").backend("app")]);
+    let output = || std::fs::read_to_string(engines.file(Engine::Native).with_extension("out")).unwrap();
+    portcullis_testkit::wait_for("the access log's line", || output().contains("seen /hidden").then_some(()));
+}
+
+#[test]
+fn real_ip_header_counts_only_for_the_whole_gateway() {
+    let config =
+        [SNIPPETS, ("enable-real-ip", "true"), ("server-snippet", "real_ip_header CF-Connecting-IP;")];
+    let yaml = ingress_class(&config).replace("portcullis.dev/config-map", CONFIGURE_GATEWAY)
+        + &ingress("a", &[("allowlist-source-range", "192.0.2.0/24")], &["Prefix a.test/ app"])
+        + &ingress("b", &[("configuration-snippet", "real_ip_header X-Client;")], &["Prefix b.test/ app"]);
+    let Some(engines) = Engines::start(&yaml) else { return };
+    engines.check(&[
+        get("its header", "a.test/")
+            .header("cf-connecting-ip", "192.0.2.7")
+            .backend_header("x-real-ip", "192.0.2.7"),
+        get("another header", "a.test/").header("x-forwarded-for", "192.0.2.7").status(403),
+        get("a path's own header", "b.test/").status(500),
+    ]);
 }

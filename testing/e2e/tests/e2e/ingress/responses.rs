@@ -3,10 +3,10 @@
 use std::sync::{Arc, Barrier};
 
 use portcullis_e2e::Engine::{Envoy, Native};
-use portcullis_e2e::echo;
 use portcullis_e2e::manifests::{ingress, service};
+use portcullis_e2e::{Case, echo};
 
-use super::{BASIC_AUTH, get, start};
+use super::{BASIC_AUTH, SNIPPETS, get, start};
 
 #[test]
 fn a_service_gives_the_error_pages_and_stands_in_for_a_missing_backend() {
@@ -26,6 +26,8 @@ fn a_service_gives_the_error_pages_and_stands_in_for_a_missing_backend() {
             &errors,
             &["Prefix a.test/a failing", "Prefix a.test/ok app", "Prefix a.test/missing absent"],
         ),
+        service("down", portcullis_e2e::ports::free()),
+        ingress("d", &[errors[0], ("default-backend", "down")], &["Prefix a.test/d failing"]),
         ingress("b", &[errors, BASIC_AUTH].concat(), &["Prefix a.test/b app"]),
         ingress(
             "c",
@@ -36,13 +38,12 @@ fn a_service_gives_the_error_pages_and_stands_in_for_a_missing_backend() {
     let Some(engines) = start(&[], &objects) else { return };
     engines.check(&[
         get("a backend's error", "a.test/a?q")
-            .only(Native)
             .status(404)
             .response_body("/a?q")
             .response_header("content-type", "text/html"),
-        get("not supported", "a.test/a").only(Envoy).status(404).response_body("own"),
+        Case::new("no body for HEAD", "HEAD", "/a").header("host", "a.test").status(404).response_body(""),
+        get("the Service is down", "a.test/d").status(404).response_body("own"),
         get("a denial keeps its challenge", "a.test/b")
-            .only(Native)
             .status(401)
             .response_body("/b")
             .response_header("www-authenticate", "Basic realm=\"http://a.test/b\""),
@@ -61,6 +62,44 @@ fn locations_and_cookies_are_rewritten() {
         ("proxy-cookie-path", "/in /out"),
         ("proxy-cookie-domain", "inner a.test"),
     ];
+    let expressions = [
+        ("proxy-redirect-from", "~*^HTTP://[^/]+/(.+)$"),
+        ("proxy-redirect-to", "/out/$1.html"),
+        ("proxy-cookie-path", "~^/in(/.*) $1"),
+        ("proxy-cookie-domain", "~^(I.*)$ $1.test"),
+    ];
+    let snippet = [
+        ("configuration-snippet", "more_set_headers 'X-Seen: $request_method $host$request_uri';"),
+        ("upstream-vhost", "inner"),
+    ];
+    let objects = [
+        service("inner", echo::spawn(move |_| echo::response(302, headers, ""))),
+        ingress("a", &rewrites, &["Prefix a.test/a inner"]),
+        ingress("regex", &expressions, &["Prefix a.test/regex inner"]),
+        ingress("snippet", &snippet, &["Prefix a.test/snippet app"]),
+    ];
+    let Some(engines) = start(&[SNIPPETS], &objects) else { return };
+    engines.check(&[
+        get("rewritten", "a.test/a")
+            .status(302)
+            .response_header("location", "https://a.test/out/x")
+            .response_header("refresh", "3; url=https://a.test/out/y")
+            .response_header("set-cookie", "path=/a; Path=/out/b; domain=a.test"),
+        get("regular expressions", "a.test/regex")
+            .only(Native)
+            .status(302)
+            .response_header("location", "/out/x.html")
+            .response_header("set-cookie", "path=/a; Path=/b; domain=Inner.test"),
+        get("variables in a snippet", "a.test/snippet").response_header("x-seen", "GET a.test/snippet"),
+        get("not supported", "a.test/regex")
+            .only(Envoy)
+            .status(302)
+            .response_header("location", "http://inner/x"),
+    ]);
+}
+
+#[test]
+fn redirects_and_session_cookies_follow_their_annotations() {
     let session = [
         ("affinity", "cookie"),
         ("session-cookie-domain", "a.test"),
@@ -68,8 +107,6 @@ fn locations_and_cookies_are_rewritten() {
         ("session-cookie-secure", "true"),
     ];
     let objects = [
-        service("inner", echo::spawn(move |_| echo::response(302, headers, ""))),
-        ingress("a", &rewrites, &["Prefix a.test/a inner"]),
         ingress("b", &session, &["Prefix a.test/b app"]),
         ingress(
             "c",
@@ -78,32 +115,20 @@ fn locations_and_cookies_are_rewritten() {
         ),
     ];
     let Some(engines) = start(&[], &objects) else { return };
-    engines.check(&[
-        get("rewritten", "a.test/a")
-            .only(Native)
-            .status(302)
-            .response_header("location", "https://a.test/out/x")
-            .response_header("refresh", "3; url=https://a.test/out/y")
-            .response_header("set-cookie", "path=/a; Path=/out/b; domain=a.test"),
-        get("not supported", "a.test/a")
-            .only(Envoy)
-            .status(302)
-            .response_header("location", "http://inner/x"),
-        get("groups in a URL", "www.c.test/old/x")
-            .only(Native)
-            .status(302)
-            .response_header("location", "https://new.test/x"),
-    ]);
+    engines.check(&[get("groups in a URL", "www.c.test/old/x")
+        .only(Native)
+        .status(302)
+        .response_header("location", "https://new.test/x")]);
     for engine in [Native, Envoy] {
         let location = format!("http://www.c.test:{}/p?q", engines.address(engine).port());
         engines.check(&[get("without www", "c.test/p?q")
             .only(engine)
             .status(308)
             .response_header("location", &location)]);
+        let response = engines.send(engine, &get("a session", "a.test/b"));
+        let (_, attributes) = response.header("set-cookie").unwrap().split_once(';').unwrap();
+        assert_eq!(attributes, " Path=/b; HttpOnly; Domain=a.test; SameSite=None; Secure", "{engine:?}");
     }
-    let response = engines.send(Native, &get("a session", "a.test/b"));
-    let (_, attributes) = response.header("set-cookie").unwrap().split_once(';').unwrap();
-    assert_eq!(attributes, " Path=/b; HttpOnly; Domain=a.test; SameSite=None; Secure");
 }
 
 #[test]

@@ -21,6 +21,10 @@ fn conditions_see_the_path_as_nginx_does_and_close_it_on_envoy() {
             "again",
             "rewrite ^/again/old/(.*) /again/$1 last; if ($uri = /again/admin) { return 403; }",
         ),
+        with_snippet(
+            "header",
+            "if ($http_destination ~ ^https(.*)) { more_set_input_headers 'Destination: http$1'; }",
+        ),
         with_snippet("loop", "rewrite ^ /loop last;"),
         with_snippet("acme", r"rewrite '^\/(?!acme/kept)(.*)$' $scheme://new.test/$1 redirect;"),
     ];
@@ -35,6 +39,12 @@ fn conditions_see_the_path_as_nginx_does_and_close_it_on_envoy() {
         get("repeated slashes", "a.test/if//admin").status(403),
         get("an escaped slash", "a.test/if/x%2F..%2Fadmin").status(403),
         get("last runs the directives again", "a.test/again/old/admin").status(403),
+        get("a request header", "a.test/header")
+            .header("destination", "https://b")
+            .backend_header("destination", "http://b"),
+        get("only in its block", "a.test/header")
+            .header("destination", "ftp://b")
+            .backend_header("destination", "ftp://b"),
         get("a cycle", "a.test/loop").status(500),
         get("look-ahead", "a.test/acme/x?q")
             .status(302)

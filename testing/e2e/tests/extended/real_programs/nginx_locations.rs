@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use fastrand::Rng;
 use portcullis_e2e::http::Connection;
-use portcullis_e2e::manifests::{ingress, ingress_class, service};
+use portcullis_e2e::manifests::{http_gateway, ingress, ingress_class, service};
 use portcullis_e2e::{Engine, Engines, echo, ports};
 
 use super::{Process, are_installed};
@@ -203,4 +203,53 @@ fn snippets_and_forward_authentication_give_the_responses_of_nginx() {
         statuses.insert(expected.0);
     }
     assert_eq!(statuses, [200, 301, 401, 403, 418, 500].into());
+}
+
+const SUB_FILTERS: [&str; 6] = [
+    "sub_filter '</head>' '<link>$host</head>';",
+    "sub_filter xy '';",
+    "sub_filter zz 'z z';",
+    "sub_filter_once off;",
+    "sub_filter_types application/json;",
+    "",
+];
+
+#[test]
+fn sub_filter_rewrites_bodies_as_nginx_does() {
+    if !are_installed(&["nginx"]) {
+        return;
+    }
+    let backend = echo::spawn(|request| {
+        let mut rng = Rng::with_seed(request.target[1..].parse().unwrap());
+        let media_type = rng.choice(["text/html; charset=utf-8", "application/json", "text/plain"]).unwrap();
+        let words = rng.choice([0, 3, 30, 30_000]).unwrap();
+        let body: String =
+            (0..words).map(|_| rng.choice(["</head>", "</HEAD", ">", "x", "Y", "z", " "]).unwrap()).collect();
+        echo::response(200, &format!("content-type: {media_type}\r\n"), &body)
+    });
+    let (mut rng, port, folder) = (Rng::with_seed(37), ports::free(), tempfile::tempdir().unwrap());
+    let (mut yaml, mut servers) =
+        (ingress_class(&[("allow-snippet-annotations", "true")]) + &service("oracle", backend), Vec::new());
+    for host in (0..30).map(|index| format!("h{index}.test")) {
+        let mut directives = SUB_FILTERS;
+        rng.shuffle(&mut directives);
+        let (server, location) = (directives[..2].join(" "), directives[2..rng.usize(3..7)].join(" "));
+        let snippets = [("server-snippet", &*server), ("configuration-snippet", &*location)];
+        yaml += &ingress(&host, &snippets, &[&format!("Prefix {host}/ oracle")]);
+        servers.push(format!(
+            "server {{ listen 127.0.0.1:{port}; server_name {host}; {server}
+             location / {{ {location} proxy_pass http://127.0.0.1:{backend}; }} }}\n"
+        ));
+    }
+    let _nginx = Process::nginx(folder.path(), port, "error_log stderr crit;", &servers.concat());
+    let manifests = |_, port| http_gateway(port) + &yaml;
+    let engines = Engines::start_each(&[Engine::Native], |_| Vec::new(), manifests).unwrap();
+    let mut rewritten = 0;
+    for (seed, (index, server)) in servers.iter().enumerate().cycle().take(600).enumerate() {
+        let request = format!("GET /{seed} HTTP/1.1\r\nhost: h{index}.test\r\n\r\n");
+        let expected = outcome((Ipv4Addr::LOCALHOST, port).into(), &request);
+        assert!(outcome(engines.address(Engine::Native), &request) == expected, "\n{request}\n{server}");
+        rewritten += usize::from(expected.2.unwrap().contains("<link>"));
+    }
+    assert!(rewritten > 50, "{rewritten}");
 }

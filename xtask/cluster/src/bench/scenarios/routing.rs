@@ -69,7 +69,7 @@ pub(super) fn ingress() -> Scenario {
         name: "ingress",
         description: "Ingresses with default settings, each with a host, a Service and an EndpointSlice. nginx sets the same headers, and\n\
                 runs none of ingress-nginx's Lua. Starts and changes are measured as in `start` and `churn`. The change edits\n\
-                an annotation in a file, which waits a second because it may remove a protection.",
+                a response header in a snippet. An edit that may remove a protection would wait a second.",
         cases: vec![
             table("one Ingress", Routes::Ingresses(1)).with_nginx().at_most_times(Cpu, 0.8, NGINX).quick(),
             many("start with 5,000", Workload::Cold).at_most(Start, 3.0).at_most(Resident, 150.0),

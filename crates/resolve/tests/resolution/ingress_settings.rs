@@ -1,0 +1,99 @@
+//! The annotations and ConfigMap keys whose effect the end-to-end tests do not see, each with what it puts in the model.
+
+use portcullis_api::ingress::{ANNOTATION_PREFIX, CONTROLLER};
+use portcullis_resolution_testing::given;
+use portcullis_resolve::{Engine, resolve};
+use portcullis_store::Store;
+use serde_json::{Map, Value, json};
+
+/// Settings as `name=value`, separated by `&`.
+fn entries(prefix: &str, settings: &str) -> Map<String, Value> {
+    let pairs = settings.split('&').filter_map(|pair| pair.split_once('='));
+    pairs.map(|(name, value)| (format!("{prefix}{name}"), value.into())).collect()
+}
+
+/// The model's `Debug` text.
+fn model(annotations: &str, keys: &str) -> String {
+    let of_class =
+        json!({"portcullis.dev/config-map": "default/nginx", "portcullis.dev/configure-gateway": "true"});
+    let parameters = json!({"apiGroup": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gw"});
+    let path = json!({"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "app", "port": {"number": 80}}}});
+    let objects = json!([
+        {"Gateway": "gw", "listeners": [
+            {"name": "http", "port": 80, "protocol": "HTTP"},
+            {"name": "https", "port": 443, "protocol": "HTTPS", "tls": {"certificateRefs": [{"name": "cert"}]}},
+        ]},
+        {"Secret": "cert", "certificate": ["a.test"]},
+        {"Service": "app", "clusterIP": "10.96.7.7", "ports": [{"port": 80}]},
+        {"IngressClass": "nginx", "controller": CONTROLLER, "parameters": parameters, "annotations": of_class},
+        {"ConfigMap": "nginx", "data": entries("", keys)},
+        {
+            "Ingress": "a", "annotations": entries(ANNOTATION_PREFIX, annotations), "ingressClassName": "nginx",
+            "rules": [{"host": "a.test", "http": {"paths": [path]}}],
+        },
+    ]);
+    let mut store = Store::new();
+    store.apply(given::defaults().into_iter().chain(given::changes(&objects, &Value::Null, &[]).unwrap()));
+    format!("{:?}", resolve(&store, &Engine::native_from_files().assuming_bound()).model)
+}
+
+/// Each case has the settings that it needs, its own, and a text that only that one puts in the model. After a `!`, it takes it out.
+fn check(cases: &[(&str, &str, &str)], model: impl Fn(&str) -> String) {
+    for (needed, setting, text) in cases {
+        let (text, expected) =
+            text.strip_prefix('!').map_or((*text, [false, true]), |text| (text, [true, false]));
+        let models = [model(needed), model(&format!("{needed}&{setting}"))];
+        assert_eq!(models.each_ref().map(|model| model.contains(text)), expected, "{setting}\n{}", models[1]);
+    }
+}
+
+#[test]
+fn annotations_reach_the_model() {
+    let cases = [
+        (
+            "enable-cors=true&cors-allow-origin=https://b.test",
+            "cors-allow-credentials=false",
+            "credentials: false",
+        ),
+        ("limit-rps=1", "limit-whitelist=192.0.2.0/24", "exempt: ClientNetworks([192.0.2.0/24])"),
+        ("", "proxy-connect-timeout=7", "connect_timeout: Some(7s)"),
+        ("", "proxy-send-timeout=77", "stream_idle_timeout: Some(77s)"),
+        ("affinity=cookie", "session-cookie-expires=77", "absolute_timeout: Some(77s)"),
+        ("", "service-upstream=true", "10.96.7.7"),
+    ];
+    check(&cases, |settings| model(settings, ""));
+}
+
+#[test]
+fn keys_reach_the_model() {
+    const AUTH: &str = "global-auth-url=https://auth.test/&global-auth-signin=https://login.test/";
+    const TRACES: &str = "otlp-collector-host=otel.test";
+    let cases = [
+        ("", "proxy-connect-timeout=7", "connect_timeout: Some(7s)"),
+        ("", "proxy-send-timeout=77", "stream_idle_timeout: Some(77s)"),
+        ("", "client-body-timeout=77", "stream_idle_timeout: Some(77s)"),
+        ("", "service-upstream=true", "10.96.7.7"),
+        ("", "hsts=false", "!strict-transport-security"),
+        ("", "hsts-include-subdomains=false", "!includeSubDomains"),
+        ("", "hsts-preload=true", "includeSubDomains; preload"),
+        ("", "hide-headers=X-Powered-By", "remove: [HeaderName(\"x-powered-by\")]"),
+        ("force-ssl-redirect=true", "http-redirect-code=301", "status: 301"),
+        ("", "block-cidrs=0.0.0.0/0", "action: Deny"),
+        ("use-forwarded-headers=true", "compute-full-forwarded-for=true", "!x-forwarded-for"),
+        ("enable-real-ip=true", "forwarded-for-header=X-Client", "Header { name: HeaderName(\"x-client\")"),
+        (AUTH, "global-auth-method=HEAD", "method: \"HEAD\""),
+        (AUTH, "global-auth-response-headers=X-User", "response_headers: [HeaderName(\"x-user\")]"),
+        (AUTH, "global-auth-request-redirect=/back", "Text(\"/back\")"),
+        (AUTH, "global-auth-signin-redirect-param=to", "https://login.test/?to="),
+        (AUTH, "global-auth-snippet=proxy_set_header X-A b;", "HeaderName(\"x-a\")"),
+        ("use-gzip=true", "gzip-min-length=77", "min_length: 77"),
+        ("enable-brotli=true", "brotli-min-length=77", "min_length: 77"),
+        ("", "location-snippet=return 418;", "status: Some(418)"),
+        ("", "ssl-protocols=TLSv1.3", "min_version: V1_3"),
+        ("log-format-upstream=$status", "disable-access-log=true", "!/dev/stdout"),
+        (TRACES, "otel-sampler=TraceIdRatioBased&otel-sampler-ratio=0.25", "numerator: 250000"),
+        (TRACES, "otel-sampler-parent-based=false", "!ByParent"),
+    ];
+    check(&cases, |settings| model("", settings));
+    check(&[("", "limit-req-status-code=429", "status: 429")], |settings| model("limit-rps=1", settings));
+}
