@@ -1,6 +1,7 @@
 //! The handle to a running test cluster: its clients, kubectl, and the processes in its network namespace.
 
 mod addons;
+mod cert_manager;
 mod faults;
 mod reset;
 pub(crate) mod start;

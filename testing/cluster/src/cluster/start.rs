@@ -226,6 +226,7 @@ fn is_node_ready(node: Option<&Node>) -> bool {
 fn images(echo_basic: &Path, programs: &Path, additions: Vec<(&str, serde_json::Value)>) -> String {
     let mut table = serde_json::json!({
         "*/echo-basic:*": {"command": [echo_basic]},
+        "*/cert-manager-acmesolver:*": {"command": [programs.join("cert-manager"), "acmesolver"]},
         "*/coredns:*": {"command": [programs.join("addons"), "coredns"]},
         "*portcullis:*": {"runc": {"portcullis": controller::path()}},
         "*/envoy:*": {"runc": {"envoy": programs.join("envoy")}},

@@ -1,5 +1,6 @@
 //! Taking over the IngressClass of ingress-nginx, as docs/start/migrate-from-ingress-nginx.md describes.
 
+mod cert_manager;
 mod conformance;
 
 use k8s_openapi::api::core::v1::Event;
