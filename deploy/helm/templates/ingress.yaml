@@ -72,6 +72,6 @@ metadata:
     {{- include "portcullis.labels" . | nindent 4 }}
 type: kubernetes.io/tls
 data:
-  {{- (lookup "v1" "Secret" .Release.Namespace $name).data | default $data | toYaml | nindent 2 }}
+  {{- lookup "v1" "Secret" .Release.Namespace $name | dig "data" $data | toYaml | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -6,7 +6,7 @@ It renders nothing. `lookup` finds nothing in `helm template`, or before the fir
 {{- $running := lookup "apps/v1" "Deployment" .Release.Namespace $name }}
 {{- if and $running (not .Values.allowDisruptiveUpgrade) }}
 {{- with lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-ingress" $name) }}
-{{- if or (not ($.Values.ingress).create) (and .data (not $.Values.ingress.config)) }}
+{{- if or (not ($.Values.ingress).create) (and (get . "data") (not $.Values.ingress.config)) }}
 {{- fail "The release's IngressClass would be deleted or lose its settings: check ingress.create and ingress.config. If this is intended, set allowDisruptiveUpgrade=true." }}
 {{- end }}
 {{- end }}
