@@ -274,7 +274,7 @@ impl Filter {
         match self {
             Filter::Authorization(rules) | Filter::AddressFilter(rules) => rules.restricts_access(),
             Filter::Csrf(csrf) => csrf.is_enforced(),
-            Filter::Directives(directives) => directives.may_divert(),
+            Filter::Directives(directives) => directives.may_protect(),
             _ => self.kind().is_access_control(),
         }
     }

@@ -39,7 +39,7 @@ impl RuleConverter<'_, '_> {
                 "request bodies have no limit, since requestBuffer would buffer them and exclude WebSockets",
             ),
             Filter::ErrorPages(_) => self.differs("error pages are left out"),
-            Filter::Directives(directives) if directives.may_divert() => {
+            Filter::Directives(directives) if directives.may_protect() => {
                 return self.inexpressible(
                     "a route cannot run a snippet's if or rewrite, or a target with variables",
                 );

@@ -165,20 +165,20 @@ impl Directive {
         }
     }
 
-    fn may_divert(&self) -> bool {
+    fn may_protect(&self) -> bool {
         match self {
-            Directive::If { block, .. } => block.iter().any(Directive::may_divert),
-            Directive::Rewrite { .. } | Directive::Return(..) => true,
-            Directive::Set(..) | Directive::RequestHeader(..) | Directive::Response(_) => false,
+            Directive::If { block, .. } => block.iter().any(Directive::may_protect),
+            Directive::RequestHeader(..) | Directive::Rewrite { .. } | Directive::Return(..) => true,
+            Directive::Set(..) | Directive::Response(_) => false,
         }
     }
 }
 
 impl Directives {
-    /// Whether they may keep a request from the path that it asks for.
+    /// Whether they may keep a request from the path that it asks for, or a client's header from the backend.
     #[must_use]
-    pub fn may_divert(&self) -> bool {
-        self.server.iter().chain(&self.location).any(Directive::may_divert)
+    pub fn may_protect(&self) -> bool {
+        self.server.iter().chain(&self.location).any(Directive::may_protect)
     }
 }
 

@@ -29,9 +29,10 @@ pub(super) static CAUSES: ValidationCauses = ValidationCauses {
 };
 
 /// The annotations whose absence opens a path, so that a misspelt or misplaced one is an error.
-const PROTECTIONS: [&str; 10] = [
+const PROTECTIONS: [&str; 11] = [
     "allowlist-source-range",
     "auth-secret",
+    "auth-tls-match-cn",
     "auth-tls-secret",
     "auth-type",
     "auth-url",

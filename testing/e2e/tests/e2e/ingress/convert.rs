@@ -133,6 +133,11 @@ fn a_host_with_a_protection_that_cannot_be_expressed_gets_no_route() {
             "neither auth-signin",
         ),
         (&[("configuration-snippet", "if ($arg_a) { return 403; }")], "", "a route cannot run"),
+        (
+            &[("configuration-snippet", "if ($arg_a) { more_clear_input_headers X-User; }")],
+            "",
+            "a route cannot run",
+        ),
         (&[("enable-modsecurity", "true")], "", "it is not supported"),
         (&BASIC_AUTH, &of_gateway, "would replace the Gateway's"),
     ] {

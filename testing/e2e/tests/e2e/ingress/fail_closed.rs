@@ -5,7 +5,7 @@ use portcullis_e2e::manifests::{ingress, ingress_class, policy};
 
 use super::{BASIC_AUTH, SNIPPETS, get, start};
 
-const ANNOTATIONS: [&[(&str, &str)]; 20] = [
+const ANNOTATIONS: [&[(&str, &str)]; 21] = [
     &[("auth-type", "digest"), ("auth-secret", "users")],
     &[("auth-secret", "users")],
     &[("auth-type", "basic"), ("auth-secret", "missing")],
@@ -14,6 +14,7 @@ const ANNOTATIONS: [&[(&str, &str)]; 20] = [
     &[("auth-url", "http://$http_x_host/check")],
     &[("whitelist-source-range", "127.0.0.0/8; 10.0.0.0/8")],
     &[("whitelist-source-ranges", "10.0.0.0/8")],
+    &[("auth-tls-match-cm", "CN=ann")],
     &[("limit-rps", "5/s")],
     &[("enable-modsecurity", "true")],
     &[("proxy-ssl-verify", "on")],
