@@ -26,6 +26,11 @@ fn a_service_gives_the_error_pages_and_stands_in_for_a_missing_backend() {
             &errors,
             &["Prefix a.test/a failing", "Prefix a.test/ok app", "Prefix a.test/missing absent"],
         ),
+        ingress(
+            "e",
+            &[errors[0], errors[1], ("enable-cors", "true"), ("cors-allow-origin", "https://b.test")],
+            &["Prefix a.test/cors failing"],
+        ),
         service("down", portcullis_e2e::ports::free()),
         ingress("d", &[errors[0], ("default-backend", "down")], &["Prefix a.test/d failing"]),
         ingress("b", &[errors, BASIC_AUTH].concat(), &["Prefix a.test/b app"]),
@@ -42,6 +47,11 @@ fn a_service_gives_the_error_pages_and_stands_in_for_a_missing_backend() {
             .response_body("/a?q")
             .response_header("content-type", "text/html"),
         Case::new("no body for HEAD", "HEAD", "/a").header("host", "a.test").status(404).response_body(""),
+        get("a browser may read the page", "a.test/cors")
+            .header("origin", "https://b.test")
+            .status(404)
+            .response_body("/cors")
+            .response_header("access-control-allow-origin", "https://b.test"),
         get("the Service is down", "a.test/d").status(404).response_body("own"),
         get("a denial keeps its challenge", "a.test/b")
             .status(401)
