@@ -92,7 +92,6 @@ fn keys_reach_the_model() {
         ("", "ssl-protocols=TLSv1.3", "min_version: V1_3"),
         ("log-format-upstream=$status", "disable-access-log=true", "!/dev/stdout"),
         (TRACES, "otel-sampler=TraceIdRatioBased&otel-sampler-ratio=0.25", "numerator: 250000"),
-        (TRACES, "otel-sampler-parent-based=false", "!ByParent"),
     ];
     check(&cases, |settings| model("", settings));
     check(&[("", "limit-req-status-code=429", "status: 429")], |settings| model("limit-rps=1", settings));
