@@ -17,7 +17,6 @@ use crate::request_values::cookies;
 const NAMESPACE: &str = "portcullis.variables";
 /// It is set when the target is first changed.
 const ORIGINAL_TARGET: &str = "request_uri";
-const GROUPS: [&str; 9] = ["1", "2", "3", "4", "5", "6", "7", "8", "9"];
 const TOO_LARGE: Stop = Stop::Error { status: 431, reason: Reason::HeadTooLarge };
 
 /// What variables read besides the request's head.
@@ -51,7 +50,8 @@ impl Variables {
     /// Whether a text contains a match, which then sets `$1` to `$9`.
     pub(crate) fn capture(&self, pattern: &Substitution, text: &[u8]) -> Result<bool, Stop> {
         let Some(groups) = pattern.groups(text) else { return Ok(false) };
-        let mut values = GROUPS.into_iter().zip(groups.into_iter().chain(std::iter::repeat(&[][..])));
+        let mut values =
+            Substitution::GROUP_NAMES.into_iter().zip(groups.into_iter().chain(std::iter::repeat(&[][..])));
         values.try_for_each(|(name, value)| self.set(name, value)).map(|()| true)
     }
 

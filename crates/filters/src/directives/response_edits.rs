@@ -1,7 +1,7 @@
 //! Changes of a response's headers.
 
 use portcullis_http1::{Fields, RequestHead};
-use portcullis_model::{FormatString, Reason, Replaced, ResponseEdit, Template};
+use portcullis_model::{FormatString, Reason, ResponseEdit, Template, ValuePattern};
 
 use crate::filter::Stop;
 use crate::variables::Variables;
@@ -56,10 +56,12 @@ impl<'r> ResponseEditor<'r> {
         Ok(String::from_utf8_lossy(&text).into_owned())
     }
 
-    fn replace(&mut self, value: &str, from: &Replaced, to: &Template) -> Result<Option<String>, Stop> {
+    fn replace(&mut self, value: &str, from: &ValuePattern, to: &Template) -> Result<Option<String>, Stop> {
         let kept = match from {
-            Replaced::Text(start) => value.strip_prefix(&self.expand(start)?),
-            Replaced::Matching(pattern) => self.variables.capture(pattern, value.as_bytes())?.then_some(""),
+            ValuePattern::Text(start) => value.strip_prefix(&self.expand(start)?),
+            ValuePattern::Matching(pattern) => {
+                self.variables.capture(pattern, value.as_bytes())?.then_some("")
+            }
         };
         kept.map(|kept| Ok(self.expand(to)? + kept)).transpose()
     }
@@ -67,11 +69,11 @@ impl<'r> ResponseEditor<'r> {
     fn replace_domain(
         &mut self,
         domain: &str,
-        from: &Replaced,
+        from: &ValuePattern,
         to: &Template,
     ) -> Result<Option<String>, Stop> {
         let domain = domain.trim_start_matches('.');
-        let Replaced::Text(name) = from else { return self.replace(domain, from, to) };
+        let ValuePattern::Text(name) = from else { return self.replace(domain, from, to) };
         let is_same = domain.eq_ignore_ascii_case(self.expand(name)?.trim_start_matches('.'));
         is_same.then(|| self.expand(to)).transpose()
     }

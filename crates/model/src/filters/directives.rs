@@ -104,11 +104,11 @@ pub enum ResponseEdit {
     /// Adds a header, unless the value is empty.
     Add(HeaderName, Template),
     /// Rewrites the URL in `Location` and `Refresh`.
-    Location(Replaced, Template),
+    Location(ValuePattern, Template),
     /// Rewrites `Path` in `Set-Cookie`.
-    CookiePath(Replaced, Template),
-    /// Rewrites `Domain` in `Set-Cookie`. A [`Replaced::Text`] has to be the whole domain.
-    CookieDomain(Replaced, Template),
+    CookiePath(ValuePattern, Template),
+    /// Rewrites `Domain` in `Set-Cookie`. A [`ValuePattern::Text`] has to be the whole domain.
+    CookieDomain(ValuePattern, Template),
     /// Appends attributes, each after a semicolon, to the cookie with this name.
     CookieAttributes(Arc<str>, Arc<str>),
 }
@@ -116,7 +116,7 @@ pub enum ResponseEdit {
 /// What a [`ResponseEdit`] replaces in a value.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Replaced {
+pub enum ValuePattern {
     /// This start.
     Text(Template),
     /// All of it, if it contains a match. The replacement may have the groups.
@@ -154,7 +154,7 @@ impl Directive {
         match self {
             Directive::Response(Set(_, value) | Add(_, value)) => value.is_basic(),
             Directive::Response(Location(from, to) | CookiePath(from, to) | CookieDomain(from, to)) => {
-                matches!(from, Replaced::Text(from) if from.is_basic()) && to.is_basic()
+                matches!(from, ValuePattern::Text(from) if from.is_basic()) && to.is_basic()
             }
             Directive::Response(CookieAttributes(..)) => true,
             Directive::If { .. }

@@ -35,6 +35,9 @@ enum Piece {
 }
 
 impl Substitution {
+    /// The names of the variables that a match sets in a snippet: `$1` to `$9`.
+    pub const GROUP_NAMES: [&str; 9] = ["1", "2", "3", "4", "5", "6", "7", "8", "9"];
+
     /// Compiles an expression and its replacement.
     ///
     /// # Errors

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Directive, Replaced, ResponseEdit, Template};
+use portcullis_model::{Directive, ResponseEdit, Substitution, Template, ValuePattern};
 
 use super::backend_tls::host_name;
 use super::paths::capturing;
@@ -38,7 +38,7 @@ pub(super) fn read(
     edits.into_iter().flatten().collect()
 }
 
-type NewEdit = fn(Replaced, Template) -> ResponseEdit;
+type NewEdit = fn(ValuePattern, Template) -> ResponseEdit;
 
 fn replacement(
     reader: &mut AnnotationReader<'_>,
@@ -63,13 +63,13 @@ fn replacement(
     Some(edit)
 }
 
-fn arguments(from: &str, to: &str) -> Option<(Replaced, Template)> {
+fn arguments(from: &str, to: &str) -> Option<(ValuePattern, Template)> {
     let Some(expression) = from.strip_prefix('~') else {
-        return Some((Replaced::Text(template(from, &[]).ok()?), template(to, &[]).ok()?));
+        return Some((ValuePattern::Text(template(from, &[]).ok()?), template(to, &[]).ok()?));
     };
     let pattern = capturing(expression.trim_start_matches('*'), expression.starts_with('*')).ok()?;
-    let groups: Vec<Arc<str>> = (1..=9).map(|number| number.to_string().into()).collect();
-    Some((Replaced::Matching(pattern), template(to, &groups).ok()?))
+    let groups = Substitution::GROUP_NAMES.map(Arc::from);
+    Some((ValuePattern::Matching(pattern), template(to, &groups).ok()?))
 }
 
 fn session_attributes(reader: &mut AnnotationReader<'_>) -> Option<Arc<str>> {

@@ -1,6 +1,6 @@
 //! The directives that only change a response's headers, as a fixed Lua script. The others need regular expressions.
 
-use portcullis_model::{Directive, Directives, Replaced, ResponseEdit, Rule};
+use portcullis_model::{Directive, Directives, ResponseEdit, Rule, ValuePattern};
 use serde_json::{Value, json};
 
 use super::authorization::NativeOnly;
@@ -35,9 +35,9 @@ pub(super) fn edits_session_cookie(filter: &EnvoyFilter) -> bool {
 fn edit(directive: &Directive) -> Option<Value> {
     let Some(Directive::Response(edit)) = directive.is_basic_edit().then_some(directive) else { return None };
     let text = |text: &str| json!([{"text": text}]);
-    let replacement = |name, from: &Replaced, to| match from {
-        Replaced::Text(from) => Some(json!([name, from, to])),
-        Replaced::Matching(_) => None,
+    let replacement = |name, from: &ValuePattern, to| match from {
+        ValuePattern::Text(from) => Some(json!([name, from, to])),
+        ValuePattern::Matching(_) => None,
     };
     match edit {
         ResponseEdit::Set(name, value) => Some(json!(["set", text(name.as_str()), value])),

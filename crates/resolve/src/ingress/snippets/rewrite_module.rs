@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Directive, RewriteFlag, Template, TemplatePart, ValueTest};
+use portcullis_model::{Directive, RewriteFlag, Substitution, Template, TemplatePart, ValueTest};
 
 use crate::ingress::headers::read_template;
 use crate::ingress::paths::capturing;
@@ -114,7 +114,7 @@ fn with_pattern(
     at: &Setting<'_>,
     value: &Template,
     (text, ignores_case): (&str, bool),
-    directive: impl FnOnce(portcullis_model::Substitution) -> Directive,
+    directive: impl FnOnce(Substitution) -> Directive,
 ) -> Option<Directive> {
     if !is_comparable(value, text) {
         return reader.invalid(at, "an expression for a path must be printable ASCII, and match no spaces");
@@ -141,7 +141,7 @@ pub(super) fn with_groups(
     text: &str,
 ) -> Option<Template> {
     let declared = reader.variables.len();
-    reader.variables.extend((1..=9).map(|group: u8| group.to_string().into()));
+    reader.variables.extend(Substitution::GROUP_NAMES.map(Arc::from));
     let result = read_template(reader, at, text);
     reader.variables.truncate(declared);
     result
