@@ -21,6 +21,17 @@ pub(crate) struct BodyLimitFilter {
     remaining: u64,
 }
 
+impl BodyLimitFilter {
+    /// Whether the head alone shows that the body is within the limit.
+    pub(crate) fn admits(self, framing: Framing) -> bool {
+        match framing {
+            Framing::Length(length) => length <= self.remaining,
+            Framing::None | Framing::Tunnel => true,
+            Framing::Chunked | Framing::UntilClose => false,
+        }
+    }
+}
+
 impl HttpFilter for BodyLimitFilter {
     type Config = BodyLimit;
     type State = Infallible;
@@ -35,8 +46,8 @@ impl HttpFilter for BodyLimitFilter {
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
         match host.request().framing() {
-            Framing::Length(length) if length > self.remaining => return Err(TOO_LARGE),
-            Framing::None | Framing::Length(_) | Framing::Tunnel => {}
+            framing if self.admits(framing) => {}
+            Framing::Length(_) => return Err(TOO_LARGE),
             _ => host.stream_body(Box::new(*self))?,
         }
         Ok(Next::Continue)

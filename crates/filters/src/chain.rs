@@ -4,8 +4,10 @@
 //! Header modifiers, URL rewrites and mirrors need no hooks: they form the `RouterStep`, which applies after all other
 //! filters, when the request is forwarded or redirected.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
+use portcullis_http1::RequestHead;
 use portcullis_model::{ClusterKey, Filter, FilterKind, FilterOrder, Listener, PathError, Retry};
 
 use crate::active::{ActiveFilters, FilterStates};
@@ -147,6 +149,18 @@ impl Chain {
     #[must_use]
     pub fn router(&self) -> &RouterStep {
         &self.router
+    }
+
+    /// Does what [`on_request`](Chain::on_request) would, if that needs neither a host nor state, as for an Ingress with
+    /// default settings. Otherwise it returns false and changes nothing.
+    pub fn try_on_request(&self, request: &mut RequestHead, client: IpAddr) -> bool {
+        match &*self.filters {
+            [CompiledFilter::ProxyHeaders(headers)] => headers.try_apply(request, client),
+            [CompiledFilter::BodyLimit(limit), CompiledFilter::ProxyHeaders(headers)] => {
+                limit.admits(request.framing()) && headers.try_apply(request, client)
+            }
+            _ => false,
+        }
     }
 
     /// Runs the request hooks in order, adding the filters' state for this request to `active`. Stops early if a filter

@@ -27,12 +27,12 @@ pub(crate) struct Variables {
 
 impl Variables {
     pub(crate) fn new(host: &mut impl Host) -> Variables {
-        Variables { metadata: Some(host.metadata()), ..Variables::stateless(host) }
+        Variables { metadata: Some(host.metadata()), ..Variables::stateless(host.client_address().ip()) }
     }
 
     /// For templates that [need no state](Self::need_state). It allocates nothing.
-    pub(crate) fn stateless(host: &impl Host) -> Variables {
-        Variables { client: host.client_address().ip().to_canonical(), metadata: None }
+    pub(crate) fn stateless(client: IpAddr) -> Variables {
+        Variables { client: client.to_canonical(), metadata: None }
     }
 
     pub(crate) fn need_state(template: &Template) -> bool {
@@ -121,11 +121,17 @@ fn escape(out: &mut Vec<u8>, text: &[u8]) {
 /// Every request of an Ingress needs this twice, and `Display` takes five times as long for IPv4.
 fn append_ip(out: &mut Vec<u8>, ip: IpAddr) {
     let IpAddr::V4(ip) = ip else { return drop(write!(out, "{ip}")) };
+    let (mut text, mut length) = ([0; 16], 0);
     for octet in ip.octets() {
-        let digits = [b'0' + octet / 100, b'0' + octet / 10 % 10, b'0' + octet % 10, b'.'];
-        out.extend(digits.into_iter().skip(usize::from(octet < 100) + usize::from(octet < 10)));
+        let digits =
+            u32::from_le_bytes([b'0' + octet / 100, b'0' + octet / 10 % 10, b'0' + octet % 10, b'.']);
+        let zeros = usize::from(octet < 100) + usize::from(octet < 10);
+        if let Some(room) = text.get_mut(length..length + 4) {
+            room.copy_from_slice(&(digits >> (8 * zeros)).to_le_bytes());
+        }
+        length += 4 - zeros;
     }
-    out.pop();
+    out.extend_from_slice(text.get(..length - 1).unwrap_or_default());
 }
 
 fn append_header(out: &mut Vec<u8>, request: &RequestHead, name: &str) {

@@ -195,12 +195,27 @@ impl Fields {
 
     /// Removes every line with this name, or with one that differs from it only in underscores and hyphens.
     pub fn remove_with_aliases(&mut self, name: &[u8]) {
+        self.remove_all_with_aliases(&std::iter::once(name));
+    }
+
+    /// Like [`Fields::remove_with_aliases`] for several names, in one pass.
+    pub fn remove_all_with_aliases<'n>(&mut self, names: &(impl Iterator<Item = &'n [u8]> + Clone)) {
         let folded = |byte: &u8| if *byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
+        let length_bit = |name: &[u8]| 1u64 << (name.len() % 64);
+        let lengths = names.clone().fold(0, |bits, name| bits | length_bit(name));
         let Fields { text, entries, known, .. } = self;
         entries.retain(|e| {
+            let own = e.name.slice(text);
             // From the end, because many names start alike.
-            let is_alias = e.name.end.wrapping_sub(e.name.start) as usize == name.len()
-                && e.name.slice(text).iter().zip(name).rev().all(|(one, other)| folded(one) == folded(other));
+            let is_same = |name: &[u8]| {
+                own.len() == name.len()
+                    && own
+                        .iter()
+                        .zip(name)
+                        .rev()
+                        .all(|(one, other)| one == other || folded(one) == folded(other))
+            };
+            let is_alias = lengths & length_bit(own) != 0 && names.clone().any(is_same);
             if is_alias && let Some(removed) = e.known {
                 known.remove(removed);
             }

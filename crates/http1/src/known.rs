@@ -72,7 +72,7 @@ impl Known {
     /// The known field with this name, ignoring case.
     #[must_use]
     pub fn from_name(name: &[u8]) -> Option<Self> {
-        if syntax::is_token(name) { Self::from_token(name) } else { None }
+        Self::from_token(name).filter(|_| syntax::is_token(name))
     }
 
     /// The known field with this name, ignoring case and reading underscores as hyphens.
@@ -85,7 +85,7 @@ impl Known {
         Self::from_name(hyphens)
     }
 
-    /// As [`Known::from_name`], for a name that is a token.
+    /// As [`Known::from_name`], but a name that is not a token may be taken for a known one.
     pub(crate) fn from_token(name: &[u8]) -> Option<Self> {
         // The length and the lower-case first letter leave at most two names to compare.
         let first = name.first()? | 0x20;

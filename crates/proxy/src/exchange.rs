@@ -254,9 +254,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         let matched = matched.insert(routed?);
         self.namespace = Some(matched.namespace());
         self.check_tunnel(matched)?;
-        if matched.entry.compiled().policy.filters.request_hooks().is_some()
-            && Box::pin(self.run_rule_hooks(matched)).await?.is_break()
-        {
+        if !self.try_rule_hooks(matched) && Box::pin(self.run_rule_hooks(matched)).await?.is_break() {
             return Ok(ExchangeOutcome::Responded);
         }
         let RouteMatch { entry, prefix_len, .. } = *matched;

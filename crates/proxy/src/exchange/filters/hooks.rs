@@ -48,6 +48,15 @@ impl<'a> RequestHooks<'a> {
 }
 
 impl<'a, D: Downstream> Exchange<'a, D> {
+    /// Whether the request has passed a rule's hooks at once, or the rule has none. A tap wants each filter's result.
+    #[inline]
+    pub(in crate::exchange) fn try_rule_hooks(&mut self, matched: &RouteMatch<'a>) -> bool {
+        matched.entry.compiled().policy.filters.request_hooks().is_none_or(|bound| {
+            self.record.tap.is_none()
+                && bound.chain.try_on_request(&mut self.scratch.request, self.record.client.ip())
+        })
+    }
+
     /// Runs the request hooks of a chain.
     pub(in crate::exchange) async fn run_request_hooks(
         &mut self,
