@@ -19,28 +19,6 @@ use crate::filter::{BodyChunk, HttpFilter, Next, Response, ResponseHooks, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
 
-/// The media types that are compressed. So are responses without a Content-Type.
-const CONTENT_TYPES: [&str; 18] = [
-    "application/ecmascript",
-    "application/javascript",
-    "application/json",
-    "application/x-javascript",
-    "application/x-json",
-    "application/xhtml+xml",
-    "application/xml",
-    "image/svg+xml",
-    "text/css",
-    "text/ecmascript",
-    "text/html",
-    "text/javascript",
-    "text/js",
-    "text/jscript",
-    "text/plain",
-    "text/x-javascript",
-    "text/x-js",
-    "text/xml",
-];
-
 const ENCODER_FAILED: Stop = Stop::Error { status: 500, reason: Reason::Internal };
 
 #[derive(Debug)]
@@ -48,6 +26,8 @@ pub(crate) struct CompressionFilter {
     config: Compression,
     /// The codings of `config`, in order of preference.
     codings: Vec<ContentCoding>,
+    /// `None` for the default ones.
+    media_types: Option<Arc<[Arc<str>]>>,
     namespace: Arc<str>,
 }
 
@@ -57,6 +37,7 @@ pub(crate) struct Compressor {
     body: Option<Box<BodyEncoder>>,
     /// In bytes.
     min_length: u64,
+    media_types: Option<Arc<[Arc<str>]>>,
 }
 
 impl HttpFilter for CompressionFilter {
@@ -65,7 +46,13 @@ impl HttpFilter for CompressionFilter {
 
     fn compile(config: &Compression, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
         let codings = config.compressors.iter().map(|compressor| compressor.coding).collect();
-        Ok(CompressionFilter { config: config.clone(), codings, namespace: context.scope.namespace() })
+        let media_types = (!config.media_types.is_empty()).then(|| config.media_types.as_slice().into());
+        Ok(CompressionFilter {
+            config: config.clone(),
+            codings,
+            media_types,
+            namespace: context.scope.namespace(),
+        })
     }
 
     async fn on_request_head(
@@ -80,7 +67,11 @@ impl HttpFilter for CompressionFilter {
         let selected = self.config.compressors.iter().find(|compressor| Some(compressor.coding) == coding);
         let min_length = selected.map_or(Compression::DEFAULT_MIN_LENGTH, |compressor| compressor.min_length);
         let body = coding.map(|coding| Box::new(BodyEncoder::new(coding, host.budgets(), &self.namespace)));
-        Ok(Next::ContinueWith(Compressor { body, min_length: min_length.into() }))
+        Ok(Next::ContinueWith(Compressor {
+            body,
+            min_length: min_length.into(),
+            media_types: self.media_types.clone(),
+        }))
     }
 }
 
@@ -133,13 +124,17 @@ impl Compressor {
             && length.is_none_or(|length| length >= self.min_length)
             && !headers.has(Known::ContentEncoding)
             && !headers.list_has(Known::CacheControl, b"no-transform")
-            && headers.known_value(Known::ContentType).is_none_or(is_compressible_type)
+            && headers.known_value(Known::ContentType).is_none_or(|value| self.is_compressible_type(value))
     }
-}
 
-fn is_compressible_type(content_type: &[u8]) -> bool {
-    let media_type = content_type.split(|byte| *byte == b';').next().unwrap_or_default().trim_ascii();
-    CONTENT_TYPES.iter().any(|listed| listed.as_bytes().eq_ignore_ascii_case(media_type))
+    fn is_compressible_type(&self, content_type: &[u8]) -> bool {
+        let media_type = content_type.split(|byte| *byte == b';').next().unwrap_or_default().trim_ascii();
+        let is_same = |listed: &str| listed.as_bytes().eq_ignore_ascii_case(media_type);
+        match &self.media_types {
+            Some(listed) => listed.iter().any(|listed| is_same(listed)),
+            None => Compression::DEFAULT_MEDIA_TYPES.into_iter().any(is_same),
+        }
+    }
 }
 
 fn add_vary(headers: &mut Fields) {

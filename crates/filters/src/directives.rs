@@ -2,6 +2,7 @@
 
 mod body_rewrite;
 mod evaluation;
+mod geo_ip;
 mod response_edits;
 
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use portcullis_model::{Directive, Directives, Reason};
 
 use self::body_rewrite::CompiledBodyRewrite;
 pub(crate) use self::evaluation::Evaluation;
+use self::geo_ip::GeoIpVariables;
 use crate::budget::CpuShare;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
@@ -25,6 +27,7 @@ use crate::variables::Variables;
 pub(crate) struct DirectivesFilter {
     config: Arc<Directives>,
     body: Option<Arc<CompiledBodyRewrite>>,
+    geo_ip: GeoIpVariables,
 }
 
 /// The changes that wait for the response. Their variables are expanded then, since an authorizer may yet set some.
@@ -39,10 +42,11 @@ impl HttpFilter for DirectivesFilter {
     type Config = Arc<Directives>;
     type State = Box<PendingEdits>;
 
-    fn compile(config: &Self::Config, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+    fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
         let body = config.body.as_ref().map(CompiledBodyRewrite::new).transpose();
         let body = body.map_err(|_| CompileError::BodyRewrite)?.map(Arc::new);
-        Ok(DirectivesFilter { config: Arc::clone(config), body })
+        let geo_ip = GeoIpVariables::new(config, context.scope.registry);
+        Ok(DirectivesFilter { config: Arc::clone(config), body, geo_ip })
     }
 
     async fn on_request_head(
@@ -51,6 +55,7 @@ impl HttpFilter for DirectivesFilter {
         _: &mut HeaderEdits,
     ) -> Result<Next<Self::State>, Stop> {
         let variables = Variables::new(host);
+        self.geo_ip.set(&variables, host).await?;
         let server = if variables.is_target_changed() { &[][..] } else { &self.config.server };
         let mut evaluation = Evaluation::new(variables);
         run(&mut evaluation, server, host).await?;

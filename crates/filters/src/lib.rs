@@ -37,6 +37,7 @@ mod fault;
 mod filter;
 mod forward_auth;
 mod fuzzing;
+mod geo_ip;
 pub mod grpc;
 mod grpc_web;
 mod header_edits;

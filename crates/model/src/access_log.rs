@@ -74,6 +74,37 @@ pub enum LogFormat {
     /// A JSON object with sorted keys. A value that consists of a single operator is a number if the operator is
     /// numeric, and null if it has no value.
     Json(BTreeMap<Arc<str>, FormatString>),
+    /// The same with nested objects.
+    NestedJson(BTreeMap<Arc<str>, JsonField>),
+}
+
+/// A value in a [`LogFormat::NestedJson`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum JsonField {
+    /// A string, a number or null.
+    Value(FormatString),
+    /// An object with sorted keys.
+    Object(BTreeMap<Arc<str>, JsonField>),
+}
+
+impl JsonField {
+    /// The values in an object at any depth, each with a key such as `outer.inner`.
+    #[must_use]
+    pub fn flattened(object: &BTreeMap<Arc<str>, JsonField>) -> Vec<(String, &FormatString)> {
+        let mut values = Vec::new();
+        for (key, field) in object {
+            match field {
+                JsonField::Value(format) => values.push((key.to_string(), format)),
+                JsonField::Object(inner) => values.extend(
+                    JsonField::flattened(inner)
+                        .into_iter()
+                        .map(|(name, format)| (format!("{key}.{name}"), format)),
+                ),
+            }
+        }
+        values
+    }
 }
 
 impl LogFormat {
@@ -97,11 +128,14 @@ impl LogFormat {
 
     /// Every part of the format.
     pub fn parts(&self) -> impl Iterator<Item = &Part> {
-        let (text, json) = match self {
-            LogFormat::Text(line) => (Some(line), None),
-            LogFormat::Json(fields) => (None, Some(fields.values())),
+        let formats: Vec<&FormatString> = match self {
+            LogFormat::Text(line) => vec![line],
+            LogFormat::Json(fields) => fields.values().collect(),
+            LogFormat::NestedJson(fields) => {
+                JsonField::flattened(fields).into_iter().map(|(_, format)| format).collect()
+            }
         };
-        text.into_iter().chain(json.into_iter().flatten()).flat_map(|value| value.parts().iter())
+        formats.into_iter().flat_map(FormatString::parts)
     }
 }
 

@@ -55,8 +55,8 @@ pub use custom_response::{
     CustomResponse, OverrideAction, OverrideRule, ResponseBody, ResponseOverride, ResponseSource,
 };
 pub use directives::{
-    BodyRewrite, Directive, Directives, ErrorPage, ErrorPages, ResponseEdit, RewriteFlag, ValuePattern,
-    ValueTest,
+    BodyRewrite, Directive, Directives, ErrorPage, ErrorPages, GeoIpVariable, ResponseEdit, RewriteFlag,
+    ValuePattern, ValueTest,
 };
 pub use dynamic_module::{DynamicModuleFilter, SharedLibrary};
 pub use dynamic_rewrite::{DynamicRewrite, HostSource};

@@ -61,7 +61,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 pub use access_log::{
-    AccessLog, Field, FormatError, FormatString, LogFormat, LogSubject, Operator, Part, StartTime,
+    AccessLog, Field, FormatError, FormatString, JsonField, LogFormat, LogSubject, Operator, Part, StartTime,
 };
 pub use backend_tls_defaults::{BackendTlsDefaults, InheritedTls};
 pub use certificate::{Certificate, CertificateError};

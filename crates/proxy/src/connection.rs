@@ -187,6 +187,7 @@ impl Connection {
         self.client.tls_listener = Some(established.listener);
         self.client.server_principal = Some(established.server_principal);
         self.client.server_name = established.server_name;
+        self.client.cipher_suite = established.cipher_suite;
         self.client.log.iter().for_each(|log| log.on_handshake(&self.client));
         let stream = Stream::Tls(established.stream);
         let Some(client_auth) = established.client_auth.map(Rc::new) else {

@@ -10,6 +10,7 @@ mod bootstrap;
 mod collectors;
 mod fields;
 mod filter_order;
+mod geo_ip;
 mod log_services;
 mod logging;
 mod metric_sinks;
@@ -23,6 +24,7 @@ mod tracing;
 mod upstream_tls;
 
 pub(crate) use backend_settings::collector_clusters;
+pub(crate) use geo_ip::geo_ip_databases;
 pub(crate) use metric_sinks::metric_collectors;
 pub use metric_sinks::{MetricCollector, process_metric_collectors};
 pub(crate) use outcome::{outcome, rejected_status};

@@ -1,10 +1,13 @@
 //! Copies of the request and response headers that log formats, log conditions and span tags refer to. They are taken
 //! while the heads exist, because lines and spans are written after the request has ended.
 
+mod pseudo_headers;
+
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Instant;
 
 use portcullis_http1::{RequestHead, ResponseHead};
 use portcullis_model::{
@@ -26,6 +29,8 @@ pub struct CapturePlan<C> {
     request: Box<[Arc<str>]>,
     /// Response header names, sorted.
     response: Box<[Arc<str>]>,
+    /// Whether `request` has any of the [`pseudo_headers`].
+    has_pseudo_headers: bool,
     /// The logs of all listeners, without duplicates.
     logs: Box<[AccessLog]>,
     tracer: Option<Tracer<C>>,
@@ -66,7 +71,15 @@ impl<C> CapturePlan<C> {
             Operator::Response(field) => Some(field),
             _ => None,
         });
-        CapturePlan { request: names(request), response: names(response), logs: Box::default(), tracer: None }
+        let request = names(request);
+        let has_pseudo_headers = request.iter().any(|name| pseudo_headers::NAMES.contains(&&**name));
+        CapturePlan {
+            request,
+            has_pseudo_headers,
+            response: names(response),
+            logs: Box::default(),
+            tracer: None,
+        }
     }
 }
 
@@ -100,6 +113,8 @@ pub struct RequestCapture<C> {
     /// The position of each value in `text`: request headers first, then response headers.
     ranges: Vec<Option<Range<usize>>>,
     server_name: Option<Arc<str>>,
+    /// When the last attempt began, if its times are logged.
+    attempt_started: Option<Instant>,
     /// The connection's peer. Without one, the client is logged in its place.
     pub peer: Option<SocketAddr>,
     /// The address that the client connected to.
@@ -119,6 +134,7 @@ impl<C> RequestCapture<C> {
             text: Vec::new(),
             ranges,
             server_name: None,
+            attempt_started: None,
             peer: None,
             destination: None,
             fingerprints: None,
@@ -157,10 +173,8 @@ impl<C> RequestCapture<C> {
             (capture.peer, capture.fingerprints) = (self.peer, self.fingerprints.clone());
             Box::new(RuleTrace { tracer: Arc::clone(rule), capture })
         });
-        if let Ok(index) = self.plan.request.binary_search_by(|name| (**name).cmp("x-request-id")) {
-            // The ID encodes the sampling decision, which may just have changed.
-            self.store(index, head.fields.get(b"x-request-id"));
-        }
+        // The ID encodes the sampling decision, which may just have changed.
+        self.store_named("x-request-id", head.fields.get(b"x-request-id"));
     }
 
     /// Cuts the captured query off at the first credential.
@@ -181,10 +195,8 @@ impl<C> RequestCapture<C> {
 
     /// Replaces a request header in what was captured for the matched rule's spans, which filters may already have set.
     pub fn replace_for_rule(&mut self, name: &str, value: &[u8]) {
-        if let Some(rule) = self.trace.as_mut().and_then(|trace| trace.rule.as_mut())
-            && let Ok(index) = rule.capture.plan.request.binary_search_by(|one| (**one).cmp(name))
-        {
-            rule.capture.store(index, Some(value));
+        if let Some(rule) = self.trace.as_mut().and_then(|trace| trace.rule.as_mut()) {
+            rule.capture.store_named(name, Some(value));
         }
     }
 
@@ -196,6 +208,13 @@ impl<C> RequestCapture<C> {
         }
         if let Some(rule) = self.trace.as_mut().and_then(|trace| trace.rule.as_mut()) {
             rule.capture.response(head);
+        }
+    }
+
+    /// Stores a request header, if the plan has it.
+    fn store_named(&mut self, name: &str, value: Option<&[u8]>) {
+        if let Ok(index) = self.plan.request.binary_search_by(|one| (**one).cmp(name)) {
+            self.store(index, value);
         }
     }
 

@@ -9,11 +9,13 @@
 
 mod telemetry;
 
+use std::sync::Arc;
+
 use portcullis_ads::ProxyFeature::{Ingresses, SecurityPolicies, TrafficPolicies};
 use portcullis_ads::ProxySupport;
 use portcullis_model::{
-    Action, ClientMode, ClusterKey, Filter, FilterKind, FilterKinds, ListenerFilters, Rule, Target,
-    UpstreamName, WeightedBackend,
+    Action, ClientIpSource, ClientMode, ClusterKey, Filter, FilterKind, FilterKinds, ListenerFilters, Rule,
+    Target, UpstreamName, WeightedBackend,
 };
 
 use crate::body::{ClusterBody, ListenerBody, ProtocolBody, RouteBody, RouteTraffic, TrustBody};
@@ -119,11 +121,20 @@ pub(crate) fn downgrade_route(route: &RouteBody, proxy: ProxySupport) -> Option<
 pub(crate) fn downgrade_listener(listener: &ListenerBody, proxy: ProxySupport) -> Option<ListenerBody> {
     // `Ask` holds the listener's ExternalAuth filters.
     let lacks_filter = matches!(&listener.filters, ListenerFilters::Ask(auths) if !auths.is_empty() && !proxy.filters.contains(FilterKind::Auth));
-    if !lacks_filter && proxy.has(TrafficPolicies) {
+    if !lacks_filter && proxy.has(TrafficPolicies) && proxy.has(Ingresses) {
         return None;
     }
     let mut downgraded = listener.clone();
     let mut fails = lacks_filter;
+    if !proxy.has(Ingresses) {
+        telemetry::flatten_logs(&mut downgraded);
+        if let Some(client) = &mut downgraded.client
+            && matches!(client.client_ip.source, ClientIpSource::TrustedHeader { .. })
+        {
+            // Address lists would be applied to the load balancer.
+            (Arc::make_mut(client).client_ip.source, fails) = (ClientIpSource::Peer, true);
+        }
+    }
     if !proxy.has(TrafficPolicies) {
         fails |= disable_unsupported_tls(&mut downgraded.protocol);
         telemetry::downgrade(&mut downgraded);

@@ -311,6 +311,7 @@ fn modifier(headers: &HeaderModifier) -> String {
 
 fn path_rewrite(path: &PathRewrite) -> String {
     match path {
+        PathRewrite::WithoutFinalSlash => "without a final slash".into(),
         PathRewrite::Full(path) => format!("path {}", path.as_str()),
         PathRewrite::Prefix(path) => format!("prefix {}", path.as_str()),
     }

@@ -32,6 +32,7 @@ pub(super) fn access_logs(model: &Model) -> Map<String, Value> {
     let logs = listeners.filter(|listener| !listener.access_logs.is_empty()).map(|listener| {
         let logs = listener.access_logs.iter().map(|log| {
             let format = match log.format {
+                LogFormat::NestedJson(_) => "nested json",
                 LogFormat::Text(_) => "text",
                 LogFormat::Json(_) => "json",
             };

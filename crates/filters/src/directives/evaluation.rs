@@ -87,7 +87,7 @@ impl Evaluation {
                 Directive::Return(status, text) => {
                     return Err(reply(*status, self.variables.expand(text, request)?));
                 }
-                Directive::Response(_) => {}
+                Directive::Response(_) | Directive::GeoIp(_) => {}
             }
         }
         Ok(ControlFlow::Continue(()))

@@ -54,7 +54,9 @@ impl CompiledRedirect {
         if host.is_empty() {
             return None;
         }
-        let path = self.path.as_ref().map_or(path.into(), |change| rewritten(change, path, prefix_len));
+        let change =
+            self.path.as_ref().filter(|change| **change != PathRewrite::WithoutFinalSlash || query.is_none());
+        let path = change.map_or(path.into(), |change| rewritten(change, path, prefix_len));
         // The target of `OPTIONS *` is the URI without a path (RFC 9112 §3.2.4).
         let path = if path == "*" { "".into() } else { path };
         let port = self.port.map(|port| format!(":{port}")).unwrap_or_default();

@@ -13,6 +13,9 @@ use portcullis_model::PathRewrite;
 pub fn rewritten<'p>(change: &'p PathRewrite, path: &'p str, prefix_len: Option<usize>) -> Cow<'p, str> {
     match change {
         PathRewrite::Full(whole) => Cow::Borrowed(whole.as_str()),
+        PathRewrite::WithoutFinalSlash => {
+            Cow::Borrowed(path.strip_suffix('/').filter(|rest| !rest.is_empty()).unwrap_or(path))
+        }
         PathRewrite::Prefix(replacement) => {
             // An extension may have changed the path since it matched.
             let rest = prefix_len

@@ -112,13 +112,20 @@ fn client_policy(source: &Source<'_>, listener: &Listener, sections: &[&Value], 
         return conversion.differs(gateway, "the ConfigMap's settings for clients and their addresses are left out, because a ClientTrafficPolicy exists");
     }
     let ClientOptions { socket, connection, timeouts, client_ip, .. } = &*listener.client;
+    if let ClientIpSource::TrustedHeader { name, .. } = &client_ip.source {
+        let difference = format_args!(
+            "the client's address is read from X-Forwarded-For, not from {}: the load balancer must append to that",
+            name.as_str()
+        );
+        conversion.differs(gateway, difference);
+    }
     let target = |section| json!({"group": Kind::Gateway.group(), "kind": "Gateway", "name": &*gateway.name, "sectionName": section});
     let http = json!({"idleTimeout": timeouts.http_idle.map(duration), "requestHeadersReceivedTimeout": timeouts.request_head.map(duration)});
     let spec = json!({
         "targetRefs": sections.iter().map(target).collect::<Vec<_>>(),
         "proxyProtocol": socket.proxy_protocol.map(|_| json!({})),
         "clientIPDetection": match &client_ip.source {
-            ClientIpSource::TrustedCidrs(networks) => json!({"xForwardedFor": {"trustedCIDRs": networks}}),
+            ClientIpSource::TrustedCidrs(networks) | ClientIpSource::TrustedHeader { networks, .. } => json!({"xForwardedFor": {"trustedCIDRs": networks}}),
             ClientIpSource::Header { name, .. } => json!({"customHeader": {"name": name.as_str()}}),
             ClientIpSource::Peer | ClientIpSource::TrustedHops(_) => Value::Null,
         },

@@ -94,7 +94,10 @@ impl RuleConverter<'_, '_> {
             .insert("rateLimit".into(), json!({"local": {"rules": self.parts.rate_limits}}));
     }
 
-    pub(super) fn compression(&mut self, Compression { compressors }: &Compression) {
+    pub(super) fn compression(&mut self, Compression { compressors, media_types }: &Compression) {
+        if !media_types.is_empty() {
+            self.differs("the default media types are compressed, not the listed ones");
+        }
         let written = compressors.iter().map(|one| {
             let (kind, field) =
                 if one.coding == ContentCoding::Brotli { ("Brotli", "brotli") } else { ("Gzip", "gzip") };

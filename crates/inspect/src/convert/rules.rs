@@ -119,7 +119,12 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
                     .map(|backend| self.backend(backend, forward.backends.len() > 1))
                     .collect();
             }
-            Action::Redirect(redirect) => self.parts.filters.push(redirect_filter(redirect)),
+            Action::Redirect(redirect) => {
+                if redirect.path == Some(PathRewrite::WithoutFinalSlash) {
+                    self.differs("the redirect to HTTPS keeps a final slash");
+                }
+                self.parts.filters.push(redirect_filter(redirect));
+            }
             Action::Respond(response) => {
                 _ = self.parts.extension.insert("directResponse".into(), direct_response(response));
             }
@@ -133,11 +138,12 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
 }
 
 fn redirect_filter(Redirect { scheme, hostname, port, path, status }: &Redirect) -> Value {
-    let path = path.as_ref().map(|path| match path {
-        PathRewrite::Full(path) => json!({"type": "ReplaceFullPath", "replaceFullPath": path.as_str()}),
+    let path = path.as_ref().and_then(|path| match path {
+        PathRewrite::Full(path) => Some(json!({"type": "ReplaceFullPath", "replaceFullPath": path.as_str()})),
         PathRewrite::Prefix(path) => {
-            json!({"type": "ReplacePrefixMatch", "replacePrefixMatch": path.as_str()})
+            Some(json!({"type": "ReplacePrefixMatch", "replacePrefixMatch": path.as_str()}))
         }
+        PathRewrite::WithoutFinalSlash => None,
     });
     let redirect =
         json!({"scheme": scheme, "hostname": hostname, "port": port, "path": path, "statusCode": status});

@@ -38,6 +38,13 @@ pub enum ClientIpSource {
         /// Whether a request without a valid one gets 403.
         fail_closed: bool,
     },
+    /// If the peer is in these networks: a header with one address. Only the native engine has it.
+    TrustedHeader {
+        /// Its name.
+        name: HeaderName,
+        /// The networks of the proxies that set it.
+        networks: Vec<IpNet>,
+    },
 }
 
 impl ClientIpSource {
@@ -47,7 +54,9 @@ impl ClientIpSource {
         match self {
             ClientIpSource::Peer => None,
             ClientIpSource::TrustedHops(_) | ClientIpSource::TrustedCidrs(_) => Some("x-forwarded-for"),
-            ClientIpSource::Header { name, .. } => Some(name.as_str()),
+            ClientIpSource::Header { name, .. } | ClientIpSource::TrustedHeader { name, .. } => {
+                Some(name.as_str())
+            }
         }
     }
 
@@ -72,7 +81,9 @@ impl ClientIpSource {
                 }
                 Some(client)
             }
-            ClientIpSource::Header { .. } => parse(value),
+            ClientIpSource::Header { .. } | ClientIpSource::TrustedHeader { .. } => {
+                parse(value).filter(|_| self.trusts(peer))
+            }
         }
     }
 
@@ -80,15 +91,23 @@ impl ClientIpSource {
     /// there, as in `unknown`, the client is not the peer, and may be anyone.
     #[must_use]
     pub fn has_entry(&self, peer: IpAddr, value: &str) -> bool {
+        let has_enough = |hops: u32| value.split(',').count() >= hops as usize;
         !value.is_empty()
-            && match self {
-                ClientIpSource::Peer | ClientIpSource::TrustedHops(0) => false,
-                ClientIpSource::TrustedHops(hops) => value.split(',').count() >= *hops as usize,
-                ClientIpSource::TrustedCidrs(networks) => {
-                    networks.iter().any(|net| net.contains(&peer.to_canonical()))
-                }
-                ClientIpSource::Header { .. } => true,
+            && self.trusts(peer)
+            && !matches!(self, ClientIpSource::TrustedHops(hops) if !has_enough(*hops))
+    }
+
+    /// Whether it takes the peer for a proxy that reports the client's address.
+    #[must_use]
+    pub fn trusts(&self, peer: IpAddr) -> bool {
+        match self {
+            ClientIpSource::Peer => false,
+            ClientIpSource::TrustedHops(hops) => *hops > 0,
+            ClientIpSource::TrustedCidrs(networks) | ClientIpSource::TrustedHeader { networks, .. } => {
+                networks.iter().any(|network| network.contains(&peer.to_canonical()))
             }
+            ClientIpSource::Header { .. } => true,
+        }
     }
 }
 

@@ -67,6 +67,20 @@ pub enum Directive {
     Return(u16, Template),
     /// Changes the response if its block is entered, wherever it stands in that.
     Response(ResponseEdit),
+    /// Sets a variable from the client's record in a MaxMind database, before any other directive runs. It stands in no `If`.
+    GeoIp(GeoIpVariable),
+}
+
+/// The variable of a [`Directive::GeoIp`]. It is empty if the client has no record, or that lacks the field.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct GeoIpVariable {
+    /// Its name.
+    pub name: Arc<str>,
+    /// The path of the database on the proxy's file system.
+    pub database: Arc<str>,
+    /// The keys and array indexes that lead to the field, separated by dots.
+    pub field: Arc<str>,
 }
 
 /// The condition of [`Directive::If`].
@@ -161,7 +175,8 @@ impl Directive {
             | Directive::Set(..)
             | Directive::RequestHeader(..)
             | Directive::Rewrite { .. }
-            | Directive::Return(..) => false,
+            | Directive::Return(..)
+            | Directive::GeoIp(_) => false,
         }
     }
 
@@ -169,7 +184,7 @@ impl Directive {
         match self {
             Directive::If { block, .. } => block.iter().any(Directive::may_protect),
             Directive::RequestHeader(..) | Directive::Rewrite { .. } | Directive::Return(..) => true,
-            Directive::Set(..) | Directive::Response(_) => false,
+            Directive::Set(..) | Directive::Response(_) | Directive::GeoIp(_) => false,
         }
     }
 }

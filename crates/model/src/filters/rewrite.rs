@@ -22,4 +22,6 @@ pub enum PathRewrite {
     Full(ReplacementPath),
     /// Replaces the prefix that the rule matched. Never yields `//` or an empty path.
     Prefix(ReplacementPath),
+    /// Removes the final slash of a path other than `/`, unless a query follows. Only for redirects.
+    WithoutFinalSlash,
 }

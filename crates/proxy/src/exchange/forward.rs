@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use portcullis_filters::RouterStep;
 use portcullis_http1::RequestHead;
+use portcullis_telemetry::RequestCapture;
 
 use super::attempts::{Attempts, Next};
 use super::deadlines::Deadlines;
@@ -127,8 +128,11 @@ impl<D: Downstream> Exchange<'_, D> {
         }
         self.record.endpoint = Some(Rc::clone(&target));
         self.record.attempts += 1;
-        if let Some(trace) = self.record.trace() {
-            trace.attempt_begins(self.ctx.worker.random(), &target, &mut self.scratch.request);
+        if let Some(capture) = self.record.capture() {
+            capture.on_attempt();
+            if let Some(trace) = &mut capture.trace {
+                trace.attempt_begins(self.ctx.worker.random(), &target, &mut self.scratch.request);
+            }
         }
         let deadlines = attempts.deadlines();
         let reused = if attempts.bypass_pool || self.filters.terminates_connect {
@@ -148,6 +152,7 @@ impl<D: Downstream> Exchange<'_, D> {
             // Boxed, so that it does not enlarge the task of every connection.
             None => Box::pin(connect(self.ctx, self.down, &target, attempts, &deadlines)).await?,
         };
+        self.record.capture().into_iter().for_each(RequestCapture::on_connected);
         let attempt = Attempt {
             routers: [attempts.rule.filters.router(), attempts.backend.filters.router()],
             attempts,

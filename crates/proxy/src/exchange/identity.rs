@@ -5,13 +5,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use portcullis_http1::{Known, KnownSet, RequestHead};
-use portcullis_model::{ClientIpSource, ClientOptions, Listener, RequestIdMode, XfccMode, XfccOptions};
+use portcullis_model::{ClientOptions, Listener, RequestIdMode, XfccMode, XfccOptions};
 use portcullis_routing::Scheme;
 use portcullis_telemetry::TlsFingerprints;
 
 use super::ConnectionContext;
 use crate::telemetry::ConnectionLog;
 use crate::telemetry::{Record, RequestId};
+use crate::tls::config::suite_name;
 use crate::tls::{CachedPrincipal, ClientAuth};
 use crate::upstream::PinnedConnections;
 
@@ -32,6 +33,8 @@ pub(crate) struct Client {
     pub(crate) tls_listener: Option<Arc<Listener>>,
     /// That SNI.
     pub(crate) server_name: Option<Arc<str>>,
+    /// The cipher suite of that handshake. QUIC does not tell it.
+    pub(crate) cipher_suite: Option<rustls::CipherSuite>,
     /// The fingerprints of that handshake, if the listener asks for them.
     pub(crate) fingerprints: Option<Arc<TlsFingerprints>>,
     /// The principal of that listener's certificate.
@@ -56,6 +59,7 @@ impl Client {
             scheme: Scheme::Http,
             tls_listener: None,
             server_name: None,
+            cipher_suite: None,
             fingerprints: None,
             server_principal: None,
             client_auth: None,
@@ -76,6 +80,7 @@ impl Client {
             scheme: self.scheme,
             tls_listener: self.tls_listener.clone(),
             server_name: self.server_name.clone(),
+            cipher_suite: self.cipher_suite,
             fingerprints: self.fingerprints.clone(),
             server_principal: self.server_principal.clone(),
             client_auth: self.client_auth.clone(),
@@ -88,6 +93,13 @@ impl Client {
     /// Whether a newer configuration rejects the client's certificate, so that its connection must be drained.
     pub(crate) fn is_revoked(&self) -> bool {
         self.client_auth.as_ref().is_some_and(|client_auth| client_auth.is_revoked())
+    }
+
+    /// Its TLS version and cipher suite, as OpenSSL names them.
+    pub(crate) fn tls_names(&self) -> [Option<&'static str>; 2] {
+        let cipher = self.cipher_suite.and_then(suite_name);
+        let is_tls12 = cipher.is_some_and(|name| !name.starts_with("TLS_"));
+        [self.tls_listener.as_ref().map(|_| if is_tls12 { "TLSv1.2" } else { "TLSv1.3" }), cipher]
     }
 
     fn proto(&self) -> &'static [u8] {
@@ -148,23 +160,11 @@ pub(super) fn set_forwarding_headers(
     request_id(ctx, options.and_then(|options| options.headers.request_id), head, record);
 }
 
-/// Whether the listener takes the peer for a proxy that reports the client's address and scheme.
-fn is_front_proxy(source: &ClientIpSource, peer: &Client) -> bool {
-    match source {
-        ClientIpSource::Peer => false,
-        ClientIpSource::TrustedHops(hops) => *hops > 0,
-        ClientIpSource::TrustedCidrs(networks) => {
-            networks.iter().any(|network| network.contains(&peer.address.ip().to_canonical()))
-        }
-        ClientIpSource::Header { .. } => true,
-    }
-}
-
 /// Sets `X-Forwarded-For` and `X-Forwarded-Proto`.
 fn forward_client(client: &Client, options: Option<&ClientOptions>, head: &mut RequestHead) {
     let detection = options.map(|options| &options.client_ip);
     let is_proxy =
-        client.trusted || detection.is_some_and(|detection| is_front_proxy(&detection.source, client));
+        client.trusted || detection.is_some_and(|detection| detection.source.trusts(client.address.ip()));
     match (is_proxy, detection.is_some_and(|detection| detection.skip_xff_append)) {
         (true, false) => append(head, Known::XForwardedFor, client.ip.as_bytes()),
         (true, true) => {}

@@ -10,6 +10,7 @@ use portcullis_filters::RouterStep;
 use portcullis_http1::{Framing, Known};
 use portcullis_model::Retry;
 use portcullis_routing::is_grpc;
+use portcullis_telemetry::RequestCapture;
 
 use super::attempts::{Attempts, DISCONNECT_POLL};
 use super::client_options::receive_deadline;
@@ -288,6 +289,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
 
     /// Decides whether the final response head is rejected, retried or sent to the client.
     fn on_final_head(&mut self, framing: Framing) -> Result<(), ProxyError> {
+        self.exchange.record.capture().into_iter().for_each(RequestCapture::on_upstream_head);
         if let Some(endpoint) = &self.exchange.record.endpoint {
             endpoint.target.health.succeeded();
             if let Some(policy) = self.attempts.picker.policy() {

@@ -87,6 +87,7 @@ impl LogContext {
             });
         (capture.peer, capture.fingerprints) = (Some(client.peer), client.fingerprints.clone());
         capture.destination = Some(client.destination);
+        capture.on_tls(|| client.tls_names());
         LogContext { capture, connection: client.log.clone() }
     }
 }
@@ -272,9 +273,14 @@ impl Record {
         }
     }
 
+    /// What is captured for the listeners' access logs and traces, if the port has any.
+    pub(crate) fn capture(&mut self) -> Option<&mut RequestCapture<ExportChannel>> {
+        Some(&mut self.log_context.as_mut()?.capture)
+    }
+
     /// The request's trace, if the port has tracing.
     pub(crate) fn trace(&mut self) -> Option<&mut Trace> {
-        self.log_context.as_mut()?.capture.trace.as_mut()
+        self.capture()?.trace.as_mut()
     }
 
     /// Writes the access log lines, and queues the spans and the taps' line.

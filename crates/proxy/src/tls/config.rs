@@ -194,6 +194,19 @@ pub(crate) fn suites(options: &TlsOptions) -> Vec<SupportedCipherSuite> {
     tls13.into_iter().chain(options.cipher_suites.iter().filter_map(|suite| suite_of(*suite))).collect()
 }
 
+/// OpenSSL's name of a suite that we offer.
+pub(crate) fn suite_name(suite: rustls::CipherSuite) -> Option<&'static str> {
+    match suite {
+        rustls::CipherSuite::TLS13_AES_128_GCM_SHA256 => Some("TLS_AES_128_GCM_SHA256"),
+        rustls::CipherSuite::TLS13_AES_256_GCM_SHA384 => Some("TLS_AES_256_GCM_SHA384"),
+        rustls::CipherSuite::TLS13_CHACHA20_POLY1305_SHA256 => Some("TLS_CHACHA20_POLY1305_SHA256"),
+        _ => {
+            let is_same = |one: CipherSuite| suite_of(one).is_some_and(|one| one.suite() == suite);
+            CipherSuite::NAMES.iter().find(|(_, one)| is_same(*one)).map(|(name, _)| *name)
+        }
+    }
+}
+
 /// `None` for suites with CBC or RSA key exchange, which rustls lacks and resolution therefore drops.
 fn suite_of(suite: CipherSuite) -> Option<SupportedCipherSuite> {
     Some(match suite {

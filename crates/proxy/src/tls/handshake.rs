@@ -29,6 +29,7 @@ pub(crate) struct TlsConnection {
     pub(crate) alpn: Option<Alpn>,
     /// The SNI name.
     pub(crate) server_name: Option<Arc<str>>,
+    pub(crate) cipher_suite: Option<rustls::CipherSuite>,
     /// The client's authentication, if the listener has mTLS.
     pub(crate) client_auth: Option<ClientAuth>,
 }
@@ -66,8 +67,17 @@ pub(crate) async fn accept<R>(
         None => sole_alpn,
     };
     let server_name = session.server_name().map(Arc::from);
+    let cipher_suite = session.negotiated_cipher_suite().map(|suite| suite.suite());
     let server_principal = Arc::clone(&tls.principal);
-    Ok(TlsConnection { stream: Box::new(stream), listener, server_principal, alpn, server_name, client_auth })
+    Ok(TlsConnection {
+        stream: Box::new(stream),
+        listener,
+        server_principal,
+        alpn,
+        server_name,
+        cipher_suite,
+        client_auth,
+    })
 }
 
 /// The listener and settings that a ClientHello selects.

@@ -352,7 +352,7 @@ fn each_coding_has_its_own_minimum_length() {
         [(Gzip, 40), (Brotli, 41)].map(|(coding, min_length)| Compressor { coding, min_length });
     let rules = Rules::new()
         .to("/", "web")
-        .filters(vec![Filter::Compression(Compression { compressors: compressors.into() })]);
+        .filters(vec![Filter::Compression(Compression::from(Vec::from(compressors)))]);
     let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
     for (accepted, expected) in [("gzip", Some("gzip")), ("br", None)] {
         let mut client = running.client();

@@ -136,5 +136,5 @@ pub(super) fn compression(
             validator.bytes(&path.field("minContentLength"), entry.min_content_length.as_ref(), 0..=u32::MAX);
         Some(Compressor { coding, min_length: min_length.unwrap_or(Compression::DEFAULT_MIN_LENGTH) })
     });
-    (!compressors.is_empty()).then_some(Filter::Compression(Compression { compressors }))
+    (!compressors.is_empty()).then(|| Filter::Compression(Compression::from(compressors)))
 }

@@ -84,16 +84,13 @@ impl GatewayDefaults {
         if is_on("use-proxy-protocol") {
             client.socket.proxy_protocol = Some(ProxyProtocolMode::Required);
         } else if CLIENT_ADDRESS_KEYS.into_iter().any(is_on) {
-            let source = client_ip_source(config).map_err(|problem| warn("proxy-real-ip-cidr", problem));
+            let source =
+                client_ip_source(config, is_envoy).map_err(|problem| warn("proxy-real-ip-cidr", problem));
             client.client_ip.source = source.unwrap_or_default();
         }
         let format = config.get("log-format-upstream").filter(|_| !is_on("disable-access-log"));
-        for name in log_format::native_only_variables(format.filter(|_| is_envoy).map_or("", String::as_str))
-        {
-            warn("log-format-upstream", &format!("has ${name}, which only the native engine logs"));
-        }
         let log = format.and_then(|text| {
-            log_format::access_log(text, &mut |problem| warn("log-format-upstream", problem))
+            log_format::access_log(text, is_envoy, &mut |problem| warn("log-format-upstream", problem))
         });
         let min_version = if requires_tls13(config) { TlsVersion::V1_3 } else { TlsVersion::V1_0 };
         GatewayDefaults {
@@ -125,7 +122,10 @@ pub(super) fn requires_tls13(config: &BTreeMap<String, String>) -> bool {
     config.get("ssl-protocols").is_some_and(|versions| !versions.contains("TLSv1.2"))
 }
 
-fn client_ip_source(config: &BTreeMap<String, String>) -> Result<ClientIpSource, &'static str> {
+fn client_ip_source(
+    config: &BTreeMap<String, String>,
+    is_envoy: bool,
+) -> Result<ClientIpSource, &'static str> {
     let networks =
         config.get("proxy-real-ip-cidr").map_or("0.0.0.0/0", String::as_str).split(',').map(str::trim);
     let networks: Option<Vec<_>> = networks.filter(|text| !text.is_empty()).map(parse_network).collect();
@@ -136,8 +136,9 @@ fn client_ip_source(config: &BTreeMap<String, String>) -> Result<ClientIpSource,
         Some(name) if networks.iter().any(|network| network.prefix_len() == 0) => {
             Ok(ClientIpSource::Header { name, fail_closed: false })
         }
+        Some(name) if !is_envoy => Ok(ClientIpSource::TrustedHeader { name, networks }),
         Some(_) => Err(
-            "cannot be combined with forwarded-for-header, so no header is trusted: remove that key if the load balancer appends to X-Forwarded-For too, as Cloudflare does",
+            "cannot be combined with forwarded-for-header on Envoy, so no header is trusted: remove that key if the load balancer appends to X-Forwarded-For too, as Cloudflare does",
         ),
     }
 }

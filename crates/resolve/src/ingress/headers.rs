@@ -8,6 +8,7 @@ use portcullis_model::{
     Cors, Filter, HeaderModifier, HeaderName, HeaderValue, Origins, ProxyHeaders, Template,
 };
 
+use super::geo_ip;
 use super::reader::{AnnotationReader, Setting, nginx_field};
 use super::variables::template;
 use crate::filter_builders::cors;
@@ -232,7 +233,8 @@ pub(super) fn read_template(
     at: &Setting<'_>,
     text: &str,
 ) -> Option<Template> {
-    reader.valid(at, template(text, &reader.variables))
+    let template = reader.valid(at, template(text, &reader.variables))?;
+    geo_ip::note_variables(reader, at, &template).map(|()| template)
 }
 
 fn response_header(

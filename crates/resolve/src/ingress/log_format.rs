@@ -1,25 +1,24 @@
 //! `log-format-upstream`, with command operators in place of nginx's variables.
 
-use portcullis_model::{AccessLog, FormatString, LogFormat, LogSubject};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portcullis_model::{AccessLog, FormatString, JsonField, LogFormat, LogSubject};
 use serde_json::{Map, Value};
 
 use super::variables::{is_name_character, split_variable, template};
 
 /// The variables that only logs have, or that are written differently there.
-const OPERATORS: [(&str, &str); 21] = [
-    ("args query_string", "%REQ(:query)%"),
+const OPERATORS: [(&str, &str); 17] = [
     ("body_bytes_sent bytes_sent upstream_response_length", "%BYTES_SENT%"),
     ("content_length", "%REQ(content-length)%"),
     ("content_type", "%REQ(content-type)%"),
-    ("ingress_name", "%REQ(:route-name)%"),
-    ("namespace", "%REQ(:route-namespace)%"),
     // `$proxy_upstream_name` names a canary itself.
     ("proxy_alternative_upstream_name", ""),
     ("proxy_protocol_port remote_port", "%DOWNSTREAM_REMOTE_PORT%"),
     ("msec", "%START_TIME(%s.%3f)%"),
     ("proxy_protocol_addr", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
     ("proxy_upstream_name service_name", "%UPSTREAM_CLUSTER%"),
-    ("remote_user", "%REQ(:user)%"),
     ("request", "%REQ(:method)% %REQ(:path)% %PROTOCOL%"),
     ("request_length", "%BYTES_RECEIVED%"),
     ("request_time upstream_response_time", "%DURATION%e-3"),
@@ -31,58 +30,100 @@ const OPERATORS: [(&str, &str); 21] = [
     ("uri", "%REQ(:path)%"),
 ];
 
-/// The variables of a format that Envoy logs as `-`.
-pub(super) fn native_only_variables(text: &str) -> impl Iterator<Item = &str> {
-    let names = text.split('$').skip(1).map(|piece| split_variable(piece).0);
-    names.filter(|name| {
-        matches!(*name, "args" | "ingress_name" | "namespace" | "query_string" | "remote_user")
-    })
-}
+/// The variables that the native engine logs as pseudo-headers, with Envoy's operator if it has one.
+const PSEUDO_HEADERS: [(&str, &str, Option<&str>); 9] = [
+    ("args", ":query", None),
+    ("ingress_name", ":route-name", None),
+    ("namespace", ":route-namespace", None),
+    ("query_string", ":query", None),
+    ("remote_user", ":user", None),
+    ("ssl_cipher", ":tls-cipher", Some("%DOWNSTREAM_TLS_CIPHER%")),
+    ("ssl_protocol", ":tls-version", Some("%DOWNSTREAM_TLS_VERSION%")),
+    ("upstream_connect_time", ":upstream-connect-time", None),
+    ("upstream_header_time", ":upstream-header-time", None),
+];
+
+/// The most levels of a JSON format.
+const MAX_DEPTH: usize = 8;
 
 /// The log on standard output. `warn` is told what it lacks.
-pub(super) fn access_log(text: &str, warn: &mut impl FnMut(&str)) -> Option<AccessLog> {
-    let mut unknown = Vec::new();
-    let format = log_format(text, &mut unknown);
-    if matches!(format, Some(LogFormat::Json(_)))
-        && object(text).iter().flatten().any(|(_, value)| value.is_object())
-    {
-        warn("has nested objects, whose fields are logged as outer.inner");
+pub(super) fn access_log(text: &str, is_envoy: bool, warn: &mut impl FnMut(&str)) -> Option<AccessLog> {
+    let mut translator = Translator { is_envoy, unknown: Vec::new(), native_only: Vec::new() };
+    let Some(format) = translator.log_format(text) else {
+        warn(&format!(
+            "has no effect: it is neither one line of text nor a JSON object of up to {MAX_DEPTH} levels"
+        ));
+        return None;
+    };
+    for name in &translator.native_only {
+        warn(&format!("has ${name}, which only the native engine logs"));
     }
-    if format.is_none() {
-        warn("has no effect: it is neither one line of text nor a JSON object");
-    } else if !unknown.is_empty() {
-        warn(&format!("has variables that are logged as \"-\": ${}", unknown.join(", $")));
+    if !translator.unknown.is_empty() {
+        warn(&format!("has variables that are logged as \"-\": ${}", translator.unknown.join(", $")));
     }
     let files = vec!["/dev/stdout".into()];
     Some(AccessLog {
         subject: LogSubject::Requests,
-        format: format?,
+        format,
         conditions: Vec::new(),
         files,
         services: Vec::new(),
     })
 }
 
-fn log_format(text: &str, unknown: &mut Vec<String>) -> Option<LogFormat> {
-    if !text.starts_with('{') {
-        return translated(&format!("{text}\n"), unknown).map(LogFormat::Text);
+/// Replaces variables, and collects those that it cannot.
+struct Translator {
+    is_envoy: bool,
+    unknown: Vec<String>,
+    native_only: Vec<String>,
+}
+
+impl Translator {
+    fn log_format(&mut self, text: &str) -> Option<LogFormat> {
+        if !text.starts_with('{') {
+            return self.text(&format!("{text}\n")).map(LogFormat::Text);
+        }
+        let fields = self.object(serde_json::from_str(&with_quoted_variables(text)).ok()?, MAX_DEPTH)?;
+        let flat = fields.iter().map(|(key, field)| match field {
+            JsonField::Value(format) => Some((Arc::clone(key), format.clone())),
+            JsonField::Object(_) => None,
+        });
+        Some(flat.collect::<Option<_>>().map_or(LogFormat::NestedJson(fields), LogFormat::Json))
     }
-    let fields = flattened("", object(text)?).into_iter();
-    let fields = fields.map(|(name, value)| Some((name.into(), translated(&value, unknown)?)));
-    fields.collect::<Option<_>>().map(LogFormat::Json)
-}
 
-fn object(text: &str) -> Option<Map<String, Value>> {
-    serde_json::from_str(&with_quoted_variables(text)).ok()
-}
+    fn object(&mut self, object: Map<String, Value>, levels: usize) -> Option<BTreeMap<Arc<str>, JsonField>> {
+        let remaining = levels.checked_sub(1)?;
+        let field = |(name, value): (String, Value)| {
+            let field = match value {
+                Value::Object(inner) => JsonField::Object(self.object(inner, remaining)?),
+                Value::String(text) => JsonField::Value(self.text(&text)?),
+                other => JsonField::Value(self.text(&other.to_string())?),
+            };
+            Some((name.into(), field))
+        };
+        object.into_iter().map(field).collect()
+    }
 
-fn flattened(prefix: &str, object: Map<String, Value>) -> Vec<(String, String)> {
-    let fields = |(name, value): (String, Value)| match value {
-        Value::Object(inner) => flattened(&format!("{prefix}{name}."), inner),
-        Value::String(text) => vec![(format!("{prefix}{name}"), text)],
-        other => vec![(format!("{prefix}{name}"), other.to_string())],
-    };
-    object.into_iter().flat_map(fields).collect()
+    fn text(&mut self, text: &str) -> Option<FormatString> {
+        let text = text.replace('%', "%%");
+        let mut pieces = text.split('$');
+        let mut format = pieces.next()?.to_owned();
+        for (name, rest) in pieces.map(split_variable) {
+            format += self.variable(name).as_deref().unwrap_or("-");
+            format += rest;
+        }
+        FormatString::new(&format).ok()
+    }
+
+    fn variable(&mut self, name: &str) -> Option<String> {
+        let (found, missing) = match PSEUDO_HEADERS.iter().find(|(known, ..)| *known == name) {
+            Some((_, _, of_envoy)) if self.is_envoy => (of_envoy.map(str::to_owned), &mut self.native_only),
+            Some((_, header, _)) => return Some(format!("%REQ({header})%")),
+            None => (operator(name), &mut self.unknown),
+        };
+        missing.extend(found.is_none().then(|| name.to_owned()));
+        found
+    }
 }
 
 /// Makes JSON of a format with numbers such as `"status": $status`.
@@ -95,20 +136,6 @@ fn with_quoted_variables(text: &str) -> String {
         None => part.to_owned(),
     };
     text.split('"').enumerate().map(quote).collect::<Vec<_>>().join("\"")
-}
-
-fn translated(text: &str, unknown: &mut Vec<String>) -> Option<FormatString> {
-    let text = text.replace('%', "%%");
-    let mut pieces = text.split('$');
-    let mut format = pieces.next()?.to_owned();
-    for (name, rest) in pieces.map(split_variable) {
-        format += &operator(name).unwrap_or_else(|| {
-            unknown.push(name.to_owned());
-            "-".to_owned()
-        });
-        format += rest;
-    }
-    FormatString::new(&format).ok()
 }
 
 fn operator(name: &str) -> Option<String> {
@@ -130,13 +157,12 @@ mod tests {
     use crate::validator::envoy_only_operators;
 
     #[test]
-    fn nested_objects_are_flattened_with_a_warning() {
-        let (text, mut warnings) = (r#"{"http": {"status": $status, "v": 1}}"#, Vec::new());
-        let log = access_log(text, &mut |warning| warnings.push(warning.to_owned())).unwrap();
-        let fields = [("http.status", "%RESPONSE_CODE%"), ("http.v", "1")];
-        let expected = fields.map(|(name, text)| (name.into(), FormatString::new(text).unwrap()));
-        assert_eq!(log.format, LogFormat::Json(expected.into_iter().collect()));
-        assert_eq!(warnings, ["has nested objects, whose fields are logged as outer.inner"]);
+    fn a_format_has_at_most_eight_levels() {
+        let is_accepted = |levels| {
+            let text = r#"{"a":"#.repeat(levels) + "$status" + &"}".repeat(levels);
+            access_log(&text, false, &mut |_| {}).is_some()
+        };
+        assert_eq!([1, 8, 9].map(is_accepted), [true, true, false]);
     }
 
     #[test]

@@ -214,6 +214,6 @@ fn encoded(path: &str) -> Result<String, LocationError> {
     canonical_path(&text).map(Cow::into_owned).map_err(|_| LocationError::Syntax)
 }
 
-fn escaped(text: &str) -> String {
+pub(super) fn escaped(text: &str) -> String {
     text.chars().flat_map(|c| METACHARACTERS.contains(c).then_some('\\').into_iter().chain([c])).collect()
 }

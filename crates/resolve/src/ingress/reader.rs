@@ -10,6 +10,7 @@ use std::sync::Arc;
 use portcullis_api::ingress::{ANNOTATION_PREFIX, Ingress};
 use portcullis_api::spelling::{nearest, nearest_within};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_model::GeoIpVariable;
 
 use super::class::ManagedIngressClass;
 use super::support::{ANNOTATIONS, CONFIG_KEYS, Support, Table, is_off, support_of};
@@ -63,6 +64,8 @@ pub(super) struct AnnotationReader<'a> {
     pub(super) class: &'a ManagedIngressClass,
     /// The variables that the snippets set, as far as they have been read.
     pub(super) variables: Vec<Arc<str>>,
+    /// Those that have been used, and that no directive sets yet.
+    pub(super) geo_ip_variables: Vec<GeoIpVariable>,
     read: Vec<&'static str>,
 }
 
@@ -79,6 +82,7 @@ impl<'a> AnnotationReader<'a> {
             ingress,
             class,
             variables: Vec::new(),
+            geo_ip_variables: Vec::new(),
             read: Vec::new(),
         }
     }

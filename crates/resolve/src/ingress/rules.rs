@@ -20,7 +20,7 @@ use super::schemes::{HostRule, RouteBuilder};
 use super::settings::IngressSettings;
 use super::snippets::{self, Snippet};
 use super::support::is_off;
-use super::{IngressRoutes, access, error_pages, forward_auth, gateway_owner, passthrough};
+use super::{IngressRoutes, access, error_pages, forward_auth, gateway_owner, geo_ip, passthrough};
 use crate::causes::INGRESS_CLOSED;
 use crate::origin::origin;
 
@@ -28,12 +28,13 @@ use crate::origin::origin;
 pub(super) const ACME_PREFIX: &str = "/.well-known/acme-challenge";
 
 pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> IngressRoutes {
-    let settings = IngressSettings::read(reader);
+    let mut settings = IngressSettings::read(reader);
     let backend_name =
         settings.location.backend_name.clone().or_else(|| settings.server.backend_name.clone());
     let mut backends = BackendResolver::read(reader, backend_name);
     let forward_auth: Vec<_> =
         hosts.iter().map(|host| forward_auth::filter(reader, &host.pattern, &settings.location)).collect();
+    settings.location.directives.extend(geo_ip::take_directives(reader));
     if !hosts.is_empty() {
         reader.report_unread("it needs another annotation, or another takes precedence");
     }
@@ -218,6 +219,7 @@ impl<'b> HostBuilder<'b, '_> {
             return rule;
         }
         rule.filters.extend(settings.filters.iter().cloned());
+        rule.filters.extend(settings.compression.filter(&settings.location.gzip, &self.server().gzip));
         if rule.allows_plaintext {
             rule.filters.retain(|filter| !matches!(filter, Filter::ClientCertificate(_)));
         } else {
@@ -245,6 +247,9 @@ impl<'b> HostBuilder<'b, '_> {
         }
         self.reader.require_native(target)?;
         let directive = snippets::rewrite(self.reader, target, &format!("(?i){path}"), target.text, "break")?;
+        if geo_ip::take_directives(self.reader).next().is_some() {
+            return self.reader.invalid(target, "it cannot have GeoIP variables");
+        }
         match existing {
             Some(directives) => Arc::make_mut(directives).location.push(directive),
             None => filters.push(Filter::Directives(Arc::new(Directives {

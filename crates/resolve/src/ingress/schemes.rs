@@ -6,14 +6,15 @@ use portcullis_api::ObjectKey;
 use portcullis_api::ingress::Ingress;
 use portcullis_model::{
     Action, Age, Failure, FailureReason, Filter, HeaderMatch, HeaderName, HostPattern, HostTls, Match,
-    Origin, PathSource, Pattern, Redirect, Route, Rule, RuleId, RuleOptions, Timeouts, ValueMatch,
+    Origin, PathRewrite, PathSource, Pattern, Redirect, Route, Rule, RuleId, RuleOptions, Timeouts,
+    ValueMatch,
 };
 
 use super::HostRoute;
 use super::canary::Condition;
 use super::hosts::Host;
 use super::paths::Location;
-use super::settings::IngressSettings;
+use super::settings::{HttpsRedirect, IngressSettings};
 use crate::age::age;
 use crate::origin::origin;
 
@@ -78,7 +79,7 @@ impl<'s> RouteBuilder<'s> {
             } else {
                 plaintext
                     .extend(redirect.trusts_forwarded.then(|| behind_tls_proxy(secure.clone())).flatten());
-                plaintext.extend(source.condition.is_none().then(|| to_https(base, redirect.status)));
+                plaintext.extend(source.condition.is_none().then(|| to_https(base, redirect)));
             }
             // The backend may check client certificates, so it gets no request that the proxy has decrypted.
             tls.push(if host.shared.protections.is_passthrough { misdirected(secure) } else { secure });
@@ -201,7 +202,8 @@ fn misdirected(rule: Rule) -> Rule {
     }
 }
 
-fn to_https(rule: Rule, status: u16) -> Rule {
-    let redirect = Redirect { scheme: Some("https".into()), hostname: None, port: None, path: None, status };
+fn to_https(rule: Rule, &HttpsRedirect { status, keeps_slash, .. }: &HttpsRedirect) -> Rule {
+    let path = (!keeps_slash).then_some(PathRewrite::WithoutFinalSlash);
+    let redirect = Redirect { scheme: Some("https".into()), hostname: None, port: None, path, status };
     Rule { filters: Vec::new(), action: Action::Redirect(redirect), retry: None, ..rule }
 }

@@ -3,12 +3,10 @@
 use std::time::Duration;
 
 use portcullis_api::FieldPath;
-use portcullis_model::{
-    AuthorizationRule, Compression, Compressor, ContentCoding, Directive, ErrorPages, Filter, RateLimitUnit,
-    Retry, RuleTracing,
-};
+use portcullis_model::{AuthorizationRule, Directive, ErrorPages, Filter, RateLimitUnit, Retry, RuleTracing};
 
 use super::backends::{self, Affinity};
+use super::compression::CompressionSettings;
 use super::headers::{self, HeaderSettings};
 use super::hosts::{self, HostProtections, MAX_PATHS};
 use super::paths::Location;
@@ -25,6 +23,7 @@ const MAX_COPIED_BYTES: usize = 4 << 20;
 pub(super) struct IngressSettings<'a> {
     /// The filters of every path that forwards.
     pub(super) filters: Vec<Filter>,
+    pub(super) compression: CompressionSettings,
     pub(super) basic_auth: Option<Filter>,
     /// The directives of every path. Its action replaces forwarding.
     pub(super) location: Snippet,
@@ -50,6 +49,7 @@ pub(super) struct HttpsRedirect {
     pub(super) always: bool,
     /// Whether a load balancer may have terminated TLS, and says so in `X-Forwarded-Proto`.
     pub(super) trusts_forwarded: bool,
+    pub(super) keeps_slash: bool,
     pub(super) status: u16,
 }
 
@@ -81,7 +81,6 @@ impl<'a> IngressSettings<'a> {
             access::rate_limit(reader, "limit-rpm", RateLimitUnit::Minute),
             access::concurrency_limit(reader),
             backends::mirror(reader),
-            compression(reader),
         ];
         let timeouts =
             ["proxy-read-timeout", "proxy-send-timeout"].map(|name| backends::seconds(reader, name));
@@ -89,6 +88,7 @@ impl<'a> IngressSettings<'a> {
         check_whole(reader, &location.headers);
         IngressSettings {
             filters: filters.into_iter().flatten().collect(),
+            compression: CompressionSettings::read(reader),
             location,
             server,
             protections,
@@ -107,6 +107,7 @@ impl<'a> IngressSettings<'a> {
                 with_tls: reader.is_on("ssl-redirect", true),
                 always: reader.is_on("force-ssl-redirect", false),
                 trusts_forwarded: reader.is_configured("use-forwarded-headers", false),
+                keeps_slash: reader.is_on("preserve-trailing-slash", false),
                 status: reader
                     .config("http-redirect-code")
                     .and_then(|code| responses::redirect_status(reader, &code))
@@ -138,19 +139,6 @@ fn app_root(reader: &mut AnnotationReader<'_>) -> Option<(Location, Snippet)> {
         false => reader.ignored(&value, "it must start with /"),
     };
     Some((Location::app_root(), Snippet { action: Some(redirect?), ..Snippet::default() }))
-}
-
-fn compression(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
-    let codings = [
-        (ContentCoding::Brotli, "enable-brotli", "brotli-min-length", Compression::DEFAULT_MIN_LENGTH),
-        (ContentCoding::Gzip, "use-gzip", "gzip-min-length", 256),
-    ];
-    let compressor = |(coding, key, length_key, default)| {
-        reader.is_configured(key, false).then_some(())?;
-        Some(Compressor { coding, min_length: reader.number(length_key, 0..=u32::MAX).unwrap_or(default) })
-    };
-    let compressors: Vec<_> = codings.into_iter().filter_map(compressor).collect();
-    (!compressors.is_empty()).then_some(Filter::Compression(Compression { compressors }))
 }
 
 /// Reports what is wrong with the class, or with the list of rules.

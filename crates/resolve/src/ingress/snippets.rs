@@ -4,6 +4,7 @@
 //! conditions becomes filters that Envoy has too.
 
 mod block;
+mod nested_locations;
 mod rewrite_module;
 mod sub_filter;
 
@@ -14,8 +15,11 @@ use portcullis_api::ingress::snippet::{self, Directive as Source};
 use portcullis_model::{Action, AuthorizationRule, Directive, HeaderName, Hostname};
 
 use self::block::{BlockReader, Context};
+use self::nested_locations::Precedence;
 pub(super) use self::rewrite_module::rewrite;
 use self::sub_filter::SubFilters;
+use super::compression::CodingSettings;
+use super::geo_ip;
 use super::headers::HeaderSettings;
 use super::paths::Location;
 use super::reader::{AnnotationReader, Setting};
@@ -26,12 +30,13 @@ const MAX_DIRECTIVES: usize = 128;
 
 /// The directives that tune what the proxy does not have.
 const TUNING: &str = "chunked_transfer_encoding client_body_buffer_size client_header_buffer_size etag \
+    gzip_buffers gzip_comp_level gzip_http_version gzip_proxied gzip_vary \
     large_client_header_buffers log_not_found proxy_buffer_size proxy_buffering proxy_buffers proxy_busy_buffers_size \
     proxy_cache_bypass proxy_http_version proxy_request_buffering proxy_ssl_server_name server_tokens";
 
 /// The other directives that neither route nor protect.
 const HARMLESS: &str = "access_log client_body_timeout client_header_timeout error_log expires grpc_read_timeout \
-    grpc_send_timeout gzip gzip_types keepalive_timeout proxy_connect_timeout proxy_read_timeout proxy_send_timeout send_timeout";
+    grpc_send_timeout gzip gzip_min_length gzip_types keepalive_timeout proxy_connect_timeout proxy_read_timeout proxy_send_timeout send_timeout";
 
 /// The directives of a server or a location.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,6 +48,7 @@ pub(super) struct Snippet {
     /// What only the native engine can run.
     pub(super) directives: Vec<Directive>,
     pub(super) sub_filters: SubFilters,
+    pub(super) gzip: CodingSettings,
     /// `access_log off`.
     pub(super) skips_access_log: bool,
     /// An unconditional `return`, or `proxy_pass`.
@@ -54,6 +60,8 @@ pub(super) struct Snippet {
     pub(super) intercepts_errors: Option<bool>,
     pub(super) backend_name: Option<Hostname>,
     pub(super) locations: Vec<(Location, Snippet)>,
+    /// Until the whole snippet has been read, when they join `directives`.
+    pub(super) nested_locations: Vec<(Precedence, Directive)>,
     pub(super) named_locations: BTreeMap<String, Vec<Directive>>,
 }
 
@@ -72,7 +80,10 @@ pub(super) fn configuration(reader: &mut AnnotationReader<'_>, snippet: Snippet)
 /// The `server-snippet` of the Ingress and of the ConfigMap.
 pub(super) fn server(reader: &mut AnnotationReader<'_>) -> Snippet {
     let sources = [(reader.get("server-snippet"), false), (reader.config("server-snippet"), true)];
-    read(reader, sources, Context::Server, Snippet::default())
+    let mut snippet = read(reader, sources, Context::Server, Snippet::default());
+    // Other Ingresses of the host run its directives too.
+    snippet.directives.extend(geo_ip::take_directives(reader));
+    snippet
 }
 
 fn read(

@@ -37,7 +37,11 @@ pub(super) const ANNOTATIONS: Table = &[
          variables in a path, and groups in a URL, need the native engine.",
     ),
     (Both, "x-forwarded-prefix upstream-vhost", "Set `X-Forwarded-Prefix` and `Host`."),
-    (Both, "ssl-redirect force-ssl-redirect", "Redirect HTTP to HTTPS."),
+    (
+        Both,
+        "ssl-redirect force-ssl-redirect preserve-trailing-slash",
+        "Redirect HTTP to HTTPS. A final slash is dropped, unless it is preserved or a query follows.",
+    ),
     (
         Both,
         "permanent-redirect permanent-redirect-code temporal-redirect temporal-redirect-code",
@@ -165,9 +169,10 @@ pub(super) const ANNOTATIONS: Table = &[
     ),
     (
         Ignored,
-        "affinity-canary-behavior session-cookie-change-on-failure session-cookie-conditional-samesite-none",
+        "affinity-canary-behavior session-cookie-conditional-samesite-none",
         "A session stays on its endpoint while that is healthy.",
     ),
+    (AlwaysOn, "session-cookie-change-on-failure", "A session moves to the endpoint that serves a retry."),
     (Ignored, "auth-cache-key auth-cache-duration", "Every request is checked."),
     (
         Ignored,
@@ -178,8 +183,8 @@ pub(super) const ANNOTATIONS: Table = &[
     ),
     (
         Tuning,
-        "auth-always-set-cookie preserve-trailing-slash affinity-mode",
-        "The authorizer's cookies are always sent, redirects keep the path, and sessions are persistent.",
+        "auth-always-set-cookie affinity-mode",
+        "The authorizer's cookies are always sent, and sessions are persistent.",
     ),
     (Tuning, "proxy-ssl-server-name", "`proxy-ssl-name` is always sent as SNI."),
     (Tuning, "auth-realm", "The realm is the request's URL."),
@@ -197,7 +202,7 @@ pub(super) const CONFIG_KEYS: Table = &[
         Both,
         "proxy-body-size proxy-connect-timeout proxy-read-timeout proxy-send-timeout proxy-next-upstream \
          proxy-next-upstream-tries ssl-redirect force-ssl-redirect load-balance service-upstream \
-         whitelist-source-range denylist-source-range",
+         preserve-trailing-slash whitelist-source-range denylist-source-range",
         "The defaults of the annotations.",
     ),
     (
@@ -226,8 +231,14 @@ pub(super) const CONFIG_KEYS: Table = &[
     ),
     (
         Both,
-        "use-gzip gzip-min-length enable-brotli brotli-min-length",
-        "[Compression](../tasks/compression.md), unless a BackendTrafficPolicy has its own.",
+        "use-gzip gzip-min-length gzip-types enable-brotli brotli-min-length brotli-types",
+        "[Compression](../tasks/compression.md), unless a BackendTrafficPolicy has its own. Both codings apply to the \
+         types of both lists.",
+    ),
+    (
+        Native,
+        "use-geoip2",
+        "Defines the [GeoIP variables](ingress.md#snippets). With Envoy, only their use is an error.",
     ),
     (Both, "add-headers proxy-set-headers", "Response and request headers from another ConfigMap."),
     (Both, "client-body-timeout", "A request may pass no data for at least this many seconds."),
@@ -256,14 +267,8 @@ pub(super) const CONFIG_KEYS: Table = &[
         "opentelemetry-operation-name opentelemetry-trust-incoming-span",
         "An EnvoyProxy configures traces.",
     ),
-    (Ignored, "gzip-types brotli-types", "The list of compressed types is fixed."),
     (Tuning, "log-format-escape-json", "Values in a JSON log are always escaped."),
-    (Tuning, "use-geoip2", "It only defines variables, and each use of one is reported."),
-    (
-        Tuning,
-        "generate-request-id preserve-trailing-slash",
-        "Requests always get an ID, and redirects keep the path.",
-    ),
+    (Tuning, "generate-request-id", "Requests always get an ID."),
     (
         AlwaysOn,
         "use-http2 enable-underscores-in-headers",

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use portcullis_model::{HeaderName, Template, TemplatePart};
 
+use super::geo_ip;
+
 /// The most variables in one string.
 const MAX_VARIABLES: usize = 32;
 
@@ -67,6 +69,7 @@ fn variable(name: &str) -> Option<TemplatePart> {
         "uri" | "document_uri" => Some(TemplatePart::Path),
         "args" | "query_string" => Some(TemplatePart::Query),
         "is_args" => Some(TemplatePart::QuerySeparator),
+        _ if geo_ip::is_variable(name) => Some(TemplatePart::Variable(name.into())),
         _ => match name.split_once('_').filter(|_| name.chars().all(is_name_character))? {
             ("http", name) => header(&name.replace('_', "-")),
             ("arg", name) => Some(TemplatePart::Parameter(name.into())),

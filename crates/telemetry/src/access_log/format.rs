@@ -2,8 +2,10 @@
 
 use std::borrow::Cow;
 use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use portcullis_model::{FormatString, LogFormat, Operator, Part};
+use portcullis_model::{FormatString, JsonField, LogFormat, Operator, Part};
 
 use super::line::{JsonString, append};
 use super::values::Values;
@@ -42,21 +44,41 @@ impl ExpansionBudget {
 pub(super) fn line(format: &LogFormat, values: &Values<'_>, line: &mut String) {
     let budget = &ExpansionBudget::default();
     match format {
-        LogFormat::Text(format) => text(format, values, budget, line, ABSENT, escape_from),
+        LogFormat::Text(format) => return text(format, values, budget, line, ABSENT, escape_from),
         LogFormat::Json(fields) => {
             let mut value = String::with_capacity(256);
-            for (key, format) in fields {
-                append!(line, if line.is_empty() { "{" } else { "," }, JsonString(&**key), ":");
-                value.clear();
-                json(format, values, budget, &mut value, line);
-            }
-            line.push_str(if line.is_empty() { "{}" } else { "}" });
-            if let Cow::Owned(escaped) = escape::json(line) {
-                *line = escaped;
-            }
-            line.push('\n');
+            object(fields, line, |format, line| json(format, values, budget, &mut value, line));
+        }
+        LogFormat::NestedJson(fields) => {
+            nested(fields, values, budget, &mut String::with_capacity(256), line);
         }
     }
+    if let Cow::Owned(escaped) = escape::json(line) {
+        *line = escaped;
+    }
+    line.push('\n');
+}
+
+fn object<V>(fields: &BTreeMap<Arc<str>, V>, line: &mut String, mut write: impl FnMut(&V, &mut String)) {
+    line.push('{');
+    for (index, (key, field)) in fields.iter().enumerate() {
+        append!(line, if index == 0 { "" } else { "," }, JsonString(&**key), ":");
+        write(field, line);
+    }
+    line.push('}');
+}
+
+fn nested(
+    fields: &BTreeMap<Arc<str>, JsonField>,
+    values: &Values<'_>,
+    budget: &ExpansionBudget,
+    value: &mut String,
+    line: &mut String,
+) {
+    object(fields, line, |field, line| match field {
+        JsonField::Value(format) => json(format, values, budget, value, line),
+        JsonField::Object(inner) => nested(inner, values, budget, value, line),
+    });
 }
 
 /// Renders a format string, with control characters escaped.
@@ -117,6 +139,7 @@ fn json(
     value: &mut String,
     line: &mut String,
 ) {
+    value.clear();
     if let [Part::Operator { operator, length }] = format.parts() {
         if !budget.write(values, operator, *length, value) {
             line.push_str("null");

@@ -1,12 +1,25 @@
-//! A listener's logs, metrics and tracing in a form that proxies of the first release can decode.
+//! A listener's logs, metrics and tracing in a form that older proxies can decode.
 
 use std::sync::Arc;
 
-use portcullis_model::{AccessLog, Exposition, FormatString, LogFormat, LogServiceKind, Tag, Tracing};
+use portcullis_model::{
+    AccessLog, Exposition, FormatString, JsonField, LogFormat, LogServiceKind, Tag, Tracing,
+};
 
 use crate::body::ListenerBody;
 
-/// Replaces cluster variants and newer names of command operators, and drops newer compression of metrics.
+/// Replaces nested objects in its logs with keys such as `outer.inner`.
+pub(super) fn flatten_logs(listener: &mut ListenerBody) {
+    for log in Arc::make_mut(&mut listener.access_logs) {
+        if let LogFormat::NestedJson(fields) = &log.format {
+            let fields =
+                JsonField::flattened(fields).into_iter().map(|(key, format)| (key.into(), format.clone()));
+            log.format = LogFormat::Json(fields.collect());
+        }
+    }
+}
+
+/// For the first release: replaces cluster variants and newer names of command operators, and drops newer compression of metrics.
 pub(super) fn downgrade(listener: &mut ListenerBody) {
     let options = Arc::make_mut(&mut listener.tuning);
     options.exposition.take_if(|exposition| !matches!(exposition, Exposition::Hidden | Exposition::Gzip(_)));
@@ -32,6 +45,8 @@ fn downgrade_log(log: &mut AccessLog) {
     match &mut log.format {
         LogFormat::Text(line) => use_short_names(line),
         LogFormat::Json(fields) => fields.values_mut().for_each(use_short_names),
+        // It has been flattened.
+        LogFormat::NestedJson(_) => {}
     }
     for service in &mut log.services {
         service.cluster.variant = None;

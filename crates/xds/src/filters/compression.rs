@@ -2,6 +2,8 @@
 //!
 //! Envoy prefers the first coding among those with the highest q-value. Between the others, the client's order decides.
 
+use std::sync::Arc;
+
 use envoy_types::pb::envoy::config::core::v3::TypedExtensionConfig;
 use envoy_types::pb::envoy::extensions::compression::brotli::compressor::v3::Brotli;
 use envoy_types::pb::envoy::extensions::compression::gzip::compressor::v3::Gzip;
@@ -13,13 +15,14 @@ use envoy_types::pb::envoy::extensions::filters::http::compressor::v3::compresso
 use envoy_types::pb::envoy::extensions::filters::http::compressor::v3::{
     Compressor, CompressorOverrides, CompressorPerRoute, ResponseDirectionOverrides,
 };
+use envoy_types::pb::envoy::r#type::matcher::v3::StringMatcher;
 use portcullis_model::{Compression, ContentCoding, Rule};
 
 use super::Translate;
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
 use crate::names;
 use crate::routes::RuleContext;
-use crate::values::{any, number};
+use crate::values::{any, exact, number};
 
 impl Translate for &Compression {
     fn http_filters(&self, _index: usize, _rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
@@ -34,7 +37,7 @@ impl Translate for &Compression {
             // Envoy negotiates among all compressors of a request, so a disabled one of another rule could be chosen.
             scope: Scope::Route,
             config: SwitchedConfig {
-                config: any(&compressor(offer.coding, offer.min_length, rank, self.compressors.len())),
+                config: any(&compressor(self, offer.coding, offer.min_length, rank)),
                 per_route: Some(per_route(Override::Overrides(enabled.clone()))),
                 per_host: Some(per_route(Override::Disabled(true))),
             },
@@ -43,15 +46,17 @@ impl Translate for &Compression {
     }
 }
 
-/// The filter at position `rank`, from 0, of a rule's `count` compressors.
-fn compressor(coding: ContentCoding, min_length: u32, rank: usize, count: usize) -> Compressor {
+/// The filter at position `rank`, from 0, of a rule's compressors.
+fn compressor(all: &Compression, coding: ContentCoding, min_length: u32, rank: usize) -> Compressor {
     let (name, library) = match coding {
         ContentCoding::Gzip => ("gzip", any(&Gzip::default())),
         ContentCoding::Brotli => ("brotli", any(&Brotli::default())),
         ContentCoding::Zstd => ("zstd", any(&Zstd::default())),
     };
+    let in_any_case = |name: &Arc<str>| StringMatcher { ignore_case: true, ..exact(name) };
     let common = CommonDirectionConfig {
         min_content_length: Some(number(min_length)),
+        content_type_matcher: all.media_types.iter().map(in_any_case).collect(),
         ..CommonDirectionConfig::default()
     };
     Compressor {
@@ -62,7 +67,7 @@ fn compressor(coding: ContentCoding, min_length: u32, rank: usize, count: usize)
         response_direction_config: Some(ResponseDirectionConfig {
             common_config: Some(common),
             // The backend is not asked to compress. Each filter reads the header, so only the last may remove it.
-            remove_accept_encoding_header: rank + 1 == count,
+            remove_accept_encoding_header: rank + 1 == all.compressors.len(),
             // Its Content-Range counts uncompressed bytes.
             uncompressible_response_codes: vec![206],
             weaken_etag_on_compress: true,

@@ -7,7 +7,7 @@ use envoy_types::pb::envoy::config::route::v3::redirect_action::{
 };
 use envoy_types::pb::envoy::config::route::v3::{HeaderMatcher, RedirectAction};
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use portcullis_model::{HostPattern, Hostname, Match, Redirect};
+use portcullis_model::{HostPattern, Hostname, Match, PathRewrite, Redirect};
 
 use super::rewrite;
 use crate::routes::matching::{header, with_header_match};
@@ -17,6 +17,23 @@ use crate::values::{matcher, regex};
 
 /// The redirect routes for a match, in order. `None` if the port offset overflows the port range.
 pub(crate) fn routes(
+    redirect: &Redirect,
+    base: Route,
+    conditions: &Match,
+    context: &RuleContext<'_>,
+) -> Option<Vec<Route>> {
+    let mut routes = Vec::new();
+    if redirect.path == Some(PathRewrite::WithoutFinalSlash) {
+        // Envoy's rewrite does not see whether a query follows.
+        let has_query = header(":path", matcher(MatchPattern::Contains("?".to_owned())));
+        let unchanged = Redirect { path: None, ..redirect.clone() };
+        routes = by_host(&unchanged, with_header_match(base.clone(), &has_query), conditions, context)?;
+    }
+    routes.extend(by_host(redirect, base, conditions, context)?);
+    Some(routes)
+}
+
+fn by_host(
     redirect: &Redirect,
     base: Route,
     conditions: &Match,

@@ -188,7 +188,7 @@ fn target(redirect: &Redirect) -> RedirectAction {
     let path = match &redirect.path {
         Some(PathRewrite::Full(path)) => Some(PathRewriteSpecifier::PathRedirect(path.as_str().to_owned())),
         // The policy's CRD allows only a full path.
-        Some(PathRewrite::Prefix(_)) | None => None,
+        Some(PathRewrite::Prefix(_) | PathRewrite::WithoutFinalSlash) | None => None,
     };
     RedirectAction {
         scheme_rewrite_specifier: scheme,

@@ -43,6 +43,7 @@ fn rewrite(change: &PathRewrite, path_match: &PathMatch) -> Option<RegexMatchAnd
             })
         }
         (PathRewrite::Prefix(_), _) => None,
+        (PathRewrite::WithoutFinalSlash, _) => Some(substitute("^(.+)/$".to_owned(), r"\1".to_owned())),
     }
 }
 
@@ -50,7 +51,9 @@ fn rewrite(change: &PathRewrite, path_match: &PathMatch) -> Option<RegexMatchAnd
 pub(super) fn redirect(change: &PathRewrite, path_match: &PathMatch) -> Option<PathRewriteSpecifier> {
     match change {
         PathRewrite::Full(path) => Some(PathRewriteSpecifier::PathRedirect(path.as_str().to_owned())),
-        PathRewrite::Prefix(_) => rewrite(change, path_match).map(PathRewriteSpecifier::RegexRewrite),
+        PathRewrite::Prefix(_) | PathRewrite::WithoutFinalSlash => {
+            rewrite(change, path_match).map(PathRewriteSpecifier::RegexRewrite)
+        }
     }
 }
 

@@ -58,7 +58,8 @@ fn no_internal_peer() -> InternalAddressConfig {
 
 fn detection_extension(detection: &ClientIpDetection) -> Option<TypedExtensionConfig> {
     match &detection.source {
-        ClientIpSource::Peer | ClientIpSource::TrustedHops(_) => None,
+        // Resolution gives Envoy no trusted header.
+        ClientIpSource::Peer | ClientIpSource::TrustedHops(_) | ClientIpSource::TrustedHeader { .. } => None,
         ClientIpSource::TrustedCidrs(networks) if networks.is_empty() => None,
         ClientIpSource::TrustedCidrs(networks) => {
             let config = XffConfig {
@@ -82,7 +83,7 @@ fn detection_extension(detection: &ClientIpDetection) -> Option<TypedExtensionCo
 
 fn trusts_a_proxy(source: &ClientIpSource) -> bool {
     match source {
-        ClientIpSource::Peer => false,
+        ClientIpSource::Peer | ClientIpSource::TrustedHeader { .. } => false,
         ClientIpSource::TrustedHops(hops) => *hops > 0,
         ClientIpSource::TrustedCidrs(networks) => !networks.is_empty(),
         ClientIpSource::Header { .. } => true,
@@ -96,7 +97,7 @@ pub(super) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
         ClientIpSource::TrustedCidrs(networks) => networks.is_empty(),
         // A custom header must hold one address.
         ClientIpSource::Header { name, .. } => name.as_str() != FORWARDED_FOR,
-        ClientIpSource::Peer | ClientIpSource::TrustedHops(_) => true,
+        ClientIpSource::Peer | ClientIpSource::TrustedHops(_) | ClientIpSource::TrustedHeader { .. } => true,
     };
     // The cases: (the received header is kept, the peer's address is not added here).
     let forwarded_for = match (trusts_a_proxy(source), *skip_xff_append || !may_append) {

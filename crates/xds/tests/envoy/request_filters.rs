@@ -96,7 +96,7 @@ async fn each_compressor_has_its_own_minimum_length() {
         body: Some(ResponseBody::Binary(vec![b'x'; 100])),
     };
     let route = edited("", |rule| {
-        rule.filters = vec![Filter::Compression(Compression { compressors: compressors.into() })];
+        rule.filters = vec![Filter::Compression(Compression::from(Vec::from(compressors)))];
         rule.action = Action::Respond(Box::new(response));
     });
     gateway.serve(vec![route]).await;

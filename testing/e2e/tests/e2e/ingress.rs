@@ -20,6 +20,7 @@ const BASIC_AUTH: [(&str, &str); 2] = [("auth-type", "basic"), ("auth-secret", "
 /// The credentials of `ann`, whose password is `password`.
 const ANN: &str = "Basic YW5uOnBhc3N3b3Jk";
 const PASSWORD_HASH: &str = "{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
+const CONFIGURE_GATEWAY: &str = "portcullis.dev/configure-gateway: 'true', portcullis.dev/config-map";
 const ALL_NAMESPACES: &str = "allowedRoutes: {namespaces: {from: All}}";
 
 /// The Services `app`, `one`, `two` and `tenant/other`, and the Secret `users`.

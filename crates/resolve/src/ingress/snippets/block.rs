@@ -3,10 +3,10 @@
 use portcullis_api::ingress::snippet::Directive as Source;
 use portcullis_model::{
     Action, AuthorizationAction, Directive, Forward, HeaderModifier, HeaderValue, ResponseEdit, Target,
-    WeightedBackend,
+    Template, WeightedBackend,
 };
 
-use super::{ErrorTarget, Snippet, other, rewrite_module, words};
+use super::{ErrorTarget, Snippet, nested_locations, other, rewrite_module, words};
 use crate::backends::ServiceCluster;
 use crate::ingress::access::{address_rule, size};
 use crate::ingress::backend_tls::host_name;
@@ -54,6 +54,9 @@ impl BlockReader<'_, '_> {
 
     /// Replaces directives that do not depend on conditions with what both engines have.
     pub(super) fn finish(&mut self) {
+        let mut nested = std::mem::take(&mut self.snippet.nested_locations);
+        nested.sort_by_key(|(precedence, _)| *precedence);
+        self.snippet.directives.splice(..0, nested.into_iter().map(|(_, directive)| directive));
         let (mut headers, mut action) = (Vec::new(), None);
         let lowered = self.snippet.directives.iter().try_for_each(|directive| {
             match directive {
@@ -106,6 +109,13 @@ impl BlockReader<'_, '_> {
                 self.snippet
                     .locations
                     .push((self.reader.valid(self.at, Location::of_snippet(arguments))?, inner));
+            }
+            (["location", arguments @ ..], Context::Path) => {
+                let (content, status) = nested_locations::content(block)?;
+                let mut block = self.nested(Context::Conditional, &content).directives;
+                block.push(Directive::Return(status, Template::default()));
+                let location = nested_locations::conditional(self.reader, self.at, arguments, block)?;
+                self.snippet.nested_locations.push(location);
             }
             (["limit_except", methods @ ..], Context::Path | Context::Location)
                 if !methods.is_empty() && self.snippet.limit_except.is_none() =>
@@ -198,6 +208,9 @@ impl BlockReader<'_, '_> {
             }
             ["sub_filter" | "sub_filter_once" | "sub_filter_types", ..] => {
                 snippet.sub_filters.read(reader, at, words)?;
+            }
+            ["gzip" | "gzip_min_length" | "gzip_types", ..] if self.context != Context::Location => {
+                snippet.gzip.read(reader, at, words)?;
             }
             ["access_log", "off"] if !reader.validator.view.engine().is_envoy() => {
                 snippet.skips_access_log = may_skip_access_log(reader, at);

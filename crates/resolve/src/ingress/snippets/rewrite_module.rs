@@ -93,6 +93,22 @@ pub(super) fn conditional(
     }
 }
 
+/// Runs a block if a value contains a match of an expression.
+pub(super) fn if_matches(
+    reader: &mut AnnotationReader<'_>,
+    at: &Setting<'_>,
+    value: &Template,
+    expression: (&str, bool),
+    block: Vec<Directive>,
+) -> Option<Directive> {
+    with_pattern(reader, at, value, expression, |pattern| Directive::If {
+        value: value.clone(),
+        test: ValueTest::Matches(pattern),
+        invert: false,
+        block,
+    })
+}
+
 fn without_parentheses<'w>(words: &[&'w str]) -> Option<Vec<&'w str>> {
     let mut words = words.to_vec();
     let last = words.pop()?.strip_suffix(')')?;

@@ -1,13 +1,13 @@
 //! Converts `clientIPGeoLocations`, and checks that the listener and its EnvoyProxy have what they need.
 
 use portcullis_api::FieldPath;
-use portcullis_api::envoy_proxy::geo_ip::MaxMindDatabases;
 use portcullis_api::security_policy::authorization::{AnonymousMatch, ClientIpGeoLocation};
 use portcullis_model::{
     AuthorizationRule, ClientIpSource, ClientOptions, GeoCondition, GeoDatabase, GeoField, GeoIpDatabases,
     GeoLocation,
 };
 
+use crate::envoy_proxy::geo_ip_databases;
 use crate::policy_context::PolicyContext;
 
 pub(super) fn location(source: &ClientIpGeoLocation) -> GeoLocation {
@@ -39,14 +39,11 @@ pub(super) fn databases(
     path: &FieldPath,
     rules: &[AuthorizationRule],
 ) -> Option<GeoIpDatabases> {
-    if cx.gateway().is_none() {
-        return Some(GeoIpDatabases::new());
-    }
+    let Some(gateway) = cx.gateway() else { return Some(GeoIpDatabases::new()) };
+    let databases = geo_ip_databases(cx.view, gateway);
     if let Some(problem) = cx.client_options().as_deref().and_then(detection_problem) {
         return cx.invalid(path, format_args!("clientIPGeoLocations {problem}"));
     }
-    let provider = cx.envoy_proxy().and_then(|proxy| proxy.geo_ip?.provider.max_mind);
-    let databases = provider.as_ref().map(paths).unwrap_or_default();
     let mut fields = rules.iter().flat_map(|rule| &rule.locations).flatten().map(GeoCondition::field);
     if let Some(missing) = fields.find(|field| field.source(&databases).is_none()) {
         let names: Vec<&str> = missing.databases().iter().copied().map(field_name).collect();
@@ -66,20 +63,6 @@ fn detection_problem(options: &ClientOptions) -> Option<&'static str> {
     }
     matches!(options.client_ip.source, ClientIpSource::TrustedCidrs(_))
         .then_some("cannot be used with clientIPDetection.xForwardedFor.trustedCIDRs")
-}
-
-fn paths(source: &MaxMindDatabases) -> GeoIpDatabases {
-    let sources = [
-        (GeoDatabase::City, &source.city),
-        (GeoDatabase::Country, &source.country),
-        (GeoDatabase::Asn, &source.asn),
-        (GeoDatabase::Isp, &source.isp),
-        (GeoDatabase::AnonymousIp, &source.anonymous_ip),
-    ];
-    sources
-        .into_iter()
-        .filter_map(|(kind, file)| Some((kind, file.as_ref()?.local.path.as_str().into())))
-        .collect()
 }
 
 fn field_name(database: GeoDatabase) -> &'static str {

@@ -20,7 +20,9 @@ pub(super) fn predicate(detection: &ClientIpDetection) -> Option<Predicate> {
         )
     };
     let has_entry = match &detection.source {
-        ClientIpSource::Peer | ClientIpSource::TrustedHops(0) => return None,
+        ClientIpSource::Peer | ClientIpSource::TrustedHops(0) | ClientIpSource::TrustedHeader { .. } => {
+            return None;
+        }
         ClientIpSource::TrustedCidrs(networks) if networks.is_empty() => return None,
         ClientIpSource::TrustedHops(hops) => vec![has_entries(*hops)],
         ClientIpSource::TrustedCidrs(networks) => vec![client_in(networks), has_entries(1)],

@@ -4,10 +4,10 @@ use portcullis_e2e::manifests::{
     config_map, http_gateway, ingress, ingress_class, service, with_envoy_proxy,
 };
 use portcullis_e2e::{Collector, Engine, Engines, echo};
+use portcullis_testkit::geo_ip;
+use serde_json::json;
 
-use super::{ANN, SNIPPETS, backends, get, start};
-
-const CONFIGURE_GATEWAY: &str = "portcullis.dev/configure-gateway: 'true', portcullis.dev/config-map";
+use super::{ANN, CONFIGURE_GATEWAY, SNIPPETS, backends, get, start};
 
 #[test]
 fn keys_block_clients_add_headers_and_compress() {
@@ -151,5 +151,100 @@ fn real_ip_header_counts_only_for_the_whole_gateway() {
             .backend_header("x-real-ip", "192.0.2.7"),
         get("another header", "a.test/").header("x-forwarded-for", "192.0.2.7").status(403),
         get("a path's own header", "b.test/").status(500),
+    ]);
+}
+
+#[test]
+fn a_custom_header_counts_only_from_the_listed_networks() {
+    let config = [
+        ("enable-real-ip", "true"),
+        ("forwarded-for-header", "CF-Connecting-IP"),
+        ("proxy-real-ip-cidr", "127.0.0.0/8"),
+    ];
+    let yaml = ingress_class(&config).replace("portcullis.dev/config-map", CONFIGURE_GATEWAY)
+        + &ingress("a", &[("allowlist-source-range", "192.0.2.0/24")], &["Prefix a.test/ app"]);
+    let Some(engines) = Engines::start(&yaml) else { return };
+    let named = |rule, engine| get(rule, "a.test/").header("cf-connecting-ip", "192.0.2.7").only(engine);
+    engines.check(&[
+        named("from a listed network", Engine::Native).backend_header("x-real-ip", "192.0.2.7"),
+        named("not supported", Engine::Envoy).status(500),
+    ]);
+    engines.replace_in_manifests("127.0.0.0/8", "10.0.0.0/8");
+    engines.eventually(&named("from another network", Engine::Native).status(403));
+}
+
+#[test]
+fn gzip_directives_override_the_keys_and_choose_media_types() {
+    let page = echo::spawn(|request| {
+        let media_type = request.header("x-type").unwrap();
+        echo::response(200, &format!("content-type: {media_type}\r\n"), &"text ".repeat(100))
+    });
+    let objects = [
+        service("page", page),
+        ingress("a", &[], &["Prefix a.test/ page"]),
+        ingress("b", &[("server-snippet", "gzip on; gzip_types font/opentype;")], &["Prefix b.test/b page"]),
+        ingress("c", &[], &["Prefix b.test/c page"]),
+        ingress("d", &[("configuration-snippet", "gzip off;")], &["Prefix b.test/d page"]),
+        ingress("e", &[("configuration-snippet", "gzip on;")], &["Prefix a.test/e page"]),
+    ];
+    let Some(engines) = start(&[SNIPPETS, ("gzip-types", "image/x-icon")], &objects) else { return };
+    let cases = [
+        ("a.test/", "text/html", false),
+        ("a.test/e", "image/x-icon", true),
+        ("b.test/c", "font/opentype", true),
+        ("b.test/c", "text/html", true),
+        ("b.test/c", "text/css", false),
+        ("b.test/d", "text/html", false),
+    ];
+    engines.check(&cases.map(|(url, media_type, is_compressed)| {
+        let case = get(media_type, url).header("x-type", media_type).header("accept-encoding", "gzip");
+        match is_compressed {
+            true => case.response_header("content-encoding", "gzip"),
+            false => case.no_response_header("content-encoding"),
+        }
+    }));
+}
+
+#[test]
+fn geo_ip_variables_come_from_the_databases_of_the_envoy_proxy() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("city.mmdb");
+    let lund = json!({"country": {"iso_code": "SE"}, "subdivisions": [{"iso_code": "M"}], "location": {"metro_code": 7}});
+    std::fs::write(
+        &file,
+        geo_ip::database(&[("192.0.2.1", lund), ("192.0.2.2", json!({"country": {"iso_code": "DE"}}))]),
+    )
+    .unwrap();
+    let source = format!(
+        "geoIP: {{provider: {{type: MaxMind, maxMind: {{cityDbSource: {{local: {{path: {}}}}}}}}}}}",
+        file.display()
+    );
+    let config = [SNIPPETS, ("use-geoip2", "true"), ("enable-real-ip", "true")];
+    let header = "proxy_set_header X-Place '$geoip2_city_country_code/$geoip2_region_code/$geoip2_dma_code';";
+    let yaml = backends()
+        + &ingress_class(&config).replace("portcullis.dev/config-map", CONFIGURE_GATEWAY)
+        + &ingress("a", &[("configuration-snippet", header)], &["Prefix a.test/ app"])
+        + &ingress(
+            "b",
+            &[("server-snippet", "if ($geoip2_country_code = DE) { return 451; }")],
+            &["Prefix b.test/b app"],
+        )
+        + &ingress("c", &[], &["Prefix b.test/c app"])
+        + &ingress(
+            "d",
+            &[("configuration-snippet", "if ($geoip2_asn = 64500) { return 403; }")],
+            &["Prefix d.test/ app"],
+        );
+    let manifests = |_, port| with_envoy_proxy(port, &source) + &yaml;
+    let Some(engines) = Engines::start_each(&Engine::ALL, |_| Vec::new(), manifests) else { return };
+    let from = |rule, url, client| get(rule, url).header("x-forwarded-for", client).only(Engine::Native);
+    engines.check(&[
+        from("fields", "a.test/", "192.0.2.1").backend_header("x-place", "SE/M/7"),
+        from("no record", "a.test/", "192.0.2.3").backend_header("x-place", "//"),
+        from("another Ingress of the host", "b.test/c", "192.0.2.2").status(451),
+        from("another country", "b.test/c", "192.0.2.1").backend("app"),
+        from("an unreadable address", "b.test/c", "unknown").status(403),
+        from("no database for it", "d.test/", "192.0.2.1").status(500),
+        get("not supported", "b.test/c").only(Engine::Envoy).status(500),
     ]);
 }

@@ -88,7 +88,12 @@ fn random_request(rng: &mut Rng) -> Case {
 
 fn outcome(engines: &Engines, case: &Case) -> (u16, String) {
     let (response, port) = (engines.send(Engine::Native, case), engines.address(Engine::Native).port());
-    let headers = ["location", "x-backend", "access-control-allow-origin"].map(|name| response.header(name));
+    let mut headers =
+        ["location", "x-backend", "access-control-allow-origin"].map(|name| response.header(name));
+    if response.status == 308 {
+        // A difference that `convert` reports.
+        headers[0] = headers[0].map(|location| location.trim_end_matches('/'));
+    }
     let received = echo::received(&response).map(|request| {
         (["host", "x-forwarded-prefix", "authorization"].map(|name| request.header(name)), request.target)
     });
@@ -104,6 +109,7 @@ fn converted_routes_respond_to_random_requests_as_their_ingresses_do() {
         ingress_class(&[SNIPPETS]) + &hosts.map(|host| random_host(&mut rng, &host)).collect::<String>();
     let (code, routes, report) = run(&["convert"], &(http_gateway(port) + &backends + &ingresses));
     assert_eq!(code, Some(0), "{report}");
+    assert!(report.contains("the redirect to HTTPS keeps a final slash"), "{report}");
     let (code, problems, _) = run(&["check"], &(http_gateway(port) + &backends + &routes));
     assert_eq!(code, Some(0), "{problems}");
 

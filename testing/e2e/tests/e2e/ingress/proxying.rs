@@ -1,12 +1,13 @@
 //! What happens to the requests of a path: headers, redirects, limits and retries.
 
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::mpsc;
+use std::net::TcpListener;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use portcullis_e2e::http::Connection;
-use portcullis_e2e::manifests::{config_map, ingress, service};
-use portcullis_e2e::{Case, Engine, echo};
+use portcullis_e2e::manifests::{config_map, http_gateway, ingress, ingress_class, service};
+use portcullis_e2e::{Case, Engine, Engines, echo};
 
 use super::{SNIPPETS, get, start};
 
@@ -187,5 +188,48 @@ fn a_cookie_or_a_hash_keeps_a_client_on_one_endpoint() {
             let backend = |()| engines.send(engine, &case).header(echo::BACKEND_HEADER).unwrap().to_owned();
             assert_eq!([(); 10].map(backend).to_vec(), vec![backend(()); 10], "{engine:?}");
         }
+    }
+}
+
+#[test]
+fn a_session_moves_when_its_endpoint_fails() {
+    for engine in Engine::ALL {
+        // The endpoint that gets the first connection accepts no other.
+        let is_first = Arc::new(AtomicBool::new(true));
+        let ports = ["one", "two"].map(|name| {
+            let (listener, is_first) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::clone(&is_first));
+            let port = listener.local_addr().unwrap().port();
+            std::thread::spawn(move || {
+                let mut listener = Some(listener);
+                while let Some((socket, _)) = listener.as_ref().map(|listener| listener.accept().unwrap()) {
+                    listener.take_if(|_| is_first.swap(false, Ordering::SeqCst));
+                    echo::serve(socket, |_| echo::response(200, "connection: close\r\n", name));
+                }
+            });
+            port
+        });
+        let second = service("pair", ports[1]).replace("pair-1", "pair-2");
+        let annotations = [("affinity", "cookie"), ("session-cookie-change-on-failure", "true")];
+        let yaml = service("pair", ports[0])
+            + &second[second.rfind("---").unwrap()..]
+            + &ingress_class(&[])
+            + &ingress("a", &annotations, &["Prefix a.test/ pair"]);
+        let Some(engines) =
+            Engines::start_each(&[engine], |_| Vec::new(), |_, port| http_gateway(port) + &yaml)
+        else {
+            return;
+        };
+        let send = |cookie: &str| {
+            let response = engines.send(engine, &get("a session", "a.test/").header("cookie", cookie));
+            assert_eq!(response.status, 200, "{engine:?}");
+            (
+                response.text(),
+                response.header("set-cookie").map(|value| value.split(';').next().unwrap().to_owned()),
+            )
+        };
+        let (first, cookie) = send("a=b");
+        let (moved, cookie) = send(&cookie.unwrap());
+        assert_ne!(first, moved, "{engine:?}");
+        assert_eq!(send(&cookie.unwrap()), (moved, None), "{engine:?}");
     }
 }

@@ -1,0 +1,50 @@
+//! The variables that come from the client's records in MaxMind databases.
+
+use maxminddb::PathElement::{Index, Key};
+use portcullis_model::{Directive, Directives, GeoIpVariable, Reason};
+use serde_json::Value;
+
+use crate::filter::Stop;
+use crate::geo_ip::GeoIpDatabase;
+use crate::host::Host;
+use crate::state::StateRegistry;
+use crate::variables::Variables;
+
+#[derive(Debug)]
+pub(super) struct GeoIpVariables {
+    variables: Vec<(GeoIpVariable, GeoIpDatabase)>,
+    /// Whether a directive may decide by them.
+    may_protect: bool,
+}
+
+impl GeoIpVariables {
+    pub(super) fn new(config: &Directives, registry: &StateRegistry) -> GeoIpVariables {
+        let variables =
+            config.server.iter().chain(&config.location).filter_map(|directive| match directive {
+                Directive::GeoIp(variable) => {
+                    Some((variable.clone(), GeoIpDatabase::new(&variable.database, registry)))
+                }
+                _ => None,
+            });
+        GeoIpVariables { variables: variables.collect(), may_protect: config.may_protect() }
+    }
+
+    /// A client whose address cannot be read may be anywhere, so it gets 403 where its location could keep it out.
+    pub(super) async fn set(&self, variables: &Variables, host: &mut impl Host) -> Result<(), Stop> {
+        for (GeoIpVariable { name, field, .. }, database) in &self.variables {
+            if host.is_client_unknown() {
+                let denied = Stop::Error { status: 403, reason: Reason::ClientIpUnknown };
+                return if self.may_protect { Err(denied) } else { Ok(()) };
+            }
+            let path: Vec<_> = field.split('.').map(|step| step.parse().map_or(Key(step), Index)).collect();
+            let text = match database.record(host).await?.read(&path)? {
+                Some(Value::String(text)) => text,
+                Some(Value::Number(number)) => number.to_string(),
+                Some(Value::Bool(flag)) => u8::from(flag).to_string(),
+                _ => String::new(),
+            };
+            variables.set(name, text.as_bytes())?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,170 @@
+//! MaxMind databases.
+//!
+//! A database is read into memory by the first request that needs it, off the workers' threads, and again when its file
+//! has changed. The last good version stays in use while the file is unreadable. Without one, requests get 500.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant, SystemTime};
+
+use maxminddb::{MaxMindDbError, PathElement};
+use portcullis_model::Reason;
+use serde::Deserialize;
+
+use crate::filter::Stop;
+use crate::host::Host;
+use crate::limits::{GEO_IP_CHECK_INTERVAL, MAX_GEO_IP_BYTES};
+use crate::state::{SharedState, StateKey, StateRegistry, lock};
+
+pub(crate) const FAILED: Stop = Stop::Error { status: 500, reason: Reason::GeoIpFailed };
+/// How often a request looks whether the first check of a file, which another request started, has ended.
+const FIRST_CHECK_POLL: Duration = Duration::from_millis(5);
+
+type Reader = maxminddb::Reader<Vec<u8>>;
+
+/// A database that a filter uses.
+#[derive(Debug)]
+pub(crate) struct GeoIpDatabase(Arc<SharedState<DatabasePath>>);
+
+/// The client's record in the version of a database that its request uses.
+pub(crate) struct ClientRecord {
+    reader: Arc<Reader>,
+    client: IpAddr,
+}
+
+/// All rules that name a file share one copy of it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct DatabasePath(Arc<str>);
+
+impl StateKey for DatabasePath {
+    type State = DatabaseFile;
+}
+
+#[derive(Default)]
+struct DatabaseFile {
+    cached: Mutex<CachedDatabase>,
+    /// The version of the file that was last read. It is locked while the file is being read.
+    version: Mutex<Option<FileVersion>>,
+}
+
+#[derive(Default)]
+struct CachedDatabase {
+    reader: Option<Arc<Reader>>,
+    /// When the last check began.
+    checked_at: Option<Instant>,
+    /// Whether any check has ended.
+    is_checked: bool,
+}
+
+/// A file's time of modification and size.
+type FileVersion = (SystemTime, u64);
+
+impl GeoIpDatabase {
+    pub(crate) fn new(path: &Arc<str>, registry: &StateRegistry) -> GeoIpDatabase {
+        GeoIpDatabase(registry.get_or_insert(DatabasePath(Arc::clone(path)), DatabaseFile::default))
+    }
+
+    /// Waits only if it has to check the file, or for the first check.
+    pub(crate) async fn record(&self, host: &mut impl Host) -> Result<ClientRecord, Stop> {
+        if self.0.claim_check() {
+            let file = Arc::clone(&self.0);
+            host.run_blocking(move || file.check(&file.key().0)).await?;
+        }
+        while !self.0.is_checked() {
+            host.sleep(FIRST_CHECK_POLL).await?;
+        }
+        let reader = lock(&self.0.cached).reader.clone().ok_or(FAILED)?;
+        Ok(ClientRecord { reader, client: host.client_address().ip().to_canonical() })
+    }
+}
+
+impl ClientRecord {
+    /// `None` if the client has no record, or that lacks the field. Fails if it is corrupt.
+    pub(crate) fn read<'r, T: Deserialize<'r>>(
+        &'r self,
+        field: &[PathElement<'_>],
+    ) -> Result<Option<T>, Stop> {
+        if self.client.is_ipv6() && self.reader.metadata().ip_version == 4 {
+            return Ok(None);
+        }
+        let value = self.reader.lookup(self.client).and_then(|record| record.decode_path(field));
+        value.map_err(|_: MaxMindDbError| FAILED)
+    }
+}
+
+impl DatabaseFile {
+    /// Whether the caller has to [`check`](Self::check) the file. One request does in each interval.
+    fn claim_check(&self) -> bool {
+        let mut cached = lock(&self.cached);
+        let is_due = cached.checked_at.is_none_or(|at| at.elapsed() >= GEO_IP_CHECK_INTERVAL);
+        if is_due {
+            cached.checked_at = Some(Instant::now());
+        }
+        is_due
+    }
+
+    fn is_checked(&self) -> bool {
+        lock(&self.cached).is_checked
+    }
+
+    /// Reads the file if it has changed.
+    fn check(&self, path: &str) {
+        let mut version = lock(&self.version);
+        let reader = read_if_changed(path, &mut version).unwrap_or_else(|error| {
+            tracing::warn!(path, %error, "cannot read a GeoIP database");
+            None
+        });
+        let mut cached = lock(&self.cached);
+        cached.reader = reader.map(Arc::new).or(cached.reader.take());
+        cached.is_checked = true;
+    }
+}
+
+fn read_if_changed(path: &str, last_read: &mut Option<FileVersion>) -> io::Result<Option<Reader>> {
+    let metadata = std::fs::metadata(path)?;
+    if !metadata.is_file() || metadata.len() > MAX_GEO_IP_BYTES {
+        return Err(io::Error::other(format!(
+            "it is not a regular file of at most {MAX_GEO_IP_BYTES} bytes"
+        )));
+    }
+    let version = Some((metadata.modified()?, metadata.len()));
+    if *last_read == version {
+        return Ok(None);
+    }
+    let mut content = Vec::with_capacity(metadata.len().try_into().unwrap_or_default());
+    File::open(path)?.take(metadata.len()).read_to_end(&mut content)?;
+    *last_read = version;
+    Reader::from_source(content).map(Some).map_err(io::Error::other)
+}
+
+#[cfg(test)]
+mod tests {
+    use maxminddb::PathElement::Key;
+    use portcullis_testkit::geo_ip::database;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_changed_file_is_read_again_and_an_unreadable_one_keeps_the_last_version() {
+        let (folder, file) = (tempfile::tempdir().unwrap(), DatabaseFile::default());
+        let path = folder.path().join("isp.mmdb");
+        let isp_after_check = || {
+            file.check(path.to_str().unwrap());
+            let reader = lock(&file.cached).reader.clone()?;
+            reader.lookup([192, 0, 2, 1].into()).unwrap().decode_path::<String>(&[Key("isp")]).unwrap()
+        };
+        assert!(file.claim_check());
+        assert!(!file.claim_check() && !file.is_checked());
+        assert_eq!(isp_after_check(), None);
+        assert!(file.is_checked());
+        for isp in ["first", "second"] {
+            std::fs::write(&path, database(&[("192.0.2.1", json!({"isp": isp}))])).unwrap();
+            assert_eq!(isp_after_check().as_deref(), Some(isp));
+        }
+        std::fs::write(&path, "not a database").unwrap();
+        assert_eq!(isp_after_check().as_deref(), Some("second"));
+    }
+}

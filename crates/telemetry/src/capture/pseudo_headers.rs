@@ -1,0 +1,45 @@
+//! Facts about a request's connections, which the log format of ingress-nginx has and which no header carries.
+
+use std::time::Instant;
+
+use super::RequestCapture;
+
+const TLS_VERSION: &str = ":tls-version";
+const TLS_CIPHER: &str = ":tls-cipher";
+const CONNECT_TIME: &str = ":upstream-connect-time";
+const HEADER_TIME: &str = ":upstream-header-time";
+
+pub(super) const NAMES: [&str; 4] = [TLS_VERSION, TLS_CIPHER, CONNECT_TIME, HEADER_TIME];
+
+impl<C> RequestCapture<C> {
+    /// Records the client's TLS version and cipher suite. `names` gives them as OpenSSL writes them.
+    pub fn on_tls(&mut self, names: impl FnOnce() -> [Option<&'static str>; 2]) {
+        if self.plan.has_pseudo_headers {
+            for (name, value) in [TLS_VERSION, TLS_CIPHER].into_iter().zip(names()) {
+                self.store_named(name, value.map(str::as_bytes));
+            }
+        }
+    }
+
+    /// Starts the clock of an attempt.
+    pub fn on_attempt(&mut self) {
+        self.attempt_started = self.plan.has_pseudo_headers.then(Instant::now);
+    }
+
+    /// Records that the attempt has its connection.
+    pub fn on_connected(&mut self) {
+        self.store_elapsed(CONNECT_TIME);
+    }
+
+    /// Records that the attempt has its response head.
+    pub fn on_upstream_head(&mut self) {
+        self.store_elapsed(HEADER_TIME);
+    }
+
+    /// In seconds with three decimals, as nginx writes times.
+    fn store_elapsed(&mut self, name: &str) {
+        if let Some(started) = self.attempt_started {
+            self.store_named(name, Some(format!("{:.3}", started.elapsed().as_secs_f64()).as_bytes()));
+        }
+    }
+}
