@@ -133,21 +133,21 @@ fn variables_from_the_authorizer_reach_the_backend_and_error_pages() {
 
 #[test]
 fn a_nested_location_keeps_its_requests_from_the_backend() {
-    let snippet = "location /n/docs { return 200 prefix; } location ~* \\.ENV$ { deny all; } \
-                   location = /n/docs/a.env { if ($arg_go) { return 301 /there; } }";
+    let snippet = "location /nest/docs { return 200 prefix; } location ~* \\.ENV$ { deny all; } \
+                   location = /nest/docs/a.env { if ($arg_go) { return 301 /there; } }";
     let objects = [
-        with_snippet("n", snippet),
-        ingress("longer", &[], &["Prefix a.test/n/other one"]),
+        with_snippet("nest", snippet),
+        ingress("longer", &[], &["Prefix a.test/nest/other one"]),
         with_snippet("sent-on", "location /sent-on/a { deny all; rewrite ^ /b break; }"),
     ];
     let Some(engines) = start(&[SNIPPETS], &objects) else { return };
     let cases = [
-        get("no location", "a.test/n/x").backend("app"),
-        get("a prefix", "a.test/n/docsx").response_body("prefix"),
-        get("an expression precedes it", "a.test/n/docs/b.env").status(403),
-        get("an exact path precedes both", "a.test/n/docs/a.env?go=1").status(301),
-        get("without a response", "a.test/n/docs/a.env").status(404),
-        get("a longer path has its own", "a.test/n/other/b.env").backend("one"),
+        get("no location", "a.test/nest/x").backend("app"),
+        get("a prefix", "a.test/nest/docsx").response_body("prefix"),
+        get("an expression precedes it", "a.test/nest/docs/b.env").status(403),
+        get("an exact path precedes both", "a.test/nest/docs/a.env?go=1").status(301),
+        get("without a response", "a.test/nest/docs/a.env").status(404),
+        get("a longer path has its own", "a.test/nest/other/b.env").backend("one"),
         get("break", "a.test/sent-on/x").status(500),
     ];
     engines.check(&cases.map(|case| case.only(Native)));
