@@ -41,7 +41,7 @@ pub(crate) async fn accept(
             tokio::task::yield_now().await;
         }
     }
-    if let Err(error) = drain_backlog(&worker, &acceptor, &port) {
+    if let Err(error) = drain_backlog(&acceptor, |stream, peer| start(&worker, stream, peer, &port)) {
         tracing::warn!(address = %port.local, %error, "cannot drain the backlog of a closing port");
     }
 }
@@ -83,7 +83,7 @@ pub(crate) fn serve(
 }
 
 /// Ignores aborted connections. If descriptors or memory have run out, pauses, because retrying at once would spin.
-async fn after_error(worker: &Rc<Worker>, error: &io::Error) {
+pub(crate) async fn after_error(worker: &Rc<Worker>, error: &io::Error) {
     use rustix::io::Errno;
     let errno = error.raw_os_error().map(Errno::from_raw_os_error);
     if matches!(errno, Some(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM)) {
@@ -112,10 +112,10 @@ async fn log_recovery(worker: Rc<Worker>) {
 }
 
 /// Serves the connections in the backlog, whose clients already consider them established.
-fn drain_backlog(worker: &Rc<Worker>, acceptor: &Acceptor, port: &Arc<OpenPort>) -> io::Result<()> {
+pub(crate) fn drain_backlog(acceptor: &Acceptor, start: impl Fn(TcpStream, SocketAddr)) -> io::Result<()> {
     loop {
         match acceptor.try_accept() {
-            Ok((stream, peer)) => start(worker, stream, peer, port),
+            Ok((stream, peer)) => start(stream, peer),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}

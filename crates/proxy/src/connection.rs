@@ -10,6 +10,7 @@ pub(crate) mod http2;
 pub(crate) mod http3;
 mod linger;
 mod policy;
+mod redirected;
 mod resets;
 
 use std::future::poll_fn;
@@ -23,6 +24,7 @@ use portcullis_routing::Scheme;
 use tokio::net::TcpStream;
 
 use self::policy::ConnectionPolicy;
+pub(crate) use self::redirected::serve as serve_redirected;
 use crate::buffers::InBuf;
 use crate::exchange::Client;
 use crate::l4;

@@ -21,6 +21,7 @@ use crate::admin::{self, AdminSocket};
 use crate::inherited::{InheritedFds, distribute};
 use crate::listen::OpenPort;
 use crate::listen::bind::{BindFailure, are_all_ports_taken, bind_datagrams, bind_set};
+use crate::mesh::{MeshPod, PodCommand};
 use crate::proxy::Report;
 use crate::quic::{
     DrainingRelays, EndpointSetup, HandoverState, Identity, Keys, PortState, PreparedPort, Sockets,
@@ -62,6 +63,13 @@ impl State {
         let updated = self.builder.take_updated();
         self.workers.iter().for_each(|worker| worker.send(Command::Refresh(Arc::clone(&updated))));
     }
+
+    /// Sends a command to a pod's worker, if it has one.
+    fn send_to_pod(&self, worker: Option<usize>, command: PodCommand) {
+        if let Some(worker) = worker.and_then(|index| self.workers.get(index)) {
+            worker.send(Command::Pod(command));
+        }
+    }
 }
 
 /// The result of the last attempt to bind an address.
@@ -96,7 +104,7 @@ impl Control {
             identity.map_or_else(Identity::random, Ok).and_then(Keys::new).map_err(io::Error::other)?;
         let workers = (0..shared.options.workers).map(|index| WorkerHandle::start(index, shared));
         let state = State {
-            builder: Builder::new(&shared.options, &shared.endpoints, &shared.upstream),
+            builder: Builder::new(&shared.options, &shared.endpoints, &shared.upstream, &shared.statistics),
             workers: workers.collect::<io::Result<_>>()?,
             bindings: HashMap::new(),
             inherited,
@@ -127,6 +135,10 @@ impl Control {
             .filter(|entry| !matches_config(&config, *entry))
             .map(|(address, _)| *address)
             .collect();
+        let is_mesh = self.shared.options.is_mesh;
+        if is_mesh {
+            self.shared.mesh.model.store(Arc::clone(model));
+        }
         self.shared.publish(config);
         state.refresh();
         state.draining_quic.retain(|_, quic| quic.port.strong_count() > 0);
@@ -138,7 +150,7 @@ impl Control {
             state.workers.iter().for_each(|worker| worker.send(Command::Close(address)));
         }
         for address in model.ports.keys() {
-            if !state.bindings.contains_key(address) {
+            if !is_mesh && !state.bindings.contains_key(address) {
                 self.bind(&mut state, *address);
             }
         }
@@ -150,8 +162,28 @@ impl Control {
     /// Sets the proxy's locality, for topology-aware endpoint selection.
     pub(crate) fn set_locality(&self, at: Locality) {
         let mut state = self.state();
+        self.shared.mesh.locality.store(Arc::new(at.clone()));
         state.builder.set_locality(at);
         state.refresh();
+    }
+
+    pub(crate) fn enroll(&self, pod: MeshPod) {
+        if !self.shared.options.is_mesh {
+            return tracing::error!(uid = &*pod.uid, "cannot enroll a pod: the proxy is not in mesh mode");
+        }
+        let state = self.state();
+        if !state.draining {
+            state
+                .send_to_pod(Some(self.shared.mesh.place(&pod.uid, &pod.namespace)), PodCommand::Enroll(pod));
+        }
+    }
+
+    pub(crate) fn stop_accepting(&self, uid: &str) {
+        self.state().send_to_pod(self.shared.mesh.worker_of(uid), PodCommand::StopAccepting(uid.into()));
+    }
+
+    pub(crate) fn unenroll(&self, uid: &str) {
+        self.state().send_to_pod(self.shared.mesh.remove(uid), PodCommand::Unenroll(uid.into()));
     }
 
     /// Retries failed binds, and returns whether any still fail.

@@ -12,5 +12,5 @@ pub(crate) mod udp;
 use crate::tables::L4Listener;
 pub(crate) use client_hello::fingerprints;
 pub use client_hello::{ClientHello, ClientHelloReader, NoClientHello};
-pub(crate) use connection::serve;
+pub(crate) use connection::{pass_through, serve};
 pub(crate) use tls::{SniMatch, read_hello, serve as serve_tls};

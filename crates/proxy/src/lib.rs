@@ -4,15 +4,17 @@
 //! takes no locks, except briefly to queue a log line and for limits that count over all workers. A configuration is
 //! compiled once, off that path, and swapped in without affecting open connections.
 //!
+//! In mesh mode ([`ProxyOptions::is_mesh`]) it binds no port, and serves the sockets of client pods ([`MeshPod`]).
+//!
 //! Start with [`Proxy`] and [`ProxyHandle`]; [`Limits`] lists every limit and timeout. The modules form layers, and a
 //! module imports only from its own layer and lower ones (checked by `xtask/tests/layers.rs`):
 //!
 //! 1. Settings and errors: `clock`, `error`, `limits`, `options`, `platform`, `reason`
-//! 2. I/O primitives: `budget`, `buffers`, `http2`, `stream`, `timer`, `tunnel`, `window`
+//! 2. I/O primitives: `budget`, `buffers`, `http2`, `stream`, `tasks`, `timer`, `tunnel`, `window`
 //! 3. Sockets, TLS, load balancing and connection pools: `listen`, `tls`, `upstream`
 //! 4. The compiled configuration and shared state: `shared`, `tables`, `tap`, `view`
 //! 5. One request and the worker state that it uses: `exchange`, `fetch`, `scratch`, `telemetry`, `worker`
-//! 6. Downstream connections: `accept`, `connection`, `l4`, `quic`
+//! 6. Downstream connections: `accept`, `connection`, `l4`, `mesh`, `quic`
 //! 7. Threads and the public API: `admin`, `control`, `deprecated`, `inherited`, `proxy`, `runtime`
 #![forbid(unsafe_code)]
 
@@ -32,6 +34,7 @@ mod inherited;
 mod l4;
 mod limits;
 mod listen;
+mod mesh;
 mod options;
 mod platform;
 mod proxy;
@@ -43,6 +46,7 @@ mod shared;
 mod stream;
 mod tables;
 mod tap;
+mod tasks;
 mod telemetry;
 mod timer;
 mod tls;
@@ -64,6 +68,7 @@ pub use limits::{
 };
 pub use listen::bind::{BindFailure, are_all_ports_taken};
 pub use listen::dual_stack::{bind_dual_stack, with_ipv4_fallback};
+pub use mesh::MeshPod;
 pub use options::{Drain, ProxyOptions, SessionKey, default_workers};
 pub use portcullis_filters::grpc::error_status as grpc_answer;
 pub use portcullis_filters::{
@@ -80,4 +85,4 @@ pub use reason::Reason;
 pub use shared::ClusterSync;
 pub use telemetry::endpoints::EndpointsReader;
 pub use tls::x509_v1::x509_v1_is_valid;
-pub use upstream::orca_weight;
+pub use upstream::{PodSockets, orca_weight};

@@ -258,6 +258,15 @@ limits! {
     connections_per_port: usize = 50_000, "connections-per-port",
         "Open client connections per address and port. Further ones are closed immediately. Keeps one port from \
          using every file descriptor.";
+    pod_connections: usize = 4096, "pod-connections",
+        "Open connections of one client pod to a mesh proxy. Further ones are closed immediately. Keeps one pod from \
+         using every file descriptor of its node's proxy.";
+    pod_upstream_connections: usize = 8192, "pod-upstream-connections",
+        "Connections from one client pod of a mesh proxy to endpoints, including idle ones. A request that needs \
+         another gets status 503. One HTTP/2 connection of the pod can cause many.";
+    pod_frontends: usize = 1024, "pod-frontends",
+        "Service addresses and ports for which a mesh proxy keeps one client pod's routes, endpoint health and rate \
+         limits. Beyond it, the least recently used one without an open HTTP connection is forgotten.";
     head_bytes: Bytes = Bytes(64 << 10), in HEAD_SIZE_RANGE, "head-bytes",
         "Size of the request line and headers, for every HTTP version. Larger requests get 431. The default leaves \
          room for large cookies.";

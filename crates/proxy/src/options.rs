@@ -49,6 +49,12 @@ pub struct ProxyOptions {
     pub clock: Clock,
     /// The key of session persistence. `None` uses a random one, so that sessions end with the process.
     pub session_key: Option<SessionKey>,
+    /// Mesh mode: the model's ports are the frontends of Services, and are not bound. The proxy serves the pods of
+    /// [`ProxyHandle::enroll`], and connects only from inside them. Whatever `upstreams` says, backends must be IP
+    /// addresses that are neither loopback nor link-local.
+    ///
+    /// [`ProxyHandle::enroll`]: crate::ProxyHandle::enroll
+    pub is_mesh: bool,
 }
 
 /// The timing of a graceful shutdown.
@@ -82,6 +88,7 @@ impl Default for ProxyOptions {
             locality: Locality::default(),
             clock: Clock::default(),
             session_key: None,
+            is_mesh: false,
         }
     }
 }

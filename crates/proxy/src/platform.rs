@@ -5,6 +5,7 @@ pub(crate) mod tcp;
 
 use std::hash::Hash;
 use std::io;
+use std::net::{SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 
 use rustix::io::Errno;
@@ -29,6 +30,22 @@ pub(crate) fn socket_identity(socket: &OwnedFd) -> io::Result<impl Eq + Hash + u
     let inode = if PORTABLE { None } else { Some(rustix::fs::fstat(socket)?.st_ino) };
     let socket = SockRef::from(socket);
     Ok((inode, socket.local_addr()?.as_socket(), i32::from(socket.r#type()?)))
+}
+
+/// The address that the client of a connection from `peer` connected to, before netfilter redirected it.
+#[cfg(target_os = "linux")]
+pub(crate) fn original_destination(stream: &TcpStream, peer: SocketAddr) -> io::Result<SocketAddr> {
+    let socket = SockRef::from(stream);
+    let is_ipv4 = peer.ip().to_canonical().is_ipv4();
+    let address = if is_ipv4 { socket.original_dst_v4() } else { socket.original_dst_v6() }?;
+    let address = address.as_socket().ok_or(io::ErrorKind::InvalidData)?;
+    Ok(SocketAddr::new(address.ip(), address.port())) // without the flow label
+}
+
+/// Only Linux redirects connections to a mesh proxy.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn original_destination(_: &TcpStream, _: SocketAddr) -> io::Result<SocketAddr> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 /// Sets a socket buffer to `bytes`, or as near as the system allows. Linux caps the size silently; macOS rejects one

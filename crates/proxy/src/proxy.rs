@@ -18,6 +18,7 @@ use crate::admin;
 use crate::control::{Control, ControlThread};
 use crate::inherited::InheritedFds;
 use crate::listen::bind::BindFailure;
+use crate::mesh::MeshPod;
 use crate::options::{Drain, ProxyOptions, SessionKey};
 use crate::quic::{DrainingRelays, HandoverState};
 use crate::shared::{ClusterSync, Phase, ProxyState};
@@ -106,6 +107,28 @@ impl ProxyHandle {
     /// connections. New addresses are bound and reported before this returns; removed ports are closed.
     pub fn apply(&self, model: &Arc<Model>) {
         self.control.apply(model);
+    }
+
+    /// Starts serving a client pod, in mesh mode. Its connections wait in the backlog until there is a model.
+    ///
+    /// For a known UID, this replaces the listeners and the source of sockets, and keeps connections and state. So
+    /// if the pod has a new network namespace, call [`ProxyHandle::unenroll`] first. A proxy that has stopped
+    /// accepting in [`ProxyHandle::drain`] closes the listeners instead.
+    ///
+    /// Calls for one pod take effect in their order, shortly after they return.
+    pub fn enroll(&self, pod: MeshPod) {
+        self.control.enroll(pod);
+    }
+
+    /// Closes this process's descriptors of a pod's listeners, and leaves their backlogs to a successor that shares
+    /// them. Open connections continue.
+    pub fn stop_accepting(&self, uid: &str) {
+        self.control.stop_accepting(uid);
+    }
+
+    /// Closes a pod's listeners, connections and pooled sockets, which would keep its network namespace alive.
+    pub fn unenroll(&self, uid: &str) {
+        self.control.unenroll(uid);
     }
 
     /// Sets the proxy's locality, for topology-aware endpoint selection.

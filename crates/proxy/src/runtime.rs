@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, watch};
 use crate::l4::udp;
 use crate::listen::acceptor::Acceptor;
 use crate::listen::{AcceptedConnection, OpenPort};
+use crate::mesh::{PodCommand, Pods};
 use crate::shared::ProxyState;
 use crate::telemetry::export;
 use crate::upstream::Cluster;
@@ -43,6 +44,8 @@ pub(crate) enum Command {
     /// The configuration changed: release the old one, and the removed endpoints of these clusters, without waiting
     /// for a request.
     Refresh(Arc<[Arc<Cluster>]>),
+    /// Change the client pods, in mesh mode.
+    Pod(PodCommand),
     /// Draining has begun: stop accepting and wake idle connections.
     Drain,
 }
@@ -97,17 +100,18 @@ impl Drop for WorkerHandle {
 
 async fn run(index: usize, shared: Arc<ProxyState>, commands: mpsc::UnboundedReceiver<Command>) {
     let worker = Rc::new(Worker::new(index, shared));
+    let pods = Rc::new(Pods::new(&worker));
     tokio::task::spawn_local(Rc::clone(&worker.wheel).run());
-    tokio::task::spawn_local(clean_up_pools(Rc::clone(&worker)));
-    tokio::task::spawn_local(close_wanted(Rc::clone(&worker)));
+    tokio::task::spawn_local(clean_up_pools(Rc::clone(&worker), Rc::clone(&pods)));
+    tokio::task::spawn_local(close_wanted(Rc::clone(&worker), Rc::clone(&pods)));
     tokio::task::spawn_local(Rc::clone(&worker).schedule_filters());
     let exporting = tokio::task::spawn_local(export(Rc::clone(&worker)));
-    run_commands(Rc::clone(&worker), commands).await;
+    run_commands(Rc::clone(&worker), &pods, commands).await;
     worker.exports.close();
     let _ = exporting.await; // it stops by itself and returns nothing
 }
 
-async fn run_commands(worker: Rc<Worker>, mut commands: mpsc::UnboundedReceiver<Command>) {
+async fn run_commands(worker: Rc<Worker>, pods: &Pods, mut commands: mpsc::UnboundedReceiver<Command>) {
     let mut closing: HashMap<BindAddress, watch::Sender<bool>> = HashMap::new();
     let mut quic_closing: HashMap<BindAddress, watch::Sender<bool>> = HashMap::new();
     while let Some(command) = commands.recv().await {
@@ -146,10 +150,13 @@ async fn run_commands(worker: Rc<Worker>, mut commands: mpsc::UnboundedReceiver<
             Command::Refresh(clusters) => {
                 drop(worker.config());
                 worker.pools.refresh_all(&clusters);
+                pods.refresh();
                 fetch::start_new(&worker);
                 worker.refreshed.notify_waiters();
             }
+            Command::Pod(command) => pods.run(command),
             Command::Drain => {
+                pods.drain();
                 for (_, close) in closing.drain() {
                     let _ = close.send(true);
                 }
@@ -182,18 +189,23 @@ async fn quic(worker: Rc<Worker>, setup: quic::EndpointSetup, closes: watch::Rec
 
 /// Closes this worker's idle connections to a cluster when a request, on any worker, waits at that cluster's circuit
 /// breaker limit. The limit counts the connections of all workers, so this makes room.
-async fn close_wanted(worker: Rc<Worker>) {
+async fn close_wanted(worker: Rc<Worker>, pods: Rc<Pods>) {
     loop {
         worker.shared.upstream.connection_wanted.notified().await;
         worker.pools.close_wanted();
+        pods.for_each(|pod| pod.pools.close_wanted());
         tokio::time::sleep(CLOSE_WANTED_PAUSE).await;
     }
 }
 
 /// Periodically closes expired idle upstream connections, forgets unused clusters, and refreshes the DNS cache.
-async fn clean_up_pools(worker: Rc<Worker>) {
+async fn clean_up_pools(worker: Rc<Worker>, pods: Rc<Pods>) {
     loop {
         tokio::time::sleep(POOL_CLEANUP_INTERVAL).await;
         worker.pools.sweep();
+        pods.for_each(|pod| {
+            pod.pools.sweep();
+            pod.tasks.sweep();
+        });
     }
 }

@@ -1,17 +1,21 @@
 //! The state that all threads of a proxy share.
 
+mod mesh;
+
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use futures::future::BoxFuture;
+use portcullis_filters::StateRegistry;
 use portcullis_http_server::{Request, Response};
 use portcullis_telemetry::{
     BuiltinLog, ConfiguredLogs, MetricFamily, TrafficRegistry, WorkerMetrics, XdsMetrics,
 };
 use tokio::sync::watch;
 
+use self::mesh::MeshState;
 use crate::listen::balance::WorkerBalancer;
 use crate::listen::connection_counts::ConnectionCounts;
 use crate::listen::exhaustion::FdExhaustion;
@@ -38,6 +42,8 @@ pub(crate) struct ProxyState {
     pub(crate) metrics: Vec<Arc<WorkerMetrics>>,
     /// Metrics by Gateway, route and backend.
     pub(crate) traffic: TrafficRegistry,
+    /// The counters of rules with a `routeStatName`.
+    pub(crate) statistics: Arc<StateRegistry>,
     pub(crate) access_log: Option<BuiltinLog>,
     /// The access logs that listeners configure.
     pub(crate) logs: ConfiguredLogs,
@@ -57,6 +63,7 @@ pub(crate) struct ProxyState {
     pub(crate) upstream: Arc<UpstreamServices>,
     /// The key of session persistence, followed by the previous one if it was replaced.
     pub(crate) session_keys: ArcSwap<Vec<SessionKey>>,
+    pub(crate) mesh: MeshState,
     config: ArcSwap<Config>,
     /// Incremented for each configuration. Connections check it once per request.
     generation: AtomicU64,
@@ -96,6 +103,8 @@ impl ProxyState {
             metrics: (0..options.workers).map(|_| Arc::default()).collect(),
             traffic: TrafficRegistry::new(options.workers, options.limits.metric_series),
             balance: WorkerBalancer::new(options.workers),
+            statistics: Arc::default(),
+            mesh: MeshState::new(options.workers, options.locality.clone()),
             ui: OnceLock::new(),
             taps: Arc::new(Taps::new(&options.limits)),
             options,

@@ -9,6 +9,7 @@ mod failover;
 mod fetchers;
 mod filters;
 mod l4;
+mod pod;
 mod representatives;
 pub(crate) mod rule;
 mod rule_series;
@@ -30,6 +31,7 @@ pub(crate) use collectors::{ExportChannel, PortLogs, Sinks};
 pub(crate) use fetchers::FetchTask;
 pub(crate) use filters::{BoundChain, ListenerChains};
 pub(crate) use l4::{L4Listener, L4Port};
+pub(crate) use pod::{Frontend, PodChanges, PodTables};
 pub(crate) use rule::CompiledRule;
 pub(crate) use rule_telemetry::{RuleTelemetry, StatName};
 

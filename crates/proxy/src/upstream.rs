@@ -19,6 +19,7 @@ mod load_report;
 mod monitor;
 mod picker;
 mod pinned;
+mod pod_network;
 mod policy;
 mod pool;
 mod proxy_header;
@@ -40,6 +41,8 @@ pub use load_report::orca_weight;
 pub(crate) use monitor::Monitors;
 pub(crate) use picker::EndpointPicker;
 pub(crate) use pinned::{PinnedConnections, authenticates_connection};
+pub(crate) use pod_network::PodNetwork;
+pub use pod_network::PodSockets;
 pub(crate) use policy::{
     ActiveRequest, ClusterPolicy, ClusterState, PolicyRequest, RetryRefusal, RetryWindows,
 };

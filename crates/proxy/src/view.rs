@@ -4,14 +4,18 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use portcullis_model::{BindAddress, SecretParameters};
+use portcullis_model::{BindAddress, Locality, SecretParameters};
 
 use crate::shared::ProxyState;
-use crate::tables::{Config, ServedPort, Sinks};
+use crate::tables::{Config, Frontend, PodChanges, PodTables, ServedPort, Sinks};
 
 /// A worker's current configuration. Only running requests keep an older one alive.
 #[derive(Default)]
-pub(crate) struct View(RefCell<Rc<ConfigSnapshot>>);
+pub(crate) struct View {
+    snapshot: RefCell<Rc<ConfigSnapshot>>,
+    /// Set for a client pod, which has a configuration of its own.
+    pod: Option<Box<RefCell<PodTables>>>,
+}
 
 /// One generation of the configuration.
 #[derive(Default)]
@@ -21,13 +25,17 @@ pub(crate) struct ConfigSnapshot {
 }
 
 impl View {
+    pub(crate) fn of_pod(tables: PodTables) -> View {
+        View { snapshot: RefCell::default(), pod: Some(Box::new(RefCell::new(tables))) }
+    }
+
     /// The newest configuration.
     pub(crate) fn current(&self, shared: &ProxyState) -> Rc<ConfigSnapshot> {
         let generation = shared.generation();
-        if self.0.borrow().generation != generation {
+        if self.snapshot.borrow().generation != generation {
             self.renew(shared, generation);
         }
-        Rc::clone(&self.0.borrow())
+        Rc::clone(&self.snapshot.borrow())
     }
 
     /// Switches to the new configuration and releases the old one. `cargo xtask instructions` counts it by this
@@ -36,7 +44,33 @@ impl View {
     #[inline(never)]
     fn renew(&self, shared: &ProxyState, generation: u64) {
         // The generation was read first, so a newer configuration stored meanwhile is picked up by the next call.
-        self.0.replace(Rc::new(ConfigSnapshot { generation, config: shared.config() }));
+        let config = self.pod.as_ref().map_or_else(
+            || shared.config(),
+            |tables| {
+                let mut tables = tables.borrow_mut();
+                tables.update(shared.mesh.model.load_full());
+                Arc::clone(tables.config())
+            },
+        );
+        self.snapshot.replace(Rc::new(ConfigSnapshot { generation, config }));
+    }
+
+    /// Adds a frontend to a pod's configuration. `None` if it has no listener for the pod.
+    pub(crate) fn connect_frontend(&self, shared: &ProxyState, address: BindAddress) -> Option<Rc<Frontend>> {
+        let current = self.current(shared);
+        let mut tables = self.pod.as_ref()?.borrow_mut();
+        let frontend = tables.connect(address)?;
+        if !Arc::ptr_eq(&current.config, tables.config()) {
+            let config = Arc::clone(tables.config());
+            self.snapshot.replace(Rc::new(ConfigSnapshot { generation: current.generation, config }));
+        }
+        Some(frontend)
+    }
+
+    /// Brings a pod's configuration up to date, and returns what has changed since the last call.
+    pub(crate) fn take_pod_changes(&self, shared: &ProxyState) -> Option<PodChanges> {
+        drop(self.current(shared));
+        Some(self.pod.as_ref()?.borrow_mut().take_changes(Locality::clone(&shared.mesh.locality.load())))
     }
 }
 

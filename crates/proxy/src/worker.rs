@@ -1,5 +1,7 @@
 //! The per-thread state that a worker's connections and requests share.
 
+mod pod;
+
 use std::cell::Cell;
 use std::pin::pin;
 use std::rc::Rc;
@@ -11,6 +13,7 @@ use portcullis_model::BindAddress;
 use portcullis_telemetry::{ExportQueue, WorkerMetrics};
 use tokio::sync::Notify;
 
+pub(crate) use self::pod::ClientPod;
 use crate::budget::{Budget, ConcurrencyLimit, SharedBudget, Throttle};
 use crate::buffers::Buffers;
 use crate::error::ProxyError;
@@ -18,6 +21,7 @@ use crate::limits::TaskLimit;
 use crate::scratch::Scratches;
 use crate::shared::{Phase, ProxyState};
 use crate::tables::ExportChannel;
+use crate::tasks::Tasks;
 use crate::timer::{Timer, Wheel};
 use crate::tls::ClientAuth;
 use crate::tunnel::Splicer;
@@ -32,35 +36,39 @@ const ACTIVE_CONNECTIONS: usize = 256;
 /// Stands for a namespace in the budgets, for route matching and for bodies that no route asks to keep.
 const NO_NAMESPACE: &str = "";
 
-/// The state that a worker's tasks share.
+/// The state that a worker's tasks share. In mesh mode each client pod has one too: see [`Worker::for_pod`].
 pub(crate) struct Worker {
     pub(crate) index: usize,
     pub(crate) shared: Arc<ProxyState>,
     pub(crate) metrics: Arc<WorkerMetrics>,
     pub(crate) buffers: Rc<Buffers>,
-    pub(crate) scratches: Scratches,
-    pub(crate) splicer: Splicer,
+    pub(crate) scratches: Rc<Scratches>,
+    pub(crate) splicer: Rc<Splicer>,
     pub(crate) pools: Pools,
     /// The memory budget for bodies buffered for retries, mirrors and filters.
-    bodies: SharedBudget,
-    pub(crate) filter_budgets: FilterBudgets,
+    bodies: Rc<SharedBudget>,
+    pub(crate) filter_budgets: Rc<FilterBudgets>,
     /// The memory budget for the growth of flow-control windows.
     pub(crate) window_budget: Rc<WindowBudget>,
     /// Limits concurrent mirrored requests.
-    pub(crate) mirror_limit: SharedBudget,
+    pub(crate) mirror_limit: Rc<SharedBudget>,
     /// Limits background fetches.
-    pub(crate) fetches: Throttle,
+    pub(crate) fetches: Rc<Throttle>,
     /// Limits the threads that parse their documents.
-    pub(crate) parsers: Throttle,
+    pub(crate) parsers: Rc<Throttle>,
     /// Counts towards [`ACTIVE_CONNECTIONS`].
     pub(crate) active_connections: Rc<ConcurrencyLimit>,
     /// Telemetry that waits for export.
-    pub(crate) exports: ExportQueue<ExportChannel>,
+    pub(crate) exports: Rc<ExportQueue<ExportChannel>>,
     /// Notified of every new configuration.
-    pub(crate) refreshed: Notify,
+    pub(crate) refreshed: Rc<Notify>,
     view: View,
     pub(crate) wheel: Rc<Wheel>,
     random: Cell<u64>,
+    /// Spawns whatever may hold a socket of a client pod.
+    pub(crate) tasks: Tasks,
+    /// The client pod that it belongs to.
+    pub(crate) pod: Option<Box<ClientPod>>,
 }
 
 /// Counts a client connection as open until it is dropped.
@@ -76,23 +84,23 @@ impl Worker {
     pub(crate) fn new(index: usize, shared: Arc<ProxyState>) -> Worker {
         let metrics = shared.metrics.get(index).cloned().unwrap_or_default();
         let buffers = Rc::default();
-        let bodies = SharedBudget::new(shared.options.limits.copied_bytes.0);
+        let bodies = Rc::new(SharedBudget::new(shared.options.limits.copied_bytes.0));
         let window_budget = WindowBudget::new(&shared.options.limits, &metrics);
         Worker {
             index,
             metrics,
-            scratches: Scratches::new(&buffers, &bodies.share(NO_NAMESPACE), &shared.options.limits),
+            scratches: Rc::new(Scratches::new(&buffers, &bodies.share(NO_NAMESPACE), &shared.options.limits)),
             buffers,
-            mirror_limit: SharedBudget::new(shared.options.limits.mirror_requests),
-            fetches: Throttle::new(TaskLimit::FETCHES),
-            parsers: Throttle::new(TaskLimit::PARSERS),
+            mirror_limit: Rc::new(SharedBudget::new(shared.options.limits.mirror_requests)),
+            fetches: Rc::new(Throttle::new(TaskLimit::FETCHES)),
+            parsers: Rc::new(Throttle::new(TaskLimit::PARSERS)),
             bodies,
-            filter_budgets: FilterBudgets {
+            filter_budgets: Rc::new(FilterBudgets {
                 encoders: SharedBudget::new(shared.options.limits.compression_bytes.0),
                 scripts: SharedBudget::new(shared.options.limits.lua_bytes.0),
                 script_time: shared.options.limits.lua_time,
                 cpu: CpuScheduler::default(),
-            },
+            }),
             pools: Pools::new(
                 &shared.options.limits,
                 Arc::clone(&shared.upstream),
@@ -101,12 +109,14 @@ impl Worker {
             ),
             window_budget,
             active_connections: ConcurrencyLimit::new(ACTIVE_CONNECTIONS),
-            splicer: Splicer::default(),
-            exports: ExportQueue::default(),
-            refreshed: Notify::new(),
+            splicer: Rc::default(),
+            exports: Rc::default(),
+            refreshed: Rc::default(),
             view: View::default(),
             wheel: Wheel::new(),
             random: Cell::new(seed()),
+            tasks: Tasks::default(),
+            pod: None,
             shared,
         }
     }
@@ -180,7 +190,7 @@ impl Worker {
     ) {
         for planned in self.pools.plan_preconnections(picker, endpoint) {
             let (worker, timeout) = (Rc::clone(self), picker.connect_timeout());
-            tokio::task::spawn_local(async move {
+            self.tasks.spawn(async move {
                 worker.pools.preconnect(planned, requirement, &worker.timer(), timeout).await;
             });
         }

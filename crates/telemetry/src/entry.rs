@@ -15,6 +15,8 @@ pub struct RequestEntry<'r> {
     pub started: Instant,
     /// The client's address.
     pub client: SocketAddr,
+    /// The client pod as `NAMESPACE/NAME`. Only in mesh mode.
+    pub client_pod: Option<&'r str>,
     /// The downstream HTTP version.
     pub version: Version,
     /// The value of `x-request-id`.
@@ -156,6 +158,8 @@ pub struct SessionEntry<'r> {
     pub protocol: L4Protocol,
     /// The client's address.
     pub client: SocketAddr,
+    /// The client pod as `NAMESPACE/NAME`. Only in mesh mode.
+    pub client_pod: Option<&'r str>,
     /// The listener that accepted it.
     pub listener: &'r Listener,
     /// The SNI name.

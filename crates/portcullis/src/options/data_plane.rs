@@ -91,6 +91,7 @@ impl DataPlaneOptions {
             locality: self.locality(),
             clock: Clock::default(),
             session_key: self.session_key()?,
+            is_mesh: false,
         })
     }
 

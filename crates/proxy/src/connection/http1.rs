@@ -131,7 +131,7 @@ async fn exchange(
     let Connection { worker, client, address, timer, policy } = connection;
     policy.count_request();
     let config = worker.config();
-    let served = config.port(address);
+    let served = policy.retired_port().or_else(|| config.port(address));
     if served.is_none() || client.is_revoked() {
         http1.close(); // the port is gone or the client's certificate is no longer accepted
     }

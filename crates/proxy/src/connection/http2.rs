@@ -182,6 +182,7 @@ impl Driver {
         let worker = &self.shared.worker;
         if worker.draining()
             || self.shared.client.is_revoked()
+            || self.shared.policy.retired_port().is_some()
             || self.shared.policy.poll_expired(cx).is_ready()
         {
             self.start_draining();
@@ -288,7 +289,7 @@ impl Driver {
     fn start(&mut self, request: Request<RecvStream>, respond: SendResponse<Bytes>) {
         self.shared.streams.set(self.shared.streams.get() + 1);
         let open = OpenStream(Rc::clone(&self.shared));
-        tokio::task::spawn_local(async move { stream(&open.0, request, respond).await });
+        self.shared.worker.tasks.spawn(async move { stream(&open.0, request, respond).await });
         self.shared.policy.count_request();
         if self.shared.policy.must_drain() {
             self.start_draining();
@@ -369,7 +370,7 @@ async fn stream(shared: &SharedConnectionState, request: Request<RecvStream>, re
         record.count(&worker.metrics);
     } else {
         let config = worker.config();
-        let served = config.port(&shared.address);
+        let served = shared.policy.retired_port().or_else(|| config.port(&shared.address));
         let ctx = ConnectionContext { worker, timer: &timer, client: &shared.client, served };
         let ended = run(&ctx, &mut scratch, &mut http2, &mut record).await;
         match ended {

@@ -1,4 +1,6 @@
 //! One connection's limits under its listener's ClientTrafficPolicy. A reload does not change them.
+//!
+//! In mesh mode there is no such policy, and a connection lasts only as long as its frontend.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -12,7 +14,7 @@ use crate::buffers::READ_BUFFER_BYTES;
 use crate::limits::Limits;
 use crate::listen::connection_counts::ListenerSlot;
 use crate::reason::Reason;
-use crate::tables::{ClientSettings, PortClients};
+use crate::tables::{ClientSettings, Frontend, PortClients, ServedPort};
 use crate::timer::Timer;
 use crate::worker::Worker;
 
@@ -20,6 +22,7 @@ use crate::worker::Worker;
 #[derive(Clone, Default)]
 pub(crate) struct ConnectionPolicy(Option<Rc<PolicyState>>);
 
+#[derive(Default)]
 struct PolicyState {
     settings: Option<Arc<ClientSettings>>,
     buffer_bytes: Option<usize>,
@@ -27,6 +30,7 @@ struct PolicyState {
     expiry: Option<(Instant, Timer)>,
     requests_left: Cell<Option<u32>>,
     _slot: Option<ListenerSlot>,
+    frontend: Option<Rc<Frontend>>,
 }
 
 impl ConnectionPolicy {
@@ -61,7 +65,19 @@ impl ConnectionPolicy {
             expiry,
             requests_left: Cell::new(limits.max_requests.filter(|requests| *requests > 0)),
             _slot: slot.flatten(),
+            frontend: None,
         }))))
+    }
+
+    /// The policy of a client pod's HTTP connection.
+    pub(crate) fn of_frontend(frontend: Rc<Frontend>) -> ConnectionPolicy {
+        ConnectionPolicy(Some(Rc::new(PolicyState { frontend: Some(frontend), ..PolicyState::default() })))
+    }
+
+    /// The port that serves the connection while it drains, if its frontend was retired.
+    #[inline]
+    pub(crate) fn retired_port(&self) -> Option<&Arc<ServedPort>> {
+        self.0.as_ref()?.frontend.as_ref()?.last_port()
     }
 
     fn settings(&self) -> Option<&ClientSettings> {
@@ -90,10 +106,12 @@ impl ConnectionPolicy {
         }
     }
 
-    /// Whether the connection has reached its maximum duration or number of requests, and must be drained.
+    /// Whether the connection has reached its maximum duration or number of requests, or its frontend was retired,
+    /// and must be drained.
     pub(crate) fn must_drain(&self) -> bool {
         self.0.as_ref().is_some_and(|state| {
             state.requests_left.get() == Some(0)
+                || self.retired_port().is_some()
                 || state.expiry.as_ref().is_some_and(|(at, _)| *at <= Instant::now())
         })
     }

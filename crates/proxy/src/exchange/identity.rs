@@ -130,6 +130,8 @@ const MANAGED_HEADERS: KnownSet = KnownSet::of(&[
 
 /// Removes hop-by-hop headers, and sets `X-Forwarded-For`, `-Proto`, `-Host`, `x-request-id` and, for a client with
 /// a verified certificate, `x-forwarded-client-cert`. A request without a host gets [`DEFAULT_HOST`].
+///
+/// The forwarding headers of a client pod in the mesh stay as they are.
 pub(super) fn set_forwarding_headers(
     ctx: &ConnectionContext<'_>,
     options: Option<&ClientOptions>,
@@ -138,6 +140,9 @@ pub(super) fn set_forwarding_headers(
 ) {
     let client = ctx.client;
     head.strip_hop_by_hop();
+    if ctx.worker.pod.is_some() {
+        return keep_forwarding_headers(head, record);
+    }
     head.fields.remove_aliases(MANAGED_HEADERS);
     let debug = ctx.worker.shared.options.debug_header.as_ref();
     if let Some(name) = debug {
@@ -158,6 +163,16 @@ pub(super) fn set_forwarding_headers(
         head.fields.set(b"Host", DEFAULT_HOST);
     }
     request_id(ctx, options.and_then(|options| options.headers.request_id), head, record);
+}
+
+#[inline(never)]
+fn keep_forwarding_headers(head: &mut RequestHead, record: &mut Record) {
+    if head.authority().is_none() {
+        head.fields.set(b"Host", DEFAULT_HOST);
+    }
+    if let Some(id) = head.fields.known_value(Known::XRequestId).filter(|_| record.summary.is_some()) {
+        record.request_id = id.to_vec();
+    }
 }
 
 /// Sets `X-Forwarded-For` and `X-Forwarded-Proto`.

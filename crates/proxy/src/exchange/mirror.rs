@@ -60,7 +60,7 @@ pub(super) fn spawn_all(
         }
         let cpu = cpu_share();
         let (worker, mirror) = (Rc::clone(worker), Arc::clone(mirror));
-        tokio::task::spawn_local(async move {
+        ctx.worker.tasks.spawn(async move {
             cpu.in_turns(pin!(send(&worker, &mirror, head, queue))).await;
             drop(permit);
         });

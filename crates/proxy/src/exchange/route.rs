@@ -125,8 +125,8 @@ impl<'s, 'h> RequestTarget<'s, 'h> {
         record: &mut Record,
     ) -> Result<RequestTarget<'s, 'h>, ProxyError> {
         let served = ctx.served.ok_or(ProxyError::configuration(Reason::NoListener))?;
-        let authority =
-            Authority::parse(text(head.authority().unwrap_or_default())?).map_err(|_| BAD_REQUEST)?;
+        let authority = Authority::parse(text(head.authority().unwrap_or_default())?)
+            .or_else(|_| invalid_authority(ctx))?;
         let path = if head.form() == TargetForm::Authority { b"/" } else { head.path() }; // CONNECT has none
         let path = canonical_path(text(path)?).map_err(|_| BAD_REQUEST)?;
         let listener = listener(ctx, served, &authority.host)?;
@@ -139,6 +139,12 @@ impl<'s, 'h> RequestTarget<'s, 'h> {
 
 const BAD_REQUEST: ProxyError = ProxyError::downstream(Stage::ReceiveHead, Reason::BadRequest);
 const AMBIGUOUS_PATH: ProxyError = ProxyError::configuration(Reason::AmbiguousPath);
+
+/// In the mesh the host selects nothing, so it need not be a valid name.
+#[cold]
+fn invalid_authority(ctx: &ConnectionContext<'_>) -> Result<Authority<'static>, ProxyError> {
+    ctx.worker.pod.as_ref().map(|_| Authority { host: Cow::Borrowed(""), port: None }).ok_or(BAD_REQUEST)
+}
 
 /// CONNECT is unsupported unless a rule accepts it, whatever the reason why none does.
 #[cold]

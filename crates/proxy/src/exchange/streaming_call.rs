@@ -105,8 +105,8 @@ impl StreamingCall for CallHandle {
             wake(&mut state.task_waker);
         }
         if let Some((worker, backend, head)) = self.start.take() {
-            let state = Rc::clone(&self.state);
-            tokio::task::spawn_local(async move { run(&worker, &backend, head, &state).await });
+            let (state, tasks) = (Rc::clone(&self.state), worker.tasks.clone());
+            tasks.spawn(async move { run(&worker, &backend, head, &state).await });
         }
     }
 

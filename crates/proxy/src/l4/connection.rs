@@ -45,6 +45,24 @@ pub(crate) async fn serve(
     record.end(worker);
 }
 
+/// Relays a client pod's connection to the address that it connected to. It has no listener, and so no log line.
+pub(crate) async fn pass_through(connection: Connection, mut stream: Stream, input: InBuf) {
+    let Connection { worker, client, timer, .. } = &connection;
+    let mut endpoint = match worker.pools.dial_address(client.destination, timer).await {
+        Ok(endpoint) => endpoint,
+        Err(reason) => {
+            stream.reset();
+            return worker.metrics.session(L4Protocol::Tcp, reason, 0, 0);
+        }
+    };
+    let idle = Some((timer, connection.limits().tcp_idle_timeout));
+    let upstream = (&mut endpoint, InBuf::new(&worker.buffers));
+    let (transferred, end) =
+        tunnel::run_until(&worker.splicer, (&mut stream, input), upstream, idle, pending()).await;
+    let reason = close(end, &mut stream, endpoint);
+    worker.metrics.session(L4Protocol::Tcp, reason, transferred.received, transferred.sent);
+}
+
 /// Relays in both directions. If one side breaks, the other is reset, so that a failure does not look like a clean
 /// close. It ends early at the connection's maximum duration, or when `revoked` completes, which is after a new
 /// configuration has stopped accepting the client's certificate.
@@ -75,6 +93,15 @@ pub(super) async fn relay(
     )
     .await;
     (record.received, record.sent) = (transferred.received, transferred.sent);
+    let reason = close(end, stream, endpoint);
+    if reason == Reason::UpstreamReset {
+        record.log_failure(reason, worker);
+    }
+    reason
+}
+
+/// Resets one side if the other has broken, and returns why the connection ended.
+fn close(end: End, stream: &mut Stream, endpoint: UpstreamStream) -> Reason {
     match end {
         End::Closed => Reason::Ok,
         End::Idle => Reason::Idle,
@@ -85,7 +112,6 @@ pub(super) async fn relay(
         }
         End::EndpointError => {
             stream.reset();
-            record.log_failure(Reason::UpstreamReset, worker);
             Reason::UpstreamReset
         }
     }

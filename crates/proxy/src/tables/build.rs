@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use hashbrown::HashMap;
+use portcullis_filters::StateRegistry;
 use portcullis_model::{Listener, Locality, Model, Port, Route, Rule, Transport};
 use portcullis_routing::{PortTable, Scheme};
 
 use super::backend_options::BackendOptions;
 use super::clusters::Clusters;
 use super::representatives::representatives;
-use super::rule::WeightedBackends;
+use super::rule::{RoundRobinOptions, WeightedBackends};
 use super::secret_names::SecretNames;
 use super::{CompiledRule, Config, ExportChannel, PortLogs, ServedPort, Sinks};
 use crate::limits::Limits;
@@ -22,7 +23,9 @@ type Tables = HashMap<*const Port, Arc<PortTable<CompiledRule>>, foldhash::fast:
 /// The state that is kept between configurations.
 pub(crate) struct Builder {
     port_offset: u16,
-    workers: usize,
+    round_robin: RoundRobinOptions,
+    /// The counters of rules with a `routeStatName`.
+    statistics: Arc<StateRegistry>,
     /// The defaults of client options.
     client_limits: Limits,
     model: Arc<Model>,
@@ -35,15 +38,23 @@ impl Builder {
         options: &ProxyOptions,
         endpoints: &Arc<EndpointSets>,
         services: &Arc<UpstreamServices>,
+        statistics: &Arc<StateRegistry>,
     ) -> Builder {
         Builder {
             port_offset: options.port_offset,
-            workers: options.workers,
+            round_robin: RoundRobinOptions { workers: options.workers, start: 0 },
+            statistics: Arc::clone(statistics),
             client_limits: options.limits.clone(),
             model: Arc::default(),
             config: Arc::default(),
             clusters: Clusters::new(endpoints, services, options.locality.clone()),
         }
+    }
+
+    /// Makes weighted round robin start with this request of its cycle.
+    pub(crate) fn starting_at(mut self, start: u32) -> Builder {
+        self.round_robin.start = start;
+        self
     }
 
     /// Builds the next configuration. Endpoints take effect at once, so a new backend has them before a rule routes
@@ -89,7 +100,13 @@ impl Builder {
     ) -> Arc<ServedPort> {
         let registry = &self.config.registry;
         let compile = |listener: &Listener, _: &Arc<Route>, rule: &Arc<Rule>| {
-            CompiledRule::compile(listener, rule, (&self.clusters, registry), self.port_offset, self.workers)
+            CompiledRule::compile(
+                listener,
+                rule,
+                (&self.clusters, registry, &self.statistics),
+                self.port_offset,
+                self.round_robin,
+            )
         };
         let table =
             tables.entry(Arc::as_ptr(port)).or_insert_with(|| Arc::new(previous.table.update(port, compile)));
@@ -110,7 +127,7 @@ impl Builder {
                     BackendOptions::default(),
                     &self.clusters,
                     &gateway,
-                    self.workers,
+                    self.round_robin,
                 )
             }),
             quic: representatives.serves_http3(),

@@ -94,6 +94,15 @@ struct RoundRobin {
     failover: Option<Failover>,
 }
 
+/// How the counters of weighted round robin are set up.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RoundRobinOptions {
+    /// Each worker has a counter.
+    pub(crate) workers: usize,
+    /// The number of the first worker's first request.
+    pub(crate) start: u32,
+}
+
 /// A worker's counter, on its own cache line to avoid false sharing.
 #[derive(Debug, Default)]
 #[repr(align(64))]
@@ -103,9 +112,9 @@ impl CompiledRule {
     pub(crate) fn compile(
         listener: &Listener,
         rule: &Arc<Rule>,
-        (clusters, registry): (&Clusters, &StateRegistry),
+        (clusters, registry, statistics): (&Clusters, &StateRegistry, &StateRegistry),
         port_offset: u16,
-        workers: usize,
+        round_robin: RoundRobinOptions,
     ) -> CompiledRule {
         let gateway = GatewayTls::for_listener(listener);
         let scope = ChainScope { registry, listener, rule: Some(rule) };
@@ -127,7 +136,7 @@ impl CompiledRule {
                 BackendOptions::of_rule(listener, rule),
                 clusters,
                 &gateway,
-                workers,
+                round_robin,
             )),
             Action::Redirect(redirect) => {
                 let scheme = Scheme::of(&listener.protocol).unwrap_or(Scheme::Http); // L4 listeners have no rules
@@ -155,7 +164,7 @@ impl CompiledRule {
             backend_timeout: rule.timeouts.backend_request,
             retry: rule.retry.clone(),
         };
-        let telemetry = RuleTelemetry::compile(rule, registry);
+        let telemetry = RuleTelemetry::compile(rule, statistics);
         CompiledRule { policy, action, telemetry, series: RuleSeries::default() }
     }
 }
@@ -221,7 +230,7 @@ impl WeightedBackends {
         mut options: BackendOptions,
         clusters: &Clusters,
         gateway: &GatewayTls,
-        workers: usize,
+        round_robin: RoundRobinOptions,
     ) -> WeightedBackends {
         let level = |is_fallback| {
             (0..).zip(backends).filter(move |(_, one)| one.weight > 0 && one.is_fallback == is_fallback)
@@ -231,7 +240,12 @@ impl WeightedBackends {
                 (Backend::compile((index, one), options, clusters, gateway), u64::from(one.weight))
             };
             let (backends, weights): (Vec<Backend>, Vec<u64>) = level(is_fallback).map(compiled).unzip();
-            WeightedBackends::new(backends, &weights, options.fallback.clone().map(Failover::new), workers)
+            WeightedBackends::new(
+                backends,
+                &weights,
+                options.fallback.clone().map(Failover::new),
+                round_robin,
+            )
         };
         let has_primary = level(false).next().is_some();
         if has_primary && level(true).next().is_some() {
@@ -244,7 +258,7 @@ impl WeightedBackends {
         backends: Vec<Backend>,
         weights: &[u64],
         failover: Option<Failover>,
-        workers: usize,
+        RoundRobinOptions { workers, start }: RoundRobinOptions,
     ) -> WeightedBackends {
         let divisor = weights.iter().copied().fold(0, gcd).max(1);
         let mut total = 0;
@@ -253,7 +267,8 @@ impl WeightedBackends {
             total
         });
         let ends: Box<[u64]> = ends.collect();
-        let first = |worker: usize| u32::try_from(worker as u64 % total.max(1)).unwrap_or(0);
+        let first =
+            |worker: usize| u32::try_from((worker as u64 + u64::from(start)) % total.max(1)).unwrap_or(0);
         let counts = (0..workers).map(|worker| Count(AtomicU32::new(first(worker))));
         let has_choice = backends.len() > 1 || failover.is_some();
         let round_robin = || {
@@ -343,7 +358,12 @@ mod tests {
             options: None,
             index: 0,
         };
-        WeightedBackends::new(weights.iter().map(|_| backend()).collect(), weights, None, 2)
+        WeightedBackends::new(
+            weights.iter().map(|_| backend()).collect(),
+            weights,
+            None,
+            RoundRobinOptions { workers: 2, start: 0 },
+        )
     }
 
     /// With thousands of rules, a rule is rarely in the cache when its request arrives.

@@ -33,7 +33,7 @@ pub(crate) fn collect(shared: &ProxyState) -> Vec<MetricFamily> {
         certificate_expiries: certificates.map(|one| (one.origin(), one.not_after())).collect(),
     };
     let mut families = sources.collect();
-    let routes = config.registry.all::<StatName>();
+    let routes = shared.statistics.all::<StatName>();
     families.extend(MetricFamily::route_responses(routes.iter().map(|route| (&*route.key().0, &***route))));
     families.extend(MetricFamily::of_traffic(&traffic::read(shared), shared.options.limits.metric_series));
     families.extend(shared.controller_metrics.get().into_iter().flat_map(|collect| collect()));

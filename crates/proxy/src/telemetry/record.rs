@@ -289,7 +289,7 @@ impl Record {
             self.rule.iter().flat_map(|entry| &entry.rule().options).any(|options| options.skips_access_log)
         };
         if let Some(log) = worker.shared.access_log.as_ref().filter(|_| !is_skipped()) {
-            log.write(&self.entry());
+            log.write(&self.entry_with_pod(worker));
         }
         if let Some(log_context) = &self.log_context {
             with_exporter(worker, |exporter| match is_skipped() {
@@ -305,14 +305,20 @@ impl Record {
 
     #[cold]
     fn publish(&self, tap: &TapContext, worker: &Worker) {
-        let (entry, rule) = (self.entry(), self.rule.as_ref().map(|entry| entry.rule()));
+        let (entry, rule) = (self.entry_with_pod(worker), self.rule.as_ref().map(|entry| entry.rule()));
         worker.shared.taps.publish(&entry, || tap.line(&entry, rule.map(|rule| &**rule), self.backend));
+    }
+
+    /// The entry for the built-in access log and the tap, which name the client pod.
+    fn entry_with_pod<'r>(&'r self, worker: &'r Worker) -> RequestEntry<'r> {
+        RequestEntry { client_pod: worker.pod_label(), ..self.entry() }
     }
 
     pub(crate) fn entry(&self) -> RequestEntry<'_> {
         RequestEntry {
             started: self.started,
             client: self.client,
+            client_pod: None,
             version: self.version,
             request_id: &self.request_id,
             summary: self.summary.as_ref(),

@@ -76,7 +76,7 @@ impl SessionRecord {
     pub(crate) fn end(&self, worker: &Worker) {
         worker.metrics.session(self.protocol, self.reason, self.received, self.sent);
         if let Some(log) = &worker.shared.access_log {
-            log.write_session(&self.entry());
+            log.write_session(&SessionEntry { client_pod: worker.pod_label(), ..self.entry() });
         }
         if !self.listener.access_logs.is_empty() {
             with_exporter(worker, |exporter| worker.shared.logs.write_session(&self.entry(), exporter));
@@ -96,6 +96,7 @@ impl SessionRecord {
             started: self.started,
             protocol: self.protocol,
             client: self.client,
+            client_pod: None,
             peer: self.peer.as_deref().copied().unwrap_or(self.client),
             fingerprints: self.fingerprints.as_deref(),
             listener: &self.listener,

@@ -32,16 +32,26 @@ pub(super) fn counters<'s>(
     backend: Option<u32>,
 ) -> Option<&'s TrafficCounters> {
     let slot = entry.compiled().series.slot(entry.rule(), backend)?;
-    worker.shared.traffic.counters(slot, || key(listener.listener(), entry, backend)).get(worker.index)
+    worker
+        .shared
+        .traffic
+        .counters(slot, || key(worker, listener.listener(), entry, backend))
+        .get(worker.index)
 }
 
 #[cold]
-fn key(listener: &Listener, entry: &Entry<CompiledRule>, backend: Option<u32>) -> TrafficKey {
+fn key(
+    worker: &Worker,
+    listener: &Listener,
+    entry: &Entry<CompiledRule>,
+    backend: Option<u32>,
+) -> TrafficKey {
     let backend = backend.and_then(|index| entry.rule().backends().get(index as usize));
     TrafficKey::Route {
         gateway: listener.id.gateway.clone(),
         route: entry.route().origin.clone(),
         backend: backend.map(|backend| (backend.origin.clone(), backend.port)),
+        client_namespace: worker.pod.as_ref().map(|pod| Arc::clone(&pod.namespace)),
     }
 }
 
@@ -60,7 +70,18 @@ pub(crate) async fn prune_periodically(shared: &ProxyState) {
 
 fn prune(shared: &ProxyState) {
     // The generation is read first, so the configuration is at least as new.
-    shared.traffic.prune(shared.generation(), |keys| without_configured(keys, &shared.config()));
+    shared.traffic.prune(shared.generation(), |keys| {
+        // The series of a client namespace outlast its pods while there is room, or a Job's would never be scraped.
+        let enrolled = shared.traffic.is_full().then(|| shared.mesh.namespaces());
+        let (mut gone, others): (Vec<_>, _) = keys.into_iter().partition(|key| match (key, &enrolled) {
+            (TrafficKey::Route { client_namespace: Some(client), .. }, Some(enrolled)) => {
+                !enrolled.contains(client)
+            }
+            _ => false,
+        });
+        gone.extend(without_configured(others, &shared.config()));
+        gone
+    });
 }
 
 /// The keys whose route is no longer attached to their Gateway, or no longer has their backend.

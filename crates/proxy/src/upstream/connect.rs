@@ -14,6 +14,7 @@ use super::cluster::Target;
 use super::connection::UpstreamStream;
 use super::dns::{CachedName, Dns, LookupError, LookupOptions};
 use super::happy_eyeballs;
+use super::pod_network::PodNetwork;
 use super::policy::ConnectionPermit;
 use super::pool::ProtocolRequirement;
 use super::proxy_header::{self, ClientAddresses};
@@ -23,16 +24,46 @@ use crate::error::{ProxyError, Replay, Stage};
 use crate::platform;
 use crate::reason::Reason;
 
-/// The addresses that backends may not have.
+/// The addresses that backends may not have, and where connections to them start.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AddressPolicy {
     /// The admin endpoint, which clients must not reach.
     pub(crate) admin: Option<SocketAddr>,
     /// The allowed networks. Resolution drops endpoints outside them, but DNS results can only be checked here.
     pub(crate) scope: UpstreamScope,
+    pub(crate) source: SocketSource,
+}
+
+/// The network namespace of upstream sockets.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum SocketSource {
+    /// The proxy's own.
+    #[default]
+    Process,
+    /// That of a client pod, in mesh mode.
+    Pod(Arc<PodNetwork>),
+    /// None: in mesh mode, what no pod has caused cannot connect.
+    Forbidden,
 }
 
 impl AddressPolicy {
+    /// The policy in mesh mode. It has no admin endpoint, because that is not in a pod's namespace.
+    pub(super) fn for_mesh(pod: Option<&Arc<PodNetwork>>) -> AddressPolicy {
+        AddressPolicy {
+            admin: None,
+            scope: UpstreamScope::Network { allowed: Arc::default(), unix: false },
+            source: pod.cloned().map_or(SocketSource::Forbidden, SocketSource::Pod),
+        }
+    }
+
+    /// Fails in mesh mode, for what a pod's TCP sockets cannot carry: DNS queries and datagrams.
+    fn require_own_namespace(&self) -> Result<(), Reason> {
+        match self.source {
+            SocketSource::Process => Ok(()),
+            SocketSource::Pod(_) | SocketSource::Forbidden => Err(Reason::EndpointForbidden),
+        }
+    }
+
     /// Clients choose a dynamic resolver's addresses, so local ones need an explicit allowance even where other backends
     /// may have any address.
     pub(super) fn for_dynamic_resolver(&self) -> AddressPolicy {
@@ -40,7 +71,7 @@ impl AddressPolicy {
             UpstreamScope::Anywhere => UpstreamScope::Network { allowed: Arc::default(), unix: false },
             scope @ UpstreamScope::Network { .. } => scope.clone(),
         };
-        AddressPolicy { admin: self.admin, scope }
+        AddressPolicy { scope, ..self.clone() }
     }
 
     /// Whether a connection to this address must be checked once it is established.
@@ -168,6 +199,7 @@ async fn resolve(
     dns: &Dns,
     policy: &AddressPolicy,
 ) -> Result<(Vec<SocketAddr>, CachedName), ConnectError> {
+    policy.require_own_namespace()?;
     let (name, port) = address.dns_name().ok_or(Reason::ResolveFailed)?;
     let (mut addresses, name) = dns.resolve(&name, port, LookupOptions::new(settings)).await?;
     if let Some(family) = settings.and_then(|settings| settings.dns.family) {
@@ -204,11 +236,16 @@ async fn tcp_by_name(
     connected.map_err(|errors| errors.into_iter().next().unwrap_or(Reason::ResolveFailed.into()))
 }
 
-async fn tcp(address: SocketAddr, policy: &AddressPolicy) -> Result<Socket, ConnectError> {
+pub(super) async fn tcp(address: SocketAddr, policy: &AddressPolicy) -> Result<Socket, ConnectError> {
     if !policy.scope.admits(address.ip()) {
         return Err(Reason::EndpointForbidden.into());
     }
-    let stream = platform::tcp::connect(address).await?;
+    let stream = match &policy.source {
+        SocketSource::Process => platform::tcp::connect(address).await?,
+        // Boxed, so that a Gateway's connections do not pay for the size of this future.
+        SocketSource::Pod(pod) => return Ok(Socket::Pod(Box::new(Box::pin(pod.connect(address)).await?))),
+        SocketSource::Forbidden => return Err(Reason::EndpointForbidden.into()),
+    };
     if policy.needs_check(address) {
         let local = stream.local_addr()?;
         let peer = stream.peer_addr()?;
@@ -256,6 +293,7 @@ pub(super) async fn datagrams(
     dns: &Dns,
     policy: &AddressPolicy,
 ) -> Result<DatagramSocket, ProxyError> {
+    policy.require_own_namespace().map_err(failed)?;
     let opened = match address {
         EndpointAddress::Socket(address) if policy.scope.admits(address.ip()) => {
             udp(*address).await.map(|socket| DatagramSocket { socket, alternatives: None })
@@ -333,6 +371,20 @@ mod tests {
             let mut addresses = found;
             keep_family(&mut addresses, family);
             assert_eq!(addresses, expected, "{family:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn in_mesh_mode_nothing_connects_without_a_pod() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let policy = AddressPolicy { scope: UpstreamScope::Anywhere, ..AddressPolicy::for_mesh(None) };
+        let (local, dns) = (listener.local_addr().unwrap(), Dns::default());
+        let name =
+            EndpointAddress::Name { hostname: Hostname::new("localhost").unwrap(), port: local.port() };
+        for address in [EndpointAddress::Socket(local), name] {
+            let tcp = socket(&address, None, &dns, &policy).await.err().unwrap();
+            let udp = datagrams(&address, None, &dns, &policy).await.err().unwrap();
+            assert_eq!([tcp.reason, udp.reason], [Reason::EndpointForbidden; 2], "{address:?}");
         }
     }
 

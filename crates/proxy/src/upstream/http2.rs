@@ -29,6 +29,7 @@ use crate::error::{ProxyError, Replay, Stage};
 use crate::http2::{BodyMeter, Pinger, setting};
 use crate::limits::Limits;
 use crate::reason::Reason;
+use crate::tasks::Tasks;
 use crate::timer::Timer;
 use crate::window::WindowBudget;
 
@@ -212,7 +213,7 @@ impl Http2Pool {
         &self,
         stream: UpstreamStream,
         (defaults, cluster): (&Settings, Option<&Arc<ConnectionSettings>>),
-        window_budget: &Rc<WindowBudget>,
+        (window_budget, tasks): (&Rc<WindowBudget>, &Tasks),
         timer: Timer,
         wait_for_settings: bool,
     ) -> Result<StreamSlot, ProxyError> {
@@ -237,7 +238,7 @@ impl Http2Pool {
         });
         let (pinger, budget) = (Pinger::new(pings), Rc::clone(window_budget));
         let driver = driver::drive(connection, pinger, Rc::downgrade(&conn), settings, budget, timer);
-        let driver = tokio::task::spawn_local(driver);
+        let driver = tasks.spawn(driver);
         if let Some(managed) = &conn.managed {
             managed.driver.get_or_init(|| driver.abort_handle());
         }

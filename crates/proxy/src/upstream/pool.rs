@@ -19,13 +19,14 @@ pub(crate) use self::limits::ConnectionSlot;
 use self::on_demand::PoolKey;
 use super::balancer::Random;
 use super::cluster::{Cluster, Target};
-use super::connect::{self, ConnectRequest, DatagramSocket};
+use super::connect::{self, AddressPolicy, ConnectRequest, DatagramSocket, SocketSource};
 use super::connection::{Upstream, UpstreamStream};
 use super::dns::LookupOptions;
 use super::hash::BalancerInput;
 use super::health::Health;
 use super::http2::{Http2Pool, OpenDecision, Opener, Settings, StreamSlot, TunnelSlot};
 use super::picker::EndpointPicker;
+use super::pod_network::PodNetwork;
 use super::policy::{ClusterPolicy, ConnectionPermit};
 use super::proxy_header::ClientAddresses;
 use super::services::UpstreamServices;
@@ -33,6 +34,7 @@ use crate::clock::Clock;
 use crate::error::ProxyError;
 use crate::limits::Limits;
 use crate::reason::Reason;
+use crate::tasks::Tasks;
 use crate::timer::{Timer, with_timeout};
 use crate::window::WindowBudget;
 
@@ -50,6 +52,9 @@ pub(crate) struct Pools {
     /// Pools for one requested host, or for one client that a PROXY header names.
     on_demand: RefCell<Map<Rc<LocalTarget>, PoolKey>>,
     services: Arc<UpstreamServices>,
+    addresses: AddressPolicy,
+    /// Drives the HTTP/2 connections.
+    tasks: Tasks,
     random: Random,
     clock: Clock,
     connect_timeout: Duration,
@@ -221,6 +226,8 @@ impl Pools {
             clusters: RefCell::default(),
             endpoints: RefCell::default(),
             on_demand: RefCell::default(),
+            addresses: services.addresses.clone(),
+            tasks: Tasks::default(),
             services,
             random: Random::default(),
             clock: clock.clone(),
@@ -232,6 +239,11 @@ impl Pools {
             http2: Settings::new(limits),
             window_budget: Rc::clone(window_budget),
         }
+    }
+
+    /// Makes new pools those of a client pod.
+    pub(crate) fn in_pod(self, network: &Arc<PodNetwork>, tasks: &Tasks) -> Pools {
+        Pools { addresses: AddressPolicy::for_mesh(Some(network)), tasks: tasks.clone(), ..self }
     }
 
     /// Counts a request against the cluster's limit and selects its first endpoint.
@@ -295,7 +307,7 @@ impl Pools {
                 resumed: RefCell::default(),
                 policy: RefCell::default(),
                 connect_timeout: Cell::new(self.connect_timeout),
-                next_index: Cell::new(0),
+                next_index: Cell::new(self.first_turn()),
                 requests: Cell::new(0),
                 used: Cell::new(Instant::now()),
             })
@@ -304,6 +316,11 @@ impl Pools {
             local.used.set(Instant::now());
         }
         Rc::clone(local)
+    }
+
+    /// Where round robin starts. Pods that make only a few requests must not all send them to the first endpoint.
+    fn first_turn(&self) -> usize {
+        if matches!(self.addresses.source, SocketSource::Pod(_)) { self.random.index() } else { 0 }
     }
 
     /// Copies the cluster's endpoints and policy if they changed, and returns whether they did.
@@ -415,6 +432,18 @@ impl Pools {
         opened.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
     }
 
+    /// Opens an unpooled connection to an address that belongs to no cluster.
+    pub(crate) async fn dial_address(
+        &self,
+        address: SocketAddr,
+        timer: &Timer,
+    ) -> Result<UpstreamStream, Reason> {
+        timer.set(self.connect_timeout);
+        let opened = with_timeout(timer, connect::tcp(address, &self.addresses)).await;
+        timer.clear();
+        opened.ok_or(Reason::ConnectTimeout)?.map(UpstreamStream::Plaintext).map_err(|error| error.reason)
+    }
+
     /// A socket for datagrams to an endpoint.
     pub(crate) async fn datagrams(
         &self,
@@ -423,8 +452,8 @@ impl Pools {
         timeout: Duration,
     ) -> Result<DatagramSocket, ProxyError> {
         timer.set(timeout);
-        let (Target { address, settings, .. }, services) = (&*endpoint.target, &self.services);
-        let opening = connect::datagrams(address, settings.as_deref(), &services.dns, &services.addresses);
+        let Target { address, settings, .. } = &*endpoint.target;
+        let opening = connect::datagrams(address, settings.as_deref(), &self.services.dns, &self.addresses);
         with_timeout(timer, opening).await.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
     }
 
@@ -433,7 +462,7 @@ impl Pools {
         endpoint: &LocalTarget,
         request: ConnectRequest<'_>,
     ) -> Result<UpstreamStream, ProxyError> {
-        connect::connect(&endpoint.target, request, &self.services.dns, &self.services.addresses).await
+        connect::connect(&endpoint.target, request, &self.services.dns, &self.addresses).await
     }
 
     /// A stream on an HTTP/2 connection, or an HTTP/1 connection if ALPN selects that.
@@ -480,7 +509,7 @@ impl Pools {
         let settings = (&self.http2, endpoint.target.settings.as_ref());
         let slot = endpoint
             .h2_pool
-            .establish(stream, settings, &self.window_budget, timer.new_timer(), true)
+            .establish(stream, settings, (&self.window_budget, &self.tasks), timer.new_timer(), true)
             .await?;
         if slot.supports_extended_connect() { Ok(UpstreamConnection::Http2(slot)) } else { Err(unsupported) }
     }
@@ -509,7 +538,7 @@ impl Pools {
         let settings = (&self.http2, endpoint.target.settings.as_ref());
         endpoint
             .h2_pool
-            .establish(stream, settings, &self.window_budget, timer.new_timer(), false)
+            .establish(stream, settings, (&self.window_budget, &self.tasks), timer.new_timer(), false)
             .await
             .map(UpstreamConnection::Http2)
     }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::Notify;
 
-use super::connect::AddressPolicy;
+use super::connect::{AddressPolicy, SocketSource};
 use super::dns::Dns;
 use super::monitor::{HealthLogs, MonitorThread};
 use crate::options::ProxyOptions;
@@ -25,7 +25,14 @@ impl UpstreamServices {
     pub(crate) fn new(options: &ProxyOptions) -> UpstreamServices {
         UpstreamServices {
             dns: Arc::default(),
-            addresses: AddressPolicy { admin: options.admin, scope: options.upstreams.clone() },
+            addresses: match options.is_mesh {
+                true => AddressPolicy::for_mesh(None),
+                false => AddressPolicy {
+                    admin: options.admin,
+                    scope: options.upstreams.clone(),
+                    source: SocketSource::Process,
+                },
+            },
             monitor_thread: MonitorThread::default(),
             health_logs: HealthLogs::new(options.limits.access_log_bytes.0),
             connection_wanted: Notify::new(),

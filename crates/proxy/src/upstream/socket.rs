@@ -10,6 +10,7 @@ use rustix::net::RecvFlags;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 
+use super::pod_network::PodStream;
 use super::policy::ConnectionPermit;
 use super::settings::{ConnectionSettings, is_exhausted};
 
@@ -18,6 +19,8 @@ use super::settings::{ConnectionSettings, is_exhausted};
 pub(crate) enum Socket {
     Tcp(TcpStream),
     Unix(UnixStream),
+    /// A TCP socket in a client pod.
+    Pod(Box<PodStream>),
     /// One of the others, in a cluster with connection settings. Boxed, so that no other connection pays for its size.
     Managed(Box<ManagedSocket>),
 }
@@ -76,6 +79,7 @@ impl Socket {
     pub(super) fn tcp(&self) -> Option<&TcpStream> {
         match self {
             Socket::Tcp(stream) => Some(stream),
+            Socket::Pod(pod) => Some(&pod.stream),
             Socket::Unix(_) => None,
             Socket::Managed(managed) => managed.socket.tcp(),
         }
@@ -87,6 +91,7 @@ impl Socket {
         match self {
             Socket::Tcp(stream) => stream.poll_read_ready(&mut cx).is_pending(),
             Socket::Unix(stream) => stream.poll_read_ready(&mut cx).is_pending(),
+            Socket::Pod(pod) => pod.stream.poll_read_ready(&mut cx).is_pending(),
             Socket::Managed(managed) => managed.socket.seems_idle(),
         }
     }
@@ -97,6 +102,7 @@ impl Socket {
         match self {
             Socket::Tcp(stream) => rustix::net::recv(stream, into, flags).map(|(_, received)| received),
             Socket::Unix(stream) => rustix::net::recv(stream, into, flags).map(|(_, received)| received),
+            Socket::Pod(pod) => rustix::net::recv(&pod.stream, into, flags).map(|(_, received)| received),
             Socket::Managed(managed) => managed.socket.recv(into, flags),
         }
     }
@@ -115,6 +121,7 @@ impl AsyncRead for Socket {
         match self.get_mut() {
             Socket::Tcp(stream) => Pin::new(stream).poll_read(cx, buf),
             Socket::Unix(stream) => Pin::new(stream).poll_read(cx, buf),
+            Socket::Pod(pod) => Pin::new(&mut pod.stream).poll_read(cx, buf),
             Socket::Managed(managed) => managed.poll_read(cx, buf),
         }
     }
@@ -125,6 +132,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Socket::Tcp(stream) => Pin::new(stream).poll_write(cx, buf),
             Socket::Unix(stream) => Pin::new(stream).poll_write(cx, buf),
+            Socket::Pod(pod) => Pin::new(&mut pod.stream).poll_write(cx, buf),
             Socket::Managed(managed) => Pin::new(&mut managed.socket).poll_write(cx, buf),
         }
     }
@@ -137,6 +145,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Socket::Tcp(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
             Socket::Unix(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
+            Socket::Pod(pod) => Pin::new(&mut pod.stream).poll_write_vectored(cx, bufs),
             Socket::Managed(managed) => Pin::new(&mut managed.socket).poll_write_vectored(cx, bufs),
         }
     }
@@ -153,6 +162,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Socket::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
             Socket::Unix(stream) => Pin::new(stream).poll_shutdown(cx),
+            Socket::Pod(pod) => Pin::new(&mut pod.stream).poll_shutdown(cx),
             Socket::Managed(managed) => Pin::new(&mut managed.socket).poll_shutdown(cx),
         }
     }

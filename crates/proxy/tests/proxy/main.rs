@@ -27,6 +27,8 @@ mod http2_upstream;
 mod http3;
 mod hygiene;
 mod listener_filters;
+#[cfg(target_os = "linux")]
+mod mesh;
 mod mirror;
 mod namespaces;
 mod paths;

@@ -120,6 +120,9 @@ fn text(entry: &RequestEntry<'_>, line: &mut String) {
         append!(line, QuotedText(id));
     }
     append!(line, " agent=", QuotedText(user_agent));
+    if let Some(pod) = entry.client_pod {
+        append!(line, " client_pod=", pod);
+    }
 }
 
 /// Fields in alphabetical order.
@@ -129,6 +132,9 @@ fn json(entry: &RequestEntry<'_>, line: &mut String) {
     append!(line, r#"{"attempts":"#, u64::from(entry.attempts), r#","authority":"#, authority);
     append!(line, r#","bytes_received":"#, entry.received, r#","bytes_sent":"#, entry.sent);
     append!(line, r#","client":"#, JsonString(entry.client));
+    if let Some(pod) = entry.client_pod {
+        append!(line, r#","client_pod":"#, JsonString(pod));
+    }
     append!(line, r#","duration_ms":"#, JsonMillis(entry.started.elapsed()));
     append!(line, r#","endpoint":"#, string_or_null(entry.endpoint));
     append!(line, r#","listener":"#, string_or_null(entry.listener.map(|listener| &listener.id)));
@@ -177,6 +183,7 @@ mod tests {
         RequestEntry {
             started: Instant::now(),
             client: ([192, 0, 2, 1], 5000).into(),
+            client_pod: None,
             version: Version::Http2,
             request_id: b"id",
             summary: Some(&SUMMARY),
@@ -214,6 +221,15 @@ mod tests {
                 "{time}"
             );
         }
+    }
+
+    #[test]
+    fn only_a_line_of_the_mesh_names_a_client_pod() {
+        assert!(!line(text).contains("client_pod") && !line(json).contains("client_pod"));
+        let (entry, mut line) = (RequestEntry { client_pod: Some("shop/cart-0"), ..entry() }, String::new());
+        text(&entry, &mut line);
+        assert_eq!(line.rsplit(' ').next(), Some("client_pod=shop/cart-0"));
+        assert_eq!(json_fields(&entry)["client_pod"], "shop/cart-0");
     }
 
     #[test]

@@ -12,6 +12,9 @@ pub(super) fn text(entry: &SessionEntry<'_>, line: &mut String) {
     append!(line, " received=", entry.received, " sent=", entry.sent, " ms=", entry.started.elapsed());
     append!(line, " listener=", entry.listener.id, " route=", or_dash(entry.route));
     append!(line, " endpoint=", or_dash(entry.endpoint), " attempts=", u64::from(entry.attempts));
+    if let Some(pod) = entry.client_pod {
+        append!(line, " client_pod=", pod);
+    }
 }
 
 /// The fields of a request's line that apply at L4, plus the server name.
@@ -19,6 +22,9 @@ pub(super) fn json(entry: &SessionEntry<'_>, line: &mut String) {
     append!(line, r#"{"attempts":"#, u64::from(entry.attempts));
     append!(line, r#","bytes_received":"#, entry.received, r#","bytes_sent":"#, entry.sent);
     append!(line, r#","client":"#, JsonString(entry.client));
+    if let Some(pod) = entry.client_pod {
+        append!(line, r#","client_pod":"#, JsonString(pod));
+    }
     append!(line, r#","duration_ms":"#, JsonMillis(entry.started.elapsed()));
     append!(line, r#","endpoint":"#, string_or_null(entry.endpoint));
     append!(line, r#","listener":"#, JsonString(&entry.listener.id));
@@ -53,6 +59,7 @@ mod tests {
             started: std::time::Instant::now(),
             protocol: L4Protocol::Tls,
             client: ([192, 0, 2, 1], 5000).into(),
+            client_pod: None,
             listener,
             server_name: Some("a\u{1b}\n\"b"),
             route: None,

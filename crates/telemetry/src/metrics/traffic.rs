@@ -7,6 +7,8 @@ mod counters;
 mod families;
 mod registry;
 
+use std::sync::Arc;
+
 use portcullis_model::Origin;
 
 use super::histogram::{Durations, combine};
@@ -18,13 +20,15 @@ pub use registry::{SeriesSlot, TrafficRegistry};
 pub enum TrafficKey {
     /// One backend of a route, as attached to one Gateway.
     Route {
-        /// The Gateway, also if the listener is a ListenerSet's.
+        /// The Gateway, also if the listener is a ListenerSet's. In mesh mode, the parent Service.
         gateway: Origin,
         /// The HTTPRoute or GRPCRoute.
         route: Origin,
         /// The object and port that the `backendRef` names. `None` for requests that ended before a backend was
         /// selected, such as those that were redirected or denied.
         backend: Option<(Origin, Option<u16>)>,
+        /// The namespace of the client pods. Only in mesh mode.
+        client_namespace: Option<Arc<str>>,
     },
     /// Everything that the limit on series left without one of its own.
     Overflow,

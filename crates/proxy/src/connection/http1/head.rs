@@ -161,7 +161,9 @@ impl HeadReader<'_> {
         if closes_when_old && http1.input.is_empty() && policy.poll_expired(cx).is_ready() {
             return Poll::Ready(Next::End);
         }
-        let must_drain = self.connection.worker.draining() || self.connection.client.is_revoked();
+        let must_drain = self.connection.worker.draining()
+            || self.connection.client.is_revoked()
+            || policy.retired_port().is_some();
         let (wait, timer) = (&mut *self.wait, &self.connection.timer);
         if !wait.head_started && !wait.noticed_drain && must_drain {
             (wait.noticed_drain, wait.is_active) = (true, false);

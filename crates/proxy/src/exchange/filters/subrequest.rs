@@ -58,13 +58,14 @@ pub(super) fn defer(worker: &Rc<Worker>, bound: &BoundChain, subrequest: Subrequ
     let Subrequest { service, head, timeout, failure_reason, .. } = subrequest;
     let (worker, backend) = (Rc::clone(worker), bound.service(service).cloned());
     let timeout = timeout.unwrap_or(worker.shared.options.limits.auth_timeout);
+    let tasks = worker.tasks.clone();
     let send = move |body| async move {
         let Some(backend) = backend else { return };
         if let Err(error) = call(&worker, &backend, (head, body), timeout).await {
             tracing::debug!(reason = failure_reason.as_str(), error, "a call after the response failed");
         }
     };
-    Box::new(move |body| drop(tokio::task::spawn_local(send(body))))
+    Box::new(move |body| drop(tasks.spawn(send(body))))
 }
 
 /// Prepares a request that does not borrow the exchange, so that a response hook can wait for it.

@@ -24,7 +24,7 @@ impl Random {
     }
 
     /// A number below 2^31, so that adding two cannot overflow.
-    pub(super) fn index(&self) -> usize {
+    pub(in crate::upstream) fn index(&self) -> usize {
         (self.next() >> 33) as usize
     }
 

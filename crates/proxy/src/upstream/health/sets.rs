@@ -1,7 +1,7 @@
 //! The health of all endpoints in the configuration.
 
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use hashbrown::HashMap;
 use portcullis_model::{EndpointAddress, EndpointState, EndpointsKey};
@@ -23,6 +23,8 @@ pub(crate) struct EndpointSets {
     clock: Clock,
     totals: Arc<Totals>,
     sets: Mutex<Map<SetKey, Arc<EndpointSet>>>,
+    /// Those of each client pod, in mesh mode.
+    pods: Mutex<Vec<Weak<EndpointSets>>>,
 }
 
 /// An endpoint's status, for the admin endpoint and metrics.
@@ -64,7 +66,27 @@ impl EndpointSets {
             clock: clock.clone(),
             totals: Arc::default(),
             sets: Mutex::default(),
+            pods: Mutex::default(),
         }
+    }
+
+    /// Separate sets for a client pod, which are included in the totals and statuses of these.
+    pub(crate) fn for_pod(&self) -> Arc<EndpointSets> {
+        let sets = Arc::new(EndpointSets {
+            policy: self.policy,
+            clock: self.clock.clone(),
+            totals: Arc::clone(&self.totals),
+            sets: Mutex::default(),
+            pods: Mutex::default(),
+        });
+        let mut pods = self.pods();
+        pods.retain(|pod| pod.strong_count() > 0);
+        pods.push(Arc::downgrade(&sets));
+        sets
+    }
+
+    fn pods(&self) -> MutexGuard<'_, Vec<Weak<EndpointSets>>> {
+        self.pods.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn sets(&self) -> MutexGuard<'_, Map<SetKey, Arc<EndpointSet>>> {
@@ -92,9 +114,13 @@ impl EndpointSets {
         (self.totals.ejections.load(Ordering::Relaxed), self.totals.ejections_skipped.load(Ordering::Relaxed))
     }
 
-    /// The status of every endpoint, sorted by backend and address. It is the worst among the backend's variants.
+    /// The status of every endpoint, sorted by backend and address. It is the worst among the backend's variants
+    /// and the client pods.
     pub(crate) fn statuses(&self) -> Vec<(EndpointsKey, Vec<EndpointStatus>)> {
         let mut sets: Vec<Arc<EndpointSet>> = self.sets().values().cloned().collect();
+        for pod in self.pods().iter().filter_map(Weak::upgrade) {
+            sets.extend(pod.sets().values().cloned());
+        }
         sets.sort_by(|one, other| one.key.cmp(&other.key));
         let backends = sets.chunk_by(|one, other| one.key == other.key).filter_map(|variants| {
             let mut statuses: Vec<EndpointStatus> =

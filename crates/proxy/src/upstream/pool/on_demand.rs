@@ -88,7 +88,7 @@ impl Pools {
     /// Whether a dynamic resolver refuses this lower-case name without resolving it.
     fn is_blocked_name(&self, name: &str) -> bool {
         LOOPBACK_NAMES.contains(&name)
-            && !self.services.addresses.for_dynamic_resolver().scope.admits(Ipv4Addr::LOCALHOST.into())
+            && !self.addresses.for_dynamic_resolver().scope.admits(Ipv4Addr::LOCALHOST.into())
     }
 
     /// The address in the request's Host, as filters have left it.

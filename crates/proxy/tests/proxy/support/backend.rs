@@ -36,6 +36,11 @@ impl Connection {
         Some(head)
     }
 
+    #[cfg(target_os = "linux")]
+    pub(crate) fn peer(&self) -> SocketAddr {
+        self.client.stream.peer_addr().unwrap()
+    }
+
     pub(crate) fn write(&mut self, bytes: impl AsRef<[u8]>) {
         let _ = self.client.stream.write_all(bytes.as_ref());
     }
@@ -83,7 +88,15 @@ impl Connection {
 impl Backend {
     /// Serves every connection by a script.
     pub(crate) fn scripted(script: impl Fn(&mut Connection) + Send + Sync + 'static) -> Backend {
-        let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
+        Backend::scripted_at(([127, 0, 0, 1], 0).into(), script)
+    }
+
+    /// The same at another local address.
+    pub(crate) fn scripted_at(
+        address: SocketAddr,
+        script: impl Fn(&mut Connection) + Send + Sync + 'static,
+    ) -> Backend {
+        let listener = TcpListener::bind(address).unwrap();
         let address = listener.local_addr().unwrap();
         let connections = Arc::new(AtomicUsize::new(0));
         let (counted, script) = (Arc::clone(&connections), Arc::new(script));

@@ -59,7 +59,7 @@ impl Http2 {
         Http2::over(tls.connect(name, stream).await.unwrap()).await
     }
 
-    async fn over(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> Http2 {
+    pub(crate) async fn over(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> Http2 {
         let (send, connection) = h2::client::handshake(stream).await.unwrap();
         Http2 { send, ended: tokio::spawn(connection) }
     }

@@ -89,7 +89,7 @@ impl Readings<'_> {
 fn labels(key: &TrafficKey) -> Labels {
     let values = match key {
         TrafficKey::Overflow => ["overflow"; 3].map(str::to_owned),
-        TrafficKey::Route { gateway, route, backend } => {
+        TrafficKey::Route { gateway, route, backend, .. } => {
             let backend = match backend {
                 Some((object, Some(port))) => format!("{object}:{port}"),
                 Some((object, None)) => object.to_string(),
@@ -98,7 +98,12 @@ fn labels(key: &TrafficKey) -> Labels {
             [format!("{}/{}", gateway.namespace, gateway.name), route.to_string(), backend]
         }
     };
-    ["gateway", "route", "backend"].into_iter().zip(values.map(Into::into)).collect()
+    let mut labels: Labels =
+        ["gateway", "route", "backend"].into_iter().zip(values.map(Into::into)).collect();
+    if let TrafficKey::Route { client_namespace: Some(namespace), .. } = key {
+        labels.push(("client_namespace", namespace.to_string().into()));
+    }
+    labels
 }
 
 #[cfg(test)]
@@ -116,6 +121,7 @@ mod tests {
             gateway: origin("Gateway", "g"),
             route: origin("HTTPRoute", "r"),
             backend: Some((origin("Service", "a\"} 1\nb\\"), None)),
+            client_namespace: None,
         };
         let totals = TrafficTotals { responses: [0, 0, 0, 0, 0, 7], ..TrafficTotals::default() };
         let page = encode_prometheus(&MetricFamily::of_traffic(&[Traffic { key, totals }], 1));

@@ -88,6 +88,12 @@ impl TrafficRegistry {
         own + (entries.len() - own) / 2 < self.limit
     }
 
+    /// Whether there are as many series as the limit, so that a namespace may get no more.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.entries().len() >= self.limit
+    }
+
     /// Frees the series that the configuration no longer has.
     ///
     /// `find_gone` gets the keys of the series that no slot has, at most once per `generation` of the configuration,
@@ -156,7 +162,12 @@ mod tests {
         let (namespace, name) = name.split_once('/').unwrap_or(("shop", name));
         let origin =
             |kind: &str| Origin { kind: kind.into(), namespace: namespace.into(), name: name.into() };
-        TrafficKey::Route { gateway: origin("Gateway"), route: origin("HTTPRoute"), backend: None }
+        TrafficKey::Route {
+            gateway: origin("Gateway"),
+            route: origin("HTTPRoute"),
+            backend: None,
+            client_namespace: None,
+        }
     }
 
     fn count(registry: &TrafficRegistry, slot: &SeriesSlot, name: &str, worker: usize) {

@@ -1,0 +1,43 @@
+//! The connections of a client pod in mesh mode. Their original destination selects the frontend.
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use portcullis_model::BindAddress;
+use tokio::net::TcpStream;
+
+use super::{Connection, ConnectionPolicy, Serving, http1};
+use crate::buffers::InBuf;
+use crate::exchange::Client;
+use crate::l4;
+use crate::stream::Stream;
+use crate::worker::Worker;
+
+/// Serves a connection that the pod of this worker made to `destination`.
+pub(crate) fn serve(
+    worker: &Rc<Worker>,
+    stream: TcpStream,
+    peer: SocketAddr,
+    destination: SocketAddr,
+) -> Serving {
+    let address = BindAddress::tcp(destination.ip(), destination.port());
+    let mut connection = Connection {
+        worker: Rc::clone(worker),
+        client: Client { destination, ..Client::new(peer, false) },
+        address,
+        timer: worker.timer(),
+        policy: ConnectionPolicy::default(),
+    };
+    let (stream, input) = (Stream::Plaintext(stream), InBuf::new(&worker.buffers));
+    let Some(frontend) = worker.connect_frontend(address) else {
+        // The redirect and the configuration change at slightly different times.
+        return Box::pin(l4::pass_through(connection, stream, input));
+    };
+    if let Some(listener) = worker.config().port(&address).and_then(|served| served.l4.catch_all()) {
+        return Box::pin(l4::serve(connection, stream, input, Arc::clone(listener)));
+    }
+    connection.policy = ConnectionPolicy::of_frontend(frontend);
+    connection.timer.set(connection.limits().head_timeout);
+    Box::pin(http1::serve(connection, stream, input, true))
+}

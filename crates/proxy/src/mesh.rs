@@ -1,0 +1,134 @@
+//! Mesh mode: serving the connections that client pods make to Services, on sockets inside those pods.
+//!
+//! A pod belongs to one worker thread, where it has a [`Worker`] of its own: its own configuration, connection pools
+//! and tasks. Everything that a request causes goes through the `Worker` of its connection, so it can only use that
+//! pod's pools and sockets. The thread's own `Worker` belongs to no pod, and cannot connect at all.
+
+mod accept;
+
+use std::cell::RefCell;
+use std::net::TcpListener;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use hashbrown::HashMap;
+use tokio::sync::watch;
+
+use self::accept::PodAcceptor;
+use crate::budget::ConcurrencyLimit;
+use crate::upstream::{PodNetwork, PodSockets};
+use crate::worker::{ClientPod, Worker};
+
+/// A client pod, with the sockets through which the proxy serves it.
+pub struct MeshPod {
+    /// Its UID, which identifies it.
+    pub uid: Arc<str>,
+    /// Its namespace, which selects consumer routes.
+    pub namespace: Arc<str>,
+    /// Its name, for logs.
+    pub name: Arc<str>,
+    /// The sockets in its network namespace to which its connections are redirected.
+    pub listeners: Vec<TcpListener>,
+    /// Creates the sockets of the connections that it causes.
+    pub sockets: Arc<dyn PodSockets>,
+}
+
+/// A change to the pods of a worker thread. Pods are named by UID.
+pub(crate) enum PodCommand {
+    Enroll(MeshPod),
+    StopAccepting(Arc<str>),
+    Unenroll(Arc<str>),
+}
+
+/// The pods of a worker thread. There are none unless the proxy is in mesh mode.
+pub(crate) struct Pods {
+    thread: Rc<Worker>,
+    by_uid: RefCell<HashMap<Arc<str>, EnrolledPod>>,
+}
+
+/// Dropping it closes all sockets of the pod.
+struct EnrolledPod {
+    worker: Rc<Worker>,
+    network: Arc<PodNetwork>,
+    connections: Rc<ConcurrencyLimit>,
+    /// Closes the listeners: after serving their backlogs if it is set, and at once if it is dropped.
+    closing: Option<watch::Sender<bool>>,
+}
+
+impl Pods {
+    pub(crate) fn new(thread: &Rc<Worker>) -> Pods {
+        Pods { thread: Rc::clone(thread), by_uid: RefCell::default() }
+    }
+
+    pub(crate) fn run(&self, command: PodCommand) {
+        let mut pods = self.by_uid.borrow_mut();
+        match command {
+            PodCommand::Enroll(pod) => {
+                let uid = Arc::clone(&pod.uid);
+                let enrolled = pods.entry(uid).or_insert_with(|| EnrolledPod::new(&self.thread, &pod));
+                enrolled.network.set_sockets(pod.sockets);
+                enrolled.listen(&self.thread, pod.listeners);
+            }
+            PodCommand::StopAccepting(uid) => {
+                pods.get_mut(&uid).into_iter().for_each(|pod| pod.closing = None);
+            }
+            PodCommand::Unenroll(uid) => drop(pods.remove(&uid)),
+        }
+    }
+
+    /// Applies a new configuration without waiting for a request.
+    pub(crate) fn refresh(&self) {
+        let mut has_retired = false;
+        self.for_each(|worker| has_retired |= worker.refresh_pod());
+        if has_retired {
+            self.thread.wheel.wake_all();
+        }
+    }
+
+    /// Stops accepting, after serving the connections in the backlogs.
+    pub(crate) fn drain(&self) {
+        for closing in self.by_uid.borrow().values().filter_map(|pod| pod.closing.as_ref()) {
+            closing.send_replace(true);
+        }
+    }
+
+    /// Visits the worker of each pod.
+    pub(crate) fn for_each(&self, mut visit: impl FnMut(&Worker)) {
+        self.by_uid.borrow().values().for_each(|pod| visit(&pod.worker));
+    }
+}
+
+impl EnrolledPod {
+    fn new(thread: &Worker, pod: &MeshPod) -> EnrolledPod {
+        let limits = &thread.shared.options.limits;
+        let network = Arc::new(PodNetwork::new(Arc::clone(&pod.sockets), limits.pod_upstream_connections));
+        EnrolledPod {
+            worker: Rc::new(thread.for_pod(ClientPod::new(&pod.namespace, &pod.name), &network)),
+            network,
+            connections: ConcurrencyLimit::new(limits.pod_connections),
+            closing: None,
+        }
+    }
+
+    /// Replaces the listeners.
+    fn listen(&mut self, thread: &Rc<Worker>, listeners: Vec<TcpListener>) {
+        let closing = self.closing.insert(watch::Sender::new(false));
+        for listener in listeners {
+            match PodAcceptor::new(listener, &self.worker, &self.connections) {
+                Ok(acceptor) => {
+                    drop(self.worker.tasks.spawn(acceptor.run(Rc::clone(thread), closing.subscribe())));
+                }
+                Err(error) => {
+                    tracing::error!(pod = self.worker.pod_label(), %error, "cannot accept on a pod's socket");
+                }
+            }
+        }
+    }
+}
+
+impl Drop for EnrolledPod {
+    fn drop(&mut self) {
+        self.network.mark_unenrolled();
+        self.worker.tasks.cancel(); // the pools close with the last task that holds the worker
+    }
+}

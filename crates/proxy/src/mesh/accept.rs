@@ -1,0 +1,92 @@
+//! The accept loop of a listener in a pod.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::pin::pin;
+use std::rc::Rc;
+
+use socket2::SockRef;
+use tokio::sync::watch;
+
+use crate::accept::{after_error, drain_backlog};
+use crate::budget::ConcurrencyLimit;
+use crate::listen::acceptor::Acceptor;
+use crate::reason::Reason;
+use crate::worker::Worker;
+use crate::{connection, platform};
+
+/// Accepts the redirected connections of a pod.
+pub(super) struct PodAcceptor {
+    acceptor: Acceptor,
+    local: SocketAddr,
+    /// The pod's worker.
+    worker: Rc<Worker>,
+    connections: Rc<ConcurrencyLimit>,
+}
+
+impl PodAcceptor {
+    pub(super) fn new(
+        listener: TcpListener,
+        worker: &Rc<Worker>,
+        connections: &Rc<ConcurrencyLimit>,
+    ) -> io::Result<PodAcceptor> {
+        listener.set_nonblocking(true)?;
+        SockRef::from(&listener).set_tcp_nodelay(true)?; // accepted connections inherit it
+        Ok(PodAcceptor {
+            local: listener.local_addr()?,
+            acceptor: Acceptor::new(listener)?,
+            worker: Rc::clone(worker),
+            connections: Rc::clone(connections),
+        })
+    }
+
+    /// Accepts until `closing` is set or dropped. Only in the first case is the backlog served; otherwise it is left
+    /// to whoever else has the socket.
+    pub(super) async fn run(mut self, thread: Rc<Worker>, mut closing: watch::Receiver<bool>) {
+        let mut closed = pin!(closing.wait_for(|closing| *closing));
+        let serves_backlog = loop {
+            let accepted = tokio::select! {
+                biased;
+                closed = &mut closed => break closed.is_ok(),
+                accepted = self.accept() => accepted,
+            };
+            match accepted {
+                Ok((stream, peer)) => self.start(stream, peer),
+                Err(error) => after_error(&thread, &error).await,
+            }
+        };
+        if serves_backlog
+            && let Err(error) = drain_backlog(&self.acceptor, |stream, peer| self.start(stream, peer))
+        {
+            tracing::warn!(pod = self.worker.pod_label(), %error, "cannot drain the backlog of a pod's socket");
+        }
+    }
+
+    /// Connections stay in the backlog until the first configuration, without which they would bypass their routes.
+    async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+        while self.worker.shared.generation() == 0 {
+            self.worker.refreshed.notified().await;
+        }
+        self.acceptor.accept().await
+    }
+
+    fn start(&self, stream: TcpStream, peer: SocketAddr) {
+        let worker = &self.worker;
+        let Some(permit) = self.connections.try_acquire() else {
+            return worker.metrics.refused(Reason::ConnectionLimit);
+        };
+        // A connection to the listener itself has no other destination.
+        let is_redirected = |to: &SocketAddr| !to.ip().is_loopback() && *to != self.local;
+        let destination = platform::original_destination(&stream, peer).ok().filter(is_redirected);
+        let Some(destination) = destination else { return worker.metrics.refused(Reason::NoListener) };
+        let Ok(stream) = tokio::net::TcpStream::from_std(stream) else {
+            return worker.metrics.refused(Reason::OutOfDescriptors); // epoll registration failed
+        };
+        let guards = (permit, worker.open_connection());
+        let serving = connection::serve_redirected(worker, stream, peer, destination);
+        worker.tasks.spawn(async move {
+            serving.await;
+            drop(guards);
+        });
+    }
+}

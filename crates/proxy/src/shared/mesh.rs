@@ -1,0 +1,56 @@
+//! What all threads share in mesh mode.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use arc_swap::ArcSwap;
+use portcullis_model::{Locality, Model};
+
+/// The inputs of the pods' configurations, and the worker of each pod.
+pub(crate) struct MeshState {
+    /// Stored before its generation is published.
+    pub(crate) model: ArcSwap<Model>,
+    pub(crate) locality: ArcSwap<Locality>,
+    /// By UID.
+    pods: Mutex<HashMap<Arc<str>, Placement>>,
+    workers: usize,
+}
+
+struct Placement {
+    namespace: Arc<str>,
+    worker: usize,
+}
+
+impl MeshState {
+    pub(super) fn new(workers: usize, locality: Locality) -> MeshState {
+        let locality = ArcSwap::from_pointee(locality);
+        MeshState { model: ArcSwap::default(), locality, pods: Mutex::default(), workers }
+    }
+
+    fn pods(&self) -> MutexGuard<'_, HashMap<Arc<str>, Placement>> {
+        self.pods.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The worker of a pod. A new pod goes to the one with the fewest.
+    pub(crate) fn place(&self, uid: &Arc<str>, namespace: &Arc<str>) -> usize {
+        let mut pods = self.pods();
+        let load = |worker: &usize| pods.values().filter(|pod| pod.worker == *worker).count();
+        let worker = (0..self.workers).min_by_key(load).unwrap_or(0);
+        pods.entry(Arc::clone(uid)).or_insert(Placement { namespace: Arc::clone(namespace), worker }).worker
+    }
+
+    /// The worker of a pod, if it is enrolled.
+    pub(crate) fn worker_of(&self, uid: &str) -> Option<usize> {
+        self.pods().get(uid).map(|pod| pod.worker)
+    }
+
+    /// Forgets a pod, and returns its worker.
+    pub(crate) fn remove(&self, uid: &str) -> Option<usize> {
+        self.pods().remove(uid).map(|pod| pod.worker)
+    }
+
+    /// The namespaces that have an enrolled pod.
+    pub(crate) fn namespaces(&self) -> HashSet<Arc<str>> {
+        self.pods().values().map(|pod| Arc::clone(&pod.namespace)).collect()
+    }
+}

@@ -1,0 +1,183 @@
+//! The configuration of one client pod in mesh mode.
+//!
+//! Each pod has a [`Builder`] of its own, and so its own rules and clusters with all their state: endpoint health,
+//! circuit breakers, retry budgets, rate limits and round robin counters. It compiles only the frontends that the pod
+//! has connected to, each as a port with the one listener that serves the pod's namespace.
+
+use std::cell::OnceCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use hashbrown::HashMap;
+use portcullis_model::{BindAddress, HostPattern, Listener, Locality, Model, Port};
+
+use super::{Builder, Config, ServedPort};
+use crate::upstream::Cluster;
+
+/// Compiles the mesh's model for one pod.
+pub(crate) struct PodTables {
+    namespace: Arc<str>,
+    builder: Builder,
+    /// The model of the whole mesh.
+    model: Arc<Model>,
+    config: Arc<Config>,
+    frontends: HashMap<BindAddress, UsedFrontend, foldhash::fast::RandomState>,
+    max_frontends: usize,
+    /// Counts the pod's connections, to find the least recently used frontend.
+    connections: u64,
+    /// A frontend with open connections was retired since [`PodTables::take_changes`].
+    has_retired: bool,
+}
+
+/// A ClusterIP and port, as a pod's open HTTP connections to it know it.
+#[derive(Default)]
+pub(crate) struct Frontend {
+    last_port: OnceCell<Arc<ServedPort>>,
+}
+
+struct UsedFrontend {
+    frontend: Rc<Frontend>,
+    /// The port in the mesh's model, and its listener for the pod.
+    source: (Arc<Port>, Arc<Listener>),
+    /// The port in the pod's model.
+    port: Arc<Port>,
+    last_connection: u64,
+}
+
+/// What a worker must do after a pod's configuration has changed.
+pub(crate) struct PodChanges {
+    /// The clusters with new endpoints.
+    pub(crate) clusters: Arc<[Arc<Cluster>]>,
+    /// Some connections must be woken to drain.
+    pub(crate) has_retired: bool,
+}
+
+impl Frontend {
+    /// Set once the frontend is *retired*: it has lost its listener, or that has another protocol now. Its
+    /// connections drain, and their last requests are served by this port.
+    pub(crate) fn last_port(&self) -> Option<&Arc<ServedPort>> {
+        self.last_port.get()
+    }
+}
+
+impl PodTables {
+    pub(crate) fn new(namespace: Arc<str>, builder: Builder, max_frontends: usize) -> PodTables {
+        PodTables {
+            namespace,
+            builder,
+            model: Arc::default(),
+            config: Arc::default(),
+            frontends: HashMap::default(),
+            max_frontends,
+            connections: 0,
+            has_retired: false,
+        }
+    }
+
+    pub(crate) fn config(&self) -> &Arc<Config> {
+        &self.config
+    }
+
+    /// Applies a new model of the mesh.
+    pub(crate) fn update(&mut self, model: Arc<Model>) {
+        self.frontends.retain(|address, used| {
+            let stays = model.ports.get(address).is_some_and(|port| used.update(port, &self.namespace));
+            if !stays && let Some(served) = self.config.ports.get(address) {
+                used.frontend.last_port.get_or_init(|| Arc::clone(served));
+                self.has_retired |= used.has_connections();
+            }
+            stays
+        });
+        self.model = model;
+        self.build();
+    }
+
+    /// The frontend of a new connection, compiled if this is its first. `None` if it has no listener for the pod.
+    pub(crate) fn connect(&mut self, address: BindAddress) -> Option<Rc<Frontend>> {
+        if !self.frontends.contains_key(&address) {
+            let used = UsedFrontend::new(self.model.ports.get(&address)?, &self.namespace)?;
+            self.make_room();
+            self.frontends.insert(address, used);
+            self.build();
+        }
+        let used = self.frontends.get_mut(&address)?;
+        self.connections += 1;
+        used.last_connection = self.connections;
+        Some(Rc::clone(&used.frontend))
+    }
+
+    /// At the limit, forgets the least recently used frontend that no connection needs.
+    fn make_room(&mut self) {
+        if self.frontends.len() < self.max_frontends {
+            return;
+        }
+        let unused = self.frontends.iter().filter(|(_, used)| !used.has_connections());
+        if let Some((&address, _)) = unused.min_by_key(|(_, used)| used.last_connection) {
+            self.frontends.remove(&address);
+        }
+    }
+
+    fn build(&mut self) {
+        self.config = self.builder.build(Arc::new(Model {
+            ports: self.frontends.iter().map(|(address, used)| (*address, Arc::clone(&used.port))).collect(),
+            fleets: Arc::clone(&self.model.fleets),
+            clusters: Arc::clone(&self.model.clusters),
+            endpoints: Arc::clone(&self.model.endpoints),
+        }));
+    }
+
+    /// Applies the proxy's locality, and returns what has changed since the last call.
+    pub(crate) fn take_changes(&mut self, locality: Locality) -> PodChanges {
+        self.builder.set_locality(locality);
+        self.builder.remove_unused();
+        PodChanges {
+            clusters: self.builder.take_updated(),
+            has_retired: std::mem::take(&mut self.has_retired),
+        }
+    }
+}
+
+impl UsedFrontend {
+    fn new(port: &Arc<Port>, namespace: &str) -> Option<UsedFrontend> {
+        let listener = listener_for(port, namespace)?;
+        Some(UsedFrontend {
+            frontend: Rc::default(),
+            source: (Arc::clone(port), Arc::clone(listener)),
+            port: port_for_any_host(listener),
+            last_connection: 0,
+        })
+    }
+
+    /// Follows a new version of the port. False if the frontend must be retired.
+    fn update(&mut self, port: &Arc<Port>, namespace: &str) -> bool {
+        let (old_port, old_listener) = &self.source;
+        if Arc::ptr_eq(port, old_port) {
+            return true;
+        }
+        let has_same_protocol =
+            |new: &&Arc<Listener>| new.protocol.as_str() == old_listener.protocol.as_str();
+        let Some(listener) = listener_for(port, namespace).filter(has_same_protocol) else { return false };
+        if !Arc::ptr_eq(listener, old_listener) {
+            self.port = port_for_any_host(listener);
+        }
+        self.source = (Arc::clone(port), Arc::clone(listener));
+        true
+    }
+
+    fn has_connections(&self) -> bool {
+        Rc::strong_count(&self.frontend) > 1
+    }
+}
+
+/// The listener with a namespace's consumer routes, or else the one with the producer routes (GEP-1294).
+fn listener_for<'p>(port: &'p Port, namespace: &str) -> Option<&'p Arc<Listener>> {
+    let consumer = port.listeners.iter().find(
+        |listener| matches!(&listener.hostname, HostPattern::Exact(name) if name.as_str() == namespace),
+    );
+    consumer.or_else(|| port.listeners.iter().find(|listener| listener.hostname == HostPattern::Any))
+}
+
+fn port_for_any_host(listener: &Listener) -> Arc<Port> {
+    let listener = Listener { hostname: HostPattern::Any, ..listener.clone() };
+    Arc::new(Port { listeners: vec![Arc::new(listener)].into() })
+}

@@ -1,0 +1,70 @@
+//! Tasks that can be cancelled together.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use tokio::task::{AbortHandle, JoinHandle};
+
+/// How many handles a group holds before it first looks for finished tasks.
+const MIN_HANDLES: usize = 16;
+
+/// Spawns tasks on this thread. The default does not track them, so they run until they finish.
+#[derive(Clone, Default)]
+pub(crate) struct Tasks(Option<Rc<TaskGroup>>);
+
+#[derive(Default)]
+struct TaskGroup {
+    handles: RefCell<Vec<AbortHandle>>,
+    /// The number of handles after the last sweep. The next is due at twice as many, for amortized constant cost.
+    swept: Cell<usize>,
+    is_cancelled: Cell<bool>,
+}
+
+impl Tasks {
+    /// A group that [`Tasks::cancel`] ends.
+    pub(crate) fn cancellable() -> Tasks {
+        Tasks(Some(Rc::default()))
+    }
+
+    #[inline(always)] // or a large future is copied once more
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + 'static) -> JoinHandle<()> {
+        let handle = tokio::task::spawn_local(task);
+        if let Some(group) = &self.0 {
+            group.add(handle.abort_handle());
+        }
+        handle
+    }
+
+    /// Cancels all tasks, including those that are spawned later.
+    pub(crate) fn cancel(&self) {
+        if let Some(group) = &self.0 {
+            group.is_cancelled.set(true);
+            group.handles.take().iter().for_each(AbortHandle::abort);
+        }
+    }
+
+    /// Frees the memory of finished tasks, which their handles hold.
+    pub(crate) fn sweep(&self) {
+        self.0.iter().for_each(|group| group.sweep());
+    }
+}
+
+impl TaskGroup {
+    #[inline(never)]
+    fn add(&self, handle: AbortHandle) {
+        if self.is_cancelled.get() {
+            return handle.abort();
+        }
+        if self.handles.borrow().len() >= MIN_HANDLES.max(2 * self.swept.get()) {
+            self.sweep();
+        }
+        self.handles.borrow_mut().push(handle);
+    }
+
+    fn sweep(&self) {
+        let mut handles = self.handles.borrow_mut();
+        handles.retain(|handle| !handle.is_finished());
+        self.swept.set(handles.len());
+        handles.shrink_to(MIN_HANDLES.max(2 * self.swept.get()));
+    }
+}

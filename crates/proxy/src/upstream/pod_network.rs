@@ -1,0 +1,102 @@
+//! Sockets in a client pod's network namespace. In mesh mode there are no others.
+
+use std::net::SocketAddr;
+use std::os::fd::OwnedFd;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use std::{fmt, io};
+
+use tokio::net::{TcpSocket, TcpStream};
+
+use super::connect::ConnectError;
+use crate::reason::Reason;
+
+/// Creates sockets in the network namespace of a pod.
+pub trait PodSockets: Send + Sync {
+    /// A new TCP socket, non-blocking and not connected. Its connections must not be redirected to the proxy.
+    ///
+    /// The future is polled on a worker thread, so it must not block. It is dropped if the connect is cancelled.
+    fn socket(&self, is_ipv6: bool) -> Pin<Box<dyn Future<Output = io::Result<OwnedFd>> + Send>>;
+}
+
+/// Opens and counts a pod's connections to endpoints.
+pub(crate) struct PodNetwork {
+    sockets: Mutex<Arc<dyn PodSockets>>,
+    connections: AtomicUsize,
+    max_connections: usize,
+    is_unenrolled: AtomicBool,
+}
+
+/// A connection from a pod to an endpoint.
+#[derive(Debug)]
+pub(crate) struct PodStream {
+    pub(super) stream: TcpStream,
+    permit: PodPermit,
+}
+
+/// Counts a connection until it is dropped.
+#[derive(Debug)]
+struct PodPermit(Arc<PodNetwork>);
+
+impl PodNetwork {
+    pub(crate) fn new(sockets: Arc<dyn PodSockets>, max_connections: usize) -> PodNetwork {
+        PodNetwork {
+            sockets: Mutex::new(sockets),
+            connections: AtomicUsize::new(0),
+            max_connections,
+            is_unenrolled: AtomicBool::new(false),
+        }
+    }
+
+    fn sockets(&self) -> MutexGuard<'_, Arc<dyn PodSockets>> {
+        self.sockets.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes future sockets from another source.
+    pub(crate) fn set_sockets(&self, sockets: Arc<dyn PodSockets>) {
+        *self.sockets() = sockets;
+    }
+
+    /// Makes connections end with a reset from now on. The pod may have lost its network, and a socket that
+    /// retransmits its FIN keeps the namespace alive.
+    pub(crate) fn mark_unenrolled(&self) {
+        self.is_unenrolled.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) async fn connect(self: &Arc<Self>, address: SocketAddr) -> Result<PodStream, ConnectError> {
+        let permit = PodPermit(Arc::clone(self));
+        if self.connections.fetch_add(1, Ordering::Relaxed) >= self.max_connections {
+            return Err(Reason::UpstreamOverflow.into());
+        }
+        let creating = self.sockets().socket(address.is_ipv6());
+        // Not classified by its kind: a refusal or a timeout here is not the endpoint's.
+        let failed = |error| ConnectError { reason: Reason::ConnectFailed, cause: Some(error) };
+        let socket = TcpSocket::from_std_stream(std::net::TcpStream::from(creating.await.map_err(failed)?));
+        let stream = socket.connect(address).await?;
+        stream.set_nodelay(true)?;
+        Ok(PodStream { stream, permit })
+    }
+}
+
+impl fmt::Debug for PodNetwork {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PodNetwork").field("connections", &self.connections).finish_non_exhaustive()
+    }
+}
+
+impl Drop for PodStream {
+    fn drop(&mut self) {
+        if self.permit.0.is_unenrolled.load(Ordering::Relaxed) {
+            // On failure the connection still closes.
+            let _ = socket2::SockRef::from(&self.stream).set_linger(Some(Duration::ZERO));
+        }
+    }
+}
+
+impl Drop for PodPermit {
+    fn drop(&mut self) {
+        self.0.connections.fetch_sub(1, Ordering::Relaxed);
+    }
+}
