@@ -15,6 +15,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-http1", &[]),
     ("portcullis-cel", &[]),
     ("portcullis-http-server", &[]),
+    ("portcullis-mesh-agent", &[]),
     ("portcullis-lua", &["portcullis-model"]),
     ("portcullis-store", &["portcullis-api"]),
     ("portcullis-files", &["portcullis-api", "portcullis-store"]),

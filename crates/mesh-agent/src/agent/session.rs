@@ -1,0 +1,140 @@
+//! The agent's end of a proxy's connection.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use rustix::io::Errno;
+
+use super::signals::Signals;
+use crate::pod::Namespace;
+use crate::protocol::{Channel, ProtocolError, Request, Response, StateDecoder};
+use crate::{DesiredPods, PodUid};
+
+/// The namespaces in which the proxy may have sockets.
+#[derive(Clone, Default)]
+pub(super) struct Namespaces(Arc<Mutex<BTreeMap<PodUid, Arc<Namespace>>>>);
+
+impl Namespaces {
+    pub(super) fn insert(&self, pod: PodUid, namespace: Arc<Namespace>) {
+        lock(&self.0).insert(pod, namespace);
+    }
+
+    pub(super) fn remove(&self, pod: &str) {
+        lock(&self.0).remove(pod);
+    }
+
+    fn get(&self, pod: &str) -> Option<Arc<Namespace>> {
+        lock(&self.0).get(pod).cloned()
+    }
+}
+
+/// What the main loop has yet to see. Later messages replace earlier ones, so it does not grow.
+#[derive(Default)]
+pub(super) struct Inbox {
+    pub(super) desired: Option<DesiredPods>,
+    pub(super) is_release_requested: bool,
+    pub(super) is_closed: bool,
+}
+
+/// Sends to the proxy, if there is one.
+#[derive(Clone, Default)]
+pub(super) struct Notifier(Option<Arc<Channel>>);
+
+impl Notifier {
+    /// A proxy that has missed a message is disconnected, and gets the whole state when it returns.
+    pub(super) fn send(&self, response: &Response, descriptors: &[BorrowedFd<'_>]) {
+        if let Some(channel) = &self.0
+            && let Err(error) = channel.send(response, descriptors)
+        {
+            tracing::debug!(%error, "cannot write to the proxy");
+            channel.close();
+        }
+    }
+}
+
+pub(super) struct Session {
+    channel: Arc<Channel>,
+    inbox: Arc<Mutex<Inbox>>,
+}
+
+impl Session {
+    pub(super) fn start(channel: Channel, namespaces: Namespaces, signals: Arc<Signals>) -> io::Result<Self> {
+        let session = Self { channel: Arc::new(channel), inbox: Arc::default() };
+        let reader =
+            Reader { channel: session.channel.clone(), inbox: session.inbox.clone(), namespaces, signals };
+        std::thread::Builder::new().name("mesh-sockets".to_owned()).spawn(move || reader.run())?;
+        Ok(session)
+    }
+
+    pub(super) fn take_inbox(&self) -> Inbox {
+        std::mem::take(&mut lock(&self.inbox))
+    }
+
+    pub(super) fn notifier(&self) -> Notifier {
+        Notifier(Some(self.channel.clone()))
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.channel.close();
+    }
+}
+
+struct Reader {
+    channel: Arc<Channel>,
+    inbox: Arc<Mutex<Inbox>>,
+    namespaces: Namespaces,
+    signals: Arc<Signals>,
+}
+
+impl Reader {
+    fn run(self) {
+        let mut decoder = StateDecoder::default();
+        let error = loop {
+            if let Err(error) = self.serve_request(&mut decoder) {
+                break error;
+            }
+        };
+        match error {
+            ProtocolError::Closed => tracing::info!("the proxy disconnected"),
+            error => tracing::warn!(%error, "closing the proxy's connection"),
+        }
+        self.post(|inbox| inbox.is_closed = true);
+    }
+
+    fn serve_request(&self, decoder: &mut StateDecoder) -> Result<(), ProtocolError> {
+        match self.channel.receive()?.0 {
+            Request::Edit(edit) => decoder.apply(edit)?,
+            Request::Commit => {
+                let desired = decoder.commit()?;
+                self.post(|inbox| inbox.desired = Some(desired));
+            }
+            Request::Socket { pod, is_ipv6 } => self.send_socket(&pod, is_ipv6)?,
+            Request::Release => self.post(|inbox| inbox.is_release_requested = true),
+        }
+        Ok(())
+    }
+
+    fn send_socket(&self, pod: &str, is_ipv6: bool) -> io::Result<()> {
+        let namespace = self.namespaces.get(pod).ok_or(io::Error::from(Errno::NOENT));
+        match namespace.and_then(|namespace| namespace.upstream_socket(is_ipv6)) {
+            Ok(socket) => self.channel.send(&Response::Socket, &[socket.as_fd()]),
+            Err(error) => {
+                let errno = error.raw_os_error().unwrap_or(Errno::IO.raw_os_error());
+                self.channel.send(&Response::SocketError { errno }, &[])
+            }
+        }
+    }
+
+    fn post(&self, update: impl FnOnce(&mut Inbox)) {
+        update(&mut lock(&self.inbox));
+        self.signals.wake();
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,134 @@
+//! The proxy's handle to the agent.
+
+#[cfg(target_os = "linux")]
+mod connection;
+#[cfg(target_os = "linux")]
+mod events;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::os::fd::OwnedFd;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::limits::{MAX_QUEUED_REQUESTS, REQUEST_TIMEOUT};
+use crate::{DesiredPods, PodUid};
+
+/// What happened to a pod, which is named by its UID.
+#[derive(Debug)]
+pub enum AgentEvent {
+    /// The pod's connections are redirected to these listeners, which replace earlier ones.
+    Enrolled {
+        /// The pod.
+        pod: Arc<str>,
+        /// Non-blocking, and shared with other processes: close them, but never shut them down.
+        listeners: Vec<TcpListener>,
+    },
+    /// A successor's proxy accepts the pod's connections now. Close the listeners and drain: open connections continue,
+    /// and [`AgentClient::socket`] works until [`Removed`](Self::Removed) follows.
+    HandedOver {
+        /// The pod.
+        pod: Arc<str>,
+    },
+    /// Close the pod's listeners and pooled sockets, or forget its failure. It has ended or is no longer desired, or
+    /// the connection to the agent was lost.
+    Removed {
+        /// The pod.
+        pod: Arc<str>,
+    },
+    /// The pod is not enrolled. The agent keeps trying, and reports again only if the outcome changes.
+    Failed {
+        /// The pod.
+        pod: Arc<str>,
+        /// For an operator.
+        reason: String,
+    },
+}
+
+enum Command {
+    Socket { pod: PodUid, is_ipv6: bool, reply: oneshot::Sender<io::Result<OwnedFd>> },
+    Release { reply: oneshot::Sender<()> },
+}
+
+/// A connection to the agent, which is restored whenever it is lost and ends with the last clone.
+#[derive(Clone)]
+pub struct AgentClient {
+    desired: watch::Sender<Option<Arc<DesiredPods>>>,
+    commands: mpsc::Sender<Command>,
+    runtime: Handle,
+}
+
+impl AgentClient {
+    /// Starts to connect to the agent at `socket`, which need not exist yet.
+    ///
+    /// # Panics
+    /// Outside a Tokio runtime. The other methods can be used anywhere.
+    #[must_use]
+    pub fn start(socket: PathBuf) -> (Self, mpsc::UnboundedReceiver<AgentEvent>) {
+        let (desired, desired_receiver) = watch::channel(None);
+        let (commands, command_receiver) = mpsc::channel(MAX_QUEUED_REQUESTS);
+        let (events, event_receiver) = mpsc::unbounded_channel();
+        #[cfg(target_os = "linux")]
+        tokio::spawn(connection::maintain(socket, desired_receiver, command_receiver, events));
+        #[cfg(not(target_os = "linux"))]
+        drop((socket, desired_receiver, command_receiver, events));
+        (Self { desired, commands, runtime: Handle::current() }, event_receiver)
+    }
+
+    /// Replaces the desired state: the frontends to redirect, by pod UID.
+    ///
+    /// Until the first call the agent treats the proxy as absent: it takes over from no predecessor, passes no
+    /// listeners, and stops redirecting five seconds after the previous proxy ended.
+    pub fn set_pods(&self, pods: BTreeMap<Arc<str>, Arc<BTreeSet<SocketAddr>>>) {
+        self.desired.send_replace(Some(Arc::new(pods)));
+    }
+
+    /// A new non-blocking, unconnected TCP socket in the pod's network namespace, which is not redirected.
+    ///
+    /// # Errors
+    /// `NotFound` if the pod is not enrolled, `NotConnected` without an agent, `TimedOut` after five seconds, or the
+    /// system's error.
+    pub fn socket(
+        &self,
+        pod: &str,
+        is_ipv6: bool,
+    ) -> impl Future<Output = io::Result<OwnedFd>> + Send + use<> {
+        let (reply, response) = oneshot::channel();
+        let response = self.request(Command::Socket { pod: pod.into(), is_ipv6, reply }, response);
+        async { response.await? }
+    }
+
+    /// Announces that the proxy is about to drain. Unless a successor has taken over, new connections are no longer
+    /// redirected when this returns. It cannot be undone, and a lost connection is not restored afterwards.
+    pub fn release(&self) -> impl Future<Output = ()> + Send + use<> {
+        let (reply, response) = oneshot::channel();
+        let response = self.request(Command::Release { reply }, response);
+        // An agent that did not get the request stops redirecting when the proxy has gone.
+        async { response.await.unwrap_or_default() }
+    }
+
+    fn request<T: Send + 'static>(
+        &self,
+        command: Command,
+        response: oneshot::Receiver<T>,
+    ) -> impl Future<Output = io::Result<T>> + Send + use<T> {
+        let commands = self.commands.clone();
+        let exchange = async move {
+            commands.send(command).await.ok()?;
+            response.await.ok()
+        };
+        // On the client's runtime, because the caller's may have no timers.
+        let task = self.runtime.spawn(async { tokio::time::timeout(REQUEST_TIMEOUT, exchange).await });
+        async {
+            match task.await {
+                Ok(Ok(Some(value))) => Ok(value),
+                Ok(Err(_)) => Err(io::Error::new(io::ErrorKind::TimedOut, "the mesh agent did not respond")),
+                _ => Err(io::Error::new(io::ErrorKind::NotConnected, "not connected to the mesh agent")),
+            }
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Emits events, and remembers the pods for which a `Removed` is still due.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tokio::sync::mpsc;
+
+use super::AgentEvent;
+use crate::PodUid;
+use crate::protocol::Rejection;
+
+pub(super) struct Events {
+    sender: mpsc::UnboundedSender<AgentEvent>,
+    /// The pods that the agent has reported as enrolled or failed.
+    reported: BTreeSet<PodUid>,
+    /// The pods that the agent was not told about.
+    rejected: BTreeMap<PodUid, Rejection>,
+}
+
+impl Events {
+    pub(super) fn new(sender: mpsc::UnboundedSender<AgentEvent>) -> Self {
+        Self { sender, reported: BTreeSet::new(), rejected: BTreeMap::new() }
+    }
+
+    pub(super) fn report(&mut self, pod: PodUid, event: AgentEvent) {
+        self.reported.insert(pod);
+        self.emit(event);
+    }
+
+    pub(super) fn remove(&mut self, pod: &PodUid) {
+        self.reported.remove(pod);
+        self.emit(AgentEvent::Removed { pod: pod.clone() });
+        if let Some(rejection) = self.rejected.get(pod) {
+            self.emit(AgentEvent::Failed { pod: pod.clone(), reason: rejection.to_string() });
+        }
+    }
+
+    pub(super) fn remove_all(&mut self) {
+        for pod in std::mem::take(&mut self.reported) {
+            self.remove(&pod);
+        }
+    }
+
+    /// A pod that the agent has reported is left to [`Self::remove`], so that it does not fail while it is enrolled.
+    pub(super) fn set_rejected(&mut self, rejected: BTreeMap<PodUid, Rejection>) {
+        for pod in self.rejected.keys() {
+            if !rejected.contains_key(pod) && !self.reported.contains(pod) {
+                self.emit(AgentEvent::Removed { pod: pod.clone() });
+            }
+        }
+        for (pod, rejection) in &rejected {
+            if self.rejected.get(pod) != Some(rejection) && !self.reported.contains(pod) {
+                self.emit(AgentEvent::Failed { pod: pod.clone(), reason: rejection.to_string() });
+            }
+        }
+        self.rejected = rejected;
+    }
+
+    fn emit(&self, event: AgentEvent) {
+        // Without a receiver, the event's listeners are closed.
+        let _ = self.sender.send(event);
+    }
+}

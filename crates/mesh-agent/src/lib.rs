@@ -1,0 +1,59 @@
+//! The mesh's node agent, and the client through which the unprivileged proxy uses it.
+//!
+//! In the network namespace of each pod that the proxy names, the agent listens on loopback and redirects new TCP
+//! connections to frontends (ClusterIP and port) there. It passes the listeners to the proxy, and creates the proxy's
+//! upstream sockets in the same namespace. It reads no traffic and never enters the node's namespace. It fails open:
+//! without a proxy or an agent, new connections are not redirected.
+//!
+//! Read in this order: `client` (what the proxy sees), `protocol` (the messages), `agent` (the main loop and the
+//! handover), `pod` (what is done inside a pod).
+#![forbid(unsafe_code)]
+#![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only Linux has an agent to connect to"))]
+
+#[cfg(target_os = "linux")]
+mod agent;
+mod client;
+mod error;
+mod limits;
+#[cfg(target_os = "linux")]
+mod pod;
+#[cfg(target_os = "linux")]
+mod protocol;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+pub use client::{AgentClient, AgentEvent};
+pub use error::AgentError;
+
+type PodUid = Arc<str>;
+type Frontends = Arc<BTreeSet<SocketAddr>>;
+type DesiredPods = BTreeMap<PodUid, Frontends>;
+
+/// Where the agent listens.
+#[derive(Clone, Debug)]
+pub struct AgentOptions {
+    /// The socket for the proxy. Any user may connect, so only the agent's own pod must see its directory.
+    pub socket: PathBuf,
+    /// A directory of the node that only root can use. During an upgrade the new agent finds the old one there.
+    pub handover: PathBuf,
+}
+
+/// Runs the agent.
+///
+/// After `shutdown` it redirects no new connections, unless a successor has taken over, but still serves the draining
+/// proxy. It returns when the proxy has disconnected, or after five minutes. Dropping the future stops it at once.
+///
+/// # Errors
+/// If the system is not Linux, or the agent lacks a privilege or cannot listen.
+pub async fn run(options: AgentOptions, shutdown: impl Future<Output = ()>) -> Result<(), AgentError> {
+    #[cfg(target_os = "linux")]
+    return agent::run(options, shutdown).await;
+    #[cfg(not(target_os = "linux"))]
+    {
+        drop((options, shutdown));
+        Err(AgentError::Unsupported)
+    }
+}

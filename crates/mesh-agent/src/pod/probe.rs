@@ -1,0 +1,68 @@
+//! The test connection. Socket-level load balancing replaces a ClusterIP during `connect`, before any rule sees it.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::{Errno, retry_on_intr};
+use socket2::Socket;
+
+use super::listeners::listen;
+use super::rules::{self, PROBE_MARK};
+use super::table::Table;
+use super::{EnrolError, Namespace};
+use crate::Frontends;
+use crate::limits::PROBE_TIMEOUT;
+
+/// Whether a connection to a frontend was redirected. `false` if the pod can reach none, so that nothing is known.
+///
+/// The connection has a listener of its own, so the proxy never sees it.
+pub(super) fn verify(
+    namespace: &Namespace,
+    table: &Table,
+    frontends: &Frontends,
+) -> Result<bool, EnrolError> {
+    // IPv4 addresses sort first.
+    let ipv4 = frontends.first().filter(|frontend| frontend.is_ipv4());
+    let ipv6 = frontends.last().filter(|frontend| frontend.is_ipv6());
+    for &frontend in ipv4.into_iter().chain(ipv6) {
+        let loopback: IpAddr =
+            if frontend.is_ipv6() { Ipv6Addr::LOCALHOST.into() } else { Ipv4Addr::LOCALHOST.into() };
+        let (listener, address) = match listen(namespace, (loopback, 0).into()) {
+            Err(error) if is_unreachable(&error) => continue,
+            result => result.map_err(EnrolError::Probe)?,
+        };
+        table.set_probe_rule(Some(rules::probe(frontend, address))).map_err(EnrolError::Table)?;
+        let outcome = arrives(namespace, frontend, &listener);
+        table.set_probe_rule(None).map_err(EnrolError::Table)?;
+        match outcome {
+            Ok(true) => return Ok(true),
+            Ok(false) => return Err(EnrolError::NotRedirected(frontend)),
+            Err(error) if is_unreachable(&error) => {}
+            Err(error) => return Err(EnrolError::Probe(error)),
+        }
+    }
+    Ok(false)
+}
+
+fn arrives(namespace: &Namespace, frontend: SocketAddr, listener: &Socket) -> io::Result<bool> {
+    let client = namespace.tcp_socket(frontend.is_ipv6())?;
+    client.set_mark(PROBE_MARK)?;
+    client.set_linger(Some(Duration::ZERO))?;
+    if let Err(error) = client.connect(&frontend.into()) {
+        match Errno::from_io_error(&error) {
+            Some(Errno::INPROGRESS) => {}
+            // A socket-level load balancer refuses a Service without endpoints.
+            Some(Errno::PERM | Errno::CONNREFUSED) => return Ok(false),
+            _ => return Err(error),
+        }
+    }
+    let timeout = Timespec::try_from(PROBE_TIMEOUT).map_err(io::Error::other)?;
+    Ok(retry_on_intr(|| poll(&mut [PollFd::new(listener, PollFlags::IN)], Some(&timeout)))? > 0)
+}
+
+/// Whether the pod lacks an address or a route of this family.
+fn is_unreachable(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL | Errno::NETUNREACH))
+}

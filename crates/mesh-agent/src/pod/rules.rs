@@ -1,0 +1,184 @@
+//! The nftables rules. For IPv4, `nft` lists the redirect as:
+//!
+//! ```text
+//! meta mark != 0x3d tcp flags & (syn | ack) == syn ip daddr . tcp dport @frontends4 dnat ip to 127.0.0.1:15801
+//! ```
+
+use std::ffi::CStr;
+use std::net::{IpAddr, SocketAddr};
+
+use netlink_bindings::nftables::{CmpOps, MetaKeys, PayloadBase, PushExprListAttrs, Registers};
+use netlink_bindings::traits::Pusher;
+use netlink_bindings::utils::push_header;
+
+/// The mark of the proxy's upstream sockets. It avoids the bits of kube-proxy, Cilium and Calico.
+pub(super) const SKIP_MARK: u32 = 0x3d;
+/// The mark of the test connection.
+pub(super) const PROBE_MARK: u32 = 0x3e;
+
+const IPPROTO_TCP: u8 = 6;
+const TCP_PORT_OFFSET: u32 = 2;
+const TCP_FLAGS_OFFSET: u32 = 13;
+const TCP_SYN: u8 = 0x02;
+const TCP_ACK: u8 = 0x10;
+const NFTA_LOOKUP_SREG: u16 = 2;
+const NFT_NAT_DNAT: u32 = 1;
+/// The first of the consecutive four-byte registers, where all comparisons read.
+const REGISTER: u32 = Registers::Reg3200 as u32;
+
+/// What differs between IPv4 and IPv6.
+pub(super) struct Family {
+    pub(super) set: &'static CStr,
+    /// Only `nft` reads it, to print the set: the type of the address, concatenated with `inet_service`.
+    pub(super) key_type: u32,
+    nfproto: u8,
+    address_offset: u32,
+    address_bytes: u32,
+}
+
+pub(super) const IPV4: Family =
+    Family { set: c"frontends4", key_type: (7 << 6) | 13, nfproto: 2, address_offset: 16, address_bytes: 4 };
+pub(super) const IPV6: Family = Family {
+    set: c"frontends6",
+    key_type: (8 << 6) | 13,
+    nfproto: 10,
+    address_offset: 24,
+    address_bytes: 16,
+};
+
+impl Family {
+    pub(super) fn of(address: SocketAddr) -> &'static Self {
+        if address.is_ipv6() { &IPV6 } else { &IPV4 }
+    }
+
+    pub(super) fn key_bytes(&self) -> u32 {
+        self.address_bytes + 4
+    }
+
+    fn port_register(&self) -> u32 {
+        REGISTER + self.address_bytes / 4
+    }
+}
+
+/// An address and port as they lie in the registers.
+pub(super) fn key(address: SocketAddr) -> Vec<u8> {
+    let mut key = match address.ip() {
+        IpAddr::V4(ip) => ip.octets().to_vec(),
+        IpAddr::V6(ip) => ip.octets().to_vec(),
+    };
+    key.extend(address.port().to_be_bytes());
+    key.extend([0; 2]);
+    key
+}
+
+pub(super) enum Expression {
+    Meta(MetaKeys),
+    Payload { base: PayloadBase, offset: u32, bytes: u32, register: u32 },
+    Mask(u8),
+    Compare { register: u32, operator: CmpOps, value: Vec<u8> },
+    Lookup(&'static CStr),
+    Load { register: u32, value: Vec<u8> },
+    Dnat(&'static Family),
+}
+
+/// Redirects new connections to the frontends of the listener's family.
+pub(super) fn redirect(listener: SocketAddr) -> Vec<Expression> {
+    let family = Family::of(listener);
+    let mut rule = match_syn(family, CmpOps::Neq, SKIP_MARK);
+    rule.push(Expression::Lookup(family.set));
+    rule.extend(dnat(listener));
+    rule
+}
+
+/// Redirects the test connection, if it is still addressed to the frontend.
+pub(super) fn probe(frontend: SocketAddr, listener: SocketAddr) -> Vec<Expression> {
+    let mut rule = match_syn(Family::of(frontend), CmpOps::Eq, PROBE_MARK);
+    rule.extend(registers(frontend).map(|(register, value)| Expression::Compare {
+        register,
+        operator: CmpOps::Eq,
+        value,
+    }));
+    rule.extend(dnat(listener));
+    rule
+}
+
+/// Matches the first packet of a connection, and loads its destination.
+///
+/// Conntrack also treats a connection that is older than the table as new. Redirecting that would reset it.
+fn match_syn(family: &Family, mark_operator: CmpOps, mark: u32) -> Vec<Expression> {
+    use Expression::{Compare, Mask, Meta, Payload};
+    use PayloadBase::{NetworkHeader, TransportHeader};
+    let equals = |byte| Compare { register: REGISTER, operator: CmpOps::Eq, value: vec![byte] };
+    vec![
+        Meta(MetaKeys::Mark),
+        Compare { register: REGISTER, operator: mark_operator, value: mark.to_ne_bytes().into() },
+        Meta(MetaKeys::Nfproto),
+        equals(family.nfproto),
+        Meta(MetaKeys::L4Proto),
+        equals(IPPROTO_TCP),
+        Payload { base: TransportHeader, offset: TCP_FLAGS_OFFSET, bytes: 1, register: REGISTER },
+        Mask(TCP_SYN | TCP_ACK),
+        equals(TCP_SYN),
+        Payload {
+            base: NetworkHeader,
+            offset: family.address_offset,
+            bytes: family.address_bytes,
+            register: REGISTER,
+        },
+        Payload {
+            base: TransportHeader,
+            offset: TCP_PORT_OFFSET,
+            bytes: 2,
+            register: family.port_register(),
+        },
+    ]
+}
+
+fn dnat(to: SocketAddr) -> impl Iterator<Item = Expression> {
+    let loads = registers(to).map(|(register, value)| Expression::Load { register, value });
+    loads.into_iter().chain([Expression::Dnat(Family::of(to))])
+}
+
+fn registers(address: SocketAddr) -> [(u32, Vec<u8>); 2] {
+    let family = Family::of(address);
+    let mut ip = key(address);
+    ip.truncate(family.address_bytes as usize);
+    [(REGISTER, ip), (family.port_register(), address.port().to_be_bytes().into())]
+}
+
+impl Expression {
+    /// Appends the expression to a rule's list. Each nested attribute ends when its encoder is dropped.
+    pub(super) fn encode(self, list: &mut Vec<u8>) {
+        let element = PushExprListAttrs::new(list).nested_elem();
+        match self {
+            Self::Meta(key) => drop(element.nested_data_meta().push_key(key as u32).push_dreg(REGISTER)),
+            Self::Payload { base, offset, bytes, register } => {
+                let payload = element.nested_data_payload().push_dreg(register);
+                payload.push_base(base as u32).push_offset(offset).push_len(bytes);
+            }
+            Self::Mask(mask) => {
+                let bitwise =
+                    element.nested_data_bitwise().push_sreg(REGISTER).push_dreg(REGISTER).push_len(1);
+                bitwise.nested_mask().push_value(&[mask]).end_nested().nested_xor().push_value(&[0]);
+            }
+            Self::Compare { register, operator, value } => {
+                let compare = element.nested_data_cmp().push_sreg(register).push_op(operator as u32);
+                compare.nested_data().push_value(&value);
+            }
+            Self::Lookup(set) => {
+                // `push_sreg` writes the wrong attribute: netlink-bindings 0.3.5 differs from nf_tables.h here.
+                let mut lookup = element.nested_data_lookup().push_set(set);
+                push_header(lookup.as_vec_mut(), NFTA_LOOKUP_SREG, 4);
+                lookup.as_vec_mut().extend(REGISTER.to_be_bytes());
+            }
+            Self::Load { register, value } => {
+                element.nested_data_immediate().push_dreg(register).nested_data().push_value(&value);
+            }
+            Self::Dnat(family) => {
+                let nat =
+                    element.nested_data_nat().push_type(NFT_NAT_DNAT).push_family(family.nfproto.into());
+                nat.push_reg_addr_min(REGISTER).push_reg_proto_min(family.port_register());
+            }
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Connections to frontends that a pod opened before its enrolment, and that therefore bypass the proxy.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use netlink_bindings::consts::NETLINK_SOCK_DIAG;
+use netlink_bindings::inet_diag::{Msg, ReqV2, Request, Sockid};
+use rustix::io::Errno;
+
+use super::netlink::{Messages, Netlink};
+use super::{Interception, Namespace};
+use crate::Frontends;
+use crate::limits::STARTUP_PERIOD;
+
+const SOCK_DESTROY: u16 = 21;
+const AF_INET: u8 = 2;
+const AF_INET6: u8 = 10;
+const IPPROTO_TCP: u8 = 6;
+/// `ESTABLISHED`, `SYN_SENT` and `SYN_RECV`.
+const OPEN_STATES: u32 = (1 << 1) | (1 << 2) | (1 << 3);
+
+struct Connection {
+    local: SocketAddr,
+    peer: SocketAddr,
+    /// Names this socket and no later one with the same addresses.
+    request: ReqV2,
+}
+
+/// Aborts such connections if the pod has just started, so that a long-lived one, such as a gRPC channel, is opened
+/// again. In an older pod they may carry real work, and are only counted.
+pub(crate) fn handle_unrouted(
+    pod: &str,
+    age: Duration,
+    namespace: &Namespace,
+    interception: &Interception,
+    frontends: &Frontends,
+) -> io::Result<()> {
+    if frontends.is_empty() {
+        return Ok(());
+    }
+    let netlink = Netlink::open(namespace, NETLINK_SOCK_DIAG)?;
+    let unrouted = find(&netlink, frontends, &interception.listeners().addresses())?;
+    if unrouted.is_empty() {
+        return Ok(());
+    }
+    if age > STARTUP_PERIOD {
+        tracing::info!(
+            pod,
+            connections = unrouted.len(),
+            "connections opened before enrolment bypass the proxy"
+        );
+        return Ok(());
+    }
+    unrouted.iter().try_for_each(|connection| abort(&netlink, connection))?;
+    tracing::info!(pod, connections = unrouted.len(), "aborted connections opened before enrolment");
+    Ok(())
+}
+
+fn find(netlink: &Netlink, frontends: &Frontends, listeners: &[SocketAddr]) -> io::Result<Vec<Connection>> {
+    let mut unrouted = dump(netlink, |connection| frontends.contains(&connection.peer))?;
+    if !unrouted.is_empty() {
+        // A redirected connection looks the same, but its other end is at a listener. A dump is not atomic, so only
+        // a second one is sure to have that end.
+        let accepted = dump(netlink, |connection| listeners.contains(&connection.local))?;
+        let redirected: BTreeSet<SocketAddr> = accepted.iter().map(|connection| connection.peer).collect();
+        unrouted.retain(|connection| !redirected.contains(&connection.local));
+    }
+    Ok(unrouted)
+}
+
+fn dump(netlink: &Netlink, is_wanted: impl Fn(&Connection) -> bool) -> io::Result<Vec<Connection>> {
+    let mut connections = Vec::new();
+    for family in [AF_INET, AF_INET6] {
+        let mut messages = Messages::default();
+        messages.push(&Request::new().op_tcp_diag_dump(&request(family, Sockid::new())));
+        netlink.request(&messages, |reply| connections.extend(parse(reply).filter(&is_wanted)))?;
+    }
+    Ok(connections)
+}
+
+fn abort(netlink: &Netlink, connection: &Connection) -> io::Result<()> {
+    let mut messages = Messages::default();
+    messages.push_raw(SOCK_DESTROY, 0, connection.request.as_slice());
+    match netlink.request(&messages, |_| {}) {
+        // It has been closed since the dump.
+        Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOENT | Errno::STALE)) => Ok(()),
+        result => result,
+    }
+}
+
+fn request(family: u8, sockid: Sockid) -> ReqV2 {
+    ReqV2 { family, protocol: IPPROTO_TCP, states: OPEN_STATES, sockid, ..ReqV2::new() }
+}
+
+fn parse(reply: &[u8]) -> Option<Connection> {
+    let Msg { family, sockid, .. } = Msg::new_from_slice(reply.get(..Msg::len())?)?;
+    let ip = |bytes: [u8; 16]| match (family, bytes) {
+        (AF_INET, [a, b, c, d, ..]) => IpAddr::from([a, b, c, d]),
+        // Java, for one, reaches IPv4 addresses through IPv6 sockets.
+        _ => IpAddr::from(bytes).to_canonical(),
+    };
+    let (local, peer) = ((ip(sockid.src), sockid.sport()).into(), (ip(sockid.dst), sockid.dport()).into());
+    Some(Connection { local, peer, request: request(family, sockid) })
+}

@@ -1,0 +1,154 @@
+//! Unix sockets of type `SOCK_SEQPACKET` that carry messages and descriptors.
+
+use std::fs::{self, Permissions};
+use std::io::{self, IoSlice, IoSliceMut};
+use std::mem::MaybeUninit;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use rustix::io::retry_on_intr;
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, ReturnFlags, SendAncillaryBuffer,
+    SendAncillaryMessage, SendFlags, recvmsg, sendmsg, sockopt,
+};
+use socket2::{Domain, SockAddr, Socket, Type};
+use tokio::io::Interest;
+use tokio::net::UnixStream;
+
+use super::{Message, ProtocolError, decode, encode};
+use crate::limits::{MAX_DESCRIPTORS, MAX_MESSAGE_BYTES, PEER_TIMEOUT};
+
+const CONTROL_BYTES: usize = rustix::cmsg_space!(ScmRights(MAX_DESCRIPTORS));
+
+/// A connection. Several threads may send, since each packet is atomic.
+pub(crate) struct Channel(Socket);
+
+impl Channel {
+    /// Connects a channel whose calls block for at most [`PEER_TIMEOUT`].
+    pub(crate) fn connect(path: &Path) -> io::Result<Self> {
+        let channel = Self(Socket::new(Domain::UNIX, Type::SEQPACKET, None)?);
+        channel.0.set_write_timeout(Some(PEER_TIMEOUT))?;
+        channel.set_read_timeout()?;
+        channel.0.connect(&SockAddr::unix(path)?)?;
+        Ok(channel)
+    }
+
+    pub(crate) fn set_read_timeout(&self) -> io::Result<()> {
+        self.0.set_read_timeout(Some(PEER_TIMEOUT))
+    }
+
+    pub(crate) fn is_same_user(&self) -> bool {
+        sockopt::socket_peercred(&self.0).is_ok_and(|peer| peer.uid == rustix::process::geteuid())
+    }
+
+    pub(crate) fn send(&self, message: &impl Message, descriptors: &[BorrowedFd<'_>]) -> io::Result<()> {
+        let packet = encode(message)?;
+        let mut space = [MaybeUninit::uninit(); CONTROL_BYTES];
+        let mut control = SendAncillaryBuffer::new(&mut space);
+        if !descriptors.is_empty() && !control.push(SendAncillaryMessage::ScmRights(descriptors)) {
+            return Err(io::ErrorKind::InvalidInput.into());
+        }
+        retry_on_intr(|| sendmsg(&self.0, &[IoSlice::new(&packet)], &mut control, SendFlags::NOSIGNAL))?;
+        Ok(())
+    }
+
+    /// The next message. The kernel drops descriptors for which this process has no room, so count them.
+    pub(crate) fn receive<M: Message>(&self) -> Result<(M, Vec<OwnedFd>), ProtocolError> {
+        let mut packet = [0; MAX_MESSAGE_BYTES];
+        let mut space = [MaybeUninit::uninit(); CONTROL_BYTES];
+        let mut control = RecvAncillaryBuffer::new(&mut space);
+        let mut slices = [IoSliceMut::new(&mut packet)];
+        let received = retry_on_intr(|| recvmsg(&self.0, &mut slices, &mut control, RecvFlags::CMSG_CLOEXEC))
+            .map_err(io::Error::from)?;
+        let mut descriptors = Vec::new();
+        for message in control.drain() {
+            if let RecvAncillaryMessage::ScmRights(rights) = message {
+                descriptors.extend(rights);
+            }
+        }
+        match packet.get(..received.bytes) {
+            Some([]) => Err(ProtocolError::Closed),
+            Some(packet) if !received.flags.contains(ReturnFlags::TRUNC) => {
+                Ok((decode(packet)?, descriptors))
+            }
+            _ => Err(ProtocolError::Malformed),
+        }
+    }
+
+    /// Whether the peer has closed a connection on which it sends nothing more.
+    pub(crate) fn is_closed(&self) -> bool {
+        let received = rustix::net::recv(&self.0, &mut [0; 1], RecvFlags::DONTWAIT);
+        received != Err(rustix::io::Errno::AGAIN)
+    }
+
+    /// Ends the connection, also for threads that are blocked on it.
+    pub(crate) fn close(&self) {
+        let _ = self.0.shutdown(std::net::Shutdown::Both);
+    }
+}
+
+impl AsFd for Channel {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
+
+/// A connection on a Tokio runtime. Both calls can be cancelled.
+pub(crate) struct AsyncChannel {
+    channel: Channel,
+    /// The same socket, only to wait on. Tokio has no type for `SOCK_SEQPACKET`, and `AsyncFd` needs `unsafe`.
+    readiness: UnixStream,
+}
+
+impl AsyncChannel {
+    pub(crate) fn connect(path: &Path) -> io::Result<Self> {
+        let socket = Socket::new(Domain::UNIX, Type::SEQPACKET.nonblocking(), None)?;
+        socket.connect(&SockAddr::unix(path)?)?;
+        Ok(Self { readiness: UnixStream::from_std(socket.try_clone()?.into())?, channel: Channel(socket) })
+    }
+
+    pub(crate) async fn send(&self, message: &impl Message) -> io::Result<()> {
+        self.readiness.async_io(Interest::WRITABLE, || self.channel.send(message, &[])).await
+    }
+
+    pub(crate) async fn receive<M: Message>(&self) -> Result<(M, Vec<OwnedFd>), ProtocolError> {
+        let attempt = || match self.channel.receive() {
+            Err(ProtocolError::Io(error)) => Err(error),
+            result => Ok(result),
+        };
+        self.readiness.async_io(Interest::READABLE, attempt).await?
+    }
+}
+
+/// A non-blocking listener. Its file is never removed, because by then it may be a successor's.
+pub(crate) struct Listener(Socket);
+
+impl Listener {
+    /// Listens at `path`, replacing an earlier socket.
+    pub(crate) fn bind(path: &Path, mode: u32) -> io::Result<Self> {
+        let socket = Socket::new(Domain::UNIX, Type::SEQPACKET.nonblocking(), None)?;
+        match fs::remove_file(path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => socket.bind(&SockAddr::unix(path)?)?,
+        }
+        fs::set_permissions(path, Permissions::from_mode(mode))?;
+        socket.listen(4)?;
+        Ok(Self(socket))
+    }
+
+    /// A waiting connection, as a blocking channel whose sends time out.
+    pub(crate) fn accept(&self) -> io::Result<Option<Channel>> {
+        match self.0.accept() {
+            Ok((socket, _)) => socket.set_write_timeout(Some(PEER_TIMEOUT)).map(|()| Some(Channel(socket))),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl AsFd for Listener {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
