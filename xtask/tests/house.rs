@@ -90,6 +90,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "portcullis-files",
             "portcullis-fleet",
             "portcullis-http-server",
+            "portcullis-mesh-agent",
             "portcullis-model",
             "portcullis-proxy",
             "portcullis-resolve",

@@ -12,7 +12,8 @@
 //! XBackend), [`FleetWriter`] (proxies that run outside this process), [`ClassFinalizer`] (keeps a class while it
 //! has Gateways), [`LeaderElection`] (which controller writes).
 //!
-//! Also: [`zone_of()`] (a node's zone) and [`ManagedSecret`] (a Secret shared by the controllers).
+//! Also: [`zone_of()`] (a node's zone), [`ManagedSecret`] (a Secret shared by the controllers) and `mesh` (its pods
+//! and its XMesh).
 #![forbid(unsafe_code)]
 
 pub mod addresses;
@@ -32,6 +33,7 @@ mod leases;
 mod limits;
 #[cfg(test)]
 mod manifests;
+mod mesh;
 mod message;
 #[cfg(test)]
 mod mock;
@@ -61,6 +63,10 @@ pub use fleets::{
 pub use freshness::Freshness;
 pub use kube::Client;
 pub use leases::{Candidate, LeaderElection};
+pub use mesh::{
+    ClientPod, ClientPods, MeshDescription, MeshProxyResponse, maintain_xmesh, read_mesh_proxies,
+    watch_client_pods,
+};
 pub use node::zone_of;
 pub use packed::PackedJson;
 pub use requests::read_config_map;

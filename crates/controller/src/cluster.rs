@@ -111,6 +111,7 @@ impl ClusterController {
         };
         let engine = Engine {
             applies_patches: self.applies_patches,
+            mesh: config.mesh,
             refuses_lua_and_wasm: self.refuses_lua_and_wasm,
             ..engine.with_controller_names(&self.controller_names)
         };
@@ -333,13 +334,14 @@ impl ControlLoop {
             };
         }
         self.reconciler.metrics().set_read_errors(self.unreadable.len());
-        let reallocate = self.gateways.observe(&batch.seen);
+        let mut reallocate = self.gateways.observe(&batch.seen);
         self.statuses.observe(batch.seen);
         let mut changes = batch.changes;
         if batch.synced
             && let Some(buffered) = self.buffered.take()
         {
             tracing::info!("initial cluster sync complete");
+            reallocate = true;
             changes = [self.gateways.initial_reports(), buffered, changes].concat();
         }
         self.reconcile(changes, reallocate).await

@@ -40,5 +40,5 @@ pub use portcullis_controller_core::{
 };
 pub use portcullis_resolve::RateLimitService;
 pub use rate_limits::GlobalRateLimits;
-pub use remote_proxy::RemoteProxy;
+pub use remote_proxy::{RemoteProxy, run_mesh_agent};
 pub use standalone::{Manifests, Standalone};

@@ -2,10 +2,11 @@
 //!
 //! Resources from the ADS client are assembled into a model and served ([`updates`]). Ports that cannot be bound
 //! are NACKed ([`bindings`]). The last complete configuration is saved ([`state_file`]), so that the proxy can
-//! start without a controller.
+//! start without a controller. In the [`mesh`] it binds no ports, and gets its sockets from the node's agent.
 
 mod bindings;
 mod client_tls;
+mod mesh;
 mod session_key;
 mod state_file;
 mod updates;
@@ -15,6 +16,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use portcullis_ads::{Client, Node};
+use portcullis_mesh_agent::AgentOptions;
 use portcullis_proxy::{Drain, InheritedFds, ProxyHandle, ProxyOptions};
 
 use crate::FatalError;
@@ -22,6 +24,7 @@ use crate::native;
 use crate::signals::{SignalAction, Signals};
 use crate::systemd;
 use bindings::Bindings;
+use mesh::Interception;
 use state_file::StateFile;
 use updates::UpdateApplier;
 
@@ -48,13 +51,27 @@ impl RemoteProxy {
     /// # Errors
     /// If the proxy cannot start or the state directory cannot be created.
     pub async fn run(&self, options: ProxyOptions) -> Result<(), FatalError> {
+        self.serve(options, None).await
+    }
+
+    /// Like [`run`](Self::run), but as the mesh's proxy for the node `node_id`, whose agent listens at `agent_socket`.
+    ///
+    /// # Errors
+    /// As for [`run`](Self::run).
+    pub async fn run_in_mesh(&self, options: ProxyOptions, agent_socket: PathBuf) -> Result<(), FatalError> {
+        self.serve(ProxyOptions { is_mesh: true, ..options }, Some(agent_socket)).await
+    }
+
+    async fn serve(&self, options: ProxyOptions, agent_socket: Option<PathBuf>) -> Result<(), FatalError> {
         let mut signals = Signals::listen()?;
         let has_session_key = options.session_key.is_some();
         let (proxy, reports) = native::start(options, InheritedFds::default())?;
         let _session_key = (!has_session_key).then(|| session_key::follow(&self.certificates, &proxy));
         let state_file = StateFile::open(&self.state_dir, &self.cluster)?;
         let bindings = Bindings::follow(reports);
-        let mut updates = UpdateApplier::new(Arc::clone(&proxy), bindings, state_file.writer());
+        let interception = agent_socket.map(|socket| Interception::start(socket, &self.node_id, &proxy));
+        let agent = interception.as_ref().map(Interception::agent);
+        let mut updates = UpdateApplier::new(Arc::clone(&proxy), bindings, state_file.writer(), interception);
         if let Some(saved) = state_file.read() {
             updates.restore(&saved);
         }
@@ -69,6 +86,9 @@ impl RemoteProxy {
             tokio::select! {
                 never = &mut xds_client => match never {},
                 () = wait_for_shutdown(&mut signals, &proxy) => systemd::stopping(),
+            }
+            if let Some(agent) = agent {
+                agent.release().await;
             }
             // Keep applying endpoint updates while draining.
             tokio::select! {
@@ -96,4 +116,15 @@ async fn wait_for_shutdown(signals: &mut Signals, proxy: &ProxyHandle) {
     while signals.next().await == SignalAction::Reload {
         native::reload(proxy);
     }
+}
+
+/// Runs the mesh's agent for this node until SIGTERM or SIGINT, and then until its proxy has ended.
+///
+/// # Errors
+/// If it lacks a privilege or cannot listen.
+pub async fn run_mesh_agent(socket: PathBuf, handover_dir: PathBuf) -> Result<(), FatalError> {
+    let mut signals = Signals::listen()?;
+    let shutdown = async move { while signals.next().await == SignalAction::Reload {} };
+    let options = AgentOptions { socket, handover: handover_dir };
+    portcullis_mesh_agent::run(options, shutdown).await.map_err(|error| FatalError::new(error.to_string()))
 }

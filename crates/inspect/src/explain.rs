@@ -6,7 +6,7 @@
 //! Read in this order: `report` (the command's entry point), `query` (the request), `explainer` (the tables, and the port),
 //! `listeners` (the listener), `client_options` (what it does before routing), `action` (filters and backends), `guards`
 //! (access control), `candidates` (the other rules), `nearest` (near misses), `admin` (live endpoint states),
-//! `text` (rendering), and `l4` (the same for connections and datagrams).
+//! `text` (rendering), `l4` (the same for connections and datagrams), and `mesh` (calls from pods to Services).
 
 mod action;
 mod admin;
@@ -19,6 +19,7 @@ mod guards;
 mod ingress_filters;
 mod l4;
 mod listeners;
+mod mesh;
 mod nearest;
 mod policy_filters;
 mod query;
@@ -43,12 +44,14 @@ pub use explanation::{
 };
 pub use l4::ConnectionQuery;
 use listeners::PortTables;
+pub(crate) use mesh::Mesh;
+pub use mesh::{MeshView, RouteGroup};
 pub use query::{QueryError, RequestQuery};
 pub use report::{Query, Report};
 
 /// How much of an explanation is computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Detail {
+pub(crate) enum Detail {
     /// Only what happens, which costs one lookup.
     Outcome,
     /// Also the rules that lost and the near misses, which visits every rule for the host.

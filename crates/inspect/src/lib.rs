@@ -22,6 +22,7 @@ pub mod explain;
 mod ingresses;
 pub mod init;
 mod lint;
+mod mesh_nodes;
 mod offline;
 pub mod overview;
 mod ports;
@@ -33,5 +34,6 @@ pub mod translate;
 
 pub use acme::AcmeReport;
 pub use effective_policies::EffectivePolicies;
+pub use mesh_nodes::mesh_nodes_text;
 pub use offline::{Offline, ServingOptions};
 pub use ports::PortsReport;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use portcullis_api::Diagnostic;
 use portcullis_model::Port;
-use portcullis_resolve::Resolved;
+use portcullis_resolve::{Resolved, mesh_fleet};
 use portcullis_store::Store;
 
 pub(crate) use certificates::{EXPIRY_WARNING_SECONDS, is_automatic, listeners_without_valid_certificate};
@@ -25,7 +25,8 @@ pub(crate) use rules::{
 
 /// Lints a resolved configuration. `now` is in seconds since the Unix epoch.
 pub(crate) fn lint(store: &Store, resolved: &Resolved, now: i64) -> Vec<Diagnostic> {
-    let mut found = lint_ports(&resolved.model.ports.values().collect::<Vec<_>>(), now);
+    let frontends = resolved.model.fleets.get(&mesh_fleet()).into_iter().flat_map(|ports| ports.values());
+    let mut found = lint_ports(&resolved.model.ports.values().chain(frontends).collect::<Vec<_>>(), now);
     found.extend(unused::lint(store, resolved));
     found
 }

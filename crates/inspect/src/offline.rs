@@ -19,10 +19,13 @@ use portcullis_cluster::ConnectOptions;
 use portcullis_controller_core::{FatalError, Snapshot, bootstrap};
 use portcullis_files::limits::MAX_DIAGNOSTICS_PER_RULE;
 use portcullis_files::{LoadResult, SourceMap};
-use portcullis_resolve::{CAUSES, ENVOY_CONTROLLER, Engine, RateLimitService, Resolved, Resolver};
+use portcullis_resolve::{
+    CAUSES, ENVOY_CONTROLLER, Engine, MeshOptions, RateLimitService, Resolved, Resolver,
+};
 use portcullis_store::Store;
 
 use crate::acme::ACME_CODES;
+use crate::explain::Mesh;
 pub(crate) use consequences::listener_index;
 use consequences::without_consequences;
 pub(crate) use for_cluster::{ForCluster, placeholders};
@@ -51,6 +54,8 @@ pub struct ServingOptions {
     pub applies_patches: bool,
     /// Whether the Lua scripts and Wasm modules of policies are refused.
     pub refuses_lua_and_wasm: bool,
+    /// The settings of the mesh, if it is on.
+    pub mesh: Option<MeshOptions>,
 }
 
 impl Offline {
@@ -164,6 +169,10 @@ impl Offline {
         self.admission.iter().any(|found| *found.rule == portcullis_files::rules::DUPLICATE)
     }
 
+    pub(crate) fn mesh(&self) -> Mesh<'_> {
+        Mesh { store: &self.store, sources: &self.sources, model: &self.resolver.resolved().model }
+    }
+
     /// A copy, as a running process would hand it to a view.
     pub(crate) fn snapshot(&self) -> Snapshot {
         Snapshot {
@@ -206,8 +215,8 @@ pub(crate) fn diagnostics(
 
 /// Resolves a store as a process with these options would, and adds the reports of the patches that do not apply.
 fn resolve(engine: Engine, options: ServingOptions, store: &mut Store) -> Resolver {
-    let ServingOptions { rate_limit_service, applies_patches, refuses_lua_and_wasm } = options;
-    let engine = Engine { rate_limit_service, applies_patches, refuses_lua_and_wasm, ..engine };
+    let ServingOptions { rate_limit_service, applies_patches, refuses_lua_and_wasm, mesh } = options;
+    let engine = Engine { rate_limit_service, applies_patches, refuses_lua_and_wasm, mesh, ..engine };
     let mut resolver = Resolver::new(engine.assuming_bound(), store);
     let has_patches = store.list(Kind::EnvoyPatchPolicy).next().is_some();
     if has_patches && applies_patches && resolver.engine().is_envoy() {

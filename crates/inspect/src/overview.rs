@@ -30,7 +30,7 @@ use portcullis_model::Origin;
 use portcullis_resolve::{Engine, Placement, Source};
 use portcullis_telemetry::EndpointsReport;
 
-use crate::explain::{Query, Report};
+use crate::explain::{Mesh, Query, Report};
 use crate::{AcmeReport, Offline, PortsReport, ServingOptions, admin};
 pub(crate) use backends::diagnostics as backend_diagnostics;
 use configuration::Configuration;
@@ -175,9 +175,18 @@ impl Overview {
         self.backends.get(self.backends.binary_search_by(|backend| backend.id.cmp(id)).ok()?)
     }
 
+    /// Whether routes with a Service parent are served.
+    pub fn has_mesh(&self) -> bool {
+        self.configuration.snapshot.engine.mesh.is_some()
+    }
+
     /// What `portcullis explain` says about this configuration, with the port offset and the live states of endpoints.
     pub fn explain(&self, query: &Query) -> Report {
         let Configuration { snapshot, explainer, .. } = &*self.configuration;
+        let mesh = Mesh { store: &snapshot.store, sources: &snapshot.sources, model: explainer.model() };
+        if let Some(report) = query.explain_call(mesh) {
+            return report;
+        }
         let query = query.with_proxy_offset(self.port_offset, explainer.model());
         let report = query.explain_with(explainer, self.live.as_ref());
         query.with_diagnostics(report, &snapshot.store, &snapshot.resolved)

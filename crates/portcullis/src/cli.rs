@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    Check, Completions, Controller, Convert, Docs, Drain, Echo, Explain, Init, Install, Launch, Man, Proxy,
-    Run, Secret, Status, Tap, Test, Translate, Version,
+    Check, Completions, Controller, Convert, Docs, Drain, Echo, Explain, Init, Install, Launch, Man,
+    MeshAgent, Proxy, Run, Secret, Status, Tap, Test, Translate, Version,
 };
 use crate::exit;
 
@@ -25,6 +25,7 @@ enum Command {
     Run(Box<Run>),
     Controller(Box<Controller>),
     Proxy(Box<Proxy>),
+    MeshAgent(MeshAgent),
     Check(Check),
     Test(Test),
     Status(Status),
@@ -61,6 +62,7 @@ pub fn main() -> ExitCode {
         Command::Run(command) => command.run(),
         Command::Controller(command) => command.run(),
         Command::Proxy(command) => command.run(),
+        Command::MeshAgent(command) => command.run(),
         Command::Check(command) => command.run(),
         Command::Test(command) => command.run(),
         Command::Convert(command) => command.run(),

@@ -1,4 +1,4 @@
-//! The admin endpoint: `/metrics`, `/endpoints`, `/readyz` and `/livez`, on a thread that serves no traffic.
+//! The admin endpoint: `/metrics`, `/endpoints`, `/mesh`, `/readyz` and `/livez`, on a thread that serves no traffic.
 //!
 //! `/tap` and `/ui/` are private: they respond only to clients that [`AdminAccess`](crate::AdminAccess) admits.
 
@@ -117,6 +117,13 @@ fn fails_cluster_check(head: &Parts, shared: &ProxyState) -> bool {
     !is_excluded && shared.cluster_sync.get().is_some_and(|read| read().is_disconnected)
 }
 
+fn json(serialized: serde_json::Result<String>) -> (u16, &'static str, String) {
+    match serialized {
+        Ok(report) => (200, "application/json", format!("{report}\n")),
+        Err(error) => (500, TEXT, format!("{error}\n")),
+    }
+}
+
 /// The status, content type and body of the response.
 fn route(head: &Parts, shared: &ProxyState) -> (u16, &'static str, String) {
     if !matches!(head.method, Method::GET | Method::HEAD) {
@@ -139,9 +146,10 @@ fn route(head: &Parts, shared: &ProxyState) -> (u16, &'static str, String) {
             (404, TEXT, "an EnvoyProxy says telemetry.metrics.prometheus.disable\n".into())
         }
         "/metrics" => (200, TEXT, metrics::render(shared)),
-        "/endpoints" => match serde_json::to_string(&endpoints::report(shared)) {
-            Ok(report) => (200, "application/json", format!("{report}\n")),
-            Err(error) => (500, TEXT, format!("{error}\n")),
+        "/endpoints" => json(serde_json::to_string(&endpoints::report(shared))),
+        "/mesh" => match shared.mesh_report.get() {
+            Some(read) => json(serde_json::to_string(&read())),
+            None => (404, TEXT, "this is not a proxy of the mesh\n".into()),
         },
         _ => (404, TEXT, "/metrics, /endpoints, /readyz and /livez are here\n".into()),
     }

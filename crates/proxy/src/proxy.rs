@@ -154,6 +154,11 @@ impl ProxyHandle {
         self.shared.cluster_sync.get_or_init(|| Box::new(read));
     }
 
+    /// Makes `/mesh` and `/metrics` report on the pods of the node. Only the first call has an effect.
+    pub fn report_mesh(&self, read: impl Fn() -> portcullis_telemetry::MeshReport + Send + Sync + 'static) {
+        self.shared.mesh_report.get_or_init(|| Box::new(read));
+    }
+
     /// A reader of the live state of the endpoints, as `/endpoints` reports it.
     #[must_use]
     pub fn endpoints(&self) -> crate::EndpointsReader {

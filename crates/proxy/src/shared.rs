@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use portcullis_filters::StateRegistry;
 use portcullis_http_server::{Request, Response};
 use portcullis_telemetry::{
-    BuiltinLog, ConfiguredLogs, MetricFamily, TrafficRegistry, WorkerMetrics, XdsMetrics,
+    BuiltinLog, ConfiguredLogs, MeshReport, MetricFamily, TrafficRegistry, WorkerMetrics, XdsMetrics,
 };
 use tokio::sync::watch;
 
@@ -51,6 +51,8 @@ pub(crate) struct ProxyState {
     pub(crate) xds: XdsMetrics,
     /// Set in a controller: reads the state of its watches.
     pub(crate) cluster_sync: OnceLock<Box<dyn Fn() -> ClusterSync + Send + Sync>>,
+    /// Reads the state of the node's pods, in mesh mode.
+    pub(crate) mesh_report: OnceLock<Box<dyn Fn() -> MeshReport + Send + Sync>>,
     pub(crate) ui: OnceLock<UiHandler>,
     pub(crate) taps: Arc<Taps>,
     /// Set if a control loop runs in this process: reads its metrics.
@@ -112,6 +114,7 @@ impl ProxyState {
             logs,
             xds: XdsMetrics::default(),
             cluster_sync: OnceLock::new(),
+            mesh_report: OnceLock::new(),
             controller_metrics: OnceLock::new(),
             connection_counts: ConnectionCounts::default(),
             exhaustion: FdExhaustion::default(),

@@ -3,6 +3,7 @@
 
 pub(crate) mod header_operators;
 mod listener_routes;
+mod mesh;
 mod variants;
 
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use crate::routes::{ResolvedRoute, ResolvedRouteOf, ServedRoute};
 use crate::view::View;
 use variants::RouteVariants;
 
-pub(crate) use listener_routes::{IngressCertificates, ListenerRoutes, RouteCount};
+pub(crate) use listener_routes::{IngressCertificates, ListenerRoutes, RouteCount, RoutedListeners};
 
 /// Query: the input of both the route's status and its listeners' route lists.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -14,6 +14,7 @@ use crate::causes::{Cause, ROUTE_NO_MATCHING_HOSTNAME, ROUTE_NO_MATCHING_PARENT,
 use crate::gateways::ManagedGateway;
 use crate::ingress::ingress_class;
 use crate::memo::Query;
+use crate::mesh;
 use crate::namespaces::AllowedNamespaces;
 use crate::origin::ancestor_reference;
 use crate::routes::CommonRouteSpec;
@@ -111,7 +112,10 @@ impl Query for Attachments {
         let parent_refs = route.all_parents(view, &self.route);
         let mut attachments = Vec::with_capacity(parent_refs.len());
         for (index, reference) in parent_refs.iter().enumerate() {
-            let Some(parent) = RouteParent::of(reference, &self.route) else { continue };
+            let Some(parent) = RouteParent::of(reference, &self.route) else {
+                attachments.extend(service_attachment(view, index, reference, &self.route));
+                continue;
+            };
             if let Some(found) = view.get(&AttachPoints { parent }).as_ref() {
                 let listeners =
                     matching_listeners(view, &found.attach_points, reference, &self.route, &hostnames);
@@ -125,6 +129,18 @@ impl Query for Attachments {
         }
         attachments
     }
+}
+
+/// `None` unless the mesh is on and the reference names a Service.
+pub(crate) fn service_attachment(
+    view: &View<'_>,
+    index: usize,
+    reference: &ParentRef,
+    route: &ObjectKey,
+) -> Option<Attachment> {
+    let (controller, parent) = (mesh::controller(view)?, RouteParent::service_of(reference, route)?);
+    let listeners = mesh::listeners(view, parent.key(), reference, route);
+    Some(Attachment { index, parent, controller, listeners })
 }
 
 /// An Ingress attaches to the Gateway of its class, as if it had a parentRef for it.

@@ -27,7 +27,7 @@ use crate::backend_tls::BackendTls;
 use crate::causes::{
     BACKEND_NOT_FOUND, Cause, DYNAMIC_RESOLVER_MISUSED, REF_NOT_PERMITTED, UNSUPPORTED_BACKEND_KIND,
 };
-use crate::grants::{Referrer, is_exempt, permits};
+use crate::grants::{Referrer, is_exempt, is_waived_in_mesh, permits};
 use crate::memo::Query;
 use crate::origin::{namespace_or, origin};
 use crate::route_kinds::RouteProtocol;
@@ -131,12 +131,15 @@ pub(crate) fn resolve_backend(
         namespace: Arc::clone(&namespace),
         name: reference.name.shared(),
     };
-    if !permits(view, &Referrer::of(route), group, kind, &namespace, name) && !is_exempt(view, route) {
+    let backend_kind = Kind::of(group, kind).filter(|kind| BACKEND_KINDS.contains(kind));
+    let is_permitted = permits(view, &Referrer::of(route), group, kind, &namespace, name)
+        || is_exempt(view, route)
+        || (backend_kind == Some(Kind::Service) && is_waived_in_mesh(view, route));
+    if !is_permitted {
         let message =
             format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant");
         return (backend_origin, Err(UnresolvedBackend::new(&REF_NOT_PERMITTED, message)));
     }
-    let backend_kind = Kind::of(group, kind).filter(|kind| BACKEND_KINDS.contains(kind));
     let Some(backend_kind) = backend_kind else {
         let message = format!("{kind} {namespace}/{name} {}", unknown_kind(group, kind));
         return (backend_origin, Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_KIND, message)));

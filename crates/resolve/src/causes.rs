@@ -541,6 +541,40 @@ causes! {
     INGRESS_SETTING_UNKNOWN = "PC0909" Warning "",
         "ingress-nginx 1.15 ignores this name or value too, so a migration loses nothing by it",
         "correct it or remove it";
+    // Routes whose parent is a Service.
+    MESH_PARENT_NOT_FOUND = "PC1001" Error "NoMatchingParent",
+        "the parent Service does not exist, or has no such TCP port",
+        "correct the parentRef: port is a port of the Service, and sectionName is its name";
+    MESH_PARENT_UNSUPPORTED = "PC1002" Error "UnsupportedValue",
+        "the parent Service is headless or of type ExternalName, so it has no cluster IP to intercept",
+        "attach the route to a Service with a cluster IP";
+    MESH_ROUTE_KIND_UNSUPPORTED = "PC1003" Error "UnsupportedValue",
+        "the mesh does not intercept UDP",
+        "attach the UDPRoute to a Gateway";
+    MESH_TOO_MANY_PORTS = "PC1004" Error "UnsupportedValue",
+        "the parent Service has too many ports for a parentRef that names none",
+        "set port or sectionName in the parentRef";
+    MESH_ROUTE_CONFLICTED = "PC1005" Error "Conflicted",
+        "other routes take all of the route's ports of the Service",
+        "keep one kind of route for a port: a GRPCRoute precedes an HTTPRoute, then the oldest TLSRoute, then the oldest TCPRoute";
+    MESH_ROUTE_PARTLY_CONFLICTED = "PC1006" Warning "",
+        "other routes take some of the route's ports of the Service",
+        "set port or sectionName in the parentRef";
+    MESH_NO_CLIENT = "PC1007" Warning "",
+        "no namespace whose calls the route would serve is enrolled in the mesh",
+        "label the namespaces of the clients with portcullis.dev/mesh=enabled";
+    MESH_HOSTNAMES_IGNORED = "PC1008" Warning "",
+        "hostnames select nothing for a Service parent, whose calls are matched by address and port",
+        "remove hostnames, unless the route also has a Gateway as its parent";
+    MESH_PORT_NOT_HTTP = "PC1009" Warning "",
+        "the route takes a port that is not declared as HTTP, where any other protocol would fail",
+        "set port in the parentRef, or give the Service's port an appProtocol";
+    MESH_PROTECTION_REFUSED = "PC1010" Error "Invalid",
+        "clients could bypass the protection, or read its credentials, so calls through the Service parent fail",
+        "enforce it in the backend or at a Gateway, and give the Service a route of its own";
+    MESH_BACKEND_UNSUPPORTED = "PC1011" Error "InvalidKind",
+        "a route with a Service parent can only have Services as its backends",
+        "refer to a Service, or attach the route only to Gateways";
 }
 
 #[cfg(test)]

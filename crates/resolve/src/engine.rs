@@ -52,6 +52,15 @@ pub struct Engine {
     pub applies_patches: bool,
     /// Whether the Lua scripts and Wasm modules of policies are refused.
     pub refuses_lua_and_wasm: bool,
+    /// Whether routes may have a Service as their parent. Otherwise such parents are left to other controllers.
+    pub mesh: Option<MeshOptions>,
+}
+
+/// The settings of the mesh.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MeshOptions {
+    /// Whether a route in its Service's namespace needs a ReferenceGrant for backends in other namespaces.
+    pub requires_grants: bool,
 }
 
 /// An instance of Envoy's rate limit service, reached by gRPC in plaintext.
@@ -300,6 +309,7 @@ impl Engine {
             rate_limit_service: None,
             applies_patches: false,
             refuses_lua_and_wasm: false,
+            mesh: None,
         }
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::reference_grant::ReferenceGrantSpec;
+use portcullis_api::references::ParentRef;
 use portcullis_api::{Kind, ObjectKey};
 
 use crate::engine::ENVOY_GATEWAY_CONTROLLER;
@@ -49,6 +50,24 @@ pub(crate) fn is_exempt(view: &View<'_>, referrer: &ObjectKey) -> bool {
             .into_iter()
             .filter_map(|key| view.gateway_class(&key))
             .any(|class| class.spec.controller_name.as_str() == ENVOY_GATEWAY_CONTROLLER)
+}
+
+/// Whether a route may refer to Services of any namespace, because all of its parents are Services: its requests leave from
+/// the client's pod, which could connect there itself.
+///
+/// Source: GEP-1294, "Namespace boundaries".
+pub(crate) fn is_waived_in_mesh(view: &View<'_>, route: &ObjectKey) -> bool {
+    let Some((mesh, object)) = view.engine().mesh.and_then(|mesh| Some((mesh, view.object(route)?))) else {
+        return false;
+    };
+    let is_waived = |parent: &ParentRef| {
+        let is_consumer =
+            parent.namespace.as_ref().is_some_and(|namespace| namespace.as_str() != &*route.namespace);
+        Kind::of(parent.group.as_str(), parent.kind.as_str()) == Some(Kind::Service)
+            && (is_consumer || !mesh.requires_grants)
+    };
+    let parents = object.route_parents().unwrap_or_default();
+    !parents.is_empty() && !object.uses_default_gateways() && parents.iter().all(is_waived)
 }
 
 /// Source: ReferenceGrantSpec field documentation: grants add up, every `from` may refer to every `to`, and a

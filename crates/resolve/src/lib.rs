@@ -18,14 +18,14 @@
 //!    - The parameters of a Gateway: `envoy_proxy`, `gateway_classes`, `telemetry_policy`
 //!    - Filters: `custom_response`, `filter_builders`, `filters`, `route_filters`
 //! 3. Attachment
-//!    - Parents: `acme`, `gateways`, `listener_sets`, `listeners`
+//!    - Parents: `acme`, `gateways`, `listener_sets`, `listeners`, `mesh`
 //!    - Routes: `attachment`, `grpc_routes`, `http_routes`, `ingress`, `l4_routes`, `routes`
 //!    - What all policy kinds share: `policies`
 //! 4. Policy kinds
 //!    - Traffic and patches: `backend_traffic`, `client_traffic`, `patch_policy`
 //!    - Filters: `extension_policy`, `policy_context`, `security_policy`
 //! 5. Assembly
-//!    - The model: `attached_routes`, `filter_policy`, `served_listeners`
+//!    - The model: `attached_routes`, `filter_policy`, `mesh_frontends`, `served_listeners`
 //!    - Statuses and the public API: `deprecated`, `resolver`, `status`
 #![forbid(unsafe_code)]
 
@@ -65,6 +65,8 @@ mod l4_routes;
 mod listener_sets;
 mod listeners;
 mod memo;
+mod mesh;
+mod mesh_frontends;
 mod namespaces;
 mod object_data;
 mod origin;
@@ -93,12 +95,13 @@ mod view;
 pub use causes::{CAUSES, Cause};
 pub use deprecated::*;
 pub use engine::{
-    BootstrapValidator, Capabilities, ENVOY_CONTROLLER, Engine, FieldEffect, IgnoredField, NATIVE_CONTROLLER,
-    Placement, RateLimitService, Source,
+    BootstrapValidator, Capabilities, ENVOY_CONTROLLER, Engine, FieldEffect, IgnoredField, MeshOptions,
+    NATIVE_CONTROLLER, Placement, RateLimitService, Source,
 };
 pub use envoy_proxy::{MetricCollector, process_metric_collectors, process_settings};
 pub use gateways::FleetSettings;
 pub use ingress::ingress_reference;
+pub use mesh::{MAX_MESH_PORTS, MESH_FEATURES, MESH_LABEL, is_enrolled, mesh_fleet};
 pub use outcome::Status;
 pub use pattern_budget::PATTERN_BUDGET_BYTES;
 pub use protocol::Protocol;

@@ -22,10 +22,10 @@ pub(crate) fn namespace_or(named: Option<&Namespace>, default: &Arc<str>) -> Arc
     named.map_or_else(|| Arc::clone(default), Namespace::shared)
 }
 
-/// The `ancestorRef` that names a Gateway API object.
+/// The `ancestorRef` that names an object.
 pub(crate) fn ancestor_reference(object: &ObjectKey) -> Option<ParentRef> {
     Some(ParentRef {
-        group: Group::gateway_api(),
+        group: Group::new(intern(object.kind.group())).ok()?,
         kind: KindName::new(object.kind.as_str()).ok()?,
         namespace: Namespace::new(Arc::clone(&object.namespace)).ok(),
         name: ObjectName::new(Arc::clone(&object.name)).ok()?,

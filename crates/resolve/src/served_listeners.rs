@@ -33,6 +33,8 @@ use crate::gateways::{ClientCertificate, FleetOf, GroupOf, IsServed};
 use crate::ingress::{default_tracing, gateway_defaults};
 use crate::listeners::{Decisions, DeclaredListener, DeclaredListeners, FiltersOf, supports_filters};
 use crate::memo::Query;
+use crate::mesh::mesh_fleet;
+use crate::mesh_frontends::AllFrontends;
 use crate::origin::origin;
 use crate::patch_policy::PatchesOf;
 use crate::policies::{PolicyBlock, UnappliedPolicies, blocks_on_listener};
@@ -250,6 +252,9 @@ impl Query for AllBoundPorts {
                     bindings.local.extend(ports.iter().map(|(address, port)| (*address, Arc::clone(port))));
                 }
             }
+        }
+        if view.engine().mesh.is_some() {
+            bindings.fleets.insert(mesh_fleet(), view.get(&AllFrontends));
         }
         bindings
     }

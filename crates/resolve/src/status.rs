@@ -13,6 +13,7 @@ mod listener;
 mod listener_set;
 mod rejected;
 mod route;
+mod service_parent;
 mod unserved_listeners;
 mod unserved_routes;
 mod xbackend;

@@ -6,7 +6,7 @@
 //!
 //! Read in this order: `entry` (what is reported about a request), `access_log` and `writer` (log lines), `metrics`
 //! (counters and exposition), `capture` and `trace` (headers and spans), `sinks` and `otlp` (export), `in_flight`
-//! (format operators outside of logs). `endpoints`, `tap_filter` and `traffic_reader` are what the proxy shares with
+//! (format operators outside of logs). `endpoints`, `mesh`, `tap_filter` and `traffic_reader` are what the proxy shares with
 //! its views.
 #![forbid(unsafe_code)]
 
@@ -16,6 +16,7 @@ mod endpoints;
 mod entry;
 pub mod escape;
 mod in_flight;
+mod mesh;
 mod metrics;
 mod otlp;
 mod request_id;
@@ -32,6 +33,7 @@ pub use capture::{CapturePlan, RequestCapture};
 pub use endpoints::{EndpointsReport, ReportedBackend, ReportedEndpoint};
 pub use entry::{L4Protocol, RequestEntry, RequestSummary, SessionEntry, TlsFingerprints};
 pub use in_flight::InFlightRequest;
+pub use mesh::{MeshReport, PodState, ReportedPod};
 pub use metrics::{
     ControllerMetrics, Counter, Decision, Decisions, Durations, MetricFamily, MetricSources, RequestOutcome,
     RouteCounters, SeriesSlot, StatusWriteMetrics, Traffic, TrafficCounters, TrafficKey, TrafficRegistry,

@@ -18,6 +18,7 @@ mod body;
 mod cbor;
 mod names;
 mod older_proxies;
+mod pods;
 mod references;
 #[cfg(test)]
 mod tests;
@@ -26,4 +27,5 @@ mod unsupported;
 mod use_counts;
 
 pub use assembly::ModelAssembler;
+pub use pods::EnrolledPod;
 pub use translator::NativeTranslator;

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use portcullis_model::{FilterKinds, Model, UpstreamScope};
 use portcullis_resolve::{
-    Engine, NATIVE_CONTROLLER, Placement, Protocol, RateLimitService, Resolved, Resolver, Source, resolve,
+    Engine, MeshOptions, NATIVE_CONTROLLER, Placement, Protocol, RateLimitService, Resolved, Resolver,
+    Source, resolve,
 };
 use portcullis_store::Store;
 use portcullis_testkit::workspace;
@@ -138,6 +139,9 @@ fn engine(options: &Value) -> Result<Engine, String> {
             Some("envoy") => engine.capabilities = Engine::envoy_from_files().capabilities,
             Some("rate-limit-service") => {
                 engine.rate_limit_service = RateLimitService::at("limits.test:8081");
+            }
+            Some(name @ ("mesh" | "mesh-with-grants")) => {
+                engine.mesh = Some(MeshOptions { requires_grants: name != "mesh" });
             }
             Some("serving") => engine.assume_bound = false,
             Some("without-filters") => engine.capabilities.filters = FilterKinds::NONE,

@@ -64,12 +64,14 @@ fn indistinct_listeners(resolved: &Resolved) -> Vec<String> {
 enum SelectedBy<'a> {
     Host(&'a HostPattern),
     ServerName(&'a HostPattern),
+    ClientNamespace(&'a HostPattern),
     PortOnly,
 }
 
 impl SelectedBy<'_> {
     fn of(listener: &Listener) -> SelectedBy<'_> {
         match listener.protocol {
+            _ if &*listener.id.owner.kind == "Service" => SelectedBy::ClientNamespace(&listener.hostname),
             ListenerProtocol::Http => SelectedBy::Host(&listener.hostname),
             ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_) => SelectedBy::PortOnly,
             _ => SelectedBy::ServerName(&listener.hostname),

@@ -9,6 +9,7 @@ use portcullis_model::{
     Origins, PathMatch, PathRewrite, Ports, Route, RouteOrder, Rule, SubjectName, TlsServer, Transport,
     Trust, UpstreamName, UpstreamProtocol, ValueMatch, WeightedBackend,
 };
+use portcullis_resolve::mesh_fleet;
 use serde_json::{Map, Value, json};
 
 use crate::expect::expect_equal;
@@ -23,6 +24,10 @@ pub fn check(expected: &Value, model: &Model, failures: &mut Vec<String>) {
         let found = match part.as_str() {
             "ports" => ports(&model.ports),
             "fleets" => fleets(model),
+            "mesh" => {
+                check(expected, &model.of_fleet(&mesh_fleet()).unwrap_or_default(), failures);
+                continue;
+            }
             "routes" => routes(model),
             "rules" => rules(model),
             "shares" => shares(model),

@@ -8,6 +8,7 @@ mod combinations;
 mod extensions;
 mod gateways;
 mod ingresses;
+mod mesh;
 mod others;
 mod policies;
 mod routes;
@@ -134,6 +135,14 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "Ingress/i", make: ingresses::ingress, weight: 0 },
     Subject { key: "Ingress/j", make: ingresses::ingress, weight: 0 },
     Subject { key: "Ingress/other/i", make: ingresses::ingress, weight: 0 },
+    // Drawn only by `edit_with_mesh`. Policies target the routes `r`.
+    Subject { key: "Service/cart", make: mesh::service, weight: 0 },
+    Subject { key: "Namespace/default", make: mesh::namespace, weight: 0 },
+    Subject { key: "HTTPRoute/r", make: mesh::route, weight: 0 },
+    Subject { key: "HTTPRoute/other/r", make: mesh::route, weight: 0 },
+    Subject { key: "GRPCRoute/g", make: mesh::route, weight: 0 },
+    Subject { key: "TCPRoute/t", make: mesh::route, weight: 0 },
+    Subject { key: "UDPRoute/u", make: mesh::route, weight: 0 },
     // Last, and drawn only by `edit_with_acme`.
     Subject { key: "ConfigMap/ca", make: combinations::automatic_certificate, weight: 0 },
 ];
@@ -160,8 +169,18 @@ pub fn edit_with_acme() -> impl Strategy<Value = Edit> {
 
 /// Like [`edit`], but every other one is about an Ingress or its class.
 pub fn edit_with_ingresses() -> impl Strategy<Value = Edit> {
-    let subjects: Vec<usize> =
-        (0..SUBJECTS.len()).filter(|index| SUBJECTS[*index].key.starts_with("Ingress")).collect();
+    edit_with(|subject| subject.key.starts_with("Ingress"))
+}
+
+/// Like [`edit`], but every other one is about a route whose parent is a Service.
+pub fn edit_with_mesh() -> impl Strategy<Value = Edit> {
+    edit_with(|subject| {
+        subject.weight == 0 && !subject.key.starts_with("Ingress") && subject.key != "ConfigMap/ca"
+    })
+}
+
+fn edit_with(is_favoured: fn(&Subject) -> bool) -> impl Strategy<Value = Edit> {
+    let subjects: Vec<usize> = (0..SUBJECTS.len()).filter(|index| is_favoured(&SUBJECTS[*index])).collect();
     (edit(), prop::option::of(prop::sample::select(subjects)))
         .prop_map(|(edit, subject)| Edit { subject: subject.unwrap_or(edit.subject), ..edit })
 }
@@ -182,7 +201,7 @@ pub fn initial_objects() -> Vec<Change> {
         "GatewayClass/vendor",
         "EnvoyPatchPolicy/patch",
     ];
-    for subject in SUBJECTS.iter().filter(|subject| plain.contains(&subject.key)) {
+    for subject in SUBJECTS.iter().filter(|subject| subject.weight > 0 && plain.contains(&subject.key)) {
         let object = (subject.make)(name(subject.key), &mut Picks { remaining: [].iter() });
         changes.extend(given::changes(&json!([object]), &Value::Null, &[]).unwrap());
     }

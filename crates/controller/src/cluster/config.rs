@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use portcullis_model::UpstreamScope;
+use portcullis_resolve::MeshOptions;
 
 use super::FleetEngine;
 
@@ -46,6 +47,8 @@ pub struct FleetConfig {
     pub platform_uids: bool,
     /// Extra arguments for native proxies.
     pub proxy_args: Vec<String>,
+    /// The settings of the mesh, if it is on.
+    pub mesh: Option<MeshOptions>,
 }
 
 /// A namespaced name.

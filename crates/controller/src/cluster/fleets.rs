@@ -6,6 +6,7 @@
 mod acks;
 mod certificates;
 mod localities;
+mod mesh;
 mod objects;
 mod peer_nacks;
 mod server_tls;
@@ -13,7 +14,7 @@ mod translation;
 
 use std::collections::{BTreeMap, HashMap};
 use std::future::pending;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
 
 use portcullis_ads::{Audience, Event, Server};
@@ -36,6 +37,8 @@ use crate::nacks::{NackMessages, Nacks};
 use crate::reconciler::DataPlane;
 use acks::FleetAckState;
 pub(super) use acks::RECONNECT_GRACE;
+use mesh::MESH_CLUSTER;
+use mesh::Mesh;
 pub(super) use objects::FleetObjects;
 use peer_nacks::PeerNackStore;
 use server_tls::{CaManager, TlsReceiver};
@@ -49,6 +52,8 @@ pub(super) struct Fleets {
     state: Arc<Mutex<State>>,
     /// Notified when the next deadline for reporting a fleet as having no proxy may have moved earlier.
     deadline_changed: Arc<Notify>,
+    /// Set once the server runs, if the mesh is on.
+    mesh: OnceLock<Mesh>,
 }
 
 struct State {
@@ -91,7 +96,7 @@ impl Fleets {
             Arc::clone(&state),
             Arc::clone(&deadline_changed),
         ));
-        (Arc::new(Self { server, translation, state, deadline_changed }), receiver)
+        (Arc::new(Self { server, translation, state, deadline_changed, mesh: OnceLock::new() }), receiver)
     }
 
     /// Starts the xDS server, which accepts proxies once its certificates are available, and the writer of the
@@ -118,7 +123,9 @@ impl Fleets {
         })?;
         tracing::info!(%address, "xDS server listening");
         tokio::spawn(serve(self.server.clone(), listener, tls_state.clone()));
-
+        if config.mesh.is_some() {
+            self.mesh.get_or_init(|| Mesh::start(self.server.clone(), client.clone(), leading.clone()));
+        }
         Ok(FleetObjects::start(Arc::clone(self), config, controllers, client, leading, tls_state))
     }
 
@@ -208,6 +215,7 @@ async fn serve(server: Server, listener: TcpListener, mut tls_state: TlsReceiver
 
 impl DataPlane for Fleets {
     fn apply(&self, model: &Arc<Model>) {
+        self.mesh.get().inspect(|mesh| mesh.set_model(model));
         let mut state = self.state();
         let now = Instant::now();
         let mut changes = Vec::new();

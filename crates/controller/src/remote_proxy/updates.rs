@@ -9,9 +9,10 @@ use portcullis_ads::{
 };
 use portcullis_model::{BindAddress, Model};
 use portcullis_proxy::ProxyHandle;
-use portcullis_wire::ModelAssembler;
+use portcullis_wire::{EnrolledPod, ModelAssembler};
 
 use super::bindings::{self, Bindings};
+use super::mesh::Interception;
 use super::state_file::StateFileWriter;
 
 /// Assembles received resources into a model and serves it.
@@ -25,13 +26,20 @@ pub(super) struct UpdateApplier {
     /// The bind result of each port.
     bindings: Bindings,
     state_file: StateFileWriter,
+    /// Only in the mesh, whose ports are not bound.
+    interception: Option<Interception>,
 }
 
 impl UpdateApplier {
     /// Starts with no resources.
-    pub(super) fn new(proxy: Arc<ProxyHandle>, bindings: Bindings, state_file: StateFileWriter) -> Self {
+    pub(super) fn new(
+        proxy: Arc<ProxyHandle>,
+        bindings: Bindings,
+        state_file: StateFileWriter,
+        interception: Option<Interception>,
+    ) -> Self {
         let (assembler, cache) = (ModelAssembler::new(), ResourceCache::default());
-        Self { assembler, cache, current_model: None, proxy, bindings, state_file }
+        Self { assembler, cache, current_model: None, proxy, bindings, state_file, interception }
     }
 
     /// Loads a saved configuration. Resources that cannot be decoded, for example from another release, are
@@ -39,7 +47,7 @@ impl UpdateApplier {
     pub(super) fn restore(&mut self, cache: &ResourceCache) {
         for kind in ResourceType::NATIVE {
             let changed: Vec<ReceivedResource> = cache.of(kind).collect();
-            for RejectedResource { name, why } in self.apply_changes(kind, changed, &[]) {
+            for RejectedResource { name, why } in self.apply_changes(kind, changed, Vec::new()) {
                 tracing::warn!(?kind, name, "skipping part of the saved configuration: {why}");
             }
         }
@@ -57,13 +65,16 @@ impl UpdateApplier {
     fn apply_changes(
         &mut self,
         kind: ResourceType,
-        changed: Vec<ReceivedResource>,
-        removed: &[String],
+        mut changed: Vec<ReceivedResource>,
+        mut removed: Vec<String>,
     ) -> Vec<RejectedResource> {
         removed.iter().for_each(|name| self.cache.remove(kind, name));
         let mut accepted = ResourceCache::default();
         changed.iter().for_each(|resource| accepted.put(kind, resource));
-        let rejected = self.assembler.apply(kind, changed, removed);
+        let interception = self.interception.as_mut().filter(|_| kind == EnrolledPod::KIND);
+        let mut rejected =
+            interception.map(|it| it.take_pods(&mut changed, &mut removed)).unwrap_or_default();
+        rejected.extend(self.assembler.apply(kind, changed, &removed));
         // A rejected resource keeps its previous version.
         rejected.iter().for_each(|rejected| accepted.remove(kind, &rejected.name));
         self.cache.extend(accepted);
@@ -73,11 +84,17 @@ impl UpdateApplier {
     /// Serves the latest complete model, and saves its resources.
     fn serve_latest_model(&mut self) {
         let Some(model) = self.assembler.model() else { return };
-        if self.current_model.as_ref().is_some_and(|current_model| Arc::ptr_eq(current_model, &model)) {
+        let is_served =
+            self.current_model.as_ref().is_some_and(|current_model| Arc::ptr_eq(current_model, &model));
+        if !is_served {
+            self.bindings.retain_ports_of(&model);
+            self.proxy.apply(&model);
+        } else if !self.interception.as_ref().is_some_and(Interception::is_stale) {
             return;
         }
-        self.bindings.retain_ports_of(&model);
-        self.proxy.apply(&model);
+        if let Some(interception) = &mut self.interception {
+            interception.announce(&model);
+        }
         self.current_model = Some(model);
         let is_complete = self.assembler.awaits().is_none();
         if is_complete {
@@ -88,7 +105,7 @@ impl UpdateApplier {
     /// Forgets ports that cannot be bound, so that the controller sends them again.
     fn remove_ports(&mut self, ports: &[String]) {
         if !ports.is_empty() {
-            self.apply_changes(ResourceType::NativePort, Vec::new(), ports);
+            self.apply_changes(ResourceType::NativePort, Vec::new(), ports.to_vec());
             self.serve_latest_model();
         }
     }
@@ -128,9 +145,9 @@ impl UpdateHandler for UpdateApplier {
         let Update { kind, changed, removed, bytes } = update;
         let resource_count = changed.len() + removed.len();
         let names: Vec<String> = changed.iter().map(|resource| resource.name.clone()).collect();
-        let mut rejected = self.apply_changes(kind, changed, &removed);
+        let mut rejected = self.apply_changes(kind, changed, removed);
         self.serve_latest_model();
-        if kind == ResourceType::NativePort {
+        if kind == ResourceType::NativePort && self.interception.is_none() {
             let rejected_names: HashSet<&str> =
                 rejected.iter().map(|rejected| rejected.name.as_str()).collect();
             let accepted: Vec<String> =

@@ -23,6 +23,8 @@ struct ExplainPage<'a> {
     method: &'a str,
     url: &'a str,
     headers: &'a str,
+    /// The namespace of the pod that calls. `None` if there is no mesh.
+    client: Option<&'a str>,
     port_offset: u16,
     error: Option<String>,
     request: Option<RequestResult<'a>>,
@@ -60,13 +62,19 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
     let (overview, parameters) = (context.overview, context.parameters);
     let method = Some(parameters.get("method")).filter(|method| !method.is_empty()).unwrap_or("GET");
     let (url, headers) = (parameters.get("url"), parameters.get("headers"));
-    let query = (!url.is_empty()).then(|| parse(method, url, headers)).transpose();
+    let client = overview.has_mesh().then(|| parameters.get("client").trim());
+    let with_client = |query: Query| match client.filter(|namespace| !namespace.is_empty()) {
+        Some(namespace) => query.with_client(namespace),
+        None => query,
+    };
+    let query = (!url.is_empty()).then(|| parse(method, url, headers).map(with_client)).transpose();
     let report = query.as_ref().ok().and_then(Option::as_ref).map(|query| overview.explain(query));
     let page = ExplainPage {
         layout: context.layout("Explain"),
         method,
         url,
         headers,
+        client,
         port_offset: overview.port_offset,
         error: query.as_ref().err().map(ToString::to_string),
         request: report.as_ref().and_then(Report::http).map(|explanation| result(context, explanation)),
@@ -144,7 +152,7 @@ fn verdict(explanation: &Explanation, backends: &[BackendResult<'_>]) -> Health 
     match (explanation.outcome, explanation.status) {
         _ if certificate.is_some_and(|certificate| certificate.expired) => Health::Failing,
         (Outcome::Reject, _) | (_, Some(500..)) => Health::Failing,
-        (_, Some(400..)) => Health::Degraded,
+        (Outcome::Bypass, _) | (_, Some(400..)) => Health::Degraded,
         _ => best_backend.unwrap_or(Health::Healthy),
     }
 }

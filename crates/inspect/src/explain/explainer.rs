@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use portcullis_model::{Model, Origin, Port, Reason, Transport};
+use portcullis_resolve::mesh_fleet;
 
 use super::explanation::{Explanation, Rejection};
 use super::listeners::{PortTables, binds};
@@ -13,7 +14,7 @@ use super::{Detail, RequestQuery, nearest, trace};
 /// Explains requests against one model. A port's tables are built when a request first reaches it, and then kept.
 pub struct Explainer {
     model: Model,
-    /// The TCP ports of the model and of its fleets.
+    /// The TCP ports of the model and of its Gateways' fleets.
     ports: Vec<BoundPort>,
 }
 
@@ -44,7 +45,8 @@ impl BoundPort {
 impl Explainer {
     /// Prepares for a model, with whose parts it shares memory.
     pub fn new(model: &Model) -> Explainer {
-        let ports = model.ports.iter().chain(model.fleets.values().flat_map(|ports| ports.iter()));
+        let fleets = model.fleets.iter().filter(|(fleet, _)| **fleet != mesh_fleet());
+        let ports = model.ports.iter().chain(fleets.flat_map(|(_, ports)| ports.iter()));
         let ports =
             ports.filter(|(bind, _)| bind.transport == Transport::Tcp).map(|(bind, port)| BoundPort {
                 address: SocketAddr::new(bind.ip, bind.port),
@@ -68,18 +70,14 @@ impl Explainer {
         self.explain_in(query, Detail::Alternatives)
     }
 
-    /// What happens to a request, without the other rules and the near misses. It costs one lookup.
-    pub(crate) fn route(&self, query: &RequestQuery) -> Explanation {
-        self.explain_in(query, Detail::Outcome)
-    }
-
     /// The Gateways that would serve a request, each at an address of its own.
     pub(crate) fn gateways(&self, query: &RequestQuery) -> BTreeSet<&Origin> {
         let ports = self.ports.iter().filter(|port| port.accepts(query));
         ports.filter_map(|port| Some(&port.tables().listener_for_host(query)?.id.gateway)).collect()
     }
 
-    fn explain_in(&self, query: &RequestQuery, detail: Detail) -> Explanation {
+    /// With [`Detail::Outcome`] it costs one lookup.
+    pub(crate) fn explain_in(&self, query: &RequestQuery, detail: Detail) -> Explanation {
         let mut explanation = Explanation::new(query);
         let traced = self.port(query).and_then(|port| {
             explanation.address = Some(port.address.to_string());

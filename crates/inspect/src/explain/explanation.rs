@@ -9,6 +9,7 @@ use portcullis_telemetry::EndpointsReport;
 use serde::Serialize;
 
 use super::candidates::{Candidate, MatchView};
+use super::mesh::MeshView;
 use super::query::RequestQuery;
 use super::{admin, scheme_name};
 use crate::effective_policies::PolicyView;
@@ -37,6 +38,9 @@ pub struct Explanation {
     pub location: Option<String>,
     /// The request as it is routed.
     pub request: RequestView,
+    /// The Service and the group of routes, for a call from a pod.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mesh: Option<MeshView>,
     /// The address and port of the listeners, without the port offset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
@@ -100,6 +104,8 @@ pub enum Outcome {
     Respond,
     /// No rule matches: the gateway responds with an error or closes the connection.
     Reject,
+    /// It is a call to a Service that the mesh does not intercept.
+    Bypass,
 }
 
 /// The request in canonical form.
@@ -502,6 +508,7 @@ impl Explanation {
                 path: query.path.clone(),
                 query: query.query.clone(),
             },
+            mesh: None,
             address: None,
             tls: None,
             gateway: None,

@@ -23,6 +23,8 @@ pub struct RequestQuery {
     pub(crate) locality: Locality,
     /// The namespace and name of the Gateway whose address the client connects to, if that is known.
     pub(crate) gateway: Option<(String, String)>,
+    /// The namespace of the pod that calls a Service through the mesh.
+    pub(crate) client: Option<String>,
     /// As written, without the query.
     pub(crate) path: String,
     pub(crate) query: Option<String>,
@@ -91,6 +93,7 @@ impl RequestQuery {
             port_offset: 0,
             locality: Locality::default(),
             gateway: None,
+            client: None,
             path: if path.is_empty() { "/".to_owned() } else { path.to_owned() },
             query,
             headers: with_host(parse_headers(headers)?, authority),
@@ -115,6 +118,10 @@ impl RequestQuery {
     #[must_use]
     pub fn through(self, namespace: &str, name: &str) -> RequestQuery {
         RequestQuery { gateway: Some((namespace.to_owned(), name.to_owned())), ..self }
+    }
+
+    pub(crate) fn with_client(self, namespace: String) -> RequestQuery {
+        RequestQuery { client: Some(namespace), ..self }
     }
 
     /// Sets the headers that the listener's filters, if there are any, are assumed to set.

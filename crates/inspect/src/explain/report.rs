@@ -10,7 +10,7 @@ use portcullis_store::Store;
 use portcullis_telemetry::EndpointsReport;
 use serde::Serialize;
 
-use super::{Explainer, Explanation, RequestQuery, admin, l4};
+use super::{Detail, Explainer, Explanation, Mesh, RequestQuery, admin, l4};
 use crate::offline::unserved_routes;
 use crate::render::Paint;
 use crate::{Offline, acme};
@@ -45,10 +45,32 @@ impl Query {
     pub fn explain(&self, offline: &Offline, admin: Option<SocketAddr>) -> Result<Report, FatalError> {
         let live = admin.map(admin::fetch).transpose()?;
         let resolved = offline.resolver.resolved();
+        if let Some(report) = self.explain_call(offline.mesh()) {
+            return Ok(report);
+        }
         let port_offset = live.as_ref().and_then(|live| live.port_offset).map_or(0, NonZeroU16::get);
         let query = self.with_proxy_offset(port_offset, &resolved.model);
         let report = query.explain_with(&Explainer::new(&resolved.model), live.as_ref());
         Ok(query.with_diagnostics(report, &offline.store, resolved))
+    }
+
+    /// Makes it a call from a pod in this namespace to the Service that its host names.
+    #[must_use]
+    pub fn with_client(mut self, namespace: &str) -> Query {
+        let (Query::Request(RequestQuery { client, .. })
+        | Query::Connection(l4::ConnectionQuery { client, .. })) = &mut self;
+        *client = Some(namespace.to_owned());
+        self
+    }
+
+    /// `None` unless it has a client.
+    pub(crate) fn explain_call(&self, mesh: Mesh<'_>) -> Option<Report> {
+        Some(Report(match self {
+            Query::Request(query) => {
+                Layer::Http(Box::new(mesh.request(query.client.as_ref()?, query, Detail::Alternatives)))
+            }
+            Query::Connection(query) => Layer::L4(Box::new(mesh.connection(query.client.as_ref()?, query))),
+        }))
     }
 
     /// This query with the port offset of a running proxy, unless it has one already. A port that clients cannot use, but

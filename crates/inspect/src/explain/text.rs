@@ -48,14 +48,21 @@ pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     let summary = match explanation.outcome {
         Outcome::Redirect => paint.good(summary),
         Outcome::Forward if explanation.status.is_none() => paint.good(summary),
-        Outcome::Forward | Outcome::Respond => paint.warning(summary),
+        Outcome::Forward | Outcome::Respond | Outcome::Bypass => paint.warning(summary),
         Outcome::Reject => paint.error(summary),
     };
     page.painted_row("result", &summary);
     if let Some(handshake) = &explanation.tls {
         tls(handshake, &mut page);
     }
-    page.listener(explanation.listener.as_ref(), explanation.gateway.as_ref(), &explanation.rival_listeners);
+    match &explanation.mesh {
+        Some(mesh) => page.list("mesh", mesh.lines().into_iter()),
+        None => page.listener(
+            explanation.listener.as_ref(),
+            explanation.gateway.as_ref(),
+            &explanation.rival_listeners,
+        ),
+    }
     page.list("pre-route", explanation.listener_filters.iter().map(filter));
     if !explanation.listener_filters.is_empty() {
         page.row("", "rules match the request as these filters leave it; use --granted to set their headers");
@@ -141,6 +148,7 @@ fn outcome(explanation: &Explanation) -> String {
     let message = explanation.message.as_deref().unwrap_or_default();
     match (explanation.outcome, status) {
         (Outcome::Forward, None) => "forwarded to a backend".to_owned(),
+        (Outcome::Bypass, _) => bypass(message),
         (Outcome::Redirect, status) => {
             let location = explanation.location.as_deref().unwrap_or_default();
             format!("{} to {location}", status.unwrap_or_default())
@@ -151,6 +159,10 @@ fn outcome(explanation: &Explanation) -> String {
         },
         (Outcome::Respond | Outcome::Reject, None) => format!("no response ({reason}): {message}"),
     }
+}
+
+pub(super) fn bypass(reason: &str) -> String {
+    format!("not intercepted, so it goes to the Service's own endpoints: {reason}")
 }
 
 pub(super) fn tls(tls: &Tls, page: &mut Page) {

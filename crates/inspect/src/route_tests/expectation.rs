@@ -8,11 +8,12 @@ use super::reference::Reference;
 use crate::explain::{BackendView, Explanation, Object, Outcome, RuleView};
 
 /// The values of `outcome`, which are those of `explain -o json`.
-pub(super) const OUTCOMES: [(&str, Outcome); 4] = [
+pub(super) const OUTCOMES: [(&str, Outcome); 5] = [
     ("forward", Outcome::Forward),
     ("redirect", Outcome::Redirect),
     ("respond", Outcome::Respond),
     ("reject", Outcome::Reject),
+    ("bypass", Outcome::Bypass),
 ];
 
 /// One field of a case's `expect`.
@@ -173,7 +174,7 @@ fn summary(got: &Explanation) -> String {
                 join(serving(got).map(|one| Reference::to(&one.object, one.port).to_string()))
             )
         }
-        Outcome::Redirect | Outcome::Respond | Outcome::Reject => got.summary(),
+        Outcome::Redirect | Outcome::Respond | Outcome::Reject | Outcome::Bypass => got.summary(),
     }
 }
 

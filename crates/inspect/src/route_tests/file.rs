@@ -42,7 +42,27 @@ pub(super) struct TestCase {
 /// What a document sets for all of its cases.
 struct Defaults {
     namespace: String,
-    gateway: Option<Reference>,
+    entry: Option<Entry>,
+}
+
+/// Where a request enters.
+#[derive(Clone)]
+enum Entry {
+    Gateway(Reference),
+    /// The mesh, from a pod in this namespace.
+    Client(String),
+}
+
+impl Entry {
+    fn of(fields: &Fields<'_>, default_namespace: &str) -> ParseResult<Option<Entry>> {
+        let gateway = fields.optional("gateway", |value| reference(value, default_namespace))?;
+        match (gateway, fields.optional("client", namespace)?) {
+            (Some(_), Some(_)) => {
+                Err(invalid(fields.required("client")?, "gateway and client exclude each other"))
+            }
+            (gateway, client) => Ok(gateway.map(Entry::Gateway).or(client.map(Entry::Client))),
+        }
+    }
 }
 
 impl TestSuite {
@@ -60,6 +80,11 @@ impl TestSuite {
     /// As for [`read`](Self::read).
     pub fn parse(file: &Path, bytes: &[u8]) -> Result<TestSuite, Vec<Diagnostic>> {
         Self::of_documents(file, &parse_documents(file, bytes)?)
+    }
+
+    /// Whether a case calls a Service through the mesh.
+    pub fn has_client(&self) -> bool {
+        self.cases.iter().any(|case| case.query.client.is_some())
     }
 
     fn of_documents(file: &Path, documents: &[YamlValue]) -> Result<TestSuite, Vec<Diagnostic>> {
@@ -87,10 +112,9 @@ impl TestSuite {
 
 fn document(value: &YamlValue) -> ParseResult<Vec<ParseResult<TestCase>>> {
     check_version(value)?;
-    let fields = Fields::of(value, &[TEST_FILE_KEY, "namespace", "gateway", "cases"])?;
+    let fields = Fields::of(value, &[TEST_FILE_KEY, "namespace", "gateway", "client", "cases"])?;
     let namespace = fields.optional("namespace", namespace)?.unwrap_or_else(|| "default".to_owned());
-    let gateway = fields.optional("gateway", |value| reference(value, &namespace))?;
-    let defaults = Defaults { namespace, gateway };
+    let defaults = Defaults { entry: Entry::of(&fields, &namespace)?, namespace };
     let list = fields.required("cases")?;
     let cases = list.items().filter(|cases| !cases.is_empty());
     let cases = cases.ok_or_else(|| invalid(list, "expected a list of at least one case"))?;
@@ -125,26 +149,25 @@ fn case(value: &YamlValue, defaults: &Defaults) -> ParseResult<TestCase> {
 
 /// `[METHOD] URL`, or a mapping.
 fn request(value: &YamlValue, defaults: &Defaults) -> ParseResult<(String, RequestQuery)> {
-    let through =
-        |query: RequestQuery, gateway: Option<&Reference>| match gateway.or(defaults.gateway.as_ref()) {
-            Some(gateway) => query.through(&gateway.namespace, &gateway.name),
-            None => query,
-        };
+    let through = |query: RequestQuery, entry: Option<Entry>| match entry.or_else(|| defaults.entry.clone()) {
+        Some(Entry::Gateway(gateway)) => query.through(&gateway.namespace, &gateway.name),
+        Some(Entry::Client(namespace)) => query.with_client(namespace),
+        None => query,
+    };
     if let Some(line) = value.text() {
         let (method, url) = line.trim().split_once(' ').unwrap_or(("GET", line.trim()));
         let url = url.trim_start();
         let query = RequestQuery::new(method, url, &[]).map_err(|error| bad_request(value, &error))?;
         return Ok((format!("{method} {url}"), through(query, None)));
     }
-    let fields = Fields::of(value, &["method", "url", "headers", "granted", "gateway"])?;
+    let fields = Fields::of(value, &["method", "url", "headers", "granted", "gateway", "client"])?;
     let method = fields.optional("method", text)?.unwrap_or_else(|| "GET".to_owned());
     let url = text(fields.required("url")?)?;
     let granted = fields.optional("granted", headers)?.unwrap_or_default();
     let query = RequestQuery::new(&method, &url, &fields.optional("headers", headers)?.unwrap_or_default())
         .and_then(|query| query.granted(&granted))
         .map_err(|error| bad_request(value, &error))?;
-    let gateway = fields.optional("gateway", |value| reference(value, &defaults.namespace))?;
-    Ok((format!("{method} {url}"), through(query, gateway.as_ref())))
+    Ok((format!("{method} {url}"), through(query, Entry::of(&fields, &defaults.namespace)?)))
 }
 
 fn bad_request(request: &YamlValue, error: &QueryError) -> Box<Diagnostic> {
@@ -218,7 +241,7 @@ fn outcome(value: &YamlValue) -> ParseResult<Outcome> {
     let found = OUTCOMES.iter().find(|(name, _)| Some(*name) == value.text());
     found
         .map(|(_, outcome)| *outcome)
-        .ok_or_else(|| invalid(value, "expected forward, redirect, respond or reject"))
+        .ok_or_else(|| invalid(value, "expected forward, redirect, respond, reject or bypass"))
 }
 
 fn number(value: &YamlValue, range: RangeInclusive<u16>) -> ParseResult<u16> {

@@ -9,7 +9,7 @@ use portcullis_files::rules::MISSING;
 use super::coverage::{Coverage, ReachedRules};
 use super::expectation::{Difference, Expectation, names_rule};
 use super::file::{TestCase, TestSuite};
-use crate::explain::{Candidate, Explainer, Explanation, Outcome};
+use crate::explain::{Candidate, Detail, Explainer, Explanation, Outcome};
 use crate::offline::{ForCluster, Offline, ServingOptions};
 
 /// How many failed cases get notes on their cause. Finding it visits every rule for the request's host.
@@ -51,7 +51,10 @@ impl Manifests {
         {
             return Err(FatalError::usage(format!("{}: no such file or directory", position.file.display())));
         }
-        if errors.is_empty() && offline.store.list(Kind::Gateway).next().is_none() {
+        let has = |kind| offline.store.list(kind).next().is_some();
+        let has_parent =
+            has(Kind::Gateway) || (has(Kind::Service) && offline.resolver.engine().mesh.is_some());
+        if errors.is_empty() && !has_parent {
             return Err(FatalError::usage("the manifests have no Gateway").hint(
                 "pass the Gateway and the routes with --from; the default is the test file's directory",
             ));
@@ -163,25 +166,32 @@ impl Runner<'_> {
     /// Which of several Gateways a client reaches is up to DNS, so the case has to say.
     fn ambiguous_gateway(&self, case: &TestCase) -> Option<Difference> {
         let gateways = self.explainer.gateways(&case.query);
-        (gateways.len() > 1).then(|| Difference {
+        (gateways.len() > 1 && case.query.client.is_none()).then(|| Difference {
             field: "gateway",
             expected: "one that serves the host and port".to_owned(),
             actual: gateways.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
         })
     }
 
+    fn explain(&self, case: &TestCase, detail: Detail) -> Explanation {
+        match &case.query.client {
+            Some(client) => self.offline.mesh().request(client, &case.query, detail),
+            None => self.explainer.explain_in(&case.query, detail),
+        }
+    }
+
     fn compare(&mut self, case: &TestCase) -> (Vec<Difference>, Vec<String>) {
         let differences = |got: &Explanation| -> Vec<Difference> {
             case.expectations.iter().filter_map(|expectation| expectation.difference(got)).collect()
         };
-        let got = self.explainer.route(&case.query);
+        let got = self.explain(case, Detail::Outcome);
         self.reached.add(self.offline, &got);
         let found = differences(&got);
         self.failures += usize::from(!found.is_empty());
         if found.is_empty() || self.failures > MAX_EXPLAINED_FAILURES {
             return (found, Vec::new());
         }
-        let mut got = self.explainer.explain(&case.query);
+        let mut got = self.explain(case, Detail::Alternatives);
         got.not_served = self.offline.unserved_routes(&got.request.host, case.query.listener_port());
         let found = differences(&got);
         let notes = notes(case, &got, &found);

@@ -132,6 +132,11 @@ impl Controller {
             ));
         }
         match engine {
+            EngineName::Envoy if self.fleets.has_mesh() => {
+                let failure = FatalError::usage("--mesh needs --engine native");
+                Err(failure
+                    .hint("run a second controller with --engine native --mesh beside the one for Envoy"))
+            }
             EngineName::Envoy => {
                 let mut settings = self.data_plane.envoy(0)?;
                 settings.upstreams = self.upstreams.scope();
@@ -215,6 +220,8 @@ mod tests {
         assert!(matches!(native.fleet_engine(), Ok(FleetEngine::Native)));
         assert_eq!(native.proxy_args(), ["--allow-backend=::1/128", "--trusted-proxies=::/0"]);
         assert!(parse("--engine native").unwrap().embedded_options().is_err());
+        assert!(parse("--mesh").unwrap().embedded_options().is_err());
+        assert!(parse("--data-plane fleet --mesh").unwrap().fleet_engine().is_err());
         assert!(parse("--data-plane fleet --xds-certificates /x --xds-secret a/b").is_err());
     }
 

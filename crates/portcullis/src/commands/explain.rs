@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 use portcullis_controller::FatalError;
 use portcullis_inspect::explain::{ConnectionQuery, Query, RequestQuery};
 use portcullis_inspect::render::Paint;
@@ -20,6 +21,7 @@ use crate::progress;
   portcullis explain http://shop.localhost/ --from examples/quickstart
   portcullis explain POST https://shop.localhost/ -H 'x-version: 2' --from gateway.yaml -o json
   portcullis explain tls://db.example:5432 --from gateway.yaml
+  portcullis explain http://cart.shop/ --client web --from cart.yaml
 
 tls://HOST:PORT explains a TLS connection to a TLSRoute, by its SNI; tcp://HOST:PORT and
 udp://HOST:PORT explain traffic to TCP and UDP listeners.
@@ -35,6 +37,9 @@ pub(crate) struct Explain {
     /// A header that the listener's ExternalAuth filters would set before route matching (repeatable)
     #[arg(long, value_name = "NAME: VALUE")]
     granted: Vec<String>,
+    /// Explain a call from a pod in this namespace to the Service that the URL names (implies --mesh)
+    #[arg(long, value_name = "NAMESPACE", value_parser = NonEmptyStringValueParser::new(), conflicts_with_all = ["admin", "port_offset", "granted", "envoy"])]
+    client: Option<String>,
     /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input (repeatable)
     #[arg(long, value_name = "PATH", required_unless_present_any = ["kubeconfig", "context"], conflicts_with_all = ["kubeconfig", "context"])]
     from: Vec<PathBuf>,
@@ -61,10 +66,14 @@ pub(crate) struct Explain {
 impl Explain {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let (method, url, extra_paths) = self.request()?;
-        let query = self.query(method, url)?;
+        let (mut query, mut settings) = (self.query(method, url)?, self.resolution.settings());
+        if let Some(namespace) = &self.client {
+            query = query.with_client(namespace);
+            settings.mesh.get_or_insert_default();
+        }
         let paths: Vec<PathBuf> =
             self.from.iter().cloned().chain(extra_paths.iter().map(PathBuf::from)).collect();
-        let mut offline = self.access.read_cluster_or(&paths, self.envoy, self.resolution.settings())?;
+        let mut offline = self.access.read_cluster_or(&paths, self.envoy, settings)?;
         if let Some(admin) = self.admin {
             offline.read_acme_states(admin)?;
         }

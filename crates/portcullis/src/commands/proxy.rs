@@ -35,6 +35,9 @@ pub(crate) struct Proxy {
     /// controller
     #[arg(long, value_name = "DIR", default_value = "/var/lib/portcullis")]
     state_dir: PathBuf,
+    /// Be the mesh's proxy for the node that --node-id names, with the agent at this Unix socket
+    #[arg(long, value_name = "SOCKET")]
+    mesh_agent: Option<PathBuf>,
     #[command(flatten)]
     upstreams: UpstreamOptions,
     #[command(flatten)]
@@ -55,7 +58,10 @@ impl Proxy {
             state_dir: self.state_dir,
             drain: self.data_plane.overrides().drain(None),
         };
-        runtime()?.block_on(proxy.run(options))?;
+        match self.mesh_agent {
+            Some(socket) => runtime()?.block_on(proxy.run_in_mesh(options, socket))?,
+            None => runtime()?.block_on(proxy.run(options))?,
+        }
         Ok(Outcome::Clean)
     }
 }

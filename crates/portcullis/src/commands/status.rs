@@ -11,7 +11,7 @@ use portcullis_inspect::overview::Overview;
 use portcullis_inspect::render::{
     Paint, diagnostics_text, status_table, statuses_json_with_policies, statuses_text_with_policies,
 };
-use portcullis_inspect::{EffectivePolicies, Offline};
+use portcullis_inspect::{EffectivePolicies, Offline, mesh_nodes_text};
 
 use crate::exit::{self, Outcome};
 use crate::options::{AccessOptions, ResolutionOptions, values};
@@ -90,7 +90,20 @@ impl Status {
             );
         }
         print_notes(&offline, running.as_ref(), format);
+        if self.paths.is_empty() && offline.resolver.engine().mesh.is_some() {
+            self.print_mesh_nodes(format)?;
+        }
         Ok(exit::report_rejected(offline))
+    }
+
+    /// JSON and YAML are left to the statuses.
+    fn print_mesh_nodes(&self, format: Format) -> Result<(), FatalError> {
+        let text = progress::show("Asking the mesh's proxies", || mesh_nodes_text(&self.access.access()))?;
+        match format {
+            Format::Table | Format::Text => output::print(&format!("\n{text}"))?,
+            Format::Json | Format::Yaml => output::print_error(&text),
+        }
+        Ok(())
     }
 }
 

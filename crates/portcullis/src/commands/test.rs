@@ -73,7 +73,10 @@ impl Test {
             let _ = fs::write(path, "");
         }
         let suites = self.suites()?;
-        let (paths, settings) = (self.manifest_paths(), self.resolution.settings());
+        let (paths, mut settings) = (self.manifest_paths(), self.resolution.settings());
+        if suites.iter().any(TestSuite::has_client) {
+            settings.mesh.get_or_insert_default();
+        }
         let manifests = progress::show_load(|| match self.target {
             Target::Files => Manifests::for_files(&paths, self.envoy, settings),
             Target::Cluster => Manifests::for_cluster(&paths, self.envoy, settings),

@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 use portcullis_controller::{FleetConfig, FleetEngine, NamespacedName};
 use portcullis_model::UpstreamScope;
 
-use crate::options::values;
+use crate::options::{MeshFlags, values};
 
 /// Where traffic is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -62,6 +62,8 @@ pub(crate) struct FleetOptions {
     /// During CA rotation, how long the new CA is trusted before it signs certificates (default: 1h)
     #[arg(long, value_name = "TIME", value_parser = values::duration, conflicts_with = "xds_certificates")]
     xds_ca_overlap: Option<Duration>,
+    #[command(flatten)]
+    mesh: MeshFlags,
 }
 
 /// The default listen address of the xDS server.
@@ -86,6 +88,7 @@ impl FleetOptions {
             ("--image", self.image.is_some()),
             ("--platform-uids", self.platform_uids),
             ("--xds-ca-overlap", self.xds_ca_overlap.is_some()),
+            ("--mesh", self.has_mesh()),
         ];
         options.into_iter().find(|(_, given)| *given).map(|(option, _)| option)
     }
@@ -93,6 +96,10 @@ impl FleetOptions {
     /// The proxy that fleets run.
     pub(crate) fn engine(&self) -> EngineName {
         self.engine.unwrap_or_default()
+    }
+
+    pub(crate) fn has_mesh(&self) -> bool {
+        self.mesh.options().is_some()
     }
 
     /// Whether `--envoy-image` was given.
@@ -122,6 +129,7 @@ impl FleetOptions {
             image: self.image.as_deref().unwrap_or(IMAGE).to_owned(),
             platform_uids: self.platform_uids,
             proxy_args,
+            mesh: self.mesh.options(),
         }
     }
 }

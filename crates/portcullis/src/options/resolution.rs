@@ -3,7 +3,7 @@
 use clap::Args;
 use portcullis_inspect::ServingOptions;
 
-use super::{ExtensionOptions, RateLimitOptions};
+use super::{ExtensionOptions, MeshFlags, RateLimitOptions};
 
 #[derive(Args, Debug)]
 pub(crate) struct ResolutionOptions {
@@ -11,6 +11,8 @@ pub(crate) struct ResolutionOptions {
     rate_limits: RateLimitOptions,
     #[command(flatten)]
     extensions: ExtensionOptions,
+    #[command(flatten)]
+    mesh: MeshFlags,
 }
 
 impl ResolutionOptions {
@@ -19,6 +21,7 @@ impl ResolutionOptions {
             rate_limit_service: self.rate_limits.service(),
             applies_patches: self.extensions.enable_envoy_patch_policy,
             refuses_lua_and_wasm: self.extensions.disable_lua_and_wasm,
+            mesh: self.mesh.options(),
         }
     }
 }

@@ -38,5 +38,6 @@ pub(crate) fn collect(shared: &ProxyState) -> Vec<MetricFamily> {
     families.extend(MetricFamily::of_traffic(&traffic::read(shared), shared.options.limits.metric_series));
     families.extend(shared.controller_metrics.get().into_iter().flat_map(|collect| collect()));
     families.extend(shared.cluster_sync.get().map(|read| MetricFamily::cluster_staleness(read().staleness)));
+    families.extend(shared.mesh_report.get().map(|read| MetricFamily::mesh_pods(&read())));
     families
 }

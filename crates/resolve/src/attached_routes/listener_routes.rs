@@ -162,6 +162,21 @@ impl Query for ListenerRoutes {
     }
 }
 
+/// Query: the names of a Service's listeners, which exist as long as they have routes.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct RoutedListeners {
+    pub(crate) service: ObjectKey,
+}
+
+impl Query for RoutedListeners {
+    type Value = Vec<Arc<str>>;
+
+    fn compute(&self, view: &View<'_>) -> Vec<Arc<str>> {
+        let routes = RoutesOf { parent: self.service.clone(), indexed_under: [self.service.clone()].into() };
+        view.get(&AggregateOf(routes)).combined.keys().cloned().collect()
+    }
+}
+
 /// Query: the number of accepted routes in [`ListenerRoutes`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct RouteCount {

@@ -7,13 +7,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{Cluster, ClusterKey, L4Route, Route, Rule};
+use portcullis_model::{Action, Cluster, ClusterKey, L4Route, Route, Rule, Target};
 
 use super::header_operators;
+use super::mesh::MeshAdapter;
 use crate::attachment::Attachment;
 use crate::backend_traffic::TrafficApplier;
 use crate::backends::ClusterOf;
 use crate::filter_policy::FilterApplier;
+use crate::finding::Finding;
 use crate::ingress::{HostRoute, IngressRoutes};
 use crate::listeners::DeclaredListener;
 use crate::memo::{Barrier, Query};
@@ -31,10 +33,13 @@ pub(crate) struct RouteVariants {
     pub(crate) clusters: Box<[Arc<Cluster>]>,
     /// The policies whose active health check is left out for one of its backends.
     pub(crate) skipped_checks: BTreeSet<ObjectKey>,
+    /// What its Service parents cannot serve.
+    pub(crate) mesh_findings: Box<[Finding]>,
 }
 
 impl RouteVariants {
-    /// `None` if no policy governs the route, it has no operators to expand and it is no Ingress, which is the common case.
+    /// `None` if no policy governs the route, it has no operators to expand and no Service parent, and it is no Ingress.
+    /// That is the common case.
     pub(crate) fn of(
         view: &View<'_>,
         key: &ObjectKey,
@@ -43,7 +48,9 @@ impl RouteVariants {
     ) -> Option<Box<RouteVariants>> {
         let kinds = view.get(&RoutePolicyKinds);
         let depends_on_parent = matches!(route, ServedRoute::Ingress(_))
-            || attachments.iter().any(|attachment| header_operators::are_expanded(route, attachment));
+            || attachments.iter().any(|attachment| {
+                attachment.parent.is_service() || header_operators::are_expanded(route, attachment)
+            });
         if kinds.is_empty() && !depends_on_parent {
             return None;
         }
@@ -57,13 +64,17 @@ impl RouteVariants {
                 if header_operators::are_expanded(route, attachment) {
                     header_operators::enable(&mut served);
                 }
+                if parent.is_service() {
+                    MeshAdapter { view, effects: &mut effects }.route(&mut served);
+                }
                 if let Some((_, _, same)) = by_listener.iter().find(|(_, _, other)| *other == served) {
                     served.clone_from(same);
                 }
                 by_listener.push((parent.key().clone(), Arc::clone(name), served));
             }
         }
-        let PolicyEffects { clusters: variants, skipped_checks, has_applied: true } = effects else {
+        let PolicyEffects { clusters: variants, skipped_checks, mesh_findings, has_applied: true } = effects
+        else {
             return None;
         };
         let mut keys: Vec<ClusterKey> =
@@ -76,6 +87,7 @@ impl RouteVariants {
             by_listener,
             clusters: keys.into_iter().map(cluster).collect(),
             skipped_checks,
+            mesh_findings: mesh_findings.into(),
         }))
     }
 
@@ -170,8 +182,13 @@ impl RoutePlace<'_> {
         let traffic = policies.pop_if(|last| last.policy.kind == Kind::BackendTrafficPolicy);
         let own_options = rule.options.as_ref();
         let mut rule = Rule::clone(rule);
-        if !policies.is_empty() {
-            FilterApplier { place: self, effects }.rule(&mut rule, policies);
+        match policies.first() {
+            None => {}
+            Some(AppliedPolicy { policy, .. }) if self.parent.is_service() => {
+                let failure = MeshAdapter { view: self.view, effects }.refuse(rule.id.index, policy);
+                (rule.filters, rule.action) = (Vec::new(), Action::Fail(failure));
+            }
+            Some(_) => FilterApplier { place: self, effects }.rule(&mut rule, policies),
         }
         if let Some(applied) = traffic {
             rule = TrafficApplier { place: self, effects }.rule(rule, applied);
@@ -200,6 +217,13 @@ impl RoutePlace<'_> {
             match kind {
                 Kind::BackendTrafficPolicy => {
                     TrafficApplier { place: self, effects }.l4_route(route, applied);
+                }
+                _ if self.parent.is_service() => {
+                    let failure = MeshAdapter { view: self.view, effects }.refuse(0, &applied.policy);
+                    route
+                        .backends
+                        .iter_mut()
+                        .for_each(|backend| backend.target = Target::Fail(failure.clone()));
                 }
                 _ => FilterApplier { place: self, effects }.l4_route(route, &applied, &policies),
             }

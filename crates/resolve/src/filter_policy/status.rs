@@ -1,10 +1,10 @@
 //! The status and diagnostics of a SecurityPolicy or EnvoyExtensionPolicy.
 
-use portcullis_api::{Kind, ObjectKey};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 
 use super::routes::CarriesNoHttp;
 use super::{FiltersOf, Traffic, http_only_fields};
-use crate::causes::POLICY_PARTLY_FOR_HTTP;
+use crate::causes::{MESH_PROTECTION_REFUSED, POLICY_PARTLY_FOR_HTTP};
 use crate::finding::Finding;
 use crate::listeners::parent_of;
 use crate::outcome::Outcome;
@@ -17,6 +17,14 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 
 fn findings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec<Finding> {
     let PolicyUse { target, ancestor, merged_into } = *policy_use;
+    if ancestor.kind == Kind::Service {
+        let message = format!("it cannot be enforced for {ancestor}, a parent of {}", target.object);
+        return vec![Finding::new(
+            &MESH_PROTECTION_REFUSED,
+            FieldPath::of("spec").field("targetRefs"),
+            message,
+        )];
+    }
     let is_whole_target = *view.get(&CarriesNoHttp { target: target.clone() });
     let convert = |listener: Option<&CoveredListener>, l4_route_kind: Option<Kind>| {
         let traffic =

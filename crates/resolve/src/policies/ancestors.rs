@@ -126,7 +126,7 @@ pub(crate) fn is_backend_used(view: &View<'_>, backend: &ObjectKey) -> bool {
     !view.get(&GatewaysUsing { backend: backend.clone() }).is_empty()
 }
 
-/// Query: the managed Gateways that use a backend, through a route, a listener filter or a policy.
+/// Query: the managed Gateways and parent Services that use a backend, through a route, a listener filter or a policy.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct GatewaysUsing {
     backend: ObjectKey,
@@ -141,7 +141,8 @@ impl Query for GatewaysUsing {
         for route in kinds.iter().flat_map(|kind| view.referring(*kind, &self.backend)) {
             for attachment in view.get(&Attachments { route }).iter().filter(|found| found.listeners.is_ok())
             {
-                if let Some(gateway) = attachment.parent.gateway(view) {
+                let is_usable = !attachment.parent.is_service() || self.backend.kind == Kind::Service;
+                if let Some(gateway) = attachment.parent.gateway(view).filter(|_| is_usable) {
                     gateways.insert((gateway, attachment.controller.clone()));
                 }
             }

@@ -8,6 +8,7 @@ use portcullis_model::{Cluster, ClusterKey, HostPattern};
 
 use super::hierarchy::{AppliedPolicy, AttachedPolicy, listener_policies, section_policies};
 use crate::attachment::{AttachPoints, RouteParent};
+use crate::finding::Finding;
 use crate::routes::ServedRoute;
 use crate::view::View;
 
@@ -17,6 +18,8 @@ pub(crate) struct PolicyEffects {
     /// The clusters that have settings from a policy.
     pub(crate) clusters: BTreeMap<ClusterKey, Arc<Cluster>>,
     pub(crate) skipped_checks: BTreeSet<ObjectKey>,
+    /// What a Service parent cannot serve.
+    pub(crate) mesh_findings: Vec<Finding>,
     pub(crate) has_applied: bool,
 }
 

@@ -2,7 +2,7 @@
 
 mod skipped_checks;
 
-use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 
 use crate::attached_routes;
 use crate::backend_traffic::{SettingsOf, module_error, unused_by};
@@ -27,6 +27,14 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
             findings.extend(module_error(view, &settings.traffic, &gateway));
         }
         findings.extend(unused_fields(view, key, target));
+        if ancestor.kind == Kind::Service {
+            findings.extend(ignored(
+                view,
+                key,
+                &[NOT_IN_MESH],
+                "the mesh has neither active health checks nor global limits",
+            ));
+        }
         findings.extend(skipped_checks::findings(view, key, target));
         findings
     })
@@ -34,6 +42,9 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 
 /// The fields that need a known set of endpoints.
 const ENDPOINT_FIELDS: &[&str] = &["healthCheck.active", "loadBalancer"];
+
+/// The fields that have no effect for a Service parent.
+const NOT_IN_MESH: &[&str] = &["healthCheck.active", "rateLimit.global"];
 
 /// Warns about fields that cannot apply to a target. A policy on a Gateway or listener gets a warning only if none of its
 /// listeners can carry a route that uses the field.
@@ -45,7 +56,11 @@ fn unused_fields(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Fi
         Some(protocol) => unused_by(protocol),
         None => l4_protocol(view, target).and_then(unused_by),
     };
-    let Some((lists, reason)) = unused else { return Vec::new() };
+    unused.map_or_else(Vec::new, |(lists, reason)| ignored(view, policy, lists, reason))
+}
+
+/// A warning for each of these fields that the policy sets.
+fn ignored(view: &View<'_>, policy: &ObjectKey, lists: &[&[&str]], reason: &str) -> Vec<Finding> {
     let (settings, mut validator) = (settings(view, policy), Validator::new(view));
     for field in lists.iter().copied().flatten() {
         for (path, _) in matching_values(&settings, &FieldPath::of("spec"), field) {

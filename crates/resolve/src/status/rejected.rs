@@ -11,7 +11,7 @@ use portcullis_store::AdmissionError;
 use serde_json::Value;
 
 use super::envoy_gateway_policy_outcome;
-use crate::attachment::{AttachPoints, RouteParent};
+use crate::attachment::{AttachPoints, RouteParent, service_attachment};
 use crate::engine::Source;
 use crate::finding::{Conditions, admission_message, condition};
 use crate::gateway_classes::Class;
@@ -87,7 +87,10 @@ fn route(view: &View<'_>, key: &ObjectKey, error: &AdmissionError) -> Option<Sta
     let references =
         written.iter().filter_map(|parent| serde_json::from_value::<ParentRef>(parent.clone()).ok());
     let parents = references.filter_map(|parent_ref| {
-        let controller_name = controller(view, RouteParent::of(&parent_ref, key)?)?;
+        let controller_name = match RouteParent::of(&parent_ref, key) {
+            Some(parent) => controller(view, parent)?,
+            None => service_attachment(view, 0, &parent_ref, key)?.controller,
+        };
         let conditions = rejection_conditions(error, &[(condition::ACCEPTED, "UnsupportedValue")]);
         Some(RouteParentStatus { parent_ref, controller_name, conditions })
     });

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portcullis_model::UpstreamScope;
 use portcullis_resolution_testing::agreement;
 use portcullis_resolution_testing::universe::{self, Edit, runner_for};
-use portcullis_resolve::{CAUSES, Engine, Placement, Resolver};
+use portcullis_resolve::{CAUSES, Engine, MeshOptions, Placement, Resolver};
 use portcullis_store::{Change, Store};
 use proptest::prelude::*;
 use proptest::test_runner::TestError;
@@ -32,6 +32,7 @@ fn an_update_equals_a_rebuild() {
             1 => cluster(),
             3 | 4 => Engine { applies_patches: kind == 3, ..Engine::envoy_from_files() },
             5 => Engine::native_from_files().assuming_bound(),
+            6 => Engine { mesh: Some(MeshOptions::default()), ..cluster() },
             _ => Engine { placement: Placement::Fleets, ..Engine::native_from_files() },
         };
         // As on Envoy: these add warnings and change nothing else.
@@ -50,10 +51,12 @@ fn an_update_equals_a_rebuild() {
     // Runs of their own, because these edits replace the Gateway that the others build on.
     let acme_edits = prop::collection::vec(universe::edit_with_acme(), 1..ACME_EDITS);
     let ingress_edits = prop::collection::vec(universe::edit_with_ingresses(), 1..EDITS);
+    let mesh_edits = prop::collection::vec(universe::edit_with_mesh(), 1..EDITS);
     let result = runner_for(runs)
         .run(&(edits, kind.clone()), check)
         .and_then(|()| runner_for(runs / 3).run(&(acme_edits, kind.clone()), check))
-        .and_then(|()| runner_for(runs / 4).run(&(ingress_edits, kind), check));
+        .and_then(|()| runner_for(runs / 4).run(&(ingress_edits, kind), check))
+        .and_then(|()| runner_for(runs / 4).run(&(mesh_edits, Just(6)), check));
     match result {
         Ok(()) => {}
         Err(TestError::Fail(why, (edits, _))) => panic!("{why}\nafter\n{}", describe(&edits)),

@@ -11,6 +11,7 @@ use portcullis_model::{EndpointsKey, Origin, Reason};
 use super::route::STATUS_CLASSES;
 use super::{Durations, MetricFamily, MetricValue, Series, WorkerMetrics, XdsMetrics, series};
 use crate::entry::L4Protocol;
+use crate::mesh::{MeshReport, PodState};
 use crate::writer::process_log_lost;
 
 /// Reads one counter of a worker.
@@ -91,6 +92,15 @@ impl MetricFamily {
         let help =
             "Time since the most outdated watch of the API server was up to date; 0 while all are open.";
         MetricFamily::gauge("cluster_staleness_seconds", help, staleness.as_secs())
+    }
+
+    /// The gauge of a mesh proxy's pods.
+    #[must_use]
+    pub fn mesh_pods(report: &MeshReport) -> MetricFamily {
+        let counts =
+            PodState::ALL.map(|(state, name)| series(&[("state", name)], report.count(state) as u64));
+        let help = "The node's pods in enrolled namespaces, by whether their calls are intercepted.";
+        MetricFamily::new("mesh_pods", help, MetricValue::Gauge(counts.into()))
     }
 }
 

@@ -34,6 +34,7 @@ mod init;
 mod key_types;
 mod log;
 mod manifests_in_use;
+mod mesh;
 mod open_telemetry;
 mod openssl;
 mod otlp_partial_success;

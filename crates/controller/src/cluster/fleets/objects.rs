@@ -19,11 +19,12 @@ use portcullis_fleet::cluster::{
 use portcullis_fleet::{host, identity};
 use portcullis_store::{Change, ChangeSet, Report, ReportKey, Store};
 use portcullis_xds::Settings;
+use serde_json::json;
 use tokio::sync::watch;
 
 use super::certificates::{Certificates, DesiredSecrets};
 use super::server_tls::TlsReceiver;
-use super::{FleetConfig, FleetEngine, Fleets};
+use super::{FleetConfig, FleetEngine, Fleets, MESH_CLUSTER};
 use crate::cluster::gateways::is_accepted;
 use crate::reconciler::Reconciler;
 
@@ -46,6 +47,8 @@ pub(in crate::cluster) struct FleetObjects {
     services: FleetServiceTracker,
     writer: FleetWriter,
     certificates: watch::Sender<Arc<DesiredSecrets>>,
+    /// The Secrets that belong to no Gateway: that of the mesh's proxies.
+    fixed_secrets: DesiredSecrets,
     controllers: Vec<Arc<str>>,
     namespace: String,
     pod_settings: PodSettings,
@@ -86,11 +89,24 @@ impl FleetObjects {
         let writer = FleetWriter::start(client, controller, leading);
         let (namespace, pod_settings) = (config.ca_secret.namespace.clone(), PodSettings::new(config));
         let (services, sends_metrics) = (FleetServiceTracker::new(&namespace), Cell::new(false));
-        Self { fleets, services, writer, certificates, controllers, namespace, pod_settings, sends_metrics }
+        let mesh_secret = json!({"namespace": namespace, "name": format!("{}-mesh", config.ca_secret.name)});
+        let fixed_secrets = config.mesh.map(|_| (MESH_CLUSTER.to_owned(), mesh_secret)).into_iter().collect();
+        Self {
+            fleets,
+            services,
+            writer,
+            certificates,
+            fixed_secrets,
+            controllers,
+            namespace,
+            pod_settings,
+            sends_metrics,
+        }
     }
 
     /// Follows the IP families and the pods of the fleets' Services. Returns the reports that changed.
     pub(in crate::cluster) fn track_services(&mut self, store: &Store, changes: &ChangeSet) -> Vec<Change> {
+        self.fleets.mesh.get().inspect(|mesh| mesh.track_namespaces(store, changes));
         self.pod_settings.has_ipv6 |= self.services.is_ipv6_cluster(store);
         let Some((reports, pods)) = self.services.update(store, changes) else { return Vec::new() };
         self.fleets.set_pod_locations(pods);
@@ -130,7 +146,7 @@ impl FleetObjects {
             governed: &effective_settings,
             namespace: &self.namespace,
         };
-        let desired_secrets = RefCell::new(DesiredSecrets::new());
+        let desired_secrets = RefCell::new(self.fixed_secrets.clone());
         let http3_ports = |owner: &ObjectKey| reconciler.http3_ports(owner);
         let desired_fleets = fleets.desired_with_http3(&http3_ports, &|fleet| {
             let pod_inputs = self

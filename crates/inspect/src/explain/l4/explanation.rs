@@ -8,6 +8,7 @@ use crate::effective_policies::PolicyView;
 use crate::explain::explanation::{
     EndpointView, ListenerView, LosingListener, Object, Outcome, Rejection, Tls,
 };
+use crate::explain::mesh::MeshView;
 use crate::offline::UnservedRoute;
 
 /// What happens to a connection or datagram, and why. Fields that do not apply are omitted.
@@ -22,6 +23,8 @@ pub(in crate::explain) struct Explanation {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) message: Option<String>,
     pub(super) connection: ConnectionView,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) mesh: Option<MeshView>,
     /// The address and port of the listeners, without the port offset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) address: Option<String>,
@@ -97,7 +100,7 @@ pub(super) struct LosingRoute {
 }
 
 impl Explanation {
-    pub(super) fn new(query: &ConnectionQuery) -> Explanation {
+    pub(in crate::explain) fn new(query: &ConnectionQuery) -> Explanation {
         Explanation {
             outcome: Outcome::Reject,
             reason: None,
@@ -107,6 +110,7 @@ impl Explanation {
                 host: query.host.clone(),
                 port: query.port,
             },
+            mesh: None,
             address: None,
             tls_mode: None,
             tls: None,
@@ -129,10 +133,18 @@ impl Explanation {
         self.backends.iter_mut().map(|one| (&one.object, one.port, &mut *one.endpoints))
     }
 
-    pub(super) fn reject(&mut self, rejection: &Rejection) {
+    pub(in crate::explain) fn reject(&mut self, rejection: &Rejection) {
         self.outcome = Outcome::Reject;
         self.reason = Some(rejection.reason.as_str());
         self.message = Some(rejection.message.clone());
+    }
+
+    /// Makes it the explanation of a call to a Service. `bypass` says why that is not intercepted.
+    pub(in crate::explain) fn set_mesh(&mut self, view: MeshView, bypass: Option<String>) {
+        (self.mesh, self.address, self.gateway) = (Some(view), None, None);
+        if bypass.is_some() {
+            (self.outcome, self.message) = (Outcome::Bypass, bypass);
+        }
     }
 
     pub(super) fn set_listener(&mut self, listener: &Listener) {

@@ -59,6 +59,8 @@ pub struct ConnectionQuery {
     pub(in crate::explain) port_offset: u16,
     /// The proxy's node and zone.
     pub(super) locality: Locality,
+    /// The namespace of the pod that calls a Service through the mesh.
+    pub(in crate::explain) client: Option<String>,
 }
 
 impl ConnectionQuery {
@@ -84,6 +86,7 @@ impl ConnectionQuery {
             host: server.host.into_owned(),
             port_offset: 0,
             locality: Locality::default(),
+            client: None,
         })
     }
 
@@ -91,6 +94,15 @@ impl ConnectionQuery {
     #[must_use]
     pub fn at(self, port_offset: u16, locality: Locality) -> ConnectionQuery {
         ConnectionQuery { port_offset, locality, ..self }
+    }
+
+    /// The same connection for a listener that does not look at TLS.
+    pub(in crate::explain) fn without_tls(&self) -> ConnectionQuery {
+        ConnectionQuery { scheme: Scheme::Tcp, ..self.clone() }
+    }
+
+    pub(in crate::explain) fn transport(&self) -> Transport {
+        self.scheme.transport()
     }
 
     /// `TCP` or `UDP`.

@@ -3,7 +3,7 @@
 use super::explanation::{BackendView, Explanation, TlsMode};
 use crate::effective_policies::PolicyView;
 use crate::explain::explanation::Outcome;
-use crate::explain::text::{Page, endpoint_note, object, tls};
+use crate::explain::text::{Page, bypass, endpoint_note, object, tls};
 use crate::render::Paint;
 
 /// Renders an explanation as lines of text.
@@ -14,6 +14,7 @@ pub(in crate::explain) fn text(explanation: &Explanation, paint: Paint) -> Strin
     let message = explanation.message.as_deref().unwrap_or_default();
     let summary = match (explanation.outcome, explanation.reason) {
         (Outcome::Forward, _) => paint.good(forwarding_summary(explanation)),
+        (Outcome::Bypass, _) => paint.warning(bypass(message)),
         (_, Some(reason)) => paint.error(format!("not forwarded ({reason}): {message}")),
         (_, None) => paint.warning(message.to_owned()),
     };
@@ -21,7 +22,14 @@ pub(in crate::explain) fn text(explanation: &Explanation, paint: Paint) -> Strin
     if let Some(handshake) = &explanation.tls {
         tls(handshake, &mut page);
     }
-    page.listener(explanation.listener.as_ref(), explanation.gateway.as_ref(), &explanation.rival_listeners);
+    match &explanation.mesh {
+        Some(mesh) => page.list("mesh", mesh.lines().into_iter()),
+        None => page.listener(
+            explanation.listener.as_ref(),
+            explanation.gateway.as_ref(),
+            &explanation.rival_listeners,
+        ),
+    }
     explanation.route.iter().for_each(|route| page.row("route", &object(route)));
     page.list("policies", explanation.policies.iter().flat_map(PolicyView::lines));
     explanation.authorization.iter().for_each(|summary| page.row("clients", summary));

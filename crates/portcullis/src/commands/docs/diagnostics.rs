@@ -6,7 +6,7 @@ use portcullis_api::Rule;
 use portcullis_inspect::rules;
 
 /// The title of each group of codes, by its first two digits.
-const GROUPS: [(&str, &str); 9] = [
+const GROUPS: [(&str, &str); 10] = [
     ("PC01", "Files and YAML"),
     ("PC02", "Admission: what an API server would reject"),
     ("PC03", "Classes, Gateways, listeners, ListenerSets"),
@@ -16,6 +16,7 @@ const GROUPS: [(&str, &str); 9] = [
     ("PC07", "Lint: valid, but probably a mistake"),
     ("PC08", "Engines"),
     ("PC09", "Ingress"),
+    ("PC10", "Mesh"),
 ];
 
 pub(super) fn page() -> String {

@@ -1,0 +1,51 @@
+//! Asks the mesh's proxies about their pods, through the API server.
+
+use futures::{StreamExt, stream};
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::ListParams;
+use kube::{Api, Client};
+use serde_json::Value;
+use tokio::time::timeout;
+
+use crate::limits::READ_TIMEOUT;
+use crate::requests::{ApiError, get};
+
+/// The label of the pods of the chart's DaemonSet.
+const SELECTOR: &str = "portcullis.dev/component=mesh-proxy";
+/// Their admin port.
+const PORT: u16 = 19001;
+const CONCURRENT_REQUESTS: usize = 16;
+
+/// What one proxy says.
+#[derive(Debug)]
+pub struct MeshProxyResponse {
+    /// The name of its node.
+    pub node: String,
+    /// The body of its `/mesh`, or why that cannot be read.
+    pub report: Result<Value, String>,
+}
+
+/// Reads `/mesh` of each proxy that is not being deleted. That needs `list` on pods, and `get` on `pods/proxy`.
+///
+/// # Errors
+/// If the pods cannot be listed.
+pub async fn read_mesh_proxies(
+    client: &Client,
+) -> Result<Vec<MeshProxyResponse>, impl std::error::Error + use<>> {
+    let pods = Api::<Pod>::all(client.clone())
+        .list(&ListParams::default().labels(SELECTOR))
+        .await
+        .map_err(ApiError::from)?;
+    let read = |pod: Pod| async move {
+        let (namespace, name) =
+            (pod.metadata.namespace.unwrap_or_default(), pod.metadata.name.unwrap_or_default());
+        let path = format!("/api/v1/namespaces/{namespace}/pods/{name}:{PORT}/proxy/mesh");
+        let report = match timeout(READ_TIMEOUT, get(client, &path)).await {
+            Ok(response) => response.map_err(|error| format!("cannot query pod {namespace}/{name}: {error}")),
+            Err(_) => Err(format!("pod {namespace}/{name} did not respond within {READ_TIMEOUT:?}")),
+        };
+        MeshProxyResponse { node: pod.spec.and_then(|spec| spec.node_name).unwrap_or(name), report }
+    };
+    let current = pods.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
+    Ok::<_, ApiError>(stream::iter(current).map(read).buffered(CONCURRENT_REQUESTS).collect().await)
+}

@@ -1,0 +1,206 @@
+//! A call from a pod to a Service: whether the mesh intercepts it, and which group of routes serves it.
+//!
+//! From there on it is traced like any other, through a model that has only that group's listener.
+
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::Arc;
+
+use portcullis_api::k8s_openapi::api::core::v1::Service;
+use portcullis_api::{FieldPath, Kind, Object as StoredObject, ObjectKey};
+use portcullis_files::SourceMap;
+use portcullis_model::{
+    BindAddress, HostPattern, Listener, ListenerProtocol, Model, Port, Reason, Transport,
+};
+use portcullis_resolve::{MESH_LABEL, is_enrolled, mesh_fleet};
+use portcullis_store::Store;
+use serde::Serialize;
+
+use super::explanation::{Explanation, Object, Outcome, Rejection};
+use super::{ConnectionQuery, Detail, Explainer, RequestQuery, l4};
+
+/// What the mesh makes of a call.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MeshView {
+    /// The namespace of the pod that calls.
+    pub client: String,
+    /// The Service that the host names.
+    pub service: Object,
+    /// The Service's port.
+    pub port: u16,
+    /// The routes that serve the call; absent if it is not intercepted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<RouteGroup>,
+    /// The producer routes that the client's consumer routes replace.
+    pub shadowed: Vec<Object>,
+}
+
+/// The routes of a Service's port that are merged with each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RouteGroup {
+    /// Those in the Service's namespace.
+    Producer,
+    /// Those in the client's namespace.
+    Consumer,
+}
+
+impl MeshView {
+    /// The lines of its text form.
+    pub fn lines(&self) -> Vec<String> {
+        let group = match self.group {
+            None => "",
+            Some(RouteGroup::Producer) => ", by the producer routes",
+            Some(RouteGroup::Consumer) => ", by the consumer routes of that namespace",
+        };
+        let first =
+            format!("to port {} of {} from namespace {}{group}", self.port, self.service, self.client);
+        let shadowed = self.shadowed.iter().map(|route| format!("not {route}: consumer routes replace it"));
+        [first].into_iter().chain(shadowed).collect()
+    }
+}
+
+/// A configuration as its pods see it.
+#[derive(Clone, Copy)]
+pub(crate) struct Mesh<'a> {
+    pub(crate) store: &'a Store,
+    pub(crate) sources: &'a SourceMap,
+    pub(crate) model: &'a Model,
+}
+
+/// A call to a Service that exists.
+struct Call<'a> {
+    view: MeshView,
+    /// Or why the call is not intercepted.
+    listener: Result<&'a Listener, String>,
+}
+
+impl<'a> Mesh<'a> {
+    /// What happens to a request from a pod in the namespace `client`.
+    pub(crate) fn request(self, client: &str, query: &RequestQuery, detail: Detail) -> Explanation {
+        let mut explanation = Explanation::new(query);
+        let Call { view, listener } = match self.call(client, &query.server, query.port, Transport::Tcp) {
+            Ok(call) => call,
+            Err(rejection) => {
+                explanation.reject(rejection, false);
+                return explanation;
+            }
+        };
+        match listener {
+            Err(reason) => (explanation.outcome, explanation.message) = (Outcome::Bypass, Some(reason)),
+            Ok(Listener { protocol: ListenerProtocol::Tcp(_), .. }) => {
+                let message =
+                    format!("the port is routed as TCP: explain tcp://{}:{}", query.server, query.port);
+                explanation.reject(Rejection::closed(Reason::NoListener, message), false);
+            }
+            Ok(listener) => explanation = Explainer::new(&self.model_of(listener)).explain_in(query, detail),
+        }
+        Explanation { mesh: Some(view), address: None, gateway: None, ..explanation }
+    }
+
+    /// What happens to a connection or datagram from a pod in the namespace `client`.
+    pub(super) fn connection(self, client: &str, query: &ConnectionQuery) -> l4::Explanation {
+        let mut explanation = l4::Explanation::new(query);
+        match self.call(client, &query.host, query.port, query.transport()) {
+            Err(rejection) => explanation.reject(&rejection),
+            Ok(Call { view, listener: Err(reason) }) => explanation.set_mesh(view, Some(reason)),
+            Ok(Call { view, listener: Ok(listener) }) => {
+                explanation = l4::explain(&self.model_of(listener), &query.without_tls());
+                explanation.set_mesh(view, None);
+            }
+        }
+        explanation
+    }
+
+    fn call(self, client: &str, host: &str, port: u16, transport: Transport) -> Result<Call<'a>, Rejection> {
+        let unknown = |message| Rejection::closed(Reason::NoListener, message);
+        let (key, service) = self.service(client, host).ok_or_else(|| {
+            unknown(format!("from namespace {client}, {host} is not the name or cluster IP of a Service"))
+        })?;
+        let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
+        if !ports.into_iter().any(|declared| declared.port == i32::from(port)) {
+            return Err(unknown(format!("{key} has no port {port}")));
+        }
+        let service = Object {
+            kind: key.kind.to_string(),
+            namespace: key.namespace.to_string(),
+            name: key.name.to_string(),
+        };
+        let frontend = self.frontend(&service, port);
+        let with_host =
+            |hostname: HostPattern| frontend?.listeners.iter().find(|listener| listener.hostname == hostname);
+        let (consumer, producer) = (with_host(HostPattern::parse(client)), with_host(HostPattern::Any));
+        let listener = match consumer.or(producer) {
+            _ if transport == Transport::Udp => Err("the mesh does not intercept UDP".to_owned()),
+            _ if !self.is_enrolled(client) => {
+                Err(format!("namespace {client} lacks the label {MESH_LABEL}=enabled"))
+            }
+            None => Err(format!("the port has no route for namespace {client}")),
+            Some(listener) => Ok(&**listener),
+        };
+        let group = if consumer.is_some() { RouteGroup::Consumer } else { RouteGroup::Producer };
+        let group = listener.is_ok().then_some(group);
+        let shadowed =
+            producer.filter(|_| group == Some(RouteGroup::Consumer)).map(|it| routes(it)).unwrap_or_default();
+        Ok(Call { view: MeshView { client: client.to_owned(), service, port, group, shadowed }, listener })
+    }
+
+    /// As a pod's DNS search path resolves `NAME`, `NAME.NAMESPACE` and `NAME.NAMESPACE.svc`, with any cluster domain.
+    fn service(self, client: &str, host: &str) -> Option<(ObjectKey, &'a Service)> {
+        let as_service = |object: &'a StoredObject| match object {
+            StoredObject::Service(service) => Some((object.key(), &**service)),
+            _ => None,
+        };
+        if let Ok(ip) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
+            let has_ip = |(_, service): &(ObjectKey, &Service)| {
+                let mut all = service
+                    .spec
+                    .iter()
+                    .flat_map(|spec| spec.cluster_ips.iter().flatten().chain(&spec.cluster_ip));
+                all.any(|text| text.parse() == Ok(ip))
+            };
+            return self.store.list(Kind::Service).filter_map(as_service).find(has_ip);
+        }
+        let key = match host.split('.').collect::<Vec<_>>()[..] {
+            [name] => ObjectKey::new(Kind::Service, client, name),
+            [name, namespace] | [name, namespace, "svc", ..] => {
+                ObjectKey::new(Kind::Service, namespace, name)
+            }
+            _ => return None,
+        };
+        as_service(self.store.get(&key)?)
+    }
+
+    fn frontend(self, service: &Object, port: u16) -> Option<&'a Port> {
+        let is_wanted =
+            |listener: &Arc<Listener>| listener.port == port && Object::of(&listener.id.owner) == *service;
+        let mut frontends = self.model.fleets.get(&mesh_fleet())?.values();
+        frontends.find(|frontend| frontend.listeners.iter().any(is_wanted)).map(|frontend| &**frontend)
+    }
+
+    /// Files need not define their namespaces, and one that they only imply counts as enrolled.
+    fn is_enrolled(self, name: &str) -> bool {
+        let is_defined = |key: &ObjectKey| self.sources.locate(key, &FieldPath::ROOT).is_some();
+        let key = ObjectKey::new(Kind::Namespace, "", name);
+        let is_from_files = || self.store.list(Kind::Service).any(|service| is_defined(&service.key()));
+        matches!(self.store.get(&key), Some(StoredObject::Namespace(namespace)) if is_enrolled(namespace))
+            || (!is_defined(&key) && is_from_files())
+    }
+
+    /// A model with only this listener, for every address and host.
+    fn model_of(self, listener: &Listener) -> Model {
+        let address = BindAddress::tcp(Ipv6Addr::UNSPECIFIED.into(), listener.port);
+        let listeners =
+            [Arc::new(Listener { hostname: HostPattern::Any, ..listener.clone() })].into_iter().collect();
+        Model {
+            ports: [(address, Arc::new(Port { listeners }))].into(),
+            fleets: Arc::default(),
+            ..self.model.clone()
+        }
+    }
+}
+
+fn routes(listener: &Listener) -> Vec<Object> {
+    let http = listener.routes.iter().chain(&listener.grpc_routes).map(|route| &route.origin);
+    http.chain(listener.protocol.l4_routes().iter().map(|route| &route.origin)).map(Object::of).collect()
+}

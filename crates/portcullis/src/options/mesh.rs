@@ -1,0 +1,21 @@
+//! The options that turn on routes whose parent is a Service.
+
+use clap::Args;
+use portcullis_resolve::MeshOptions;
+
+#[derive(Args, Debug)]
+pub(crate) struct MeshFlags {
+    /// Serve routes whose parent is a Service (experimental)
+    #[arg(long)]
+    mesh: bool,
+    /// With --mesh, a route in its Service's namespace needs a ReferenceGrant for backends in other namespaces
+    #[arg(long, requires = "mesh")]
+    mesh_require_grants: bool,
+}
+
+impl MeshFlags {
+    /// `None` if the mesh is off.
+    pub(crate) fn options(&self) -> Option<MeshOptions> {
+        self.mesh.then_some(MeshOptions { requires_grants: self.mesh_require_grants })
+    }
+}

@@ -1,0 +1,60 @@
+//! The admin endpoint's report of the pods whose calls a proxy of the mesh intercepts.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+/// The JSON body of `/mesh`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MeshReport {
+    /// The name of the proxy's node.
+    pub node: String,
+    /// The pods of that node in enrolled namespaces.
+    pub pods: Vec<ReportedPod>,
+}
+
+/// A client of the mesh.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportedPod {
+    /// Its namespace.
+    pub namespace: Arc<str>,
+    /// Its name.
+    pub name: Arc<str>,
+    /// Whether its calls are intercepted.
+    pub state: PodState,
+    /// Why it has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+/// Whether a pod's calls are intercepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PodState {
+    /// They are.
+    Enrolled,
+    /// Not yet: the pod has not started, or the agent is not connected.
+    Pending,
+    /// They cannot be.
+    Failed,
+    /// They are, by the proxy that replaces this one.
+    HandedOver,
+}
+
+impl PodState {
+    /// Each, with its name in JSON and metrics.
+    pub const ALL: [(PodState, &str); 4] = [
+        (PodState::Enrolled, "enrolled"),
+        (PodState::Pending, "pending"),
+        (PodState::Failed, "failed"),
+        (PodState::HandedOver, "handed_over"),
+    ];
+}
+
+impl MeshReport {
+    /// The number of pods in a state.
+    #[must_use]
+    pub fn count(&self, state: PodState) -> usize {
+        self.pods.iter().filter(|pod| pod.state == state).count()
+    }
+}
