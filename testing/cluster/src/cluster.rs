@@ -3,6 +3,7 @@
 mod addons;
 mod cert_manager;
 mod faults;
+mod node;
 mod reset;
 pub(crate) mod start;
 
@@ -20,7 +21,7 @@ use kube::{
 
 pub use self::reset::Baseline;
 use crate::{
-    Bundle, Error, control_plane,
+    Bundle, Cgroup, Error, control_plane,
     network::Network,
     processes::{Component, ProcessId},
     programs, state,
@@ -28,6 +29,9 @@ use crate::{
 
 /// How long to wait for a condition of an object.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// If this variable is set, clusters are left running when dropped, to examine a failure.
+const KEEP_VARIABLE: &str = "PORTCULLIS_KEEP_CLUSTER";
 
 /// Options for starting a cluster.
 #[derive(Clone, Debug)]
@@ -45,12 +49,15 @@ impl Default for Options {
     }
 }
 
-/// A running cluster. It is removed when dropped, unless [`Self::leave_running`] was called.
+/// A running cluster. It is removed when dropped, unless [`Self::leave_running`] was called or
+/// `PORTCULLIS_KEEP_CLUSTER` is set.
 #[derive(Debug)]
 pub struct Cluster {
     name: String,
     folder: PathBuf,
     network: Network,
+    /// The parent of its pods' cgroups.
+    cgroup: Cgroup,
     /// The control plane binary.
     program: PathBuf,
     components: Vec<Component>,
@@ -67,9 +74,11 @@ impl Cluster {
         let folder = state::folder(name);
         let attach = |(name, id): (String, _)| Component::attach(name.clone(), id, log_file(&folder, &name));
         let network = record.network();
+        let cgroup = record.cgroup.ok_or_else(|| Error::Absent(name.to_owned()))?;
         Ok(Self {
             name: name.to_owned(),
             network,
+            cgroup,
             program: control_plane::program()?,
             components: record.processes.into_iter().map(attach).collect(),
             remove_on_drop: false,
@@ -236,6 +245,7 @@ impl Cluster {
         let record = state::Record {
             number: self.network.number(),
             networking: self.network.options(),
+            cgroup: Some(self.cgroup.clone()),
             owner,
             processes: ids.collect(),
         };
@@ -247,6 +257,13 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         if !self.remove_on_drop {
             return;
+        }
+        if std::env::var_os(KEEP_VARIABLE).is_some() && self.record(None).is_ok() {
+            return eprintln!(
+                "cluster {} is still running: KUBECONFIG={}",
+                self.name,
+                self.kubeconfig().display()
+            );
         }
         // If this fails, the next cluster to start cleans up.
         if let Err(error) = state::remove(&self.name) {

@@ -1,20 +1,22 @@
 //! A single-machine Kubernetes cluster for tests and experiments: a real control plane, and a kubelet substitute
-//! that runs pods as processes. Needs Linux, root, iproute2 and Go. [`Networking`] adds IPv6, ClusterIPs and DNS.
+//! that runs pods as processes. Needs Linux, root, cgroup v2, iproute2 and Go. [`Networking`] adds IPv6, ClusterIPs
+//! and DNS.
 //!
 //! Each cluster has its own network namespace and directory ([`network`], [`state`]), so several can run at once.
 //! Starting a cluster removes any whose owning process has exited, so a crash leaves nothing behind for long.
 //!
 //! Read in this order: [`cluster`] (starting one, clients and fault injection), [`control_plane`] (the upstream
 //! components and their arguments), [`node`] (runs pods as processes), [`bundle`] (the Gateway API CRDs),
-//! [`network`], [`controller`] (Portcullis in a cluster), [`image`], [`chart`] (its Helm chart), [`audit`] and [`rights`] (its
-//! API requests and RBAC permissions), [`conformance`] (the official suite and Envoy Gateway's), [`mod@bench`]
-//! (benchmarks).
+//! [`network`], [`controller`] (Portcullis in a cluster), [`image`], [`chart`] (its Helm chart), [`mesh`] (a release with
+//! the mesh), [`audit`] and [`rights`] (its API requests and RBAC permissions), [`conformance`] (the official suite and
+//! Envoy Gateway's), [`mod@bench`] (benchmarks).
 #![forbid(unsafe_code)]
 
 pub mod audit;
 pub mod bench;
 pub mod bundle;
 mod certificates;
+mod cgroup;
 pub mod chart;
 pub mod cluster;
 pub mod conformance;
@@ -34,6 +36,7 @@ pub mod state;
 pub mod static_binary;
 
 pub use bundle::{Bundle, Channel};
+pub use cgroup::Cgroup;
 pub use cluster::{Cluster, Options};
 pub use error::Error;
 pub use network::{IpFamilies, Networking};

@@ -6,13 +6,14 @@
 //! Read in this order: [`registration`] (the Node object), [`pods`] (scheduling), [`pod`] (a pod's lifecycle) with
 //! [`sources`] and [`volumes`] (its Secrets, ConfigMaps and tokens), [`sandbox`] and [`network`] (its namespaces),
 //! [`container`] (runs and restarts) with [`launch`] (its process) and [`probes`], [`status`] (the pod status,
-//! computed from [`state`]), [`logs`] and [`server`] (`kubectl logs`). [`balancer`] implements LoadBalancer and
-//! NodePort Services, and [`dns`] writes resolv.conf.
+//! computed from [`state`]), [`logs`] and [`server`] (`kubectl logs`), [`exec`] (`kubectl exec`).
+//! [`balancer`] implements LoadBalancer and NodePort Services, and [`dns`] writes resolv.conf.
 
 mod balancer;
 mod container;
 pub(crate) mod dns;
 mod environment;
+mod exec;
 mod expansion;
 mod fields;
 mod images;
@@ -51,11 +52,13 @@ use tokio::{
     time::sleep,
 };
 
+pub(crate) use self::sandbox::SANDBOX_CGROUP;
 use self::{
-    balancer::Balancer, images::Images, launch::Mount, limits::RETRY, logs::Logs, network::Network,
-    registration::Registration, server::Server,
+    balancer::Balancer, exec::Executor, images::Images, launch::Mount, limits::RETRY, logs::Logs,
+    network::Network, registration::Registration, server::Server,
 };
 pub use self::{images::ImagesError, options::Options, server::ServerError, tools::ToolError};
+use crate::Cgroup;
 
 /// Why the node cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -72,7 +75,7 @@ pub enum NodeError {
     /// The bridge cannot be used.
     #[error(transparent)]
     Network(#[from] ToolError),
-    /// The endpoint for logs cannot be opened.
+    /// The endpoint for logs and exec cannot be opened.
     #[error(transparent)]
     Server(#[from] ServerError),
     /// The state directory or another system resource cannot be used.
@@ -97,7 +100,10 @@ pub(crate) struct Node {
     /// The environment variables with the API server's address.
     api_server_env: BTreeMap<String, String>,
     host_mounts: Vec<Mount>,
-    logs: Arc<Logs>,
+    logs: Logs,
+    executor: Executor,
+    /// The parent of the pods' cgroups.
+    cgroup: Cgroup,
     state: PathBuf,
 }
 
@@ -105,6 +111,11 @@ impl Node {
     /// The parent of the pods' directories, which are named by UID.
     pub(crate) fn pods_folder(&self) -> PathBuf {
         pods_folder(&self.state)
+    }
+
+    /// Stands in for the host's root when a `hostPath` is created.
+    pub(crate) fn host_folder(&self) -> PathBuf {
+        self.state.join("host")
     }
 }
 
@@ -139,7 +150,8 @@ pub async fn run(options: Options) -> Result<(), NodeError> {
         pods: options.pod_cidr.clone(),
         port: server.port().map_err(system("endpoint"))?,
     };
-    let logs = Arc::new(Logs::default());
+    let cgroup = Cgroup::at(options.cgroup);
+    cgroup.pods().remove().map_err(system("the cgroups of a previous node"))?;
     let node = Arc::new(Node {
         client: client.clone(),
         name: options.name,
@@ -148,8 +160,10 @@ pub async fn run(options: Options) -> Result<(), NodeError> {
         images,
         image_store: images::Store::new(options.state.join("images")),
         api_server_env,
-        host_mounts: launch::host_mounts().map_err(system("/proc/self/mountinfo"))?,
-        logs: Arc::clone(&logs),
+        host_mounts: launch::host_mounts(cgroup.path()).map_err(system("/proc/self/mountinfo"))?,
+        logs: Logs::default(),
+        executor: Executor::new(options.exec_server),
+        cgroup,
         state: options.state.clone(),
     });
     let work = async {
@@ -159,7 +173,12 @@ pub async fn run(options: Options) -> Result<(), NodeError> {
                 balancer.run().await;
             }
         };
-        futures::join!(pods::run(node), registration.keep_alive(&client), server.serve(logs), balancing)
+        futures::join!(
+            pods::run(Arc::clone(&node)),
+            registration.keep_alive(&client),
+            server.serve(node),
+            balancing
+        )
     };
     tokio::select! {
         _ = work => {}

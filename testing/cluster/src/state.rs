@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Error,
+    Cgroup, Error,
     network::{Network, Networking},
     processes::ProcessId,
 };
@@ -26,6 +26,8 @@ pub(crate) struct Record {
     pub(crate) number: u8,
     #[serde(default)]
     pub(crate) networking: Networking,
+    /// The parent of its pods' cgroups.
+    pub(crate) cgroup: Option<Cgroup>,
     /// The process responsible for removing the cluster; `None` if it was left running.
     pub(crate) owner: Option<ProcessId>,
     /// The control plane and the node, by name.
@@ -67,8 +69,12 @@ pub(crate) fn folder(name: &str) -> PathBuf {
     clusters_folder().join(name)
 }
 
-/// Creates a cluster's directory, network and record, after a [`sweep`].
-pub(crate) fn claim(name: &str, owner: ProcessId, networking: Networking) -> Result<Record, Error> {
+/// Creates a cluster's directory, network, cgroup and record, after a [`sweep`].
+pub(crate) fn claim(
+    name: &str,
+    owner: ProcessId,
+    networking: Networking,
+) -> Result<(Network, Cgroup), Error> {
     let _lock = lock()?;
     sweep_locked()?;
     if read(name).is_some() {
@@ -77,10 +83,17 @@ pub(crate) fn claim(name: &str, owner: ProcessId, networking: Networking) -> Res
     let folder = folder(name);
     fs::create_dir(&folder).map_err(Error::file(&folder))?;
     let network = Network::create(networking)?;
-    let record =
-        Record { number: network.number(), networking, owner: Some(owner), processes: BTreeMap::new() };
+    let cgroup = Cgroup::current().map_err(Error::file("/proc/self/cgroup"))?.child(&network.name());
+    let record = Record {
+        number: network.number(),
+        networking,
+        cgroup: Some(cgroup.clone()),
+        owner: Some(owner),
+        processes: BTreeMap::new(),
+    };
     write(name, &record)?;
-    Ok(record)
+    cgroup.create().map_err(Error::file(cgroup.path()))?;
+    Ok((network, cgroup))
 }
 
 /// Cleans up after crashes. Removes clusters whose owner has exited, detached clusters with no running process (as
@@ -122,8 +135,8 @@ pub(crate) fn write(name: &str, record: &Record) -> Result<(), Error> {
     fs::rename(&temporary, &path).map_err(Error::file(&path))
 }
 
-/// Kills a cluster's processes and removes its network and directory, if they exist. Mounts are private to the pods
-/// and disappear with them.
+/// Kills a cluster's processes and removes its network, cgroup and directory, if they exist. Mounts are private to
+/// the pods and disappear with them.
 ///
 /// # Errors
 /// When something cannot be removed.
@@ -139,6 +152,9 @@ fn remove_locked(name: &str) -> Result<(), Error> {
         if record.network().exists()? {
             kill_processes(record.network())?;
             record.network().remove()?;
+        }
+        if let Some(cgroup) = &record.cgroup {
+            cgroup.remove().map_err(Error::file(cgroup.path()))?;
         }
     }
     match fs::remove_dir_all(&folder) {

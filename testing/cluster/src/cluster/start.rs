@@ -16,11 +16,8 @@ use tokio::time::{sleep, timeout};
 
 use super::{Cluster, Options, addons, make_folder};
 use crate::{
-    Error, certificates, conformance, control_plane, controller, kubeconfig,
-    network::{BRIDGE, Networking},
-    node_program, privileges,
-    processes::ProcessId,
-    state,
+    Error, certificates, conformance, control_plane, controller, kubeconfig, network::Networking,
+    node_program, privileges, processes::ProcessId, state,
 };
 
 const ETCD: &str = "etcd";
@@ -29,7 +26,7 @@ const CONTROLLER_MANAGER: &str = "kube-controller-manager";
 /// The node's name.
 pub(crate) const NODE: &str = "node";
 /// The node's kubeconfig. The node passes its server address on to pods.
-const NODE_KUBECONFIG: &str = "node.kubeconfig";
+pub(super) const NODE_KUBECONFIG: &str = "node.kubeconfig";
 
 /// How long a component may take to be ready; on an idle machine none takes more than 5 s.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -83,10 +80,11 @@ impl Cluster {
         let node = node_program::build()?;
         let echo_basic = conformance::echo_basic()?;
         let addons = networking.addons.then(addons::program).transpose()?;
-        let record = state::claim(&options.name, ProcessId::current(), networking)?;
+        let (network, cgroup) = state::claim(&options.name, ProcessId::current(), networking)?;
         let mut cluster = Self {
             folder: state::folder(&options.name),
-            network: record.network(),
+            network,
+            cgroup,
             name: options.name,
             program,
             components: Vec::new(),
@@ -138,22 +136,6 @@ impl Cluster {
             }
         })
         .await
-    }
-
-    fn start_node(&mut self, node: &Path) -> Result<(), Error> {
-        let mut command = self.network.command(node);
-        command
-            .arg("--kubeconfig")
-            .arg(self.folder.join(NODE_KUBECONFIG))
-            .args(["--name", NODE, "--bridge", BRIDGE]);
-        command.args(["--pod-cidr", &self.network.cidrs(|ranges| ranges.pods)]);
-        command.args(["--load-balancer-cidr", &self.network.cidrs(|ranges| ranges.load_balancers)]);
-        if self.network.options().addons {
-            command.args(["--kube-proxy", "--cluster-dns", &self.network.primary().dns_service.to_string()]);
-        }
-        command.arg("--state").arg(make_folder(&self.folder, NODE)?);
-        command.arg("--images").arg(self.folder.join("images.yaml"));
-        self.run(NODE, &mut command)
     }
 
     /// Waits until pods can be created and run.

@@ -17,7 +17,6 @@ pub(crate) use restart::Restart;
 use self::back_off::BackOff;
 use super::{
     launch::Launch,
-    logs::ContainerKey,
     pod::{PodRun, stopping},
     sandbox::Sandbox,
     state::{Phase, Termination},
@@ -97,9 +96,7 @@ async fn run_once(
     let name = &container.name;
     let restarts = run.state.borrow().containers.get(name).map_or(0, |record| record.restarts);
     let id = format!("process://{}/{name}/{restarts}", run.uid);
-    let key =
-        ContainerKey { namespace: run.namespace.clone(), pod: run.name.clone(), container: name.clone() };
-    let output = run.node.logs.open(&key);
+    let output = run.node.logs.open(&run.container_key(name));
     let started = Timestamp::now();
     let end = match launch.start(sandbox, &run.folder.join("layers").join(name)).await {
         Err(error) => supervisor::Exit::not_started(error.to_string()),

@@ -21,6 +21,7 @@ use super::{
     sandbox::{Sandbox, child_of},
     tools::{self, ToolError},
 };
+use crate::Cgroup;
 
 /// Mounts the overlay and the volumes and prints `laid`, then waits for a line on stdin before it execs the
 /// program, so that the node can read its PID while it is certain to be alive. Mount paths are resolved inside the
@@ -61,6 +62,7 @@ pub(crate) struct Mount {
 /// What to run, and where.
 #[derive(Debug)]
 pub(crate) struct Launch<'a> {
+    pub(crate) cgroup: Cgroup,
     pub(crate) mounts: Vec<Mount>,
     pub(crate) environment: BTreeMap<String, String>,
     pub(crate) directory: &'a str,
@@ -92,6 +94,7 @@ impl Launch<'_> {
     pub(crate) async fn start(&self, sandbox: &Sandbox, scratch: &Path) -> Result<Process, ToolError> {
         let folder = fs::create_dir_all(scratch);
         folder.map_err(|error| ToolError::failed("mkdir", format!("{}: {error}", scratch.display())))?;
+        self.cgroup.create().map_err(|error| ToolError::failed("cgroup", error.to_string()))?;
         let mut command = match &self.runc {
             Some(container) => container
                 .command(self, sandbox, scratch)
@@ -131,7 +134,7 @@ impl Launch<'_> {
     }
 
     fn command(&self, sandbox: &Sandbox, scratch: &Path) -> Command {
-        let mut command = sandbox.enter();
+        let mut command = sandbox.enter(&self.cgroup);
         // A new session puts the program and its children in one process group.
         command.args([
             "setsid",
@@ -172,9 +175,12 @@ impl Process {
     }
 }
 
-/// The host's mounts other than the root file system, which the overlay does not include by itself.
-pub(crate) fn host_mounts() -> io::Result<Vec<Mount>> {
-    Ok(top_mounts(&fs::read_to_string("/proc/self/mountinfo")?))
+/// The host's mounts other than the root file system, which the overlay does not include by itself, and other
+/// than the node's cgroup.
+pub(crate) fn host_mounts(cgroup: &Path) -> io::Result<Vec<Mount>> {
+    let mut mounts = top_mounts(&fs::read_to_string("/proc/self/mountinfo")?);
+    mounts.retain(|mount| mount.source != cgroup);
+    Ok(mounts)
 }
 
 /// The outermost mount points, from the text of `mountinfo` (proc_pid_mountinfo(5)).

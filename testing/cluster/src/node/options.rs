@@ -5,7 +5,8 @@ use std::{net::IpAddr, path::PathBuf};
 use clap::Parser;
 use ipnet::IpNet;
 
-/// A kubelet substitute that runs pods as local processes. Start it as root in the cluster's network namespace.
+/// A kubelet substitute that runs pods as local processes. Start it as root in the cluster's network namespace,
+/// and in a PID namespace of its own, which `hostPID` pods share.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "portcullis-test-node")]
 pub struct Options {
@@ -34,6 +35,12 @@ pub struct Options {
     /// The directory for the pods' volumes and overlays. Only this node may use it.
     #[arg(long, value_name = "FOLDER")]
     pub state: PathBuf,
+    /// The cgroup v2 directory in which the pods' cgroups are created. Only this node may use it.
+    #[arg(long, value_name = "FOLDER")]
+    pub cgroup: PathBuf,
+    /// The binary built from testing/cluster/exec-server, which serves `kubectl exec`.
+    #[arg(long, value_name = "FILE")]
+    pub exec_server: PathBuf,
     /// A YAML or JSON map from image name patterns (`*` matches any text) to {command: […], args: […], env: {…}},
     /// or to {runc: {portcullis: BINARY}} or {runc: {envoy: BINARY}}. The first match wins.
     #[arg(long, value_name = "FILE")]

@@ -14,6 +14,7 @@ pub(crate) use super::state::Preparation;
 use super::{
     Node,
     limits::{GRACE_SECONDS, RETRY},
+    logs::ContainerKey,
     sandbox::Sandbox,
     sources::{self, Inputs},
     state::{ContainerRecord, State},
@@ -58,6 +59,15 @@ impl PodRun {
                 change(record);
             }
         });
+    }
+
+    /// Identifies one of its containers.
+    pub(crate) fn container_key(&self, container: &str) -> ContainerKey {
+        ContainerKey {
+            namespace: self.namespace.clone(),
+            pod: self.name.clone(),
+            container: container.to_owned(),
+        }
     }
 
     /// The grace period for stopping a container for a reason other than the pod's deletion.
@@ -166,10 +176,9 @@ async fn run_containers(run: &PodRun) {
 
 /// `None` if the pod is stopped before its namespaces exist.
 async fn sandbox(run: &PodRun) -> Option<Sandbox> {
-    let host_network = run.spec.host_network.unwrap_or_default();
     loop {
         let started = tokio::select! {
-            started = Sandbox::start(&run.name, &run.node.network, host_network) => started,
+            started = Sandbox::start(&run.name, &run.spec, &run.node.network, run.node.cgroup.pod(&run.uid)) => started,
             _ = stopping(&run.stop) => return None,
         };
         match started {

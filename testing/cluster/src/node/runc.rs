@@ -1,7 +1,8 @@
 //! Runs a container under runc, from an image and with its security context.
 //!
 //! runc starts inside the pod's namespaces, so the container shares the pod's network and cannot outlive it. It sees
-//! the cgroups read-only, which it accepts in rootless mode: the container gets no cgroup, and none is left behind.
+//! the cgroups read-only, which it accepts in rootless mode: the container stays in the cgroup that the node gave
+//! it. That is the root of its cgroup namespace, as with containerd.
 
 mod seccomp;
 mod security;
@@ -20,7 +21,11 @@ use tokio::{
 };
 
 pub(crate) use self::security::{Security, SecurityError};
-use super::{launch::Launch, sandbox::Sandbox};
+use super::{
+    launch::Launch,
+    sandbox::{self, Sandbox},
+};
+use crate::Cgroup;
 
 /// Mounts an overlay of the image, then waits for a line on stdin as the script in [`super::launch`] does. runc keeps
 /// its state in the same tmpfs, which disappears when runc exits.
@@ -45,6 +50,8 @@ pub(crate) struct Container {
     /// The image's root file system.
     pub(crate) root: PathBuf,
     pub(crate) security: Security,
+    /// Whether it shares the node's PID namespace.
+    pub(crate) host_pid: bool,
 }
 
 impl Container {
@@ -58,7 +65,7 @@ impl Container {
         fs::remove_dir_all(bundle)?; // the previous run's
         fs::create_dir_all(bundle.join("layer"))?;
         fs::write(bundle.join("config.json"), self.config(launch)?.to_string())?;
-        let mut command = sandbox.enter();
+        let mut command = sandbox.enter(&launch.cgroup);
         // In the initial cgroup namespace, mounting cgroup2 would reset the host's mount options.
         command.args(["setsid", "unshare", "--mount", "--cgroup", "--propagation", "slave"]);
         command.args(["sh", "-e", "-c", SCRIPT, "runc"]).arg(bundle).arg(&self.root);
@@ -83,6 +90,7 @@ impl Container {
             let options: Vec<&str> = mount.options.split(',').collect();
             json!({"destination": mount.path, "type": "bind", "source": mount.source, "options": options})
         });
+        let namespaces = ["mount", "ipc"].into_iter().chain((!self.host_pid).then_some("pid"));
         Ok(json!({
             "ociVersion": "1.0.2",
             "root": {"path": "layer/root", "readonly": security.read_only_root},
@@ -97,7 +105,7 @@ impl Container {
                 "noNewPrivileges": security.no_new_privileges,
             },
             "linux": {
-                "namespaces": [{"type": "pid"}, {"type": "mount"}, {"type": "ipc"}],
+                "namespaces": namespaces.map(|kind| json!({"type": kind})).collect::<Vec<_>>(),
                 "readonlyPaths": ["/proc/sys"],
                 "seccomp": security.default_seccomp.then(|| seccomp::runtime_default(capabilities)).transpose()?,
             },
@@ -122,11 +130,10 @@ pub(crate) fn children(runc: Pid) -> Vec<Pid> {
 }
 
 /// A command that runs a program in a container, with the container's security context.
-pub(crate) fn exec(runc: Pid, bundle: &Path) -> Command {
-    let mut command = Command::new("nsenter");
-    command.arg("--target").arg(runc.as_raw_nonzero().to_string());
+pub(crate) fn exec(runc: Pid, bundle: &Path, cgroup: &Cgroup) -> Command {
+    let mut command = sandbox::nsenter(runc, cgroup);
     // runc forwards the signal when a probe times out and its parent is killed.
-    command.args(["--pid", "--net", "--mount", "--uts", "--cgroup", "setpriv", "--pdeathsig", "TERM"]);
+    command.args(["--pid", "--mount", "--uts", "--cgroup", "setpriv", "--pdeathsig", "TERM"]);
     command.args(["runc", "--root"]).arg(bundle.join("layer/state"));
     command.args(["--rootless=true", "exec", "container"]);
     command

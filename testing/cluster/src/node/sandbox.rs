@@ -1,11 +1,13 @@
-//! A pod's PID, network, mount and UTS namespaces.
+//! A pod's PID, network, mount and UTS namespaces, and its cgroup.
 //!
 //! They last as long as their init process, an idle shell. It dies with its parent (`unshare --kill-child`), which
 //! dies with the node (`setpriv --pdeathsig`). The kernel then kills the rest of the PID namespace, so no process
-//! of a pod survives the node, however the node exits.
+//! of a pod survives the node, however the node exits. A `hostPID` pod's processes end with its cgroup, or with the
+//! node's PID namespace.
 
 use std::{fs, net::IpAddr, process::Stdio};
 
+use k8s_openapi::api::core::v1::PodSpec;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, BufReader},
@@ -18,9 +20,14 @@ use super::{
     network::{Lease, Network},
     tools::{self, ToolError},
 };
+use crate::Cgroup;
 
-/// The init process: it reports that it is ready, then sleeps and reaps orphans.
-const INIT_SCRIPT: &str = r#"hostname "$1" 2>/dev/null; echo ready; while :; do sleep 1000000; done"#;
+/// The cgroup of the init process, below the pod's. No container can have this name.
+pub(crate) const SANDBOX_CGROUP: &str = "_sandbox";
+
+/// The init process: it reports that it is ready, waits until stdin is closed, then sleeps and reaps orphans.
+const INIT_SCRIPT: &str =
+    r#"hostname "$1" 2>/dev/null; echo ready; read -r go; while :; do sleep 1000000; done"#;
 
 /// A pod's namespaces.
 #[derive(Debug)]
@@ -31,42 +38,38 @@ pub(crate) struct Sandbox {
     /// Empty for a `hostNetwork` pod.
     leases: Vec<Lease>,
     host: IpAddr,
+    /// The parent of its containers' cgroups.
+    pub(crate) cgroup: Cgroup,
 }
 
 impl Sandbox {
-    /// Creates the namespaces. A `hostNetwork` pod gets no network namespace.
+    /// Creates the namespaces. A `hostNetwork` pod gets no network namespace, and a `hostPID` pod no PID namespace.
     ///
     /// # Errors
     /// If privileges are missing, or the interface of the address's previous owner still exists. A retry uses
     /// another address.
-    pub(crate) async fn start(name: &str, network: &Network, host_network: bool) -> Result<Self, ToolError> {
-        let mut command = Command::new("setpriv");
-        command.args([
-            "--pdeathsig",
-            "KILL",
-            "unshare",
-            "--pid",
-            "--mount",
-            "--uts",
-            "--fork",
-            "--kill-child",
-        ]);
-        // Propagate the host's unmounts, because a deleted network namespace survives while it is mounted anywhere.
-        command.args(["--mount-proc", "--propagation", "slave"]);
-        if !host_network {
-            command.arg("--net");
-        }
-        command.args(["sh", "-c", INIT_SCRIPT, "sh", name]).stdin(Stdio::null());
-        command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut parent = tools::start(&mut command)?;
+    pub(crate) async fn start(
+        name: &str,
+        spec: &PodSpec,
+        network: &Network,
+        cgroup: Cgroup,
+    ) -> Result<Self, ToolError> {
+        let mut parent = tools::start(&mut init_command(name, spec))?;
         let init_pid = timeout(SANDBOX_TIMEOUT, wait_for_init(&mut parent)).await;
         let init_pid = init_pid.map_err(|_| ToolError::failed("unshare", "no namespaces in time"))??;
-        let mut sandbox = Self { parent, init_pid, leases: Vec::new(), host: network.host };
-        if !host_network {
+        let mut sandbox = Self { parent, init_pid, leases: Vec::new(), host: network.host, cgroup };
+        if spec.host_network != Some(true) {
             let leases = network.lease().ok_or_else(|| ToolError::failed("ip", "no address is left"))?;
             network.attach(init_pid, &leases).await?;
             sandbox.leases = leases;
         }
+        // As with a container runtime, the pod's cgroup has no process until its network is configured.
+        let cgroup = sandbox.cgroup.child(SANDBOX_CGROUP);
+        let moved = cgroup
+            .create()
+            .and_then(|()| fs::write(cgroup.procs_file(), init_pid.as_raw_nonzero().to_string()));
+        moved.map_err(|error| ToolError::failed("cgroup", error.to_string()))?;
+        drop(sandbox.parent.stdin.take());
         Ok(sandbox)
     }
 
@@ -84,16 +87,15 @@ impl Sandbox {
         }
     }
 
-    /// A command that runs a program in the namespaces; the program is the only child of the command's
-    /// process.
-    pub(crate) fn enter(&self) -> Command {
-        let mut command = Command::new("nsenter");
-        command.arg("--target").arg(self.init_pid.as_raw_nonzero().to_string());
-        command.args(["--pid", "--net", "--mount", "--uts"]);
+    /// A command that runs a program in the namespaces and in a cgroup; the program is the only child of the
+    /// command's process.
+    pub(crate) fn enter(&self, cgroup: &Cgroup) -> Command {
+        let mut command = nsenter(self.init_pid, cgroup);
+        command.args(["--pid", "--mount", "--uts"]);
         command
     }
 
-    /// Kills every process in the namespaces, which removes them.
+    /// Kills every process of the pod, which removes the namespaces, and removes the cgroup.
     pub(crate) async fn end(mut self) {
         // The init process exits only after all others (pid_namespaces(7)), and its parent after that.
         if let Err(error) = kill_process(self.init_pid, Signal::KILL) {
@@ -102,7 +104,41 @@ impl Sandbox {
         if let Err(error) = self.parent.wait().await {
             tracing::warn!(%error, "cannot wait for the pod's namespaces");
         }
+        remove_cgroup(self.cgroup).await;
     }
+}
+
+async fn remove_cgroup(cgroup: Cgroup) {
+    let removed = tokio::task::spawn_blocking(move || cgroup.remove()).await;
+    if let Err(error) = removed.unwrap_or_else(|error| Err(error.into())) {
+        tracing::warn!(%error, "cannot remove the pod's cgroup");
+    }
+}
+
+/// `nsenter`, already in the network namespace of `target` and in a cgroup. The caller adds the other namespaces.
+pub(crate) fn nsenter(target: Pid, cgroup: &Cgroup) -> Command {
+    let target = target.as_raw_nonzero().to_string();
+    let mut command = Command::new("nsenter");
+    // The network comes first, so that no process of a pod's cgroup is ever in another network namespace.
+    command.args(["--target", &target, "--net", "sh", "-e", "-c", r#"echo 0 > "$0"; exec "$@""#]);
+    command.arg(cgroup.procs_file()).args(["nsenter", "--target", &target]);
+    command
+}
+
+fn init_command(name: &str, spec: &PodSpec) -> Command {
+    let mut command = Command::new("setpriv");
+    command.args(["--pdeathsig", "KILL", "unshare", "--mount", "--uts", "--fork", "--kill-child"]);
+    // Propagate the host's unmounts, because a deleted network namespace survives while it is mounted anywhere.
+    command.args(["--propagation", "slave"]);
+    if spec.host_pid != Some(true) {
+        command.args(["--pid", "--mount-proc"]);
+    }
+    if spec.host_network != Some(true) {
+        command.arg("--net");
+    }
+    command.args(["sh", "-c", INIT_SCRIPT, "sh", name]);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
 }
 
 async fn wait_for_init(parent: &mut Child) -> Result<Pid, ToolError> {

@@ -1,4 +1,4 @@
-//! The node's HTTPS endpoint, from which the API server fetches `kubectl logs`.
+//! The node's HTTPS endpoint, to which the API server passes `kubectl logs` and `kubectl exec`.
 
 use std::{convert::Infallible, io, net::IpAddr, sync::Arc};
 
@@ -21,7 +21,11 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use super::logs::{ContainerKey, Logs, Query, Ring};
+use super::{
+    Node,
+    exec::ExecError,
+    logs::{ContainerKey, Logs, Query, Ring},
+};
 
 type Body = UnsyncBoxBody<Bytes, Infallible>;
 
@@ -59,11 +63,11 @@ impl Server {
     }
 
     /// Serves until dropped.
-    pub(crate) async fn serve(self, logs: Arc<Logs>) {
+    pub(crate) async fn serve(self, node: Arc<Node>) {
         loop {
             match self.listener.accept().await {
                 Ok((stream, _)) => {
-                    tokio::spawn(connection(stream, self.acceptor.clone(), Arc::clone(&logs)));
+                    tokio::spawn(connection(stream, self.acceptor.clone(), Arc::clone(&node)));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "the node's endpoint cannot accept");
@@ -74,33 +78,49 @@ impl Server {
     }
 }
 
-async fn connection(stream: TcpStream, acceptor: TlsAcceptor, logs: Arc<Logs>) {
+async fn connection(stream: TcpStream, acceptor: TlsAcceptor, node: Arc<Node>) {
     let stream = match acceptor.accept(stream).await {
         Ok(stream) => stream,
         Err(error) => return tracing::debug!(%error, "no TLS"),
     };
     let service = service_fn(move |request: Request<Incoming>| {
-        let response = response(request.method(), request.uri(), &logs);
-        async move { Ok::<_, Infallible>(response) }
+        let node = Arc::clone(&node);
+        async move { Ok::<_, Infallible>(response(request, &node).await) }
     });
-    if let Err(error) = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await {
-        tracing::debug!(%error, "a log client disconnected");
+    let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
+    if let Err(error) = connection.with_upgrades().await {
+        tracing::debug!(%error, "a client disconnected");
     }
 }
 
-/// Source: the kubelet's `/containerLogs/{namespace}/{pod}/{container}`, which backs the API server's `log`
-/// subresource.
-fn response(method: &Method, uri: &http::Uri, logs: &Logs) -> Response<Body> {
-    if uri.path() == "/healthz" {
-        return text(StatusCode::OK, "ok");
-    }
-    let parts: Vec<&str> = uri.path().split('/').collect();
-    let ["", "containerLogs", namespace, pod, container] = *parts else {
-        return text(
-            StatusCode::NOT_FOUND,
-            "this node has /containerLogs/NAMESPACE/POD/CONTAINER and /healthz",
-        );
+/// Source: the kubelet's endpoints behind the API server's `log` and `exec` subresources.
+async fn response(request: Request<Incoming>, node: &Node) -> Response<Body> {
+    let uri = request.uri().clone();
+    let key = |namespace: &str, pod: &str, container: &str| ContainerKey {
+        namespace: namespace.to_owned(),
+        pod: pod.to_owned(),
+        container: container.to_owned(),
     };
+    match *uri.path().split('/').collect::<Vec<_>>() {
+        ["", "healthz"] => text(StatusCode::OK, "ok"),
+        ["", "containerLogs", namespace, pod, container] => {
+            logs(request.method(), &uri, &key(namespace, pod, container), &node.logs)
+        }
+        ["", "exec", namespace, pod, container] => {
+            match node.executor.serve(key(namespace, pod, container), request).await {
+                Ok(response) => response.map(|body| Full::new(body).boxed_unsync()),
+                Err(error @ ExecError::NotRunning(_)) => text(StatusCode::NOT_FOUND, error.to_string()),
+                Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
+            }
+        }
+        _ => text(
+            StatusCode::NOT_FOUND,
+            "this node has /containerLogs/NAMESPACE/POD/CONTAINER, /exec/NAMESPACE/POD/CONTAINER and /healthz",
+        ),
+    }
+}
+
+fn logs(method: &Method, uri: &http::Uri, key: &ContainerKey, logs: &Logs) -> Response<Body> {
     if method != Method::GET {
         return text(StatusCode::METHOD_NOT_ALLOWED, "logs are read with GET");
     }
@@ -108,12 +128,8 @@ fn response(method: &Method, uri: &http::Uri, logs: &Logs) -> Response<Body> {
         Ok(query) => query,
         Err(error) => return text(StatusCode::BAD_REQUEST, error.to_string()),
     };
-    let key = ContainerKey {
-        namespace: namespace.to_owned(),
-        pod: pod.to_owned(),
-        container: container.to_owned(),
-    };
-    match logs.find(&key, query.previous) {
+    let ContainerKey { namespace, pod, container } = key;
+    match logs.find(key, query.previous) {
         Some(output) => lines(output.subscribe(), query),
         None => text(
             StatusCode::NOT_FOUND,

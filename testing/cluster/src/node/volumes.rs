@@ -18,8 +18,10 @@ pub(crate) use sync::{host_path_of, keep_updated};
 pub(crate) enum Kind {
     /// Files projected from API objects, updated when those change.
     Files(Vec<Projection>),
-    /// An `emptyDir`, or a `hostPath` of the type `DirectoryOrCreate`, which is not created on the real host.
+    /// An `emptyDir`.
     Empty,
+    /// A `hostPath` of the type `DirectoryOrCreate`. It is created in the node's directory, not on the real host.
+    HostOrCreate(PathBuf),
     /// A `hostPath`.
     Host(PathBuf),
 }
@@ -31,7 +33,7 @@ pub(crate) fn kind(volume: &Volume) -> Option<Kind> {
     }
     if let Some(host) = &volume.host_path {
         if host.type_.as_deref() == Some("DirectoryOrCreate") {
-            return Some(Kind::Empty);
+            return Some(Kind::HostOrCreate(PathBuf::from(&host.path)));
         }
         return Some(Kind::Host(PathBuf::from(&host.path)));
     }

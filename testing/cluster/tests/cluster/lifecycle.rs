@@ -15,7 +15,7 @@ fn options(name: &str, bundle: Option<Bundle>) -> Options {
     Options { name: format!("{name}-{}", std::process::id()), bundle }
 }
 
-/// Two clusters share nothing, and dropping one removes its network and directory.
+/// Two clusters share nothing, and dropping one removes its network, cgroup and directory.
 #[tokio::test]
 async fn clusters_run_side_by_side_and_leave_nothing_behind() {
     if !is_possible() {
@@ -44,9 +44,10 @@ async fn clusters_run_side_by_side_and_leave_nothing_behind() {
     assert!(!kinds(&other).contains("gateway.networking.k8s.io"));
 
     let (folder, network) = (one.folder().to_owned(), one.network().name());
-    assert!(folder.exists() && network_exists(&network));
+    let cgroup = one.cgroup().path().to_owned();
+    assert!(folder.exists() && network_exists(&network) && cgroup.exists());
     drop(one);
-    assert!(!folder.exists() && !network_exists(&network));
+    assert!(!folder.exists() && !network_exists(&network) && !cgroup.exists());
     assert!(others.get("default").await.is_ok(), "the other cluster keeps running");
 }
 

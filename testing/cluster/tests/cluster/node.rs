@@ -2,6 +2,8 @@
 
 mod balancing;
 mod containers;
+mod exec;
+mod host;
 mod many;
 mod namespace;
 mod outages;
@@ -55,6 +57,15 @@ async fn pods_are_run_as_a_kubelet_runs_them() {
             .await;
         },
     );
+    Box::pin(exec_and_host_access(&cluster)).await;
     outages::pods_survive_an_api_server_restart(&mut cluster).await;
     outages::pods_die_with_a_crashed_node_and_are_restarted(&mut cluster).await;
+}
+
+/// A separate future, because the test's own would otherwise overflow the stack.
+async fn exec_and_host_access(cluster: &Cluster) {
+    exec::commands_run_in_the_container(&TestNamespace::new(cluster, "exec").await).await;
+    host::a_pod_has_a_cgroup_named_after_its_uid(&TestNamespace::new(cluster, "cgroup").await).await;
+    host::a_host_pid_pod_sees_the_node_and_its_pods(&TestNamespace::new(cluster, "pids").await).await;
+    host::pods_share_a_created_host_path(&TestNamespace::new(cluster, "paths").await).await;
 }

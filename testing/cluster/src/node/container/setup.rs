@@ -108,6 +108,7 @@ async fn launch<'a>(
     Ok(Launch {
         command: command(container, &program, &environment),
         runc: image.map(|image| under_runc(run, container, image)).transpose()?,
+        cgroup: sandbox.cgroup.child(&container.name),
         mounts,
         environment,
         directory: container.working_dir.as_deref().unwrap_or("/"),
@@ -120,6 +121,7 @@ fn under_runc(run: &PodRun, container: &Container, image: Image) -> Result<runc:
     Ok(runc::Container {
         security: Security::new(&pod, &container_context, &image.config.user)?,
         root: image.root,
+        host_pid: run.spec.host_pid == Some(true),
     })
 }
 
@@ -179,11 +181,11 @@ fn volume_mount(
     let volume =
         run.spec.volumes.iter().flatten().find(|volume| volume.name == mount.name).ok_or_else(missing)?;
     let kind = volumes::kind(volume).ok_or_else(missing)?;
-    let mut source = volumes::host_path_of(volume, &run.folder);
+    let mut source = volumes::host_path_of(volume, run);
     let expanded = mount.sub_path_expr.as_ref().map(|path| expand(path, variables));
     if let Some(path) = expanded.or_else(|| mount.sub_path.clone()).filter(|path| !path.is_empty()) {
         source.push(path);
-        if kind == Kind::Empty {
+        if matches!(kind, Kind::Empty | Kind::HostOrCreate(_)) {
             // A missing subPath is created as a directory. If that fails, the mount fails and reports the error.
             _ = fs::create_dir_all(&source);
         }

@@ -1,6 +1,6 @@
 //! Supervises a container's process: probes, termination and exit status.
 
-use std::{io, os::unix::process::ExitStatusExt, pin::pin, process::ExitStatus, time::Duration};
+use std::{io, os::unix::process::ExitStatusExt, pin::pin, process::ExitStatus, sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, Probe};
@@ -62,13 +62,15 @@ pub(crate) async fn supervise(
     process: &mut Process,
     stop: &Stop,
 ) -> Exit {
-    let target = Target {
+    let target = Arc::new(Target {
         address: sandbox.address(),
         ports: container.ports.clone().unwrap_or_default(),
         process: process.pid,
         bundle: process.bundle.clone(),
+        cgroup: launch.cgroup.clone(),
         environment: launch.variables().collect(),
-    };
+    });
+    run.node.executor.register(run.container_key(&container.name), &target);
     let (sender, mut probe_events) = mpsc::unbounded_channel();
     let probing = async {
         probes::probe(container, &target, &sender).await;

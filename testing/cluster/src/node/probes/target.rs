@@ -10,9 +10,12 @@ use rustix::process::Pid;
 use tokio::{net::TcpStream, process::Command};
 
 use super::http;
-use crate::node::runc;
+use crate::{
+    Cgroup,
+    node::{runc, sandbox},
+};
 
-/// The container to probe.
+/// A running container, to probe or to run a command in.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub(crate) address: IpAddr,
@@ -22,6 +25,7 @@ pub(crate) struct Target {
     pub(crate) process: Pid,
     /// Its OCI bundle, if it runs under runc.
     pub(crate) bundle: Option<PathBuf>,
+    pub(crate) cgroup: Cgroup,
     /// The container's variables, as `NAME=VALUE`.
     pub(crate) environment: Vec<String>,
 }
@@ -58,13 +62,12 @@ impl Target {
     }
 
     /// A command that runs its arguments in the container.
-    fn enter(&self) -> Command {
+    pub(crate) fn enter(&self) -> Command {
         if let Some(bundle) = &self.bundle {
-            return runc::exec(self.process, bundle);
+            return runc::exec(self.process, bundle, &self.cgroup);
         }
-        let mut command = Command::new("nsenter");
-        command.arg("--target").arg(self.process.as_raw_nonzero().to_string());
-        command.args(["--pid", "--net", "--mount", "--uts", "--root", "--wd"]);
+        let mut command = sandbox::nsenter(self.process, &self.cgroup);
+        command.args(["--pid", "--mount", "--uts", "--root", "--wd"]);
         // Kill the command when the probe times out and its parent is killed.
         command.args(["setpriv", "--pdeathsig", "KILL", "env", "-i"]);
         command.args(&self.environment);

@@ -38,10 +38,13 @@ struct ProjectedVolume {
 }
 
 /// A volume's path on the host.
-pub(crate) fn host_path_of(volume: &Volume, pod_folder: &Path) -> PathBuf {
+pub(crate) fn host_path_of(volume: &Volume, run: &PodRun) -> PathBuf {
     match kind(volume) {
         Some(Kind::Host(path)) => path,
-        _ => pod_folder.join("volumes").join(&volume.name),
+        Some(Kind::HostOrCreate(path)) => {
+            run.node.host_folder().join(path.strip_prefix("/").unwrap_or(&path))
+        }
+        _ => run.folder.join("volumes").join(&volume.name),
     }
 }
 
@@ -50,7 +53,7 @@ pub(crate) fn host_path_of(volume: &Volume, pod_folder: &Path) -> PathBuf {
 pub(crate) async fn keep_updated(run: &PodRun) {
     let (mut inputs, mut pod) = (run.inputs.clone(), run.pod.clone());
     let mut volumes = loop {
-        match prepare(&pod.borrow(), &run.folder) {
+        match prepare(&pod.borrow(), run) {
             Ok(volumes) => break volumes,
             Err(error) => run.set_preparation(Preparation::Waiting(error.to_string())),
         }
@@ -78,17 +81,17 @@ pub(crate) async fn keep_updated(run: &PodRun) {
     }
 }
 
-/// Creates the `emptyDir` volumes and returns the projected ones.
-fn prepare(pod: &Pod, pod_folder: &Path) -> Result<Vec<ProjectedVolume>, VolumeError> {
+/// Creates the directories of the volumes and returns the projected ones.
+fn prepare(pod: &Pod, run: &PodRun) -> Result<Vec<ProjectedVolume>, VolumeError> {
     let mut projected = Vec::new();
     for volume in pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()) {
-        let folder = host_path_of(volume, pod_folder);
-        let create = || {
-            create(&folder, fs_group(pod))
-                .map_err(|cause| VolumeError::Write { volume: volume.name.clone(), cause })
-        };
+        let folder = host_path_of(volume, run);
+        let failed = |cause| VolumeError::Write { volume: volume.name.clone(), cause };
+        let create = || create(&folder, fs_group(pod)).map_err(failed);
         match kind(volume) {
             Some(Kind::Host(_)) => {}
+            // It belongs to root, whatever the pod's `fsGroup`.
+            Some(Kind::HostOrCreate(_)) => fs::create_dir_all(&folder).map_err(failed)?,
             Some(Kind::Empty) => create()?,
             Some(Kind::Files(parts)) => {
                 create()?;

@@ -1,6 +1,6 @@
 //! Restarts of the API server and of the node.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use k8s_openapi::api::core::v1::Pod;
 use portcullis_cluster_testing::{Cluster, network::BRIDGE};
@@ -42,12 +42,7 @@ pub(crate) async fn pods_die_with_a_crashed_node_and_are_restarted(cluster: &mut
     };
     timeout(Duration::from_secs(30), gone).await.expect("namespaces of pods are still there");
 
-    let mut node = cluster.command(env!("CARGO_BIN_EXE_portcullis-test-node"));
-    node.arg("--kubeconfig").arg(cluster.kubeconfig()).args(["--name", "node", "--bridge", BRIDGE]);
-    node.args(["--pod-cidr", &cluster.network().pods().to_string()]);
-    node.arg("--state").arg(cluster.folder().join("node"));
-    node.arg("--images").arg(cluster.folder().join("images.yaml"));
-    cluster.run("node", &mut node).unwrap();
+    cluster.start_node(Path::new(env!("CARGO_BIN_EXE_portcullis-test-node"))).unwrap();
     let namespace = TestNamespace::existing(cluster, "crash").await;
     let is_restarted =
         |pod: &Pod| is_ready(pod) && container(pod, "echo").is_some_and(|status| status.restart_count == 1);
