@@ -56,6 +56,22 @@ fleet:
   # Where proxies reach the controllers, as HOST:PORT. Defaults to the release's Service.
   xdsAddress: ""
 
+# Routes whose parent is a Service, for the pods of namespaces with the label portcullis.dev/mesh=enabled. Experimental.
+mesh:
+  # Adds a DaemonSet with a proxy and a privileged agent. Needs dataPlane=fleet and fleet.engine=native.
+  enabled: false
+  # Additional arguments for the DaemonSet's `portcullis proxy`.
+  extraArgs: []
+  # Of the proxy.
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+  agentResources:
+    requests: {cpu: 10m, memory: 32Mi}
+  # Calls from a node without the DaemonSet are not routed.
+  nodeSelector: {}
+  tolerations: []
+  priorityClassName: ""
+
 embedded:
   # CIDRs from which each Gateway gets its own address, such as [192.0.2.0/28]. Defaults to the node's addresses.
   addressPool: []
@@ -85,7 +101,7 @@ admin:
   # Names that clients may use in the URL, besides localhost and IP addresses.
   allowHosts: []
 
-# PodMonitors of the Prometheus Operator, for the controllers and the fleets' pods. Its CRDs must be installed.
+# PodMonitors of the Prometheus Operator, for the controllers, the fleets and the mesh. Its CRDs must be installed.
 podMonitor:
   # In embedded mode this opens the admin port 9975, which has no authentication, on all addresses of the node.
   create: false

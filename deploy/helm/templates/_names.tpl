@@ -31,6 +31,11 @@
 app.kubernetes.io/name: {{ include "portcullis.name" . }}
 {{- end }}
 
+{{/* The selector labels of the mesh's DaemonSet. They differ from the controller's, which the xDS Service selects. */}}
+{{- define "portcullis.meshSelector" -}}
+app.kubernetes.io/name: {{ include "portcullis.name" . }}-mesh
+{{- end }}
+
 {{/* Common labels. */}}
 {{- define "portcullis.labels" -}}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
@@ -55,6 +60,7 @@ subjects:
 {{- $arguments = concat $arguments (list "--data-plane=fleet") }}
 {{- if not (include "portcullis.isEnvoy" .) }}{{ $arguments = append $arguments "--engine=native" }}{{ end }}
 {{- $arguments = concat $arguments (list "--admin=[::]:9975" (printf "--image=%s" (include "portcullis.image" .))) }}
+{{- if (.Values.mesh).enabled }}{{ $arguments = append $arguments "--mesh" }}{{ end }}
 {{- if .Values.platformUIDs }}{{ $arguments = append $arguments "--platform-uids" }}{{ end }}
 {{- with .Values.fleet.envoyImage }}{{ $arguments = append $arguments (printf "--envoy-image=%s" .) }}{{ end }}
 {{- if ne (int .Values.fleet.xdsPort) 18000 }}{{ $arguments = append $arguments (printf "--xds-listen=[::]:%d" (int .Values.fleet.xdsPort)) }}{{ end }}

@@ -1,6 +1,7 @@
 {{- if (.Values.podMonitor).create }}
 {{- $monitors := dict "" "admin" }}
 {{- if include "portcullis.isFleet" . }}{{ $_ := set $monitors "-fleets" "observed" }}{{ end }}
+{{- if (.Values.mesh).enabled }}{{ $_ := set $monitors "-mesh" "observed" }}{{ end }}
 {{- range $suffix, $port := $monitors }}
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -11,7 +12,7 @@ metadata:
   labels:
     {{- toYaml (merge (include "portcullis.labels" $ | fromYaml) ($.Values.podMonitor.labels | default dict)) | nindent 4 }}
 spec:
-  {{- if $suffix }}
+  {{- if eq $suffix "-fleets" }}
   # A fleet's pods are in the namespace of its Gateway.
   namespaceSelector:
     any: true
@@ -23,7 +24,7 @@ spec:
   {{- else }}
   selector:
     matchLabels:
-      {{- include "portcullis.selector" $ | nindent 6 }}
+      {{- include (ternary "portcullis.meshSelector" "portcullis.selector" (eq $suffix "-mesh")) $ | nindent 6 }}
   {{- end }}
   podMetricsEndpoints:
     - port: {{ $port }}
@@ -31,7 +32,7 @@ spec:
       {{- with $.Values.podMonitor.interval }}
       interval: {{ . }}
       {{- end }}
-      {{- if $suffix }}
+      {{- if eq $suffix "-fleets" }}
       # Leaves the fleets of the other engine to their own release.
       relabelings:
         - action: keep

@@ -1,5 +1,7 @@
 //! The objects that the Helm chart renders.
 
+mod mesh;
+
 use std::{collections::BTreeMap, fs, path::Path};
 
 use portcullis_cluster_testing::{Error, chart};
@@ -317,6 +319,9 @@ fn invalid_values_are_rejected() {
         ("replicas: 0", "replicas"),
         ("fleet: {engine: nginx}", "engine"),
         ("fleet: {xdsPort: 80}", "xdsPort"),
+        ("mesh: {enable: true}", "enable"),
+        ("mesh: {enabled: true}", "set dataPlane=fleet and fleet.engine=native"),
+        ("{mesh: {enabled: true}, dataPlane: embedded, fleet: {engine: native}}", "set dataPlane=fleet and"),
         ("image: {tags: a}", "tags"),
         ("podMonitor: {interval: soon}", "interval"),
     ] {
