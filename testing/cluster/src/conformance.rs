@@ -1,8 +1,9 @@
 //! Runs the official conformance suite against the controller in a new cluster. [`envoy_gateway`] does the same for
-//! Envoy Gateway's end-to-end tests.
+//! Envoy Gateway's end-to-end tests, and [`mesh`] for the official suite's mesh tests.
 
 mod builds;
 pub mod envoy_gateway;
+pub mod mesh;
 mod output;
 
 use std::{

@@ -25,6 +25,7 @@ pub mod controller;
 mod error;
 pub mod image;
 mod kubeconfig;
+pub mod mesh;
 pub mod network;
 pub mod node;
 mod node_program;

@@ -1,6 +1,6 @@
 //! Upstream modules whose files are read.
 
-use std::{borrow::Cow, env, path::PathBuf, process::Command};
+use std::{borrow::Cow, env, fmt, path::PathBuf, process::Command};
 
 use crate::Error;
 
@@ -61,7 +61,7 @@ impl Module {
     /// # Errors
     /// If Go is not installed or the module cannot be downloaded.
     pub fn folder(&self) -> Result<PathBuf, Error> {
-        let module = format!("{}@{}", self.path, self.version);
+        let module = self.to_string();
         let output = Command::new("go")
             .args(["mod", "download", "-json", &module])
             .env("GOTOOLCHAIN", self.toolchain)
@@ -77,6 +77,12 @@ impl Module {
                 Err(Error::Download { module, answer: format!("{answer}\n{stderr}") })
             }
         }
+    }
+}
+
+impl fmt::Display for Module {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}@{}", self.path, self.version)
     }
 }
 

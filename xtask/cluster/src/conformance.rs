@@ -1,6 +1,6 @@
 //! `cargo xtask conformance`: the official suite or Envoy Gateway's against the controller, in a fresh cluster.
 
-use portcullis_cluster_testing::conformance::{self, envoy_gateway};
+use portcullis_cluster_testing::conformance::{self, envoy_gateway, mesh};
 use xtask::process::Failure;
 use xtask::tools::{self, CURL, GO, IP};
 
@@ -12,6 +12,9 @@ pub(crate) struct Options {
     /// The suite to run.
     #[arg(long, value_name = "SUITE", value_enum, default_value = "gateway-api")]
     suite: Suite,
+    /// The tests of the official suite to run: those of Gateways, or those of the mesh.
+    #[arg(long, value_name = "PROFILE", value_enum, default_value = "gateway")]
+    profile: Profile,
     /// Run only this test, such as `HTTPRouteWeight`, and write no report. Envoy Gateway's suite takes several,
     /// separated by commas.
     #[arg(long, value_name = "TEST", value_delimiter = ',')]
@@ -32,6 +35,16 @@ enum Suite {
     GatewayApi,
     /// Envoy Gateway's end-to-end tests.
     EnvoyGateway,
+}
+
+/// A group of the official suite's tests.
+#[derive(clap::ValueEnum, Clone, Copy, Default, PartialEq)]
+enum Profile {
+    /// The five GATEWAY profiles.
+    #[default]
+    Gateway,
+    /// MESH-HTTP, MESH-GRPC and the mesh tests of no profile, always on native proxies in pods.
+    Mesh,
 }
 
 /// Where the native proxy runs.
@@ -66,7 +79,13 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
         return Ok(());
     }
     tools::need(&[CURL, GO, IP])?;
-    if options.engine() != conformance::Engine::Native {
+    let is_mesh = options.profile == Profile::Mesh;
+    if is_mesh && !matches!((options.suite, options.engine), (Suite::GatewayApi, EngineName::Native)) {
+        return Err(Failure::Other(
+            "--profile mesh needs the official suite and the native engine".to_owned(),
+        ));
+    }
+    if is_mesh || options.engine() != conformance::Engine::Native {
         tools::need(&[tools::RUNC, tools::BUILDAH])?;
     }
     match options.suite {
@@ -92,7 +111,11 @@ fn run_official_suite(options: &Options) -> Result<(), Failure> {
         return Err(Failure::Other("--run takes a single test of the official suite".to_owned()));
     }
     let test = options.run.first().map(String::as_str);
-    let outcome = block_on(conformance::run(test, options.engine()))?.map_err(Failure::other)?;
+    let outcome = match options.profile {
+        Profile::Gateway => block_on(conformance::run(test, options.engine())),
+        Profile::Mesh => tools::need(&[tools::NFT]).and_then(|()| block_on(mesh::run(test))),
+    };
+    let outcome = outcome?.map_err(Failure::other)?;
     println!("suite log: {}", outcome.log.display());
     println!("controller log: {}", outcome.controller_log.display());
     if let Some(report) = &outcome.report {

@@ -161,6 +161,14 @@ pub(super) const STEPS: &[Step] = &[
         run: |_| suites::envoy_gateway("envoy"),
     },
     Step {
+        name: "mesh",
+        about: "The official suite's mesh tests",
+        level: Level::All,
+        lane: Lane::Suite,
+        applies: |scope| scope.affects(CLUSTER),
+        run: |_| suites::mesh(),
+    },
+    Step {
         name: "cluster",
         about: "The controller, the chart and the image in test clusters",
         level: Level::All,

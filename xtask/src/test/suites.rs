@@ -90,6 +90,10 @@ pub(super) fn conformance() -> Result<Outcome, Failure> {
     upstream_suite(Build::Debug, &[])
 }
 
+pub(super) fn mesh() -> Result<Outcome, Failure> {
+    upstream_suite(Build::Dist, &["--profile", "mesh"])
+}
+
 pub(super) fn envoy_gateway(engine: &str) -> Result<Outcome, Failure> {
     upstream_suite(Build::Dist, &["--suite", "envoy-gateway", "--engine", engine])
 }

@@ -1,0 +1,120 @@
+//! A cluster with the mesh: kube-proxy, CoreDNS, the chart's release, and the mesh tests' echo image.
+
+use std::{collections::BTreeMap, fs};
+
+use k8s_openapi::api::core::v1::Pod;
+use portcullis_golang::{Module, Output, Program};
+use portcullis_testkit::workspace;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::{
+    Cluster, Error, IpFamilies, Networking, Options, chart, cluster::start::Additions, controller, programs,
+};
+
+/// The name of the release, of its namespace, of the controller's Deployment and of the XMesh.
+pub const NAME: &str = "portcullis";
+
+/// The name of the DaemonSet.
+pub const DAEMON_SET: &str = "portcullis-mesh";
+
+/// The label that enrols the pods of a namespace.
+pub const ENROLMENT_LABEL: &str = "portcullis.dev/mesh=enabled";
+
+/// The image of the suite's mesh tests, which is Istio's `app`.
+pub const ECHO_IMAGE: &str = "registry.k8s.io/gateway-api/conformance/echo-advanced:v0.1.0";
+
+/// The module that pins Istio's version.
+const ECHO_SOURCES: &str = "testing/conformance/echo-advanced";
+
+const TOOLCHAIN: &str = "go1.27.3";
+
+const VALUES: &str = "{replicas: 1, fleet: {engine: native}, mesh: {enabled: true}}";
+
+const NAMESPACE: &str = "apiVersion: v1
+kind: Namespace
+metadata: {name: portcullis, labels: {pod-security.kubernetes.io/enforce: privileged}}
+";
+
+impl Cluster {
+    /// Starts a cluster with add-ons that can run [`ECHO_IMAGE`]. Call [`Self::install_mesh`] next.
+    ///
+    /// # Errors
+    /// As [`Self::start_with`], or if Istio's programs do not build.
+    pub async fn start_for_mesh(options: Options, families: IpFamilies) -> Result<Self, Error> {
+        let additions = Additions { images: vec![(ECHO_IMAGE, echo_image()?)], ..Additions::default() };
+        Self::start_with_additions(options, Networking { families, addons: true }, additions).await
+    }
+
+    /// Installs the chart with `mesh.enabled`, and waits until the DaemonSet is ready and the XMesh is accepted.
+    ///
+    /// # Errors
+    /// If the API server rejects an object, or a wait times out.
+    pub fn install_mesh(&self) -> Result<(), Error> {
+        controller::program()?; // the node makes the image from it
+        self.apply(NAMESPACE)?;
+        self.apply(&chart::render(NAME, NAME, VALUES)?)?;
+        self.wait(&["--namespace", NAME, "deployment", NAME], "condition=Available")?;
+        self.wait(&["--namespace", NAME, "daemonset", DAEMON_SET], "jsonpath={.status.numberReady}=1")?;
+        self.wait(&["xmesh", NAME], "create")?;
+        self.wait(&["xmesh", NAME], r#"jsonpath={.status.conditions[?(@.type=="Accepted")].status}=True"#)
+    }
+
+    /// The status of the release's pods and the output of their containers, including that of the previous run.
+    ///
+    /// # Errors
+    /// If the pods cannot be listed.
+    pub fn mesh_logs(&self) -> Result<String, Error> {
+        #[derive(Deserialize)]
+        struct List {
+            items: Vec<Pod>,
+        }
+        let kubectl =
+            |arguments: &[&str]| programs::output(self.kubectl().args(["--namespace", NAME]).args(arguments));
+        let pods = serde_json::from_str::<List>(&kubectl(&["get", "pods", "--output=json"])?);
+        let mut sections = vec![kubectl(&["get", "pods"])?];
+        for pod in pods.map(|list| list.items).unwrap_or_default() {
+            let name = pod.metadata.name.unwrap_or_default();
+            for container in pod.status.and_then(|status| status.container_statuses).unwrap_or_default() {
+                let logs = |previous| kubectl(&["logs", &name, "--container", &container.name, previous]);
+                if let Ok(previous) = logs("--previous=true") {
+                    sections.push(format!("== {name} {}, previous run\n{previous}", container.name));
+                }
+                // A container that never started has no output, and its state says why.
+                let current = logs("--previous=false").unwrap_or_else(|_| json!(container.state).to_string());
+                sections.push(format!("== {name} {}\n{current}", container.name));
+            }
+        }
+        Ok(sections.join("\n"))
+    }
+}
+
+/// Istio at the version that runs in place of [`ECHO_IMAGE`].
+pub(crate) fn istio() -> Result<Module, Error> {
+    let go_mod = workspace::root().join(ECHO_SOURCES).join("go.mod");
+    let go_mod = fs::read_to_string(&go_mod).map_err(Error::file(&go_mod))?;
+    Ok(Module::new("istio.io/istio", "latest", TOOLCHAIN).as_required_by(&go_mod))
+}
+
+/// The entry for the node's table of images. Source: Istio's `pkg/test/echo/docker/Dockerfile.app`.
+fn echo_image() -> Result<Value, Error> {
+    let build = |name, package| {
+        let sources = workspace::root().join(ECHO_SOURCES);
+        Program {
+            sources,
+            name,
+            toolchain: TOOLCHAIN,
+            linker_flags: "-s -w",
+            output: Output::Package(package),
+        }
+        .build()
+    };
+    let certificates = istio()?.folder()?.join("tests/testdata/certs/dns");
+    let files = BTreeMap::from([
+        ("/usr/local/bin/client", build("istio-echo-client", "istio.io/istio/pkg/test/echo/cmd/client")?),
+        ("/usr/local/bin/server", build("istio-echo-server", "istio.io/istio/pkg/test/echo/cmd/server")?),
+        ("/cert.crt", certificates.join("cert-chain.pem")),
+        ("/cert.key", certificates.join("key.pem")),
+    ]);
+    Ok(json!({"command": ["/usr/local/bin/server"], "files": files}))
+}
