@@ -24,6 +24,7 @@ mod installs;
 mod leaders;
 mod listener_filters;
 mod many;
+mod mesh;
 mod migration;
 mod native_fleets;
 mod oidc_key;

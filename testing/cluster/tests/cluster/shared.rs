@@ -9,7 +9,7 @@ use std::{
     time::Instant,
 };
 
-use portcullis_cluster_testing::{Bundle, Cluster, Networking, Options, cluster::Baseline};
+use portcullis_cluster_testing::{Bundle, Cluster, IpFamilies, Networking, Options, cluster::Baseline};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 type Slot = Option<(Cluster, Baseline)>;
@@ -60,6 +60,13 @@ impl ClusterGuard {
     pub(crate) async fn with_networking(name: &str, bundle: Option<Bundle>, networking: Networking) -> Self {
         let lock = exclusive().await;
         Self { dedicated: Some(start_cluster(name, bundle, networking).await), lock }
+    }
+
+    /// A new cluster, for a test that installs the mesh.
+    pub(crate) async fn for_mesh(name: &str, families: IpFamilies) -> Self {
+        let lock = exclusive().await;
+        let options = Options { name: format!("{name}-{}", std::process::id()), ..Options::default() };
+        Self { dedicated: Some(Cluster::start_for_mesh(options, families).await.unwrap()), lock }
     }
 }
 

@@ -1,0 +1,9 @@
+//! Routes whose parent is a Service, with the chart's DaemonSet under runc and the real kube-proxy.
+
+mod client;
+mod failures;
+mod fixture;
+mod interception;
+mod leaks;
+mod load;
+mod statuses;
