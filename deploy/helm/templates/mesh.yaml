@@ -26,6 +26,8 @@ spec:
       labels:
         {{- include "portcullis.meshSelector" . | nindent 8 }}
         portcullis.dev/mesh: disabled
+        # `portcullis status --mesh` finds the pods by it.
+        portcullis.dev/component: mesh-proxy
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/path: /metrics
@@ -75,6 +77,8 @@ spec:
           {{- end }}
           securityContext:
             runAsUser: 0
+            # The runtimes' default profile denies access to the namespaces of processes that have another profile.
+            appArmorProfile: {type: Unconfined}
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities:
@@ -118,6 +122,12 @@ spec:
             periodSeconds: 1
             timeoutSeconds: 2
             failureThreshold: 120
+          # The agent keeps redirecting to a proxy that hangs.
+          livenessProbe:
+            httpGet: {path: /livez, port: observed}
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 3
           readinessProbe:
             httpGet: {path: /readyz, port: observed}
             periodSeconds: 5
@@ -131,7 +141,8 @@ spec:
           securityContext:
             runAsNonRoot: true
             {{- if not .Values.platformUIDs }}
-            runAsUser: 65532
+            # Not the 65532 of many images: with hostPID, it could read the processes of other pods that have its UID.
+            runAsUser: 61580
             runAsGroup: 65532
             {{- end }}
             allowPrivilegeEscalation: false

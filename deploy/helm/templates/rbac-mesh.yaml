@@ -13,10 +13,10 @@ rules:
     verbs: [list, watch]
   - apiGroups: [gateway.networking.x-k8s.io]
     resources: [xmeshes]
-    verbs: [create, get, list, watch]
+    verbs: [create, get]
   - apiGroups: [gateway.networking.x-k8s.io]
     resources: [xmeshes/status]
-    verbs: [patch, update]
+    verbs: [patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -34,13 +34,13 @@ fn the_mesh_adds_an_option_a_role_and_a_daemon_set() {
     let group = ["gateway.networking.x-k8s.io"];
     let rules = json!([
         {"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]},
-        {"apiGroups": group, "resources": ["xmeshes"], "verbs": ["create", "get", "list", "watch"]},
-        {"apiGroups": group, "resources": ["xmeshes/status"], "verbs": ["patch", "update"]},
+        {"apiGroups": group, "resources": ["xmeshes"], "verbs": ["create", "get"]},
+        {"apiGroups": group, "resources": ["xmeshes/status"], "verbs": ["patch"]},
     ]);
     assert_eq!(with[expected[0]]["rules"], rules);
     let strategy = json!({"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}});
     assert_eq!(with[expected[2]]["spec"]["updateStrategy"], strategy);
-    let labels = json!({"app.kubernetes.io/name": "edge-mesh", "portcullis.dev/mesh": "disabled"});
+    let labels = json!({"app.kubernetes.io/name": "edge-mesh", "portcullis.dev/mesh": "disabled", "portcullis.dev/component": "mesh-proxy"});
     assert_eq!(pod(&with)["metadata"]["labels"], labels);
 }
 
@@ -56,12 +56,13 @@ fn only_the_agent_is_privileged() {
     assert_eq!(fields, [Some(true), None, Some(false)]);
     let (agent, proxy) = (&spec["containers"][0], &spec["containers"][1]);
     let privileged = json!({
-        "runAsUser": 0, "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
+        "runAsUser": 0, "appArmorProfile": {"type": "Unconfined"},
+        "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
         "capabilities": {"drop": ["ALL"], "add": ["SYS_ADMIN", "NET_ADMIN", "SYS_PTRACE"]},
     });
     assert_eq!(agent["securityContext"], privileged);
     let restricted = json!({
-        "runAsNonRoot": true, "runAsUser": 65_532, "runAsGroup": 65_532,
+        "runAsNonRoot": true, "runAsUser": 61_580, "runAsGroup": 65_532,
         "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]},
     });
     assert_eq!(proxy["securityContext"], restricted);
