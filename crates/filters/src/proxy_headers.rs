@@ -4,15 +4,15 @@ use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portcullis_http1::RequestHead;
-use portcullis_model::ProxyHeaders;
+use portcullis_http1::{Known, RequestHead};
+use portcullis_model::{ProxyHeaders, Template, TemplatePart};
 
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::filter::{HttpFilter, Next, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
-use crate::variables::Variables;
+use crate::variables::{MAX_IP_BYTES, Variables, ip_text};
 
 /// Room for the default headers, so that the buffer need not grow.
 const INITIAL_BYTES: usize = 128;
@@ -21,6 +21,8 @@ const INITIAL_BYTES: usize = 128;
 pub(crate) struct ProxyHeadersFilter {
     headers: Arc<ProxyHeaders>,
     needs_state: bool,
+    /// Whether all values are [simple](SimpleValues).
+    is_simple: bool,
 }
 
 impl HttpFilter for ProxyHeadersFilter {
@@ -29,7 +31,8 @@ impl HttpFilter for ProxyHeadersFilter {
 
     fn compile(config: &Self::Config, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
         let needs_state = config.0.iter().any(|(_, value)| Variables::need_state(value));
-        Ok(ProxyHeadersFilter { headers: Arc::clone(config), needs_state })
+        let is_simple = config.0.iter().all(|(_, value)| SimpleValues::covers(value));
+        Ok(ProxyHeadersFilter { headers: Arc::clone(config), needs_state, is_simple })
     }
 
     async fn on_request_head(
@@ -50,13 +53,77 @@ impl HttpFilter for ProxyHeadersFilter {
 impl ProxyHeadersFilter {
     /// Does what the request hook does. Returns false, and changes nothing, if that needs the host or would fail.
     pub(crate) fn try_apply(&self, request: &mut RequestHead, client: IpAddr) -> bool {
-        !self.needs_state
-            && ExpandedHeaders::new(&self.headers, request, &Variables::stateless(client)).is_ok_and(
-                |headers| {
-                    headers.apply(request);
-                    true
-                },
-            )
+        if self.is_simple && SimpleValues::try_apply(&self.headers, request, client).is_some() {
+            return true;
+        }
+        let expanded = (!self.needs_state)
+            .then(|| ExpandedHeaders::new(&self.headers, request, &Variables::stateless(client)));
+        expanded.and_then(Result::ok).map(|headers| headers.apply(request)).is_some()
+    }
+}
+
+/// What the default headers of an Ingress consist of, besides constants. They are set without an allocation.
+struct SimpleValues<'v> {
+    ip: &'v [u8],
+    authority: &'v [u8],
+    scheme: &'v [u8],
+}
+
+impl SimpleValues<'_> {
+    /// Longer values are left to [`ExpandedHeaders`].
+    const MAX_BYTES: usize = 128;
+
+    fn covers(template: &Template) -> bool {
+        match &template.0[..] {
+            [] | [TemplatePart::ClientIp | TemplatePart::Authority] => true,
+            [TemplatePart::Text(text)] => {
+                text.len() <= Self::MAX_BYTES && text.trim_ascii().len() == text.len()
+            }
+            [TemplatePart::Header(name)] => name.as_str() == Known::XForwardedProto.name(),
+            _ => false,
+        }
+    }
+
+    /// The value of a template that it [covers](Self::covers).
+    fn of<'s>(&'s self, template: &'s Template) -> &'s [u8] {
+        match template.0.first() {
+            Some(TemplatePart::Text(text)) => text.as_bytes(),
+            Some(TemplatePart::ClientIp) => self.ip,
+            Some(TemplatePart::Authority) => self.authority,
+            Some(_) => self.scheme,
+            None => &[],
+        }
+    }
+
+    /// Has the result of [`ExpandedHeaders`], or returns `None` and changes nothing.
+    fn try_apply(headers: &ProxyHeaders, request: &mut RequestHead, client: IpAddr) -> Option<()> {
+        let (mut ip, mut authority) = ([0; MAX_IP_BYTES], [0; Self::MAX_BYTES]);
+        let written = request.authority().unwrap_or_default();
+        let authority = authority.get_mut(..written.len())?;
+        authority.copy_from_slice(written);
+        let values = SimpleValues {
+            ip: ip_text(client.to_canonical(), &mut ip),
+            authority,
+            scheme: usual_scheme(request)?,
+        };
+        request.fields.remove_all_with_aliases(&headers.0.iter().map(|(name, _)| name.as_str().as_bytes()));
+        for (name, template) in &headers.0 {
+            let value = values.of(template);
+            if !value.is_empty() {
+                request.fields.push(name.as_str().as_bytes(), value);
+            }
+        }
+        Some(())
+    }
+}
+
+/// `None` unless `X-Forwarded-Proto` is one line with `http` or `https`.
+fn usual_scheme(request: &RequestHead) -> Option<&'static [u8]> {
+    let mut values = request.fields.known_values(Known::XForwardedProto);
+    match (values.next()?, values.next()) {
+        (b"http", None) => Some(b"http"),
+        (b"https", None) => Some(b"https"),
+        _ => None,
     }
 }
 
@@ -102,5 +169,49 @@ impl<'h> ExpandedHeaders<'h> {
             rest = value.1;
             Some(value.0.trim_ascii())
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portcullis_http1::RequestParser;
+    use portcullis_model::HeaderName;
+
+    use super::*;
+
+    #[test]
+    fn simple_values_give_what_their_expansion_gives() {
+        let name = |name| HeaderName::new(name).unwrap();
+        let entries = [
+            ("x-real-ip", vec![TemplatePart::ClientIp]),
+            ("x-forwarded-host", vec![TemplatePart::Authority]),
+            ("x-forwarded-proto", vec![TemplatePart::Text("ftp".into())]),
+            ("x-scheme", vec![TemplatePart::Header(name("x-forwarded-proto"))]),
+            ("proxy", vec![]),
+        ];
+        let headers = ProxyHeaders(entries.map(|(header, parts)| (name(header), Template(parts))).into());
+        assert!(headers.0.iter().all(|(_, template)| SimpleValues::covers(template)));
+        for (client, host, fields, is_simple) in [
+            ("::ffff:10.0.0.1", "a.test:8080", "x-forwarded-proto: http\r\nX_Real_IP: 1\r\nproxy: p", true),
+            ("2001:db8::1", "a.test", "x-forwarded-proto: https", true),
+            ("10.0.0.1", &"a".repeat(129), "x-forwarded-proto: http", false),
+            ("10.0.0.1", "a.test", "x-forwarded-proto: http\r\nx-forwarded-proto: https", false),
+            ("10.0.0.1", "a.test", "x-forwarded-proto: wss", false),
+        ] {
+            let (client, text) =
+                (client.parse().unwrap(), format!("GET / HTTP/1.1\r\nhost: {host}\r\n{fields}\r\n\r\n"));
+            let [mut simple, mut expected] = [(); 2].map(|()| {
+                let mut head = RequestHead::new();
+                RequestParser::default().parse(text.as_bytes(), &mut head).unwrap().unwrap();
+                head
+            });
+            assert_eq!(SimpleValues::try_apply(&headers, &mut simple, client).is_some(), is_simple, "{text}");
+            if is_simple {
+                ExpandedHeaders::new(&headers, &expected, &Variables::stateless(client))
+                    .unwrap()
+                    .apply(&mut expected);
+            }
+            assert!(simple.fields.iter().eq(expected.fields.iter()), "{text}");
+        }
     }
 }

@@ -118,10 +118,22 @@ fn escape(out: &mut Vec<u8>, text: &[u8]) {
     percent_encode(out, text, |byte| !byte.is_ascii_alphanumeric() && !b"-._~".contains(&byte));
 }
 
-/// Every request of an Ingress needs this twice, and `Display` takes five times as long for IPv4.
 fn append_ip(out: &mut Vec<u8>, ip: IpAddr) {
-    let IpAddr::V4(ip) = ip else { return drop(write!(out, "{ip}")) };
-    let (mut text, mut length) = ([0; 16], 0);
+    out.extend_from_slice(ip_text(ip, &mut [0; MAX_IP_BYTES]));
+}
+
+/// The longest text of an address.
+pub(crate) const MAX_IP_BYTES: usize = 45;
+
+/// Every request of an Ingress needs this, and `Display` takes five times as long for IPv4.
+pub(crate) fn ip_text(ip: IpAddr, text: &mut [u8; MAX_IP_BYTES]) -> &[u8] {
+    let IpAddr::V4(ip) = ip else {
+        let mut rest = &mut text[..];
+        let _ = write!(rest, "{ip}");
+        let length = MAX_IP_BYTES - rest.len();
+        return text.get(..length).unwrap_or_default();
+    };
+    let mut length = 0;
     for octet in ip.octets() {
         let digits =
             u32::from_le_bytes([b'0' + octet / 100, b'0' + octet / 10 % 10, b'0' + octet % 10, b'.']);
@@ -131,7 +143,7 @@ fn append_ip(out: &mut Vec<u8>, ip: IpAddr) {
         }
         length += 4 - zeros;
     }
-    out.extend_from_slice(text.get(..length - 1).unwrap_or_default());
+    text.get(..length - 1).unwrap_or_default()
 }
 
 fn append_header(out: &mut Vec<u8>, request: &RequestHead, name: &str) {

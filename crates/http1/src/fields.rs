@@ -122,6 +122,7 @@ impl Fields {
     }
 
     /// Adds a line at the end.
+    #[inline]
     pub fn push(&mut self, name: &[u8], value: &[u8]) {
         let entry = self.append_line(name, value, Known::from_name(name));
         self.entries.push(entry);
