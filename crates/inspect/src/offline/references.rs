@@ -64,7 +64,9 @@ impl<'a> References<'a> {
             None => self.suggest_similar(target),
             // The parent exists, so the `sectionName` may be what is wrong.
             Some(found) if finding.rule.code == "PC0401" => section_hint(found, section.as_deref()),
-            Some(Object::Service(service)) if port.is_some() => ports_hint(service),
+            Some(Object::Service(service)) if port.is_some() && finding.rule.code == "PC0501" => {
+                ports_hint(service)
+            }
             Some(_) => None,
         };
         match hint {

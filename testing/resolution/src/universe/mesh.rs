@@ -6,7 +6,7 @@ use super::Picks;
 
 pub(super) fn service(name: &'static str, picks: &mut Picks<'_>) -> Value {
     let ports =
-        picks.value(json!([[80], [80, 5432], [{"name": "web", "port": 80}], (1..=65).collect::<Vec<_>>()]));
+        picks.value(json!([[80], [80, 5432], [80, 81], [80, 81], [{"name": "web", "port": 80}], (1..=65).collect::<Vec<_>>()]));
     let address = picks.of(&["10.96.0.1", "10.96.0.2", "10.96.0.1", "None"]);
     json!({"Service": name, "ports": ports, "clusterIP": address, "endpoints": ["10.1.0.9:80"]})
 }
@@ -17,7 +17,8 @@ pub(super) fn namespace(name: &'static str, picks: &mut Picks<'_>) -> Value {
 
 /// A route of any kind, with a Service that it can attach to. The name's first letter selects the kind.
 pub(super) fn route(name: &'static str, picks: &mut Picks<'_>) -> Value {
-    let mut parent = picks.value(json!([{}, {"port": 80}, {}, {"sectionName": "web"}, {"port": 81}]));
+    let mut parent =
+        picks.value(json!([{}, {"port": 80}, {}, {"sectionName": "web"}, {"port": 81}, {"port": 80}]));
     (parent["group"], parent["kind"]) = (json!(""), json!("Service"));
     (parent["namespace"], parent["name"]) = (json!("default"), json!("cart"));
     let parents = picks.value(json!([[parent], [parent], [parent, {"name": "gw", "namespace": "default"}]]));
@@ -38,6 +39,6 @@ pub(super) fn route(name: &'static str, picks: &mut Picks<'_>) -> Value {
     if kind == "HTTPRoute" && picks.chance(4) {
         route["hostnames"] = json!(["cart.test"]);
     }
-    let others = picks.chance(2).then(|| service("cart", picks));
+    let others = picks.chance(3).then(|| service("cart", picks));
     json!({"given": others.into_iter().chain([route]).collect::<Vec<_>>()})
 }
