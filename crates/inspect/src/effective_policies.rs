@@ -41,6 +41,11 @@ impl PolicyView {
         PolicyView { policies: policy.policies.clone(), fields, overridden: policy.overridden.clone() }
     }
 
+    /// Each field: the policy that set it, its path and its value.
+    pub(crate) fn fields(&self) -> impl Iterator<Item = (&Origin, &str, &Value)> {
+        self.fields.iter().map(|field| (&field.from, field.path.as_str(), &field.value))
+    }
+
     /// The policies, and how they relate.
     fn heading(&self) -> String {
         let policies = join(&self.policies, " merged into ");

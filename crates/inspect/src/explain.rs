@@ -12,6 +12,7 @@ mod action;
 mod admin;
 mod candidates;
 mod client_options;
+mod effect;
 mod explainer;
 mod explanation;
 mod extension_filters;
@@ -29,12 +30,15 @@ mod security_filters;
 mod tests;
 mod text;
 
+use std::sync::Arc;
+
 use portcullis_model::{Action, ListenerFilters, Model, Reason};
 use portcullis_routing::{AmbiguousPath, ListenerTable, Matched, Preflight, Request, Scheme};
 
 pub use crate::effective_policies::PolicyView;
 pub use crate::offline::UnservedRoute;
 pub use candidates::{Candidate, CandidateVerdict, MatchView, Shadow, ValueView};
+pub(crate) use effect::{DENIAL, Effect, Fact, Winner, hidden_difference};
 pub use explainer::Explainer;
 use explanation::Rejection;
 pub use explanation::{
@@ -44,7 +48,7 @@ pub use explanation::{
 };
 pub use l4::ConnectionQuery;
 use listeners::PortTables;
-pub(crate) use mesh::Mesh;
+pub(crate) use mesh::{Mesh, model_of as model_of_frontend};
 pub use mesh::{MeshView, RouteGroup};
 pub use query::{QueryError, RequestQuery};
 pub use report::{Query, Report};
@@ -109,6 +113,7 @@ fn trace(
         table.check_path(&request, matched.entry().rule()).map_err(ambiguous)?;
     }
     explanation.set_rule(&matched);
+    explanation.served_by = Some((Arc::clone(listener), Arc::clone(matched.entry().rule())));
     explanation.guards = guards::of(listener, matched.entry().rule(), preflight.is_some());
     action::record(model, query, listener, &matched, &request, explanation);
     if preflight.is_some() {

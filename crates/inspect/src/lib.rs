@@ -9,7 +9,7 @@
 //! [`init`] generates a first configuration, and is the only module that writes files.
 //! [`tap`] shows the requests of a running proxy, through the client in `admin`.
 //! [`AcmeReport`] and [`PortsReport`] carry the state of automatic certificates and of ports from a running process to these views.
-//! [`route_tests`] checks expectations about many requests.
+//! [`route_tests`] checks expectations about many requests, and [`diff`] finds those that two configurations treat differently.
 #![forbid(unsafe_code)]
 
 mod acme;
@@ -17,6 +17,7 @@ mod admin;
 pub mod banner;
 pub mod check;
 pub mod convert;
+pub mod diff;
 mod effective_policies;
 pub mod explain;
 mod ingresses;

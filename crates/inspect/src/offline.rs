@@ -105,7 +105,7 @@ impl Offline {
         Self::from_loaded(portcullis_files::load(paths), options, engine)
     }
 
-    fn from_loaded(
+    pub(crate) fn from_loaded(
         mut loaded: LoadResult,
         options: ServingOptions,
         engine: impl FnOnce(&Store) -> Engine,

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    Check, Completions, Controller, Convert, Docs, Drain, Echo, Explain, Init, Install, Launch, Man,
+    Check, Completions, Controller, Convert, Diff, Docs, Drain, Echo, Explain, Init, Install, Launch, Man,
     MeshAgent, Proxy, Run, Secret, Status, Tap, Test, Translate, Version,
 };
 use crate::exit;
@@ -28,6 +28,7 @@ enum Command {
     MeshAgent(MeshAgent),
     Check(Check),
     Test(Test),
+    Diff(Diff),
     Status(Status),
     Explain(Explain),
     Tap(Tap),
@@ -65,6 +66,7 @@ pub fn main() -> ExitCode {
         Command::MeshAgent(command) => command.run(),
         Command::Check(command) => command.run(),
         Command::Test(command) => command.run(),
+        Command::Diff(command) => command.run(),
         Command::Convert(command) => command.run(),
         Command::Status(command) => command.run(),
         Command::Explain(command) => command.run(),

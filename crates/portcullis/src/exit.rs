@@ -17,18 +17,22 @@ pub(crate) enum Outcome {
     Clean,
     /// The input has errors.
     Errors,
+    /// A comparison found a lost protection.
+    LostProtection,
 }
 
 /// The exit code for errors in the input, and for runtime failures.
 const FAILURE: u8 = 1;
 /// The exit code for usage errors, the same as clap's.
 const USAGE: u8 = 2;
+const LOST_PROTECTION: u8 = 3;
 
 /// Prints a fatal error to standard error, flushes the log and returns the exit code.
 pub(crate) fn code(result: Result<Outcome, FatalError>) -> ExitCode {
     let code = match result {
         Ok(Outcome::Clean) => ExitCode::SUCCESS,
         Ok(Outcome::Errors) => ExitCode::from(FAILURE),
+        Ok(Outcome::LostProtection) => ExitCode::from(LOST_PROTECTION),
         Err(failure) => {
             let paint = Paint::stderr();
             logs::print_error(&format!("{}: {}\n", paint.error("error"), escape::line(&failure.to_string())));

@@ -11,7 +11,7 @@ mod resolution;
 mod upstreams;
 pub(crate) mod values;
 
-pub(crate) use cluster::AccessOptions;
+pub(crate) use cluster::{AccessOptions, ControllerNames};
 pub(crate) use data_plane::{DEFAULT_ADMIN, DataPlaneOptions};
 pub(crate) use extensions::ExtensionOptions;
 pub(crate) use fleet::{DataPlaneMode, EngineName, FleetOptions};

@@ -3,12 +3,11 @@
 use askama::Template;
 use http::StatusCode;
 use portcullis_inspect::explain::{
-    BackendView, Candidate, CandidateVerdict, ConnectionQuery, Explanation, Object, Outcome, Query,
+    BackendView, Candidate, CandidateVerdict, ConnectionQuery, Explanation, Outcome, Query,
     QueryError, Report, RequestQuery,
 };
 use portcullis_inspect::overview::{BackendId, Health, Overview};
 use portcullis_inspect::render::Paint;
-use portcullis_model::Origin;
 
 use super::{Layout, PageContext};
 use crate::components::{EndpointList, HealthBadge, NameLink};
@@ -106,7 +105,7 @@ fn result<'a>(context: &PageContext<'a>, explanation: &'a Explanation) -> Reques
     let (candidates, pager) = paginate(candidates, PAGE_ROWS, context.parameters);
     let loser = |candidate: &'a Candidate| LosingRule {
         candidate,
-        route: NameLink::object(overview, &origin(&candidate.route)),
+        route: NameLink::object(overview, &candidate.route.origin()),
         also_matches: also_matches(candidate),
     };
     let shifted_listener = explanation.listener.as_ref().filter(|_| overview.port_offset > 0);
@@ -114,7 +113,7 @@ fn result<'a>(context: &PageContext<'a>, explanation: &'a Explanation) -> Reques
         explanation,
         client_port: shifted_listener.and_then(|listener| overview.client_port(listener.port)),
         badge: HealthBadge::icon(verdict(explanation, &backends)),
-        route: explanation.route.as_ref().map(|route| NameLink::object(overview, &origin(route))),
+        route: explanation.route.as_ref().map(|route| NameLink::object(overview, &route.origin())),
         backends,
         not_served: Excerpt::new(explanation.not_served.iter().map(ToString::to_string), PAGE_ROWS),
         losers: candidates.into_iter().map(loser).collect(),
@@ -132,7 +131,7 @@ fn backend_result<'a>(overview: &'a Overview, backend: &BackendView) -> BackendR
         (Some(status), Some(message)) => format!("{share}, fails with {status}: {message}"),
         _ => format!("{share}, as {}{}", backend.host, backend.path),
     };
-    let object = origin(&backend.object);
+    let object = backend.object.origin();
     // A `Backend` is known without a port, even if the reference has one.
     let summary = [backend.port, None]
         .into_iter()
@@ -155,8 +154,4 @@ fn verdict(explanation: &Explanation, backends: &[BackendResult<'_>]) -> Health 
         (Outcome::Bypass, _) | (_, Some(400..)) => Health::Degraded,
         _ => best_backend.unwrap_or(Health::Healthy),
     }
-}
-
-fn origin(Object { kind, namespace, name }: &Object) -> Origin {
-    Origin { kind: kind.as_str().into(), namespace: namespace.as_str().into(), name: name.as_str().into() }
 }

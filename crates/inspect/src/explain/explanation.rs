@@ -1,6 +1,7 @@
 //! The explanation of a request. Its JSON keys and values are a stable interface.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use portcullis_filters::grpc;
 use portcullis_model::{Listener, Origin, Reason, Rule};
@@ -90,6 +91,8 @@ pub struct Explanation {
     /// What decides whether the request may pass. `None` if no rule matches, or the rule lets no request pass.
     #[serde(skip)]
     pub(crate) guards: Option<BTreeSet<Origin>>,
+    #[serde(skip)]
+    pub(super) served_by: Option<(Arc<Listener>, Arc<Rule>)>,
 }
 
 /// What happens to a request.
@@ -527,6 +530,7 @@ impl Explanation {
             nearest: Vec::new(),
             not_served: Vec::new(),
             guards: None,
+            served_by: None,
         }
     }
 
@@ -572,6 +576,11 @@ impl Explanation {
 }
 
 impl Object {
+    /// The same object as the model names it.
+    pub fn origin(&self) -> Origin {
+        Origin { kind: self.kind.as_str().into(), namespace: self.namespace.as_str().into(), name: self.name.as_str().into() }
+    }
+
     pub(crate) fn of(origin: &Origin) -> Object {
         Object {
             kind: origin.kind.as_ref().to_owned(),

@@ -26,7 +26,7 @@ pub(super) fn of(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option
 }
 
 /// Where a filter comes from, if it is a guard.
-fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
+pub(super) fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
     // Any client can pass an optional JWT or a request check, by sending no token or the right headers.
     match filter {
         Filter::Auth(auth) if auth.options.is_none() => return vec![auth_service(auth)],

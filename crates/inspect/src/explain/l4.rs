@@ -2,6 +2,7 @@
 //!
 //! As for requests, the proxy's own tables decide.
 
+mod effect;
 mod explanation;
 mod query;
 #[cfg(test)]
@@ -69,6 +70,7 @@ fn trace(model: &Model, query: &ConnectionQuery, explanation: &mut Explanation) 
         .collect();
     let route = route.ok_or_else(|| no_route(listener))?;
     explanation.route = Some(Object::of(&route.origin));
+    explanation.served_by = Some((Arc::clone(listener), Arc::clone(route)));
     explanation.policies.extend(route.effective_policies().map(|policy| PolicyView::new(policy)));
     explanation.authorization = route.authorization.as_deref().map(security_filters::authorization);
     explanation.outcome = Outcome::Forward;

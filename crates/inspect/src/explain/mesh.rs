@@ -93,7 +93,7 @@ impl<'a> Mesh<'a> {
                     format!("the port is routed as TCP: explain tcp://{}:{}", query.server, query.port);
                 explanation.reject(Rejection::closed(Reason::NoListener, message), false);
             }
-            Ok(listener) => explanation = Explainer::new(&self.model_of(listener)).explain_in(query, detail),
+            Ok(listener) => explanation = Explainer::new(&model_of(self.model, listener)).explain_in(query, detail),
         }
         Explanation { mesh: Some(view), address: None, gateway: None, ..explanation }
     }
@@ -105,7 +105,7 @@ impl<'a> Mesh<'a> {
             Err(rejection) => explanation.reject(&rejection),
             Ok(Call { view, listener: Err(reason) }) => explanation.set_mesh(view, Some(reason)),
             Ok(Call { view, listener: Ok(listener) }) => {
-                explanation = l4::explain(&self.model_of(listener), &query.without_tls());
+                explanation = l4::explain(&model_of(self.model, listener), &query.without_tls());
                 explanation.set_mesh(view, None);
             }
         }
@@ -186,18 +186,13 @@ impl<'a> Mesh<'a> {
         matches!(self.store.get(&key), Some(StoredObject::Namespace(namespace)) if is_enrolled(namespace))
             || (!is_defined(&key) && is_from_files())
     }
+}
 
-    /// A model with only this listener, for every address and host.
-    fn model_of(self, listener: &Listener) -> Model {
-        let address = BindAddress::tcp(Ipv6Addr::UNSPECIFIED.into(), listener.port);
-        let listeners =
-            [Arc::new(Listener { hostname: HostPattern::Any, ..listener.clone() })].into_iter().collect();
-        Model {
-            ports: [(address, Arc::new(Port { listeners }))].into(),
-            fleets: Arc::default(),
-            ..self.model.clone()
-        }
-    }
+/// A model with only this listener of a frontend, for every address and host.
+pub(crate) fn model_of(model: &Model, listener: &Listener) -> Model {
+    let address = BindAddress::tcp(Ipv6Addr::UNSPECIFIED.into(), listener.port);
+    let listeners = [Arc::new(Listener { hostname: HostPattern::Any, ..listener.clone() })].into_iter().collect();
+    Model { ports: [(address, Arc::new(Port { listeners }))].into(), fleets: Arc::default(), ..model.clone() }
 }
 
 fn routes(listener: &Listener) -> Vec<Object> {

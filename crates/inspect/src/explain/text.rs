@@ -275,7 +275,7 @@ fn headers_text(headers: &HeadersView) -> String {
     set.chain(add).chain(remove).collect::<Vec<_>>().join(", ")
 }
 
-fn timeouts(explanation: &Explanation) -> impl Iterator<Item = String> {
+pub(super) fn timeouts(explanation: &Explanation) -> impl Iterator<Item = String> {
     let timeouts = explanation.timeouts.as_ref();
     let request =
         timeouts.and_then(|timeouts| timeouts.request.as_ref()).map(|time| format!("{time} in total"));
@@ -283,7 +283,7 @@ fn timeouts(explanation: &Explanation) -> impl Iterator<Item = String> {
     request.into_iter().chain(attempt.map(|time| format!("{time} per attempt")))
 }
 
-fn retry(retry: &RetryView) -> String {
+pub(super) fn retry(retry: &RetryView) -> String {
     let codes: Vec<String> = retry.codes.iter().map(u16::to_string).collect();
     let on = if codes.is_empty() { String::new() } else { format!(" or {}", codes.join(", ")) };
     match retry.attempts {

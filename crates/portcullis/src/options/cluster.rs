@@ -20,10 +20,22 @@ pub(crate) struct AccessOptions {
     /// The kubeconfig context (default: the current context)
     #[arg(long, value_name = "NAME")]
     pub(crate) context: Option<String>,
+    #[command(flatten)]
+    controller_names: ControllerNames,
+}
+
+#[derive(Args, Debug, Clone, Default)]
+pub(crate) struct ControllerNames {
     /// Also take the cluster's GatewayClasses with this controllerName, such as
     /// gateway.envoyproxy.io/gatewayclass-controller (repeatable)
     #[arg(long, value_name = "NAME", value_parser = controller_name)]
     controller_name: Vec<ControllerName>,
+}
+
+impl ControllerNames {
+    pub(crate) fn shared(&self) -> Vec<Arc<str>> {
+        self.controller_name.iter().map(ControllerName::shared).collect()
+    }
 }
 
 fn controller_name(text: &str) -> Result<ControllerName, String> {
@@ -37,7 +49,7 @@ impl AccessOptions {
     }
 
     pub(crate) fn controller_names(&self) -> Vec<Arc<str>> {
-        self.controller_name.iter().map(ControllerName::shared).collect()
+        self.controller_names.shared()
     }
 
     /// Reads the cluster if an option names one, and `paths` otherwise: for Envoy if `envoy` is set.

@@ -17,6 +17,7 @@ mod backend_tls_offered;
 mod cert_manager;
 mod commands;
 mod dashboard;
+mod diff;
 mod differential;
 mod envoy_accepts;
 mod envoy_process;

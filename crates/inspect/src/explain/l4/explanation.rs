@@ -1,6 +1,8 @@
 //! The explanation of a connection or datagram. Its JSON keys and values are a stable interface.
 
-use portcullis_model::Listener;
+use std::sync::Arc;
+
+use portcullis_model::{L4Route, Listener};
 use serde::Serialize;
 
 use super::ConnectionQuery;
@@ -53,6 +55,8 @@ pub(in crate::explain) struct Explanation {
     /// Routes for this host and port that are attached to listeners which are not served.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(in crate::explain) not_served: Vec<UnservedRoute>,
+    #[serde(skip)]
+    pub(super) served_by: Option<(Arc<Listener>, Arc<L4Route>)>,
 }
 
 /// The connection or datagram.
@@ -123,6 +127,7 @@ impl Explanation {
             backends: Vec::new(),
             losers: Vec::new(),
             not_served: Vec::new(),
+            served_by: None,
         }
     }
 

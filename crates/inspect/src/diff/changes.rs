@@ -1,0 +1,169 @@
+//! Traces samples through both configurations, and groups the differences.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portcullis_model::Origin;
+
+use super::entries::Entry;
+use super::matches::{HostItems, Matches};
+use super::samples::{self, Field, Fields, HostSamples};
+use super::{Both, Change, ChangeKind, Configuration, Diff, Difference, Requests, Sample, Side, Source, Statement};
+use crate::explain::{ConnectionQuery, DENIAL, Detail, Effect, Explainer, Fact, RequestQuery, Winner, hidden_difference};
+
+/// The most samples of one comparison. Further changed rules are reported as undecided.
+const MAX_SAMPLES: usize = 1_000_000;
+
+/// What makes the samples of an entry the same change: the scheme, the two rules, and the aspects that differ.
+type ChangeKey = (&'static str, Option<Winner>, Option<Winner>, ChangeKind, BTreeSet<&'static str>);
+
+pub(super) struct Collector<'c> {
+    configurations: Both<&'c Configuration>,
+    changes: BTreeMap<Difference, Vec<Requests>>,
+    undecided: BTreeSet<Source>,
+    /// Of the current entry.
+    seen: BTreeSet<ChangeKey>,
+    samples: usize,
+}
+
+impl<'c> Collector<'c> {
+    pub(super) fn new(configurations: Both<&'c Configuration>) -> Self {
+        Collector { configurations, changes: BTreeMap::new(), undecided: BTreeSet::new(), seen: BTreeSet::new(), samples: 0 }
+    }
+
+    pub(super) fn finish(self) -> Diff {
+        let changes = self.changes.into_iter().map(|(difference, requests)| Change { difference, requests });
+        Diff { changes: changes.collect(), may_change: self.undecided.into_iter().collect() }
+    }
+
+    pub(super) fn examine(&mut self, entry: &Entry, matches: &Matches<'_>) {
+        self.seen.clear();
+        let explainers = entry.models.map(Explainer::new);
+        let (http, l4): (Vec<&'static str>, Vec<_>) = matches.schemes.iter().partition(|scheme| scheme.starts_with("http"));
+        for (pattern, own) in &matches.by_host {
+            let host = entry.call.as_ref().map_or_else(|| samples::host(pattern, matches), |(host, _)| host.clone());
+            let mut samples = HostSamples::new(pattern, own, matches);
+            let paths = samples.paths();
+            for scheme in l4.iter().filter(|_| !paths.is_empty()) {
+                self.connection(entry, scheme, &host);
+            }
+            for path in &paths {
+                if self.samples >= MAX_SAMPLES {
+                    samples.undecided.extend(matches.by_host.values().flat_map(HostItems::iter).filter(|it| it.has_changed));
+                    break;
+                }
+                for (fields, scheme) in samples.fields(path).iter().flat_map(|fields| http.iter().map(move |it| (fields, it))) {
+                    self.request(&explainers, scheme, request_sample(entry, scheme, (&host, path), fields));
+                }
+            }
+            for item in samples.undecided {
+                let (object, rule) = item.matched.map_or((&item.listener.id.owner, None), |(rule, _)| (&rule.id.route, Some(rule.id.index)));
+                self.undecided.insert(self.configurations.get(item.side).source(item.side, object, rule));
+            }
+            if self.samples >= MAX_SAMPLES && !paths.is_empty() {
+                return;
+            }
+        }
+    }
+
+    fn request(&mut self, explainers: &Both<Explainer>, scheme: &'static str, sample: Sample) {
+        let Ok(query) = RequestQuery::new(sample.method.as_deref().unwrap_or_default(), &sample.url, &sample.headers) else { return };
+        let effect = |explainer: &Explainer| Effect::of_request(&explainer.explain_in(&query, Detail::Outcome), explainer.model());
+        self.compare(scheme, sample, explainers.map(effect));
+    }
+
+    fn connection(&mut self, entry: &Entry, scheme: &'static str, host: &str) {
+        let sample = sample(entry, format!("{scheme}://{host}:{}", entry.port));
+        if let Some(Ok(query)) = ConnectionQuery::parse(&sample.url) {
+            self.compare(scheme, sample, entry.models.map(|model| Effect::of_connection(&query, model)));
+        }
+    }
+
+    fn compare(&mut self, scheme: &'static str, sample: Sample, mut effects: Both<Effect>) {
+        self.samples += 1;
+        if self.configurations.sides().iter().any(|(_, configuration)| configuration.is_for_cluster()) {
+            identify_certificate_by_secret(&mut effects.old);
+            identify_certificate_by_secret(&mut effects.new);
+        }
+        let Some(difference) = difference(&effects) else { return };
+        let aspects = difference.old.iter().chain(&difference.new).map(|statement| statement.aspect).collect();
+        let Both { old, new } = effects.map(|effect| effect.winner.clone());
+        let scope = scope(&effects);
+        if self.seen.insert((scheme, old, new, difference.kind, aspects)) {
+            let sources = self.sources(&effects, difference.kind);
+            self.changes.entry(difference).or_default().push(Requests { scope, sample, sources });
+        }
+    }
+
+    /// The rule on each side that has one, and the authors of what differs.
+    fn sources(&self, effects: &Both<Effect>, kind: ChangeKind) -> Vec<Source> {
+        let mut sources = Vec::new();
+        for (side, effect) in effects.sides() {
+            let (configuration, other) = (self.configurations.get(side), effects.get(side.other()));
+            let is_same_rule = |winner: &&Winner| other.winner.as_ref().is_some_and(|it| (&it.route, it.rule) == (&winner.route, winner.rule));
+            let winner = effect.winner.as_ref().filter(|winner| side == Side::New || !is_same_rule(winner));
+            sources.extend(winner.map(|winner| configuration.source(side, &winner.route, Some(winner.rule))));
+            let authors = effect.authors.iter().filter(|(fact, _)| !other.facts.contains(fact) && kind != ChangeKind::Removed);
+            let authors: BTreeSet<&Origin> = authors.map(|(_, author)| author).collect();
+            sources.extend(authors.into_iter().map(|author| configuration.source(side, author, None)));
+        }
+        sources
+    }
+}
+
+/// In a cluster something else issues and renews certificates, and manifests have placeholders for them.
+fn identify_certificate_by_secret(effect: &mut Effect) {
+    for (fact, secret) in effect.authors.iter_mut().filter(|(fact, _)| fact.aspect == "certificate") {
+        effect.facts.remove(fact);
+        fact.value = secret.to_string();
+        effect.facts.insert(fact.clone());
+    }
+}
+
+fn difference(Both { old, new }: &Both<Effect>) -> Option<Difference> {
+    let statement = |Fact { aspect, value }: &Fact| Statement { aspect, value: value.clone() };
+    let only_in = |one: &Effect, other: &Effect| one.facts.difference(&other.facts).map(statement).collect::<Vec<_>>();
+    let (removed, mut added) = (only_in(old, new), only_in(new, old));
+    let hidden = old.rule.as_ref().zip(new.rule.as_ref()).and_then(|(old, new)| hidden_difference(old, new));
+    added.extend(hidden.map(|what| Statement { aspect: "changed", value: what.to_owned() }));
+    let is_lost = |protection: &&str| new.is_allowed && (*protection != DENIAL || new.protections.is_empty());
+    let lost: Vec<&'static str> = old.protections.difference(&new.protections).copied().filter(is_lost).collect();
+    let kind = match () {
+        () if !lost.is_empty() => ChangeKind::LostProtection,
+        () if removed.is_empty() && added.is_empty() => return None,
+        () if new.facts.is_empty() => ChangeKind::Removed,
+        () if old.facts.is_empty() => ChangeKind::Added,
+        () => ChangeKind::Changed,
+    };
+    Some(Difference { kind, lost_protections: lost, old: removed, new: added })
+}
+
+/// What the two rules match.
+fn scope(effects: &Both<Effect>) -> String {
+    match effects.map(|effect| effect.winner.as_ref().map(|winner| winner.scope.as_str())) {
+        Both { old: Some(old), new: Some(new) } if old != new => format!("{new}, which was served by {old}"),
+        Both { old, new } => new.or(old).unwrap_or("no rule").to_owned(),
+    }
+}
+
+fn sample(entry: &Entry, url: String) -> Sample {
+    let client = entry.call.as_ref().map(|(_, client)| client.clone());
+    Sample { method: None, url, headers: Vec::new(), gateway: entry.gateway.clone(), client }
+}
+
+fn request_sample(entry: &Entry, scheme: &str, (host, path): (&str, &str), fields: &Fields<'_>) -> Sample {
+    let (mut method, mut headers, mut cookies) = (None, Vec::new(), Vec::new());
+    let mut query = form_urlencoded::Serializer::new(String::new());
+    for (field, value) in fields {
+        match field {
+            Field::Method => method = Some(value.clone()),
+            Field::Header(name) => headers.push(format!("{name}: {value}")),
+            Field::Query(name) => drop(query.append_pair(name, value)),
+            Field::Cookie(name) => cookies.push(format!("{name}={value}")),
+        }
+    }
+    headers.extend((!cookies.is_empty()).then(|| format!("cookie: {}", cookies.join("; "))));
+    let port = if matches!((scheme, entry.port), ("http", 80) | ("https", 443)) { String::new() } else { format!(":{}", entry.port) };
+    let query = query.finish().replace('+', "%20");
+    let separator = if query.is_empty() { "" } else { "?" };
+    Sample { method, headers, ..sample(entry, format!("{scheme}://{host}{port}{path}{separator}{query}")) }
+}

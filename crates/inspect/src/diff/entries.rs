@@ -1,0 +1,118 @@
+//! Pairs each place at which clients connect in the old configuration with the same place in the new one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::Arc;
+
+use portcullis_model::{BindAddress, HostPattern, Listener, Model, Origin, Port, Transport};
+use portcullis_resolve::mesh_fleet;
+
+use super::{Both, Side};
+use crate::explain::model_of_frontend;
+
+/// A port of a Gateway or Service.
+pub(super) struct Entry {
+    pub(super) port: u16,
+    /// Each has only that port, if any.
+    pub(super) models: Both<Model>,
+    /// Set if other Gateways have the same port.
+    pub(super) gateway: Option<String>,
+    /// For a Service: its host, and the namespace of a client.
+    pub(super) call: Option<(String, String)>,
+}
+
+/// The listeners of a port number at some addresses.
+struct Bound<'m> {
+    port: &'m Arc<Port>,
+    addresses: BTreeSet<IpAddr>,
+    gateways: BTreeSet<&'m Origin>,
+}
+
+type ByNumber<'m> = BTreeMap<(u16, Transport), Vec<Bound<'m>>>;
+
+pub(super) fn paired(models: Both<&Model>) -> Vec<Entry> {
+    let Both { mut old, mut new } = models.map(|model| bound_ports(model));
+    let numbers: BTreeSet<_> = old.keys().chain(new.keys()).copied().collect();
+    let mut entries = Vec::new();
+    for key @ (number, transport) in numbers {
+        let pairs = pair(old.remove(&key).unwrap_or_default(), new.remove(&key).unwrap_or_default());
+        let is_shared = pairs.len() > 1;
+        entries.extend(pairs.into_iter().map(|pair| {
+            let address = BindAddress { ip: Ipv6Addr::UNSPECIFIED.into(), port: number, transport };
+            let model = |side: Side| {
+                let ports = pair.get(side).iter().map(|bound| (address, Arc::clone(bound.port))).collect();
+                Model { ports, fleets: Arc::default(), ..Model::clone(models.get(side)) }
+            };
+            let gateway = pair.new.iter().chain(&pair.old).find_map(|bound| bound.gateways.first()).filter(|_| is_shared);
+            let models = Both { old: model(Side::Old), new: model(Side::New) };
+            Entry { port: number, models, gateway: gateway.map(|it| it.qualified_name().to_string()), call: None }
+        }));
+    }
+    entries.extend(frontends(models));
+    entries
+}
+
+/// HTTP/3 serves the same rules as TCP, and a Gateway is the same at all of its addresses.
+fn bound_ports(model: &Model) -> ByNumber<'_> {
+    let fleets = model.fleets.iter().filter(|(fleet, _)| **fleet != mesh_fleet());
+    let all = model.ports.iter().chain(fleets.flat_map(|(_, ports)| ports.iter()));
+    let mut by_number = ByNumber::new();
+    for (address, port) in all.filter(|(address, port)| !(address.transport == Transport::Udp && port.serves_http3())) {
+        let gateways: BTreeSet<&Origin> = port.listeners.iter().map(|listener| &listener.id.gateway).collect();
+        let same_number = by_number.entry((address.port, address.transport)).or_default();
+        match same_number.iter_mut().find(|bound| bound.gateways == gateways) {
+            Some(bound) => drop(bound.addresses.insert(address.ip)),
+            None => same_number.push(Bound { port, addresses: [address.ip].into(), gateways }),
+        }
+    }
+    by_number
+}
+
+/// By a Gateway of the same name, else by a common hostname or address, as for a renamed one.
+fn pair<'m>(mut old: Vec<Bound<'m>>, mut new: Vec<Bound<'m>>) -> Vec<Both<Option<Bound<'m>>>> {
+    type Test = fn(&Bound<'_>, &Bound<'_>) -> bool;
+    let tests: [Test; 3] = [
+        |old, new| old.gateways.iter().any(|gateway| new.gateways.contains(gateway)),
+        |old, new| !hostnames(old.port).is_disjoint(&hostnames(new.port)),
+        |old, new| !old.addresses.is_disjoint(&new.addresses),
+    ];
+    let mut pairs = Vec::new();
+    for is_same in tests {
+        for old_bound in std::mem::take(&mut old) {
+            match new.iter().position(|new_bound| is_same(&old_bound, new_bound)) {
+                Some(index) => pairs.push(Both { old: Some(old_bound), new: Some(new.remove(index)) }),
+                None => old.push(old_bound),
+            }
+        }
+    }
+    pairs.extend(old.into_iter().map(|bound| Both { old: Some(bound), new: None }));
+    pairs.extend(new.into_iter().map(|bound| Both { old: None, new: Some(bound) }));
+    pairs
+}
+
+fn hostnames(port: &Port) -> BTreeSet<&HostPattern> {
+    let of_routes = port.listeners.iter().flat_map(|listener| &listener.routes).flat_map(|route| &route.hostnames);
+    port.listeners.iter().map(|listener| &listener.hostname).chain(of_routes).filter(|it| **it != HostPattern::Any).collect()
+}
+
+/// An entry for each group of routes that a Service's port has in either configuration.
+fn frontends(models: Both<&Model>) -> Vec<Entry> {
+    type ByGroup<'m> = BTreeMap<(&'m Origin, u16, &'m HostPattern), &'m Arc<Listener>>;
+    let groups: Both<ByGroup<'_>> = models.map(|model| {
+        let ports = model.fleets.get(&mesh_fleet()).into_iter().flat_map(|ports| ports.values());
+        let listeners = ports.flat_map(|port| &port.listeners);
+        listeners.map(|listener| ((&listener.id.owner, listener.port, &listener.hostname), listener)).collect()
+    });
+    let keys: BTreeSet<_> = groups.old.keys().chain(groups.new.keys()).copied().collect();
+    let entry = |(service, port, group): (&Origin, u16, &HostPattern)| {
+        let model = |side: Side| {
+            let of_group = |group| groups.get(side).get(&(service, port, group));
+            let listener = of_group(group).or_else(|| of_group(&HostPattern::Any));
+            listener.map(|listener| model_of_frontend(models.get(side), listener)).unwrap_or_default()
+        };
+        let client = if *group == HostPattern::Any { service.namespace.to_string() } else { group.to_string() };
+        let call = Some((format!("{}.{}", service.name, service.namespace), client));
+        Entry { port, models: Both { old: model(Side::Old), new: model(Side::New) }, gateway: None, call }
+    };
+    keys.into_iter().map(entry).collect()
+}

@@ -1,0 +1,162 @@
+//! Reads one side of a comparison: files, standard input, a git revision or a cluster.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use portcullis_api::{Diagnostic, FieldPath, Kind, Position};
+use portcullis_cluster::ConnectOptions;
+use portcullis_controller_core::{FatalError, object_key};
+use portcullis_files::rules::MISSING;
+use portcullis_model::{Model, Origin};
+use tempfile::TempDir;
+
+use super::{Side, Source};
+use crate::offline::{ForCluster, Offline, ServingOptions};
+
+/// Where a configuration is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Input {
+    /// A file or directory, or `-` for standard input.
+    Path(PathBuf),
+    /// A path in a revision of the git repository of the working directory, relative to that.
+    Git {
+        /// As git takes it.
+        revision: String,
+        /// It need not exist in the work tree.
+        path: PathBuf,
+    },
+    /// The cluster of a kubeconfig context, or of the current one.
+    Cluster(Option<String>),
+}
+
+impl Input {
+    /// Parses `cluster:[CONTEXT]`, `git:REVISION[:PATH]` or a path. A revision without a path gets that of `other`.
+    pub fn parse(text: &str, other: &str) -> Input {
+        if let Some(context) = text.strip_prefix("cluster:") {
+            return Input::Cluster((!context.is_empty()).then(|| context.to_owned()));
+        }
+        let Some(rest) = text.strip_prefix("git:") else { return Input::Path(text.into()) };
+        let default = || match other.strip_prefix("git:") {
+            Some(rest) => rest.split_once(':').map_or(".", |(_, path)| path),
+            None if other == "-" || other.starts_with("cluster:") => ".",
+            None => other,
+        };
+        let (revision, path) = rest.split_once(':').unwrap_or_else(|| (rest, default()));
+        Input::Git { revision: revision.to_owned(), path: path.into() }
+    }
+}
+
+/// One side of a comparison.
+pub struct Configuration {
+    offline: Offline,
+    is_for_cluster: bool,
+    /// For a git revision: the directory in which it was read, and what stands for that in positions.
+    checkout: Option<(PathBuf, String)>,
+}
+
+impl Configuration {
+    /// Reads a configuration; files with `for_cluster` as `check --for cluster` does, and for Envoy with `envoy`. `access` has
+    /// the kubeconfig and the further controller names of a cluster.
+    ///
+    /// # Errors
+    /// If a path or revision does not exist, or the cluster cannot be read.
+    pub fn read(
+        input: &Input,
+        (for_cluster, envoy): (bool, bool),
+        (access, controller_names): (&ConnectOptions, &[std::sync::Arc<str>]),
+        options: ServingOptions,
+    ) -> Result<Configuration, FatalError> {
+        let read_files = |path: &Path, options| {
+            let paths = [path.to_owned()];
+            if !for_cluster {
+                return Ok(Offline::read(&paths, envoy, options));
+            }
+            let cluster = ForCluster::read(&paths, envoy, options)?;
+            Ok::<_, FatalError>(Offline { admission: cluster.adjust(cluster.offline.admission.clone()), ..cluster.offline })
+        };
+        let (offline, checkout) = match input {
+            Input::Path(path) => (read_files(path, options)?, None),
+            Input::Git { revision, path } => {
+                let (_guard, directory) = check_out(revision, path)?;
+                (read_files(&directory.join(path), options)?, Some((directory, format!("{revision}:"))))
+            }
+            Input::Cluster(context) => {
+                let access = ConnectOptions { context: context.clone(), ..access.clone() };
+                (Offline::read_cluster(&access, controller_names, options)?, None)
+            }
+        };
+        let missing = offline.admission.iter().filter(|found| found.rule == &MISSING).find_map(|found| found.position.as_ref());
+        if let Some(position) = missing {
+            return Err(FatalError::usage(format!("{}: no such file or directory", position.file.display())));
+        }
+        Ok(Configuration { offline, is_for_cluster: for_cluster, checkout })
+    }
+
+    #[cfg(test)]
+    pub(super) fn of(text: &str) -> Configuration {
+        let loaded = portcullis_files::read("-".as_ref(), text.as_bytes());
+        let options = ServingOptions { mesh: Some(portcullis_resolve::MeshOptions::default()), ..ServingOptions::default() };
+        let offline = Offline::from_loaded(loaded, options, |_| portcullis_resolve::Engine::native_from_files());
+        Configuration { offline, is_for_cluster: false, checkout: None }
+    }
+
+    /// The errors of the files and objects that could not be loaded, and so are missing from the comparison.
+    pub fn errors(&self) -> Vec<Diagnostic> {
+        let errors = self.offline.admission.iter().filter(|found| found.is_error()).cloned();
+        errors.map(|error| Diagnostic { position: error.position.as_ref().map(|it| self.as_given(it)), ..error }).collect()
+    }
+
+    /// Whether it serves nothing at all, which suggests that its Gateway is elsewhere.
+    pub fn is_without_listeners(&self) -> bool {
+        self.model().ports.is_empty() && self.model().fleets.values().all(|ports| ports.is_empty())
+    }
+
+    pub(super) fn model(&self) -> &Model {
+        &self.offline.resolver.resolved().model
+    }
+
+    pub(super) fn is_for_cluster(&self) -> bool {
+        self.is_for_cluster
+    }
+
+    /// The rules of an Ingress do not correspond to those of its `spec`.
+    pub(super) fn source(&self, side: Side, object: &Origin, rule: Option<usize>) -> Source {
+        let rule = rule.filter(|_| *object.kind != *Kind::Ingress.as_str());
+        let path = rule.map_or(FieldPath::ROOT, |index| FieldPath::of("spec").field("rules").index(index));
+        let position = object_key(object).and_then(|key| self.offline.sources.locate(&key, &path));
+        Source { side, object: object.to_string(), rule, position: position.map(|it| self.as_given(&it).to_string()) }
+    }
+
+    fn as_given(&self, position: &Position) -> Position {
+        let in_revision = self.checkout.as_ref().and_then(|(directory, revision)| {
+            Some(format!("{revision}{}", position.file.strip_prefix(directory).ok()?.display()))
+        });
+        in_revision.map_or_else(|| position.clone(), |file| Position { file: PathBuf::from(file).into(), ..position.clone() })
+    }
+}
+
+/// Writes the path's files as of a revision into a temporary directory, without touching the repository's index or work tree.
+/// Also returns the directory in it that corresponds to the working directory.
+fn check_out(revision: &str, path: &Path) -> Result<(TempDir, PathBuf), FatalError> {
+    if revision.is_empty() || revision.starts_with('-') || path.is_absolute() {
+        return Err(FatalError::usage("write git:REVISION or git:REVISION:PATH, with a relative path"));
+    }
+    let failure = |error: &dyn std::fmt::Display| FatalError::usage(format!("cannot read {} in {revision}: {error}", path.display()));
+    let folder = tempfile::tempdir().map_err(|error| failure(&error))?;
+    let tree = folder.path().join("tree");
+    let git = |configure: &dyn Fn(&mut Command) -> &mut Command| {
+        let output = configure(Command::new("git").env("GIT_INDEX_FILE", folder.path().join("index"))).output();
+        let output = output.map_err(|error| failure(&format!("git: {error}")))?;
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).lines().next().unwrap_or_default().to_owned();
+        if output.status.success() { Ok(text(&output.stdout)) } else { Err(failure(&text(&output.stderr))) }
+    };
+    let prefix = git(&|git| git.args(["rev-parse", "--show-prefix"]))?;
+    let directory = tree.join(&prefix);
+    std::fs::create_dir_all(&directory).map_err(|error| failure(&error))?;
+    let repository = git(&|git| git.args(["rev-parse", "--absolute-git-dir"]))?;
+    git(&|git| {
+        git.current_dir(&directory).env("GIT_DIR", &repository).env("GIT_WORK_TREE", &tree);
+        git.args(["--literal-pathspecs", "restore", "--staged", "--worktree", "--source", revision, "--"]).arg(path)
+    })?;
+    Ok((folder, directory))
+}

@@ -1,0 +1,107 @@
+//! `portcullis diff`: what changes for requests between two configurations.
+
+use std::path::PathBuf;
+use std::thread;
+
+use clap::{Args, ValueEnum};
+use portcullis_cluster::ConnectOptions;
+use portcullis_controller::FatalError;
+use portcullis_inspect::diff::{self, Configuration, Input};
+use portcullis_inspect::render::{Paint, diagnostics_text};
+
+use super::check::Target;
+use crate::exit::Outcome;
+use crate::options::{ControllerNames, ResolutionOptions};
+use crate::{output, progress};
+
+/// Show what changes for requests between two configurations, lost protections first
+#[derive(Args, Debug)]
+#[command(after_help = "OLD and NEW are each one of:
+  PATH                 a file or directory; - reads standard input
+  git:REVISION[:PATH]  a path in a git revision (default: the other side's path)
+  cluster:[CONTEXT]    the cluster of a kubeconfig context (default: the current one)
+
+Exit code: 0 compared, 1 NEW has objects that cannot be loaded, 2 usage error, 3 a protection is lost.
+
+Examples:
+  portcullis diff git:main gateway/
+  portcullis diff --for cluster git:origin/main clusters/prod -o markdown
+  kubectl kustomize overlays/prod | portcullis diff cluster:prod -")]
+pub(crate) struct Diff {
+    /// The configuration before the change
+    old: String,
+    /// The configuration after it
+    new: String,
+    /// Where the manifests will be used (implied by cluster:)
+    #[arg(long = "for", value_name = "TARGET", default_value = "files")]
+    target: Target,
+    /// Resolve files for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
+    #[arg(long)]
+    envoy: bool,
+    /// The kubeconfig file for cluster: (default: the one kubectl uses)
+    #[arg(long, value_name = "FILE")]
+    kubeconfig: Option<PathBuf>,
+    #[command(flatten)]
+    controller_names: ControllerNames,
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
+    output: Format,
+    #[command(flatten)]
+    resolution: ResolutionOptions,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Format {
+    Text,
+    Markdown,
+    Json,
+}
+
+impl Diff {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
+        let [old, new] = progress::show("Reading both configurations", || self.read())?;
+        let diff = progress::show("Comparing", || diff::Diff::between(&old, &new));
+        match self.output {
+            Format::Text => output::print(&diff.text(Paint::stdout()))?,
+            Format::Markdown => output::print(&diff.markdown())?,
+            Format::Json => {
+                let json = serde_json::to_value(&diff).map_err(|error| FatalError::new(format!("cannot write JSON: {error}")))?;
+                output::print_json(&json)?;
+            }
+        }
+        let errors = new.errors();
+        output::print_error(&diagnostics_text(&[old.errors(), errors.clone()].concat(), Paint::stderr()));
+        Ok(match (diff.loses_protection(), errors.is_empty()) {
+            (true, _) => Outcome::LostProtection,
+            (false, true) => Outcome::Clean,
+            (false, false) => Outcome::Errors,
+        })
+    }
+
+    fn read(&self) -> Result<[Configuration; 2], FatalError> {
+        if self.old == "-" && self.new == "-" {
+            return Err(FatalError::usage("only one side can be standard input"));
+        }
+        let inputs = [Input::parse(&self.old, &self.new), Input::parse(&self.new, &self.old)];
+        let has_cluster = inputs.iter().any(|input| matches!(input, Input::Cluster(_)));
+        let (access, names) = (ConnectOptions { kubeconfig: self.kubeconfig.clone(), context: None }, self.controller_names.shared());
+        if !has_cluster && (access.kubeconfig.is_some() || !names.is_empty()) {
+            return Err(FatalError::usage("--kubeconfig and --controller-name need a side that is cluster:"));
+        }
+        let mode = (has_cluster || self.target == Target::Cluster, self.envoy);
+        let read = |input| Configuration::read(input, mode, (&access, &names), self.resolution.settings());
+        let [old, new] = &inputs;
+        let (old, new) = thread::scope(|scope| {
+            let old = scope.spawn(|| read(old));
+            let new = read(new);
+            (old.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), new)
+        });
+        let both = [old?, new?];
+        // Otherwise a folder of routes whose Gateway is elsewhere would pass every review.
+        if both.iter().all(|it| it.is_without_listeners() && it.errors().is_empty()) {
+            return Err(FatalError::usage("neither side has a listener that is served")
+                .hint("include the Gateway and its class; `portcullis check` says why one is not served"));
+        }
+        Ok(both)
+    }
+}

@@ -1,0 +1,84 @@
+//! `portcullis diff` on a git repository: output, exit codes, and samples that `explain` confirms.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use portcullis_e2e::{program, transcript};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+/// The exit code, standard output and standard error of a command line that runs in `folder`.
+fn portcullis(folder: &Path, line: &str) -> (i32, String, String) {
+    let output = Command::new(program::binary()).args(line.split(' ')).current_dir(folder).output().unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
+}
+
+fn git(folder: &Path, line: &str) -> String {
+    let identity = ["-c", "user.name=test", "-c", "user.email=test@example.com"];
+    let output = Command::new("git").args(identity).args(line.split(' ')).current_dir(folder).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// A repository with the example of `portcullis test` in `edge/`, and one replacement that is not committed.
+fn repository(from: &str, to: &str) -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let text = fs::read_to_string(program::root().join("examples/route-tests/gateway.yaml")).unwrap();
+    let file = folder.path().join("edge/gateway.yaml");
+    fs::create_dir(file.parent().unwrap()).unwrap();
+    fs::write(&file, &text).unwrap();
+    for line in ["init", "add .", "commit --message first"] {
+        git(folder.path(), line);
+    }
+    assert!(text.contains(from));
+    fs::write(&file, text.replacen(from, to, 1)).unwrap();
+    folder
+}
+
+const RENAMED_ROUTE: (&str, &str) = ("kind: HTTPRoute\nmetadata:\n  name: shop", "kind: HTTPRoute\nmetadata:\n  name: store");
+
+#[test]
+fn a_lost_protection_is_reported_as_the_manual_shows() {
+    let folder = repository(RENAMED_ROUTE.0, RENAMED_ROUTE.1);
+    let page = fs::read_to_string(program::root().join("docs/tasks/diff.md")).unwrap();
+    let step = transcript::steps(transcript::fenced(&page, "<!-- test: diff -->")).remove(0);
+    let line = step.command.strip_prefix("portcullis ").unwrap();
+    assert_eq!(portcullis(&folder.path().join("edge"), line), (3, step.answer, String::new()));
+    assert_eq!(git(folder.path(), "status --short"), " M edge/gateway.yaml\n");
+}
+
+#[test]
+fn explain_confirms_the_sample() {
+    let folder = repository(RENAMED_ROUTE.0, RENAMED_ROUTE.1);
+    let json = |line: &str| serde_json::from_str::<Value>(&portcullis(folder.path(), line).1).unwrap();
+    let change = json("diff git:HEAD edge -o json")["changes"][0].clone();
+    assert_eq!([&change["kind"], &change["lostProtections"]], [&json!("lostProtection"), &json!(["authentication"])]);
+    let explain = format!("explain {} --from edge -o json", change["requests"][0]["sample"]["url"].as_str().unwrap());
+    let is_guarded = || json(&explain)["filters"].as_array().unwrap().iter().any(|filter| filter["type"] == "BasicAuth");
+    assert!(!is_guarded());
+    git(folder.path(), "restore .");
+    assert!(is_guarded());
+}
+
+#[test]
+fn exit_codes_tell_changes_from_lost_protections_and_bad_input() {
+    let broken = ("kind: Secret", "kind: Service\nmetadata: {name: X}\n---\napiVersion: v1\nkind: Secret");
+    for ((from, to), line, code, expected) in [
+        (("", ""), "git:HEAD edge", 0, ""),
+        (("", ""), "git:HEAD:edge git:HEAD -o markdown", 0, "**No request changes.**"),
+        (RENAMED_ROUTE, "edge git:HEAD", 0, "Changed"),
+        (RENAMED_ROUTE, "git:HEAD edge --for cluster -o markdown", 3, "Protection lost: authentication"),
+        (broken, "git:HEAD edge", 1, "edge/gateway.yaml"),
+        (("", ""), "git:nothing edge", 2, "cannot read edge in nothing"),
+        (("", ""), "git:--output=x edge", 2, "write git:REVISION"),
+        (("", ""), "absent edge", 2, "absent: no such file or directory"),
+        (("", ""), "- -", 2, "only one side"),
+        (("", ""), ".git/refs .git/refs", 2, "neither side has a listener"),
+    ] {
+        let (got, output, errors) = portcullis(repository(from, to).path(), &format!("diff {line}"));
+        let text = output + &errors;
+        assert_eq!((got, text.contains(expected), text.is_empty()), (code, true, expected.is_empty()), "{line}: {text}");
+    }
+}
