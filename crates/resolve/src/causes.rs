@@ -71,13 +71,13 @@ causes! {
         "remove routability from the addresses";
     GATEWAY_LISTENERS_NOT_VALID = "PC0312" Error "ListenersNotValid",
         "some listeners of the Gateway are not accepted",
-        "see the conditions of the listeners named in the message";
+        "each of them has its own error; the Gateway's other listeners are served";
     GATEWAY_INVALID = "PC0313" Error "Invalid",
         "no listener of the Gateway can be served",
         "see the conditions of its listeners";
     GATEWAY_LISTENERS_NOT_RESOLVED = "PC0314" Error "ListenersNotResolved",
         "some listeners of the Gateway have unresolved references",
-        "see the conditions of the listeners named in the message";
+        "each of them has its own error, usually a missing Secret or ReferenceGrant";
     INVALID_CLIENT_CERTIFICATE_REF = "PC0315" Error "InvalidClientCertificateRef",
         "the Gateway's client certificate for backends cannot be used",
         "refer to a Secret with a certificate in tls.crt and the matching key in tls.key";
@@ -90,7 +90,7 @@ causes! {
         "use HTTP, HTTPS, TLS, TCP, UDP or microgateway.airlock.com/http3";
     UNSUPPORTED_LISTENER_VALUE = "PC0321" Error "UnsupportedValue",
         "the listener has an unsupported value",
-        "correct or remove the TLS options or filters named in the message";
+        "the listener serves nothing until then; the TLS page lists the TLS options and their values";
     LISTENER_NO_CLIENT_CA = "PC0322" Error "NoValidCACertificate",
         "client certificates are required but no CA certificate can be used, so all clients are rejected",
         "see the ResolvedRefs condition";
@@ -123,7 +123,7 @@ causes! {
         "no action needed: it is meant for another controller";
     TLS_OPTION_IGNORED = "PC0333" Warning "",
         "a TLS option has values that the engine does not support",
-        "remove the values named in the message; the others are in effect";
+        "the other values are in effect; the TLS page lists those of each engine";
     HOSTNAME_IS_ADDRESS = "PC0334" Error "",
         "a hostname is an IP address and matches nothing",
         "omit the hostname to accept requests sent to the IP address";
@@ -135,10 +135,10 @@ causes! {
         "remove certificateRefs and options, or use mode Terminate";
     LISTENER_FILTER_INVALID = "PC0337" Error "InvalidListenerFilter",
         "a filter of the listener is invalid",
-        "correct the filter named in the message; until then no request is served";
+        "the listener serves no request until it is valid; the page on external authorization describes listener filters";
     INVALID_LISTENER_FILTER_REF = "PC0338" Error "InvalidListenerFilterRef",
         "a filter of the listener has an unresolved reference, so all requests get a 500 response",
-        "correct the reference named in the message";
+        "create the filter's Service, or add a ReferenceGrant if it is in another namespace";
     LISTENER_FILTER_CANNOT_SET_HOST = "PC0339" Warning "",
         "a listener filter cannot change the Host header",
         "remove host from allowedResponseHeaders";
@@ -154,7 +154,7 @@ causes! {
         "see the Gateway's conditions";
     LISTENER_SET_LISTENERS_NOT_VALID = "PC0343" Error "ListenersNotValid",
         "some listeners of the ListenerSet cannot be served",
-        "see the conditions of the listeners named in the message";
+        "each of them has its own error; a conflict is won by the Gateway, then by the older ListenerSet";
     LISTENER_SET_PARENT_UNKNOWN = "PC0344" Warning "",
         "the ListenerSet's parent does not exist or belongs to another controller",
         "correct spec.parentRef";
@@ -186,10 +186,10 @@ causes! {
         "refer to it in a GatewayClass's parametersRef, or in a Gateway's infrastructure.parametersRef";
     FIELD_DEPRECATED = "PC0357" Warning "DeprecatedField",
         "a field of the EnvoyProxy is deprecated",
-        "use the field named in the message";
+        "it still has its effect; move its value to the replacement before a later release drops it";
     INVALID_ENVOY_PROXY_VALUE = "PC0358" Error "InvalidParameters",
         "the EnvoyProxy has an invalid value",
-        "correct the value named in the message";
+        "its Gateways keep their last valid settings, or serve nothing; the EnvoyProxy reference lists the fields";
     FIELD_NEEDS_GATEWAY_CLASS = "PC0359" Warning "",
         "a field of the EnvoyProxy takes effect only if a GatewayClass refers to it",
         "refer to the EnvoyProxy in the GatewayClass's parametersRef";
@@ -229,10 +229,10 @@ causes! {
         "fix the problems reported for these listeners";
     UNSUPPORTED_RULE_VALUE = "PC0410" Error "UnsupportedValue",
         "the rule has an unsupported value",
-        "correct the value named in the message";
+        "requests that match the rule get 500 until then; the page of supported features lists what each engine supports";
     INCOMPATIBLE_RULE_FILTERS = "PC0411" Error "IncompatibleFilters",
         "the rule has incompatible filters",
-        "remove one of the filters named in the message";
+        "a rule either redirects or forwards, and has most filters only once; split it into rules with different matches";
     UNSUPPORTED_EXTENSION_REF = "PC0412" Error "InvalidKind",
         "a filter of the rule refers to an unsupported kind",
         "remove the filter, or refer to a kind that this controller supports";
@@ -281,10 +281,10 @@ causes! {
         "correct sectionName, or give the rule that name";
     POLICY_DEPRECATED_FIELD = "PC0453" Warning "DeprecatedField",
         "a field of the policy is deprecated; it still has its effect",
-        "use the replacement named in the message";
+        "move its value to the replacement before a later release drops it";
     POLICY_FIELD_IGNORED = "PC0454" Warning "IgnoredField",
         "a field of a policy or of backendSettings has no effect, on this engine or beside the other fields",
-        "remove the field, or follow the message";
+        "remove the field to silence this; the reference of policy fields says where each field applies";
     RATE_LIMIT_SERVICE_MISSING = "PC0455" Error "Invalid",
         "a global rate limit needs a rate limit service, so the policy's targets get no traffic",
         "run Envoy's rate limit service and give its address with --rate-limit-service, or use rateLimit.local";
@@ -315,13 +315,13 @@ causes! {
         "create it in the route's namespace, or correct the name in extensionRef";
     ROUTE_FILTER_UNUSABLE = "PC0471" Error "UnsupportedValue",
         "the HTTPRouteFilter is invalid, so the requests that it applies to fail",
-        "correct the HTTPRouteFilter as the message says";
+        "the HTTPRouteFilter has its own error, with its position; correct that one";
     ROUTE_FILTER_INVALID = "PC0472" Error "",
         "a value or reference of the HTTPRouteFilter cannot be used",
-        "correct or remove the value named in the message";
+        "the rules that refer to the filter respond with 500 until then; a Secret or ConfigMap must be in the filter's namespace";
     ROUTE_FILTER_FIELD_IGNORED = "PC0473" Warning "",
         "a setting of the HTTPRouteFilter has no effect",
-        "change or remove the setting named in the message";
+        "the rest of the filter applies; the page on redirects and rewrites says which settings combine";
     SESSION_INVALID = "PC0474" Error "UnsupportedValue",
         "the session's cookie or header cannot be used",
         "correct the path or name in sessionPersistence";
@@ -414,7 +414,7 @@ causes! {
         "remove the Backend from the route, or give it weight 0 until it is needed";
     POLICY_INVALID = "PC0510" Error "Invalid",
         "the policy cannot be enforced, so its targets get no traffic",
-        "correct or remove the value named in the message";
+        "its targets stay blocked until it is valid; deleting the policy serves them without it";
     BACKEND_ADDRESS_BLOCKED = "PC0511" Error "UnsupportedValue",
         "in a cluster, backends on loopback or link-local addresses or Unix sockets are blocked",
         "refer to a Service, or allow the network with --allow-backend";
@@ -438,7 +438,7 @@ causes! {
         "set it on the Service's port, which determines the protocol";
     BACKEND_TLS_INVALID = "PC0518" Error "",
         "the Backend's TLS settings cannot be used, so it gets no traffic",
-        "correct or remove the value named in the message";
+        "check that its CA certificates and its client certificate exist and are PEM; the TLS page has the fields";
     BACKEND_TLS_UNCHECKED = "PC0519" Warning "",
         "the Backend's certificate is not verified, so anyone on the network path can read and modify the traffic",
         "set caCertificateRefs instead of insecureSkipVerify";

@@ -32,7 +32,7 @@ rules! {
         "remove the object, or correct its apiVersion and kind";
     /// A version that is not served.
     VERSION_NOT_SERVED = "PC0203" Error: "a version that is not served",
-        "use a version that the message names";
+        "change apiVersion; fields may have been renamed between the versions, so run check again";
     /// A field that the kind does not have.
     UNKNOWN_FIELD = "PC0204" Warning: "an unknown field",
         "the field has no effect: remove it, or correct its name";
@@ -41,13 +41,13 @@ rules! {
         "add the field";
     /// A value of the wrong type.
     WRONG_TYPE = "PC0206" Error: "a value of the wrong type",
-        "write the value as the type that the message names";
+        "quote a value such as 80, true or no to make it a string; a list needs a dash before each item";
     /// A value outside its enumeration.
     NOT_SUPPORTED = "PC0207" Error: "an unsupported value",
-        "use one of the values that the message names";
+        "values are case-sensitive; `kubectl explain` on the field lists them all";
     /// A string that does not match its pattern.
     PATTERN = "PC0208" Error: "a string with an invalid format",
-        "use the format that the message describes";
+        "names and hostnames are in lower case, paths begin with a slash, and durations are written like 1m30s";
     /// A string that is too short.
     TOO_SHORT = "PC0209" Error: "a string that is too short",
         "use a longer string, or omit the field";
@@ -62,7 +62,7 @@ rules! {
         "remove entries, or distribute them over several objects";
     /// A number out of its range.
     OUT_OF_RANGE = "PC0213" Error: "a number out of range",
-        "use a number within the range that the message names";
+        "ports are from 1 to 65535, and weights from 0 to 1000000; leave out an optional field to get its default";
     /// A duplicate list entry.
     DUPLICATE = "PC0214" Error: "a duplicate entry",
         "remove one of the entries, or rename it";
@@ -77,13 +77,13 @@ rules! {
         "correct the value; if an API server accepts it, please report it";
     /// A Service, EndpointSlice, Secret or the like that an API server would reject.
     CORE_OBJECT = "PC0218" Error: "an object that an API server would reject",
-        "correct the field that the message names";
+        "kubectl apply would fail on it too; until it is corrected, references to the object do not resolve";
     /// Endpoints that a cluster would reject.
     LOOPBACK_ENDPOINT = "PC0219" Info: "a loopback address among endpoints",
         "nothing to do here: the address is used; a cluster would reject the EndpointSlice";
     /// At least one of several fields is required.
     REQUIRED_TOGETHER = "PC0251" Error: "one of several fields is required",
-        "add one of the fields that the message names";
+        "the block has no effect without one of them; add one, or remove the whole block";
     /// An unknown field inside a filter, a `tls` block or a protecting policy, or a misspelling of such a field.
     UNKNOWN_FIELD_IN_PROTECTION = "PC0254" Error: "an unknown field that could hide a protection",
         "correct the field's name or indentation, or remove it";

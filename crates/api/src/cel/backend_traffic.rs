@@ -17,7 +17,7 @@ pub(crate) static NOT_ALLOWED_HERE: Rule = Rule {
     code: "PC0291",
     severity: Severity::Error,
     summary: "a setting that is not allowed in this place",
-    hint: "remove the setting, or change it as the message says",
+    hint: "it depends on the fields beside it, and is not ignored: the policy is rejected until one of them changes",
 };
 
 const TARGET_FIELDS: &[&str] = &["targetRef", "targetRefs", "targetSelectors"];

@@ -16,7 +16,7 @@ pub(crate) static TLS: Rule = Rule {
     code: "PC0246",
     severity: Severity::Error,
     summary: "a Backend's tls contradicts itself",
-    hint: "keep one of the settings that the message names",
+    hint: "keep one source of trust and one of the server name; ciphers apply only below TLS 1.3",
 };
 
 fn is_dynamic(spec: Node<'_>) -> bool {

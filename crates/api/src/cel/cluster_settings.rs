@@ -20,14 +20,14 @@ pub(crate) static BALANCING: Rule = Rule {
     code: "PC0249",
     severity: Severity::Error,
     summary: "the load balancer type does not support the setting",
-    hint: "remove the setting, or use a load balancer type that the message names",
+    hint: "change loadBalancer.type, or remove the block that belongs to another type",
 };
 
 pub(crate) static DURATIONS: Rule = Rule {
     code: "PC0250",
     severity: Severity::Error,
     summary: "invalid or inconsistent durations",
-    hint: "choose durations as the message says",
+    hint: "write durations like 500ms or 1m30s, above zero, and keep a timeout shorter than its interval",
 };
 
 /// Defines the rule that a field is present if and only if `type` has a given value. Arguments: the field, that

@@ -13,7 +13,7 @@ pub(crate) static TARGET_KIND: Rule = Rule {
     code: "PC0290",
     severity: Severity::Error,
     summary: "the policy, or one of its settings, cannot apply to a target of this kind",
-    hint: "target one of the kinds that the message names, in group gateway.networking.k8s.io",
+    hint: "attach it to a kind that it supports, in group gateway.networking.k8s.io; some settings need a policy of their own on a route",
 };
 
 /// Whether the `kind` of each target in these fields of a spec is one of `kinds`.

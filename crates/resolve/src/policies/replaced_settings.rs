@@ -149,7 +149,7 @@ impl Query for LostSettings {
                 losses.iter().filter(|loss| loss.is_protection == is_protection).collect();
             let names: Vec<&str> = losses.iter().map(|loss| loss.name.as_str()).collect();
             let message = format!(
-                "this policy {subject} {} on its targets. {effect}: {}",
+                "this policy {subject} {} on its targets, where these settings are then not {effect}: {}",
                 self.wider,
                 names.join(", ")
             );
@@ -158,10 +158,8 @@ impl Query for LostSettings {
             (!losses.is_empty())
                 .then(|| Finding { hint, ..Finding::new(cause, FieldPath::of("spec"), message) })
         };
-        let kinds = [
-            (true, &POLICY_REMOVES_PROTECTION, "Not enforced there"),
-            (false, &POLICY_REPLACES_SETTINGS, "Not applied there"),
-        ];
+        let kinds =
+            [(true, &POLICY_REMOVES_PROTECTION, "enforced"), (false, &POLICY_REPLACES_SETTINGS, "applied")];
         kinds.into_iter().filter_map(warning).collect()
     }
 }

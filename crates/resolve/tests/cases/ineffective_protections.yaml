@@ -69,15 +69,15 @@ then:
       SecurityPolicy/own:
         findings: [PC0483]
         messages:
-          - "this policy sets nothing, and replaces SecurityPolicy/default/wide on its targets. Not enforced there: authorization, basicAuth"
+          - "this policy sets nothing, and replaces SecurityPolicy/default/wide on its targets, where these settings are then not enforced: authorization, basicAuth"
   - given: [{SecurityPolicy: own, targetRefs: *r, mergeType: StrategicMerge, authorization: {rules: [*office]}}]
     expect:
       SecurityPolicy/own:
-        messages: ["this policy replaces SecurityPolicy/default/wide on its targets. Not enforced there: authorization.rules[0] (Deny)"]
+        messages: ["this policy replaces SecurityPolicy/default/wide on its targets, where these settings are then not enforced: authorization.rules[0] (Deny)"]
   - given: [{SecurityPolicy: own, targetRefs: *r, basicAuth: *login, authorization: {defaultAction: Allow, rules: [*deny]}}]
     expect:
       SecurityPolicy/own:
-        messages: ["this policy replaces SecurityPolicy/default/wide on its targets. Not enforced there: authorization.defaultAction (Deny)"]
+        messages: ["this policy replaces SecurityPolicy/default/wide on its targets, where these settings are then not enforced: authorization.defaultAction (Deny)"]
   - given:
       - SecurityPolicy: own
         targetRefs: *r
@@ -86,7 +86,7 @@ then:
     expect:
       SecurityPolicy/own:
         messages:
-          - "this policy replaces SecurityPolicy/default/wide on its targets. Not enforced there: authorization.rules[1].principal.clientCIDRs"
+          - "this policy replaces SecurityPolicy/default/wide on its targets, where these settings are then not enforced: authorization.rules[1].principal.clientCIDRs"
   - given: [{SecurityPolicy: own, targetRefs: *r, mergeType: StrategicMerge, csrf: {}}]
     expect:
       SecurityPolicy/own: {findings: []}
@@ -94,8 +94,8 @@ then:
     expect:
       SecurityPolicy/rule:
         messages:
-          - "this policy replaces SecurityPolicy/default/own on its targets. Not enforced there: csrf"
-          - "this policy replaces SecurityPolicy/default/wide on its targets. Not enforced there: authorization"
+          - "this policy replaces SecurityPolicy/default/own on its targets, where these settings are then not enforced: csrf"
+          - "this policy replaces SecurityPolicy/default/wide on its targets, where these settings are then not enforced: authorization"
 ---
 name: a route's script replaces the Gateway's, even when merged, unless it is repeated
 given:
@@ -111,7 +111,7 @@ given:
 expect:
   EnvoyExtensionPolicy/own:
     findings: [PC0483]
-    messages: ["this policy replaces EnvoyExtensionPolicy/default/wide on its targets. Not enforced there: lua[0]"]
+    messages: ["this policy replaces EnvoyExtensionPolicy/default/wide on its targets, where these settings are then not enforced: lua[0]"]
 then:
   - given: [{EnvoyExtensionPolicy: own, targetRefs: *r, lua: [*guard, *other]}]
     expect:
@@ -129,7 +129,7 @@ given:
 expect:
   BackendTrafficPolicy/own:
     findings: [PC0461]
-    messages: ["this policy replaces BackendTrafficPolicy/default/wide on its targets. Not applied there: compressor"]
+    messages: ["this policy replaces BackendTrafficPolicy/default/wide on its targets, where these settings are then not applied: compressor"]
 then:
   - given: [{BackendTrafficPolicy: own, targetRefs: *r, retry: {}}]
     expect:
@@ -151,4 +151,4 @@ given:
 expect:
   ClientTrafficPolicy/web: {findings: []}
   ClientTrafficPolicy/secure:
-    messages: ["this policy replaces ClientTrafficPolicy/default/wide on its targets. Not enforced there: tls.minVersion"]
+    messages: ["this policy replaces ClientTrafficPolicy/default/wide on its targets, where these settings are then not enforced: tls.minVersion"]
