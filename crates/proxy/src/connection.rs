@@ -161,7 +161,10 @@ impl Connection {
     ) -> Result<Option<l4::SniMatch>, Reason> {
         let (server_name, hello) = l4::read_hello(self, stream, input).await?;
         let table = served.table.listener_for_sni(server_name.as_deref());
-        let id = &table.ok_or(Reason::UnknownServerName)?.listener().id;
+        let Some(id) = table.map(|table| &table.listener().id) else {
+            let _ = stream.try_write(&tls::UNRECOGNIZED_NAME_ALERT);
+            return Err(tls::unknown_name(server_name.as_deref()));
+        };
         self.admit(served, served.clients.listener(id)).await?;
         if let Some(options) = self.policy.options() {
             self.client.fingerprints = hello.fingerprints(&options.tls, self.address.transport).map(Arc::new);

@@ -16,6 +16,7 @@ pub(crate) mod schemes;
 mod sessions;
 mod subject;
 mod tickets;
+mod unknown_name;
 pub(crate) mod unsupported;
 pub(crate) mod x509_v1;
 
@@ -25,3 +26,4 @@ pub(crate) use config::TlsListener;
 pub(crate) use forwarded::{CachedPrincipal, hex, server_certificate};
 pub(crate) use handshake::{Selection, accept, choose};
 pub(crate) use sessions::TlsPort;
+pub(crate) use unknown_name::{UNRECOGNIZED_NAME_ALERT, unknown_name};

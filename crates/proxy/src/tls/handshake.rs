@@ -1,13 +1,16 @@
 //! The handshake: the listener by server name, then its certificate and settings.
 
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Waker};
 
 use portcullis_model::{Alpn, Listener};
 use portcullis_routing::PortTable;
 use portcullis_telemetry::TlsFingerprints;
 use rustls::HandshakeKind;
 use rustls::server::{Acceptor, ClientHello, ServerConfig};
+use tokio::io::AsyncWrite;
 use tokio_rustls::LazyConfigAcceptor;
 
 use super::acme;
@@ -15,6 +18,7 @@ use super::client_auth::ClientAuth;
 use super::config::TlsListener;
 use super::forwarded::CachedPrincipal;
 use super::sessions::TlsPort;
+use super::unknown_name::{UNRECOGNIZED_NAME_ALERT, unknown_name};
 use crate::reason::Reason;
 use crate::stream::{Plaintext, Tls};
 
@@ -34,21 +38,30 @@ pub(crate) struct TlsConnection {
     pub(crate) client_auth: Option<ClientAuth>,
 }
 
-/// Terminates TLS. On error the caller drops the connection. For an unknown server name not even an alert is sent,
-/// so that a scanner learns nothing.
+/// Terminates TLS. On error the caller drops the connection.
 pub(crate) async fn accept<R>(
     table: &PortTable<R>,
     port: &TlsPort,
     stream: Plaintext,
 ) -> Result<TlsConnection, Reason> {
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
-    let start = start.map_err(|_| Reason::TlsHandshake)?;
+    let mut start = start.map_err(|_| Reason::TlsHandshake)?;
     if let Some(config) = acme::challenge_config(table, &start.client_hello()) {
         // Boxed, so that the future of every other handshake does not grow.
         Box::pin(start.into_stream(config)).await.map_err(|_| Reason::TlsHandshake)?;
         return Err(Reason::AcmeChallenge);
     }
-    let Selection { listener, tls, config, .. } = choose(table, port, &start.client_hello())?;
+    let Selection { listener, tls, config, .. } = match choose(table, port, &start.client_hello()) {
+        Ok(selection) => selection,
+        Err(reason) => {
+            if reason == Reason::UnknownServerName {
+                // Nothing has been written yet, so there is room.
+                let _ = Pin::new(&mut start.io)
+                    .poll_write(&mut Context::from_waker(Waker::noop()), &UNRECOGNIZED_NAME_ALERT);
+            }
+            return Err(reason);
+        }
+    };
     let stream = start.into_stream(config).await.map_err(|error| {
         tracing::debug!(listener = %listener.id, cause = %error, "TLS handshake failed");
         reason(&error)
@@ -102,7 +115,7 @@ pub(crate) fn choose<R>(
     hello: &ClientHello<'_>,
 ) -> Result<Selection, Reason> {
     let name = hello.server_name().map(|name| name.trim_end_matches('.').to_ascii_lowercase());
-    let listener = table.listener_for_sni(name.as_deref()).ok_or(Reason::UnknownServerName)?;
+    let listener = table.listener_for_sni(name.as_deref()).ok_or_else(|| unknown_name(name.as_deref()))?;
     let listener = Arc::clone(listener.listener());
     let tls = Arc::clone(port.listener(&listener.id).ok_or(Reason::NoCertificate)?.for_name(name.as_deref()));
     let config = Arc::clone(tls.config(hello).ok_or(Reason::NoCertificate)?);

@@ -48,9 +48,9 @@ fn the_server_name_chooses_the_most_specific_listener() {
     assert_ne!(leaf(&client), narrow_leaf);
 }
 
-/// If no listener matches the server name, the connection is closed without even an alert.
+/// If no listener matches the server name, the connection is closed after the alert `unrecognized_name`.
 #[test]
-fn an_unknown_server_name_is_closed_without_an_alert() {
+fn an_unknown_server_name_gets_an_alert() {
     let ca = Ca::new();
     let gateway = Gateway::new().listener("a.test", ca.https(&["a.test"]), Rules::new());
     let running = TestProxy::start(&gateway);
@@ -65,7 +65,9 @@ fn an_unknown_server_name_is_closed_without_an_alert() {
         let mut rest = Vec::new();
         let end = client.stream.read_to_end(&mut rest);
         assert!(end.is_ok() || end.unwrap_err().kind() == std::io::ErrorKind::ConnectionReset);
-        assert_eq!(rest, b"", "{name}");
+        connection.read_tls(&mut &rest[..]).unwrap();
+        let alert = rustls::Error::AlertReceived(rustls::AlertDescription::UnrecognisedName);
+        assert_eq!(connection.process_new_packets().unwrap_err(), alert, "{name}");
     }
 }
 
