@@ -2,7 +2,7 @@
 
 use std::io;
 
-use instant_acme::{Account, AccountCredentials, NewAccount};
+use instant_acme::{Account, AccountCredentials, ExternalAccountKey, NewAccount};
 use portcullis_store::AcmeRequest;
 
 use crate::error::AcmeError;
@@ -47,7 +47,12 @@ pub(crate) async fn for_order(
         only_return_existing: false,
     };
     let builder = Account::builder_with_http(Box::new(transport.clone()));
-    let (account, credentials) = builder.create(&new, request.directory.to_string(), None).await?;
+    let external = request
+        .external_account
+        .as_ref()
+        .map(|it| ExternalAccountKey::new(it.key_id.to_string(), &it.hmac_key));
+    let (account, credentials) =
+        builder.create(&new, request.directory.to_string(), external.as_ref()).await?;
     let text = serde_json::to_string(&credentials).map_err(io::Error::other);
     locked.write(&text.map_err(AcmeError::storage(file.path()))?)?;
     tracing::info!(directory = %request.directory, path = %file.path().display(), "created an ACME account");

@@ -186,6 +186,7 @@ pub(crate) mod tests {
             directory: "https://localhost:14000/dir".into(),
             trust: ServerTrust::Given(Vec::new()),
             email: None,
+            external_account: None,
             challenge: None,
         }
     }

@@ -8,9 +8,10 @@ pub(crate) mod http_challenges;
 
 use std::sync::Arc;
 
-use portcullis_api::{FieldPath, Kind, ObjectKey};
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 use portcullis_model::{Certificate, HostPattern, Origin};
-use portcullis_store::{AcmeChallenge, AcmeRequest, AcmeState, KeyedChain, ServerTrust};
+use portcullis_store::{AcmeChallenge, AcmeRequest, AcmeState, ExternalAccount, KeyedChain, ServerTrust};
 
 use crate::ca_bundles::CaBundleOf;
 use crate::causes::{
@@ -57,16 +58,15 @@ pub(crate) fn outcome(
     };
     let Some(gateway) = parent_of(view, owner) else { return AcmeOutcome::default() };
     let path = listener.path.fields("tls.options");
-    let (request, bundle_error) = match request(view, (owner, gateway), listener, options) {
-        Ok((request, bundle_error)) => (Arc::new(request), bundle_error),
+    let (request, reference_error) = match request(view, (owner, gateway), listener, options) {
+        Ok((request, reference_error)) => (Arc::new(request), reference_error),
         Err((cause, message)) => return AcmeOutcome::without_certificate(Finding::new(cause, path, message)),
     };
-    let bundle_finding = bundle_error
-        .map(|why| Finding::new(&ACME_LISTENER_UNFIT, path.clone(), format!("acmeCABundle: {why}")));
+    let reference_finding = reference_error.map(|why| Finding::new(&ACME_LISTENER_UNFIT, path.clone(), why));
     // An order for a listener that is not served would only use up the CA's rate limits.
     let decisions = view.get(&Decisions { owner: owner.clone() });
     if decisions.get(index) != Some(&Decision::Accepted) || !is_eligible(view, &request.gateway) {
-        return AcmeOutcome { finding: bundle_finding, ..AcmeOutcome::default() };
+        return AcmeOutcome { finding: reference_finding, ..AcmeOutcome::default() };
     }
     let mut outcome = match view.acme_state(&request) {
         Some(state) => from_state(&request, state, path.clone()),
@@ -76,8 +76,8 @@ pub(crate) fn outcome(
         }
         None => from_state(&request, &AcmeState::default(), path.clone()),
     };
-    if bundle_finding.is_some() {
-        outcome.finding = bundle_finding;
+    if reference_finding.is_some() {
+        outcome.finding = reference_finding;
     } else if request.challenge.is_none() {
         let message =
             format!("no HTTP listener can respond to the http-01 challenge for {}", request.hostname);
@@ -86,9 +86,9 @@ pub(crate) fn outcome(
     outcome
 }
 
-/// What to order for a listener, and why its CA bundle cannot be used; or why it can have no certificate at all.
+/// What to order for a listener, and why its CA bundle or external account cannot be used; or why it can have no certificate at all.
 ///
-/// Without its bundle, the request has no challenge: a stored certificate stays in service, and no CA is contacted.
+/// Without those, the request has no challenge: a stored certificate stays in service, and no CA is contacted.
 fn request(
     view: &View<'_>,
     (owner, gateway): (&ObjectKey, ObjectKey),
@@ -99,21 +99,23 @@ fn request(
         return Err((&ACME_IN_CLUSTER, "acmeDirectory has no effect in a cluster: use cert-manager".into()));
     }
     let hostname = orderable_hostname(listener, options).map_err(|why| (&ACME_LISTENER_UNFIT, why.into()))?;
-    let (trust, bundle_error) = match trust(view, owner, options) {
-        Ok(trust) => (trust, None),
-        Err(why) => (ServerTrust::Given(Vec::new()), Some(why)),
-    };
+    let trust = trust(view, owner, options).map_err(|why| format!("acmeCABundle: {why}"));
+    let account =
+        options.external_account.as_ref().map(|name| external_account(view, owner, name)).transpose();
+    let account = account.map_err(|why| format!("acmeExternalAccount: {why}"));
+    let reference_error = trust.as_ref().err().or(account.as_ref().err()).cloned();
     let can_respond = options.challenge == AcmeChallenge::TlsAlpn01
         || [owner, &gateway].into_iter().any(|owner| has_http_listener(view, owner, hostname));
     let request = AcmeRequest {
         gateway,
         hostname: hostname.into(),
         directory: Arc::clone(&options.directory),
-        trust,
+        trust: trust.unwrap_or(ServerTrust::Given(Vec::new())),
         email: options.email.clone(),
-        challenge: (can_respond && bundle_error.is_none()).then_some(options.challenge),
+        external_account: account.unwrap_or_default(),
+        challenge: (can_respond && reference_error.is_none()).then_some(options.challenge),
     };
-    Ok((request, bundle_error))
+    Ok((request, reference_error))
 }
 
 /// The CAs that verify the directory's server, or why the bundle cannot be used.
@@ -122,6 +124,22 @@ fn trust(view: &View<'_>, owner: &ObjectKey, options: &AcmeOptions) -> Result<Se
     let object = ObjectKey::new(Kind::ConfigMap, Arc::clone(&owner.namespace), Arc::clone(name));
     let bundle = (*view.get(&CaBundleOf { object })).clone()?;
     Ok(ServerTrust::Given(bundle.certificates().map(|der| der.to_vec()).collect()))
+}
+
+/// The credentials in a Secret. CAs give the key in base64url.
+fn external_account(view: &View<'_>, owner: &ObjectKey, name: &Arc<str>) -> Result<ExternalAccount, String> {
+    let key = ObjectKey::new(Kind::Secret, Arc::clone(&owner.namespace), Arc::clone(name));
+    let Some(Object::Secret(secret)) = view.object(&key) else { return Err(format!("{key} does not exist")) };
+    let text = |entry: &str| {
+        let value = secret.data.iter().find(|(other, _)| ***other == *entry).map(|(_, value)| value.expose());
+        let text =
+            value.and_then(|value| str::from_utf8(value).ok()).map(str::trim).filter(|text| !text.is_empty());
+        text.ok_or_else(|| format!("{key} has no value under the key {entry}"))
+    };
+    let hmac_key = BASE64_URL_SAFE_NO_PAD
+        .decode(text("hmac-key")?.trim_end_matches('=').replace('+', "-").replace('/', "_"));
+    let hmac_key = hmac_key.map_err(|_| format!("the hmac-key of {key} is not base64url"))?;
+    Ok(ExternalAccount { key_id: text("key-id")?.into(), hmac_key: hmac_key.into() })
 }
 
 /// The name to order a certificate for, or what is wrong with the listener.

@@ -23,8 +23,25 @@ pub struct AcmeRequest {
     pub trust: ServerTrust,
     /// The contact address of the account.
     pub email: Option<Arc<str>>,
+    /// The account at the CA that a new ACME account is bound to.
+    pub external_account: Option<ExternalAccount>,
     /// `None` if no listener could respond to it. A stored certificate is then used, but none is ordered.
     pub challenge: Option<AcmeChallenge>,
+}
+
+/// The credentials for External Account Binding (RFC 8555 §7.3.4). Debug output omits the key.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ExternalAccount {
+    /// The key's ID.
+    pub key_id: Arc<str>,
+    /// The key, decoded.
+    pub hmac_key: Arc<[u8]>,
+}
+
+impl fmt::Debug for ExternalAccount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ExternalAccount").field("key_id", &self.key_id).finish_non_exhaustive()
+    }
 }
 
 impl AcmeRequest {

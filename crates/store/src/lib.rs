@@ -22,7 +22,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
-pub use acme::{AcmeChallenge, AcmeKey, AcmeRequest, AcmeState, HttpChallenge, KeyedChain};
+pub use acme::{AcmeChallenge, AcmeKey, AcmeRequest, AcmeState, ExternalAccount, HttpChallenge, KeyedChain};
 pub use bucket::{Bucket, By};
 pub use change::{Change, ChangeSet};
 pub use deprecated::*;

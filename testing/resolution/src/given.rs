@@ -145,6 +145,7 @@ fn acme_report(request: &str, outcome: &Value) -> Result<Report, String> {
         directory: "https://ca.test/".into(),
         trust: if challenge == "untrusted" { ServerTrust::Given(Vec::new()) } else { ServerTrust::System },
         email: None,
+        external_account: None,
         challenge: match challenge {
             "http-01" => Some(AcmeChallenge::Http01),
             "tls-alpn-01" => Some(AcmeChallenge::TlsAlpn01),

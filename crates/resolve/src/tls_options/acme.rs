@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portcullis_store::AcmeChallenge;
 use url::Url;
 
-use super::names::{ACME_CA_BUNDLE, ACME_CHALLENGE, ACME_DIRECTORY, ACME_EMAIL};
+use super::names::{ACME_CA_BUNDLE, ACME_CHALLENGE, ACME_DIRECTORY, ACME_EMAIL, ACME_EXTERNAL_ACCOUNT};
 use super::{KnownOptions, Parser};
 
 /// The longest directory URL, in bytes. It becomes a file name.
@@ -20,13 +20,15 @@ pub(crate) struct AcmeOptions {
     pub(crate) challenge: AcmeChallenge,
     /// The name of a ConfigMap with the CAs that the directory's server is verified by.
     pub(crate) ca_bundle: Option<Arc<str>>,
+    /// The name of a Secret with the credentials for External Account Binding.
+    pub(crate) external_account: Option<Arc<str>>,
 }
 
 impl Parser<'_> {
     /// `None` without a valid directory, which is what turns ACME on.
     pub(super) fn acme(&mut self, known_options: &KnownOptions<'_>) -> Option<AcmeOptions> {
         if !known_options.contains_key(ACME_DIRECTORY) {
-            for option in [ACME_EMAIL, ACME_CHALLENGE, ACME_CA_BUNDLE] {
+            for option in [ACME_EMAIL, ACME_CHALLENGE, ACME_CA_BUNDLE, ACME_EXTERNAL_ACCOUNT] {
                 if let Some((key, _)) = known_options.get(option) {
                     self.error(key, format!("needs {ACME_DIRECTORY}, the URL of the CA"));
                 }
@@ -36,8 +38,9 @@ impl Parser<'_> {
         let directory = self.value(known_options, ACME_DIRECTORY, directory);
         let email = self.value(known_options, ACME_EMAIL, email);
         let challenge = self.value(known_options, ACME_CHALLENGE, challenge).unwrap_or(AcmeChallenge::Http01);
-        let ca_bundle = known_options.get(ACME_CA_BUNDLE).map(|(_, name)| name.trim().into());
-        Some(AcmeOptions { directory: directory?, email, challenge, ca_bundle })
+        let name = |option| known_options.get(option).map(|(_, name)| name.trim().into());
+        let (ca_bundle, external_account) = (name(ACME_CA_BUNDLE), name(ACME_EXTERNAL_ACCOUNT));
+        Some(AcmeOptions { directory: directory?, email, challenge, ca_bundle, external_account })
     }
 
     /// An option's parsed value. `None` if it is absent or invalid.

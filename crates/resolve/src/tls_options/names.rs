@@ -12,9 +12,10 @@ pub(super) const ACME_DIRECTORY: &str = "acmeDirectory";
 pub(super) const ACME_EMAIL: &str = "acmeEmail";
 pub(super) const ACME_CHALLENGE: &str = "acmeChallenge";
 pub(super) const ACME_CA_BUNDLE: &str = "acmeCABundle";
+pub(super) const ACME_EXTERNAL_ACCOUNT: &str = "acmeExternalAccount";
 
 /// Every option, without prefix.
-pub(super) const OPTIONS: [&str; 10] = [
+pub(super) const OPTIONS: [&str; 11] = [
     ALPN,
     CIPHERS,
     CURVES,
@@ -25,6 +26,7 @@ pub(super) const OPTIONS: [&str; 10] = [
     ACME_EMAIL,
     ACME_CHALLENGE,
     ACME_CA_BUNDLE,
+    ACME_EXTERNAL_ACCOUNT,
 ];
 
 /// The options that apply to backend connections.
