@@ -24,7 +24,7 @@ use std::time::Instant;
 
 use http::StatusCode;
 use portcullis_inspect::overview::{Observer, Overview};
-use portcullis_inspect::{AcmeReport, PortsReport};
+use portcullis_inspect::{AcmeReport, PortsReport, RunningView};
 
 use pages::PageContext;
 use parameters::Parameters;
@@ -60,20 +60,28 @@ impl Dashboard {
             "/ui/dashboard.js" => response::text(StatusCode::OK, response::JAVASCRIPT, SCRIPT),
             "/ui/icon.svg" => response::text(StatusCode::OK, response::SVG, ICON),
             "/ui/traffic.json" => self.chart_data(&parameters),
-            AcmeReport::PATH => match self.observer.overview() {
-                Some(overview) => response::json(&overview.acme_report()),
-                None => pages::message::loading(),
-            },
-            PortsReport::PATH => match self.observer.overview() {
-                Some(overview) => response::json(&overview.ports_report()),
-                None => pages::message::loading(),
-            },
-            Overview::ENDPOINTS_PATH => match self.observer.overview() {
-                Some(overview) => response::json(&overview.endpoints_report()),
-                None => pages::message::loading(),
-            },
+            AcmeReport::PATH => self.with_overview(|overview| response::json(&overview.acme_report())),
+            PortsReport::PATH => self.with_overview(|overview| response::json(&overview.ports_report())),
+            Overview::ENDPOINTS_PATH => {
+                self.with_overview(|overview| response::json(&overview.endpoints_report()))
+            }
+            RunningView::STATUS_PATH => {
+                self.with_overview(|overview| response::json(&overview.status_view(parameters.get("format"))))
+            }
+            RunningView::EXPLAIN_PATH => {
+                self.with_overview(|overview| match pages::explain::query(overview, &parameters) {
+                    Ok(query) => response::json(&overview.explain_view(&query, parameters.get("format"))),
+                    Err(error) => {
+                        response::text(StatusCode::BAD_REQUEST, response::TEXT, format!("{error}\n"))
+                    }
+                })
+            }
             _ => self.page(path, &parameters),
         }
+    }
+
+    fn with_overview(&self, respond: impl FnOnce(&Overview) -> Response) -> Response {
+        self.observer.overview().map_or_else(pages::message::loading, |overview| respond(&overview))
     }
 
     fn page(&self, path: &str, parameters: &Parameters) -> Response {

@@ -2,7 +2,7 @@
 
 mod backends;
 mod certificates;
-mod explain;
+pub(crate) mod explain;
 mod gateway;
 mod map;
 pub(crate) mod message;

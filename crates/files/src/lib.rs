@@ -39,5 +39,5 @@ pub use io_error::describe_io_error;
 pub use load::{LoadResult, load, load_checkout, load_with_kustomize_namespaces, read};
 pub use progress::{LoadProgress, LoadStage};
 pub use sources::SourceMap;
-pub use test_file::TEST_FILE_KEY;
+pub use test_file::{TEST_FILE_KEY, test_files_in};
 pub use watch::{Update, Watcher, watch};

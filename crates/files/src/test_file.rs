@@ -1,7 +1,39 @@
 //! Recognizes the files of `portcullis test`, which are kept beside manifests.
 
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::decode_text;
+use crate::limits::MAX_FILE_BYTES;
+use crate::tree::{is_hidden, is_manifest};
+
 /// The top-level key that gives the version of a test file's format.
 pub const TEST_FILE_KEY: &str = "portcullisTest";
+
+/// The test files in a directory and below it, sorted. Hidden entries and links to directories are skipped.
+pub fn test_files_in(directory: &Path) -> Vec<PathBuf> {
+    let is_test = |path: &Path| {
+        fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() <= MAX_FILE_BYTES)
+            && fs::read(path).is_ok_and(|bytes| decode_text(&bytes).is_some_and(|text| is_test_file(&text)))
+    };
+    let (mut directories, mut files) = (vec![directory.to_owned()], Vec::new());
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(directory)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter(|entry| !is_hidden(&entry.file_name()))
+        {
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                directories.push(entry.path());
+            } else if is_manifest(&entry.file_name()) && is_test(&entry.path()) {
+                files.push(entry.path());
+            }
+        }
+    }
+    files.sort();
+    files
+}
 
 /// Whether a text begins with [`TEST_FILE_KEY`] and cannot hold an object.
 ///

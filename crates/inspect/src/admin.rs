@@ -23,7 +23,7 @@ use crate::{AcmeReport, PortsReport};
 /// memory.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-const ADDRESS_HINT: &str =
+pub(crate) const ADDRESS_HINT: &str =
     "use the --admin address of portcullis run; from another machine, run needs --admin-allow-from";
 
 /// A response, whose body is read as it arrives.

@@ -1,8 +1,8 @@
-//! A first configuration: the folder of manifests that serves one application over HTTPS.
+//! A first configuration: the folder of manifests that serves an application over HTTPS, or a further site in such a folder.
 //!
 //! [`Site::write`] generates all files in memory, checks them as `check` would, and only then writes them. Read in this order:
-//! `addresses` (the arguments), `manifests` (the text), `pem_files` and `local_ca` (certificates), `folder` (writing),
-//! `next_steps` (what is printed).
+//! `addresses` (the arguments), `placement` (the folder and the names), `manifests` (the text), `pem_files` and `local_ca` (certificates), `folder` (writing),
+//! `next_steps` (what is printed). `secrets` is for `portcullis secret`.
 
 mod addresses;
 mod folder;
@@ -10,11 +10,12 @@ mod local_ca;
 mod manifests;
 mod next_steps;
 mod pem_files;
+mod placement;
+mod secrets;
 
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
-use portcullis_api::{Diagnostic, Severity};
 use portcullis_controller_core::FatalError;
 
 pub use addresses::{BackendAddress, SiteHost};
@@ -22,8 +23,9 @@ use folder::NewFile;
 use local_ca::LocalCa;
 pub use next_steps::NextSteps;
 pub use pem_files::PemFiles;
-
-use crate::check::Report;
+use pem_files::PemIdentity;
+use placement::Placement;
+pub use secrets::{Credentials, PasswordHash, credential_secret};
 
 /// The file with the Secret of the HTTPS listener.
 const SECRET_FILE: &str = "certificate.yaml";
@@ -31,11 +33,16 @@ const SECRET_FILE: &str = "certificate.yaml";
 const CA_CERTIFICATE_FILE: &str = "ca.crt";
 const CA_KEY_FILE: &str = "ca.key";
 
-/// One application behind one hostname.
+/// A route has at most 32 parents.
+const MAX_HOSTS: usize = 32;
+
+/// One application behind its hostnames.
 #[derive(Clone, Debug)]
 pub struct Site {
     /// The name that clients use.
     pub host: SiteHost,
+    /// Further names.
+    pub aliases: Vec<SiteHost>,
     /// Where the application listens.
     pub backend: BackendAddress,
     /// The port that redirects to HTTPS.
@@ -49,7 +56,7 @@ pub struct Site {
 /// Where a site's certificate comes from.
 #[derive(Clone, Debug)]
 pub enum CertificateSource {
-    /// A CA that is generated for this site.
+    /// A CA of the folder that may sign for its names, or else a new one.
     LocalCa,
     /// Existing files.
     Files(PemFiles),
@@ -71,24 +78,54 @@ pub struct AcmeSettings {
 }
 
 impl Site {
-    /// Writes the site's files to a new or empty directory.
+    /// The HTTP and HTTPS ports of the sites in a folder, for a further one to share.
+    pub fn ports_in(directory: &Path) -> (Option<u16>, Option<u16>) {
+        placement::ports(directory)
+    }
+
+    /// Writes the site's files to a new or empty directory. If that has a Gateway already, they go to a new directory in it.
     ///
     /// # Errors
-    /// If a setting or PEM file is unusable, the directory is not empty, or writing fails. Nothing is left behind then.
+    /// If a setting or PEM file is unusable, the directory has other files, the site conflicts with another, or writing
+    /// fails. Nothing is left behind then.
     pub fn write<'a>(&'a self, directory: &Path) -> Result<NextSteps<'a>, FatalError> {
+        self.check_hosts()?;
         self.check_ports()?;
+        let place = Placement::find(directory, self)?;
         let mut files = vec![
             NewFile::public(
                 "gateway.yaml",
                 "the listeners, and the redirect to HTTPS",
-                manifests::gateway(self),
+                manifests::gateway(self, &place),
             ),
-            NewFile::public("app.yaml", "the route, and the application's address", manifests::app(self)),
+            NewFile::public(
+                "app.yaml",
+                "the route, and the application's address",
+                manifests::app(self, &place),
+            ),
         ];
-        files.extend(self.certificate_files(Timestamp::now())?);
-        let warnings = check(&files)?;
-        folder::write(directory, &files)?;
-        Ok(NextSteps::new(self, directory, files, warnings))
+        let now = Timestamp::now();
+        let known_ca = matches!(self.certificate, CertificateSource::LocalCa)
+            .then(|| LocalCa::find(&place, self, now))
+            .flatten();
+        files.extend(self.certificate_files(&place, known_ca.as_ref().map(|(_, leaf)| leaf), now)?);
+        let warnings = place.check(&files)?;
+        folder::write(&place.directory, &files)?;
+        Ok(NextSteps::new(self, &place, known_ca.as_ref().map(|(path, _)| path.as_path()), files, warnings))
+    }
+
+    fn hosts(&self) -> impl Iterator<Item = &SiteHost> {
+        [&self.host].into_iter().chain(&self.aliases)
+    }
+
+    fn check_hosts(&self) -> Result<(), FatalError> {
+        if self.hosts().count() > MAX_HOSTS {
+            return Err(FatalError::usage(format!("a site has at most {MAX_HOSTS} hosts")));
+        }
+        match self.hosts().find(|host| self.hosts().filter(|other| other == host).count() > 1) {
+            Some(host) => Err(FatalError::usage(format!("--host names {host} twice"))),
+            None => Ok(()),
+        }
     }
 
     fn check_ports(&self) -> Result<(), FatalError> {
@@ -107,44 +144,52 @@ impl Site {
         }
     }
 
-    fn certificate_files(&self, now: Timestamp) -> Result<Vec<NewFile>, FatalError> {
-        let secret = |text| NewFile::private(SECRET_FILE, "the certificate and its private key", text);
+    /// `issued` is the certificate from a CA that the folder has already.
+    fn certificate_files(
+        &self,
+        place: &Placement,
+        issued: Option<&PemIdentity>,
+        now: Timestamp,
+    ) -> Result<Vec<NewFile>, FatalError> {
+        let secret = |identity| {
+            NewFile::private(
+                SECRET_FILE,
+                "the certificate and its private key",
+                manifests::site_secret(identity, place),
+            )
+        };
         let ignore = |text| NewFile::public(".gitignore", "keeps private keys out of Git", text);
-        match &self.certificate {
-            CertificateSource::LocalCa => {
-                let generated = LocalCa::generate(&self.host, now)
+        match (&self.certificate, issued) {
+            (CertificateSource::LocalCa, Some(leaf)) => {
+                Ok(vec![secret(leaf), ignore(format!("/{SECRET_FILE}\n"))])
+            }
+            (CertificateSource::LocalCa, None) => {
+                let LocalCa { ca, leaf } = LocalCa::generate(self, now)
                     .map_err(|error| FatalError::new(format!("cannot generate a certificate: {error}")))?;
                 Ok(vec![
-                    secret(manifests::site_secret(&generated.leaf)),
-                    NewFile::public(
-                        CA_CERTIFICATE_FILE,
-                        "the local CA, for clients to trust",
-                        generated.ca.chain,
-                    ),
-                    NewFile::private(
-                        CA_KEY_FILE,
-                        "the CA's private key, only needed to renew",
-                        generated.ca.key,
-                    ),
+                    secret(&leaf),
+                    NewFile::public(CA_CERTIFICATE_FILE, "the local CA, for clients to trust", ca.chain),
+                    NewFile::private(CA_KEY_FILE, "the CA's private key, only needed to sign", ca.key),
                     ignore(format!("/{SECRET_FILE}\n/{CA_KEY_FILE}\n")),
                 ])
             }
-            CertificateSource::Files(files) => {
-                let identity = files.read_for(&self.host, now)?;
-                Ok(vec![secret(manifests::site_secret(&identity)), ignore(format!("/{SECRET_FILE}\n"))])
+            (CertificateSource::Files(files), _) => {
+                Ok(vec![secret(&files.read_for(self.hosts(), now)?), ignore(format!("/{SECRET_FILE}\n"))])
             }
-            CertificateSource::Acme(acme) if acme.directory.is_none() && !self.host.is_public() => {
-                Err(FatalError::usage(format!("Let's Encrypt issues no certificate for {}", self.host))
-                    .hint("leave out --acme to use a local CA, or name a private CA with --acme-directory"))
-            }
-            CertificateSource::Acme(acme) => {
-                let bundle = acme.ca_bundle.as_deref().map(pem_files::read_ca_bundle).transpose()?;
-                let file = |pem: String| {
-                    NewFile::public("acme-ca.yaml", "the CAs of the ACME server", manifests::acme_ca(&pem))
-                };
-                Ok(bundle.map(file).into_iter().collect())
-            }
+            (CertificateSource::Acme(acme), _) => self.acme_files(acme, place),
         }
+    }
+
+    fn acme_files(&self, acme: &AcmeSettings, place: &Placement) -> Result<Vec<NewFile>, FatalError> {
+        if let Some(host) = self.hosts().find(|host| acme.directory.is_none() && !host.is_public()) {
+            return Err(FatalError::usage(format!("Let's Encrypt issues no certificate for {host}"))
+                .hint("leave out --acme to use a local CA, or name a private CA with --acme-directory"));
+        }
+        let bundle = acme.ca_bundle.as_deref().map(pem_files::read_ca_bundle).transpose()?;
+        let file = |pem: String| {
+            NewFile::public("acme-ca.yaml", "the CAs of the ACME server", manifests::acme_ca(&pem, place))
+        };
+        Ok(bundle.map(file).into_iter().collect())
     }
 }
 
@@ -153,21 +198,5 @@ impl Site {
 /// # Errors
 /// If a name is invalid, a file is unusable, or the key does not belong to the certificate.
 pub fn tls_secret(name: &str, namespace: Option<&str>, files: &PemFiles) -> Result<String, FatalError> {
-    let manifest = manifests::secret(name, namespace, &files.read()?);
-    let loaded = portcullis_files::read(Path::new(SECRET_FILE), manifest.as_bytes());
-    match loaded.diagnostics.iter().find(|found| found.is_error()) {
-        Some(error) => Err(FatalError::usage(format!("{}: {}", error.path, error.message))),
-        None => Ok(manifest),
-    }
-}
-
-/// Checks the manifests among the files, and returns the warnings. An error can only come from an argument.
-fn check(files: &[NewFile]) -> Result<Vec<Diagnostic>, FatalError> {
-    let manifests = files.iter().filter(|file| file.name.ends_with(".yaml")).map(|file| file.text.as_str());
-    let mut found = Report::for_text(&manifests.collect::<Vec<_>>().join("---\n")).diagnostics;
-    if let Some(error) = found.iter().find(|found| found.is_error()) {
-        return Err(FatalError::usage(error.message.clone()));
-    }
-    found.retain(|found| found.severity() == Severity::Warning);
-    Ok(found)
+    secrets::validated(manifests::secret(name, namespace, &files.read()?))
 }

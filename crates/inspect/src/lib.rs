@@ -30,6 +30,7 @@ mod ports;
 pub mod render;
 pub mod route_tests;
 pub mod rules;
+mod running;
 pub mod tap;
 pub mod translate;
 
@@ -38,3 +39,4 @@ pub use effective_policies::EffectivePolicies;
 pub use mesh_nodes::mesh_nodes_text;
 pub use offline::{Offline, ServingOptions};
 pub use ports::PortsReport;
+pub use running::RunningView;

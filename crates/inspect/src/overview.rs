@@ -175,6 +175,10 @@ impl Overview {
         self.backends.get(self.backends.binary_search_by(|backend| backend.id.cmp(id)).ok()?)
     }
 
+    pub(crate) fn resolved(&self) -> &portcullis_resolve::Resolved {
+        &self.configuration.snapshot.resolved
+    }
+
     /// Whether routes with a Service parent are served.
     pub fn has_mesh(&self) -> bool {
         self.configuration.snapshot.engine.mesh.is_some()

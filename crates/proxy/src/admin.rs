@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use http::header::CONTENT_ENCODING;
+use http::header::{CONTENT_ENCODING, LOCATION};
 use http::request::Parts;
 use http::{HeaderValue, Method};
 use portcullis_http_server::{
@@ -73,6 +73,11 @@ struct AdminHandler(Arc<ProxyState>);
 impl StreamingHandler for AdminHandler {
     async fn respond(&self, request: Request) -> StreamingResponse {
         let path = request.head.uri.path();
+        if path == "/" && self.0.ui.get().is_some() {
+            let mut redirect = response(302, TEXT, "the dashboard is at /ui/\n");
+            redirect.headers_mut().insert(LOCATION, HeaderValue::from_static("/ui/"));
+            return redirect.map(Body::Whole);
+        }
         let is_private = matches!(path, "/tap" | "/ui") || path.starts_with("/ui/");
         if !is_private || !matches!(request.head.method, Method::GET | Method::HEAD) {
             return self.public_response(&request).map(Body::Whole);

@@ -3,8 +3,8 @@
 use askama::Template;
 use http::StatusCode;
 use portcullis_inspect::explain::{
-    BackendView, Candidate, CandidateVerdict, ConnectionQuery, Explanation, Outcome, Query,
-    QueryError, Report, RequestQuery,
+    BackendView, Candidate, CandidateVerdict, ConnectionQuery, Explanation, Outcome, Query, QueryError,
+    Report, RequestQuery,
 };
 use portcullis_inspect::overview::{BackendId, Health, Overview};
 use portcullis_inspect::render::Paint;
@@ -13,6 +13,7 @@ use super::{Layout, PageContext};
 use crate::components::{EndpointList, HealthBadge, NameLink};
 use crate::limits::PAGE_ROWS;
 use crate::paging::{Excerpt, Pager, paginate};
+use crate::parameters::Parameters;
 use crate::response::{self, Response};
 
 #[derive(Template)]
@@ -59,14 +60,9 @@ struct LosingRule<'a> {
 
 pub(super) fn render(context: &PageContext<'_>) -> Response {
     let (overview, parameters) = (context.overview, context.parameters);
-    let method = Some(parameters.get("method")).filter(|method| !method.is_empty()).unwrap_or("GET");
-    let (url, headers) = (parameters.get("url"), parameters.get("headers"));
-    let client = overview.has_mesh().then(|| parameters.get("client").trim());
-    let with_client = |query: Query| match client.filter(|namespace| !namespace.is_empty()) {
-        Some(namespace) => query.with_client(namespace),
-        None => query,
-    };
-    let query = (!url.is_empty()).then(|| parse(method, url, headers).map(with_client)).transpose();
+    let (method, url, headers) = (method(parameters), parameters.get("url"), parameters.get("headers"));
+    let client = overview.has_mesh().then(|| parameters.get("client"));
+    let query = (!url.is_empty()).then(|| query(overview, parameters)).transpose();
     let report = query.as_ref().ok().and_then(Option::as_ref).map(|query| overview.explain(query));
     let page = ExplainPage {
         layout: context.layout("Explain"),
@@ -85,14 +81,31 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
     response::html(if query.is_ok() { StatusCode::OK } else { StatusCode::BAD_REQUEST }, &page)
 }
 
-/// `headers` has one header on each line.
-fn parse(method: &str, url: &str, headers: &str) -> Result<Query, QueryError> {
-    if let Some(connection) = ConnectionQuery::parse(url) {
-        return Ok(Query::Connection(connection?));
-    }
-    let headers: Vec<String> =
-        headers.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect();
-    Ok(Query::Request(RequestQuery::new(method, url, &headers)?))
+fn method(parameters: &Parameters) -> &str {
+    Some(parameters.get("method")).filter(|method| !method.is_empty()).unwrap_or("GET")
+}
+
+/// The query that the form's parameters describe. `headers` and `granted` have one header on each line.
+pub(crate) fn query(overview: &Overview, parameters: &Parameters) -> Result<Query, QueryError> {
+    let lines = |name| -> Vec<String> {
+        parameters
+            .get(name)
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.is_empty())
+            .map(str::to_owned)
+            .collect()
+    };
+    let url = parameters.get("url");
+    let query = match ConnectionQuery::parse(url) {
+        Some(connection) => Query::Connection(connection?),
+        None => Query::Request(
+            RequestQuery::new(method(parameters), url, &lines("headers"))?.granted(&lines("granted"))?,
+        ),
+    };
+    let client =
+        Some(parameters.get("client")).filter(|namespace| overview.has_mesh() && !namespace.is_empty());
+    Ok(client.into_iter().fold(query, Query::with_client))
 }
 
 fn result<'a>(context: &PageContext<'a>, explanation: &'a Explanation) -> RequestResult<'a> {

@@ -7,8 +7,12 @@ use portcullis_model::Origin;
 use super::entries::Entry;
 use super::matches::{HostItems, Matches};
 use super::samples::{self, Field, Fields, HostSamples};
-use super::{Both, Change, ChangeKind, Configuration, Diff, Difference, Requests, Sample, Side, Source, Statement};
-use crate::explain::{ConnectionQuery, DENIAL, Detail, Effect, Explainer, Fact, RequestQuery, Winner, hidden_difference};
+use super::{
+    Both, Change, ChangeKind, Configuration, Diff, Difference, Requests, Sample, Side, Source, Statement,
+};
+use crate::explain::{
+    ConnectionQuery, DENIAL, Detail, Effect, Explainer, Fact, RequestQuery, Winner, hidden_difference,
+};
 
 /// The most samples of one comparison. Further changed rules are reported as undecided.
 const MAX_SAMPLES: usize = 1_000_000;
@@ -27,7 +31,13 @@ pub(super) struct Collector<'c> {
 
 impl<'c> Collector<'c> {
     pub(super) fn new(configurations: Both<&'c Configuration>) -> Self {
-        Collector { configurations, changes: BTreeMap::new(), undecided: BTreeSet::new(), seen: BTreeSet::new(), samples: 0 }
+        Collector {
+            configurations,
+            changes: BTreeMap::new(),
+            undecided: BTreeSet::new(),
+            seen: BTreeSet::new(),
+            samples: 0,
+        }
     }
 
     pub(super) fn finish(self) -> Diff {
@@ -38,9 +48,11 @@ impl<'c> Collector<'c> {
     pub(super) fn examine(&mut self, entry: &Entry, matches: &Matches<'_>) {
         self.seen.clear();
         let explainers = entry.models.map(Explainer::new);
-        let (http, l4): (Vec<&'static str>, Vec<_>) = matches.schemes.iter().partition(|scheme| scheme.starts_with("http"));
+        let (http, l4): (Vec<&'static str>, Vec<_>) =
+            matches.schemes.iter().partition(|scheme| scheme.starts_with("http"));
         for (pattern, own) in &matches.by_host {
-            let host = entry.call.as_ref().map_or_else(|| samples::host(pattern, matches), |(host, _)| host.clone());
+            let host =
+                entry.call.as_ref().map_or_else(|| samples::host(pattern, matches), |(host, _)| host.clone());
             let mut samples = HostSamples::new(pattern, own, matches);
             let paths = samples.paths();
             for scheme in l4.iter().filter(|_| !paths.is_empty()) {
@@ -48,15 +60,21 @@ impl<'c> Collector<'c> {
             }
             for path in &paths {
                 if self.samples >= MAX_SAMPLES {
-                    samples.undecided.extend(matches.by_host.values().flat_map(HostItems::iter).filter(|it| it.has_changed));
+                    samples.undecided.extend(
+                        matches.by_host.values().flat_map(HostItems::iter).filter(|it| it.has_changed),
+                    );
                     break;
                 }
-                for (fields, scheme) in samples.fields(path).iter().flat_map(|fields| http.iter().map(move |it| (fields, it))) {
+                for (fields, scheme) in
+                    samples.fields(path).iter().flat_map(|fields| http.iter().map(move |it| (fields, it)))
+                {
                     self.request(&explainers, scheme, request_sample(entry, scheme, (&host, path), fields));
                 }
             }
             for item in samples.undecided {
-                let (object, rule) = item.matched.map_or((&item.listener.id.owner, None), |(rule, _)| (&rule.id.route, Some(rule.id.index)));
+                let (object, rule) = item.matched.map_or((&item.listener.id.owner, None), |(rule, _)| {
+                    (&rule.id.route, Some(rule.id.index))
+                });
                 self.undecided.insert(self.configurations.get(item.side).source(item.side, object, rule));
             }
             if self.samples >= MAX_SAMPLES && !paths.is_empty() {
@@ -66,8 +84,14 @@ impl<'c> Collector<'c> {
     }
 
     fn request(&mut self, explainers: &Both<Explainer>, scheme: &'static str, sample: Sample) {
-        let Ok(query) = RequestQuery::new(sample.method.as_deref().unwrap_or_default(), &sample.url, &sample.headers) else { return };
-        let effect = |explainer: &Explainer| Effect::of_request(&explainer.explain_in(&query, Detail::Outcome), explainer.model());
+        let Ok(query) =
+            RequestQuery::new(sample.method.as_deref().unwrap_or_default(), &sample.url, &sample.headers)
+        else {
+            return;
+        };
+        let effect = |explainer: &Explainer| {
+            Effect::of_request(&explainer.explain_in(&query, Detail::Outcome), explainer.model())
+        };
         self.compare(scheme, sample, explainers.map(effect));
     }
 
@@ -85,7 +109,8 @@ impl<'c> Collector<'c> {
             identify_certificate_by_secret(&mut effects.new);
         }
         let Some(difference) = difference(&effects) else { return };
-        let aspects = difference.old.iter().chain(&difference.new).map(|statement| statement.aspect).collect();
+        let aspects =
+            difference.old.iter().chain(&difference.new).map(|statement| statement.aspect).collect();
         let Both { old, new } = effects.map(|effect| effect.winner.clone());
         let scope = scope(&effects);
         if self.seen.insert((scheme, old, new, difference.kind, aspects)) {
@@ -99,10 +124,15 @@ impl<'c> Collector<'c> {
         let mut sources = Vec::new();
         for (side, effect) in effects.sides() {
             let (configuration, other) = (self.configurations.get(side), effects.get(side.other()));
-            let is_same_rule = |winner: &&Winner| other.winner.as_ref().is_some_and(|it| (&it.route, it.rule) == (&winner.route, winner.rule));
+            let is_same_rule = |winner: &&Winner| {
+                other.winner.as_ref().is_some_and(|it| (&it.route, it.rule) == (&winner.route, winner.rule))
+            };
             let winner = effect.winner.as_ref().filter(|winner| side == Side::New || !is_same_rule(winner));
             sources.extend(winner.map(|winner| configuration.source(side, &winner.route, Some(winner.rule))));
-            let authors = effect.authors.iter().filter(|(fact, _)| !other.facts.contains(fact) && kind != ChangeKind::Removed);
+            let authors = effect
+                .authors
+                .iter()
+                .filter(|(fact, _)| !other.facts.contains(fact) && kind != ChangeKind::Removed);
             let authors: BTreeSet<&Origin> = authors.map(|(_, author)| author).collect();
             sources.extend(authors.into_iter().map(|author| configuration.source(side, author, None)));
         }
@@ -121,12 +151,14 @@ fn identify_certificate_by_secret(effect: &mut Effect) {
 
 fn difference(Both { old, new }: &Both<Effect>) -> Option<Difference> {
     let statement = |Fact { aspect, value }: &Fact| Statement { aspect, value: value.clone() };
-    let only_in = |one: &Effect, other: &Effect| one.facts.difference(&other.facts).map(statement).collect::<Vec<_>>();
+    let only_in =
+        |one: &Effect, other: &Effect| one.facts.difference(&other.facts).map(statement).collect::<Vec<_>>();
     let (removed, mut added) = (only_in(old, new), only_in(new, old));
     let hidden = old.rule.as_ref().zip(new.rule.as_ref()).and_then(|(old, new)| hidden_difference(old, new));
     added.extend(hidden.map(|what| Statement { aspect: "changed", value: what.to_owned() }));
     let is_lost = |protection: &&str| new.is_allowed && (*protection != DENIAL || new.protections.is_empty());
-    let lost: Vec<&'static str> = old.protections.difference(&new.protections).copied().filter(is_lost).collect();
+    let lost: Vec<&'static str> =
+        old.protections.difference(&new.protections).copied().filter(is_lost).collect();
     let kind = match () {
         () if !lost.is_empty() => ChangeKind::LostProtection,
         () if removed.is_empty() && added.is_empty() => return None,
@@ -162,7 +194,11 @@ fn request_sample(entry: &Entry, scheme: &str, (host, path): (&str, &str), field
         }
     }
     headers.extend((!cookies.is_empty()).then(|| format!("cookie: {}", cookies.join("; "))));
-    let port = if matches!((scheme, entry.port), ("http", 80) | ("https", 443)) { String::new() } else { format!(":{}", entry.port) };
+    let port = if matches!((scheme, entry.port), ("http", 80) | ("https", 443)) {
+        String::new()
+    } else {
+        format!(":{}", entry.port)
+    };
     let query = query.finish().replace('+', "%20");
     let separator = if query.is_empty() { "" } else { "?" };
     Sample { method, headers, ..sample(entry, format!("{scheme}://{host}{port}{path}{separator}{query}")) }

@@ -28,7 +28,12 @@ pub(super) fn representatives(required: &[&str], others: &BTreeSet<String>) -> O
     let all = required.iter().copied().chain(others.iter().map(String::as_str));
     let dfa = DFA::builder()
         // A cleared cache would invalidate the states in the queue, so a full one is an error.
-        .configure(DFA::config().match_kind(MatchKind::All).cache_capacity(MAX_BYTES).minimum_cache_clear_count(Some(0)))
+        .configure(
+            DFA::config()
+                .match_kind(MatchKind::All)
+                .cache_capacity(MAX_BYTES)
+                .minimum_cache_clear_count(Some(0)),
+        )
         .syntax(syntax::Config::new().unicode(false).utf8(false))
         .thompson(thompson::Config::new().utf8(false).nfa_size_limit(Some(MAX_BYTES)))
         .build_many(&all.map(|pattern| format!("(?:{pattern})$")).collect::<Vec<_>>())
@@ -40,8 +45,11 @@ pub(super) fn representatives(required: &[&str], others: &BTreeSet<String>) -> O
     while let Some((state, text)) = queue.pop_front() {
         let end = dfa.next_eoi_state(&mut cache, state).ok()?;
         let count = if end.is_match() { dfa.match_len(&cache, end) } else { 0 };
-        let class: BTreeSet<PatternID> = (0..count).map(|index| dfa.match_pattern(&cache, end, index)).collect();
-        if class.iter().filter(|id| id.as_usize() < required.len()).count() == required.len() && classes.insert(class) {
+        let class: BTreeSet<PatternID> =
+            (0..count).map(|index| dfa.match_pattern(&cache, end, index)).collect();
+        if class.iter().filter(|id| id.as_usize() < required.len()).count() == required.len()
+            && classes.insert(class)
+        {
             texts.push(text.clone());
         }
         for byte in ALPHABET.bytes() {

@@ -43,9 +43,19 @@ pub(super) fn paired(models: Both<&Model>) -> Vec<Entry> {
                 let ports = pair.get(side).iter().map(|bound| (address, Arc::clone(bound.port))).collect();
                 Model { ports, fleets: Arc::default(), ..Model::clone(models.get(side)) }
             };
-            let gateway = pair.new.iter().chain(&pair.old).find_map(|bound| bound.gateways.first()).filter(|_| is_shared);
+            let gateway = pair
+                .new
+                .iter()
+                .chain(&pair.old)
+                .find_map(|bound| bound.gateways.first())
+                .filter(|_| is_shared);
             let models = Both { old: model(Side::Old), new: model(Side::New) };
-            Entry { port: number, models, gateway: gateway.map(|it| it.qualified_name().to_string()), call: None }
+            Entry {
+                port: number,
+                models,
+                gateway: gateway.map(|it| it.qualified_name().to_string()),
+                call: None,
+            }
         }));
     }
     entries.extend(frontends(models));
@@ -57,8 +67,11 @@ fn bound_ports(model: &Model) -> ByNumber<'_> {
     let fleets = model.fleets.iter().filter(|(fleet, _)| **fleet != mesh_fleet());
     let all = model.ports.iter().chain(fleets.flat_map(|(_, ports)| ports.iter()));
     let mut by_number = ByNumber::new();
-    for (address, port) in all.filter(|(address, port)| !(address.transport == Transport::Udp && port.serves_http3())) {
-        let gateways: BTreeSet<&Origin> = port.listeners.iter().map(|listener| &listener.id.gateway).collect();
+    for (address, port) in
+        all.filter(|(address, port)| !(address.transport == Transport::Udp && port.serves_http3()))
+    {
+        let gateways: BTreeSet<&Origin> =
+            port.listeners.iter().map(|listener| &listener.id.gateway).collect();
         let same_number = by_number.entry((address.port, address.transport)).or_default();
         match same_number.iter_mut().find(|bound| bound.gateways == gateways) {
             Some(bound) => drop(bound.addresses.insert(address.ip)),
@@ -91,8 +104,14 @@ fn pair<'m>(mut old: Vec<Bound<'m>>, mut new: Vec<Bound<'m>>) -> Vec<Both<Option
 }
 
 fn hostnames(port: &Port) -> BTreeSet<&HostPattern> {
-    let of_routes = port.listeners.iter().flat_map(|listener| &listener.routes).flat_map(|route| &route.hostnames);
-    port.listeners.iter().map(|listener| &listener.hostname).chain(of_routes).filter(|it| **it != HostPattern::Any).collect()
+    let of_routes =
+        port.listeners.iter().flat_map(|listener| &listener.routes).flat_map(|route| &route.hostnames);
+    port.listeners
+        .iter()
+        .map(|listener| &listener.hostname)
+        .chain(of_routes)
+        .filter(|it| **it != HostPattern::Any)
+        .collect()
 }
 
 /// An entry for each group of routes that a Service's port has in either configuration.
@@ -101,7 +120,9 @@ fn frontends(models: Both<&Model>) -> Vec<Entry> {
     let groups: Both<ByGroup<'_>> = models.map(|model| {
         let ports = model.fleets.get(&mesh_fleet()).into_iter().flat_map(|ports| ports.values());
         let listeners = ports.flat_map(|port| &port.listeners);
-        listeners.map(|listener| ((&listener.id.owner, listener.port, &listener.hostname), listener)).collect()
+        listeners
+            .map(|listener| ((&listener.id.owner, listener.port, &listener.hostname), listener))
+            .collect()
     });
     let keys: BTreeSet<_> = groups.old.keys().chain(groups.new.keys()).copied().collect();
     let entry = |(service, port, group): (&Origin, u16, &HostPattern)| {
@@ -110,7 +131,8 @@ fn frontends(models: Both<&Model>) -> Vec<Entry> {
             let listener = of_group(group).or_else(|| of_group(&HostPattern::Any));
             listener.map(|listener| model_of_frontend(models.get(side), listener)).unwrap_or_default()
         };
-        let client = if *group == HostPattern::Any { service.namespace.to_string() } else { group.to_string() };
+        let client =
+            if *group == HostPattern::Any { service.namespace.to_string() } else { group.to_string() };
         let call = Some((format!("{}.{}", service.name, service.namespace), client));
         Entry { port, models: Both { old: model(Side::Old), new: model(Side::New) }, gateway: None, call }
     };

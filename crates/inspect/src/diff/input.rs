@@ -72,7 +72,10 @@ impl Configuration {
                 return Ok(Offline::read(&paths, envoy, options));
             }
             let cluster = ForCluster::read(&paths, envoy, options)?;
-            Ok::<_, FatalError>(Offline { admission: cluster.adjust(cluster.offline.admission.clone()), ..cluster.offline })
+            Ok::<_, FatalError>(Offline {
+                admission: cluster.adjust(cluster.offline.admission.clone()),
+                ..cluster.offline
+            })
         };
         let (offline, checkout) = match input {
             Input::Path(path) => (read_files(path, options)?, None),
@@ -85,7 +88,11 @@ impl Configuration {
                 (Offline::read_cluster(&access, controller_names, options)?, None)
             }
         };
-        let missing = offline.admission.iter().filter(|found| found.rule == &MISSING).find_map(|found| found.position.as_ref());
+        let missing = offline
+            .admission
+            .iter()
+            .filter(|found| found.rule == &MISSING)
+            .find_map(|found| found.position.as_ref());
         if let Some(position) = missing {
             return Err(FatalError::usage(format!("{}: no such file or directory", position.file.display())));
         }
@@ -95,15 +102,24 @@ impl Configuration {
     #[cfg(test)]
     pub(super) fn of(text: &str) -> Configuration {
         let loaded = portcullis_files::read("-".as_ref(), text.as_bytes());
-        let options = ServingOptions { mesh: Some(portcullis_resolve::MeshOptions::default()), ..ServingOptions::default() };
-        let offline = Offline::from_loaded(loaded, options, |_| portcullis_resolve::Engine::native_from_files());
+        let options = ServingOptions {
+            mesh: Some(portcullis_resolve::MeshOptions::default()),
+            ..ServingOptions::default()
+        };
+        let offline =
+            Offline::from_loaded(loaded, options, |_| portcullis_resolve::Engine::native_from_files());
         Configuration { offline, is_for_cluster: false, checkout: None }
     }
 
     /// The errors of the files and objects that could not be loaded, and so are missing from the comparison.
     pub fn errors(&self) -> Vec<Diagnostic> {
         let errors = self.offline.admission.iter().filter(|found| found.is_error()).cloned();
-        errors.map(|error| Diagnostic { position: error.position.as_ref().map(|it| self.as_given(it)), ..error }).collect()
+        errors
+            .map(|error| Diagnostic {
+                position: error.position.as_ref().map(|it| self.as_given(it)),
+                ..error
+            })
+            .collect()
     }
 
     /// Whether it serves nothing at all, which suggests that its Gateway is elsewhere.
@@ -124,14 +140,22 @@ impl Configuration {
         let rule = rule.filter(|_| *object.kind != *Kind::Ingress.as_str());
         let path = rule.map_or(FieldPath::ROOT, |index| FieldPath::of("spec").field("rules").index(index));
         let position = object_key(object).and_then(|key| self.offline.sources.locate(&key, &path));
-        Source { side, object: object.to_string(), rule, position: position.map(|it| self.as_given(&it).to_string()) }
+        Source {
+            side,
+            object: object.to_string(),
+            rule,
+            position: position.map(|it| self.as_given(&it).to_string()),
+        }
     }
 
     fn as_given(&self, position: &Position) -> Position {
         let in_revision = self.checkout.as_ref().and_then(|(directory, revision)| {
             Some(format!("{revision}{}", position.file.strip_prefix(directory).ok()?.display()))
         });
-        in_revision.map_or_else(|| position.clone(), |file| Position { file: PathBuf::from(file).into(), ..position.clone() })
+        in_revision.map_or_else(
+            || position.clone(),
+            |file| Position { file: PathBuf::from(file).into(), ..position.clone() },
+        )
     }
 }
 
@@ -141,13 +165,17 @@ fn check_out(revision: &str, path: &Path) -> Result<(TempDir, PathBuf), FatalErr
     if revision.is_empty() || revision.starts_with('-') || path.is_absolute() {
         return Err(FatalError::usage("write git:REVISION or git:REVISION:PATH, with a relative path"));
     }
-    let failure = |error: &dyn std::fmt::Display| FatalError::usage(format!("cannot read {} in {revision}: {error}", path.display()));
+    let failure = |error: &dyn std::fmt::Display| {
+        FatalError::usage(format!("cannot read {} in {revision}: {error}", path.display()))
+    };
     let folder = tempfile::tempdir().map_err(|error| failure(&error))?;
     let tree = folder.path().join("tree");
     let git = |configure: &dyn Fn(&mut Command) -> &mut Command| {
-        let output = configure(Command::new("git").env("GIT_INDEX_FILE", folder.path().join("index"))).output();
+        let output =
+            configure(Command::new("git").env("GIT_INDEX_FILE", folder.path().join("index"))).output();
         let output = output.map_err(|error| failure(&format!("git: {error}")))?;
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).lines().next().unwrap_or_default().to_owned();
+        let text =
+            |bytes: &[u8]| String::from_utf8_lossy(bytes).lines().next().unwrap_or_default().to_owned();
         if output.status.success() { Ok(text(&output.stdout)) } else { Err(failure(&text(&output.stderr))) }
     };
     let prefix = git(&|git| git.args(["rev-parse", "--show-prefix"]))?;
@@ -156,7 +184,8 @@ fn check_out(revision: &str, path: &Path) -> Result<(TempDir, PathBuf), FatalErr
     let repository = git(&|git| git.args(["rev-parse", "--absolute-git-dir"]))?;
     git(&|git| {
         git.current_dir(&directory).env("GIT_DIR", &repository).env("GIT_WORK_TREE", &tree);
-        git.args(["--literal-pathspecs", "restore", "--staged", "--worktree", "--source", revision, "--"]).arg(path)
+        git.args(["--literal-pathspecs", "restore", "--staged", "--worktree", "--source", revision, "--"])
+            .arg(path)
     })?;
     Ok((folder, directory))
 }

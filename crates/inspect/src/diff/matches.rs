@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use portcullis_api::Kind;
 use portcullis_model::{
-    ClusterKey, HostPattern, Listener, ListenerProtocol, Match, Model, Origin, PathMatch, Route, Rule, SharedList, ValueMatch,
+    ClusterKey, HostPattern, Listener, ListenerProtocol, Match, Model, Origin, PathMatch, Route, Rule,
+    SharedList, ValueMatch,
 };
 use regex_syntax::escape;
 
@@ -53,7 +54,9 @@ impl Paths {
             PathMatch::Prefix(prefix) => Paths::Prefix(prefix.strip_suffix('/').unwrap_or(prefix).into()),
             PathMatch::Regex(pattern) => Paths::Regex(pattern.as_str().to_owned()),
             PathMatch::Call(call) => match (&call.service, &call.method) {
-                (Some(ValueMatch::Exact(service)), Some(ValueMatch::Exact(method))) => Paths::Exact(format!("/{service}/{method}").into()),
+                (Some(ValueMatch::Exact(service)), Some(ValueMatch::Exact(method))) => {
+                    Paths::Exact(format!("/{service}/{method}").into())
+                }
                 (None, None) => Paths::Prefix("".into()),
                 (service, method) => Paths::Regex(format!("/{}/{}", name(service), name(method))),
             },
@@ -68,7 +71,8 @@ impl Paths {
             Paths::Regex(pattern) => {
                 let pattern = pattern.strip_prefix('^').unwrap_or(pattern);
                 let is_plain = |char: char| char.is_ascii_alphanumeric() || "/-_".contains(char);
-                let (stem, rest) = pattern.split_at(pattern.find(|char| !is_plain(char)).unwrap_or(pattern.len()));
+                let (stem, rest) =
+                    pattern.split_at(pattern.find(|char| !is_plain(char)).unwrap_or(pattern.len()));
                 let has_optional_end = rest.starts_with(['?', '*', '{']);
                 stem.get(..stem.len().saturating_sub(usize::from(has_optional_end))).unwrap_or_default()
             }
@@ -104,20 +108,27 @@ impl<'m> HostItems<'m> {
     /// Those that may match a path that starts with `stem`.
     pub(super) fn overlapping<'s>(&'s self, stem: &'s str) -> impl Iterator<Item = &'s Item<'m>> {
         let after = self.0.range::<str, _>((std::ops::Bound::Excluded(stem), std::ops::Bound::Unbounded));
-        self.along(stem).chain(after.take_while(move |(other, _)| other.starts_with(stem)).flat_map(|(_, items)| items))
+        self.along(stem)
+            .chain(after.take_while(move |(other, _)| other.starts_with(stem)).flat_map(|(_, items)| items))
     }
 }
 
 impl<'m> Matches<'m> {
     pub(super) fn of(entry: &'m Entry) -> Matches<'m> {
         let listeners: Both<BTreeMap<_, &Listener>> = entry.models.map(|model| {
-            model.ports.values().flat_map(|port| &port.listeners).map(|listener| (&listener.id, &**listener)).collect()
+            model
+                .ports
+                .values()
+                .flat_map(|port| &port.listeners)
+                .map(|listener| (&listener.id, &**listener))
+                .collect()
         });
         let mut matches = Matches { by_host: BTreeMap::new(), schemes: BTreeSet::new() };
         for (side, own) in listeners.sides() {
             let others = listeners.get(side.other());
             for (id, listener) in own {
-                let twin = others.get(id).copied().filter(|twin| has_same_settings(listener, twin, &entry.models));
+                let twin =
+                    others.get(id).copied().filter(|twin| has_same_settings(listener, twin, &entry.models));
                 matches.add_listener(side, listener, twin, &entry.models);
             }
         }
@@ -129,18 +140,37 @@ impl<'m> Matches<'m> {
     }
 
     /// `twin` is the listener in the other configuration, if it has the same settings there.
-    fn add_listener(&mut self, side: Side, listener: &'m Listener, twin: Option<&Listener>, models: &Both<Model>) {
+    fn add_listener(
+        &mut self,
+        side: Side,
+        listener: &'m Listener,
+        twin: Option<&Listener>,
+        models: &Both<Model>,
+    ) {
         self.schemes.insert(scheme(&listener.protocol));
         for host in listener_hosts(listener) {
-            self.add(host, Item { side, listener, paths: Paths::Prefix("".into()), matched: None, is_grpc: false, has_changed: twin.is_none() });
+            self.add(
+                host,
+                Item {
+                    side,
+                    listener,
+                    paths: Paths::Prefix("".into()),
+                    matched: None,
+                    is_grpc: false,
+                    has_changed: twin.is_none(),
+                },
+            );
         }
         let twin_routes = twin.iter().flat_map(|twin| twin.routes.iter().chain(&twin.grpc_routes));
         let twin_routes: HashMap<_, &Arc<Route>> = twin_routes.map(|route| (route.key(), route)).collect();
         for route in listener.routes.iter().chain(&listener.grpc_routes) {
-            let twin = twin_routes.get(&route.key()).filter(|twin| (&twin.age, &twin.hostnames) == (&route.age, &route.hostnames));
+            let twin = twin_routes
+                .get(&route.key())
+                .filter(|twin| (&twin.age, &twin.hostnames) == (&route.age, &route.hostnames));
             let is_grpc = *route.origin.kind == *Kind::GrpcRoute.as_str();
             for (index, rule) in route.rules.iter().enumerate() {
-                let has_changed = twin.and_then(|twin| twin.rules.get(index)) != Some(rule) || !has_same_backends(rule.clusters(), models);
+                let has_changed = twin.and_then(|twin| twin.rules.get(index)) != Some(rule)
+                    || !has_same_backends(rule.clusters(), models);
                 for host in route.hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname)) {
                     for matched in &rule.matches {
                         let (paths, matched) = (Paths::of(&matched.path), Some((&**rule, matched)));
@@ -153,7 +183,13 @@ impl<'m> Matches<'m> {
 
     fn add(&mut self, host: &HostPattern, item: Item<'m>) {
         if item.has_changed || item.side == Side::Old {
-            self.by_host.entry(host.clone()).or_default().0.entry(item.paths.stem().to_owned()).or_default().push(item);
+            self.by_host
+                .entry(host.clone())
+                .or_default()
+                .0
+                .entry(item.paths.stem().to_owned())
+                .or_default()
+                .push(item);
         }
     }
 }
@@ -161,22 +197,36 @@ impl<'m> Matches<'m> {
 /// Its own hostname, and those at which its certificate or its L4 route may differ.
 fn listener_hosts(listener: &Listener) -> BTreeSet<&HostPattern> {
     let tls = listener.protocol.tls().into_iter();
-    let of_tls = tls.flat_map(|tls| tls.certificates.iter().flat_map(|it| it.names()).chain(tls.by_host.keys()));
+    let of_tls =
+        tls.flat_map(|tls| tls.certificates.iter().flat_map(|it| it.names()).chain(tls.by_host.keys()));
     let of_routes = listener.protocol.l4_routes().iter().flat_map(|route| &route.hostnames);
-    of_tls.chain(of_routes).filter_map(|host| host.meet(&listener.hostname)).chain([&listener.hostname]).collect()
+    of_tls
+        .chain(of_routes)
+        .filter_map(|host| host.meet(&listener.hostname))
+        .chain([&listener.hostname])
+        .collect()
 }
 
 /// L4 routes count as settings.
 fn has_same_settings(one: &Listener, other: &Listener, models: &Both<Model>) -> bool {
-    let settings = |listener: &Listener| Listener { routes: SharedList::default(), grpc_routes: SharedList::default(), ..listener.clone() };
-    settings(one) == settings(other) && has_same_backends(one.protocol.l4_routes().iter().flat_map(|route| route.clusters()), models)
+    let settings = |listener: &Listener| Listener {
+        routes: SharedList::default(),
+        grpc_routes: SharedList::default(),
+        ..listener.clone()
+    };
+    settings(one) == settings(other)
+        && has_same_backends(one.protocol.l4_routes().iter().flat_map(|route| route.clusters()), models)
 }
 
-fn has_same_backends<'k>(mut keys: impl Iterator<Item = &'k ClusterKey>, Both { old, new }: &Both<Model>) -> bool {
+fn has_same_backends<'k>(
+    mut keys: impl Iterator<Item = &'k ClusterKey>,
+    Both { old, new }: &Both<Model>,
+) -> bool {
     let is_service = |origin: &Origin| *origin.kind == *Kind::Service.as_str();
     keys.all(|key| {
         old.clusters.get(key) == new.clusters.get(key)
-            && (is_service(&key.endpoints.origin) || old.endpoints.get(&key.endpoints) == new.endpoints.get(&key.endpoints))
+            && (is_service(&key.endpoints.origin)
+                || old.endpoints.get(&key.endpoints) == new.endpoints.get(&key.endpoints))
     })
 }
 

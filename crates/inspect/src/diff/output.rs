@@ -42,7 +42,11 @@ impl Diff {
         for (kind, heading, lines) in self.sections() {
             let lines: Vec<_> = lines.iter().map(|line| escape::line(line)).collect();
             let mark = if kind == ChangeKind::LostProtection { "⚠️ " } else { "" };
-            let block = if lines.is_empty() { String::new() } else { format!("\n```diff\n{}\n```\n", lines.join("\n")) };
+            let block = if lines.is_empty() {
+                String::new()
+            } else {
+                format!("\n```diff\n{}\n```\n", lines.join("\n"))
+            };
             if text.len() + block.len() > MAX_MARKDOWN_BYTES {
                 return text + "\nThe rest is left out; `-o json` has all changes.\n";
             }
@@ -53,9 +57,17 @@ impl Diff {
 
     fn summary(&self) -> String {
         let count = |kind| self.of_kind(kind).map(|change| change.requests.len()).sum::<usize>();
-        let counts = KINDS.map(|(kind, _, summary)| (count(kind), summary)).into_iter().chain([(self.may_change.len(), "may change")]);
-        let parts: Vec<String> = counts.filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count} {what}")).collect();
-        if parts.is_empty() { "No request changes.".to_owned() } else { format!("Matches: {}.", parts.join(", ")) }
+        let counts = KINDS
+            .map(|(kind, _, summary)| (count(kind), summary))
+            .into_iter()
+            .chain([(self.may_change.len(), "may change")]);
+        let parts: Vec<String> =
+            counts.filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count} {what}")).collect();
+        if parts.is_empty() {
+            "No request changes.".to_owned()
+        } else {
+            format!("Matches: {}.", parts.join(", "))
+        }
     }
 
     fn of_kind(&self, kind: ChangeKind) -> impl Iterator<Item = &Change> {
@@ -68,10 +80,14 @@ impl Diff {
             let limit = if kind == ChangeKind::LostProtection { usize::MAX } else { MAX_CHANGES };
             sections.extend(self.of_kind(kind).take(limit).map(|change| section(change, heading)));
             let omitted = self.of_kind(kind).skip(limit).count();
-            sections.extend((omitted > 0).then(|| (kind, format!("{heading}: {omitted} more, which -o json has"), Vec::new())));
+            sections.extend(
+                (omitted > 0)
+                    .then(|| (kind, format!("{heading}: {omitted} more, which -o json has"), Vec::new())),
+            );
         }
         if !self.may_change.is_empty() {
-            let lines = limited(self.may_change.iter().map(|source| vec![format!("  {source}")]), MAX_CHANGES);
+            let lines =
+                limited(self.may_change.iter().map(|source| vec![format!("  {source}")]), MAX_CHANGES);
             sections.push((ChangeKind::Changed, UNDECIDED.to_owned(), lines));
         }
         sections
@@ -88,14 +104,22 @@ const KINDS: [(ChangeKind, &str, &str); 4] = [
 
 fn section(Change { difference, requests }: &Change, heading: &str) -> Section {
     let lost = &difference.lost_protections;
-    let heading = if lost.is_empty() { heading.to_owned() } else { format!("{heading}: {}", lost.join(", ")) };
+    let heading =
+        if lost.is_empty() { heading.to_owned() } else { format!("{heading}: {}", lost.join(", ")) };
     let statements = |sign: char, all: &[Statement]| -> Vec<String> {
         all.iter().map(|Statement { aspect, value }| format!("{sign} {aspect}: {value}")).collect()
     };
     let lines = |Requests { scope, sample, sources }: &Requests| {
-        [format!("  {scope}"), format!("    such as {sample}")].into_iter().chain(sources.iter().map(|it| format!("    {it}"))).collect()
+        [format!("  {scope}"), format!("    such as {sample}")]
+            .into_iter()
+            .chain(sources.iter().map(|it| format!("    {it}")))
+            .collect()
     };
-    let lines = [statements('-', &difference.old), statements('+', &difference.new), limited(requests.iter().map(lines), MAX_REQUESTS)];
+    let lines = [
+        statements('-', &difference.old),
+        statements('+', &difference.new),
+        limited(requests.iter().map(lines), MAX_REQUESTS),
+    ];
     (difference.kind, heading, lines.concat())
 }
 

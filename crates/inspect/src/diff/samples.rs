@@ -60,8 +60,12 @@ impl<'s, 'm> HostSamples<'s, 'm> {
         let mut changed: BTreeMap<&Paths, &Item<'_>> = BTreeMap::new();
         let stems: BTreeSet<&str> = self.own.iter().map(|item| item.paths.stem()).collect();
         let stems = if stems.contains("") { [""].into() } else { stems };
-        for (items, stem) in self.covering.iter().flat_map(|items| stems.iter().map(move |stem| (items, stem))) {
-            changed.extend(items.overlapping(stem).filter(|item| item.has_changed).map(|item| (&item.paths, item)));
+        for (items, stem) in
+            self.covering.iter().flat_map(|items| stems.iter().map(move |stem| (items, stem)))
+        {
+            changed.extend(
+                items.overlapping(stem).filter(|item| item.has_changed).map(|item| (&item.paths, item)),
+            );
         }
         let mut paths = BTreeSet::new();
         for item in changed.into_values() {
@@ -75,9 +79,13 @@ impl<'s, 'm> HostSamples<'s, 'm> {
             return vec![path.to_string()];
         }
         let stem = item.paths.stem();
-        let overlapping: BTreeSet<&Paths> = self.covering.iter().flat_map(|items| items.overlapping(stem)).map(|it| &it.paths).collect();
-        let mut paths: Vec<String> =
-            overlapping.iter().filter(|other| other.stem().starts_with(stem)).flat_map(|other| self.literal_paths(other)).collect();
+        let overlapping: BTreeSet<&Paths> =
+            self.covering.iter().flat_map(|items| items.overlapping(stem)).map(|it| &it.paths).collect();
+        let mut paths: Vec<String> = overlapping
+            .iter()
+            .filter(|other| other.stem().starts_with(stem))
+            .flat_map(|other| self.literal_paths(other))
+            .collect();
         if overlapping.iter().any(|other| matches!(other, Paths::Regex(_))) {
             let others = overlapping.iter().map(|other| other.regex()).collect();
             match representatives(&[PATHS, &item.paths.regex()], &others).filter(|found| !found.is_empty()) {
@@ -106,14 +114,18 @@ impl<'s, 'm> HostSamples<'s, 'm> {
     /// The fields of the samples for one path.
     pub(super) fn fields(&mut self, path: &'s str) -> BTreeSet<Fields<'m>> {
         let items = self.covering.iter().flat_map(|items| items.along(path));
-        let items: Vec<&Item<'_>> = items.filter(|item| item.matched.is_none_or(|(_, matched)| matched.path.matches(path))).collect();
+        let items: Vec<&Item<'_>> =
+            items.filter(|item| item.matched.is_none_or(|(_, matched)| matched.path.matches(path))).collect();
         let mut combinations = Combinations::default();
         let is_complete = combinations.add_singles(&items).and(combinations.add_pairs()).is_some();
         if !is_complete {
             self.undecided.extend(items.iter().filter(|item| item.has_changed));
         }
-        let methods: BTreeSet<&str> = items.iter().filter_map(|item| item.matched?.1.method.as_deref()).collect();
-        let other_method = ["GET", "POST", "PUT", "DELETE", "PATCH", "HEAD"].into_iter().find(|method| !methods.contains(method));
+        let methods: BTreeSet<&str> =
+            items.iter().filter_map(|item| item.matched?.1.method.as_deref()).collect();
+        let other_method = ["GET", "POST", "PUT", "DELETE", "PATCH", "HEAD"]
+            .into_iter()
+            .find(|method| !methods.contains(method));
         let with_method = |mut fields: Fields<'m>| {
             fields.entry(Field::Method).or_insert_with(|| other_method.unwrap_or("PROPFIND").to_owned());
             fields
@@ -133,7 +145,10 @@ struct Combinations<'m> {
 impl<'m> Combinations<'m> {
     /// `None` if some are missing.
     fn add_singles(&mut self, items: &[&Item<'m>]) -> Option<()> {
-        let all: Vec<_> = items.iter().filter_map(|item| Some((conditions(item.matched?.1, item.is_grpc), item.has_changed))).collect();
+        let all: Vec<_> = items
+            .iter()
+            .filter_map(|item| Some((conditions(item.matched?.1, item.is_grpc), item.has_changed)))
+            .collect();
         let (mut values, mut is_complete) = (BTreeMap::new(), true);
         for (conditions, has_changed) in all.iter().filter(|(conditions, _)| !conditions.is_empty()) {
             let mut requests = vec![Fields::new()];
@@ -141,17 +156,32 @@ impl<'m> Combinations<'m> {
                 let accepted: Vec<String> = match condition {
                     ValueMatch::Exact(value) => vec![value.to_string()],
                     ValueMatch::Regex(_) => {
-                        let known: &Option<Vec<String>> = values.entry(field.clone()).or_insert_with(|| value_classes(field, &all));
-                        known.iter().flatten().filter(|value| condition.matches(value.as_bytes())).cloned().collect()
+                        let known: &Option<Vec<String>> =
+                            values.entry(field.clone()).or_insert_with(|| value_classes(field, &all));
+                        known
+                            .iter()
+                            .flatten()
+                            .filter(|value| condition.matches(value.as_bytes()))
+                            .cloned()
+                            .collect()
                     }
                 };
                 is_complete &= (1..=MAX_COMBINATIONS).contains(&(requests.len() * accepted.len()));
-                let with = |request: &Fields<'m>, value: &String| request.clone().into_iter().chain([(field.clone(), value.clone())]).collect();
-                let product = requests.iter().flat_map(|request| accepted.iter().map(move |value| with(request, value)));
+                let with = |request: &Fields<'m>, value: &String| {
+                    request.clone().into_iter().chain([(field.clone(), value.clone())]).collect()
+                };
+                let product = requests
+                    .iter()
+                    .flat_map(|request| accepted.iter().map(move |value| with(request, value)));
                 requests = product.take(MAX_COMBINATIONS).collect();
             }
             for request in requests {
-                *self.singles.entry(request.keys().cloned().collect()).or_default().entry(request).or_default() |= has_changed;
+                *self
+                    .singles
+                    .entry(request.keys().cloned().collect())
+                    .or_default()
+                    .entry(request)
+                    .or_default() |= has_changed;
             }
         }
         is_complete.then_some(())
@@ -161,7 +191,12 @@ impl<'m> Combinations<'m> {
     fn add_pairs(&mut self) -> Option<()> {
         let mut tried = 0;
         for (fields, requests) in &self.singles {
-            let others = || self.singles.iter().filter(|(other, _)| *other != fields).flat_map(|(_, others)| others.keys());
+            let others = || {
+                self.singles
+                    .iter()
+                    .filter(|(other, _)| *other != fields)
+                    .flat_map(|(_, others)| others.keys())
+            };
             for one in requests.iter().filter_map(|(request, has_changed)| has_changed.then_some(request)) {
                 for other in others() {
                     tried += 1;
@@ -176,14 +211,19 @@ impl<'m> Combinations<'m> {
     }
 
     fn into_fields(self) -> impl Iterator<Item = Fields<'m>> {
-        [Fields::new()].into_iter().chain(self.singles.into_values().flat_map(BTreeMap::into_keys)).chain(self.pairs)
+        [Fields::new()]
+            .into_iter()
+            .chain(self.singles.into_values().flat_map(BTreeMap::into_keys))
+            .chain(self.pairs)
     }
 }
 
 type Conditions<'m> = Vec<(Field<'m>, ValueMatch)>;
 
 fn conditions(matched: &Match, is_grpc: bool) -> Conditions<'_> {
-    let grpc = [(Field::Method, "POST"), (Field::Header("content-type"), "application/grpc")].into_iter().filter(|_| is_grpc);
+    let grpc = [(Field::Method, "POST"), (Field::Header("content-type"), "application/grpc")]
+        .into_iter()
+        .filter(|_| is_grpc);
     let exact = grpc.chain(matched.method.as_deref().map(|method| (Field::Method, method)));
     exact
         .map(|(field, value)| (field, ValueMatch::Exact(value.into())))

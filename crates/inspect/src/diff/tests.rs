@@ -23,7 +23,12 @@ fn gateway(name: &str, listeners: &Value) -> Value {
 fn route(name: &str, hostnames: &[&str], matches: &[(Value, &str)]) -> Value {
     let rule = |(matched, backend): &(Value, &str)| json!({"matches": [matched], "backendRefs": [{"name": backend, "port": 80}]});
     let rules: Vec<Value> = matches.iter().map(rule).collect();
-    object(API, "HTTPRoute", name, json!({"parentRefs": [{"name": "gw"}], "hostnames": hostnames, "rules": rules}))
+    object(
+        API,
+        "HTTPRoute",
+        name,
+        json!({"parentRefs": [{"name": "gw"}], "hostnames": hostnames, "rules": rules}),
+    )
 }
 
 fn prefix(path: &str) -> Value {
@@ -43,12 +48,19 @@ fn guard(name: &str, route: &str) -> Value {
 
 /// With the Services `a`, `b` and `c`, and an HTTP Gateway `gw` unless there is one.
 fn configuration(objects: &[Value]) -> Configuration {
-    let class = object(API, "GatewayClass", "portcullis", json!({"controllerName": "portcullis.dev/gateway-controller"}));
-    let services = ["a", "b", "c"].map(|name| object("v1", "Service", name, json!({"ports": [{"port": 80}]})));
+    let class = object(
+        API,
+        "GatewayClass",
+        "portcullis",
+        json!({"controllerName": "portcullis.dev/gateway-controller"}),
+    );
+    let services =
+        ["a", "b", "c"].map(|name| object("v1", "Service", name, json!({"ports": [{"port": 80}]})));
     let default = gateway("gw", &json!([{"name": "http", "port": 80, "protocol": "HTTP"}]));
     let default = objects.iter().all(|object| object["kind"] != "Gateway").then_some(default);
     let all = [class].into_iter().chain(services).chain(default).chain(objects.iter().cloned());
-    let configuration = Configuration::of(&all.map(|object| object.to_string()).collect::<Vec<_>>().join("\n---\n"));
+    let configuration =
+        Configuration::of(&all.map(|object| object.to_string()).collect::<Vec<_>>().join("\n---\n"));
     assert_eq!(configuration.errors(), []);
     configuration
 }
@@ -57,16 +69,25 @@ fn configuration(objects: &[Value]) -> Configuration {
 fn changes(old: &[Value], new: &[Value]) -> Vec<String> {
     let diff = Diff::between(&configuration(old), &configuration(new));
     let of_change = |change: &Change| -> Vec<String> {
-        change.requests.iter().map(|requests| format!("{:?} {}", change.difference.kind, requests.sample)).collect()
+        change
+            .requests
+            .iter()
+            .map(|requests| format!("{:?} {}", change.difference.kind, requests.sample))
+            .collect()
     };
-    diff.changes.iter().flat_map(of_change).chain(diff.may_change.iter().map(|source| format!("May {}", source.object))).collect()
+    diff.changes
+        .iter()
+        .flat_map(of_change)
+        .chain(diff.may_change.iter().map(|source| format!("May {}", source.object)))
+        .collect()
 }
 
 #[test]
 fn renaming_reordering_and_splitting_change_nothing() {
     let (one, two) = ((regex("/v[0-9]+"), "a"), (regex("/img/.*"), "b"));
     let old = [route("r", &["x.test"], &[one.clone(), two.clone()]), guard("p", "r")];
-    let new = [route("z", &["x.test"], &[one]), route("y", &["x.test"], &[two]), guard("q", "y"), guard("o", "z")];
+    let new =
+        [route("z", &["x.test"], &[one]), route("y", &["x.test"], &[two]), guard("q", "y"), guard("o", "z")];
     let renamed = serde_json::to_string(&new).unwrap().replace("\"gw\"", "\"edge\"");
     let mut new: Vec<Value> = serde_json::from_str(&renamed).unwrap();
     new.push(gateway("edge", &json!([{"name": "web", "port": 80, "protocol": "HTTP"}])));
@@ -77,13 +98,20 @@ fn renaming_reordering_and_splitting_change_nothing() {
 fn a_protection_is_lost_with_its_policy_its_target_or_its_requests() {
     let admin = |name| route(name, &["x.test"], &[(prefix("/admin"), "a")]);
     let old = [admin("admin"), guard("p", "admin")];
-    let with = |matched| vec![admin("admin"), guard("p", "admin"), route("new", &["x.test"], &[(matched, "a")])];
+    let with =
+        |matched| vec![admin("admin"), guard("p", "admin"), route("new", &["x.test"], &[(matched, "a")])];
     for (new, expected) in [
         (vec![admin("admin")], &["LostProtection GET http://x.test/admin"][..]),
         (vec![admin("renamed"), guard("p", "admin")], &["LostProtection GET http://x.test/admin"]),
         (with(prefix("/admin/api")), &["LostProtection GET http://x.test/admin/api"]),
-        (with(json!({"path": {"value": "/admin"}, "method": "PUT"})), &["LostProtection PUT http://x.test/admin"]),
-        (with(regex(r"/.*\.js")), &["LostProtection GET http://x.test/admin/.js", "Added GET http://x.test/.js"]),
+        (
+            with(json!({"path": {"value": "/admin"}, "method": "PUT"})),
+            &["LostProtection PUT http://x.test/admin"],
+        ),
+        (
+            with(regex(r"/.*\.js")),
+            &["LostProtection GET http://x.test/admin/.js", "Added GET http://x.test/.js"],
+        ),
         (vec![guard("p", "admin")], &["Removed GET http://x.test/admin"]),
     ] {
         assert_eq!(changes(&old, &new), expected);
@@ -98,7 +126,10 @@ fn a_new_listener_takes_its_host_from_the_others() {
         {"name": "http", "port": 80, "protocol": "HTTP"},
         {"name": "x", "port": 80, "protocol": "HTTP", "hostname": "*.x.test", "allowedRoutes": closed},
     ]);
-    assert_eq!(changes(std::slice::from_ref(&site), &[site.clone(), gateway("gw", &listeners)]), ["Removed GET http://any.x.test/"]);
+    assert_eq!(
+        changes(std::slice::from_ref(&site), &[site.clone(), gateway("gw", &listeners)]),
+        ["Removed GET http://any.x.test/"]
+    );
 }
 
 #[test]
@@ -126,14 +157,24 @@ fn a_regular_expression_that_cannot_be_searched_may_change() {
 #[test]
 fn markdown_keeps_users_text_in_its_code_block() {
     let matched = json!({"headers": [{"name": "x", "value": "``` <b>"}]});
-    let markdown = Diff::between(&configuration(&[]), &configuration(&[route("r", &[], &[(matched, "a")])])).markdown();
+    let markdown =
+        Diff::between(&configuration(&[]), &configuration(&[route("r", &[], &[(matched, "a")])])).markdown();
     let fences: Vec<&str> = markdown.lines().filter(|line| line.trim_start().starts_with("```")).collect();
     assert_eq!((fences, markdown.contains("<b>")), (vec!["```diff", "```"], true));
 }
 
 fn any_match() -> impl Strategy<Value = Value> {
     let exact = |path| json!({"path": {"type": "Exact", "value": path}});
-    let paths = vec![prefix("/"), prefix("/"), prefix("/a"), prefix("/a/b"), exact("/a"), exact("/a/b"), regex("/a/[0-9]+"), regex(".*b")];
+    let paths = vec![
+        prefix("/"),
+        prefix("/"),
+        prefix("/a"),
+        prefix("/a/b"),
+        exact("/a"),
+        exact("/a/b"),
+        regex("/a/[0-9]+"),
+        regex(".*b"),
+    ];
     let header = |name, value| json!([{"name": name, "value": value}]);
     let digits = json!([{"name": "h", "type": "RegularExpression", "value": "[0-9]+"}]);
     let conditions = vec![
@@ -156,9 +197,17 @@ fn any_match() -> impl Strategy<Value = Value> {
 fn any_route() -> impl Strategy<Value = (&'static str, Vec<Value>)> {
     let hostnames = select(vec![&[][..], &["x.test"], &["*.test"], &["x.test", "y.x.test"]]);
     let rules = prop::collection::vec((any_match(), select(vec!["a", "b", "c"])), 1..3);
-    (select(vec!["r", "s", "t", "u", "v"]), hostnames, rules, any::<bool>()).prop_map(|(name, hostnames, rules, is_guarded)| {
-        (name, [route(name, hostnames, &rules)].into_iter().chain(is_guarded.then(|| guard(name, name))).collect())
-    })
+    (select(vec!["r", "s", "t", "u", "v"]), hostnames, rules, any::<bool>()).prop_map(
+        |(name, hostnames, rules, is_guarded)| {
+            (
+                name,
+                [route(name, hostnames, &rules)]
+                    .into_iter()
+                    .chain(is_guarded.then(|| guard(name, name)))
+                    .collect(),
+            )
+        },
+    )
 }
 
 fn any_gateway() -> impl Strategy<Value = Value> {
@@ -169,7 +218,8 @@ fn any_gateway() -> impl Strategy<Value = Value> {
         }
         listener
     };
-    let hostnames = select(vec![&[""][..], &[""], &[""], &["", "x.test"], &["*.test"], &["*.x.test", "*.test"]]);
+    let hostnames =
+        select(vec![&[""][..], &[""], &[""], &["", "x.test"], &["*.test"], &["*.x.test", "*.test"]]);
     hostnames.prop_map(move |hostnames| gateway("gw", &hostnames.iter().enumerate().map(listener).collect()))
 }
 
@@ -177,7 +227,12 @@ fn any_gateway() -> impl Strategy<Value = Value> {
 fn routed(explainer: &Explainer, query: &RequestQuery) -> (Option<(String, usize)>, Option<(String, bool)>) {
     let got = explainer.explain_in(query, Detail::Outcome);
     let rule = got.route.zip(got.rule).map(|(route, rule)| (route.name, rule.index));
-    (rule, got.backends.first().map(|backend| (backend.object.name.clone(), got.guards.is_some_and(|it| !it.is_empty()))))
+    (
+        rule,
+        got.backends
+            .first()
+            .map(|backend| (backend.object.name.clone(), got.guards.is_some_and(|it| !it.is_empty()))),
+    )
 }
 
 fn all_requests() -> Vec<RequestQuery> {
@@ -185,9 +240,12 @@ fn all_requests() -> Vec<RequestQuery> {
     for host in ["x.test", "y.x.test", "z.x.test", "z.test", "other"] {
         for path in ["/", "/a", "/a/", "/a/b", "/a/b/c", "/a/7", "/a/cb", "/b", "/a/b/b"] {
             for (method, query) in [("GET", ""), ("POST", "?q=1"), ("PUT", ""), ("GET", "?q=1")] {
-                for headers in [&[][..], &["h: 1"], &["h: 22", "g: 1"], &["h: 1", "g: 1"], &["g: 1", "h: x"]] {
+                for headers in [&[][..], &["h: 1"], &["h: 22", "g: 1"], &["h: 1", "g: 1"], &["g: 1", "h: x"]]
+                {
                     let headers: Vec<String> = headers.iter().map(|&header| header.to_owned()).collect();
-                    requests.push(RequestQuery::new(method, &format!("http://{host}{path}{query}"), &headers).unwrap());
+                    requests.push(
+                        RequestQuery::new(method, &format!("http://{host}{path}{query}"), &headers).unwrap(),
+                    );
                 }
             }
         }
@@ -199,24 +257,38 @@ fn all_requests() -> Vec<RequestQuery> {
 fn no_changed_request_is_missed_and_every_sample_differs() {
     let requests = all_requests();
     let routes = |count| prop::collection::vec(any_route(), count);
-    let edits = (any_gateway(), prop::option::weighted(0.2, any_gateway()), routes(1..6), routes(0..3), 0..8_usize);
+    let edits =
+        (any_gateway(), prop::option::weighted(0.2, any_gateway()), routes(1..6), routes(0..3), 0..8_usize);
     let config = Config { cases: 120, failure_persistence: None, ..Config::default() };
     let changed = std::cell::Cell::new(0);
-    let check = |(old_gateway, new_gateway, routes, edited, removed): (Value, Option<Value>, Vec<_>, Vec<_>, usize)| {
+    let check = |(old_gateway, new_gateway, routes, edited, removed): (
+        Value,
+        Option<Value>,
+        Vec<_>,
+        Vec<_>,
+        usize,
+    )| {
         let build = |gateway: Value, routes: Vec<(&str, Vec<Value>)>| {
             let by_name: std::collections::BTreeMap<_, _> = routes.into_iter().collect();
             configuration(&[gateway].into_iter().chain(by_name.into_values().flatten()).collect::<Vec<_>>())
         };
-        let kept = routes.iter().enumerate().filter(|(index, _)| *index != removed).map(|(_, route)| Clone::clone(route));
+        let kept = routes
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| *index != removed)
+            .map(|(_, route)| Clone::clone(route));
         let new = build(new_gateway.unwrap_or_else(|| old_gateway.clone()), kept.chain(edited).collect());
         let old = build(old_gateway, routes);
-        let (diff, explainers) = (Diff::between(&old, &new), [Explainer::new(old.model()), Explainer::new(new.model())]);
+        let (diff, explainers) =
+            (Diff::between(&old, &new), [Explainer::new(old.model()), Explainer::new(new.model())]);
         prop_assert_eq!(&diff.may_change, &[]);
         let mut reported = BTreeSet::new();
         for Change { difference, requests } in &diff.changes {
             for Requests { sample, .. } in requests {
-                let query = RequestQuery::new(sample.method.as_ref().unwrap(), &sample.url, &sample.headers).unwrap();
-                let [(old_rule, old), (new_rule, new)] = explainers.each_ref().map(|explainer| routed(explainer, &query));
+                let query =
+                    RequestQuery::new(sample.method.as_ref().unwrap(), &sample.url, &sample.headers).unwrap();
+                let [(old_rule, old), (new_rule, new)] =
+                    explainers.each_ref().map(|explainer| routed(explainer, &query));
                 prop_assert_ne!(&old, &new, "{}", sample);
                 let is_lost = matches!((old, new), (Some((_, true)), Some((_, false))));
                 prop_assert_eq!(difference.kind == ChangeKind::LostProtection, is_lost, "{}", sample);
@@ -224,12 +296,15 @@ fn no_changed_request_is_missed_and_every_sample_differs() {
             }
         }
         for query in &requests {
-            let [(old_rule, old), (new_rule, new)] = explainers.each_ref().map(|explainer| routed(explainer, query));
+            let [(old_rule, old), (new_rule, new)] =
+                explainers.each_ref().map(|explainer| routed(explainer, query));
             changed.set(changed.get() + usize::from(old != new));
             prop_assert!(old == new || reported.contains(&(old_rule, new_rule)), "{query:?}");
         }
         Ok(())
     };
-    TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha)).run(&edits, check).unwrap();
+    TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha))
+        .run(&edits, check)
+        .unwrap();
     assert!(changed.get() > 5000, "only {} requests changed", changed.get());
 }

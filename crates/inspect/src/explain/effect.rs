@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use portcullis_api::Kind;
 use portcullis_model::{
-    Action, AuthorizationAction, ClientMode, FailureReason, Filter, Listener, ListenerFilters, Model, Origin, Protection,
-    ProtectionKind, Reason, Rule, WeightedBackend,
+    Action, AuthorizationAction, ClientMode, FailureReason, Filter, Listener, ListenerFilters, Model, Origin,
+    Protection, ProtectionKind, Reason, Rule, WeightedBackend,
 };
 
 use super::explanation::{BackendView, EndpointView, Explanation, FilterView, Object, Outcome, Tls};
@@ -60,22 +60,32 @@ impl Effect {
         }
         effect.add("result", result(explanation));
         effect.is_allowed = explanation.outcome == Outcome::Forward
-            || (explanation.outcome == Outcome::Respond && explanation.status.is_some_and(|status| status < 400 && explanation.grpc_status.is_none()));
+            || (explanation.outcome == Outcome::Respond
+                && explanation
+                    .status
+                    .is_some_and(|status| status < 400 && explanation.grpc_status.is_none()));
         effect.add_certificate(explanation.tls.as_ref());
         effect.add_policies(&explanation.policies);
         effect.add_filters(explanation.listener_filters.iter().chain(&explanation.filters), "");
         text::timeouts(explanation).for_each(|timeout| effect.add("timeout", timeout));
         explanation.retry.iter().for_each(|retry| effect.add("retries", text::retry(retry)));
         effect.add_backends(explanation);
-        if explanation.request.scheme == "http" && explanation.location.as_ref().is_some_and(|to| to.starts_with("https:")) {
+        if explanation.request.scheme == "http"
+            && explanation.location.as_ref().is_some_and(|to| to.starts_with("https:"))
+        {
             effect.protections.insert("HTTPS redirect");
         }
         if let (Some((listener, rule)), Some(matched)) = (&explanation.served_by, &explanation.matched) {
             effect.add_protections(listener, rule);
             effect.add_backend_tls(rule.backends(), model);
             let listener_host = explanation.listener.as_ref().and_then(|listener| listener.hostname.clone());
-            let matched = super::MatchView { hostname: matched.hostname.clone().or(listener_host), ..matched.clone() };
-            effect.winner = Some(Winner { route: rule.id.route.clone(), rule: rule.id.index, scope: matched.to_string() });
+            let matched =
+                super::MatchView { hostname: matched.hostname.clone().or(listener_host), ..matched.clone() };
+            effect.winner = Some(Winner {
+                route: rule.id.route.clone(),
+                rule: rule.id.index,
+                scope: matched.to_string(),
+            });
             effect.rule = Some(Arc::clone(rule));
         }
         effect
@@ -87,7 +97,10 @@ impl Effect {
 
     pub(super) fn add_certificate(&mut self, tls: Option<&Tls>) {
         if let Some(certificate) = tls.and_then(|tls| tls.certificate.as_ref()) {
-            let fact = Fact { aspect: "certificate", value: format!("for {} until {}", certificate.names.join(", "), certificate.not_after) };
+            let fact = Fact {
+                aspect: "certificate",
+                value: format!("for {} until {}", certificate.names.join(", "), certificate.not_after),
+            };
             self.authors.push((fact.clone(), certificate.object.origin()));
             self.facts.insert(fact);
         }
@@ -103,7 +116,9 @@ impl Effect {
 
     /// A rewrite shows in the request that the backend gets, and a redirect in the result.
     fn add_filters<'v>(&mut self, filters: impl Iterator<Item = &'v FilterView>, suffix: &str) {
-        let is_shown = |view: &&FilterView| !matches!(view, FilterView::UrlRewrite { .. } | FilterView::RequestRedirect { .. });
+        let is_shown = |view: &&FilterView| {
+            !matches!(view, FilterView::UrlRewrite { .. } | FilterView::RequestRedirect { .. })
+        };
         filters.filter(is_shown).for_each(|view| self.add("filter", format!("{view}{suffix}")));
     }
 
@@ -128,7 +143,8 @@ impl Effect {
         endpoints: &[EndpointView],
         reason: Option<&str>,
     ) {
-        let share = share.map_or_else(|| "fallback".to_owned(), |share| format!("{}%", (share * 1e4).round() / 1e4));
+        let share =
+            share.map_or_else(|| "fallback".to_owned(), |share| format!("{}%", (share * 1e4).round() / 1e4));
         let port = port.map(|port| format!(":{port}")).unwrap_or_default();
         let addresses: Vec<&str> = endpoints.iter().map(|endpoint| endpoint.address.as_str()).collect();
         let note = match reason.filter(|reason| *reason != Reason::NoEndpoint.as_str()) {
@@ -146,7 +162,8 @@ impl Effect {
         for (backend, cluster) in clusters {
             has_tls.push(cluster.tls.is_some());
             if let Some(tls) = &cluster.tls {
-                let fact = Fact { aspect: "backend TLS", value: format!("to {}", Object::of(&backend.origin)) };
+                let fact =
+                    Fact { aspect: "backend TLS", value: format!("to {}", Object::of(&backend.origin)) };
                 self.authors.push((fact.clone(), tls.origin.clone()));
                 self.facts.insert(fact);
             }
@@ -177,7 +194,8 @@ impl Effect {
         self.protections.extend(is_denied.then_some(DENIAL));
         for filter in listener.filter_chain(rule, None).rule {
             self.protections.extend(protection(filter, rule));
-            if matches!(filter, Filter::Authorization(rules) | Filter::AddressFilter(rules) if rules.default_action == AuthorizationAction::Deny) {
+            if matches!(filter, Filter::Authorization(rules) | Filter::AddressFilter(rules) if rules.default_action == AuthorizationAction::Deny)
+            {
                 self.protections.insert("denial by default");
             }
         }
@@ -190,10 +208,14 @@ fn protection(filter: &Filter, rule: &Rule) -> Option<&'static str> {
         (Filter::Authorization(_) | Filter::AddressFilter(_), _) => is_guard.then_some(AUTHORIZATION),
         (Filter::ClientCertificate(_), _) => Some(CLIENT_CERTIFICATE),
         (Filter::Csrf(_), _) => Some("CSRF check"),
-        (Filter::Directives(_), _) => rule.access_controls().any(|one| one == Protection::Filter(filter)).then_some("snippet"),
+        (Filter::Directives(_), _) => {
+            rule.access_controls().any(|one| one == Protection::Filter(filter)).then_some("snippet")
+        }
         (_, ProtectionKind::Auth) => is_guard.then_some(AUTHENTICATION),
         (_, ProtectionKind::Extension) => Some("extension"),
-        (_, ProtectionKind::RateLimit) => rule.protections().any(|one| matches!(one, Protection::RateLimit { .. })).then_some("rate limit"),
+        (_, ProtectionKind::RateLimit) => {
+            rule.protections().any(|one| matches!(one, Protection::RateLimit { .. })).then_some("rate limit")
+        }
         (_, ProtectionKind::RequestCheck) => Some("rate limit"),
     }
 }
@@ -212,14 +234,25 @@ fn result(explanation: &Explanation) -> String {
 /// and code.
 pub(crate) fn hidden_difference(old: &Rule, new: &Rule) -> Option<&'static str> {
     let difference = |pair: (&Filter, &Filter)| match pair {
-        (Filter::BasicAuth(old), Filter::BasicAuth(new)) => (old.users != new.users).then_some("the users or their passwords"),
-        (Filter::ApiKeyAuth(old), Filter::ApiKeyAuth(new)) => (old.keys != new.keys).then_some("the API keys"),
-        (Filter::AddressFilter(old), Filter::AddressFilter(new)) => (old != new).then_some("the allowed addresses"),
+        (Filter::BasicAuth(old), Filter::BasicAuth(new)) => {
+            (old.users != new.users).then_some("the users or their passwords")
+        }
+        (Filter::ApiKeyAuth(old), Filter::ApiKeyAuth(new)) => {
+            (old.keys != new.keys).then_some("the API keys")
+        }
+        (Filter::AddressFilter(old), Filter::AddressFilter(new)) => {
+            (old != new).then_some("the allowed addresses")
+        }
         (Filter::Directives(old), Filter::Directives(new)) => (old != new).then_some("the directives"),
         _ => None,
     };
-    let pairs = old.filters.iter().filter_map(|old| Some((old, new.filters.iter().find(|new| new.kind() == old.kind())?)));
-    let is_single = |(old_filter, _): &(&Filter, &Filter)| old.filters.iter().filter(|other| other.kind() == old_filter.kind()).count() == 1;
+    let pairs = old
+        .filters
+        .iter()
+        .filter_map(|old| Some((old, new.filters.iter().find(|new| new.kind() == old.kind())?)));
+    let is_single = |(old_filter, _): &(&Filter, &Filter)| {
+        old.filters.iter().filter(|other| other.kind() == old_filter.kind()).count() == 1
+    };
     pairs.filter(is_single).find_map(difference).or(match (&old.action, &new.action) {
         (Action::Respond(old), Action::Respond(new)) => (old != new).then_some("the direct response"),
         _ => None,

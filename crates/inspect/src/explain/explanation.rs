@@ -578,7 +578,11 @@ impl Explanation {
 impl Object {
     /// The same object as the model names it.
     pub fn origin(&self) -> Origin {
-        Origin { kind: self.kind.as_str().into(), namespace: self.namespace.as_str().into(), name: self.name.as_str().into() }
+        Origin {
+            kind: self.kind.as_str().into(),
+            namespace: self.namespace.as_str().into(),
+            name: self.name.as_str().into(),
+        }
     }
 
     pub(crate) fn of(origin: &Origin) -> Object {

@@ -93,7 +93,9 @@ impl<'a> Mesh<'a> {
                     format!("the port is routed as TCP: explain tcp://{}:{}", query.server, query.port);
                 explanation.reject(Rejection::closed(Reason::NoListener, message), false);
             }
-            Ok(listener) => explanation = Explainer::new(&model_of(self.model, listener)).explain_in(query, detail),
+            Ok(listener) => {
+                explanation = Explainer::new(&model_of(self.model, listener)).explain_in(query, detail)
+            }
         }
         Explanation { mesh: Some(view), address: None, gateway: None, ..explanation }
     }
@@ -191,7 +193,8 @@ impl<'a> Mesh<'a> {
 /// A model with only this listener of a frontend, for every address and host.
 pub(crate) fn model_of(model: &Model, listener: &Listener) -> Model {
     let address = BindAddress::tcp(Ipv6Addr::UNSPECIFIED.into(), listener.port);
-    let listeners = [Arc::new(Listener { hostname: HostPattern::Any, ..listener.clone() })].into_iter().collect();
+    let listeners =
+        [Arc::new(Listener { hostname: HostPattern::Any, ..listener.clone() })].into_iter().collect();
     Model { ports: [(address, Arc::new(Port { listeners }))].into(), fleets: Arc::default(), ..model.clone() }
 }
 

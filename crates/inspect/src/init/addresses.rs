@@ -61,10 +61,11 @@ fn dns_name(text: &str) -> Option<String> {
     (PreciseHostname::new(name.as_str()).is_ok() && labels_fit && !is_numeric).then_some(name)
 }
 
-/// Where an application serves plaintext HTTP: `PORT`, `HOST:PORT` or `http://HOST[:PORT]`.
+/// Where an application serves plaintext HTTP: `PORT`, `HOST:PORT`, `http://HOST[:PORT]` or `unix:PATH`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackendAddress {
     pub(super) host: BackendHost,
+    /// 0 for a Unix socket.
     pub(super) port: u16,
 }
 
@@ -72,6 +73,8 @@ pub struct BackendAddress {
 pub(super) enum BackendHost {
     Ip(IpAddr),
     Name(String),
+    /// The absolute path of a socket.
+    Unix(String),
 }
 
 impl BackendAddress {
@@ -80,6 +83,7 @@ impl BackendAddress {
         let is_local = match &self.host {
             BackendHost::Ip(ip) => ip.is_loopback(),
             BackendHost::Name(name) => name == "localhost",
+            BackendHost::Unix(_) => false,
         };
         is_local.then_some(self.port)
     }
@@ -94,6 +98,14 @@ impl FromStr for BackendAddress {
             return Err(
                 "expected a plaintext HTTP address; for TLS to it, add a BackendTLSPolicy afterwards",
             );
+        }
+        if let Some(path) = text.strip_prefix("unix:").filter(|rest| rest.parse::<u16>().is_err()) {
+            let path = path.strip_prefix("//").filter(|rest| rest.starts_with('/')).unwrap_or(path);
+            let socket = Self { host: BackendHost::Unix(path.to_owned()), port: 0 };
+            return path
+                .starts_with('/')
+                .then_some(socket)
+                .ok_or("expected an absolute path, as in unix:/run/app.sock");
         }
         let url = text.strip_prefix("http://").map(|rest| rest.strip_suffix('/').unwrap_or(rest));
         let authority = url.unwrap_or(text);
@@ -148,14 +160,24 @@ mod tests {
             ("http://localhost:5173/", name("localhost"), 5173),
             ("http://App.internal", name("app.internal"), 80),
             ("0.0.0.0:8000", ip("127.0.0.1"), 8000),
+            ("unix:/run/a.sock", BackendHost::Unix("/run/a.sock".to_owned()), 0),
             ("[::1]:1", ip("::1"), 1),
             ("http://[::1]", ip("::1"), 80),
         ] {
             assert_eq!(text.parse(), Ok(BackendAddress { host, port }), "{text}");
         }
-        for wrong in
-            ["", "localhost", "a:0", "a:65536", "https://a:1", "a:1/b", "::1", "1.2.3.456:1", "u@a:1"]
-        {
+        for wrong in [
+            "",
+            "localhost",
+            "a:0",
+            "a:65536",
+            "https://a:1",
+            "a:1/b",
+            "::1",
+            "1.2.3.456:1",
+            "u@a:1",
+            "unix:a.sock",
+        ] {
             assert!(wrong.parse::<BackendAddress>().is_err(), "{wrong}");
         }
     }

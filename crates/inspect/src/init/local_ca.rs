@@ -1,5 +1,7 @@
-//! Generates a CA for one hostname, and that host's certificate.
+//! Generates a CA for the hostnames of a site, and the site's certificate.
 
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -7,9 +9,11 @@ use rcgen::{
     BasicConstraints, CertificateParams, CidrSubnet, DnType, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, NameConstraints, SanType, date_time_ymd,
 };
+use x509_parser::extensions::GeneralName;
 
-use super::SiteHost;
 use super::pem_files::PemIdentity;
+use super::placement::Placement;
+use super::{CA_CERTIFICATE_FILE, CA_KEY_FILE, Site};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const CA_DAYS: u32 = 3650;
@@ -23,23 +27,56 @@ pub(super) struct LocalCa {
 }
 
 impl LocalCa {
-    pub(super) fn generate(host: &SiteHost, now: Timestamp) -> Result<Self, rcgen::Error> {
-        let (ca_params, ca_key) = (ca_params(host, now), KeyPair::generate()?);
+    pub(super) fn generate(site: &Site, now: Timestamp) -> Result<Self, rcgen::Error> {
+        let (ca_params, ca_key) = (ca_params(site, now), KeyPair::generate()?);
         let ca = PemIdentity { chain: ca_params.self_signed(&ca_key)?.pem(), key: ca_key.serialize_pem() };
         let key = KeyPair::generate()?;
-        let leaf = leaf_params(host, now)?.signed_by(&key, &Issuer::new(ca_params, ca_key))?;
+        let leaf = leaf_params(site, now)?.signed_by(&key, &Issuer::new(ca_params, ca_key))?;
         Ok(Self { ca, leaf: PemIdentity { chain: leaf.pem(), key: key.serialize_pem() } })
+    }
+
+    /// A CA of another site that may sign for this one, which clients may trust already: its path, and a new certificate.
+    pub(super) fn find(place: &Placement, site: &Site, now: Timestamp) -> Option<(PathBuf, PemIdentity)> {
+        let entries = fs::read_dir(&place.root).ok().filter(|_| !place.is_first())?;
+        let mut folders: Vec<PathBuf> =
+            entries.flatten().map(|entry| entry.path()).chain([place.root.clone()]).collect();
+        folders.sort();
+        folders.iter().find_map(|folder| Some((folder.join(CA_CERTIFICATE_FILE), issue(folder, site, now)?)))
     }
 }
 
-fn ca_params(host: &SiteHost, now: Timestamp) -> CertificateParams {
+/// `None` unless the folder has a CA whose name constraint covers the site, and which outlasts the certificate.
+fn issue(folder: &Path, site: &Site, now: Timestamp) -> Option<PemIdentity> {
+    let text = fs::read_to_string(folder.join(CA_CERTIFICATE_FILE)).ok()?;
+    let ca_key = KeyPair::from_pem(&fs::read_to_string(folder.join(CA_KEY_FILE)).ok()?).ok()?;
+    let (der, params) = (pem::parse(&text).ok()?, leaf_params(site, now).ok()?);
+    let (_, ca) = x509_parser::parse_x509_certificate(der.contents()).ok()?;
+    let permitted = ca.name_constraints().ok()??.value.permitted_subtrees.as_ref()?;
+    let is_permitted = |host: &str| {
+        permitted
+            .iter()
+            .any(|subtree| matches!(subtree.base, GeneralName::DNSName(domain) if is_within(host, domain)))
+    };
+    let is_usable = site.hosts().all(|host| is_permitted(host.as_str()))
+        && ca.validity().not_after.timestamp() >= params.not_after.unix_timestamp()
+        && *ca.public_key().subject_public_key.data == *ca_key.public_key_raw();
+    let key = KeyPair::generate().ok().filter(|_| is_usable)?;
+    let leaf = params.signed_by(&key, &Issuer::from_ca_cert_pem(&text, ca_key).ok()?).ok()?;
+    Some(PemIdentity { chain: leaf.pem(), key: key.serialize_pem() })
+}
+
+fn is_within(host: &str, domain: &str) -> bool {
+    host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
+}
+
+fn ca_params(site: &Site, now: Timestamp) -> CertificateParams {
     // Trust stores tell CAs apart by their subjects.
     let mut params = params(&format!("Portcullis local CA {now:.3}"), now, CA_DAYS);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     // Users add this CA to their trust store, so a stolen key must be useless for other sites (RFC 5280 §4.2.1.10).
     params.name_constraints = Some(NameConstraints {
-        permitted_subtrees: vec![GeneralSubtree::DnsName(host.to_string())],
+        permitted_subtrees: site.hosts().map(|host| GeneralSubtree::DnsName(host.to_string())).collect(),
         excluded_subtrees: [CidrSubnet::V4([0; 4], [0; 4]), CidrSubnet::V6([0; 16], [0; 16])]
             .map(GeneralSubtree::IpAddress)
             .into(),
@@ -47,10 +84,11 @@ fn ca_params(host: &SiteHost, now: Timestamp) -> CertificateParams {
     params
 }
 
-fn leaf_params(host: &SiteHost, now: Timestamp) -> Result<CertificateParams, rcgen::Error> {
+fn leaf_params(site: &Site, now: Timestamp) -> Result<CertificateParams, rcgen::Error> {
     // A hostname may be too long for a common name, and clients only read the subjectAltName.
     let mut params = params("Portcullis local certificate", now, LEAF_DAYS);
-    params.subject_alt_names = vec![SanType::DnsName(host.as_str().try_into()?)];
+    params.subject_alt_names =
+        site.hosts().map(|host| host.as_str().try_into().map(SanType::DnsName)).collect::<Result<_, _>>()?;
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];

@@ -10,65 +10,57 @@ use serde_json::Value;
 
 use super::addresses::BackendHost;
 use super::pem_files::PemIdentity;
+use super::placement::Placement;
 use super::{AcmeSettings, CertificateSource, SECRET_FILE, Site};
 
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
-const SECRET_NAME: &str = "app-certificate";
-const ACME_CA_NAME: &str = "acme-ca";
+/// The start of `gateway.yaml`, by which a folder is known as one that `init` wrote.
+pub(super) const HEADER: &str = "# Where clients connect.";
+/// What the names of a further site's objects may add to the site's name.
+pub(super) const SUFFIXES: [&str; 3] = [REDIRECT, CERTIFICATE, ACME_CA];
+const REDIRECT: &str = "-redirect";
+const CERTIFICATE: &str = "-certificate";
+const ACME_CA: &str = "-acme-ca";
+
+fn secret_name(place: &Placement) -> String {
+    place.name("app-certificate", CERTIFICATE)
+}
 
 /// The GatewayClass, the Gateway and the redirect.
-pub(super) fn gateway(site: &Site) -> String {
-    let Site { http_port, https_port, .. } = site;
-    let host = quoted(site.host.as_str());
-    let tls = match &site.certificate {
-        CertificateSource::Acme(acme) => acme_options(acme),
-        CertificateSource::LocalCa | CertificateSource::Files(_) => {
-            format!("        certificateRefs:\n          - name: {SECRET_NAME} # in {SECRET_FILE}\n")
-        }
-    };
-    let redirect_port = match https_port {
+pub(super) fn gateway(site: &Site, place: &Placement) -> String {
+    let (gateway, redirect) =
+        (quoted_if_needed(&place.name("web", "")), place.name("redirect-to-https", REDIRECT));
+    let own_class = format!(
+        "apiVersion: gateway.networking.k8s.io/v1\nkind: GatewayClass\nmetadata:\n  name: portcullis\nspec:\n  \
+         controllerName: {NATIVE_CONTROLLER}\n---\n"
+    );
+    let (own_class, class) = place.class.as_deref().map_or((&*own_class, "portcullis"), |class| ("", class));
+    let (class, listeners, parents) =
+        (quoted_if_needed(class), listeners(site, place), parents(site, place, "http"));
+    let redirect_port = match site.https_port {
         443 => String::new(),
         port => format!("            port: {port} # remove this if port 443 is forwarded to it\n"),
     };
     format!(
         "\
-# Where clients connect. `portcullis run` applies changes to this folder as you save them.
-apiVersion: gateway.networking.k8s.io/v1
-kind: GatewayClass
-metadata:
-  name: portcullis
-spec:
-  controllerName: {NATIVE_CONTROLLER}
----
-apiVersion: gateway.networking.k8s.io/v1
+{HEADER} `portcullis run` applies changes to this folder as you save them.
+{own_class}apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata:
-  name: web
+  name: {gateway}
 spec:
-  gatewayClassName: portcullis
+  gatewayClassName: {class}
   # Routes choose a listener by its name, in `sectionName`.
   listeners:
-    - name: http
-      protocol: HTTP
-      port: {http_port}
-      hostname: {host}
-    - name: https
-      protocol: HTTPS
-      port: {https_port}
-      hostname: {host}
-      tls:
-        mode: Terminate
-{tls}---
+{listeners}---
 # Redirects every plaintext request to HTTPS.
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:
-  name: redirect-to-https
+  name: {redirect}
 spec:
   parentRefs:
-    - name: web
-      sectionName: http
-  rules:
+{parents}  rules:
     - filters:
         - type: RequestRedirect
           requestRedirect:
@@ -78,16 +70,60 @@ spec:
     )
 }
 
-fn acme_options(acme: &AcmeSettings) -> String {
+/// What follows `http` and `https` in the names of the listeners for the host with this index.
+fn listener_suffix(index: usize) -> String {
+    if index == 0 { String::new() } else { format!("-{}", index + 1) }
+}
+
+fn listeners(site: &Site, place: &Placement) -> String {
+    let Site { http_port, https_port, .. } = site;
+    let tls = match &site.certificate {
+        CertificateSource::Acme(acme) => acme_options(acme, place),
+        CertificateSource::LocalCa | CertificateSource::Files(_) => {
+            format!("        certificateRefs:\n          - name: {} # in {SECRET_FILE}\n", secret_name(place))
+        }
+    };
+    let mut text = String::new();
+    for (index, host) in site.hosts().enumerate() {
+        let (suffix, host) = (listener_suffix(index), quoted(host.as_str()));
+        let _ = write!(
+            text,
+            "    - name: http{suffix}
+      protocol: HTTP
+      port: {http_port}
+      hostname: {host}
+    - name: https{suffix}
+      protocol: HTTPS
+      port: {https_port}
+      hostname: {host}
+      tls:
+        mode: Terminate
+{tls}"
+        );
+    }
+    text
+}
+
+/// The `parentRefs` for the listeners of one scheme.
+fn parents(site: &Site, place: &Placement, scheme: &str) -> String {
+    let (mut text, gateway) = (String::new(), quoted_if_needed(&place.name("web", "")));
+    for suffix in (0..site.hosts().count()).map(listener_suffix) {
+        let _ = writeln!(text, "    - name: {gateway}\n      sectionName: {scheme}{suffix}");
+    }
+    text
+}
+
+fn acme_options(acme: &AcmeSettings, place: &Placement) -> String {
     let mut text =
         "        # Obtains and renews the certificate by ACME, and accepts the CA's terms of service.\n"
             .to_owned();
     text.push_str("        options:\n");
+    let bundle = place.name("acme-ca", ACME_CA);
     for (name, value) in [
         ("acmeDirectory", Some(acme.directory.as_deref().unwrap_or(LETS_ENCRYPT))),
         ("acmeEmail", acme.email.as_deref()),
         ("acmeChallenge", acme.challenge.as_deref()),
-        ("acmeCABundle", acme.ca_bundle.as_ref().map(|_| ACME_CA_NAME)),
+        ("acmeCABundle", acme.ca_bundle.as_ref().map(|_| bundle.as_str())),
     ] {
         if let Some(value) = value {
             let _ = writeln!(text, "          portcullis.dev/{name}: {}", quoted(value));
@@ -96,39 +132,67 @@ fn acme_options(acme: &AcmeSettings) -> String {
     text
 }
 
-/// The application's route, Service and EndpointSlice.
-pub(super) fn app(site: &Site) -> String {
-    let (address_type, address) = match &site.backend.host {
-        BackendHost::Ip(IpAddr::V4(ip)) => ("IPv4", ip.to_string()),
-        BackendHost::Ip(IpAddr::V6(ip)) => ("IPv6", ip.to_string()),
-        BackendHost::Name(name) => ("FQDN", name.clone()),
+/// The application's route and its backend.
+pub(super) fn app(site: &Site, place: &Placement) -> String {
+    let (name, parents) = (quoted_if_needed(&place.name("app", "")), parents(site, place, "https"));
+    let service =
+        |address_type, address: &str| ("port: 80", service(&name, address_type, address, site.backend.port));
+    let (reference, backend) = match &site.backend.host {
+        BackendHost::Ip(ip @ IpAddr::V4(_)) => service("IPv4", &ip.to_string()),
+        BackendHost::Ip(ip @ IpAddr::V6(_)) => service("IPv6", &ip.to_string()),
+        BackendHost::Name(host) => service("FQDN", host),
+        BackendHost::Unix(path) => {
+            ("group: gateway.envoyproxy.io\n          kind: Backend", unix_backend(&name, path))
+        }
     };
-    let (address, port) = (quoted(&address), site.backend.port);
     format!(
         "\
 # Sends HTTPS requests to the application. Add rules to send some paths elsewhere.
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:
-  name: app
+  name: {name}
 spec:
   parentRefs:
-    - name: web
-      sectionName: https
-  rules:
+{parents}  rules:
     - matches:
         - path:
             type: PathPrefix
             value: /
       backendRefs:
-        - name: app
-          port: 80
+        - name: {name}
+          {reference}
 ---
+{backend}"
+    )
+}
+
+fn unix_backend(name: &str, path: &str) -> String {
+    format!(
+        "\
+# Where the application listens. The user who runs the gateway must be able to write to the socket.
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: Backend
+metadata:
+  name: {name}
+spec:
+  endpoints:
+    - unix:
+        path: {}
+",
+        quoted(path)
+    )
+}
+
+fn service(name: &str, address_type: &str, address: &str, port: u16) -> String {
+    let address = quoted(address);
+    format!(
+        "\
 # The name and port by which routes refer to the application.
 apiVersion: v1
 kind: Service
 metadata:
-  name: app
+  name: {name}
 spec:
   ports:
     - name: http
@@ -138,9 +202,9 @@ spec:
 apiVersion: discovery.k8s.io/v1
 kind: EndpointSlice
 metadata:
-  name: app
+  name: {name}
   labels:
-    kubernetes.io/service-name: app
+    kubernetes.io/service-name: {name}
 addressType: {address_type}
 endpoints:
   - addresses:
@@ -153,35 +217,46 @@ ports:
 }
 
 /// The Secret that the HTTPS listener refers to.
-pub(super) fn site_secret(identity: &PemIdentity) -> String {
+pub(super) fn site_secret(identity: &PemIdentity, place: &Placement) -> String {
+    let name = secret_name(place);
     format!(
         "# The certificate and its private key. To renew it, replace this file with the output of\n\
-         #   portcullis secret {SECRET_NAME} --cert FILE --key FILE\n{}",
-        secret(SECRET_NAME, None, identity)
+         #   portcullis secret {name} --cert FILE --key FILE\n{}",
+        secret(&name, None, identity)
     )
 }
 
 /// A Secret of type `kubernetes.io/tls`.
 pub(super) fn secret(name: &str, namespace: Option<&str>, identity: &PemIdentity) -> String {
+    let data = [("tls.crt", identity.chain.as_str()), ("tls.key", identity.key.as_str())];
+    secret_of(name, namespace, "kubernetes.io/tls", data.into_iter())
+}
+
+pub(super) fn secret_of<'d>(
+    name: &str,
+    namespace: Option<&str>,
+    kind: &str,
+    data: impl Iterator<Item = (&'d str, &'d str)>,
+) -> String {
     let namespace = namespace.map(|name| format!("  namespace: {}\n", quoted(name))).unwrap_or_default();
-    let (chain, key) = (BASE64_STANDARD.encode(&identity.chain), BASE64_STANDARD.encode(&identity.key));
-    format!(
-        "\
-apiVersion: v1
-kind: Secret
-metadata:
-  name: {}
-{namespace}type: kubernetes.io/tls
-data:
-  tls.crt: {chain}
-  tls.key: {key}
-",
+    let mut text = format!(
+        "apiVersion: v1\nkind: Secret\nmetadata:\n  name: {}\n{namespace}type: {kind}\ndata:\n",
         quoted(name)
-    )
+    );
+    for (key, value) in data {
+        let _ = writeln!(
+            text,
+            "  {}: {}",
+            quoted_if_needed(key),
+            quoted_if_needed(&BASE64_STANDARD.encode(value))
+        );
+    }
+    text
 }
 
 /// The ConfigMap with the CAs of a private ACME server.
-pub(super) fn acme_ca(pem: &str) -> String {
+pub(super) fn acme_ca(pem: &str, place: &Placement) -> String {
+    let name = place.name("acme-ca", ACME_CA);
     let indented = pem.lines().collect::<Vec<_>>().join("\n    ");
     format!(
         "\
@@ -189,7 +264,7 @@ pub(super) fn acme_ca(pem: &str) -> String {
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {ACME_CA_NAME}
+  name: {name}
 data:
   ca.crt: |
     {indented}
@@ -200,4 +275,13 @@ data:
 /// A double-quoted scalar, so that a value such as `no` or `a #b` stays the same string.
 fn quoted(text: &str) -> String {
     escape::json(&Value::from(text).to_string()).into_owned()
+}
+
+/// Names are left plain, unless YAML could read them as something else.
+fn quoted_if_needed(text: &str) -> String {
+    const KEYWORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
+    let is_plain = text.starts_with(|char: char| char.is_ascii_alphabetic())
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._+/=".contains(&byte))
+        && !KEYWORDS.iter().any(|keyword| keyword.eq_ignore_ascii_case(text));
+    if is_plain { text.to_owned() } else { quoted(text) }
 }

@@ -9,6 +9,7 @@ use portcullis_api::Diagnostic;
 use portcullis_telemetry::escape;
 
 use super::folder::NewFile;
+use super::placement::Placement;
 use super::{AcmeSettings, CA_CERTIFICATE_FILE, CertificateSource, Site};
 use crate::render::{Paint, shell_word};
 
@@ -21,7 +22,11 @@ const GRANT_PORTS: &str = "sudo setcap cap_net_bind_service=+ep \"$(command -v p
 /// A site that has been written.
 pub struct NextSteps<'a> {
     site: &'a Site,
+    /// The folder to run.
+    root: PathBuf,
     directory: PathBuf,
+    /// The CA of another site that has signed its certificate.
+    known_ca: Option<PathBuf>,
     files: Vec<NewFile>,
     warnings: Vec<Diagnostic>,
     /// Whether this user may bind the site's ports.
@@ -31,14 +36,24 @@ pub struct NextSteps<'a> {
 impl<'a> NextSteps<'a> {
     pub(super) fn new(
         site: &'a Site,
-        directory: &Path,
+        place: &Placement,
+        known_ca: Option<&Path>,
         files: Vec<NewFile>,
         warnings: Vec<Diagnostic>,
     ) -> Self {
         // A path that starts with a dash would be read as an option, or as standard input.
-        let has_dash = directory.as_os_str().as_encoded_bytes().starts_with(b"-");
-        let directory = if has_dash { Path::new(".").join(directory) } else { directory.to_owned() };
-        Self { site, directory, files, warnings, may_bind: may_bind(site.http_port.min(site.https_port)) }
+        let has_dash = |path: &Path| path.as_os_str().as_encoded_bytes().starts_with(b"-");
+        let safe = |path: &Path| if has_dash(path) { Path::new(".").join(path) } else { path.to_owned() };
+        let (root, directory, known_ca) = (safe(&place.root), safe(&place.directory), known_ca.map(safe));
+        Self {
+            site,
+            root,
+            directory,
+            known_ca,
+            files,
+            warnings,
+            may_bind: may_bind(site.http_port.min(site.https_port)),
+        }
     }
 
     /// The text to print. Each command is on a line of its own, ready to paste.
@@ -66,7 +81,13 @@ impl<'a> NextSteps<'a> {
         if let CertificateSource::Acme(acme) = &self.site.certificate {
             steps.push((self.acme_requirements(acme), Vec::new()));
         }
-        let (run, offset) = (format!("portcullis run {}", path_word(&self.directory)), self.port_offset());
+        if self.root != self.directory {
+            steps.push((
+                "A gateway that is running on this folder serves the site already.".to_owned(),
+                Vec::new(),
+            ));
+        }
+        let (run, offset) = (format!("portcullis run {}", path_word(&self.root)), self.port_offset());
         steps.push(match offset {
             0 if self.may_bind => ("Start the gateway:".to_owned(), vec![run]),
             0 => (
@@ -81,11 +102,11 @@ impl<'a> NextSteps<'a> {
             ),
         });
         steps.push(("Then try it:".to_owned(), vec![self.curl(self.site.https_port + offset)]));
-        if let Some(ca) = self.local_ca() {
+        if let Some(ca) = self.local_ca().filter(|_| self.known_ca.is_none()) {
             let explanation = format!(
-                "To trust the CA, which can only sign for {} and its subdomains, import {CA_CERTIFICATE_FILE} in your\n\
+                "To trust the CA, which can only sign for {} and any subdomain, import {CA_CERTIFICATE_FILE} in your\n\
                  browser's certificate settings, or add it to the system:",
-                self.site.host
+                self.hosts()
             );
             steps.push((explanation, self.trust_commands(&ca)));
         }
@@ -115,14 +136,20 @@ impl<'a> NextSteps<'a> {
         };
         format!(
             "The CA must reach this machine as {} on {port}.\nStarting the gateway accepts the CA's terms of service.",
-            self.site.host
+            self.hosts()
         )
+    }
+
+    fn hosts(&self) -> String {
+        self.site.hosts().map(ToString::to_string).collect::<Vec<_>>().join(", ")
     }
 
     /// The certificate of the generated CA, as a shell word.
     fn local_ca(&self) -> Option<String> {
         let is_local = matches!(self.site.certificate, CertificateSource::LocalCa);
-        is_local.then(|| path_word(&self.directory.join(CA_CERTIFICATE_FILE)))
+        is_local.then(|| {
+            path_word(&self.known_ca.clone().unwrap_or_else(|| self.directory.join(CA_CERTIFICATE_FILE)))
+        })
     }
 
     /// A request that works on this machine before the host is in DNS.
@@ -185,13 +212,22 @@ mod tests {
         ] {
             let site = &Site {
                 host: "a.localhost".parse().unwrap(),
+                aliases: Vec::new(),
                 backend: backend.parse().unwrap(),
                 http_port: 80,
                 https_port: 443,
                 certificate: certificate.clone(),
             };
-            let next =
-                NextSteps { site, directory: "my site".into(), files: vec![], warnings: vec![], may_bind };
+            let (root, directory) = ("my site".into(), "my site".into());
+            let next = NextSteps {
+                site,
+                root,
+                directory,
+                known_ca: None,
+                files: vec![],
+                warnings: vec![],
+                may_bind,
+            };
             let commands = next.steps().into_iter().flat_map(|(_, commands)| commands);
             assert_eq!(commands.take(expected.len()).collect::<Vec<_>>(), expected);
         }

@@ -37,10 +37,16 @@ impl PemFiles {
         self.parse().map(|certificate| encode_identity(&certificate))
     }
 
-    /// Like [`Self::read`], if the certificate is for `host` and has not expired.
-    pub(super) fn read_for(&self, host: &SiteHost, now: Timestamp) -> Result<PemIdentity, FatalError> {
+    /// Like [`Self::read`], if the certificate is for all `hosts` and has not expired.
+    pub(super) fn read_for<'h>(
+        &self,
+        mut hosts: impl Iterator<Item = &'h SiteHost>,
+        now: Timestamp,
+    ) -> Result<PemIdentity, FatalError> {
         let (certificate, file) = (self.parse()?, self.certificate.display());
-        if !certificate.names().iter().any(|name| covers(name, host.as_str())) {
+        if let Some(host) =
+            hosts.find(|host| !certificate.names().iter().any(|name| covers(name, host.as_str())))
+        {
             let names: Vec<String> = certificate.names().iter().map(ToString::to_string).collect();
             let hint = match names.is_empty() {
                 true => "it has no DNS subjectAltName, and clients ignore the common name".to_owned(),

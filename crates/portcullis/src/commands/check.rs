@@ -25,8 +25,11 @@ Examples:
   portcullis check -o sarif deploy > portcullis.sarif")]
 pub(crate) struct Check {
     /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
-    #[arg(value_name = "PATH", required = true)]
+    #[arg(value_name = "PATH", required_unless_present = "from")]
     paths: Vec<PathBuf>,
+    /// The same as PATH (repeatable)
+    #[arg(long, value_name = "PATH")]
+    from: Vec<PathBuf>,
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     output: Format,
@@ -68,19 +71,14 @@ enum Format {
 
 impl Check {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
+        let paths = [&self.paths[..], &self.from].concat();
         let report = progress::show_load(|| match (self.target, self.admin) {
-            (_, Some(admin)) => {
-                Report::for_running(&self.paths, self.envoy, admin, self.resolution.settings())
-            }
-            (Target::Files, None) => {
-                Ok(Report::for_files(&self.paths, self.envoy, self.resolution.settings()))
-            }
+            (_, Some(admin)) => Report::for_running(&paths, self.envoy, admin, self.resolution.settings()),
+            (Target::Files, None) => Ok(Report::for_files(&paths, self.envoy, self.resolution.settings())),
             (Target::Cluster, None) if !self.strict => {
-                Report::for_checkout(&self.paths, self.envoy, self.resolution.settings())
+                Report::for_checkout(&paths, self.envoy, self.resolution.settings())
             }
-            (Target::Cluster, None) => {
-                Report::for_cluster(&self.paths, self.envoy, self.resolution.settings())
-            }
+            (Target::Cluster, None) => Report::for_cluster(&paths, self.envoy, self.resolution.settings()),
         })?;
         match self.output {
             Format::Text => output::print(&report.text(self.notes, Paint::stdout()))?,

@@ -24,8 +24,11 @@ Examples:
 )]
 pub(crate) struct Convert {
     /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
-    #[arg(value_name = "PATH", required_unless_present_any = ["kubeconfig", "context"], conflicts_with_all = ["kubeconfig", "context"])]
+    #[arg(value_name = "PATH", required_unless_present_any = ["from", "kubeconfig", "context"], conflicts_with_all = ["kubeconfig", "context"])]
     paths: Vec<PathBuf>,
+    /// The same as PATH (repeatable)
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["kubeconfig", "context"])]
+    from: Vec<PathBuf>,
 
     #[command(flatten)]
     access: AccessOptions,
@@ -58,6 +61,7 @@ pub(crate) struct Convert {
 
 impl Convert {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
+        let paths = [&self.paths[..], &self.from].concat();
         let options = ConvertOptions {
             class: self.class.clone(),
             gateway: self.gateway.clone(),
@@ -66,8 +70,8 @@ impl Convert {
             tcp_services: self.tcp_services.clone(),
             udp_services: self.udp_services.clone(),
         };
-        let mut input = self.access.read_cluster_or(&self.paths, false, ServingOptions::default())?;
-        if self.paths.is_empty() {
+        let mut input = self.access.read_cluster_or(&paths, false, ServingOptions::default())?;
+        if paths.is_empty() {
             input.read_config_maps(&self.access.access(), options.config_maps())?;
         }
         let conversion = convert(&input, &options)?;

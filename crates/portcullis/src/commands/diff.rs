@@ -65,7 +65,8 @@ impl Diff {
             Format::Text => output::print(&diff.text(Paint::stdout()))?,
             Format::Markdown => output::print(&diff.markdown())?,
             Format::Json => {
-                let json = serde_json::to_value(&diff).map_err(|error| FatalError::new(format!("cannot write JSON: {error}")))?;
+                let json = serde_json::to_value(&diff)
+                    .map_err(|error| FatalError::new(format!("cannot write JSON: {error}")))?;
                 output::print_json(&json)?;
             }
         }
@@ -84,7 +85,10 @@ impl Diff {
         }
         let inputs = [Input::parse(&self.old, &self.new), Input::parse(&self.new, &self.old)];
         let has_cluster = inputs.iter().any(|input| matches!(input, Input::Cluster(_)));
-        let (access, names) = (ConnectOptions { kubeconfig: self.kubeconfig.clone(), context: None }, self.controller_names.shared());
+        let (access, names) = (
+            ConnectOptions { kubeconfig: self.kubeconfig.clone(), context: None },
+            self.controller_names.shared(),
+        );
         if !has_cluster && (access.kubeconfig.is_some() || !names.is_empty()) {
             return Err(FatalError::usage("--kubeconfig and --controller-name need a side that is cluster:"));
         }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use portcullis_controller::FatalError;
+use portcullis_inspect::RunningView;
 use portcullis_inspect::explain::{ConnectionQuery, Query, RequestQuery};
 use portcullis_inspect::render::Paint;
 
@@ -16,7 +17,7 @@ use crate::progress;
 
 /// Show the listener, route, rule, filters and endpoints that a request would reach, and why other rules lose
 #[derive(Args, Debug)]
-#[command(override_usage = "portcullis explain [OPTIONS] [METHOD] URL {--from PATH...|--context NAME}")]
+#[command(override_usage = "portcullis explain [OPTIONS] [METHOD] URL {PATH...|--context NAME|--admin ADDR}")]
 #[command(after_help = "Examples:
   portcullis explain http://shop.localhost/ --from examples/quickstart
   portcullis explain POST https://shop.localhost/ -H 'x-version: 2' --from gateway.yaml -o json
@@ -28,7 +29,8 @@ udp://HOST:PORT explain traffic to TCP and UDP listeners.
 
 As with curl, -H 'Host: NAME' sets the request's host, and the URL's host is still used as the SNI.")]
 pub(crate) struct Explain {
-    /// The request: an optional method (default: GET) and a URL; or a tls://, tcp:// or udp:// address
+    /// The request: an optional method (default: GET) and a URL; or a tls://, tcp:// or udp:// address. Further
+    /// arguments are paths, as for --from
     #[arg(value_name = "[METHOD] URL", required = true)]
     request: Vec<String>,
     /// A request header (repeatable)
@@ -41,7 +43,7 @@ pub(crate) struct Explain {
     #[arg(long, value_name = "NAMESPACE", value_parser = NonEmptyStringValueParser::new(), conflicts_with_all = ["admin", "port_offset", "granted", "envoy"])]
     client: Option<String>,
     /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input (repeatable)
-    #[arg(long, value_name = "PATH", required_unless_present_any = ["kubeconfig", "context"], conflicts_with_all = ["kubeconfig", "context"])]
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["kubeconfig", "context"])]
     from: Vec<PathBuf>,
     /// Resolve files for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
     #[arg(long, conflicts_with_all = ["kubeconfig", "context"])]
@@ -53,7 +55,8 @@ pub(crate) struct Explain {
     port_offset: u16,
     #[command(flatten)]
     locality: LocalityOptions,
-    /// Admin address of a running proxy, to use its port offset and show its live endpoint states and ACME certificates
+    /// Admin address of a running proxy, to use its port offset and show its live endpoint states and ACME certificates;
+    /// without files, its own configuration is used
     #[arg(long, value_name = "ADDR")]
     admin: Option<SocketAddr>,
     /// Output format
@@ -73,6 +76,18 @@ impl Explain {
         }
         let paths: Vec<PathBuf> =
             self.from.iter().cloned().chain(extra_paths.iter().map(PathBuf::from)).collect();
+        let has_cluster = self.access.kubeconfig.is_some() || self.access.context.is_some();
+        match self.admin {
+            _ if has_cluster && !paths.is_empty() => {
+                return Err(FatalError::usage("name either files or a cluster"));
+            }
+            _ if has_cluster || !paths.is_empty() => {}
+            Some(admin) => return self.of_running(admin, method, url),
+            None => {
+                return Err(FatalError::usage("the configuration is missing")
+                    .hint("add a PATH, --context NAME or --admin ADDR"));
+            }
+        }
         let mut offline = self.access.read_cluster_or(&paths, self.envoy, settings)?;
         if let Some(admin) = self.admin {
             offline.read_acme_states(admin)?;
@@ -91,6 +106,25 @@ impl Explain {
             );
         }
         Ok(exit::report_rejected(offline))
+    }
+
+    fn of_running(&self, admin: SocketAddr, method: Option<&str>, url: &str) -> Result<Outcome, FatalError> {
+        let has_place = self.port_offset > 0 || self.locality.node.is_some() || self.locality.zone.is_some();
+        self.resolution.forbid_without_files(self.envoy || has_place)?;
+        let (headers, granted) = (self.headers.join("\n"), self.granted.join("\n"));
+        let request = [
+            ("method", method.unwrap_or_default()),
+            ("url", url),
+            ("headers", &headers),
+            ("granted", &granted),
+        ];
+        let fetch =
+            |format| RunningView::Explain.fetch(admin, &[&request[..], &[("format", format)]].concat());
+        match self.output {
+            Output::Text => output::print(fetch("text")?.as_str().unwrap_or_default())?,
+            Output::Json => output::print_json(&fetch("json")?)?,
+        }
+        Ok(Outcome::Clean)
     }
 
     /// Builds the query from the command line.

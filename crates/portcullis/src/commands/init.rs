@@ -1,4 +1,4 @@
-//! `portcullis init`: writes the manifests that serve one application over HTTPS.
+//! `portcullis init`: writes the manifests that serve an application over HTTPS.
 
 use std::path::PathBuf;
 
@@ -11,32 +11,33 @@ use crate::exit::Outcome;
 use crate::options::values;
 use crate::output;
 
-/// Write a folder of manifests that serve one application over HTTPS, with a redirect from HTTP
+/// Write a folder of manifests that serve an application over HTTPS, or add a site to such a folder
 #[derive(Args, Debug)]
 #[command(
-    after_help = "Without --cert or --acme, the certificate comes from a new local CA. No server is contacted.
+    after_help = "Without --cert or --acme, the certificate comes from a local CA. No server is contacted.
 
 Examples:
   portcullis init --host app.localhost --to localhost:3000
+  portcullis init --host blog.localhost --host www.blog.localhost --to unix:/run/blog.sock
   portcullis init --host app.example.com --to localhost:3000 --acme --acme-email you@example.com
   portcullis init /etc/portcullis --host app.example.com --to 10.0.0.5:8080 --cert fullchain.pem --key key.pem"
 )]
 pub(crate) struct Init {
-    /// The folder to write; it must be new or empty
+    /// The folder to write: a new or empty one, or one with a Gateway, to which the site is added
     #[arg(value_name = "DIRECTORY", default_value = "gateway")]
     directory: PathBuf,
-    /// The DNS name that clients use
-    #[arg(long, value_name = "NAME")]
-    host: SiteHost,
+    /// A DNS name that clients use (repeatable)
+    #[arg(long, value_name = "NAME", required = true, value_delimiter = ',')]
+    host: Vec<SiteHost>,
     /// Where the application serves plaintext HTTP; a port alone means localhost
-    #[arg(long, value_name = "[HOST:]PORT")]
+    #[arg(long, value_name = "[HOST:]PORT|unix:PATH")]
     to: BackendAddress,
-    /// The port that redirects to HTTPS
-    #[arg(long, value_name = "PORT", default_value_t = 80, value_parser = values::port)]
-    http_port: u16,
-    /// The port that serves HTTPS
-    #[arg(long, value_name = "PORT", default_value_t = 443, value_parser = values::port)]
-    https_port: u16,
+    /// The port that redirects to HTTPS (default: that of the folder's other sites, or 80)
+    #[arg(long, value_name = "PORT", value_parser = values::port)]
+    http_port: Option<u16>,
+    /// The port that serves HTTPS (default: that of the folder's other sites, or 443)
+    #[arg(long, value_name = "PORT", value_parser = values::port)]
+    https_port: Option<u16>,
     /// Use this certificate chain: PEM, leaf first
     #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<PathBuf>,
@@ -69,11 +70,15 @@ struct AcmeOptions {
 
 impl Init {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
+        let (host, aliases) =
+            self.host.split_first().ok_or_else(|| FatalError::usage("--host is missing"))?;
+        let (http_port, https_port) = Site::ports_in(&self.directory);
         let site = Site {
-            host: self.host.clone(),
+            host: host.clone(),
+            aliases: aliases.to_vec(),
             backend: self.to.clone(),
-            http_port: self.http_port,
-            https_port: self.https_port,
+            http_port: self.http_port.or(http_port).unwrap_or(80),
+            https_port: self.https_port.or(https_port).unwrap_or(443),
             certificate: self.certificate(),
         };
         output::print(&site.write(&self.directory)?.text(Paint::stdout()))?;

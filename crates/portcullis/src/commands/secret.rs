@@ -1,40 +1,125 @@
-//! `portcullis secret`: prints a TLS Secret made from PEM files.
+//! `portcullis secret`: prints the manifest of a Secret.
 
-use std::path::PathBuf;
+use std::fs::File;
+use std::io::{self, IsTerminal, Read};
+use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{ArgGroup, Args, ValueEnum};
 use portcullis_controller::FatalError;
-use portcullis_inspect::init::{PemFiles, tls_secret};
+use portcullis_files::{decode_text, describe_io_error};
+use portcullis_inspect::init::{Credentials, PasswordHash, PemFiles, credential_secret, tls_secret};
+use portcullis_telemetry::escape;
 
 use crate::exit::Outcome;
 use crate::output;
 
-/// Print the manifest of a TLS Secret for a PEM certificate and its key, after checking that they match
+/// Kubernetes' limit for a whole Secret.
+const MAX_INPUT_BYTES: u64 = 1 << 20;
+
+/// Print the manifest of a Secret: a TLS certificate, passwords, API keys or a client secret
 #[derive(Args, Debug)]
-#[command(after_help = "The output holds the private key: keep it from other users.
+#[command(group(ArgGroup::new("contents").required(true)))]
+#[command(
+    after_help = "Passwords and keys are asked for on a terminal. Otherwise they are read from standard input or
+--from-file, one on each line. The output is secret too: keep it from other users.
 
 Examples:
   (umask 077; portcullis secret www --cert fullchain.pem --key key.pem > www.yaml)
-  portcullis secret www -n edge --cert fullchain.pem --key key.pem | kubectl apply -f -")]
+  portcullis secret users --user ann --user bob > gateway/users.yaml
+  openssl rand -hex 32 | tee billing.key | portcullis secret api-keys --api-key billing | kubectl apply -f -"
+)]
 pub(crate) struct Secret {
     /// The name of the Secret
     #[arg(value_name = "NAME")]
     name: String,
-    /// The certificate chain in PEM, leaf first
+    /// A certificate chain in PEM, leaf first
+    #[arg(long, value_name = "FILE", group = "contents", requires = "key", conflicts_with = "from_file")]
+    cert: Option<PathBuf>,
+    /// The private key of --cert in PEM, without a passphrase; it may be the same file
+    #[arg(long, value_name = "FILE", requires = "cert", conflicts_with_all = ["user", "api_key", "oidc_client", "acme_key_id"])]
+    key: Option<PathBuf>,
+    /// The password of this user, in an htpasswd file for basicAuth (repeatable)
+    #[arg(long, value_name = "NAME", group = "contents")]
+    user: Vec<String>,
+    /// How passwords are hashed; Envoy needs sha1 (default: bcrypt)
+    #[arg(long, value_name = "HASH", conflicts_with_all = ["cert", "api_key", "oidc_client", "acme_key_id"])]
+    hash: Option<Hash>,
+    /// The API key of this client, for apiKeyAuth (repeatable)
+    #[arg(long, value_name = "CLIENT", group = "contents")]
+    api_key: Vec<String>,
+    /// The client secret for oidc
+    #[arg(long, group = "contents")]
+    oidc_client: bool,
+    /// The HMAC key with this ID, for the TLS option acmeExternalAccount
+    #[arg(long, value_name = "ID", group = "contents", allow_hyphen_values = true)]
+    acme_key_id: Option<String>,
+    /// Read the passwords or keys from this file
     #[arg(long, value_name = "FILE")]
-    cert: PathBuf,
-    /// The private key in PEM, without a passphrase; it may be the same file
-    #[arg(long, value_name = "FILE")]
-    key: PathBuf,
+    from_file: Option<PathBuf>,
     /// The namespace of the Secret (default: none is written)
     #[arg(short, long, value_name = "NAME")]
     namespace: Option<String>,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Hash {
+    Bcrypt,
+    Sha1,
+}
+
 impl Secret {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let files = PemFiles { certificate: self.cert.clone(), key: self.key.clone() };
-        output::print_verbatim(&tls_secret(&self.name, self.namespace.as_deref(), &files)?)?;
+        let namespace = self.namespace.as_deref();
+        let manifest = if let Some((certificate, key)) = self.cert.clone().zip(self.key.clone()) {
+            tls_secret(&self.name, namespace, &PemFiles { certificate, key })?
+        } else {
+            let credentials = self.credentials();
+            credential_secret(&self.name, namespace, &credentials, &self.values(&credentials)?)?
+        };
+        output::print_verbatim(&manifest)?;
         Ok(Outcome::Clean)
     }
+
+    fn credentials(&self) -> Credentials {
+        let hash = if self.hash == Some(Hash::Sha1) { PasswordHash::Sha1 } else { PasswordHash::Bcrypt };
+        match &self.acme_key_id {
+            Some(id) => Credentials::ExternalAccount(id.clone()),
+            None if self.oidc_client => Credentials::OidcClientSecret,
+            None if self.user.is_empty() => Credentials::ApiKeys(self.api_key.clone()),
+            None => Credentials::Passwords(self.user.clone(), hash),
+        }
+    }
+
+    fn values(&self, credentials: &Credentials) -> Result<Vec<String>, FatalError> {
+        let file = self.from_file.as_deref().filter(|path| *path != Path::new("-"));
+        let values = match file {
+            Some(path) => File::open(path).and_then(lines),
+            None if io::stdin().is_terminal() => {
+                let is_repeated = matches!(credentials, Credentials::Passwords(..));
+                credentials.value_names().iter().map(|name| prompt(name, is_repeated)).collect()
+            }
+            None => lines(io::stdin()),
+        };
+        let source = file.map_or_else(|| "the input".to_owned(), |path| path.display().to_string());
+        values
+            .map_err(|error| FatalError::new(format!("cannot read {source}: {}", describe_io_error(&error))))
+    }
+}
+
+/// A password is asked for twice, since nobody can read it from its hash.
+fn prompt(name: &str, is_repeated: bool) -> io::Result<String> {
+    let value = rpassword::prompt_password(format!("{}: ", escape::line(name)))?;
+    if is_repeated && rpassword::prompt_password("Once more: ")? != value {
+        return Err(io::Error::other("the two passwords differ"));
+    }
+    Ok(value)
+}
+
+fn lines(input: impl Read) -> io::Result<Vec<String>> {
+    let mut bytes = Vec::new();
+    if input.take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_INPUT_BYTES {
+        return Err(io::Error::other("it is larger than 1 MiB"));
+    }
+    let text = decode_text(&bytes).ok_or_else(|| io::Error::other("it is not text"))?;
+    Ok(text.trim_end_matches(['\r', '\n']).lines().map(str::to_owned).collect())
 }

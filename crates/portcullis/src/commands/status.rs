@@ -11,7 +11,7 @@ use portcullis_inspect::overview::Overview;
 use portcullis_inspect::render::{
     Paint, diagnostics_text, status_table, statuses_json_with_policies, statuses_text_with_policies,
 };
-use portcullis_inspect::{EffectivePolicies, Offline, mesh_nodes_text};
+use portcullis_inspect::{EffectivePolicies, Offline, RunningView, mesh_nodes_text};
 
 use crate::exit::{self, Outcome};
 use crate::options::{AccessOptions, ResolutionOptions, values};
@@ -25,18 +25,21 @@ const PROGRESS: &str = "Looking for problems";
 #[command(after_help = "Examples:
   portcullis status examples/quickstart
   portcullis status -o text examples/quickstart
-  portcullis status /etc/portcullis --admin 127.0.0.1:9975
+  portcullis status --admin 127.0.0.1:9975
   portcullis status -o json - < gateway.yaml
   portcullis status --context staging")]
 pub(crate) struct Status {
     /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
-    #[arg(value_name = "PATH", required_unless_present_any = ["kubeconfig", "context"], conflicts_with_all = ["kubeconfig", "context"])]
+    #[arg(value_name = "PATH", required_unless_present_any = ["from", "kubeconfig", "context", "admin"], conflicts_with_all = ["kubeconfig", "context"])]
     paths: Vec<PathBuf>,
+    /// The same as PATH (repeatable)
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["kubeconfig", "context"])]
+    from: Vec<PathBuf>,
     /// Resolve files for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
     #[arg(long, conflicts_with_all = ["kubeconfig", "context"])]
     envoy: bool,
-    /// Admin address of the process that serves these files, to show the ports that it cannot bind, the state of its
-    /// ACME certificates and the backends that are down
+    /// Admin address of a running process, to show the ports that it cannot bind, the state of its ACME certificates and
+    /// the backends that are down; without a PATH, its own configuration is shown
     #[arg(long, value_name = "ADDR", value_parser = values::resolved_address, conflicts_with_all = ["kubeconfig", "context"])]
     admin: Option<SocketAddr>,
     #[command(flatten)]
@@ -59,15 +62,19 @@ enum Format {
 
 impl Status {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let mut offline = self.access.read_cluster_or(&self.paths, self.envoy, self.resolution.settings())?;
+        let paths = [&self.paths[..], &self.from].concat();
+        let default = if std::io::stdout().is_terminal() { Format::Table } else { Format::Text };
+        let format = self.output.unwrap_or(default);
+        if let Some(admin) = self.admin.filter(|_| paths.is_empty()) {
+            return self.of_running(admin, format);
+        }
+        let mut offline = self.access.read_cluster_or(&paths, self.envoy, self.resolution.settings())?;
         if let Some(admin) = self.admin {
             offline.read_acme_states(admin)?;
         }
         let lacks_ports = self.admin.is_some_and(|admin| !offline.read_unavailable_ports(admin));
         let items = conditions::snapshot(offline.resolver.resolved());
         let policies = EffectivePolicies::of(&offline.resolver.resolved().model);
-        let default = if std::io::stdout().is_terminal() { Format::Table } else { Format::Text };
-        let format = self.output.unwrap_or(default);
         let running = self
             .admin
             .map(|admin| progress::show(PROGRESS, || Overview::of_running(&offline, admin)))
@@ -90,10 +97,22 @@ impl Status {
             );
         }
         print_notes(&offline, running.as_ref(), format);
-        if self.paths.is_empty() && offline.resolver.engine().mesh.is_some() {
+        if paths.is_empty() && offline.resolver.engine().mesh.is_some() {
             self.print_mesh_nodes(format)?;
         }
         Ok(exit::report_rejected(offline))
+    }
+
+    fn of_running(&self, admin: SocketAddr, format: Format) -> Result<Outcome, FatalError> {
+        self.resolution.forbid_without_files(self.envoy)?;
+        let fetch = |name| RunningView::Status.fetch(admin, &[("format", name)]);
+        match format {
+            Format::Table => output::print(fetch("table")?.as_str().unwrap_or_default())?,
+            Format::Text => output::print(fetch("text")?.as_str().unwrap_or_default())?,
+            Format::Json => output::print_json(&fetch("json")?)?,
+            Format::Yaml => output::print_yaml(&fetch("json")?)?,
+        }
+        Ok(Outcome::Clean)
     }
 
     /// JSON and YAML are left to the statuses.

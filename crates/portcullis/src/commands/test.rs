@@ -36,11 +36,11 @@ Examples:
   portcullis test examples/route-tests/routes.test.yaml
   kubectl kustomize overlays/prod | portcullis test routes.test.yaml --for cluster --from - --junit junit.xml")]
 pub(crate) struct Test {
-    /// Test files
-    #[arg(value_name = "FILE", required = true)]
+    /// Test files, or directories to search for them
+    #[arg(value_name = "PATH", required = true)]
     files: Vec<PathBuf>,
     /// Manifests: files and directories (*.yaml, *.yml, *.json, recursively); - reads standard input (repeatable;
-    /// default: the directories of the test files)
+    /// default: the directories that are named, or that have the test files)
     #[arg(long, value_name = "PATH")]
     from: Vec<PathBuf>,
     /// Also write the results to this file, as JUnit XML
@@ -94,8 +94,8 @@ impl Test {
     /// Reads the test files, or prints the errors of all of them.
     fn suites(&self) -> Result<Vec<TestSuite>, FatalError> {
         let (mut suites, mut errors) = (Vec::new(), Vec::new());
-        for file in &self.files {
-            match TestSuite::read(file) {
+        for file in self.test_files()? {
+            match TestSuite::read(&file) {
                 Ok(suite) => suites.push(suite),
                 Err(found) => errors.extend(found),
             }
@@ -107,11 +107,26 @@ impl Test {
         Err(FatalError::usage(format!("no case was run: {} in the test files", tally(&errors))))
     }
 
+    fn test_files(&self) -> Result<Vec<PathBuf>, FatalError> {
+        let mut files = Vec::new();
+        for path in &self.files {
+            let found =
+                if path.is_dir() { portcullis_files::test_files_in(path) } else { vec![path.clone()] };
+            if found.is_empty() {
+                let hint = "a test file is a *.yaml file that begins with `portcullisTest: v1`";
+                return Err(FatalError::usage(format!("{} has no test file", path.display())).hint(hint));
+            }
+            files.extend(found);
+        }
+        Ok(files)
+    }
+
     fn manifest_paths(&self) -> Vec<PathBuf> {
         if !self.from.is_empty() {
             return self.from.clone();
         }
-        let directories: BTreeSet<&Path> = self.files.iter().map(|file| directory_of(file)).collect();
+        let directories: BTreeSet<&Path> =
+            self.files.iter().map(|path| if path.is_dir() { path } else { directory_of(path) }).collect();
         directories.into_iter().map(Path::to_owned).collect()
     }
 }

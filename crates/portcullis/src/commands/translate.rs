@@ -19,8 +19,11 @@ use crate::{output, progress};
   portcullis translate --to xds -o json - < gateway.yaml")]
 pub(crate) struct Translate {
     /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
-    #[arg(value_name = "PATH", required = true)]
+    #[arg(value_name = "PATH", required_unless_present = "from")]
     paths: Vec<PathBuf>,
+    /// The same as PATH (repeatable)
+    #[arg(long, value_name = "PATH")]
+    from: Vec<PathBuf>,
     /// What to print: xds (Envoy's resources by type), model (the engine-neutral configuration) or bootstrap
     /// (Envoy's bootstrap, as an EnvoyProxy)
     #[arg(long, value_name = "FORM")]
@@ -50,10 +53,11 @@ enum Format {
 
 impl Translate {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
+        let paths = [&self.paths[..], &self.from].concat();
         let (json, offline) = progress::show_load(|| match self.to {
-            Form::Bootstrap => translate::to_bootstrap(&self.paths),
-            Form::Model => translate::to_model(&self.paths, self.resolution.settings()),
-            Form::Xds => translate::to_xds(&self.paths, self.port_offset, self.resolution.settings()),
+            Form::Bootstrap => translate::to_bootstrap(&paths),
+            Form::Model => translate::to_model(&paths, self.resolution.settings()),
+            Form::Xds => translate::to_xds(&paths, self.port_offset, self.resolution.settings()),
         })?;
         match self.output {
             Format::Yaml => output::print_yaml(&json)?,

@@ -1,6 +1,7 @@
 //! The options of `run` and `controller` that change what manifests resolve to, for the commands that do not serve.
 
 use clap::Args;
+use portcullis_controller::FatalError;
 use portcullis_inspect::ServingOptions;
 
 use super::{ExtensionOptions, MeshFlags, RateLimitOptions};
@@ -16,6 +17,19 @@ pub(crate) struct ResolutionOptions {
 }
 
 impl ResolutionOptions {
+    /// Fails if one was given, or `has_others`, although a running process resolves with its own.
+    pub(crate) fn forbid_without_files(&self, has_others: bool) -> Result<(), FatalError> {
+        if has_others || self.settings() != ServingOptions::default() {
+            return Err(FatalError::usage(
+                "with --admin and no files, the options of the running process apply",
+            )
+            .hint(
+                "leave out those about the engine, the resolution and the proxy's place, or name the files",
+            ));
+        }
+        Ok(())
+    }
+
     pub(crate) fn settings(&self) -> ServingOptions {
         ServingOptions {
             rate_limit_service: self.rate_limits.service(),

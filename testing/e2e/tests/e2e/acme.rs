@@ -76,9 +76,17 @@ struct Site {
 impl Site {
     /// `None` if a program is unavailable and the test may be skipped.
     fn init(engine: Engine, challenge: &str, lifetime: u32) -> Option<Site> {
+        Site::with_ca(engine, challenge, |folder| Pebble::start(folder, lifetime, None))
+    }
+
+    fn with_ca(
+        engine: Engine,
+        challenge: &str,
+        start: impl FnOnce(&std::path::Path) -> Pebble,
+    ) -> Option<Site> {
         let envoy = if engine == Engine::Envoy { Some(portcullis_envoy::for_test()?) } else { None };
         let folder = portcullis_golang::is_usable().then(|| tempfile::tempdir().unwrap())?;
-        let (pebble, app) = (Pebble::start(folder.path(), lifetime), Backend::named("app"));
+        let (pebble, app) = (start(folder.path()), Backend::named("app"));
         let options = [
             ("--host", HOST),
             ("--to", &app.address.to_string()),
@@ -204,6 +212,33 @@ fn a_certificate_is_issued_renewed_under_load_and_reused_after_a_restart() {
             }
         }
     });
+}
+
+/// RFC 8555 §7.3.4. No CA is contacted while the Secret is missing, and a corrected one is tried at once.
+#[test]
+fn a_ca_that_requires_an_external_account_issues_with_its_key() {
+    const KEY: &str = "zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ1-_";
+    let start = |folder: &std::path::Path| Pebble::start(folder, LONG_LIFETIME, Some(KEY));
+    let Some(site) = Site::with_ca(Engine::Native, "http-01", start) else { return };
+    let gateway = fs::read_to_string(site.path("site/gateway.yaml")).unwrap();
+    let option = "        options:\n          portcullis.dev/acmeExternalAccount: account\n";
+    fs::write(site.path("site/gateway.yaml"), gateway.replace("        options:\n", option)).unwrap();
+    let _running = site.run("first.log", &[]);
+    wait_for("the error", || {
+        site.log("first.log").contains("acmeExternalAccount: Secret/default/account does not exist")
+    });
+    assert_eq!(site.pebble.logged("/sign-me-up"), 0);
+    let set_key = |key: &str| {
+        fs::write(site.path("key"), key).unwrap();
+        let secret =
+            program::output(["secret", "account", "--acme-key-id", "kid", "--from-file", &site.path("key")]);
+        files::replace(site.path("site/account.yaml").as_ref(), &String::from_utf8(secret.stdout).unwrap());
+    };
+    set_key(&KEY.replace('z', "y"));
+    wait_for("the refusal", || site.log("first.log").contains("order failed"));
+    set_key(KEY);
+    wait_for("the certificate", || site.connect());
+    assert!(!site.log("first.log").contains(&KEY[1..]));
 }
 
 /// RFC 9773: the CA's window moves a renewal forward. The new process of a hot restart takes it over with the account.

@@ -17,7 +17,8 @@ fn portcullis(folder: &Path, line: &str) -> (i32, String, String) {
 
 fn git(folder: &Path, line: &str) -> String {
     let identity = ["-c", "user.name=test", "-c", "user.email=test@example.com"];
-    let output = Command::new("git").args(identity).args(line.split(' ')).current_dir(folder).output().unwrap();
+    let output =
+        Command::new("git").args(identity).args(line.split(' ')).current_dir(folder).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).unwrap()
 }
@@ -37,7 +38,8 @@ fn repository(from: &str, to: &str) -> TempDir {
     folder
 }
 
-const RENAMED_ROUTE: (&str, &str) = ("kind: HTTPRoute\nmetadata:\n  name: shop", "kind: HTTPRoute\nmetadata:\n  name: store");
+const RENAMED_ROUTE: (&str, &str) =
+    ("kind: HTTPRoute\nmetadata:\n  name: shop", "kind: HTTPRoute\nmetadata:\n  name: store");
 
 #[test]
 fn a_lost_protection_is_reported_as_the_manual_shows() {
@@ -54,9 +56,14 @@ fn explain_confirms_the_sample() {
     let folder = repository(RENAMED_ROUTE.0, RENAMED_ROUTE.1);
     let json = |line: &str| serde_json::from_str::<Value>(&portcullis(folder.path(), line).1).unwrap();
     let change = json("diff git:HEAD edge -o json")["changes"][0].clone();
-    assert_eq!([&change["kind"], &change["lostProtections"]], [&json!("lostProtection"), &json!(["authentication"])]);
-    let explain = format!("explain {} --from edge -o json", change["requests"][0]["sample"]["url"].as_str().unwrap());
-    let is_guarded = || json(&explain)["filters"].as_array().unwrap().iter().any(|filter| filter["type"] == "BasicAuth");
+    assert_eq!(
+        [&change["kind"], &change["lostProtections"]],
+        [&json!("lostProtection"), &json!(["authentication"])]
+    );
+    let explain =
+        format!("explain {} --from edge -o json", change["requests"][0]["sample"]["url"].as_str().unwrap());
+    let is_guarded =
+        || json(&explain)["filters"].as_array().unwrap().iter().any(|filter| filter["type"] == "BasicAuth");
     assert!(!is_guarded());
     git(folder.path(), "restore .");
     assert!(is_guarded());
@@ -79,6 +86,10 @@ fn exit_codes_tell_changes_from_lost_protections_and_bad_input() {
     ] {
         let (got, output, errors) = portcullis(repository(from, to).path(), &format!("diff {line}"));
         let text = output + &errors;
-        assert_eq!((got, text.contains(expected), text.is_empty()), (code, true, expected.is_empty()), "{line}: {text}");
+        assert_eq!(
+            (got, text.contains(expected), text.is_empty()),
+            (code, true, expected.is_empty()),
+            "{line}: {text}"
+        );
     }
 }

@@ -1,10 +1,12 @@
 //! `init` and `secret`: the printed commands serve the application, and bad input leaves nothing behind.
 
 use std::fs;
+use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::UnixListener;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
 use portcullis_e2e::transcript::Step;
 use portcullis_e2e::{Backend, CertAndKey, Portcullis, TestCa, http, ports, program};
@@ -79,6 +81,162 @@ fn the_printed_commands_serve_the_application_over_https_on_both_engines() {
         assert_eq!(curl(printed(&text, "curl ")), "hello", "{engine}");
         assert_redirects(port, https_port);
     }
+}
+
+/// Responds to each request on a Unix socket with `text`.
+fn serve_on_socket(path: &Path, text: &'static str) {
+    let listener = UnixListener::bind(path).unwrap();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let head = std::io::BufRead::lines(std::io::BufReader::new(&stream));
+            head.map_while(Result::ok).take_while(|line| !line.is_empty()).for_each(drop);
+            let _ = write!(
+                stream,
+                "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{text}",
+                text.len()
+            );
+        }
+    });
+}
+
+#[test]
+fn further_sites_join_a_running_gateway_and_share_a_ca_only_within_its_domain() {
+    let (folder, app) = (tempfile::tempdir().unwrap(), Backend::named("first"));
+    let (root, socket) = (folder.path().join("sites"), folder.path().join("blog.sock"));
+    let (port, https_port, to) = (ports::free(), ports::free(), app.address.port());
+    serve_on_socket(&socket, "blog");
+    let init = |arguments: String| stdout_in(folder.path(), &format!("init {}{arguments}", root.display()));
+    let first = init(format!(" --host {HOST} --to {to} --http-port {port} --https-port {https_port}"));
+    let _gateway = Portcullis::documented(&format!("{} --bind 127.0.0.1", printed(&first, "portcullis ")));
+    let blog = init(format!(" --host blog.test,www.blog.test --to unix:{}", socket.display()));
+    let api = init(format!("/api --host api.{HOST} --to {to}"));
+    assert_eq!(
+        names(&root.join("blog.test")),
+        [".gitignore", "app.yaml", "ca.crt", "ca.key", "certificate.yaml", "gateway.yaml"]
+    );
+    assert_eq!(names(&root.join("api")), [".gitignore", "app.yaml", "certificate.yaml", "gateway.yaml"]);
+    let alias =
+        printed(&blog, "curl ").replace(" blog.test", " www.blog.test").replace("//blog", "//www.blog");
+    for (request, body) in
+        [(printed(&blog, "curl "), "blog"), (&alias, "blog"), (printed(&api, "curl "), "first")]
+    {
+        wait_for(request, || curl(request) == body);
+    }
+    assert_eq!(curl(printed(&first, "curl ")), "first");
+    assert_redirects(port, https_port);
+    assert_eq!(run_in(&root, "check --strict .").status.code(), Some(0));
+
+    let again = run_in(folder.path(), "init sites --host www.blog.test --to 1");
+    assert!(String::from_utf8_lossy(&again.stderr).starts_with("error: sites serves www.blog.test already"));
+    assert!(!root.join("www.blog.test").exists());
+}
+
+/// The exit code and the output of `secret` with this standard input.
+fn secret(arguments: &str, input: &str) -> (Option<i32>, String) {
+    let mut command = Command::new(program::binary());
+    command
+        .arg("secret")
+        .args(arguments.split(' '))
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
+    let output = child.wait_with_output().unwrap();
+    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+#[test]
+fn the_manual_protects_only_the_admin_pages_with_a_password_from_secret() {
+    let (folder, app) = (tempfile::tempdir().unwrap(), Backend::named("hello"));
+    let (site, port) = (folder.path().join("gateway"), ports::free());
+    let ports = format!("--http-port {} --https-port {port}", ports::free());
+    let text = stdout_in(
+        folder.path(),
+        &format!("init {} --host {HOST} --to {} {ports}", site.display(), app.address),
+    );
+    let page = fs::read_to_string(program::root().join("docs/tasks/password-protection.md")).unwrap();
+    fs::write(
+        site.join("admin.yaml"),
+        portcullis_e2e::transcript::fenced(&page, "<!-- test: admin -->").join("\n"),
+    )
+    .unwrap();
+    // As Notepad saves it.
+    fs::write(
+        site.join("users.yaml"),
+        secret("users --user ann --user bob", "\u{feff}one two\r\nthree\r\n").1,
+    )
+    .unwrap();
+    let _gateway = Portcullis::documented(&format!("{} --bind 127.0.0.1", printed(&text, "portcullis ")));
+    let status = |path: &str, user: &str| {
+        curl(&format!("-o /dev/null -w '%{{http_code}}' -u '{user}' {}{path}", printed(&text, "curl ")))
+    };
+    let statuses = [("", "a:b"), ("admin", "ann:three"), ("admin/x", "ann:one two"), ("admin", "bob:three")];
+    assert_eq!(statuses.map(|(path, user)| status(path, user)), ["200", "401", "200", "200"]);
+}
+
+#[test]
+fn secrets_have_the_keys_that_policies_read_and_bad_input_is_not_quoted() {
+    let long = "s3cret".repeat(13);
+    for (arguments, input, code, expected) in [
+        // `ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=`, as `htpasswd -nbs ann password` prints it.
+        (
+            "a --user ann --hash sha1",
+            "password",
+            0,
+            "\".htpasswd\": YW5uOntTSEF9VzZwaDVNbTVQejhHZ2lVTGJQZ3pHMzdtajlnPQo=\n",
+        ),
+        ("a --api-key billing --api-key 7", "k\nl\n", 0, "  billing: aw==\n  \"7\": bA==\n"),
+        ("a --oidc-client", "k\n", 0, "  client-secret: aw==\n"),
+        ("a --user ann --user bob", "s3cret\n", 2, "the input has 1 lines, and should have 2"),
+        ("a --user ann --user ann", "s3cret\ns3cret", 2, "Password for ann: the name is given twice"),
+        ("a --user a:b", "s3cret", 2, "\"a:b\" cannot be a user name"),
+        ("a --user ann", &long, 2, "bcrypt takes at most 72 bytes"),
+        ("a --api-key a/b", "s3cret", 2, "error: data"),
+        ("a --oidc-client --user ann", "", 2, "cannot be used with"),
+        ("a --oidc-client --from-file absent", "", 1, "cannot read absent: no such file or directory"),
+    ] {
+        let (got, output) = secret(arguments, input);
+        assert_eq!(
+            (got, output.contains(expected), output.contains("s3cret")),
+            (Some(code), true, false),
+            "{arguments}: {output}"
+        );
+    }
+}
+
+#[test]
+fn with_an_admin_address_status_and_explain_need_no_files() {
+    let (example, offset) = (program::root().join("examples/route-tests"), ports::free_offset(&[80, 443]));
+    let running = Portcullis::run(&example, ["--port-offset", &offset.to_string()]);
+    for command in [
+        "status -o text",
+        "explain POST https://shop.localhost/admin -H x-a:b",
+        "explain http://shop.localhost -o json",
+    ] {
+        let remote = stdout_in(&example, &format!("{command} --admin {}", running.admin));
+        let from_files = String::from_utf8(run_in(&example, &format!("{command} . --admin {}", running.admin)).stdout).unwrap();
+        assert_eq!((remote.contains("shop"), &remote), (true, &from_files), "{command}");
+    }
+    assert_eq!(run_in(&example, &format!("status --envoy --admin {}", running.admin)).status.code(), Some(2));
+    let redirect = running.admin_get("/").unwrap();
+    assert_eq!((redirect.status, redirect.header("location")), (302, Some("/ui/")));
+}
+
+#[test]
+fn commands_take_a_path_with_and_without_from_and_test_takes_a_folder() {
+    let examples = program::root().join("examples");
+    for command in ["check", "status", "translate --to model", "explain http://shop.localhost/"] {
+        assert_eq!(
+            stdout_in(&examples, &format!("{command} route-tests")),
+            stdout_in(&examples, &format!("{command} --from route-tests"))
+        );
+    }
+    assert_eq!(
+        stdout_in(&examples, "test route-tests"),
+        stdout_in(&examples, "test route-tests/routes.test.yaml")
+    );
+    assert_eq!(run_in(&examples, "test quickstart").status.code(), Some(2));
 }
 
 #[test]

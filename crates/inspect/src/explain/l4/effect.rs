@@ -9,23 +9,29 @@ use crate::explain::effect::{AUTHORIZATION, Effect, Winner};
 impl Effect {
     pub(crate) fn of_connection(query: &ConnectionQuery, model: &Model) -> Effect {
         let (mut effect, explanation) = (Effect::default(), explain(model, query));
-        let Explanation { served_by: Some((listener, route)), tls_mode, tls, policies, backends, .. } = &explanation else {
+        let Explanation { served_by: Some((listener, route)), tls_mode, tls, policies, backends, .. } =
+            &explanation
+        else {
             return effect;
         };
-        let result = if *tls_mode == Some(TlsMode::Terminate) { "decrypted and forwarded" } else { "forwarded" };
+        let result =
+            if *tls_mode == Some(TlsMode::Terminate) { "decrypted and forwarded" } else { "forwarded" };
         effect.add("result", result.to_owned());
         effect.is_allowed = true;
         effect.add_certificate(tls.as_ref());
         effect.add_policies(policies);
         effect.add_client_validation(listener);
         effect.add_backend_tls(&route.backends, model);
-        effect.protections.extend(route.authorization.iter().filter(|rules| rules.restricts_access()).map(|_| AUTHORIZATION));
+        effect.protections.extend(
+            route.authorization.iter().filter(|rules| rules.restricts_access()).map(|_| AUTHORIZATION),
+        );
         for backend in backends.iter().filter(|backend| backend.weight > 0) {
             let share = (!backend.fallback).then_some(backend.share);
             effect.add_backend((&backend.object, backend.port), share, &backend.endpoints, backend.reason);
         }
         let hostnames = route.hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname));
-        let hostname = hostnames.filter(|hostname| hostname.matches(&query.host)).max_by_key(|hostname| hostname.rank());
+        let hostname =
+            hostnames.filter(|hostname| hostname.matches(&query.host)).max_by_key(|hostname| hostname.rank());
         let scope = format!("host {}", hostname.unwrap_or(&listener.hostname));
         effect.winner = Some(Winner { route: route.origin.clone(), rule: 0, scope });
         effect

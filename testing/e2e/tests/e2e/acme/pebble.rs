@@ -35,7 +35,8 @@ pub(super) struct Pebble {
 
 impl Pebble {
     /// Starts a CA whose certificates are valid for this many seconds.
-    pub(super) fn start(folder: &Path, lifetime: u32) -> Pebble {
+    /// With `hmac_key`, it requires an external account with the ID `kid`.
+    pub(super) fn start(folder: &Path, lifetime: u32, hmac_key: Option<&str>) -> Pebble {
         let [api, management, http_port, https_port] = [(); 4].map(|()| ports::free());
         let server_ca = TestCa::default();
         let server = server_ca.issue(&["localhost"]);
@@ -47,6 +48,7 @@ impl Pebble {
             "listenAddress": loopback(api), "managementListenAddress": loopback(management),
             "certificate": write("pebble.crt", &server.certificate), "privateKey": write("pebble.key", &server.key),
             "httpPort": http_port, "tlsPort": https_port,
+            "externalAccountBindingRequired": hmac_key.is_some(), "externalAccountMACKeys": hmac_key.map(|key| json!({"kid": key})),
             "keyAlgorithm": "ecdsa", "profiles": {"default": {"validityPeriod": lifetime}},
         }});
         let log = folder.join("pebble.log");

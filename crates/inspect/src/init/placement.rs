@@ -1,0 +1,177 @@
+//! Where a site's files go, and what its objects are called.
+//!
+//! A further site gets a directory, a Gateway and names of its own, so no existing file is edited. From files, Gateways share
+//! ports by their hostnames.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use portcullis_api::{Diagnostic, Kind, Object, ObjectKey, Severity};
+use portcullis_controller_core::FatalError;
+use portcullis_files::LoadResult;
+use portcullis_resolve::Engine;
+
+use super::folder::NewFile;
+use super::{Site, manifests};
+use crate::check::Report;
+use crate::offline::{Offline, ServingOptions};
+
+/// The longest name of a Service.
+const MAX_LABEL_BYTES: usize = 63;
+
+pub(super) struct Placement {
+    /// The folder that `run` is given.
+    pub(super) root: PathBuf,
+    /// The site's own. It is the root for the first site.
+    pub(super) directory: PathBuf,
+    /// What the names of a further site begin with.
+    prefix: Option<String>,
+    /// The class of the root's Gateway.
+    pub(super) class: Option<String>,
+}
+
+/// The folder with the sites that a new one in `directory` would be served with, and their objects.
+fn existing(directory: &Path) -> Option<(&Path, LoadResult)> {
+    let with_gateway = |folder: &Path| {
+        Some(portcullis_files::load(&[folder.to_owned()])).filter(|loaded| gateways(loaded).next().is_some())
+    };
+    let parent =
+        directory.parent().map(|parent| if parent.as_os_str().is_empty() { Path::new(".") } else { parent });
+    let is_ours = |folder: &&Path| {
+        fs::read_to_string(folder.join("gateway.yaml")).is_ok_and(|text| text.starts_with(manifests::HEADER))
+    };
+    let folders = parent.filter(is_ours).into_iter().chain(directory.is_dir().then_some(directory));
+    folders.into_iter().find_map(|folder| Some((folder, with_gateway(folder)?)))
+}
+
+fn gateways(loaded: &LoadResult) -> impl Iterator<Item = &portcullis_api::gateway::Gateway> {
+    loaded
+        .objects
+        .iter()
+        .filter_map(|object| if let Object::Gateway(gateway) = object { Some(&**gateway) } else { None })
+}
+
+pub(super) fn ports(directory: &Path) -> (Option<u16>, Option<u16>) {
+    let Some((_, loaded)) = existing(directory) else { return (None, None) };
+    let listeners = || gateways(&loaded).flat_map(|gateway| &gateway.spec.listeners);
+    let port = |protocol: &str| {
+        listeners().find(|listener| listener.protocol.as_str() == protocol).map(|it| it.port.get())
+    };
+    (port("HTTP"), port("HTTPS"))
+}
+
+impl Placement {
+    pub(super) fn find(directory: &Path, site: &Site) -> Result<Placement, FatalError> {
+        let Some((root, loaded)) = existing(directory) else {
+            return Ok(Placement {
+                root: directory.to_owned(),
+                directory: directory.to_owned(),
+                prefix: None,
+                class: None,
+            });
+        };
+        let listeners = gateways(&loaded).flat_map(|gateway| &gateway.spec.listeners);
+        let served: BTreeSet<&str> = listeners.filter_map(|listener| listener.hostname.as_deref()).collect();
+        if let Some(host) = site.hosts().find(|host| served.contains(host.as_str())) {
+            return Err(FatalError::new(format!(
+                "{} serves {host} already; nothing was written",
+                root.display()
+            ))
+            .hint("edit that site's files, or remove them first"));
+        }
+        let keys: Vec<ObjectKey> = loaded.objects.iter().map(Object::key).collect();
+        let class =
+            gateways(&loaded).next().map(|gateway| gateway.spec.gateway_class_name.as_str().to_owned());
+        let directory = if root == directory { root.join(site.host.as_str()) } else { directory.to_owned() };
+        Ok(Placement {
+            root: root.to_owned(),
+            directory,
+            prefix: Some(prefix(site.host.as_str(), &keys)),
+            class,
+        })
+    }
+
+    pub(super) fn is_first(&self) -> bool {
+        self.prefix.is_none()
+    }
+
+    /// The name that an object has in the first site, or else the site's own name with a suffix.
+    pub(super) fn name(&self, first: &str, suffix: &str) -> String {
+        self.prefix.as_ref().map_or_else(|| first.to_owned(), |prefix| format!("{prefix}{suffix}"))
+    }
+
+    /// Checks the new manifests as `check` would, and returns their warnings. An error can only come from an argument, or
+    /// from a conflict with another site.
+    pub(super) fn check(&self, files: &[NewFile]) -> Result<Vec<Diagnostic>, FatalError> {
+        let manifests =
+            files.iter().filter(|file| file.name.ends_with(".yaml")).map(|file| file.text.as_str());
+        let text = manifests.collect::<Vec<_>>().join("---\n");
+        let mut found =
+            if self.is_first() { Report::for_text(&text).diagnostics } else { self.new_diagnostics(&text) };
+        if let Some(error) = found.iter().find(|found| found.is_error()) {
+            return Err(FatalError::usage(error.message.clone()));
+        }
+        found.retain(|found| found.severity() == Severity::Warning);
+        Ok(found)
+    }
+
+    /// Those that the root does not have without these manifests.
+    fn new_diagnostics(&self, text: &str) -> Vec<Diagnostic> {
+        let diagnostics = |text: &str| {
+            let mut loaded = portcullis_files::read("-".as_ref(), text.as_bytes());
+            // The root's Namespace may have labels, which the implicit one lacks.
+            loaded.objects.extend(portcullis_files::load(std::slice::from_ref(&self.root)).objects);
+            Offline::from_loaded(loaded, ServingOptions::default(), |_| Engine::native_from_files())
+                .diagnostics()
+        };
+        let (before, mut after) = (diagnostics(""), diagnostics(text));
+        after.retain(|found| {
+            !before
+                .iter()
+                .any(|old| (old.rule, &old.object, &old.path) == (found.rule, &found.object, &found.path))
+        });
+        after
+    }
+}
+
+/// A name that a Service may have, and that no object has with any of the suffixes.
+fn prefix(host: &str, keys: &[ObjectKey]) -> String {
+    let mut base = host.replace('.', "-");
+    if !base.starts_with(|char: char| char.is_ascii_lowercase()) {
+        base.insert_str(0, "site-");
+    }
+    base.truncate(MAX_LABEL_BYTES - "-9999".len());
+    let base = base.trim_end_matches('-');
+    let is_taken = |name: &String| {
+        let mut rests = keys
+            .iter()
+            .filter(|key| key.kind != Kind::Namespace)
+            .filter_map(|key| key.name.strip_prefix(name.as_str()));
+        rests.any(|rest| rest.is_empty() || manifests::SUFFIXES.contains(&rest))
+    };
+    let numbered = (2..=keys.len() + 2).map(|number| format!("{base}-{number}"));
+    [base.to_owned()].into_iter().chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_names_of_a_further_site_are_valid_and_unused() {
+        let keys = [
+            ObjectKey::new(Kind::Service, "default", "a-b-test"),
+            ObjectKey::new(Kind::Secret, "default", "app-certificate"),
+        ];
+        for (host, expected) in [
+            ("blog.test", "blog-test"),
+            ("a.b.test", "a-b-test-2"),
+            ("app", "app-2"),
+            ("1.test", "site-1-test"),
+        ] {
+            assert_eq!(prefix(host, &keys), expected);
+        }
+        assert_eq!(prefix(&format!("{}.{}", "a".repeat(57), "b".repeat(60)), &[]), "a".repeat(57));
+    }
+}

@@ -1,0 +1,129 @@
+//! The Secrets that SecurityPolicies and ACME accounts refer to.
+
+use std::path::Path;
+
+use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use portcullis_controller_core::FatalError;
+
+use super::manifests;
+
+/// That of `htpasswd -B -C 10`. The proxy computes it once for each login.
+const BCRYPT_COST: u32 = 10;
+/// bcrypt would ignore the rest.
+const MAX_BCRYPT_BYTES: usize = 72;
+
+/// What a Secret holds.
+#[derive(Clone, Debug)]
+pub enum Credentials {
+    /// The passwords of these users, for `basicAuth`.
+    Passwords(Vec<String>, PasswordHash),
+    /// The keys of these clients, for `apiKeyAuth`.
+    ApiKeys(Vec<String>),
+    /// The client secret for `oidc`.
+    OidcClientSecret,
+    /// The HMAC key of an ACME external account with this key ID.
+    ExternalAccount(String),
+}
+
+/// How passwords are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PasswordHash {
+    /// Only the native proxy verifies it.
+    Bcrypt,
+    /// Unsalted SHA-1, the only one that Envoy verifies.
+    Sha1,
+}
+
+impl Credentials {
+    /// What each of the values that it needs is, for a prompt.
+    pub fn value_names(&self) -> Vec<String> {
+        match self {
+            Credentials::Passwords(users, _) => {
+                users.iter().map(|user| format!("Password for {user}")).collect()
+            }
+            Credentials::ApiKeys(clients) => {
+                clients.iter().map(|client| format!("API key of {client}")).collect()
+            }
+            Credentials::OidcClientSecret => vec!["Client secret".to_owned()],
+            Credentials::ExternalAccount(_) => vec!["HMAC key".to_owned()],
+        }
+    }
+}
+
+/// The manifest of a Secret, with one of `values` for each of the [names](Credentials::value_names).
+///
+/// # Errors
+/// If a name is invalid or repeated, or a value is missing, empty or too long. No message quotes a value.
+pub fn credential_secret(
+    name: &str,
+    namespace: Option<&str>,
+    credentials: &Credentials,
+    values: &[String],
+) -> Result<String, FatalError> {
+    let names = credentials.value_names();
+    if values.len() != names.len() {
+        let message = format!("the input has {} lines, and should have {}", values.len(), names.len());
+        return Err(
+            FatalError::usage(message).hint(format!("write one line for each of: {}", names.join("; ")))
+        );
+    }
+    for (index, (name, value)) in names.iter().zip(values).enumerate() {
+        if names.iter().take(index).any(|other| other == name) {
+            return Err(FatalError::usage(format!("{name}: the name is given twice")));
+        } else if value.is_empty() || value.contains(char::is_control) {
+            return Err(FatalError::usage(format!("{name}: it is empty, or has a control character")));
+        }
+    }
+    let entry = |key: &str, value: String| (key.to_owned(), value);
+    let data: Vec<(String, String)> = match credentials {
+        Credentials::Passwords(users, hash) => {
+            let lines = users.iter().zip(values).map(|(user, password)| htpasswd_line(user, password, *hash));
+            vec![entry(".htpasswd", lines.collect::<Result<_, _>>()?)]
+        }
+        Credentials::ApiKeys(clients) => clients.iter().cloned().zip(values.iter().cloned()).collect(),
+        Credentials::OidcClientSecret => vec![entry("client-secret", values.concat())],
+        Credentials::ExternalAccount(id) => {
+            vec![entry("key-id", id.clone()), entry("hmac-key", values.concat())]
+        }
+    };
+    validated(manifests::secret_of(
+        name,
+        namespace,
+        "Opaque",
+        data.iter().map(|(key, value)| (key.as_str(), value.as_str())),
+    ))
+}
+
+fn htpasswd_line(user: &str, password: &str, hash: PasswordHash) -> Result<String, FatalError> {
+    if user.is_empty()
+        || user.starts_with('#')
+        || user.trim() != user
+        || user.contains(|char: char| char == ':' || char.is_control())
+    {
+        return Err(FatalError::usage(format!("{user:?} cannot be a user name")));
+    }
+    let hash = match hash {
+        PasswordHash::Sha1 => format!(
+            "{{SHA}}{}",
+            BASE64_STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, password.as_bytes()))
+        ),
+        PasswordHash::Bcrypt if password.len() > MAX_BCRYPT_BYTES => {
+            return Err(FatalError::usage(format!(
+                "Password for {user}: bcrypt takes at most {MAX_BCRYPT_BYTES} bytes"
+            )));
+        }
+        PasswordHash::Bcrypt => bcrypt::hash(password, BCRYPT_COST)
+            .map_err(|error| FatalError::new(format!("cannot hash the password: {error}")))?,
+    };
+    Ok(format!("{user}:{hash}\n"))
+}
+
+/// The manifest, if an API server would accept it.
+pub(super) fn validated(manifest: String) -> Result<String, FatalError> {
+    let loaded = portcullis_files::read(Path::new("-"), manifest.as_bytes());
+    match loaded.diagnostics.iter().find(|found| found.is_error()) {
+        Some(error) => Err(FatalError::usage(format!("{}: {}", error.path, error.message))),
+        None => Ok(manifest),
+    }
+}
