@@ -1,15 +1,23 @@
-//! A cluster with the mesh: kube-proxy, CoreDNS, the chart's release, and the mesh tests' echo image.
+//! A cluster with the mesh: kube-proxy, CoreDNS, the chart's release, the mesh tests' echo image, and pods
+//! to call from.
 
-use std::{collections::BTreeMap, fs};
+use std::{collections::BTreeMap, fs, io, time::Duration};
 
 use k8s_openapi::api::core::v1::Pod;
+use kube::{
+    Api, Client, ResourceExt,
+    api::{ListParams, PostParams},
+    runtime::wait::{await_condition, conditions::is_pod_running},
+};
 use portcullis_golang::{Module, Output, Program};
-use portcullis_testkit::workspace;
+use portcullis_testkit::{wait_for_async, workspace};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 use crate::{
-    Cluster, Error, IpFamilies, Networking, Options, chart, cluster::start::Additions, controller, programs,
+    Cgroup, Cluster, Error, IpFamilies, Networking, Options, chart, cluster::start::Additions, controller,
+    programs,
 };
 
 /// The name of the release, of its namespace, of the controller's Deployment and of the XMesh.
@@ -28,6 +36,8 @@ pub const ECHO_IMAGE: &str = "registry.k8s.io/gateway-api/conformance/echo-advan
 const ECHO_SOURCES: &str = "testing/conformance/echo-advanced";
 
 const TOOLCHAIN: &str = "go1.27.3";
+
+const POD_TIMEOUT: Duration = Duration::from_secs(60);
 
 const VALUES: &str = "{replicas: 1, fleet: {engine: native}, mesh: {enabled: true}}";
 
@@ -87,6 +97,60 @@ impl Cluster {
         }
         Ok(sections.join("\n"))
     }
+}
+
+/// Creates a pod with one container.
+///
+/// # Panics
+/// If the API server keeps rejecting it.
+pub async fn create_pod(pods: &Api<Pod>, name: &str, labels: Value, container: Value) {
+    let spec = json!({"containers": [container], "automountServiceAccountToken": false});
+    let pod = json!({"metadata": {"name": name, "labels": labels}, "spec": spec});
+    // It is refused until the namespace has its ServiceAccount.
+    wait_for_async("the pod is created", async || {
+        let pod = Pod::deserialize(&pod).map_err(kube::Error::SerdeError)?;
+        pods.create(&PostParams::default(), &pod).await
+    })
+    .await;
+}
+
+/// Starts a pod that does nothing, for [`Cluster::in_pod_network`].
+///
+/// # Errors
+/// If it does not start in time.
+pub async fn start_idle_pod(pods: &Api<Pod>, name: &str, labels: Value) -> Result<Pod, Error> {
+    let idle = json!({"name": "idle", "image": ECHO_IMAGE, "command": ["sleep", "infinity"]});
+    create_pod(pods, name, labels, idle).await;
+    match timeout(POD_TIMEOUT, await_condition(pods.clone(), name, is_pod_running())).await {
+        Ok(Ok(Some(pod))) => Ok(pod),
+        other => Err(Error::Measurement(format!("pod {name} is not running: {other:?}"))),
+    }
+}
+
+/// The DaemonSet's only pod.
+///
+/// # Errors
+/// If there is none, or several.
+pub async fn daemon_pod(client: Client) -> Result<Pod, Error> {
+    let selector = ListParams::default().labels(&format!("app.kubernetes.io/name={DAEMON_SET}"));
+    let pods = Api::<Pod>::namespaced(client, NAME).list(&selector).await?.items;
+    let [pod] = pods.try_into().map_err(|pods: Vec<Pod>| {
+        let names: Vec<String> = pods.iter().map(ResourceExt::name_any).collect();
+        Error::Measurement(format!("the DaemonSet has the pods {names:?}"))
+    })?;
+    Ok(pod)
+}
+
+/// The Portcullis process in the cgroup of a container, which also holds runc.
+///
+/// # Errors
+/// If it is not running.
+pub fn process(container: &Cgroup) -> Result<i32, Error> {
+    let is_ours = |pid: &i32| {
+        fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.starts_with(b"/portcullis\0"))
+    };
+    let ours = |pids: Vec<i32>| pids.into_iter().find(is_ours).ok_or(io::ErrorKind::NotFound.into());
+    container.processes().and_then(ours).map_err(Error::file(container.path()))
 }
 
 /// Istio at the version that runs in place of [`ECHO_IMAGE`].

@@ -1,31 +1,22 @@
 //! A cluster with the mesh and the objects of `site.yaml`, and functions to add clients and to reach the DaemonSet.
 
 use std::{
-    fs,
     net::{IpAddr, SocketAddr},
     process::Command,
 };
 
 use k8s_openapi::api::core::v1::{Pod, Service};
-use kube::{
-    Api, ResourceExt,
-    api::{ListParams, PostParams},
-    runtime::wait::{await_condition, conditions::is_pod_running},
-};
+use kube::Api;
 use portcullis_cluster_testing::{
     Cgroup, IpFamilies, controller, is_possible,
     mesh::{self, ECHO_IMAGE, ENROLMENT_LABEL},
 };
-use portcullis_testkit::{wait_for, wait_for_async};
+use portcullis_testkit::wait_for;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
-use tokio::time::timeout;
 
 use super::client::{Response, get};
-use crate::{
-    controller::fixture::{Fixture, TIMEOUT},
-    shared::ClusterGuard,
-};
+use crate::{controller::fixture::Fixture, shared::ClusterGuard};
 
 /// The enrolled namespace.
 pub(super) const SHOP: &str = "shop";
@@ -61,7 +52,7 @@ impl Mesh {
         for server in [STABLE, CANARY] {
             let probe = json!({"tcpSocket": {"port": 8080}, "periodSeconds": 1});
             let echo = json!({"name": "echo", "image": ECHO_IMAGE, "args": ["--port=8080"], "readinessProbe": probe});
-            mesh.create_pod(SHOP, server, json!({"app": server}), echo).await;
+            mesh::create_pod(&mesh.pods(SHOP), server, json!({"app": server}), echo).await;
         }
         mesh.fixture.cluster.install_mesh().unwrap();
         mesh.await_servers().await;
@@ -86,21 +77,9 @@ impl Mesh {
         Api::namespaced(self.fixture.client.clone(), namespace)
     }
 
-    async fn create_pod(&self, namespace: &str, name: &str, labels: Value, container: Value) {
-        let spec = json!({"containers": [container], "automountServiceAccountToken": false});
-        let pod = serde_json::from_value(json!({"metadata": {"name": name, "labels": labels}, "spec": spec}))
-            .unwrap();
-        let pods = self.pods(namespace);
-        // It is refused until the namespace has its ServiceAccount.
-        wait_for_async("the pod is created", async || pods.create(&PostParams::default(), &pod).await).await;
-    }
-
     /// Starts a pod that does nothing, in whose network the test opens connections.
     pub(super) async fn idle_pod(&self, namespace: &str, name: &str, labels: Value) -> Pod {
-        let idle = json!({"name": "idle", "image": ECHO_IMAGE, "command": ["sleep", "infinity"]});
-        self.create_pod(namespace, name, labels, idle).await;
-        let running = await_condition(self.pods(namespace), name, is_pod_running());
-        timeout(TIMEOUT, running).await.expect("the pod is not running").unwrap().unwrap()
+        mesh::start_idle_pod(&self.pods(namespace), name, labels).await.unwrap()
     }
 
     /// Starts a pod and waits until it is enrolled. It has not called a backend through the proxy.
@@ -144,10 +123,7 @@ impl Mesh {
 
     /// The DaemonSet's only pod.
     pub(super) async fn daemon_pod(&self) -> Pod {
-        let selector = ListParams::default().labels(&format!("app.kubernetes.io/name={}", mesh::DAEMON_SET));
-        let pods = self.pods(mesh::NAME).list(&selector).await.unwrap().items;
-        assert_eq!(pods.len(), 1, "{:?}", pods.iter().map(ResourceExt::name_any).collect::<Vec<_>>());
-        pods[0].clone()
+        mesh::daemon_pod(self.fixture.client.clone()).await.unwrap()
     }
 
     /// Its container `agent` or `proxy`.
@@ -165,12 +141,9 @@ impl Drop for Mesh {
 }
 
 impl Container {
-    /// The Portcullis process. The cgroup also holds runc.
+    /// The Portcullis process.
     pub(super) fn process(&self) -> i32 {
-        let is_ours = |pid: &i32| {
-            fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.starts_with(b"/portcullis\0"))
-        };
-        self.0.processes().unwrap().into_iter().find(is_ours).unwrap()
+        mesh::process(&self.0).unwrap()
     }
 
     pub(super) fn kill(&self) {
