@@ -177,7 +177,7 @@ static_resources:
       cluster_name: backend
       endpoints:
       - lb_endpoints:
-        - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: @BACKEND@}}}
+        - endpoint: {address: {socket_address: {address: @BACKEND_IP@, port_value: @BACKEND@}}}
         #if least-request
         - endpoint: {address: {socket_address: {address: 127.0.0.2, port_value: @BACKEND@}}}
         - endpoint: {address: {socket_address: {address: 127.0.0.3, port_value: @BACKEND@}}}

@@ -3,11 +3,12 @@
 //!
 //! [`propagation`] measures the time from the API server's acknowledgement to the first correct response,
 //! [`settling`] the time until many changed routes have their status, [`secrets`] the memory used for unrelated
-//! Secrets, and [`load`] the effect of all kinds of changes on clients.
+//! Secrets, and [`load`] the effect of all kinds of changes on clients. [`mesh`] is a separate cluster, without a Gateway.
 
 mod backend;
 mod fleet;
 pub mod load;
+pub mod mesh;
 mod objects;
 mod probe;
 pub mod propagation;

@@ -5,8 +5,8 @@
 //! order of runs), [`workload`] (the workloads), [`outcome`] (the results), [`page`], [`report`] and
 //! [`headlines`] (the output).
 //!
-//! `docs/internals/benchmarks.md` describes the method. [`cluster`] and [`fleet`] are separate benchmarks without
-//! peers.
+//! `docs/internals/benchmarks.md` describes the method. [`cluster`], [`fleet`] and [`mesh`] are separate benchmarks
+//! in a cluster.
 
 mod baselines;
 mod case;
@@ -18,6 +18,7 @@ mod guards;
 mod harness;
 mod headlines;
 mod manifests;
+mod mesh;
 mod metric;
 mod outcome;
 mod page;
@@ -56,6 +57,8 @@ enum InCluster {
     Settling(cluster::StatusOptions),
     /// Measure errors, propagation time and xDS bytes while a fleet of three proxies is reconfigured.
     Fleet(fleet::Options),
+    /// Measure the mesh's CPU time per request and its memory per pod.
+    Mesh(mesh::Options),
     /// Measure the memory cost of unreferenced Secrets.
     Secrets(cluster::Secrets),
 }
@@ -67,6 +70,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
         Some(InCluster::Propagation(options)) => cluster::propagation(options),
         Some(InCluster::Settling(options)) => cluster::settling(options),
         Some(InCluster::Fleet(options)) => fleet::run(options),
+        Some(InCluster::Mesh(options)) => mesh::run(options),
         Some(InCluster::Secrets(options)) => cluster::secrets(options),
     }
 }

@@ -29,8 +29,9 @@ pub(super) struct Harness {
     keep: bool,
 }
 
-/// A server's port and working directory.
+/// A server's address and working directory.
 pub(super) struct ServerSlot {
+    pub(super) ip: Ipv4Addr,
     pub(super) port: u16,
     pub(super) folder: PathBuf,
     keep: bool,
@@ -78,17 +79,17 @@ impl Harness {
         let port = self.port()?;
         let folder = self.folder.join(port.to_string());
         fs::create_dir_all(&folder).map_err(Failure::file(&folder))?;
-        Ok(ServerSlot { port, folder, keep: self.keep })
+        Ok(ServerSlot { ip: Ipv4Addr::LOCALHOST, port, folder, keep: self.keep })
     }
 
     /// The command that runs `testing/bench/load` for a site.
-    pub(super) fn load(&self, verb: &str, site: &Site, slot: &ServerSlot) -> Command {
+    pub(super) fn load(&self, verb: &str, site: &Site, address: SocketAddr) -> Command {
         let protocol = match site.protocol {
             Protocol::Tcp | Protocol::Passthrough => Protocol::Http1,
             other => other,
         };
         let mut command = Core::Load.command(&self.load);
-        command.args([verb, "-protocol", protocol.name(), "-address", &slot.address().to_string()]);
+        command.args([verb, "-protocol", protocol.name(), "-address", &address.to_string()]);
         command.args([format!("-upload={}", site.upload), format!("-download={}", site.download)]);
         command.args(site.client_uses_tls().then_some("-tls"));
         command.args(site.coding().map(|coding| format!("-encoding={coding}")));
@@ -121,7 +122,7 @@ impl Drop for Harness {
 
 impl ServerSlot {
     pub(super) fn address(&self) -> SocketAddr {
-        local(self.port)
+        (self.ip, self.port).into()
     }
 
     pub(super) fn access_log(&self) -> PathBuf {
@@ -152,6 +153,11 @@ impl Core {
         let mut command = Command::new("taskset");
         command.args(["-c", self.list()]).arg(program).stdin(Stdio::null());
         command
+    }
+
+    /// Moves all threads of a running process to this core.
+    pub(super) fn pin(self, pid: u32) -> Result<(), Failure> {
+        process::output(&mut process::command("taskset", &["-acp", self.list(), &pid.to_string()])).map(drop)
     }
 
     /// Runs `work` pinned to this core, in a thread so that later processes do not inherit the affinity.

@@ -6,6 +6,8 @@ pub(super) mod tenants;
 
 pub(super) use routes::{changing, transient};
 
+use std::net::Ipv4Addr;
+
 use super::certificate;
 use super::site::{HOST, Key, Protocol, Routes, Site, each, host};
 
@@ -18,8 +20,9 @@ pub(super) fn render(site: &Site, port: u16, backend: u16) -> String {
     );
     let mut text = object("GatewayClass", "bench", "controllerName: portcullis.dev/gateway-controller");
     text += &object("Gateway", "bench", &gateway);
+    let address = |n| Ipv4Addr::from_bits(site.backend_ip.to_bits() + n as u32);
     let endpoints =
-        each(site.endpoints(), |n| format!("{{ip: {{address: 127.0.0.{}, port: {backend}}}}},", n + 1));
+        each(site.endpoints(), |n| format!("{{ip: {{address: {}, port: {backend}}}}},", address(n)));
     text += &envoy_gateway_object("Backend", &format!("endpoints: [{endpoints}]"));
     text.extend(site.policy.map(policies::render));
     if let Some(key) = site.tls {

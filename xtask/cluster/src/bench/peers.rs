@@ -83,7 +83,7 @@ pub(super) fn backend(harness: &Harness, site: &Site, slot: &ServerSlot) -> Resu
         || matches!(site.protocol, Protocol::Grpc | Protocol::WebSocket)
         || matches!(site.policy, Some(Policy::Compression(_) | Policy::LeastRequest))
     {
-        return Ok(harness.load("serve", site, slot));
+        return Ok(harness.load("serve", site, slot.address()));
     }
     write(slot.folder.join("body"), body(site.download))?;
     let page = body(PAGE_BYTES).escape_default().to_string();
@@ -112,6 +112,7 @@ fn configure(
         )?;
     }
     values.extend([("PORT", slot.port.to_string()), ("FOLDER", slot.folder.display().to_string())]);
+    values.push(("BACKEND_IP", site.backend_ip.to_string()));
     let text = std::fs::read_to_string(source(name)).map_err(Failure::file(source(name)))?;
     write(slot.folder.join(name), template::fill(&text, &site.flags(), &values))
 }

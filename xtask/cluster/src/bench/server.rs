@@ -34,11 +34,12 @@ pub(super) struct Server {
 
 impl Server {
     pub(super) fn backend(harness: &Harness, site: &Site) -> Result<Server, Failure> {
-        let slot = harness.slot()?;
+        let mut slot = harness.slot()?;
+        slot.ip = site.backend_ip;
         Server::start(harness.log_command(&mut peers::backend(harness, site, &slot)?), slot, None)
     }
 
-    /// Starts the proxy under test, forwarding to the loopback port `backend`.
+    /// Starts the proxy under test, forwarding to the port `backend`.
     pub(super) fn proxy(
         harness: &Harness,
         under_test: &ProxyUnderTest,

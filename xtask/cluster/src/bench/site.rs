@@ -1,5 +1,7 @@
 //! A proxy-independent description of the configuration and of the requests sent to it.
 
+use std::net::Ipv4Addr;
+
 use super::guards::TOKENS;
 
 /// The default hostname.
@@ -34,6 +36,8 @@ pub(super) struct Site {
     pub(super) policy: Option<Policy>,
     /// Worker threads of Portcullis. Peers always have one.
     pub(super) workers: u8,
+    /// The address of the backend's first endpoint. Only Portcullis and Envoy follow one that is not the default.
+    pub(super) backend_ip: Ipv4Addr,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -111,6 +115,7 @@ impl Site {
             access_log: false,
             policy: None,
             workers: 1,
+            backend_ip: Ipv4Addr::LOCALHOST,
         }
     }
 
@@ -141,7 +146,7 @@ impl Site {
         }
     }
 
-    /// The backend's endpoints are 127.0.0.1 up to this last byte, all on one port.
+    /// The number of the backend's endpoints. They have consecutive addresses and one port.
     pub(super) fn endpoints(&self) -> usize {
         if self.policy == Some(Policy::LeastRequest) { 4 } else { 1 }
     }

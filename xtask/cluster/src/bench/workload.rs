@@ -5,6 +5,7 @@ mod churn;
 mod client;
 mod cold;
 mod datagrams;
+mod destination;
 mod h2load;
 mod idle;
 mod rest;
@@ -19,6 +20,7 @@ use std::time::Duration;
 
 pub(super) use client::Connections;
 pub(super) use datagrams::UdpPattern;
+pub(super) use destination::Destination;
 pub(super) use tenants::Tenant;
 
 use xtask::process::Failure;

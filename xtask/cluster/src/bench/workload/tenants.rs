@@ -102,7 +102,7 @@ fn start_load(
     flags: &str,
 ) -> Result<Server, Failure> {
     let slot = harness.slot()?;
-    let mut command = harness.load(verb, &under_test.site, &slot);
+    let mut command = harness.load(verb, &under_test.site, slot.address());
     Server::start(harness.log_command(command.args(flags.split_whitespace())), slot, None)
 }
 

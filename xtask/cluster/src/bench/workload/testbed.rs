@@ -17,7 +17,7 @@ use crate::bench::site::{HOST, Policy, Routes, Site};
 use crate::measure::{self, CpuSnapshot};
 
 /// Enough to fill pools and caches. None of the proxies has a JIT.
-const WARM_UP: Duration = Duration::from_millis(300);
+pub(super) const WARM_UP: Duration = Duration::from_millis(300);
 
 pub(super) struct Testbed<'a> {
     pub(super) harness: &'a Harness,
@@ -82,7 +82,7 @@ impl<'a> Testbed<'a> {
     /// A command for the load generator in `testing/bench/load`. `verb` is `ask` (send requests), `follow` (time
     /// each route change), `hold` (keep connections idle) or `transfer` (time one large body).
     pub(super) fn client(&self, verb: &str, time: Duration) -> Command {
-        let mut command = self.harness.load(verb, self.site, &self.proxy.slot);
+        let mut command = self.harness.load(verb, self.site, self.proxy.slot.address());
         command.arg("-requests").arg(&self.requests).arg(format!("-duration={}ms", time.as_millis()));
         command.args(self.headers().map(|path| format!("-headers={}", path.display())));
         command
@@ -112,7 +112,7 @@ impl<'a> Testbed<'a> {
 
     /// Like [`cost`], until the access log is written. Adds the startup time for sites with ListenerSets.
     pub(super) fn cost(&self, work: impl FnOnce() -> Result<Work, Failure>) -> Result<Sample, Failure> {
-        let mut sample = cost(&self.proxy, || {
+        let mut sample = cost(&[self.proxy.pid()], || {
             let work = work()?;
             self.check_log(work.count).map(|()| work)
         })?;
@@ -123,22 +123,27 @@ impl<'a> Testbed<'a> {
     }
 }
 
-/// Runs `work` and returns the proxy's cost per unit of it.
-pub(super) fn cost(proxy: &Server, work: impl FnOnce() -> Result<Work, Failure>) -> Result<Sample, Failure> {
-    let before = CpuSnapshot::of(proxy.pid());
+/// Runs `work` and returns its cost per unit in the proxy's processes.
+pub(super) fn cost(pids: &[u32], work: impl FnOnce() -> Result<Work, Failure>) -> Result<Sample, Failure> {
+    let before: Vec<CpuSnapshot> = pids.iter().copied().map(CpuSnapshot::of).collect();
     let Work { count, seconds, mut figures } = work()?;
-    let used = CpuSnapshot::of(proxy.pid()).since(&before);
-    if count == 0 || used.total.is_zero() {
+    let (mut total, mut user) = (0.0, 0.0);
+    for (&pid, before) in pids.iter().zip(&before) {
+        let used = CpuSnapshot::of(pid).since(before);
+        total += used.total.as_secs_f64();
+        user += used.total.as_secs_f64() * used.user_share;
+    }
+    if count == 0 || total == 0.0 {
         return Err(Failure::other("no request completed, or the kernel counts no CPU time"));
     }
-    let cpu_per_unit = used.total.as_secs_f64() * 1e6 / count as f64;
+    let per_unit = |time: f64| time * 1e6 / count as f64;
     figures.extend([
-        (Metric::Cpu, cpu_per_unit),
-        (Metric::User, cpu_per_unit * used.user_share),
-        (Metric::System, cpu_per_unit * (1.0 - used.user_share)),
+        (Metric::Cpu, per_unit(total)),
+        (Metric::User, per_unit(user)),
+        (Metric::System, per_unit(total - user)),
         (Metric::Rate, count as f64 / seconds),
-        (Metric::Busy, used.total.as_secs_f64() / seconds * 100.0),
-        (Metric::Resident, measure::resident(proxy.pid())),
+        (Metric::Busy, total / seconds * 100.0),
+        (Metric::Resident, pids.iter().copied().map(measure::resident).sum()),
     ]);
     Ok(figures)
 }

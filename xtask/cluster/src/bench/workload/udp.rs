@@ -26,7 +26,7 @@ pub(super) fn prepare<'a>(
     let backend = Backend::new().map_err(Failure::other)?;
     let proxy = Server::proxy(harness, under_test, backend.address().map_err(Failure::other)?.port())?;
     let mut run = Run::new(backend, proxy.slot.address(), pattern).map_err(Failure::other)?;
-    Ok(PreparedWorkload::new(move || cost(&proxy, || run_once(&mut run, time / DURATION_DIVISOR))))
+    Ok(PreparedWorkload::new(move || cost(&[proxy.pid()], || run_once(&mut run, time / DURATION_DIVISOR))))
 }
 
 fn run_once(run: &mut Run, time: Duration) -> Result<Work, Failure> {

@@ -1,5 +1,7 @@
 //! Load from wrk.
 
+use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 use xtask::process::Failure;
@@ -11,15 +13,23 @@ use crate::bench::metric::Sample;
 const CONNECTIONS: u64 = 64;
 
 pub(super) fn run_once(testbed: &Testbed<'_>, time: Duration) -> Result<Sample, Failure> {
+    let mut command = command(&testbed.url(), &testbed.requests, testbed.site.upload, time);
+    command.args(testbed.headers());
+    testbed.cost(|| checked_work(&testbed.output(&mut command)?, testbed.response_size))
+}
+
+/// `requests` is the file that lists them, and `upload` the size of their bodies.
+pub(super) fn command(url: &str, requests: &Path, upload: usize, time: Duration) -> Command {
     let mut command = Core::Load.command("wrk");
     command.args(["-t1", &format!("-c{CONNECTIONS}"), &format!("-d{}s", time.as_secs())]);
-    command.arg("-s").arg(source("wrk.lua")).arg(testbed.url());
-    command.arg("--").arg(&testbed.requests).arg(testbed.site.upload.to_string()).args(testbed.headers());
-    testbed.cost(|| {
-        let (printed, size) = (testbed.output(&mut command)?, testbed.response_size);
-        parse_work(&printed, size)
-            .ok_or_else(|| Failure::Other(format!("not all responses had 200 and {size} bytes: {printed}")))
-    })
+    command.arg("-s").arg(source("wrk.lua")).arg(url);
+    command.arg("--").arg(requests).arg(upload.to_string());
+    command
+}
+
+pub(super) fn checked_work(printed: &str, size: u64) -> Result<Work, Failure> {
+    parse_work(printed, size)
+        .ok_or_else(|| Failure::Other(format!("not all responses had 200 and {size} bytes: {printed}")))
 }
 
 /// The completed work, if there was no error and the bytes add up. One response per connection may be cut off at
