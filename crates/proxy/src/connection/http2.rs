@@ -379,10 +379,7 @@ async fn stream(shared: &SharedConnectionState, request: Request<RecvStream>, re
                 if let ExchangeOutcome::Switched(endpoint, received) = ended {
                     drop(config);
                     Box::pin(run_tunnel(worker, http2, endpoint, received, &mut record)).await;
-                } else if record.status >= 400 && http2.is_uploading() {
-                    drop(config);
-                    record.log(worker);
-                    return Box::pin(linger::discard_upload(http2.into_body(), &timer)).await;
+                    return record.log(worker);
                 }
             }
             Err(error) => {
@@ -391,6 +388,11 @@ async fn stream(shared: &SharedConnectionState, request: Request<RecvStream>, re
                 }
                 http2.abort(error.code);
             }
+        }
+        if record.status >= 400 && http2.ended() && http2.is_uploading() {
+            drop(config);
+            record.log(worker);
+            return Box::pin(linger::discard_upload(http2.into_body(), &timer)).await;
         }
     }
     record.log(worker);

@@ -90,8 +90,11 @@ fn curl_shows_an_error_response_during_an_http2_upload_natively() {
     let Some(engines) = plain() else { return };
     let file = tempfile::NamedTempFile::new().unwrap();
     file.as_file().set_len(LARGE as u64).unwrap();
-    let mut curl = Command::new("curl");
-    curl.args(["--silent", "--noproxy", "*", "--http2-prior-knowledge", "--write-out", " %{http_code}"]);
-    curl.arg("--upload-file").arg(file.path()).arg(format!("http://{NATIVE}:{}/reject/drain", engines.port));
-    assert_eq!(String::from_utf8_lossy(&curl.output().unwrap().stdout), "big 413");
+    // From the backend, and from the proxy itself.
+    for (path, expected) in [("/reject/drain", "big 413"), ("/no%where", " 400")] {
+        let mut curl = Command::new("curl");
+        curl.args(["--silent", "--noproxy", "*", "--http2-prior-knowledge", "--write-out", " %{http_code}"]);
+        curl.arg("--upload-file").arg(file.path()).arg(format!("http://{NATIVE}:{}{path}", engines.port));
+        assert_eq!(String::from_utf8_lossy(&curl.output().unwrap().stdout), expected);
+    }
 }
