@@ -9,12 +9,15 @@ const MAX_TAP_ROWS = 200;
 /** The tap draws at most this often, however many requests arrive. */
 const TAP_DRAW_INTERVAL_MS = 200;
 
-/** @typedef {"rate" | "errors" | "latency"} Series */
-/** @typedef {{time: number} & Record<Series, number | null>} Sample */
+/** @typedef {"rate" | "rejections" | "errors" | "latency"} Series */
+/** @typedef {{time: number, p95: number | null} & Record<Series, number | null>} Sample */
 /**
  * @typedef {object} TappedRequest
  * @property {"request"} type
  * @property {string} time
+ * @property {string} client
+ * @property {string} [client_pod]
+ * @property {string | null} listener
  * @property {string | null} method
  * @property {string | null} authority
  * @property {string | null} path
@@ -100,8 +103,12 @@ async function refresh() {
   }
 }
 
+/** @param {number} value */
+const percent = (value) => `${threeDigits(value)}%`;
 /** @type {Record<Series, (value: number) => string>} */
-const UNITS = { rate: (value) => `${threeDigits(value)}/s`, errors: (value) => `${threeDigits(value)}%`, latency: duration };
+const UNITS = { rate: (value) => `${threeDigits(value)}/s`, rejections: percent, errors: percent, latency: duration };
+/** The highest bound of the latency histogram, which also stands for everything above it. */
+const MAX_BOUND_MS = 30_000;
 
 /**
  * Draws one series from 0 to its peak, in a box of 100 by 100. Samples without a value leave a gap.
@@ -126,7 +133,8 @@ function drawChart(figure, samples, seconds) {
   find(".area", figure).setAttribute("d", drawn.map((points) => `M${points[0][0]},100L${points.join("L")}V100z`).join(""));
   const value = last[series];
   find(".value", figure).textContent = value === null ? "–" : UNITS[series](value);
-  find(".peak", figure).textContent = peak > 0 ? `peak ${UNITS[series](peak)}` : "";
+  const p95 = series === "latency" && last.p95 && `p95 ${last.p95 < MAX_BOUND_MS ? "≤" : "up to or over"} ${duration(last.p95)}`;
+  find(".peak", figure).textContent = p95 || (peak > 0 ? `peak ${UNITS[series](peak)}` : "");
 }
 
 /** @param {HTMLElement} charts */
@@ -137,7 +145,7 @@ async function updateCharts(charts) {
   if (samples.length === 0) return;
   const seconds = Math.max(MIN_CHART_SECONDS, samples[samples.length - 1].time - samples[0].time);
   const isIdle = samples.every((sample) => sample.rate === 0);
-  find("#chart-span").textContent = isIdle ? "no requests while this page was open" : `last ${Math.round(seconds)} s`;
+  find("#chart-span").textContent = `${isIdle ? "no requests in the " : ""}last ${Math.round(seconds)} s`;
   charts.querySelectorAll("figure").forEach((figure) => drawChart(figure, samples, seconds));
 }
 
@@ -149,6 +157,9 @@ function tapRow(request) {
   const withoutKind = (id) => id.slice(id.indexOf("/") + 1);
   const { status, route, backend } = request;
   const target = element("code", {}, `${request.method ?? ""} ${request.authority ?? ""}${request.path ?? ""}`);
+  // The query stays out of the link, since it may have credentials.
+  const url = `${request.authority ?? ""}${request.path?.split("?")[0] ?? ""}`;
+  const explain = new URLSearchParams({ method: request.method ?? "", url, listener: request.listener ?? "" });
   const routeLink = route && element("a", { href: `/ui/route?${new URLSearchParams({ id: route })}` }, withoutKind(route));
   const decisions = [
     ...request.filters.map(({ filter, outcome, policy }) =>
@@ -161,7 +172,8 @@ function tapRow(request) {
   return element(
     "tr",
     {},
-    element("th", { scope: "row" }, target),
+    element("th", { scope: "row" }, request.authority ? element("a", { href: `/ui/explain?${explain}`, title: "Explain" }, target) : target),
+    cell("Client", "", request.client_pod ?? request.client.replace(/:\d+$/, "")),
     cell("Status", !status || status >= 500 ? "failing" : status >= 400 ? "degraded" : "healthy", `${status || "none"}`),
     cell("Route", "", ...(routeLink ? [routeLink, " ", element("small", {}, `rule ${request.rule}`)] : [])),
     cell("Backend", "", ...(backend ? [withoutKind(backend), " ", element("small", {}, request.endpoint ?? "")] : [])),

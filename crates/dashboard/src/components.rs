@@ -59,6 +59,8 @@ impl NameLink {
             Some(("/ui/gateway", "id"))
         } else if overview.backends.iter().any(|backend| backend.id.object == *object) {
             Some(("/ui/backends", "q"))
+        } else if overview.policies().binary_search_by(|policy| policy.object.cmp(object)).is_ok() {
+            Some(("/ui/policies", "q"))
         } else if overview.certificates.iter().any(|certificate| certificate.object == *object) {
             Some(("/ui/certificates", "q"))
         } else {

@@ -6,20 +6,22 @@
 //! configuration.
 //!
 //! Read in this order: [`Dashboard`] (the paths), `pages` (one module per page, each with its file in `templates/`),
-//! `components` (what pages share), `parameters` and `paging` (search and pages), `traffic` (the charts' data), `response`
+//! `components` and `figures` (what pages share), `parameters` and `paging` (search and pages), `traffic` and `recent` (the figures), `response`
 //! (headers) and `limits`.
 #![forbid(unsafe_code)]
 
 mod components;
+mod figures;
 mod format;
 mod limits;
 mod pages;
 mod paging;
 mod parameters;
+mod recent;
 mod response;
 mod traffic;
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use http::StatusCode;
@@ -28,6 +30,7 @@ use portcullis_inspect::{AcmeReport, PortsReport, RunningView};
 
 use pages::PageContext;
 use parameters::Parameters;
+use recent::{RecentTraffic, Subject};
 use response::Response;
 use traffic::{RouteTraffic, TrafficHistory};
 
@@ -35,17 +38,19 @@ const STYLE_SHEET: &str = include_str!("../assets/dashboard.css");
 const SCRIPT: &str = include_str!("../assets/dashboard.js");
 const ICON: &str = include_str!("../assets/icon.svg");
 
-/// The dashboard of one process. It does no work between requests.
+/// The dashboard of one process. Between requests it only reads the traffic counters, every ten seconds.
 pub struct Dashboard {
     observer: Observer,
     history: Mutex<TrafficHistory>,
+    recent: Arc<Mutex<RecentTraffic>>,
 }
 
 impl Dashboard {
     /// A dashboard that shows what `observer` sees.
     #[must_use]
     pub fn new(observer: Observer) -> Dashboard {
-        Dashboard { observer, history: Mutex::default() }
+        let recent = observer.traffic_reader().map(RecentTraffic::follow).unwrap_or_default();
+        Dashboard { observer, history: Mutex::default(), recent }
     }
 
     /// The response to a GET request for `/ui` or a path below it. `query` is without its `?`.
@@ -86,9 +91,15 @@ impl Dashboard {
 
     fn page(&self, path: &str, parameters: &Parameters) -> Response {
         let Some(overview) = self.observer.overview() else { return pages::message::loading() };
-        let traffic = self.observer.traffic().map(|entries| RouteTraffic::new(&entries));
+        let entries = self.observer.traffic();
+        entries.iter().for_each(|entries| self.recent().record(entries, Instant::now()));
+        let (traffic, latest) = (entries.map(|entries| RouteTraffic::new(&entries)), self.recent().latest());
         let has_tap = self.observer.has_tap();
-        pages::render(path, &PageContext { overview: &overview, traffic, has_tap, parameters })
+        pages::render(path, &PageContext { overview: &overview, traffic, latest, has_tap, parameters })
+    }
+
+    fn recent(&self) -> MutexGuard<'_, RecentTraffic> {
+        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Samples the traffic of the route `id`, or of all routes, and returns its recent samples.
@@ -103,6 +114,7 @@ impl Dashboard {
         let route = parameters.object("id");
         let totals = traffic::sum(&entries, route.as_ref());
         let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
-        response::json(&history.sample(route, totals, Instant::now()))
+        let (subject, now) = (route.clone().map_or(Subject::All, Subject::Route), Instant::now());
+        response::json(&history.sample(route, totals, now, || self.recent().samples(&subject, now)))
     }
 }

@@ -20,6 +20,12 @@ pub(crate) const MAP_ROUTES: usize = 5;
 
 /// How far back a chart goes.
 pub(crate) const CHART_WINDOW: Duration = Duration::from_secs(120);
+/// How often traffic is read while no page is open.
+pub(crate) const BACKGROUND_INTERVAL: Duration = Duration::from_secs(10);
+/// The least time that the figures of a table row cover. It is below the script's refresh interval of five seconds.
+pub(crate) const MIN_ROW_INTERVAL: Duration = Duration::from_secs(4);
+/// The busiest routes and backends, whose history is kept while their charts are closed.
+pub(crate) const REMEMBERED_SUBJECTS: usize = 200;
 /// The least time between samples. It is below the script's interval of one second, so that jitter skips none.
 pub(crate) const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(800);
 /// After this long without a sample a chart starts again: one point would otherwise average over the whole gap.

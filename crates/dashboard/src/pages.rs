@@ -7,26 +7,32 @@ mod gateway;
 mod map;
 pub(crate) mod message;
 mod overview;
+mod policies;
 mod problems;
 mod route;
 mod routes;
 mod tap;
 
+use std::sync::Arc;
+
 use portcullis_inspect::overview::{Health, Mode, Overview};
 use portcullis_model::Origin;
 
 use crate::components::HealthBadge;
+use crate::figures::TrafficCells;
 use crate::format::count;
 use crate::parameters::Parameters;
+use crate::recent::{Interval, Subject};
 use crate::response::Response;
 use crate::traffic::{RequestCounts, RouteTraffic};
 
 /// The navigation: each section's name and path.
-const SECTIONS: [(&str, &str); 7] = [
+const SECTIONS: [(&str, &str); 8] = [
     ("Overview", "/ui/"),
     ("Problems", "/ui/problems"),
     ("Routes", "/ui/routes"),
     ("Backends", "/ui/backends"),
+    ("Policies", "/ui/policies"),
     ("Certificates", "/ui/certificates"),
     ("Explain", "/ui/explain"),
     ("Tap", "/ui/tap"),
@@ -37,6 +43,7 @@ pub(crate) struct PageContext<'a> {
     pub(crate) overview: &'a Overview,
     /// `None` if this process carries no traffic.
     pub(crate) traffic: Option<RouteTraffic>,
+    pub(crate) latest: Arc<Interval>,
     pub(crate) has_tap: bool,
     pub(crate) parameters: &'a Parameters,
 }
@@ -49,6 +56,7 @@ pub(crate) fn render(path: &str, context: &PageContext<'_>) -> Response {
         "/ui/routes" => routes::render(context),
         "/ui/route" => route::render(context),
         "/ui/backends" => backends::render(context),
+        "/ui/policies" => policies::render(context),
         "/ui/certificates" => certificates::render(context),
         "/ui/explain" => explain::render(context),
         "/ui/tap" => tap::render(context),
@@ -59,6 +67,11 @@ pub(crate) fn render(path: &str, context: &PageContext<'_>) -> Response {
 impl PageContext<'_> {
     fn counts(&self, route: &Origin) -> RequestCounts {
         self.traffic.as_ref().map(|traffic| traffic.of(route)).unwrap_or_default()
+    }
+
+    /// `None` if this process carries no traffic. Only HTTP requests are counted.
+    fn figures(&self, subject: &Subject, is_http: bool) -> Option<TrafficCells> {
+        self.traffic.as_ref().map(|_| TrafficCells::new(self.latest.sample(subject, 0.0).filter(|_| is_http)))
     }
 
     /// Orders routes by how much attention they need: by health, then errors, then requests.

@@ -1,13 +1,13 @@
 //! Traffic figures: totals by route, and the samples of the live charts.
 //!
-//! The proxy only counts. A sample is the difference between two readings, taken when a browser asks, so nothing is
-//! sampled while no chart is open.
+//! The proxy only counts. A sample is the difference between two readings. An open chart has one for each second, after
+//! those that [`recent`](crate::recent) has.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use portcullis_model::Origin;
-use portcullis_telemetry::{Traffic, TrafficKey, TrafficTotals};
+use portcullis_telemetry::{Durations, Traffic, TrafficKey, TrafficTotals};
 use serde::Serialize;
 
 use crate::limits::{CHART_WINDOW, MAX_CHARTED_ROUTES, MAX_SAMPLE_INTERVAL, MIN_SAMPLE_INTERVAL};
@@ -67,13 +67,34 @@ pub(crate) fn sum(entries: &[Traffic], route: Option<&Origin>) -> TrafficTotals 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct Sample {
     /// When the interval ended, in seconds since the chart's first reading.
-    time: f64,
+    pub(crate) time: f64,
     /// Requests per second.
-    rate: f64,
+    pub(crate) rate: f64,
+    /// The percentage of 4xx responses.
+    pub(crate) rejections: Option<f64>,
     /// The percentage of 5xx responses.
-    errors: Option<f64>,
-    /// The 95th percentile of the duration, in milliseconds.
-    latency: Option<f64>,
+    pub(crate) errors: Option<f64>,
+    /// The mean duration, in milliseconds. Unlike a percentile, it is exact.
+    pub(crate) latency: Option<f64>,
+    /// The bound of the histogram's bucket that has the 95th percentile, in milliseconds. Interpolating within a bucket would
+    /// give the same made-up figure for any route that is faster than the bound.
+    pub(crate) p95: Option<f64>,
+}
+
+impl Sample {
+    pub(crate) fn new(time: f64, added: &TrafficTotals, interval: Duration) -> Sample {
+        let requests = added.requests() as f64;
+        let share = |count: u64| (requests > 0.0).then(|| 100.0 * count as f64 / requests);
+        let bound = |estimate: Duration| Durations::bounds().find(|bound| *bound >= estimate.as_secs_f64());
+        Sample {
+            time,
+            rate: requests / interval.as_secs_f64(),
+            rejections: share(added.responses[4]),
+            errors: share(added.errors()),
+            latency: added.durations.mean().map(|mean| mean.as_secs_f64() * 1e3),
+            p95: added.durations.quantile(0.95).and_then(bound).map(|seconds| seconds * 1e3),
+        }
+    }
 }
 
 /// The recent samples of the routes whose charts are open. The key `None` is all routes together.
@@ -88,12 +109,13 @@ struct SampleSeries {
 }
 
 impl TrafficHistory {
-    /// Records a reading, and returns the samples so far, oldest first.
+    /// Records a reading, and returns the samples so far, oldest first. A new chart starts with the `earlier` ones.
     pub(crate) fn sample(
         &mut self,
         route: Option<Origin>,
         totals: TrafficTotals,
         now: Instant,
+        earlier: impl FnOnce() -> VecDeque<Sample>,
     ) -> Vec<Sample> {
         self.0.retain(|_, series| now.duration_since(series.read_at) <= MAX_SAMPLE_INTERVAL);
         if let Some(series) = self.0.get_mut(&route) {
@@ -106,9 +128,10 @@ impl TrafficHistory {
             let stalest = stalest.clone();
             self.0.remove(&stalest);
         }
+        let samples = earlier();
         self.0
-            .insert(route, SampleSeries { started_at: now, read_at: now, totals, samples: VecDeque::new() });
-        Vec::new()
+            .insert(route, SampleSeries { started_at: now, read_at: now, totals, samples: samples.clone() });
+        samples.into()
     }
 }
 
@@ -118,14 +141,8 @@ impl SampleSeries {
         if interval < MIN_SAMPLE_INTERVAL {
             return;
         }
-        let added = totals.since(&self.totals);
-        let (time, requests) = (now.duration_since(self.started_at).as_secs_f64(), added.requests() as f64);
-        self.samples.push_back(Sample {
-            time,
-            rate: requests / interval.as_secs_f64(),
-            errors: (requests > 0.0).then(|| 100.0 * added.errors() as f64 / requests),
-            latency: added.durations.quantile(0.95).map(|latency: Duration| latency.as_secs_f64() * 1e3),
-        });
+        let time = now.duration_since(self.started_at).as_secs_f64();
+        self.samples.push_back(Sample::new(time, &totals.since(&self.totals), interval));
         self.samples.retain(|sample| time - sample.time <= CHART_WINDOW.as_secs_f64());
         (self.totals, self.read_at) = (totals, now);
     }
@@ -142,9 +159,18 @@ mod tests {
     #[test]
     fn a_sample_is_the_difference_between_readings_and_a_gap_starts_again() {
         let (mut history, start) = (TrafficHistory::default(), Instant::now());
-        let mut read = |millis, totals| history.sample(None, totals, start + Duration::from_millis(millis));
-        let busy = Sample { time: 2.0, rate: 20.0, errors: Some(25.0), latency: None };
-        let idle = Sample { time: 3.0, rate: 0.0, errors: None, latency: None };
+        let mut read = |millis, totals| {
+            history.sample(None, totals, start + Duration::from_millis(millis), VecDeque::new)
+        };
+        let busy = Sample {
+            time: 2.0,
+            rate: 20.0,
+            rejections: Some(0.0),
+            errors: Some(25.0),
+            latency: None,
+            p95: None,
+        };
+        let idle = Sample { time: 3.0, rate: 0.0, rejections: None, errors: None, latency: None, p95: None };
         assert_eq!(read(0, totals(100, 0)), []);
         assert_eq!(read(2_000, totals(130, 10)), [busy]);
         assert_eq!(read(2_100, totals(130, 10)), [busy], "a second browser adds no sample");
@@ -153,16 +179,26 @@ mod tests {
     }
 
     #[test]
+    fn rejections_are_no_errors_and_a_fast_route_shows_its_own_latency() {
+        let durations = [100, 300].map(Duration::from_micros).into_iter().collect();
+        let added = TrafficTotals { responses: [0, 0, 1, 0, 3, 0], durations, ..TrafficTotals::default() };
+        let Sample { rejections, errors, latency, p95, .. } =
+            Sample::new(0.0, &added, Duration::from_secs(1));
+        assert_eq!([rejections, errors, latency, p95], [75.0, 0.0, 0.2, 1.0].map(Some));
+    }
+
+    #[test]
     fn the_history_is_bounded() {
         let (mut history, start) = (TrafficHistory::default(), Instant::now());
         for second in 0..200 {
-            let samples = history.sample(None, totals(0, 0), start + Duration::from_secs(second));
+            let samples =
+                history.sample(None, totals(0, 0), start + Duration::from_secs(second), VecDeque::new);
             assert_eq!(samples.len() as u64, second.min(121));
         }
         for index in 0..100 {
             let route =
                 Origin { kind: "HTTPRoute".into(), namespace: "a".into(), name: index.to_string().into() };
-            history.sample(Some(route), totals(0, 0), start + Duration::from_secs(200));
+            history.sample(Some(route), totals(0, 0), start + Duration::from_secs(200), VecDeque::new);
         }
         assert_eq!(history.0.len(), MAX_CHARTED_ROUTES);
     }

@@ -41,6 +41,11 @@ impl PolicyView {
         PolicyView { policies: policy.policies.clone(), fields, overridden: policy.overridden.clone() }
     }
 
+    /// The policies in effect, the most specific first, and those that they override.
+    pub(crate) fn authors(&self) -> (&[Origin], &[Origin]) {
+        (&self.policies, &self.overridden)
+    }
+
     /// Each field: the policy that set it, its path and its value.
     pub(crate) fn fields(&self) -> impl Iterator<Item = (&Origin, &str, &Value)> {
         self.fields.iter().map(|field| (&field.from, field.path.as_str(), &field.value))
@@ -162,6 +167,11 @@ impl EffectivePolicies {
             Some(scope) => scope.listeners.push(listener),
             None => scopes.push(PolicyScope { rules, listeners: vec![listener], policy }),
         }
+    }
+
+    /// Each effective policy, with the object that it affects.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Origin, &PolicyView)> {
+        self.0.iter().flat_map(|(object, scopes)| scopes.iter().map(move |scope| (object, &scope.policy)))
     }
 
     pub(crate) fn on(&self, object: &portcullis_api::ObjectKey) -> &[PolicyScope] {

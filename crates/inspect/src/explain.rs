@@ -38,7 +38,7 @@ use portcullis_routing::{AmbiguousPath, ListenerTable, Matched, Preflight, Reque
 pub use crate::effective_policies::PolicyView;
 pub use crate::offline::UnservedRoute;
 pub use candidates::{Candidate, CandidateVerdict, MatchView, Shadow, ValueView};
-pub(crate) use effect::{DENIAL, Effect, Fact, Winner, hidden_difference};
+pub(crate) use effect::{AUTHORIZATION, DENIAL, DENIAL_BY_DEFAULT, Effect, Fact, Winner, hidden_difference};
 pub use explainer::Explainer;
 use explanation::Rejection;
 pub use explanation::{
@@ -46,6 +46,7 @@ pub use explanation::{
     ListenerView, LosingListener, Object, Outcome, RequestView, RetryView, RuleView, TimeoutsView, Tls,
     TopologyHint,
 };
+pub(crate) use guards::of as guards_of;
 pub use l4::ConnectionQuery;
 use listeners::PortTables;
 pub(crate) use mesh::{Mesh, model_of as model_of_frontend};

@@ -6,7 +6,7 @@ mod for_cluster;
 pub(crate) mod over_limit;
 mod parents;
 mod patches;
-mod references;
+pub(crate) mod references;
 #[cfg(test)]
 pub(crate) mod sample;
 

@@ -3,13 +3,14 @@
 //! An [`Overview`] is plain data without secrets. An [`Observer`] takes it from a running process, on request.
 //!
 //! Read in this order: `summary` (the types), `configuration` (what changes only with the configuration: `gateways`, `routes`,
-//! `certificates`), `backends` (live health), `problems`, `observer`.
+//! `policies`, `certificates`), `backends` (live health), `problems`, `observer`.
 
 mod backends;
 mod certificates;
 mod configuration;
 mod gateways;
 mod observer;
+mod policies;
 mod problems;
 mod routes;
 mod summary;
@@ -25,20 +26,22 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use portcullis_api::ObjectKey;
-use portcullis_controller_core::FatalError;
+use portcullis_controller_core::{FatalError, object_key};
 use portcullis_model::Origin;
 use portcullis_resolve::{Engine, Placement, Source};
 use portcullis_telemetry::EndpointsReport;
+use serde_json::Value;
 
 use crate::explain::{Mesh, Query, Report};
+use crate::offline::references;
 use crate::{AcmeReport, Offline, PortsReport, ServingOptions, admin};
 pub(crate) use backends::diagnostics as backend_diagnostics;
 use configuration::Configuration;
 pub use observer::Observer;
 pub use summary::{
     BackendId, BackendShare, BackendSummary, CertificateSummary, EndpointHealth, EndpointSummary,
-    GatewaySummary, Health, ListenerSummary, Mode, PolicyField, PolicySummary, Problem, RouteSummary,
-    RuleAction, RuleSummary,
+    GatewaySummary, Health, ListenerSummary, Mode, PolicyField, PolicySummary, PolicyUse, Problem,
+    ProtectionSummary, RouteSummary, RuleAction, RuleSummary,
 };
 
 /// The state of a gateway at one moment.
@@ -173,6 +176,34 @@ impl Overview {
     /// A backend. `None` for one that cannot be used, such as a Service that does not exist.
     pub fn backend(&self, id: &BackendId) -> Option<&BackendSummary> {
         self.backends.get(self.backends.binary_search_by(|backend| backend.id.cmp(id)).ok()?)
+    }
+
+    /// The policies, sorted.
+    pub fn policies(&self) -> &[PolicyUse] {
+        &self.configuration.policies
+    }
+
+    /// What a policy's `spec` names as its targets, in words.
+    pub fn targets_of(&self, policy: &Origin) -> Vec<String> {
+        let object =
+            object_key(policy).and_then(|key| references::json(self.configuration.snapshot.store.get(&key)?));
+        let field = |name| object.as_ref().and_then(|object| object.get("spec")?.get(name));
+        let items = |name| field(name).and_then(Value::as_array).into_iter().flatten();
+        let describe = |target: &Value| {
+            let text = |name| target.get(name).and_then(Value::as_str);
+            let section = text("sectionName").map(|name| format!(", section {name}")).unwrap_or_default();
+            format!(
+                "{} {}{section}",
+                text("kind").unwrap_or_default(),
+                text("name").unwrap_or("by its labels")
+            )
+        };
+        field("targetRef")
+            .into_iter()
+            .chain(items("targetRefs"))
+            .chain(items("targetSelectors"))
+            .map(describe)
+            .collect()
     }
 
     pub(crate) fn resolved(&self) -> &portcullis_resolve::Resolved {

@@ -4,14 +4,16 @@ use std::cmp::Reverse;
 
 use askama::Template;
 use http::StatusCode;
-use portcullis_inspect::overview::{BackendSummary, Overview};
+use portcullis_inspect::overview::BackendSummary;
 
 use super::{Layout, PageContext};
-use crate::components::{EndpointList, HealthBadge, NameLink, readiness};
+use crate::components::{EndpointList, HealthBadge, NameLink, is_http_route, readiness};
+use crate::figures::TrafficCells;
 use crate::format::plural;
 use crate::limits::{CELL_ITEMS, PAGE_ROWS};
 use crate::paging::{Excerpt, Pager, paginate};
 use crate::parameters::link;
+use crate::recent::Subject;
 use crate::response::{self, Response};
 
 #[derive(Template)]
@@ -21,6 +23,7 @@ struct BackendsPage<'a> {
     search: &'a str,
     total: String,
     has_live_health: bool,
+    has_traffic: bool,
     backends: Vec<BackendRow<'a>>,
     pager: Pager,
 }
@@ -34,10 +37,12 @@ pub(super) struct BackendRow<'a> {
     pub(super) endpoints: EndpointList<'a>,
     pub(super) routes: Excerpt<NameLink>,
     pub(super) routes_link: String,
+    pub(super) figures: Option<TrafficCells>,
 }
 
 impl<'a> BackendRow<'a> {
-    pub(super) fn new(overview: &Overview, backend: &'a BackendSummary) -> Self {
+    pub(super) fn new(context: &PageContext<'_>, backend: &'a BackendSummary) -> Self {
+        let overview = context.overview;
         BackendRow {
             badge: HealthBadge::labelled(backend.health),
             name: NameLink::backend(overview, &backend.id).text,
@@ -45,6 +50,8 @@ impl<'a> BackendRow<'a> {
             readiness: readiness(backend),
             endpoints: EndpointList::new(backend),
             routes: Excerpt::new(backend.routes.iter().map(NameLink::route), CELL_ITEMS),
+            figures: context
+                .figures(&Subject::Backend(backend.id.clone()), backend.routes.iter().any(is_http_route)),
             routes_link: link("/ui/routes", [("q", backend.id.to_string().as_str())]),
         }
     }
@@ -60,8 +67,9 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         layout: context.layout("Backends"),
         search: context.parameters.get("q"),
         total,
+        has_traffic: context.traffic.is_some(),
         has_live_health: overview.has_live_health,
-        backends: backends.into_iter().map(|backend| BackendRow::new(overview, backend)).collect(),
+        backends: backends.into_iter().map(|backend| BackendRow::new(context, backend)).collect(),
         pager,
     };
     response::html(StatusCode::OK, &page)

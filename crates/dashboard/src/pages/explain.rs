@@ -60,7 +60,7 @@ struct LosingRule<'a> {
 
 pub(super) fn render(context: &PageContext<'_>) -> Response {
     let (overview, parameters) = (context.overview, context.parameters);
-    let (method, url, headers) = (method(parameters), parameters.get("url"), parameters.get("headers"));
+    let (method, url, headers) = (method(parameters), &url(overview, parameters), parameters.get("headers"));
     let client = overview.has_mesh().then(|| parameters.get("client"));
     let query = (!url.is_empty()).then(|| query(overview, parameters)).transpose();
     let report = query.as_ref().ok().and_then(Option::as_ref).map(|query| overview.explain(query));
@@ -85,6 +85,15 @@ fn method(parameters: &Parameters) -> &str {
     Some(parameters.get("method")).filter(|method| !method.is_empty()).unwrap_or("GET")
 }
 
+/// The tap knows a request's listener, but not its scheme.
+fn url(overview: &Overview, parameters: &Parameters) -> String {
+    let (url, name) = (parameters.get("url"), parameters.get("listener"));
+    let mut listeners = overview.gateways.iter().flat_map(|gateway| &gateway.listeners);
+    let is_https = !name.is_empty()
+        && listeners.any(|listener| listener.protocol != "HTTP" && listener.id.to_string() == name);
+    if is_https { format!("https://{url}") } else { url.to_owned() }
+}
+
 /// The query that the form's parameters describe. `headers` and `granted` have one header on each line.
 pub(crate) fn query(overview: &Overview, parameters: &Parameters) -> Result<Query, QueryError> {
     let lines = |name| -> Vec<String> {
@@ -96,15 +105,14 @@ pub(crate) fn query(overview: &Overview, parameters: &Parameters) -> Result<Quer
             .map(str::to_owned)
             .collect()
     };
-    let url = parameters.get("url");
+    let url = &url(overview, parameters);
     let query = match ConnectionQuery::parse(url) {
         Some(connection) => Query::Connection(connection?),
         None => Query::Request(
             RequestQuery::new(method(parameters), url, &lines("headers"))?.granted(&lines("granted"))?,
         ),
     };
-    let client =
-        Some(parameters.get("client")).filter(|namespace| overview.has_mesh() && !namespace.is_empty());
+    let client = Some(parameters.get("client")).filter(|namespace| !namespace.is_empty());
     Ok(client.into_iter().fold(query, Query::with_client))
 }
 

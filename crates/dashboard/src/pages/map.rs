@@ -16,6 +16,7 @@ use super::PageContext;
 use super::gateway::protocol_and_port;
 use super::route::{action_text, backend_health, backend_shares};
 use crate::components::{HealthBadge, NameLink, readiness};
+use crate::figures::protection_kinds;
 use crate::format::{count, counter};
 use crate::limits::{CELL_ITEMS, MAP_GATEWAYS, MAP_LISTENERS, MAP_ROUTES};
 use crate::paging::{Pager, paginate};
@@ -153,6 +154,13 @@ fn route_node(context: &PageContext<'_>, route: &RouteSummary) -> MapNode {
         children.extend(local.map(|action| MapNode::note(action_text(action), None, String::new())));
     }
     let mut detail = route.hostnames.first().cloned().unwrap_or_else(|| route.object.kind.to_string());
+    let kinds = protection_kinds(&route.protection);
+    if !kinds.is_empty() {
+        let guards = route.protection.guards.iter().filter(|guard| **guard != route.object).take(CELL_ITEMS);
+        let guards: Vec<&str> = guards.map(|guard| &*guard.name).collect();
+        let by = if guards.is_empty() { "" } else { " by " };
+        detail = format!("{detail} · {}{by}{}", kinds.join(", "), guards.join(", "));
+    }
     let errors = context.counts(&route.object).errors;
     if errors > 0 {
         detail = format!("{detail} · {} × 5xx", counter(errors));

@@ -9,6 +9,7 @@ use portcullis_inspect::overview::{BackendShare, Health, Overview, RouteSummary,
 use super::backends::BackendRow;
 use super::{Layout, PageContext, message};
 use crate::components::{HealthBadge, NameLink, PolicyList, ProblemList, TrafficCharts, is_http_route};
+use crate::figures::ProtectionCell;
 use crate::limits::MAP_LISTENERS;
 use crate::paging::Excerpt;
 use crate::parameters::link;
@@ -21,6 +22,8 @@ struct RoutePage<'a> {
     route: &'a RouteSummary,
     badge: HealthBadge,
     listeners: Excerpt<NameLink>,
+    protection: ProtectionCell,
+    has_traffic: bool,
     explain_link: Option<String>,
     tap_link: Option<String>,
     problems: ProblemList<'a>,
@@ -50,12 +53,14 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         route,
         badge: HealthBadge::labelled(overview.health(&route.object)),
         listeners: Excerpt::new(route.listeners.iter().map(NameLink::listener), MAP_LISTENERS),
+        protection: ProtectionCell::new(overview, route),
+        has_traffic: context.traffic.is_some(),
         explain_link: sample_url(overview, route).map(|url| link("/ui/explain", [("url", url.as_str())])),
         tap_link: can_tap.then(|| link("/ui/tap", [("route", name.as_str())])),
         problems: problems(overview, route),
         charts: TrafficCharts::new(context, Some(&route.object)),
         rules: route.rules.iter().map(|rule| rule_row(overview, rule)).collect(),
-        backends: backends.map(|backend| BackendRow::new(overview, backend)).collect(),
+        backends: backends.map(|backend| BackendRow::new(context, backend)).collect(),
         policies: PolicyList { policies: route.policies.iter().collect() },
         layout: Layout { title: name, ..context.layout("Routes") },
     };

@@ -9,9 +9,11 @@ use portcullis_inspect::overview::RouteSummary;
 use super::route::{backend_health, backend_shares};
 use super::{Layout, PageContext};
 use crate::components::{HealthBadge, NameLink, is_http_route};
-use crate::format::{counter, plural};
+use crate::figures::{ProtectionCell, TrafficCells, protection_kinds};
+use crate::format::plural;
 use crate::limits::{CELL_ITEMS, PAGE_ROWS};
 use crate::paging::{Excerpt, Pager, paginate};
+use crate::recent::Subject;
 use crate::response::{self, Response};
 
 /// The values of `sort`, and their labels. All but the first two need traffic figures.
@@ -39,8 +41,8 @@ struct RouteRow<'a> {
     hostnames: Excerpt<&'a String>,
     matches: Excerpt<&'a String>,
     backends: Excerpt<(HealthBadge, NameLink)>,
-    requests: String,
-    errors: String,
+    protection: ProtectionCell,
+    figures: Option<TrafficCells>,
 }
 
 pub(super) fn render(context: &PageContext<'_>) -> Response {
@@ -80,7 +82,9 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
 fn texts(route: &RouteSummary) -> Vec<String> {
     let matches = route.rules.iter().flat_map(|rule| &rule.matches);
     let backends = backend_shares(route).map(|share| share.backend.to_string());
-    route.hostnames.iter().chain(matches).cloned().chain(backends).chain([route.object.to_string()]).collect()
+    let objects = route.protection.guards.iter().chain([&route.object]).map(ToString::to_string);
+    let own = route.hostnames.iter().chain(&route.inherited_hostnames).chain(matches).cloned();
+    own.chain(backends).chain(objects).chain(protection_kinds(&route.protection)).collect()
 }
 
 fn row<'a>(context: &PageContext<'_>, route: &'a RouteSummary) -> RouteRow<'a> {
@@ -89,16 +93,15 @@ fn row<'a>(context: &PageContext<'_>, route: &'a RouteSummary) -> RouteRow<'a> {
     let backends = backend_shares(route).map(|share| {
         (HealthBadge::icon(backend_health(overview, share)), NameLink::backend(overview, &share.backend))
     });
-    let counts = context.counts(&route.object);
-    let figure = |value| if is_http_route(&route.object) { counter(value) } else { "–".to_owned() };
+    let hostnames: Vec<_> = route.hostnames.iter().chain(&route.inherited_hostnames).collect();
     RouteRow {
         route,
         badge: HealthBadge::labelled(overview.health(&route.object)),
         name: NameLink::route(&route.object),
-        hostnames: Excerpt::new(route.hostnames.iter(), CELL_ITEMS),
+        hostnames: Excerpt::new(hostnames.into_iter(), CELL_ITEMS),
         matches: Excerpt::new(matches.into_iter(), CELL_ITEMS),
         backends: Excerpt::new(backends, CELL_ITEMS),
-        requests: figure(counts.requests),
-        errors: figure(counts.errors),
+        protection: ProtectionCell::new(overview, route),
+        figures: context.figures(&Subject::Route(route.object.clone()), is_http_route(&route.object)),
     }
 }

@@ -12,7 +12,7 @@ pub const PEER_HEADER: &str = "x-portcullis-peer";
 /// The cluster for the dashboard.
 const CLUSTER: &str = "portcullis_dashboard";
 
-/// Makes the metrics listener forward `/ui` and `/tap` to `address`. Does nothing if a user's bootstrap has removed or reshaped
+/// Makes the metrics listener forward `/ui` and `/tap` to `address`, and redirect `/` to the first. Does nothing if a user's bootstrap has removed or reshaped
 /// that listener.
 pub(crate) fn forward_dashboard(bootstrap: &mut Value, address: SocketAddr) {
     if add_routes(bootstrap).is_some()
@@ -28,6 +28,7 @@ fn add_routes(bootstrap: &mut Value) -> Option<()> {
     let routes = "/filter_chains/0/filters/0/typed_config/route_config/virtual_hosts/0/routes";
     let routes = listener.pointer_mut(routes)?.as_array_mut()?;
     routes.extend([json!({ "path_separated_prefix": "/ui" }), json!({ "path": "/tap" })].iter().map(route));
+    routes.push(json!({ "match": { "path": "/" }, "redirect": { "path_redirect": "/ui/", "response_code": "FOUND" } }));
     Some(())
 }
 

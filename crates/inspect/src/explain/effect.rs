@@ -1,15 +1,15 @@
 //! What a configuration does to one request, in a form that can be compared with what another does.
 //!
-//! It leaves out the names and order of Gateways, routes and policies, and the endpoints of Services, which come and go.
+//! It leaves out the names and order of Gateways, routes and policies.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portcullis_api::Kind;
 use portcullis_model::{
-    Action, AuthorizationAction, ClientMode, FailureReason, Filter, Listener, ListenerFilters, Model, Origin,
-    Protection, ProtectionKind, Reason, Rule, WeightedBackend,
+    Action, AuthorizationAction, ClientMode, ClientNetworks, ClientOptions, FailureReason, Filter, Listener,
+    ListenerFilters, Model, Origin, Protection, ProtectionKind, Reason, Rule, WeightedBackend,
 };
+use serde_json::Value;
 
 use super::explanation::{BackendView, EndpointView, Explanation, FilterView, Object, Outcome, Tls};
 use super::{PolicyView, guards, text};
@@ -47,9 +47,11 @@ pub(crate) struct Effect {
 
 /// The protection of a rule that responds with an error. Any other protection replaces it.
 pub(crate) const DENIAL: &str = "denial";
+/// A stronger form of [`AUTHORIZATION`], which can be lost while that stays.
+pub(crate) const DENIAL_BY_DEFAULT: &str = "denial by default";
 const CLIENT_CERTIFICATE: &str = "client certificate";
 const AUTHENTICATION: &str = "authentication";
-pub(super) const AUTHORIZATION: &str = "authorization";
+pub(crate) const AUTHORIZATION: &str = "authorization";
 
 impl Effect {
     /// The effect of a request that `model` has explained.
@@ -77,6 +79,7 @@ impl Effect {
         }
         if let (Some((listener, rule)), Some(matched)) = (&explanation.served_by, &explanation.matched) {
             effect.add_protections(listener, rule);
+            effect.add_settings(listener, rule);
             effect.add_backend_tls(rule.backends(), model);
             let listener_host = explanation.listener.as_ref().and_then(|listener| listener.hostname.clone());
             let matched =
@@ -93,6 +96,41 @@ impl Effect {
 
     pub(super) fn add(&mut self, aspect: &'static str, value: String) {
         self.facts.insert(Fact { aspect, value });
+    }
+
+    /// The settings that no policy lists, since they come from TLS options, Ingresses or their ConfigMap.
+    fn add_settings(&mut self, listener: &Listener, rule: &Rule) {
+        if listener.client.effective_policy.is_none() && *listener.client != ClientOptions::default() {
+            self.add_fields("listener", "", &serde_json::to_value(&*listener.client).unwrap_or_default());
+        }
+        if let Some(tls) = listener.protocol.tls() {
+            self.add_fields("TLS option", "", &serde_json::to_value(&tls.options).unwrap_or_default());
+        }
+        let lists = rule
+            .filters
+            .iter()
+            .filter_map(|filter| if let Filter::AddressFilter(list) = filter { Some(list) } else { None });
+        for (index, entry) in lists.flat_map(|list| list.rules.iter().enumerate()) {
+            let networks: Vec<String> = entry
+                .client_networks
+                .iter()
+                .flat_map(ClientNetworks::as_slice)
+                .map(ToString::to_string)
+                .collect();
+            let verb = if entry.action == AuthorizationAction::Allow { "allows" } else { "denies" };
+            let clients = if networks.is_empty() { "all others".to_owned() } else { networks.join(", ") };
+            self.add("addresses", format!("rule {index} {verb} {clients}"));
+        }
+    }
+
+    /// A fact for each field that is no object.
+    fn add_fields(&mut self, aspect: &'static str, path: &str, value: &Value) {
+        match value.as_object() {
+            Some(fields) => fields
+                .iter()
+                .for_each(|(name, value)| self.add_fields(aspect, &format!("{path}.{name}"), value)),
+            None => self.add(aspect, format!("{}: {value}", path.trim_start_matches('.'))),
+        }
     }
 
     pub(super) fn add_certificate(&mut self, tls: Option<&Tls>) {
@@ -149,7 +187,7 @@ impl Effect {
         let addresses: Vec<&str> = endpoints.iter().map(|endpoint| endpoint.address.as_str()).collect();
         let note = match reason.filter(|reason| *reason != Reason::NoEndpoint.as_str()) {
             Some(reason) => format!(", which fails ({reason})"),
-            None if object.kind == Kind::Service.as_str() || addresses.is_empty() => String::new(),
+            None if addresses.is_empty() => String::new(),
             None => format!(" at {}", addresses.join(", ")),
         };
         self.add("backend", format!("{share} {object}{port}{note}"));
@@ -173,7 +211,7 @@ impl Effect {
         }
     }
 
-    pub(super) fn add_client_validation(&mut self, listener: &Listener) {
+    pub(crate) fn add_client_validation(&mut self, listener: &Listener) {
         let clients = listener.protocol.tls().and_then(|tls| tls.clients.as_ref());
         if clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly) {
             self.protections.insert(CLIENT_CERTIFICATE);
@@ -181,7 +219,7 @@ impl Effect {
         }
     }
 
-    fn add_protections(&mut self, listener: &Listener, rule: &Rule) {
+    pub(crate) fn add_protections(&mut self, listener: &Listener, rule: &Rule) {
         self.add_client_validation(listener);
         if matches!(&listener.filters, ListenerFilters::Ask(filters) if !filters.is_empty()) {
             self.protections.insert(AUTHENTICATION);
@@ -196,7 +234,7 @@ impl Effect {
             self.protections.extend(protection(filter, rule));
             if matches!(filter, Filter::Authorization(rules) | Filter::AddressFilter(rules) if rules.default_action == AuthorizationAction::Deny)
             {
-                self.protections.insert("denial by default");
+                self.protections.insert(DENIAL_BY_DEFAULT);
             }
         }
     }
@@ -231,17 +269,15 @@ fn result(explanation: &Explanation) -> String {
 }
 
 /// The name of a setting in which two rules differ although their explanations may not, since those leave out credentials
-/// and code.
-pub(crate) fn hidden_difference(old: &Rule, new: &Rule) -> Option<&'static str> {
+/// and code. Credentials count only with `has_real_secrets`.
+pub(crate) fn hidden_difference(old: &Rule, new: &Rule, has_real_secrets: bool) -> Option<&'static str> {
     let difference = |pair: (&Filter, &Filter)| match pair {
+        (Filter::BasicAuth(_) | Filter::ApiKeyAuth(_), _) if !has_real_secrets => None,
         (Filter::BasicAuth(old), Filter::BasicAuth(new)) => {
             (old.users != new.users).then_some("the users or their passwords")
         }
         (Filter::ApiKeyAuth(old), Filter::ApiKeyAuth(new)) => {
             (old.keys != new.keys).then_some("the API keys")
-        }
-        (Filter::AddressFilter(old), Filter::AddressFilter(new)) => {
-            (old != new).then_some("the allowed addresses")
         }
         (Filter::Directives(old), Filter::Directives(new)) => (old != new).then_some("the directives"),
         _ => None,

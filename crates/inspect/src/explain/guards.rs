@@ -10,7 +10,7 @@ use portcullis_model::{
 
 /// The guards of a rule on a listener: the policies that can deny a request access, and for each ExternalAuth filter the
 /// kind `ExternalAuth` with the namespace and name of its service. `None` if the rule lets no request pass.
-pub(super) fn of(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option<BTreeSet<Origin>> {
+pub(crate) fn of(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option<BTreeSet<Origin>> {
     // The guards of a direct response run before it, whatever its status.
     if matches!(rule.action, Action::Fail(_)) && rule.access_controls().any(|one| one == Protection::Closed) {
         return None;

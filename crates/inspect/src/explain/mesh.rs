@@ -94,7 +94,7 @@ impl<'a> Mesh<'a> {
                 explanation.reject(Rejection::closed(Reason::NoListener, message), false);
             }
             Ok(listener) => {
-                explanation = Explainer::new(&model_of(self.model, listener)).explain_in(query, detail)
+                explanation = Explainer::new(&model_of(self.model, listener)).explain_in(query, detail);
             }
         }
         Explanation { mesh: Some(view), address: None, gateway: None, ..explanation }
@@ -137,6 +137,7 @@ impl<'a> Mesh<'a> {
             _ if !self.is_enrolled(client) => {
                 Err(format!("namespace {client} lacks the label {MESH_LABEL}=enabled"))
             }
+            None if !self.model.fleets.contains_key(&mesh_fleet()) => Err("the mesh is off".to_owned()),
             None => Err(format!("the port has no route for namespace {client}")),
             Some(listener) => Ok(&**listener),
         };
@@ -181,7 +182,7 @@ impl<'a> Mesh<'a> {
     }
 
     /// Files need not define their namespaces, and one that they only imply counts as enrolled.
-    fn is_enrolled(self, name: &str) -> bool {
+    pub(crate) fn is_enrolled(self, name: &str) -> bool {
         let is_defined = |key: &ObjectKey| self.sources.locate(key, &FieldPath::ROOT).is_some();
         let key = ObjectKey::new(Kind::Namespace, "", name);
         let is_from_files = || self.store.list(Kind::Service).any(|service| is_defined(&service.key()));

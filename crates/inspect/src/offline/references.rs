@@ -102,7 +102,7 @@ pub(super) fn target(store: &Store, finding: &Diagnostic) -> Option<ObjectKey> {
 }
 
 /// An object as JSON, if its kind can refer to others.
-pub(super) fn json(object: &Object) -> Option<Value> {
+pub(crate) fn json(object: &Object) -> Option<Value> {
     match object {
         Object::Gateway(gateway) => serde_json::to_value(&**gateway).ok(),
         Object::ListenerSet(set) => serde_json::to_value(&**set).ok(),

@@ -9,7 +9,8 @@ use portcullis_model::{Listener, ListenerId, Port};
 
 use super::backends::{self, BackendUses};
 use super::{
-    CertificateSummary, GatewaySummary, Problem, RouteSummary, certificates, gateways, problems, routes,
+    CertificateSummary, GatewaySummary, PolicyUse, Problem, RouteSummary, certificates, gateways, problems,
+    routes,
 };
 use crate::explain::Explainer;
 use crate::{EffectivePolicies, lint, offline};
@@ -22,6 +23,7 @@ pub(super) struct Configuration {
     pub(super) snapshot: Arc<Snapshot>,
     pub(super) gateways: Arc<[GatewaySummary]>,
     pub(super) routes: Arc<[RouteSummary]>,
+    pub(super) policies: Vec<PolicyUse>,
     pub(super) backend_uses: BackendUses,
     pub(super) certificates: Vec<CertificateSummary>,
     /// What `check` reports, and what only a running engine does, such as a port that cannot be bound.
@@ -44,6 +46,7 @@ impl Configuration {
         Configuration {
             gateways: gateways::summaries(&snapshot, &listeners, &policies, now).into(),
             routes: routes::summaries(&snapshot, &listeners, &policies).into(),
+            policies: super::policies::summaries(&snapshot, &policies),
             backend_uses: backends::uses(&listeners),
             certificates: certificates::summaries(&listeners, now),
             problems: problems::of(&found),

@@ -66,6 +66,11 @@ impl Observer {
         self.traffic.as_ref().map(TrafficReader::read)
     }
 
+    /// The source of [`Self::traffic`], for a thread that samples it.
+    pub fn traffic_reader(&self) -> Option<TrafficReader> {
+        self.traffic.clone()
+    }
+
     /// Whether `/tap` streams requests, which it does if they pass through this process.
     pub fn has_tap(&self) -> bool {
         self.traffic.is_some()

@@ -1,6 +1,6 @@
 //! Routes and their rules.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portcullis_api::{FieldPath, Kind, Object};
@@ -8,10 +8,10 @@ use portcullis_controller_core::Snapshot;
 use portcullis_model::{Action, HostPattern, Listener, Origin, PathSource, Rule, Target, WeightedBackend};
 
 use super::configuration::ServedListeners;
-use super::{BackendId, BackendShare, RouteSummary, RuleAction, RuleSummary, origin};
+use super::{BackendId, BackendShare, ProtectionSummary, RouteSummary, RuleAction, RuleSummary, origin};
 use crate::EffectivePolicies;
 use crate::effective_policies::PolicyScope;
-use crate::explain::MatchView;
+use crate::explain::{AUTHORIZATION, DENIAL, DENIAL_BY_DEFAULT, Effect, MatchView, guards_of};
 
 /// The routes that have a status or a diagnostic, sorted. A cluster's other routes belong to other controllers.
 pub(super) fn summaries(
@@ -29,12 +29,17 @@ pub(super) fn summaries(
             object: object.clone(),
             position: sources.locate(key, &FieldPath::ROOT).map(|position| position.to_string()),
             hostnames: store.get(key).map(hostnames).unwrap_or_default(),
+            inherited_hostnames: BTreeSet::new(),
+            protection: ProtectionSummary::default(),
             listeners: Vec::new(),
             rules: Vec::new(),
             policies: policies.on(key).iter().map(PolicyScope::summary).collect(),
         });
     }
-    listeners.values().for_each(|listener| attach(&mut routes, listener));
+    for listener in listeners.values() {
+        attach(&mut routes, listener);
+        add_protections(&mut routes, listener);
+    }
     routes.into_values().collect()
 }
 
@@ -58,6 +63,9 @@ fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
             summary.rules = rules();
         }
         summary.listeners.push(listener.id.clone());
+        if summary.hostnames.is_empty() && listener.hostname != HostPattern::Any {
+            summary.inherited_hostnames.insert(listener.hostname.to_string());
+        }
     };
     let is_written =
         |rule: &&Arc<Rule>| rule.path_rank().is_none_or(|rank| rank.source != PathSource::Implied);
@@ -75,6 +83,36 @@ fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
     }
     for route in listener.protocol.l4_routes() {
         attach(&route.origin, &|| vec![l4_rule(&route.backends)]);
+    }
+}
+
+fn add_protections(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
+    let mut add = |route: &Origin, kinds: BTreeSet<&'static str>, guards: BTreeSet<Origin>| {
+        let Some(RouteSummary { protection, .. }) = routes.get_mut(route) else { return };
+        protection.rules += 1;
+        protection.guards.extend(guards);
+        kinds
+            .into_iter()
+            .filter(|kind| *kind != DENIAL_BY_DEFAULT)
+            .for_each(|kind| *protection.kinds.entry(kind).or_default() += 1);
+    };
+    let rules = listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules);
+    for rule in rules.filter(|rule| matches!(rule.action, Action::Forward(_) | Action::Respond(_))) {
+        let mut effect = Effect::default();
+        effect.add_protections(listener, rule);
+        if !effect.protections.contains(DENIAL) {
+            add(&rule.id.route, effect.protections, guards_of(listener, rule, false).unwrap_or_default());
+        }
+    }
+    for route in listener.protocol.l4_routes() {
+        let mut effect = Effect::default();
+        effect.add_client_validation(listener);
+        let policy = route
+            .security_policy
+            .as_ref()
+            .filter(|_| route.authorization.iter().any(|rules| rules.restricts_access()));
+        effect.protections.extend(policy.map(|_| AUTHORIZATION));
+        add(&route.origin, effect.protections, policy.iter().flat_map(|it| &it.policies).cloned().collect());
     }
 }
 

@@ -1,5 +1,7 @@
 //! The parts of an [`Overview`](super::Overview). Texts are as users wrote them: whoever shows them must escape them.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use std::fmt;
 use std::sync::Arc;
 
@@ -69,12 +71,38 @@ pub struct RouteSummary {
     pub position: Option<String>,
     /// Its hostnames; empty for any.
     pub hostnames: Vec<String>,
+    /// If it has none: those of its listeners.
+    pub inherited_hostnames: BTreeSet<String>,
+    /// What its traffic must pass.
+    pub protection: ProtectionSummary,
     /// The listeners that serve it; empty if none does.
     pub listeners: Vec<ListenerId>,
     /// Its rules, as the first of those listeners serves them.
     pub rules: Vec<RuleSummary>,
     /// The policies in effect on it.
     pub policies: Vec<PolicySummary>,
+}
+
+/// What protects a route, over all of its listeners and the rules that let requests pass.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProtectionSummary {
+    /// Each kind, such as `authentication`, and how many of those rules have it.
+    pub kinds: BTreeMap<&'static str, usize>,
+    /// How many there are, each counted on each listener.
+    pub rules: usize,
+    /// The policies that can deny access; the route itself for an Ingress's annotations; and the services of ExternalAuth filters.
+    pub guards: BTreeSet<Origin>,
+}
+
+/// A policy, and where it has its effect.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PolicyUse {
+    /// Which one.
+    pub object: Origin,
+    /// The Gateways, routes and backends on which it is in effect.
+    pub applies_to: BTreeSet<Origin>,
+    /// The objects on which another policy takes its place, each with that policy.
+    pub overridden_on: BTreeSet<(Origin, Origin)>,
 }
 
 /// A rule of a route.

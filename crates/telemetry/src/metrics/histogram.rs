@@ -43,7 +43,7 @@ pub struct Durations {
 
 impl Durations {
     /// The upper bounds of the buckets, in seconds.
-    pub(crate) fn bounds() -> impl Iterator<Item = f64> {
+    pub fn bounds() -> impl Iterator<Item = f64> {
         BOUNDS.into_iter().map(|micros| micros as f64 / 1e6)
     }
 

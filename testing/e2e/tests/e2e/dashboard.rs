@@ -107,6 +107,37 @@ fn three_incidents_are_on_the_first_page_and_lead_to_their_details() {
     session.expect(".problems .tag", &["PC0710", "PC0730", "PC0417"]);
 }
 
+#[test]
+fn protections_policies_and_current_figures_are_shown() {
+    if Browser::ran_isolated() {
+        return;
+    }
+    let deny = "authorization: {defaultAction: Deny}";
+    let policies = manifests::policy("SecurityPolicy", "Gateway", "web", deny)
+        + &manifests::policy(
+            "SecurityPolicy",
+            "HTTPRoute",
+            "shop",
+            "cors: {allowOrigins: ['https://a.test']}",
+        );
+    let engines = incidents(&[Engine::Native], &policies).unwrap();
+    let Some(mut session) = DashboardSession::start(&engines, Engine::Native) else { return };
+    session.open("/ui/routes?sort=name");
+    let guarded = "authorization SecurityPolicy default/web";
+    session.expect("[data-label=Protection]", &[guarded, guarded, "none"]);
+    wait_for("the figures of the route", || {
+        assert_eq!(send(&engines, "/cart"), 403);
+        session.open("/ui/routes?sort=name");
+        session.texts("[data-label=Success]") == ["100% 100% 4xx", "–", "–"]
+    });
+    session.follow("SecurityPolicy default/web");
+    let cells = ["Gateway web", "HTTPRoute default/shop by SecurityPolicy default/shop"];
+    session.expect("tbody :is([data-label=Targets], [data-label='Overridden on'])", &cells);
+    // No request is sent while this chart is open.
+    session.open("/ui/route?id=HTTPRoute/default/cart");
+    session.expect("[data-series=rejections] .peak", &["peak 100%"]);
+}
+
 /// The form's URL field has the focus.
 fn explain_by_keyboard(session: &mut DashboardSession, port: u16) {
     session.open("/ui/explain");
@@ -148,6 +179,7 @@ fn hostile_text_stays_text_on_every_page_at_any_width() {
         format!("/ui/route?id=HTTPRoute/default/{long}"),
         format!("/ui/gateway?id=Gateway/default/web&q={encoded}"),
         format!("/ui/backends?q={encoded}"),
+        format!("/ui/policies?q={encoded}"),
         format!("/ui/certificates?q={encoded}"),
         format!("/ui/explain?url=a.test:{}/&headers=a:{encoded}", engines.port),
         format!("/ui/explain?url=a.test&method={encoded}"),
@@ -177,8 +209,8 @@ fn hostile_text_stays_text_on_every_page_at_any_width() {
     let path = "/cart/\"'><svg/id=injected>";
     assert_eq!((send(&engines, "/shop"), send(&engines, path)), (503, 200));
     session.expect(
-        "#requests tbody :is(th, [data-label=Status], a)",
-        &[&format!("GET a.test{path}"), "200", "default/cart"],
+        "#requests tbody :is(th, [data-label=Client], [data-label=Status], td a)",
+        &[&format!("GET a.test{path}"), "127.0.0.1", "200", "default/cart"],
     );
     assert_eq!(session.texts("#injected"), [""; 0]);
     session.evaluate("document.querySelector('#tap-toggle').click()");
@@ -218,7 +250,8 @@ fn with_envoy_the_pages_say_that_they_have_no_traffic() {
         "No traffic figures here. Envoy carries the traffic, and has the figures in its own statistics.";
     session.expect("#traffic :is(p, figure), .controls a", &["Explain a request", reason]);
     session.follow("Routes");
-    session.expect("thead th", &["Route", "Health", "Hostnames", "Matches", "Backends"]);
+    session.expect("thead th", &["Route", "Health", "Hostnames", "Matches", "Backends", "Protection"]);
+    assert_eq!(http::get(engines.process(Engine::Envoy).admin, "localhost", "/").unwrap().status, 302);
     session.follow("Tap");
     assert!(session.texts("main p")[0].starts_with("There is nothing to tap"));
     for (path, status) in
