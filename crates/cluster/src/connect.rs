@@ -21,6 +21,15 @@ pub struct ConnectOptions {
     pub context: Option<String>,
 }
 
+impl ConnectOptions {
+    /// With neither field set: the current context of the default kubeconfig, if there is one.
+    #[must_use]
+    pub fn or_current_context(self) -> ConnectOptions {
+        let current = || Kubeconfig::read().ok()?.current_context;
+        if self == ConnectOptions::default() { ConnectOptions { context: current(), ..self } } else { self }
+    }
+}
+
 /// Why a client could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {

@@ -148,7 +148,7 @@ impl Diff {
     pub fn between(old: &Configuration, new: &Configuration) -> Diff {
         let configurations = Both { old, new };
         let mut collector = Collector::new(configurations);
-        for entry in entries::paired(configurations.map(|configuration| configuration.model())) {
+        for entry in entries::paired(configurations) {
             let matches = Matches::of(&entry);
             if matches.has_changes() {
                 collector.examine(&entry, &matches);

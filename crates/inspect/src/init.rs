@@ -29,6 +29,8 @@ pub use secrets::{Credentials, PasswordHash, credential_secret};
 
 /// The file with the Secret of the HTTPS listener.
 const SECRET_FILE: &str = "certificate.yaml";
+/// The pattern in `.gitignore` for the files into which the manual saves other Secrets.
+const OTHER_SECRETS: &str = "*.secret.yaml\n";
 /// The files of a local CA. `run` does not read files with these extensions.
 const CA_CERTIFICATE_FILE: &str = "ca.crt";
 const CA_KEY_FILE: &str = "ca.key";
@@ -161,7 +163,7 @@ impl Site {
         let ignore = |text| NewFile::public(".gitignore", "keeps private keys out of Git", text);
         match (&self.certificate, issued) {
             (CertificateSource::LocalCa, Some(leaf)) => {
-                Ok(vec![secret(leaf), ignore(format!("/{SECRET_FILE}\n"))])
+                Ok(vec![secret(leaf), ignore(format!("/{SECRET_FILE}\n{OTHER_SECRETS}"))])
             }
             (CertificateSource::LocalCa, None) => {
                 let LocalCa { ca, leaf } = LocalCa::generate(self, now)
@@ -170,12 +172,13 @@ impl Site {
                     secret(&leaf),
                     NewFile::public(CA_CERTIFICATE_FILE, "the local CA, for clients to trust", ca.chain),
                     NewFile::private(CA_KEY_FILE, "the CA's private key, only needed to sign", ca.key),
-                    ignore(format!("/{SECRET_FILE}\n/{CA_KEY_FILE}\n")),
+                    ignore(format!("/{SECRET_FILE}\n/{CA_KEY_FILE}\n{OTHER_SECRETS}")),
                 ])
             }
-            (CertificateSource::Files(files), _) => {
-                Ok(vec![secret(&files.read_for(self.hosts(), now)?), ignore(format!("/{SECRET_FILE}\n"))])
-            }
+            (CertificateSource::Files(files), _) => Ok(vec![
+                secret(&files.read_for(self.hosts(), now)?),
+                ignore(format!("/{SECRET_FILE}\n{OTHER_SECRETS}")),
+            ]),
             (CertificateSource::Acme(acme), _) => self.acme_files(acme, place),
         }
     }

@@ -44,7 +44,7 @@ causes! {
         "no action needed: it is meant for another controller";
     CLASS_MISSING = "PC0303" Warning "",
         "the Gateway's class does not exist or belongs to another controller",
-        "create a GatewayClass with this name, or correct spec.gatewayClassName";
+        "create a GatewayClass with this name and the controllerName portcullis.dev/gateway-controller, or correct spec.gatewayClassName";
     GATEWAY_CLASS_INVALID = "PC0304" Warning "Pending",
         "the Gateway's class has invalid parameters, so the Gateway keeps its last good settings or serves nothing",
         "see the GatewayClass's conditions";
@@ -544,7 +544,7 @@ causes! {
     // Routes whose parent is a Service.
     MESH_PARENT_NOT_FOUND = "PC1001" Error "NoMatchingParent",
         "the parent Service does not exist, or has no such TCP port",
-        "correct the parentRef: port is a port of the Service, and sectionName is its name";
+        "port is a port of the Service, and sectionName is its name; a Service in another namespace than the route needs namespace";
     MESH_PARENT_UNSUPPORTED = "PC1002" Error "UnsupportedValue",
         "the parent Service is headless or of type ExternalName, so it has no cluster IP to intercept",
         "attach the route to a Service with a cluster IP";

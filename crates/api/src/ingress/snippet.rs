@@ -29,6 +29,9 @@ pub enum SnippetError {
     /// A character is out of place.
     #[error("unexpected {0:?}")]
     Unexpected(char),
+    /// A block of Lua, whose syntax is not nginx's.
+    #[error("it has a *_by_lua_block, and Lua is not supported in snippets")]
+    Lua,
     /// A directive has swallowed a protection on the next line.
     #[error("a line lacks its semicolon")]
     Unterminated,
@@ -66,6 +69,11 @@ fn block(input: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Vec<Directive>
             let block = match (next, words.is_empty()) {
                 ('}', true) if depth > 0 => return Ok(directives),
                 (';', false) => None,
+                ('{', false)
+                    if words.first().is_some_and(|name: &String| name.ends_with("_by_lua_block")) =>
+                {
+                    return Err(SnippetError::Lua);
+                }
                 ('{', false) if depth == MAX_DEPTH => return Err(SnippetError::TooLarge),
                 ('{', false) => Some(block(input, depth + 1)?),
                 _ => return Err(SnippetError::Unexpected(next)),

@@ -26,6 +26,8 @@ pub(super) struct Collector<'c> {
     undecided: BTreeSet<Source>,
     /// Of the current entry.
     seen: BTreeSet<ChangeKey>,
+    /// If the current entry is a Service's: what the scopes begin with, and on which sides calls are not intercepted.
+    call: Option<(String, Both<bool>)>,
     samples: usize,
 }
 
@@ -36,6 +38,7 @@ impl<'c> Collector<'c> {
             changes: BTreeMap::new(),
             undecided: BTreeSet::new(),
             seen: BTreeSet::new(),
+            call: None,
             samples: 0,
         }
     }
@@ -47,6 +50,9 @@ impl<'c> Collector<'c> {
 
     pub(super) fn examine(&mut self, entry: &Entry, matches: &Matches<'_>) {
         self.seen.clear();
+        let is_direct = entry.models.map(|model| model.ports.is_empty());
+        self.call =
+            entry.call.as_ref().map(|(host, client)| (format!("from {client} to {host}: "), is_direct));
         let explainers = entry.models.map(Explainer::new);
         let (http, l4): (Vec<&'static str>, Vec<_>) =
             matches.schemes.iter().partition(|scheme| scheme.starts_with("http"));
@@ -108,11 +114,19 @@ impl<'c> Collector<'c> {
             identify_certificate_by_secret(&mut effects.old);
             identify_certificate_by_secret(&mut effects.new);
         }
-        let Some(difference) = difference(&effects) else { return };
+        let (prefix, is_direct) = self.call.clone().unwrap_or_default();
+        for (effect, _) in [(&mut effects.old, is_direct.old), (&mut effects.new, is_direct.new)]
+            .into_iter()
+            .filter(|(_, it)| *it)
+        {
+            effect.facts.insert(Fact { aspect: "result", value: "not intercepted".to_owned() });
+        }
+        let has_real_secrets = self.configurations.old.is_cluster() == self.configurations.new.is_cluster();
+        let Some(difference) = difference(&effects, has_real_secrets) else { return };
         let aspects =
             difference.old.iter().chain(&difference.new).map(|statement| statement.aspect).collect();
         let Both { old, new } = effects.map(|effect| effect.winner.clone());
-        let scope = scope(&effects);
+        let scope = prefix + &scope(&effects);
         if self.seen.insert((scheme, old, new, difference.kind, aspects)) {
             let sources = self.sources(&effects, difference.kind);
             self.changes.entry(difference).or_default().push(Requests { scope, sample, sources });
@@ -149,12 +163,20 @@ fn identify_certificate_by_secret(effect: &mut Effect) {
     }
 }
 
-fn difference(Both { old, new }: &Both<Effect>) -> Option<Difference> {
+fn difference(Both { old, new }: &Both<Effect>, has_real_secrets: bool) -> Option<Difference> {
     let statement = |Fact { aspect, value }: &Fact| Statement { aspect, value: value.clone() };
     let only_in =
         |one: &Effect, other: &Effect| one.facts.difference(&other.facts).map(statement).collect::<Vec<_>>();
-    let (removed, mut added) = (only_in(old, new), only_in(new, old));
-    let hidden = old.rule.as_ref().zip(new.rule.as_ref()).and_then(|(old, new)| hidden_difference(old, new));
+    let (mut removed, mut added) = (only_in(old, new), only_in(new, old));
+    // For a request that is served on one side only, these would bury the rest.
+    for (statements, other) in [(&mut removed, new), (&mut added, old)] {
+        statements.retain(|it| !other.facts.is_empty() || !matches!(it.aspect, "listener" | "TLS option"));
+    }
+    let hidden = old
+        .rule
+        .as_ref()
+        .zip(new.rule.as_ref())
+        .and_then(|(old, new)| hidden_difference(old, new, has_real_secrets));
     added.extend(hidden.map(|what| Statement { aspect: "changed", value: what.to_owned() }));
     let is_lost = |protection: &&str| new.is_allowed && (*protection != DENIAL || new.protections.is_empty());
     let lost: Vec<&'static str> =

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
+use portcullis_api::Kind;
 use portcullis_model::{BindAddress, HostPattern, Listener, Model, Origin, Port, Transport};
 use portcullis_resolve::mesh_fleet;
 
-use super::{Both, Side};
-use crate::explain::model_of_frontend;
+use super::{Both, Configuration, Side};
+use crate::explain::{Mesh, model_of_frontend};
 
 /// A port of a Gateway or Service.
 pub(super) struct Entry {
@@ -30,7 +31,9 @@ struct Bound<'m> {
 
 type ByNumber<'m> = BTreeMap<(u16, Transport), Vec<Bound<'m>>>;
 
-pub(super) fn paired(models: Both<&Model>) -> Vec<Entry> {
+pub(super) fn paired(configurations: Both<&Configuration>) -> Vec<Entry> {
+    let models = configurations.map(|configuration| configuration.compared_model());
+    let models = Both { old: &models.old, new: &models.new };
     let Both { mut old, mut new } = models.map(|model| bound_ports(model));
     let numbers: BTreeSet<_> = old.keys().chain(new.keys()).copied().collect();
     let mut entries = Vec::new();
@@ -58,7 +61,7 @@ pub(super) fn paired(models: Both<&Model>) -> Vec<Entry> {
             }
         }));
     }
-    entries.extend(frontends(models));
+    entries.extend(frontends(models, configurations.map(|configuration| configuration.mesh())));
     entries
 }
 
@@ -114,27 +117,44 @@ fn hostnames(port: &Port) -> BTreeSet<&HostPattern> {
         .collect()
 }
 
-/// An entry for each group of routes that a Service's port has in either configuration.
-fn frontends(models: Both<&Model>) -> Vec<Entry> {
-    type ByGroup<'m> = BTreeMap<(&'m Origin, u16, &'m HostPattern), &'m Arc<Listener>>;
-    let groups: Both<ByGroup<'_>> = models.map(|model| {
+/// For each port of a Service with routes, an entry for each client that may differ from the others.
+fn frontends(models: Both<&Model>, meshes: Both<Mesh<'_>>) -> Vec<Entry> {
+    type Groups<'m> = BTreeMap<(&'m Origin, u16), BTreeMap<&'m HostPattern, &'m Arc<Listener>>>;
+    let groups: Both<Groups<'_>> = models.map(|model| {
         let ports = model.fleets.get(&mesh_fleet()).into_iter().flat_map(|ports| ports.values());
-        let listeners = ports.flat_map(|port| &port.listeners);
-        listeners
-            .map(|listener| ((&listener.id.owner, listener.port, &listener.hostname), listener))
-            .collect()
+        let mut groups = Groups::new();
+        for listener in ports.flat_map(|port| &port.listeners) {
+            groups
+                .entry((&listener.id.owner, listener.port))
+                .or_default()
+                .insert(&listener.hostname, listener);
+        }
+        groups
     });
-    let keys: BTreeSet<_> = groups.old.keys().chain(groups.new.keys()).copied().collect();
-    let entry = |(service, port, group): (&Origin, u16, &HostPattern)| {
-        let model = |side: Side| {
-            let of_group = |group| groups.get(side).get(&(service, port, group));
-            let listener = of_group(group).or_else(|| of_group(&HostPattern::Any));
-            listener.map(|listener| model_of_frontend(models.get(side), listener)).unwrap_or_default()
+    let namespaces = meshes.sides().into_iter().flat_map(|(_, mesh)| mesh.store.list(Kind::Namespace));
+    let namespaces: BTreeSet<String> = namespaces.map(|namespace| namespace.key().name.to_string()).collect();
+    let mut entries = Vec::new();
+    for key @ (service, port) in groups.old.keys().chain(groups.new.keys()).collect::<BTreeSet<_>>() {
+        let listener = |side: Side, client: &str| {
+            let groups = groups.get(side).get(key).filter(|_| meshes.get(side).is_enrolled(client))?;
+            groups.get(&HostPattern::parse(client)).or_else(|| groups.get(&HostPattern::Any)).copied()
         };
-        let client =
-            if *group == HostPattern::Any { service.namespace.to_string() } else { group.to_string() };
-        let call = Some((format!("{}.{}", service.name, service.namespace), client));
-        Entry { port, models: Both { old: model(Side::Old), new: model(Side::New) }, gateway: None, call }
-    };
-    keys.into_iter().map(entry).collect()
+        let mut seen = BTreeSet::new();
+        for client in &namespaces {
+            let listeners = Both { old: listener(Side::Old, client), new: listener(Side::New, client) };
+            if seen.insert((listeners.old.map(|it| &it.id), listeners.new.map(|it| &it.id))) {
+                let model = |side| {
+                    listeners.get(side).map(|it| model_of_frontend(models.get(side), it)).unwrap_or_default()
+                };
+                let call = Some((format!("{}.{}", service.name, service.namespace), client.clone()));
+                entries.push(Entry {
+                    port: *port,
+                    models: Both { old: model(Side::Old), new: model(Side::New) },
+                    gateway: None,
+                    call,
+                });
+            }
+        }
+    }
+    entries
 }

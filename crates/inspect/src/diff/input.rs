@@ -1,17 +1,21 @@
 //! Reads one side of a comparison: files, standard input, a git revision or a cluster.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 
-use portcullis_api::{Diagnostic, FieldPath, Kind, Position};
+use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, Position};
 use portcullis_cluster::ConnectOptions;
 use portcullis_controller_core::{FatalError, object_key};
 use portcullis_files::rules::MISSING;
-use portcullis_model::{Model, Origin};
+use portcullis_model::{EndpointsKey, Model, Origin};
+use portcullis_store::Change;
 use tempfile::TempDir;
 
 use super::{Side, Source};
-use crate::offline::{ForCluster, Offline, ServingOptions};
+use crate::explain::Mesh;
+use crate::offline::{ForCluster, Offline, ServingOptions, placeholders};
 
 /// Where a configuration is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +54,7 @@ impl Input {
 pub struct Configuration {
     offline: Offline,
     is_for_cluster: bool,
+    is_cluster: bool,
     /// For a git revision: the directory in which it was read, and what stands for that in positions.
     checkout: Option<(PathBuf, String)>,
 }
@@ -63,7 +68,7 @@ impl Configuration {
     pub fn read(
         input: &Input,
         (for_cluster, envoy): (bool, bool),
-        (access, controller_names): (&ConnectOptions, &[std::sync::Arc<str>]),
+        (access, controller_names): (&ConnectOptions, &[Arc<str>]),
         options: ServingOptions,
     ) -> Result<Configuration, FatalError> {
         let read_files = |path: &Path, options| {
@@ -84,8 +89,10 @@ impl Configuration {
                 (read_files(&directory.join(path), options)?, Some((directory, format!("{revision}:"))))
             }
             Input::Cluster(context) => {
-                let access = ConnectOptions { context: context.clone(), ..access.clone() };
-                (Offline::read_cluster(&access, controller_names, options)?, None)
+                let access =
+                    ConnectOptions { context: context.clone(), ..access.clone() }.or_current_context();
+                let offline = Offline::read_cluster(&access, controller_names, options);
+                (offline.map_err(|error| FatalError::usage(error.to_string()))?, None)
             }
         };
         let missing = offline
@@ -96,7 +103,12 @@ impl Configuration {
         if let Some(position) = missing {
             return Err(FatalError::usage(format!("{}: no such file or directory", position.file.display())));
         }
-        Ok(Configuration { offline, is_for_cluster: for_cluster, checkout })
+        Ok(Configuration {
+            offline,
+            is_for_cluster: for_cluster,
+            is_cluster: matches!(input, Input::Cluster(_)),
+            checkout,
+        })
     }
 
     #[cfg(test)]
@@ -108,7 +120,42 @@ impl Configuration {
         };
         let offline =
             Offline::from_loaded(loaded, options, |_| portcullis_resolve::Engine::native_from_files());
-        Configuration { offline, is_for_cluster: false, checkout: None }
+        Configuration { offline, is_for_cluster: false, is_cluster: false, checkout: None }
+    }
+
+    /// Supplies the Secrets that a side refers to and lacks because they are kept out of git: from the other side if that is a
+    /// work tree with them, and otherwise as placeholders. Without its certificate, a site would not be compared at all.
+    ///
+    /// Returns their names. A Secret that is only missing from one of two like sides stays missing.
+    ///
+    /// # Errors
+    /// If no placeholder certificate can be generated.
+    pub fn supply_secrets(sides: &mut [Configuration; 2]) -> Result<BTreeSet<String>, FatalError> {
+        let mut supplied: BTreeMap<ObjectKey, Object> = BTreeMap::new();
+        let mut additions = [Vec::new(), Vec::new()];
+        let [old, new] = &*sides;
+        for ((own, other), added) in [(old, new), (new, old)]
+            .into_iter()
+            .zip(&mut additions)
+            .filter(|((own, _), _)| !own.is_for_cluster)
+        {
+            for placeholder in placeholders(&own.offline.store)?
+                .into_iter()
+                .filter(|object| object.key().kind == Kind::Secret)
+            {
+                let secret = match other.offline.store.get(&placeholder.key()) {
+                    Some(real) if own.checkout.is_some() && other.checkout.is_none() => real.clone(),
+                    Some(_) => continue,
+                    None => placeholder,
+                };
+                added.push(Change::Put(supplied.entry(secret.key()).or_insert(secret).clone()));
+            }
+        }
+        for (Configuration { offline, .. }, added) in sides.iter_mut().zip(additions) {
+            let changes = offline.store.apply(added);
+            offline.resolver.update(&offline.store, &changes);
+        }
+        Ok(supplied.keys().map(ToString::to_string).collect())
     }
 
     /// The errors of the files and objects that could not be loaded, and so are missing from the comparison.
@@ -129,6 +176,26 @@ impl Configuration {
 
     pub(super) fn model(&self) -> &Model {
         &self.offline.resolver.resolved().model
+    }
+
+    /// In a cluster the endpoints of Services come and go, so there they are left out.
+    pub(super) fn compared_model(&self) -> Model {
+        let is_compared = |key: &EndpointsKey| *key.origin.kind != *Kind::Service.as_str();
+        let mut model = self.model().clone();
+        if self.is_for_cluster {
+            let kept = model.endpoints.iter().filter(|(key, _)| is_compared(key));
+            model.endpoints =
+                Arc::new(kept.map(|(key, endpoints)| (key.clone(), Arc::clone(endpoints))).collect());
+        }
+        model
+    }
+
+    pub(super) fn mesh(&self) -> Mesh<'_> {
+        self.offline.mesh()
+    }
+
+    pub(super) fn is_cluster(&self) -> bool {
+        self.is_cluster
     }
 
     pub(super) fn is_for_cluster(&self) -> bool {

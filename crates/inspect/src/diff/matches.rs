@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use portcullis_api::Kind;
 use portcullis_model::{
-    ClusterKey, HostPattern, Listener, ListenerProtocol, Match, Model, Origin, PathMatch, Route, Rule,
-    SharedList, ValueMatch,
+    ClusterKey, HostPattern, Listener, ListenerProtocol, Match, Model, PathMatch, Route, Rule, SharedList,
+    ValueMatch,
 };
 use regex_syntax::escape;
 
@@ -222,11 +222,9 @@ fn has_same_backends<'k>(
     mut keys: impl Iterator<Item = &'k ClusterKey>,
     Both { old, new }: &Both<Model>,
 ) -> bool {
-    let is_service = |origin: &Origin| *origin.kind == *Kind::Service.as_str();
     keys.all(|key| {
         old.clusters.get(key) == new.clusters.get(key)
-            && (is_service(&key.endpoints.origin)
-                || old.endpoints.get(&key.endpoints) == new.endpoints.get(&key.endpoints))
+            && old.endpoints.get(&key.endpoints) == new.endpoints.get(&key.endpoints)
     })
 }
 

@@ -146,6 +146,59 @@ fn connections_and_calls_to_services_are_compared_too() {
         [route]
     };
     assert_eq!(changes(&mesh("a"), &mesh("b")), ["Changed GET http://a.default/ --client default"]);
+    let enrolled = |value| {
+        let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "web", "labels": {"portcullis.dev/mesh": value}}});
+        [mesh("a").as_slice(), &[namespace]].concat()
+    };
+    assert_eq!(
+        changes(&enrolled("enabled"), &enrolled("true")),
+        ["Changed GET http://a.default/ --client web"]
+    );
+}
+
+#[test]
+fn endpoints_in_files_and_the_settings_of_ingresses_are_compared() {
+    let site = |port: u16, allowed: &str, trusted: &str| {
+        let slice = json!({
+            "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+            "metadata": {"name": "a", "labels": {"kubernetes.io/service-name": "a"}},
+            "ports": [{"port": port}], "endpoints": [{"addresses": ["10.1.0.1"]}],
+        });
+        let parameters = json!({"apiGroup": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gw"});
+        let mut class = object(
+            "networking.k8s.io/v1",
+            "IngressClass",
+            "nginx",
+            json!({"controller": "k8s.io/ingress-nginx", "parameters": parameters}),
+        );
+        class["metadata"]["annotations"] =
+            json!({"portcullis.dev/config-map": "default/nginx", "portcullis.dev/configure-gateway": "true"});
+        let data = json!({"use-forwarded-headers": "true", "proxy-real-ip-cidr": trusted});
+        let config =
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "nginx"}, "data": data});
+        let path = json!({"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "a", "port": {"number": 80}}}});
+        let spec =
+            json!({"ingressClassName": "nginx", "rules": [{"host": "x.test", "http": {"paths": [path]}}]});
+        let mut ingress = object("networking.k8s.io/v1", "Ingress", "i", spec);
+        ingress["metadata"]["annotations"] =
+            json!({"nginx.ingress.kubernetes.io/whitelist-source-range": allowed});
+        configuration(&[slice, class, config, ingress])
+    };
+    let old = site(80, "10.0.0.0/8", "192.0.2.0/24");
+    for (new, aspect, value) in [
+        (site(81, "10.0.0.0/8", "192.0.2.0/24"), "backend", "10.1.0.1:81"),
+        (site(80, "172.16.0.0/12", "192.0.2.0/24"), "addresses", "allows 172.16.0.0/12"),
+        (site(80, "10.0.0.0/8", "0.0.0.0/0"), "listener", "0.0.0.0/0"),
+    ] {
+        let diff = Diff::between(&old, &new);
+        let found: BTreeSet<_> = diff
+            .changes
+            .iter()
+            .flat_map(|it| &it.difference.new)
+            .map(|it| (it.aspect, it.value.contains(value)))
+            .collect();
+        assert_eq!(found, [(aspect, true)].into(), "{diff:?}");
+    }
 }
 
 #[test]
@@ -223,8 +276,11 @@ fn any_gateway() -> impl Strategy<Value = Value> {
     hostnames.prop_map(move |hostnames| gateway("gw", &hostnames.iter().enumerate().map(listener).collect()))
 }
 
-/// The oracle: the rule that gets a request, its backend, and whether it is guarded.
-fn routed(explainer: &Explainer, query: &RequestQuery) -> (Option<(String, usize)>, Option<(String, bool)>) {
+/// The route and rule that get a request; and its backend, and whether it is guarded.
+type Routed = (Option<(String, usize)>, Option<(String, bool)>);
+
+/// The oracle.
+fn routed(explainer: &Explainer, query: &RequestQuery) -> Routed {
     let got = explainer.explain_in(query, Detail::Outcome);
     let rule = got.route.zip(got.rule).map(|(route, rule)| (route.name, rule.index));
     (

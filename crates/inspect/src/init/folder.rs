@@ -80,7 +80,8 @@ impl CreatedPaths {
             self.directories.push(path.to_owned());
         }
         let staged = files.iter().map(|file| stage(directory, file)).collect::<io::Result<Vec<_>>>()?;
-        for (temporary, file) in staged.into_iter().zip(files) {
+        // From the last, so that a running gateway finds each object's references.
+        for (temporary, file) in staged.into_iter().zip(files).rev() {
             let path = directory.join(file.name);
             temporary.persist_noclobber(&path)?;
             self.files.push(path);

@@ -15,6 +15,7 @@ const MAX_WIDTH: usize = 48;
 #[serde(default)]
 pub struct TappedRequest {
     time: String,
+    client_pod: Option<String>,
     method: Option<String>,
     authority: Option<String>,
     path: Option<String>,
@@ -107,7 +108,8 @@ impl TappedRequest {
             0 => format!("retried after {reason} at {endpoint}"),
             _ => format!("retried after {status} from {endpoint}"),
         });
-        let decisions = filters.chain(retries).chain(self.error.clone());
+        let client = self.client_pod.iter().map(|pod| format!("from {pod}"));
+        let decisions = client.chain(filters).chain(retries).chain(self.error.clone());
         decisions.fold(request, |text, decision| format!("{text}  [{decision}]"))
     }
 }

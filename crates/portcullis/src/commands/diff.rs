@@ -1,5 +1,6 @@
 //! `portcullis diff`: what changes for requests between two configurations.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::thread;
 
@@ -59,7 +60,7 @@ enum Format {
 
 impl Diff {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let [old, new] = progress::show("Reading both configurations", || self.read())?;
+        let ([old, new], supplied) = progress::show("Reading both configurations", || self.read())?;
         let diff = progress::show("Comparing", || diff::Diff::between(&old, &new));
         match self.output {
             Format::Text => output::print(&diff.text(Paint::stdout()))?,
@@ -72,14 +73,21 @@ impl Diff {
         }
         let errors = new.errors();
         output::print_error(&diagnostics_text(&[old.errors(), errors.clone()].concat(), Paint::stderr()));
-        Ok(match (diff.loses_protection(), errors.is_empty()) {
-            (true, _) => Outcome::LostProtection,
-            (false, true) => Outcome::Clean,
-            (false, false) => Outcome::Errors,
+        if !supplied.is_empty() {
+            let names = Vec::from_iter(supplied).join(", ");
+            output::print_error(&format!(
+                "note: assumed to exist, and to be the same on both sides: {names}\n"
+            ));
+        }
+        Ok(match (errors.is_empty(), diff.loses_protection()) {
+            (false, _) => Outcome::Errors,
+            (true, true) => Outcome::LostProtection,
+            (true, false) => Outcome::Clean,
         })
     }
 
-    fn read(&self) -> Result<[Configuration; 2], FatalError> {
+    /// Also returns the names of the Secrets that were missing.
+    fn read(&self) -> Result<([Configuration; 2], BTreeSet<String>), FatalError> {
         if self.old == "-" && self.new == "-" {
             return Err(FatalError::usage("only one side can be standard input"));
         }
@@ -100,12 +108,13 @@ impl Diff {
             let new = read(new);
             (old.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), new)
         });
-        let both = [old?, new?];
+        let mut both = [old?, new?];
+        let supplied = Configuration::supply_secrets(&mut both)?;
         // Otherwise a folder of routes whose Gateway is elsewhere would pass every review.
         if both.iter().all(|it| it.is_without_listeners() && it.errors().is_empty()) {
             return Err(FatalError::usage("neither side has a listener that is served")
-                .hint("include the Gateway and its class; `portcullis check` says why one is not served"));
+                .hint("include the Gateway and its class, or add --mesh for Service parents; `portcullis check` says why one is not served"));
         }
-        Ok(both)
+        Ok((both, supplied))
     }
 }

@@ -40,7 +40,7 @@ pub(crate) struct Explain {
     #[arg(long, value_name = "NAME: VALUE")]
     granted: Vec<String>,
     /// Explain a call from a pod in this namespace to the Service that the URL names (implies --mesh)
-    #[arg(long, value_name = "NAMESPACE", value_parser = NonEmptyStringValueParser::new(), conflicts_with_all = ["admin", "port_offset", "granted", "envoy"])]
+    #[arg(long, value_name = "NAMESPACE", value_parser = NonEmptyStringValueParser::new(), conflicts_with_all = ["port_offset", "granted", "envoy"])]
     client: Option<String>,
     /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input (repeatable)
     #[arg(long, value_name = "PATH", conflicts_with_all = ["kubeconfig", "context"])]
@@ -117,6 +117,7 @@ impl Explain {
             ("url", url),
             ("headers", &headers),
             ("granted", &granted),
+            ("client", self.client.as_deref().unwrap_or_default()),
         ];
         let fetch =
             |format| RunningView::Explain.fetch(admin, &[&request[..], &[("format", format)]].concat());

@@ -25,7 +25,7 @@ const MAX_INPUT_BYTES: u64 = 1 << 20;
 
 Examples:
   (umask 077; portcullis secret www --cert fullchain.pem --key key.pem > www.yaml)
-  portcullis secret users --user ann --user bob > gateway/users.yaml
+  (umask 077; portcullis secret users --user ann --user bob > gateway/users.secret.yaml)
   openssl rand -hex 32 | tee billing.key | portcullis secret api-keys --api-key billing | kubectl apply -f -"
 )]
 pub(crate) struct Secret {

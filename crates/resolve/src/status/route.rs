@@ -89,17 +89,19 @@ struct ParentState<'a> {
 }
 
 fn unknown_parent(reference: &ParentRef, path: FieldPath) -> Finding {
-    let message = format!(
-        "parent {} {} does not exist or belongs to another controller",
-        reference.kind, reference.name
-    );
-    let hint = match (reference.kind.as_str(), reference.group.as_str()) {
-        ("Service", "") => Some(
-            "only `controller --mesh` serves a Service parent; `check`, `test` and `explain` take --mesh too",
+    let (reason, hint) = match (reference.kind.as_str(), reference.group.as_str()) {
+        ("Service", "") => (
+            "is not served, because the mesh is off",
+            Some(
+                "only `controller --mesh` serves a Service parent; `check`, `test`, `diff` and `explain` take --mesh too",
+            ),
         ),
-        ("Service", _) => Some("a Service parent needs group: \"\""),
-        _ => None,
+        ("Service", _) => {
+            ("is of another group than that of Services", Some("a Service parent needs group: \"\""))
+        }
+        _ => ("does not exist or belongs to another controller", None),
     };
+    let message = format!("parent {} {} {reason}", reference.kind, reference.name);
     Finding { hint: hint.map(Into::into), ..Finding::new(&ROUTE_PARENT_UNKNOWN, path, message) }
 }
 

@@ -93,3 +93,30 @@ fn exit_codes_tell_changes_from_lost_protections_and_bad_input() {
         );
     }
 }
+
+/// `init` keeps certificates and other Secrets out of git.
+#[test]
+fn a_dropped_password_is_caught_although_the_secrets_are_not_committed() {
+    let folder = tempfile::tempdir().unwrap();
+    let (root, site) = (folder.path(), folder.path().join("gateway"));
+    assert_eq!(portcullis(root, "init --host app.localhost --to 3000").0, 0);
+    let page = fs::read_to_string(program::root().join("docs/tasks/password-protection.md")).unwrap();
+    fs::write(site.join("admin.yaml"), transcript::fenced(&page, "<!-- test: admin -->").join("\n")).unwrap();
+    fs::write(root.join("password"), "secret").unwrap();
+    fs::write(
+        site.join("users.secret.yaml"),
+        portcullis(root, "secret users --user ann --from-file password").1,
+    )
+    .unwrap();
+    for line in ["init", "add gateway", "commit --message first"] {
+        git(root, line);
+    }
+    let note = "note: assumed to exist, and to be the same on both sides: Secret/default/app-certificate, Secret/default/users\n";
+    assert_eq!(portcullis(root, "diff git:HEAD gateway"), (0, String::new(), note.to_owned()));
+    // First in the work tree, then as in a fresh clone.
+    for line in ["rm gateway/admin.yaml", "clean --force -X gateway"] {
+        git(root, line);
+        let (code, output, _) = portcullis(root, "diff git:HEAD gateway");
+        assert_eq!((code, output.lines().next()), (3, Some("Protection lost: authentication")), "{line}");
+    }
+}

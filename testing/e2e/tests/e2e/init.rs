@@ -215,7 +215,11 @@ fn with_an_admin_address_status_and_explain_need_no_files() {
         "explain http://shop.localhost -o json",
     ] {
         let remote = stdout_in(&example, &format!("{command} --admin {}", running.admin));
-        let from_files = String::from_utf8(run_in(&example, &format!("{command} . --admin {}", running.admin)).stdout).unwrap();
+        let from_files =
+            String::from_utf8(run_in(&example, &format!("{command} . --admin {}", running.admin)).stdout)
+                .unwrap();
+        // Only the process knows its `--bind`.
+        let from_files = from_files.replace("0.0.0.0, ::", "127.0.0.1").replace("0.0.0.0", "127.0.0.1");
         assert_eq!((remote.contains("shop"), &remote), (true, &from_files), "{command}");
     }
     assert_eq!(run_in(&example, &format!("status --envoy --admin {}", running.admin)).status.code(), Some(2));
