@@ -1,4 +1,4 @@
-//! Malformed requests. Those that only one engine serves are listed in docs/tasks/envoy.md.
+//! Malformed requests. Those that only one engine serves are listed in docs/tasks/envoy-differences.md.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -115,7 +115,7 @@ fn requests_that_only_one_engine_serves_are_documented() {
     }
     let list =
         format!("{only_envoy}\nThe native proxy serves these, and Envoy rejects them:\n\n{only_native}");
-    let page = program::root().join("docs/tasks/envoy.md");
+    let page = program::root().join("docs/tasks/envoy-differences.md");
     let text = fs::read_to_string(&page).unwrap();
     let (before, rest) = text.split_once(BEGIN).expect("the page has the start marker");
     let (listed, after) = rest.split_once(END).expect("the page has the end marker");
