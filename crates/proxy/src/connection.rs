@@ -162,7 +162,10 @@ impl Connection {
         let (server_name, hello) = l4::read_hello(self, stream, input).await?;
         let table = served.table.listener_for_sni(server_name.as_deref());
         let Some(id) = table.map(|table| &table.listener().id) else {
-            let _ = stream.try_write(&tls::UNRECOGNIZED_NAME_ALERT);
+            // On a port with TLSRoutes, every refusal is a plain close.
+            if !served.l4.has_tls_listeners() {
+                let _ = stream.try_write(&tls::UNRECOGNIZED_NAME_ALERT);
+            }
             return Err(tls::unknown_name(server_name.as_deref()));
         };
         self.admit(served, served.clients.listener(id)).await?;

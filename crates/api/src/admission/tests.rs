@@ -105,7 +105,8 @@ fn a_hostname_with_capitals_or_a_port_says_how_to_write_it() {
     assert_eq!(hint("Shop.example.com"), ["write it in lower case: shop.example.com"]);
     assert_eq!(hint("shop.example.com:8080"), ["leave the port out: shop.example.com"]);
     assert_eq!(hint("Shop.example.com:8080"), ["leave the port out: shop.example.com"]);
-    assert_eq!(hint("shop_1.example.com"), ["use the format that the message describes"]);
+    let general = "names and hostnames are in lower case, paths begin with a slash, and durations are written like 1m30s";
+    assert_eq!(hint("shop_1.example.com"), [general]);
 }
 
 #[test]

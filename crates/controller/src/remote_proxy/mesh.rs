@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn a_pod_gets_the_frontends_of_producers_and_of_its_own_namespace() {
         let address = |port| SocketAddr::from(([10, 96, 0, 1], port));
-        let frontends = [("*", 80), ("web", 81), ("batch", 82)];
+        let frontends = [("", 80), ("web", 81), ("batch", 82)];
         let frontends =
             frontends.map(|(namespace, port)| (HostPattern::parse(namespace), [address(port)].into())).into();
         let pod = |namespace: &str| {

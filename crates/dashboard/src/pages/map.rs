@@ -158,7 +158,7 @@ fn route_node(context: &PageContext<'_>, route: &RouteSummary) -> MapNode {
     if !kinds.is_empty() {
         let guards = route.protection.guards.iter().filter(|guard| **guard != route.object).take(CELL_ITEMS);
         let guards: Vec<&str> = guards.map(|guard| &*guard.name).collect();
-        let by = if guards.is_empty() { "" } else { " by " };
+        let by = if guards.is_empty() { "" } else { " · guarded by " };
         detail = format!("{detail} · {}{by}{}", kinds.join(", "), guards.join(", "));
     }
     let errors = context.counts(&route.object).errors;

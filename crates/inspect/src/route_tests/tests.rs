@@ -266,7 +266,7 @@ fn an_invalid_file_is_reported_at_its_position() {
         (expect("{backends: [a], backend: a}"), "4:12 backend and backends exclude each other"),
         (expect("{backends: []}"), "4:12 expected at least one backend"),
         (expect("{backends: {a: 900}}"), "4:23 expected a percentage above 0, up to 100"),
-        (expect("{outcome: ok}"), "4:12 expected forward, redirect, respond or reject"),
+        (expect("{outcome: ok}"), "4:12 expected forward, redirect, respond, reject or bypass"),
         (request("tcp://a.test:1"), "3:3 the scheme \"tcp\" is neither http nor https"),
         (request("GET /x"), "3:3 the URL's host: it is missing"),
         (request("{method: GET}"), "3:3 url is missing"),
