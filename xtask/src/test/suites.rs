@@ -22,7 +22,7 @@ use crate::cluster_tasks;
 const CARGO_NEXTEST: &str = "0.9.132";
 
 /// What the tests of a built binary need.
-const END_TO_END_TOOLS: [Tool; 8] = [CHROMIUM, CURL, GO, IP, NPM, OPENSSL, H2LOAD, NC];
+const END_TO_END_TOOLS: [Tool; 9] = [CHROMIUM, CURL, GO, IP, NFT, NPM, OPENSSL, H2LOAD, NC];
 
 /// A build of the binary under test.
 #[derive(Clone, Copy)]
@@ -79,7 +79,7 @@ pub(super) fn portable(packages: &[Package], names: &[String]) -> Result<Outcome
 
 /// Not with nextest: the cluster tests share a control plane, so they must run in one process.
 pub(super) fn cluster(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
-    tools::try_install(&[DIG, NFT, RUNC, BUILDAH, SETCAP])?;
+    tools::try_install(&[DIG, RUNC, BUILDAH, SETCAP])?;
     let mut test = process::cargo(&["test", "--locked"]);
     test.args(rust::select(packages)).args(rust::integration_tests(packages, Some("cluster")));
     Build::Dist.prepare_with_node(test.arg("--").args(names))?;
