@@ -7,7 +7,8 @@ use xtask::tools;
 
 const CARGO_MUTANTS: &str = "27.1.0";
 /// The crates that are mutated by default: those that consist of rules.
-const CRATES: [&str; 3] = ["portcullis-resolve", "portcullis-routing", "portcullis-http1"];
+const CRATES: [&str; 4] =
+    ["portcullis-resolve", "portcullis-routing", "portcullis-http1", "portcullis-http2"];
 
 /// Which share of all mutants to try.
 #[derive(clap::Args)]

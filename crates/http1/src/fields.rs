@@ -36,6 +36,31 @@ pub(crate) struct Entry {
     pub(crate) known: Option<Known>,
 }
 
+/// What [`Fields`] needs to know about a name. Whoever adds the same name often can keep it.
+#[derive(Debug, Clone, Copy)]
+pub struct NameClass {
+    known: Option<Known>,
+    has_underscore: bool,
+}
+
+impl NameClass {
+    /// The class of a valid name.
+    #[must_use]
+    pub fn of(name: &[u8]) -> NameClass {
+        NameClass { known: Known::from_name(name), has_underscore: name.contains(&b'_') }
+    }
+
+    /// `None` unless the name is valid in HTTP/2 and 3: a token without upper-case letters (RFC 9113 §8.2.1).
+    #[must_use]
+    pub fn of_multiplexed(name: &[u8]) -> Option<NameClass> {
+        let class = || {
+            let known = Known::from_token(name);
+            NameClass { known, has_underscore: known.is_none() && name.contains(&b'_') }
+        };
+        crate::syntax::is_lower_case_token(name).then(class)
+    }
+}
+
 /// Field lines in order, with names in their original case.
 ///
 /// Names compare without regard to case (RFC 9110 §5.1) and lookups do not allocate. [`Fields::clear`] keeps the
@@ -133,6 +158,30 @@ impl Fields {
     pub fn push_known(&mut self, known: Known, value: &[u8]) {
         let entry = self.append_line(known.name().as_bytes(), value, Some(known));
         self.entries.push(entry);
+    }
+
+    /// Like [`Fields::push`], for a name whose class is known.
+    #[inline]
+    pub fn push_classified(&mut self, name: &[u8], class: NameClass, value: &[u8]) {
+        self.may_have_underscore |= class.has_underscore;
+        let name = self.begin_line(name);
+        let start = self.append(value).start as usize;
+        let entry = self.end_line(name, start, class.known);
+        self.entries.push(entry);
+    }
+
+    /// Adds a complete line, `name: value\r\n`, at the end.
+    #[inline]
+    pub fn push_line(&mut self, line: &[u8], name_len: usize, class: NameClass) {
+        let whole = self.append(line);
+        let (start, end) = (whole.start as usize, whole.end as usize);
+        let value = Span::new(start + name_len + ": ".len(), end.saturating_sub("\r\n".len()));
+        let name = Span::new(start, start + name_len);
+        self.entries.push(Entry { name, value, line_end: whole.end, known: class.known });
+        self.may_have_underscore |= class.has_underscore;
+        if let Some(known) = class.known {
+            self.known.insert(known);
+        }
     }
 
     /// Like [`Fields::push_known`], with a span of the text as the value.

@@ -65,6 +65,16 @@ fn declared(fields: &Fields, version: Version) -> Result<DeclaredFraming, HeadEr
     Ok(DeclaredFraming { length: declared_length(fields)?, chunked: false })
 }
 
+impl Fields {
+    /// The value of Content-Length, if there is one.
+    ///
+    /// # Errors
+    /// If it is repeated, or not a number.
+    pub fn content_length(&self) -> Result<Option<u64>, HeadError> {
+        declared_length(self)
+    }
+}
+
 /// The one Content-Length of `fields`, if there is one.
 pub(crate) fn declared_length(fields: &Fields) -> Result<Option<u64>, HeadError> {
     if !fields.has(Known::ContentLength) {

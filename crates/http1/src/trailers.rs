@@ -55,10 +55,23 @@ const FORBIDDEN_NAMES: [&[u8]; 10] = [
 /// Whether a field of this name may not be a trailer, and is dropped when it is one.
 #[must_use]
 pub fn is_forbidden_trailer(name: &[u8]) -> bool {
-    Known::from_name(name).map_or_else(
+    is_forbidden(name, Known::from_name(name))
+}
+
+fn is_forbidden(name: &[u8], known: Option<Known>) -> bool {
+    known.map_or_else(
         || FORBIDDEN_NAMES.iter().any(|forbidden| forbidden.eq_ignore_ascii_case(name)),
         |known| FORBIDDEN.contains(known),
     )
+}
+
+impl Fields {
+    /// Removes the lines that may not be trailers (RFC 9110 §6.5.1).
+    pub fn remove_forbidden_trailers(&mut self) {
+        let text = &self.text;
+        self.entries.retain(|e| !is_forbidden(e.name.slice(text), e.known));
+        self.known = self.known.without(FORBIDDEN);
+    }
 }
 
 /// Collects a trailer section as it arrives.

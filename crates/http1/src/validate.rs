@@ -3,7 +3,7 @@
 use crate::authority::Authority;
 use crate::connection::{self, ConnectionOptions};
 use crate::error::HeadError;
-use crate::fields::Span;
+use crate::fields::{Fields, Span};
 use crate::framing;
 use crate::head::{RequestHead, Version};
 use crate::known::{Known, KnownSet};
@@ -20,6 +20,15 @@ const CONNECTION_FIELDS: KnownSet = KnownSet::of(&[
     Known::TransferEncoding,
     Known::Upgrade,
 ]);
+
+impl Fields {
+    /// Whether there is a field that makes a message of HTTP/2 or 3 malformed (RFC 9113 §8.2.2, RFC 9114 §4.2).
+    #[must_use]
+    pub fn has_connection_specific(&self) -> bool {
+        self.known().intersects(CONNECTION_FIELDS)
+            || !self.known_values(Known::Te).all(|te| te.eq_ignore_ascii_case(b"trailers"))
+    }
+}
 
 /// Validates an HTTP/1 head once all its lines have been read, and sets its authority, framing and connection
 /// options.
@@ -88,6 +97,31 @@ impl RequestHead {
     /// For pseudo-fields that are missing or malformed.
     pub fn start_multiplexed(&mut self, version: Version, pseudo: PseudoFields<'_>) -> Result<(), HeadError> {
         self.clear();
+        self.set_pseudo_fields(version, pseudo)
+    }
+
+    /// Like [`start_multiplexed`](Self::start_multiplexed), or with a `protocol` like
+    /// [`start_extended_connect`](Self::start_extended_connect), for fields that have been read already. They are
+    /// exchanged for this head's empty buffers.
+    ///
+    /// # Errors
+    /// For pseudo-fields that are missing or malformed.
+    pub fn start_with_fields(
+        &mut self,
+        version: Version,
+        pseudo: PseudoFields<'_>,
+        protocol: Option<&[u8]>,
+        fields: &mut Fields,
+    ) -> Result<(), HeadError> {
+        self.clear();
+        std::mem::swap(&mut self.fields, fields);
+        match protocol {
+            None => self.set_pseudo_fields(version, pseudo),
+            Some(protocol) => self.set_extended_connect(version, pseudo, protocol),
+        }
+    }
+
+    fn set_pseudo_fields(&mut self, version: Version, pseudo: PseudoFields<'_>) -> Result<(), HeadError> {
         self.version = version;
         if !syntax::is_token(pseudo.method) {
             return Err(HeadError::Method);
@@ -119,7 +153,17 @@ impl RequestHead {
         pseudo: PseudoFields<'_>,
         protocol: &[u8],
     ) -> Result<(), HeadError> {
-        self.start_multiplexed(version, PseudoFields { method: b"GET", ..pseudo })?;
+        self.clear();
+        self.set_extended_connect(version, pseudo, protocol)
+    }
+
+    fn set_extended_connect(
+        &mut self,
+        version: Version,
+        pseudo: PseudoFields<'_>,
+        protocol: &[u8],
+    ) -> Result<(), HeadError> {
+        self.set_pseudo_fields(version, PseudoFields { method: b"GET", ..pseudo })?;
         if !syntax::is_token(protocol) {
             return Err(HeadError::PseudoField);
         }
@@ -142,19 +186,28 @@ impl RequestHead {
     /// # Errors
     /// If the head is invalid. The stream must get an error response or be reset; the connection is unaffected.
     pub fn finish_multiplexed(&mut self, limits: HeadLimits, ended: bool) -> Result<(), HeadError> {
-        if self.fields.len() > limits.fields {
-            return Err(HeadError::TooManyFields);
-        }
-        if self.fields.text.len() > limits.block_bytes() {
-            return Err(HeadError::BlockTooLarge);
-        }
+        self.check_size(limits)?;
         for (name, value, _) in self.fields.iter() {
             check_multiplexed_field(name, value)?;
         }
-        if self.fields.known().intersects(CONNECTION_FIELDS) {
-            return Err(HeadError::ConnectionField);
+        self.finish_with_checked_fields(limits, ended)
+    }
+
+    fn check_size(&self, limits: HeadLimits) -> Result<(), HeadError> {
+        if self.fields.len() > limits.fields {
+            return Err(HeadError::TooManyFields);
         }
-        if !self.fields.known_values(Known::Te).all(|te| te.eq_ignore_ascii_case(b"trailers")) {
+        if self.fields.text.len() > limits.block_bytes() { Err(HeadError::BlockTooLarge) } else { Ok(()) }
+    }
+
+    /// Like [`finish_multiplexed`](Self::finish_multiplexed), if each field is known to pass
+    /// [`check_multiplexed_field`].
+    ///
+    /// # Errors
+    /// If the head is invalid.
+    pub fn finish_with_checked_fields(&mut self, limits: HeadLimits, ended: bool) -> Result<(), HeadError> {
+        self.check_size(limits)?;
+        if self.fields.has_connection_specific() {
             return Err(HeadError::ConnectionField);
         }
         let host = single_host(self)?;
@@ -204,6 +257,14 @@ pub fn check_multiplexed_field(name: &[u8], value: &[u8]) -> Result<(), HeadErro
     if !syntax::is_lower_case_token(name) {
         return Err(HeadError::FieldName);
     }
+    check_multiplexed_value(value)
+}
+
+/// The part of [`check_multiplexed_field`] that concerns the value.
+///
+/// # Errors
+/// [`HeadError::FieldValueSpace`] if only white space at its ends is wrong.
+pub fn check_multiplexed_value(value: &[u8]) -> Result<(), HeadError> {
     if !syntax::is_field_content(value) {
         return Err(crate::lines::control_character(value));
     }

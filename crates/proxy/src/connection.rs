@@ -4,14 +4,12 @@
 //! listener then takes it as it is. With TLS, SNI selects the listener: a TLS listener proxies at L4, and on an HTTPS
 //! listener ALPN selects the HTTP version. Plaintext is HTTP/1, unless it starts with the HTTP/2 preface (h2c).
 
-mod hpack;
 mod http1;
 pub(crate) mod http2;
 pub(crate) mod http3;
 mod linger;
 mod policy;
 mod redirected;
-mod resets;
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -42,8 +40,6 @@ use crate::worker::Worker;
 
 /// The first byte of a TLS handshake record (RFC 8446 §5.1). No HTTP method starts with it.
 const TLS_HANDSHAKE: u8 = 0x16;
-/// The HTTP/2 client connection preface (RFC 9113 §3.4).
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// An HTTP connection from a client.
 pub(crate) struct Connection {
@@ -215,7 +211,7 @@ impl Connection {
 
     fn serve_tls(self, stream: Stream, alpn: Option<Alpn>, input: InBuf) -> Serving {
         match alpn {
-            Some(Alpn::H2) => Box::pin(http2::serve(self, stream, Vec::new())),
+            Some(Alpn::H2) => Box::pin(http2::serve(self, stream, &[])),
             Some(Alpn::Http11) | None => Box::pin(http1::serve(self, stream, input, alpn.is_none())),
         }
     }

@@ -27,6 +27,14 @@ pub type Begun<F> = FlowInsertion<F>;
 #[deprecated(note = "renamed to `InheritedFds`")]
 pub type Inherited = InheritedFds;
 
+/// What the HTTP/2 decoder reads of these frames. Targets are encoded after it, so none is rewritten.
+#[doc(hidden)]
+#[deprecated(note = "frames are no longer rewritten: see `portcullis_http2::Connection`")]
+#[must_use]
+pub fn http2_with_encoded_targets(frames: &[u8], _piece: usize) -> Vec<u8> {
+    frames.to_vec()
+}
+
 impl ProxyHandle {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `prepare_handover`")]

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use portcullis_http2::ErrorCode;
+
 use crate::reason::Reason;
 
 /// A failed exchange.
@@ -13,7 +15,7 @@ pub(crate) struct ProxyError {
     pub(crate) replay: Replay,
     pub(crate) reason: Reason,
     /// The error code with which the endpoint reset its HTTP/2 stream, if it did.
-    pub(crate) code: Option<h2::Reason>,
+    pub(crate) code: Option<ErrorCode>,
 }
 
 /// Whose fault it is.

@@ -57,7 +57,6 @@ mod window;
 mod worker;
 
 pub use clock::Clock;
-pub use connection::http2::http2_with_encoded_targets;
 pub use connection::http3::{Http3Part, http3_head, http3_parts, http3_trailers};
 pub use deprecated::*;
 pub use inherited::InheritedFds;

@@ -411,8 +411,9 @@ limits! {
         "Streams per HTTP/2 connection in any ten seconds that the client resets, or makes the proxy reset, before \
          their response ends. More close the connection. Limits Rapid Reset and MadeYouReset attacks.";
     h2_control_frames: usize = 10_000, "h2-control-frames",
-        "Frames without a request (SETTINGS, PING, PRIORITY, CONTINUATION, unknown types) per HTTP/2 connection in \
-         any ten seconds. More close the connection. Far above what clients send to measure latency.";
+        "Frames that advance no request (SETTINGS, PING, PRIORITY, CONTINUATION, empty DATA, refused streams, unknown \
+         types) per HTTP/2 connection in any ten seconds. More close the connection. Far above what clients send to \
+         measure latency.";
     h2_window_bytes: Bytes = Bytes(256 << 10), in WINDOW_SIZE_RANGE, "h2-window-bytes",
         "Flow-control window of an HTTP/2 stream: how much of a request body is buffered for a slow backend. \
          It grows for large bodies, unless this or the connection window is set.";

@@ -12,7 +12,7 @@ use std::time::Duration;
 use portcullis_telemetry::WorkerMetrics;
 
 use self::estimator::BdpEstimator;
-pub(crate) use self::estimator::Progress;
+pub(crate) use self::estimator::{BurstEstimator, Progress};
 use crate::budget::{Budget, Reservation};
 use crate::limits::Limits;
 
@@ -22,6 +22,8 @@ pub(crate) const UNMEASURED_BYTES: u64 = 512 << 10;
 /// What all windows of a worker may grow by.
 pub(crate) struct WindowBudget {
     bytes: Rc<Budget>,
+    /// The part of it that only a measured rate can claim, in bytes.
+    held_back: usize,
     max_window: usize,
     pub(crate) idle_timeout: Duration,
     metrics: Arc<WorkerMetrics>,
@@ -31,6 +33,7 @@ impl WindowBudget {
     pub(crate) fn new(limits: &Limits, metrics: &Arc<WorkerMetrics>) -> Rc<WindowBudget> {
         Rc::new(WindowBudget {
             bytes: Budget::new(limits.window_growth_bytes.0),
+            held_back: limits.window_growth_bytes.0 / 2,
             max_window: limits.max_window_bytes.0,
             idle_timeout: limits.window_idle_timeout,
             metrics: Arc::clone(metrics),
@@ -68,6 +71,11 @@ impl GrowingWindow {
         self
     }
 
+    /// In bytes.
+    pub(crate) fn size(&self) -> usize {
+        self.size
+    }
+
     pub(crate) fn has_grown(&self) -> bool {
         self.size > self.initial
     }
@@ -83,9 +91,22 @@ impl GrowingWindow {
         buffers: usize,
         apply: impl FnOnce(usize) -> bool,
     ) {
-        let Some(wanted) = self.estimator.wanted_window(progress, rtt, self.size) else { return };
+        if let Some(wanted) = self.estimator.wanted_window(progress, rtt, self.size) {
+            self.grow(wanted, self.reservation.available(), buffers, apply);
+        }
+    }
+
+    /// Grows to a size that the transfer has not been seen to need yet, if that saves more than a round trip. It may be
+    /// too much, so it leaves half of the budget to others.
+    pub(crate) fn grow_ahead(&mut self, wanted: usize, buffers: usize) {
+        let available = self.reservation.available().saturating_sub(self.budget.held_back);
+        let next_step = self.size.saturating_mul(estimator::GAIN);
+        self.grow(wanted, available, buffers, |size| size > next_step);
+    }
+
+    fn grow(&mut self, wanted: usize, available: usize, buffers: usize, apply: impl FnOnce(usize) -> bool) {
         let (buffers, reserved) = (buffers.max(1), self.reservation.reserved());
-        let affordable = (reserved + self.reservation.available()).min(self.max_reservation) / buffers;
+        let affordable = (reserved + available).min(self.max_reservation) / buffers;
         let size = wanted.min(self.budget.max_window).min(self.initial.saturating_add(affordable));
         if size <= self.size {
             return;
@@ -163,6 +184,19 @@ mod tests {
             });
             assert_eq!(sizes, expected, "{path} {growth} {max} {buffers}");
         }
+    }
+
+    #[test]
+    fn growth_ahead_of_the_need_leaves_half_of_the_budget() {
+        let budget = budget(6 << 20, INITIAL + (2 << 20));
+        let mut transfers = [(); 3].map(|()| Transfer::new(&budget));
+        transfers.iter_mut().for_each(|transfer| transfer.window.grow_ahead(usize::MAX, 1));
+        assert_eq!(
+            transfers.each_ref().map(|transfer| transfer.window.size - INITIAL),
+            [2 << 20, 1 << 20, 0]
+        );
+        transfers[2].round_trip(INITIAL, RTT, 1, true);
+        assert_eq!(transfers[2].window.size, 3 * INITIAL);
     }
 
     proptest! {

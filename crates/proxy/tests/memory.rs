@@ -109,7 +109,7 @@ fn idle_connections_stay_within_their_memory_budgets() {
     let (ca, mut holder) = (TestCa::default(), Holder::start());
     let (secure, address) = start(&https_model(&ca));
     let cases: [(&str, &[u8], &[u8], usize); 2] =
-        [("h2", HTTP2_REQUEST, HTTP2_RESPONSE, 30_000), ("http/1.1", HTTP1_REQUEST, b"\r\n\r\n", 11_000)];
+        [("h2", HTTP2_REQUEST, HTTP2_RESPONSE, 14_000), ("http/1.1", HTTP1_REQUEST, b"\r\n\r\n", 11_000)];
     let _clients = cases.map(|(alpn, request, end, max_bytes)| {
         let config = ca.client(&[alpn.as_bytes()]);
         let open = |_| request_over_tls(address, &config, request, end);

@@ -20,7 +20,8 @@ mod dashboard;
 mod edits;
 mod flows;
 mod heads;
-mod http2_targets;
+#[path = "../../../crates/http2/tests/codec/differential.rs"]
+mod http2;
 mod http3;
 mod ingress;
 mod jwt;
@@ -58,7 +59,7 @@ pub const TARGETS: [Target; 23] = [
     Target { name: "edits", body: edits::run },
     Target { name: "flows", body: flows::run },
     Target { name: "heads", body: heads::run },
-    Target { name: "http2_targets", body: http2_targets::run },
+    Target { name: "http2", body: http2::check },
     Target { name: "http3", body: http3::run },
     Target { name: "ingress", body: ingress::run },
     Target { name: "jwt", body: jwt::run },

@@ -119,7 +119,7 @@ fn assert_httparse_agrees(out: &[u8], head: &RequestHead) {
     }
 }
 
-/// Checks a backend response. The first two bytes of the first value give the status. Only headers that `h2`
+/// Checks a backend response. The first two bytes of the first value give the status. Only headers that the HTTP/2 codec
 /// accepts are added.
 fn response(flags: &Flags, mut values: Values<'_>) {
     let Some([high, low, ..]) = values.next() else { return };
@@ -142,7 +142,7 @@ fn response(flags: &Flags, mut values: Values<'_>) {
     }
 }
 
-/// RFC 9113 §8.2.1 and §8.2.2, as enforced by `h2` and `http`.
+/// RFC 9113 §8.2.1 and §8.2.2.
 fn is_h2_field(name: &[u8], value: &[u8]) -> bool {
     const CONNECTION: [&[u8]; 5] =
         [b"connection", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade"];

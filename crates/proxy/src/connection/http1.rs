@@ -56,7 +56,7 @@ pub(super) fn serve(
             match Box::pin(serve_requests(&connection, stream, input, &mut wait)).await {
                 Some(PausedStream::Idle(idle, empty)) => (stream, input) = (idle, empty),
                 Some(PausedStream::Http2(stream, prefix)) => {
-                    break Box::pin(http2::serve(connection, stream, prefix));
+                    break Box::pin(http2::serve(connection, stream, &prefix));
                 }
                 None => return,
             }

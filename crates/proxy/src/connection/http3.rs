@@ -25,6 +25,7 @@ use std::future::pending;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use portcullis_http2::FloodCounter;
 use portcullis_model::{BindAddress, ListenerId};
 use portcullis_routing::Scheme;
 use quinn::{Connection, Incoming};
@@ -39,7 +40,6 @@ use self::frame::Code;
 use self::handshake::{Established, establish, failure_reason};
 use self::send_window::SendWindow;
 use super::ConnectionPolicy;
-use super::resets::ResetCounter;
 use crate::exchange::Client;
 use crate::limits::Limits;
 use crate::quic::HandshakePermit;
@@ -60,7 +60,7 @@ struct SharedConnectionState {
     streams: Cell<usize>,
     /// Notified when a stream ends.
     changed: Notify,
-    resets: RefCell<ResetCounter>,
+    resets: RefCell<FloodCounter>,
     flood: Rc<FloodLimit>,
     send_window: SendWindow,
     /// The client's SETTINGS_MAX_FIELD_SECTION_SIZE (RFC 9114 §4.2.2). Unlimited until it sends one.
@@ -171,7 +171,7 @@ async fn run(
         policy,
         streams: Cell::new(0),
         changed: Notify::new(),
-        resets: RefCell::new(ResetCounter::new(limits.h3_resets)),
+        resets: RefCell::new(FloodCounter::new(limits.h3_resets)),
         flood: Rc::new(FloodLimit::new(limits.h3_control_frames)),
         send_window: SendWindow::default(),
         max_section_size: Cell::new(u64::MAX),

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
+use portcullis_http2::Body;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Connection;
@@ -14,7 +15,7 @@ use crate::timer::{Timer, with_timeout};
 use crate::worker::Worker;
 
 /// How long a client that is still sending gets to read the last response.
-const LINGER: Duration = Duration::from_secs(1);
+pub(super) const LINGER: Duration = Duration::from_secs(1);
 
 /// Half-closes, and lets the client finish. Closing a socket with unread bytes sends a reset, which destroys the
 /// response in flight (RFC 9112 §9.6).
@@ -39,16 +40,12 @@ pub(super) async fn close(mut stream: Stream, connection: &Connection) {
     with_timeout(&connection.timer, drained).await;
 }
 
-/// Lets an HTTP/2 client end its upload after an error response. Dropping the body resets the stream with NO_ERROR
+/// Lets an HTTP/2 client end its upload after an error response. Dropping the stream resets it with NO_ERROR
 /// (RFC 9113 §8.1), and curl 7.88 discards a response that arrives together with that reset.
-pub(super) async fn discard_upload(mut body: h2::RecvStream, timer: &Timer) {
+pub(super) async fn discard_upload(mut stream: portcullis_http2::Stream, timer: &Timer) {
     timer.set(LINGER);
-    let discarded = async {
-        while let Some(Ok(data)) = body.data().await {
-            // This only fails when more is released than was received.
-            let _ = body.flow_control().release_capacity(data.len());
-        }
-    };
+    let discarded =
+        async { while let Ok(Body::Data(_)) = poll_fn(|cx| stream.poll_body(cx, usize::MAX)).await {} };
     with_timeout(timer, discarded).await;
 }
 

@@ -26,7 +26,6 @@ use super::mirror::MirrorSender;
 use crate::budget::Budget;
 use crate::buffers::{Buffers, OutBuf, READ_BUFFER_BYTES};
 use crate::error::{ProxyError, Stage};
-use crate::http2;
 use crate::limits::Limits;
 use crate::reason::Reason;
 
@@ -141,7 +140,7 @@ impl Outgoing {
         while let Some(more) = self.frames.take(usize::MAX) {
             data = [data, more].concat().into();
         }
-        let trailers = self.frames.trailers().map(|trailers| http2::trailers(Some(trailers)));
+        let trailers = self.frames.trailers().cloned();
         BodyChunk { data, is_last: self.ended, trailers }
     }
 

@@ -3,7 +3,8 @@
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use super::Pinger;
+use portcullis_http2::Connection;
+
 use crate::timer::Timer;
 
 /// Sends a PING after a period of silence and waits for the reply.
@@ -27,23 +28,22 @@ impl Keepalive {
     }
 
     /// Sends a PING without waiting for the interval, unless one is unacknowledged.
-    pub(crate) fn ping_now(&mut self, pinger: &mut Pinger) {
-        if !self.ping_pending && pinger.send() {
-            self.ping_pending = true;
+    pub(crate) fn ping_now(&mut self, connection: &Connection) {
+        if !std::mem::replace(&mut self.ping_pending, true) {
+            connection.ping();
             self.timer.set(self.timeout);
         }
     }
 
-    /// Ready when the peer is dead. `silent_for` returns how long it has been silent, or `None` if nothing is expected
-    /// from it.
+    /// Ready when the peer is dead. A connection without streams is checked only if `checks_idle`.
     pub(crate) fn poll(
         &mut self,
         cx: &mut Context<'_>,
-        pinger: &mut Pinger,
-        silent_for: impl Fn() -> Option<Duration>,
+        connection: &Connection,
+        checks_idle: bool,
     ) -> Poll<()> {
         loop {
-            if self.ping_pending && pinger.poll_acknowledged(cx).is_ready() {
+            if self.ping_pending && !connection.is_ping_outstanding() {
                 self.ping_pending = false;
                 self.timer.set(self.interval);
             }
@@ -51,14 +51,12 @@ impl Keepalive {
             if self.ping_pending {
                 return Poll::Ready(());
             }
-            let silent_for = silent_for().unwrap_or_default();
+            let is_checked = checks_idle || connection.has_streams();
+            let silent_for = if is_checked { connection.last_received().elapsed() } else { Duration::ZERO };
             if silent_for < self.interval {
                 self.timer.set(self.interval.saturating_sub(silent_for));
-            } else if pinger.send() {
-                self.ping_pending = true;
-                self.timer.set(self.timeout);
             } else {
-                return Poll::Ready(()); // the connection has ended
+                self.ping_now(connection);
             }
         }
     }

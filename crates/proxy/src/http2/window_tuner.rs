@@ -8,31 +8,36 @@ use std::cell::Cell;
 use std::task::Context;
 use std::time::{Duration, Instant};
 
-use super::Pinger;
+use portcullis_http2::Connection;
+
 use crate::timer::Timer;
-use crate::window::{GrowingWindow, Progress};
+use crate::window::{BurstEstimator, GrowingWindow, Progress};
 
 /// The PINGs that measure a connection's round trip. gRPC servers take more than two without data as abuse.
 const RTT_SAMPLES: u8 = 2;
 
-/// Smaller DATA frames are not counted. `h2` closes a connection that buffers too many of them, which a larger
-/// window would allow.
-const MIN_FRAME_BYTES: usize = 256;
-
 /// The bytes of large bodies that a connection's streams have passed on.
 #[derive(Default)]
-pub(crate) struct BodyMeter(Cell<u64>);
+pub(crate) struct BodyMeter {
+    total: Cell<u64>,
+    /// A body has been passed on beyond what the buffers towards the next hop hold, so that one reads it.
+    has_reader: Cell<bool>,
+}
 
 impl BodyMeter {
-    /// Counts the payload of a DATA frame.
-    pub(crate) fn count_frame(&self, bytes: usize) {
-        if bytes >= MIN_FRAME_BYTES {
-            self.0.set(self.0.get() + bytes as u64);
-        }
+    /// Counts a part of a body, beyond what those buffers hold.
+    pub(crate) fn count(&self, bytes: usize) {
+        self.has_reader.set(true);
+        self.count_early(bytes);
+    }
+
+    /// Counts an earlier part of a body that is declared to be large. It is measured, and grows nothing yet.
+    pub(crate) fn count_early(&self, bytes: usize) {
+        self.total.set(self.total.get() + bytes as u64);
     }
 
     pub(crate) fn total(&self) -> u64 {
-        self.0.get()
+        self.total.get()
     }
 }
 
@@ -40,6 +45,7 @@ impl BodyMeter {
 pub(crate) struct WindowTuner {
     window: GrowingWindow,
     rtt: RttProbe,
+    bursts: BurstEstimator,
     /// The meter's total when it was last read.
     metered: u64,
     idle_timeout: Duration,
@@ -48,29 +54,30 @@ pub(crate) struct WindowTuner {
 
 impl WindowTuner {
     pub(crate) fn new(window: GrowingWindow, idle_timeout: Duration, idle_timer: Timer) -> WindowTuner {
-        let rtt = RttProbe { min: Duration::MAX, samples: 0, sent: None };
-        WindowTuner { window, rtt, metered: 0, idle_timeout, idle_timer }
+        let (rtt, bursts) = (RttProbe::default(), BurstEstimator::new(Progress::now(0)));
+        WindowTuner { window, rtt, bursts, metered: 0, idle_timeout, idle_timer }
     }
 
-    /// Measures, and grows the window. `buffers` and `apply` are those of [`GrowingWindow::update`].
+    /// Measures, and returns the new size of the stream window in bytes if it grows. The growth is reserved once for
+    /// each of `buffers` that can fill independently.
     pub(crate) fn tune(
         &mut self,
-        cx: &mut Context<'_>,
-        pinger: &mut Pinger,
+        connection: &Connection,
         meter: &BodyMeter,
         buffers: usize,
-        apply: impl FnOnce(usize) -> bool,
-    ) {
-        let rtt = self.rtt.measure(cx, pinger);
+    ) -> Option<usize> {
+        let rtt = self.rtt.measure(connection);
         if std::mem::replace(&mut self.metered, meter.total()) == meter.total() {
-            return;
+            return None;
         }
         self.idle_timer.set(self.idle_timeout);
-        let Some(rtt) = rtt else { return };
-        self.window.update(Progress::now(meter.total()), rtt, buffers, |size| {
-            cx.waker().wake_by_ref(); // `h2` queues SETTINGS without waking its task
-            apply(size)
-        });
+        let (progress, before) = (Progress::now(meter.total()), self.window.size());
+        let capacity = self.bursts.path_capacity(progress, rtt, before);
+        self.window.update(progress, rtt?, buffers, |_| meter.has_reader.get());
+        if let Some(capacity) = capacity.filter(|_| meter.has_reader.get()) {
+            self.window.grow_ahead(capacity, buffers);
+        }
+        Some(self.window.size()).filter(|size| *size > before)
     }
 
     /// Whether the window has grown, and no large body has used it for the idle timeout. The task is woken for that.
@@ -80,25 +87,27 @@ impl WindowTuner {
 }
 
 /// Measures the round-trip time with PING frames.
+#[derive(Default)]
 struct RttProbe {
-    min: Duration,
-    samples: u8,
+    min: Option<Duration>,
+    pings: u8,
     /// When its outstanding PING was sent.
     sent: Option<Instant>,
 }
 
 impl RttProbe {
-    /// The shortest round trip, once all samples are taken.
-    fn measure(&mut self, cx: &mut Context<'_>, pinger: &mut Pinger) -> Option<Duration> {
-        while self.samples < RTT_SAMPLES {
-            if pinger.poll_acknowledged(cx).is_pending() {
-                return None;
-            }
-            match self.sent.take() {
-                Some(sent) => (self.min, self.samples) = (self.min.min(sent.elapsed()), self.samples + 1),
-                None => self.sent = Some(pinger.send().then(Instant::now)?),
-            }
+    /// The shortest round trip so far.
+    fn measure(&mut self, connection: &Connection) -> Option<Duration> {
+        if connection.is_ping_outstanding() {
+            return self.min;
         }
-        Some(self.min)
+        if let Some(rtt) = self.sent.take().map(|sent| sent.elapsed()) {
+            self.min = Some(self.min.map_or(rtt, |min| min.min(rtt)));
+        }
+        if self.pings < RTT_SAMPLES {
+            connection.ping();
+            (self.pings, self.sent) = (self.pings + 1, Some(Instant::now()));
+        }
+        self.min
     }
 }

@@ -1,4 +1,4 @@
-//! Multiplexed HTTP/2 connections to endpoints, using the `h2` crate.
+//! Multiplexed HTTP/2 connections to endpoints.
 //!
 //! A worker has one `Http2Pool` per endpoint. A request holds a `StreamSlot`, which counts against its connection's
 //! stream limit until it is dropped. Each connection's I/O runs in a task of its own, the driver.
@@ -7,34 +7,25 @@ mod driver;
 mod opening;
 mod tunnel;
 
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use h2::client::{Builder, ResponseFuture, SendRequest};
-use h2::{Reason as Code, SendStream};
-use http::Request;
-use tokio::task::AbortHandle;
+use portcullis_http2::{Config, Connection, ErrorCode, Field, RequestLine, Role, Stream, StreamError};
 
 pub(super) use self::opening::{OpenDecision, Opener, PendingConnection};
 pub(crate) use self::tunnel::UpstreamTunnel;
 use super::balancer::Random;
-use super::connect;
 use super::connection::UpstreamStream;
 use super::settings::{ConnectionSettings, is_exhausted};
 use crate::error::{ProxyError, Replay, Stage};
-use crate::http2::{BodyMeter, Pinger, setting};
+use crate::http2::{BodyMeter, SEND_BUFFER, Transport};
 use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::tasks::Tasks;
 use crate::timer::Timer;
 use crate::window::WindowBudget;
-
-/// The send buffer of a stream, in bytes.
-const SEND_BUFFER: usize = 64 * 1024;
 
 /// The bytes of a response that are not measured: what Linux buffers for a client that does not read (`tcp_wmem`).
 const UNMEASURED_RESPONSE_BYTES: u64 = 4 << 20;
@@ -42,15 +33,9 @@ const UNMEASURED_RESPONSE_BYTES: u64 = 4 << 20;
 /// The settings of upstream HTTP/2 connections.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Settings {
-    /// The most concurrent streams on a connection.
-    streams: usize,
-    window: u32,
-    connection_window: u32,
+    config: Config,
     /// The stream window may grow.
     grows_window: bool,
-    /// The limit of `h2` on a response's header list, in bytes.
-    head: u32,
-    send_buffer: usize,
     pub(super) idle_timeout: Duration,
     /// The keepalive interval.
     ping: Duration,
@@ -68,21 +53,17 @@ pub(super) struct Http2Pool {
 
 /// One HTTP/2 connection.
 pub(crate) struct Http2Connection {
-    send: SendRequest<Bytes>,
+    connection: Connection,
     /// Our limit on concurrent streams. The endpoint may set a lower one, and so does a grown window.
     limit: Cell<usize>,
     /// The slots that are held.
     streams: Cell<usize>,
-    /// It takes no more requests: it has failed, or its grown window is idle.
+    /// It takes no more requests, because its grown window is idle.
     retired: Cell<bool>,
     downloads: BodyMeter,
     /// It has served a request before, so the endpoint may be about to close it.
     used: Cell<bool>,
-    /// The endpoint's SETTINGS have arrived; they precede all other frames.
-    has_settings: Cell<bool>,
-    /// When the endpoint last sent something. Cancelling a stream does not count.
-    last_received: Cell<Instant>,
-    /// When a stream last ended.
+    /// When its last stream ended.
     last_stream_end: Cell<Instant>,
     /// Set if its cluster has connection settings.
     managed: Option<Box<ManagedState>>,
@@ -95,8 +76,6 @@ struct ManagedState {
     requests: Cell<u32>,
     /// It is being used again after a long pause, so a PING is due.
     needs_ping: Cell<bool>,
-    /// Aborting the driver's task closes the connection.
-    driver: OnceCell<AbortHandle>,
 }
 
 /// A reservation for one stream on a connection.
@@ -118,16 +97,20 @@ pub(super) enum TunnelSlot {
 impl Settings {
     pub(super) fn new(limits: &Limits) -> Settings {
         Settings {
-            streams: limits.upstream_h2_streams,
-            window: setting(limits.upstream_h2_window_bytes.0),
-            connection_window: setting(limits.upstream_h2_connection_window_bytes.0),
+            config: Config {
+                max_streams: limits.upstream_h2_streams,
+                stream_window: limits.upstream_h2_window_bytes.0,
+                connection_window: limits.upstream_h2_connection_window_bytes.0,
+                // A header list counts 32 more bytes for each field. The head limit itself is checked afterwards.
+                max_header_list: limits.upstream_head_bytes.0.saturating_mul(2),
+                send_buffer: SEND_BUFFER,
+                max_interim_responses: limits.interim_responses,
+                ..Config::default()
+            },
             grows_window: limits.growing_windows.upstream_h2,
-            // `h2` adds 32 bytes per field (RFC 9113 §10.5.1), which our own limit, checked afterwards, does not.
-            head: setting(limits.upstream_head_bytes.0.saturating_mul(2)),
             idle_timeout: limits.upstream_h2_idle_timeout,
             ping: limits.upstream_h2_ping,
             ping_timeout: limits.upstream_h2_ping_timeout,
-            send_buffer: SEND_BUFFER,
             pings_when_idle: false,
         }
     }
@@ -135,35 +118,25 @@ impl Settings {
     /// These defaults, overridden by a cluster's settings. The jitter is drawn once for each connection.
     fn with(self, settings: &ConnectionSettings) -> Settings {
         let (options, keepalive) = (settings.http2, settings.http2.keepalive.unwrap_or_default());
-        let window =
-            |bytes: Option<u32>, default| bytes.map_or(default, |bytes| bytes.clamp(1, u32::MAX >> 1));
+        let at_least_one = |value: Option<u32>, default| value.map_or(default, |value| value.max(1) as usize);
         let jitter =
             f64::from(keepalive.jitter_percent.unwrap_or(0).min(100)) / 100.0 * Random::default().fraction();
         let sets_window = options.stream_window.or(options.connection_window).is_some();
         Settings {
-            streams: options.max_streams.map_or(self.streams, |streams| streams.max(1) as usize),
-            window: window(options.stream_window, self.window),
-            connection_window: window(options.connection_window, self.connection_window),
+            config: Config {
+                max_streams: at_least_one(options.max_streams, self.config.max_streams),
+                stream_window: at_least_one(options.stream_window, self.config.stream_window),
+                connection_window: at_least_one(options.connection_window, self.config.connection_window),
+                send_buffer: settings.buffer_bytes().unwrap_or(self.config.send_buffer),
+                ..self.config
+            },
             // Growth moves requests to further connections, which a circuit breaker may not allow.
             grows_window: self.grows_window && !sets_window && settings.counters.is_none(),
-            send_buffer: settings.buffer_bytes().unwrap_or(self.send_buffer),
             ping: keepalive.interval.unwrap_or(self.ping).mul_f64(1.0 + jitter),
             ping_timeout: keepalive.timeout.unwrap_or(self.ping_timeout),
             pings_when_idle: keepalive.interval.is_some(),
             ..self
         }
-    }
-
-    fn builder(&self) -> Builder {
-        let mut builder = Builder::new();
-        builder
-            .enable_push(false)
-            .initial_max_send_streams(self.streams)
-            .max_header_list_size(self.head)
-            .initial_window_size(self.window)
-            .initial_connection_window_size(self.connection_window)
-            .max_send_buffer_size(self.send_buffer);
-        builder
     }
 }
 
@@ -184,7 +157,7 @@ impl Http2Pool {
             Some(conn) => TunnelSlot::StreamSlot(conn.slot()),
             None if connections
                 .iter()
-                .any(|conn| conn.has_settings.get() && !conn.supports_extended_connect()) =>
+                .any(|conn| conn.connection.has_settings() && !conn.supports_extended_connect()) =>
             {
                 TunnelSlot::Unsupported
             }
@@ -218,30 +191,28 @@ impl Http2Pool {
         wait_for_settings: bool,
     ) -> Result<StreamSlot, ProxyError> {
         let settings = cluster.map_or(*defaults, |cluster| defaults.with(cluster));
-        let handshake = settings.builder().handshake(stream).await;
-        let (send, mut connection) = handshake.map_err(|_| connect::failed(Reason::ConnectFailed))?;
-        let mut pings = connection.ping_pong();
-        if let Some(pings) = pings.as_mut().filter(|_| wait_for_settings) {
-            driver::await_settings(&mut connection, pings).await?;
+        let connection = Connection::new(Role::Client, &settings.config, Instant::now());
+        let mut transport = Transport::new(connection.clone(), stream);
+        if wait_for_settings {
+            driver::await_settings(&mut transport).await?;
         }
         let conn = Rc::new(Http2Connection {
-            send,
-            limit: Cell::new(settings.streams),
+            connection,
+            limit: Cell::new(settings.config.max_streams),
             streams: Cell::new(0),
             retired: Cell::new(false),
             downloads: BodyMeter::default(),
             used: Cell::new(false),
-            has_settings: Cell::new(wait_for_settings),
-            last_received: Cell::new(Instant::now()),
             last_stream_end: Cell::new(Instant::now()),
             managed: cluster.map(|cluster| Box::new(ManagedState::new(cluster))),
         });
-        let (pinger, budget) = (Pinger::new(pings), Rc::clone(window_budget));
-        let driver = driver::drive(connection, pinger, Rc::downgrade(&conn), settings, budget, timer);
-        let driver = tasks.spawn(driver);
-        if let Some(managed) = &conn.managed {
-            managed.driver.get_or_init(|| driver.abort_handle());
-        }
+        tasks.spawn(driver::drive(
+            transport,
+            Rc::downgrade(&conn),
+            settings,
+            Rc::clone(window_budget),
+            timer,
+        ));
         let slot = conn.slot();
         self.connections.borrow_mut().push(conn);
         Ok(slot)
@@ -259,8 +230,8 @@ impl Http2Pool {
 
 impl ManagedState {
     fn new(settings: &Arc<ConnectionSettings>) -> ManagedState {
-        let (requests, needs_ping, driver) = Default::default();
-        ManagedState { settings: Arc::clone(settings), opened: Instant::now(), requests, needs_ping, driver }
+        let (requests, needs_ping) = Default::default();
+        ManagedState { settings: Arc::clone(settings), opened: Instant::now(), requests, needs_ping }
     }
 
     fn is_exhausted(&self) -> bool {
@@ -280,10 +251,9 @@ impl ManagedState {
 impl Http2Connection {
     /// Whether it accepts requests: it is not closed, has received no GOAWAY, and is within its cluster's limits.
     fn is_open(&self) -> bool {
-        let mut cx = Context::from_waker(Waker::noop());
         !self.retired.get()
             && !self.managed.as_ref().is_some_and(|managed| managed.is_exhausted())
-            && !matches!(self.send.clone().poll_ready(&mut cx), Poll::Ready(Err(_)))
+            && self.connection.accepts_requests()
     }
 
     fn has_capacity(&self) -> bool {
@@ -291,20 +261,15 @@ impl Http2Connection {
     }
 
     fn free_streams(&self) -> usize {
-        self.limit.get().min(self.send.current_max_send_streams()).saturating_sub(self.streams.get())
+        self.limit.get().min(self.connection.max_streams()).saturating_sub(self.streams.get())
     }
 
     fn supports_extended_connect(&self) -> bool {
-        self.send.is_extended_connect_protocol_enabled()
+        self.connection.allows_extended_connect()
     }
 
     fn is_idle_for(&self, time: Duration) -> bool {
         self.streams.get() == 0 && self.last_stream_end.get().elapsed() >= time
-    }
-
-    /// How long the endpoint has been silent. `None` without open streams, unless `even_if_idle`.
-    fn silent_for(&self, even_if_idle: bool) -> Option<Duration> {
-        (even_if_idle || self.streams.get() > 0).then(|| self.last_received.get().elapsed())
     }
 
     fn take_ping_request(&self) -> bool {
@@ -314,26 +279,29 @@ impl Http2Connection {
     fn slot(self: &Rc<Http2Connection>) -> StreamSlot {
         self.streams.set(self.streams.get() + 1);
         if let Some(managed) = &self.managed {
-            managed.count_stream(self.last_received.get());
+            managed.count_stream(self.connection.last_received());
         }
         StreamSlot { conn: Rc::clone(self), reused: self.used.replace(true) }
     }
 }
 
+impl Drop for Http2Connection {
+    fn drop(&mut self) {
+        self.connection.shut_down();
+    }
+}
+
 impl StreamSlot {
-    /// Sends a request head.
-    pub(crate) fn send(
+    /// Sends a request head. That fails if the connection has closed since the slot was reserved, or the endpoint has
+    /// lowered its limit.
+    pub(crate) fn send<'f>(
         &self,
-        request: Request<()>,
+        line: &RequestLine<'_>,
+        fields: impl Iterator<Item = Field<'f>>,
         ended: bool,
-    ) -> Result<(ResponseFuture, SendStream<Bytes>), ProxyError> {
-        let sent = self.conn.send.clone().send_request(request, ended);
-        sent.map_err(|error| {
-            // Another connection helps only if this one failed, not if the request itself is invalid.
-            let replay =
-                if error.is_io() || error.is_go_away() { Replay::NothingSent } else { Replay::Never };
-            ProxyError::upstream(Stage::SendRequest, replay, Reason::UpstreamReset)
-        })
+    ) -> Result<Stream, ProxyError> {
+        let unsent = ProxyError::upstream(Stage::SendRequest, Replay::NothingSent, Reason::UpstreamReset);
+        self.conn.connection.send_request(line, fields, ended).ok_or(unsent)
     }
 
     /// Gives back a reservation on which no request was sent.
@@ -345,28 +313,16 @@ impl StreamSlot {
 
     /// Closes the whole connection after a malformed response, if the cluster's settings say so.
     pub(crate) fn on_error(&self, error: &ProxyError) {
-        let Some(managed) = self.conn.managed.as_ref().filter(|_| error.reason == Reason::UpstreamProtocol)
-        else {
-            return;
-        };
-        if let Some(driver) =
-            managed.driver.get().filter(|_| managed.settings.http2.close_on_invalid_message == Some(true))
-        {
-            self.conn.retired.set(true);
-            driver.abort();
+        let closes = |managed: &ManagedState| managed.settings.http2.close_on_invalid_message == Some(true);
+        if error.reason == Reason::UpstreamProtocol && self.conn.managed.as_deref().is_some_and(closes) {
+            self.conn.connection.close();
         }
     }
 
-    /// Records activity from the endpoint.
-    pub(crate) fn record_activity(&self) {
-        self.conn.has_settings.set(true);
-        self.conn.last_received.set(Instant::now());
-    }
-
-    /// Counts a DATA frame that is passed on, of a response with `received` bytes so far.
-    pub(crate) fn count_frame(&self, bytes: usize, received: u64) {
+    /// Counts data that is passed on, of a response with `received` bytes so far.
+    pub(crate) fn count_data(&self, bytes: usize, received: u64) {
         if received > UNMEASURED_RESPONSE_BYTES {
-            self.conn.downloads.count_frame(bytes);
+            self.conn.downloads.count(bytes);
         }
     }
 
@@ -379,34 +335,31 @@ impl StreamSlot {
 impl Drop for StreamSlot {
     fn drop(&mut self) {
         self.conn.streams.set(self.conn.streams.get().saturating_sub(1));
-        self.conn.last_stream_end.set(Instant::now());
+        if self.conn.streams.get() == 0 {
+            self.conn.last_stream_end.set(Instant::now());
+        }
     }
 }
 
 /// Converts a stream error. `response_started` means that part of a response has arrived; `reused` that the connection
 /// served an earlier request.
 pub(crate) fn stream_error(
-    error: &h2::Error,
+    error: StreamError,
     stage: Stage,
     response_started: bool,
     reused: bool,
 ) -> ProxyError {
-    // RFC 9113 §8.7: a stream that was refused, or is above the last stream ID of a GOAWAY, was not processed. `h2`
-    // reports the endpoint's GOAWAY as the error of such streams only.
-    let refused = error.is_reset() && error.reason() == Some(Code::REFUSED_STREAM);
-    if error.is_remote() && !response_started && (refused || error.is_go_away()) {
-        let code = refused.then_some(Code::REFUSED_STREAM);
-        return ProxyError {
-            code,
-            ..ProxyError::upstream(stage, Replay::Unprocessed, Reason::UpstreamRefused)
-        };
-    }
-    let closed = error.is_io() && reused && !response_started;
-    let replay = if closed { Replay::ReusedClosed } else { Replay::Never };
-    let reason = match error.is_io() || error.is_remote() {
-        true => Reason::UpstreamReset,
-        false => Reason::UpstreamProtocol,
+    let (replay, reason) = match error {
+        // RFC 9113 §8.7: the endpoint has not processed these.
+        StreamError::Unprocessed | StreamError::Reset(ErrorCode::REFUSED_STREAM) if !response_started => {
+            (Replay::Unprocessed, Reason::UpstreamRefused)
+        }
+        StreamError::Closed if reused && !response_started => (Replay::ReusedClosed, Reason::UpstreamReset),
+        StreamError::Unprocessed | StreamError::Reset(_) | StreamError::Closed => {
+            (Replay::Never, Reason::UpstreamReset)
+        }
+        StreamError::Malformed | StreamError::ConnectionFailed => (Replay::Never, Reason::UpstreamProtocol),
     };
-    let code = error.reason().filter(|_| error.is_reset() && error.is_remote());
+    let code = if let StreamError::Reset(code) = error { Some(code) } else { None };
     ProxyError { code, ..ProxyError::upstream(stage, replay, reason) }
 }

@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 const MIN_RTT: Duration = Duration::from_millis(5);
 /// A longer round trip counts as this long, so that delayed acknowledgements cannot make a trickle look large.
 const MAX_RTT: Duration = Duration::from_secs(1);
-/// The window as a multiple of the BDP. `h2` returns credit only once a third of a window is used, and the rest leaves
+/// A burst that is read at once counts as having taken this long.
+const MIN_BURST_TIME: Duration = Duration::from_millis(1);
+/// The window as a multiple of the BDP. Credit is returned once up to a third of a window is used, and the rest leaves
 /// room for the rate to double.
-const GAIN: usize = 3;
+pub(super) const GAIN: usize = 3;
 
 /// How many bytes a transfer had moved at an instant.
 #[derive(Clone, Copy, Debug)]
@@ -48,9 +50,61 @@ impl BdpEstimator {
     }
 }
 
+/// Estimates what a path could carry from how fast a window's worth arrives. A sender that the window limits sends a
+/// burst in each round trip, at the speed of the path's slowest link. This finds the size at once that
+/// [`BdpEstimator`] would take several round trips to reach.
+pub(crate) struct BurstEstimator {
+    burst_start: Progress,
+    last: Progress,
+}
+
+impl BurstEstimator {
+    pub(crate) fn new(start: Progress) -> BurstEstimator {
+        BurstEstimator { burst_start: start, last: start }
+    }
+
+    /// The path's BDP in bytes, if half of `window` has arrived in a burst that took at most a quarter of a round trip.
+    pub(crate) fn path_capacity(
+        &mut self,
+        now: Progress,
+        rtt: Option<Duration>,
+        window: usize,
+    ) -> Option<usize> {
+        let last = std::mem::replace(&mut self.last, now);
+        let rtt = rtt.filter(|rtt| *rtt >= MIN_RTT)?.min(MAX_RTT);
+        if now.at.saturating_duration_since(last.at) >= rtt / 2 {
+            self.burst_start = Progress { at: now.at, bytes: last.bytes };
+        }
+        let elapsed = now.at.saturating_duration_since(self.burst_start.at).max(MIN_BURST_TIME);
+        let bytes = now.bytes.saturating_sub(self.burst_start.bytes);
+        let bdp = usize::try_from(u128::from(bytes) * rtt.as_micros() / elapsed.as_micros()).ok()?;
+        (bytes >= window as u64 / 2 && elapsed <= rtt / 4).then_some(bdp)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_short_burst_of_half_a_window_shows_the_capacity_of_the_path() {
+        // Milliseconds and total bytes of each sample, with a window of 1000 bytes.
+        for (case, samples, rtt, expected) in [
+            ("read at once", &[(100, 1000)][..], 100, Some(100_000)),
+            ("over 10 ms", &[(100, 100), (105, 300), (110, 500)], 100, Some(5000)),
+            ("less than half", &[(100, 100), (110, 499)], 100, None),
+            ("a steady rate", &[(100, 100), (120, 300), (140, 500)], 100, None),
+            ("two small bursts", &[(100, 400), (200, 800)], 100, None),
+            ("a nearby peer", &[(100, 1000)], 4, None),
+        ] {
+            let start = Progress::now(0);
+            let (mut estimator, rtt) = (BurstEstimator::new(start), Some(Duration::from_millis(rtt)));
+            let at = |&(millis, bytes)| Progress { at: start.at + Duration::from_millis(millis), bytes };
+            let capacities: Vec<_> =
+                samples.iter().map(|sample| estimator.path_capacity(at(sample), rtt, 1000)).collect();
+            assert_eq!(capacities.last(), Some(&expected), "{case}");
+        }
+    }
 
     #[test]
     fn a_window_is_too_small_if_half_of_it_moves_in_a_round_trip() {

@@ -14,6 +14,7 @@ use crate::support::backend::{full_backlog, header_values};
 use crate::support::http2::{
     GET, Http2, RawHttp2, frame, get, goaway, preface, read_full, run, send_raw, websocket,
 };
+use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::websocket::{accept_key, switching_protocols};
 use crate::support::{Backend, Gateway, Rules, TEST_TIMEOUT, TestProxy, eventually};
 
@@ -167,6 +168,37 @@ fn host_is_used_when_authority_is_absent() {
     let received = send_raw(running.address(), &bytes);
     assert!(received.windows(3).any(|window| window == b"web"), "{received:?}");
     assert_eq!(header_values(&backend.head(), "host"), ["b"]);
+}
+
+#[test]
+fn raw_bytes_of_a_target_are_encoded_as_a_browser_would() {
+    let backend = Backend::named("web");
+    let running = TestProxy::start(&Gateway::to(backend.address));
+    let block = b"\x82\x86\x41\x01a\x04\x0c/<>`\"\xe9?<>`\"\xe9";
+    let mut client = RawHttp2::connect(running.address(), &[]);
+    client.send(&frame(1, 5, 1, block));
+    assert_eq!(backend.head().lines().next(), Some("GET /%3C%3E%60\"%E9?%3C%3E`%22%E9 HTTP/1.1"));
+}
+
+/// A response ends with trailers when its data has used up the client's window exactly.
+#[test]
+fn trailers_need_no_flow_control_window() {
+    let backend =
+        Http2Backend::handling(&h2::server::Builder::new(), |mut incoming: IncomingRequest| async move {
+            let mut body = incoming.respond.send_response(http::Response::new(()), false).unwrap();
+            body.send_data(Bytes::from_static(b"data"), false).unwrap();
+            body.send_trailers(HeaderMap::from_iter([(
+                "x-end".parse().unwrap(),
+                "the end".parse().unwrap(),
+            )]))
+            .unwrap();
+        });
+    let gateway =
+        Gateway::new().http("", Rules::new().to("/", "web-h2c")).backend("web-h2c", &[backend.address]);
+    let running = TestProxy::start(&gateway);
+    let mut client = RawHttp2::connect(running.address(), &[0, 4, 0, 0, 0, 4]); // a window of four bytes
+    client.send(&frame(1, 5, 1, GET));
+    assert!(client.read_until(b"the end"));
 }
 
 #[test]

@@ -132,7 +132,7 @@ fn delayed_ping_acknowledgements_gain_no_more_than_the_budget() {
         assert_eq!(upload(&mut client, |sent| sent > 8 << 20).await, 200);
         assert_eq!((largest(), reserved(&running)), (Some(INITIAL + BUDGET), BUDGET));
     });
-    // The connection window is 1 MiB and the growth. `h2` announces it when at most two thirds are left.
+    // The connection window is 1 MiB and the growth. Less than a third of it is withheld.
     let credit = 65_535 + relay.sent_by_server().connection_credit - relay.sent_by_client().data;
     assert!((1 << 20..=2 << 20).contains(&credit), "{credit}");
 }

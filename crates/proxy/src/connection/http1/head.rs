@@ -5,10 +5,11 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use portcullis_http1::{HeadError, RequestParser};
+use portcullis_http2::PREFACE;
 
 use super::downstream::Http1;
 use super::{NO_TIMEOUT, parser};
-use crate::connection::{Connection, PREFACE};
+use crate::connection::Connection;
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 

@@ -8,8 +8,8 @@ use std::pin::pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use h2::Reason as Http2Reason;
 use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead};
+use portcullis_http2::ErrorCode;
 use quinn::SendStream;
 
 pub(super) use self::tunnel::Tunnel;
@@ -118,9 +118,9 @@ impl<'s> Http3<'s> {
     pub(super) fn abort(&mut self, error: &ProxyError) {
         let code = match (error.reason, error.code) {
             (Reason::BadRequest, _) => Code::Message,
-            (_, Some(Http2Reason::CANCEL)) => Code::RequestCancelled,
-            (_, Some(Http2Reason::REFUSED_STREAM)) => Code::RequestRejected,
-            (_, Some(Http2Reason::ENHANCE_YOUR_CALM)) => Code::ExcessiveLoad,
+            (_, Some(ErrorCode::CANCEL)) => Code::RequestCancelled,
+            (_, Some(ErrorCode::REFUSED_STREAM)) => Code::RequestRejected,
+            (_, Some(ErrorCode::ENHANCE_YOUR_CALM)) => Code::ExcessiveLoad,
             _ => Code::Internal,
         };
         self.reset(code);

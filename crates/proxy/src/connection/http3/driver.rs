@@ -159,7 +159,7 @@ impl Driver {
     }
 
     fn enforce_limits(&self) {
-        if self.shared.resets.borrow().exceeded() && self.shared.quic.close_reason().is_none() {
+        if self.shared.resets.borrow().is_exceeded() && self.shared.quic.close_reason().is_none() {
             self.shared.worker.metrics.refused(Reason::StreamResets);
             self.shared.quic.close(Code::ExcessiveLoad.into(), b"");
         }

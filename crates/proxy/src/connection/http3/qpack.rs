@@ -9,7 +9,7 @@ mod table;
 pub(super) use instructions::DecoderStream;
 pub(super) use table::write_field;
 
-use crate::connection::hpack::{DecodingError, Reader};
+use portcullis_http2::hpack::{DecodingError, Reader};
 
 /// Why a section cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

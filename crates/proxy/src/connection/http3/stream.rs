@@ -5,6 +5,8 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
+use std::time::Instant;
+
 use portcullis_http1::{Method, RequestHead, Version};
 use quinn::{RecvStream, SendStream};
 
@@ -82,7 +84,7 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
             record.count(&worker.metrics);
         }
         Some(Err(HeadFailure::Reset(code))) => {
-            shared.resets.borrow_mut().count();
+            shared.resets.borrow_mut().count(Instant::now());
             return http3.reset(code);
         }
         Some(Err(HeadFailure::Connection(code))) => return shared.fail(code),
@@ -135,7 +137,7 @@ async fn run_tunnel(
 
 fn fail(shared: &SharedConnectionState, http3: &mut Http3<'_>, error: &ProxyError) {
     if error.is_client_fault() && !http3.ended() {
-        shared.resets.borrow_mut().count();
+        shared.resets.borrow_mut().count(Instant::now());
     }
     match http3.connection_error() {
         Some(code) => shared.fail(code),

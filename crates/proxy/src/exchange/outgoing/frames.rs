@@ -3,22 +3,24 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use http::HeaderMap;
 use portcullis_http1::Fields;
 
-use crate::http2;
+/// The parts for which the queue keeps its memory from one request to the next.
+const KEPT_CAPACITY: usize = 8;
 
 /// The pending part of the body, and the trailers.
 #[derive(Default)]
 pub(in crate::exchange) struct Frames {
     waiting: VecDeque<Bytes>,
     pending: usize,
-    trailers: Option<HeaderMap>,
+    trailers: Option<Fields>,
 }
 
 impl Frames {
     pub(super) fn clear(&mut self) {
-        *self = Frames::default();
+        self.waiting.clear();
+        self.waiting.shrink_to(KEPT_CAPACITY);
+        (self.pending, self.trailers) = (0, None);
     }
 
     pub(super) fn push(&mut self, data: Bytes) {
@@ -29,7 +31,7 @@ impl Frames {
     }
 
     pub(super) fn end(&mut self, trailers: &Fields) {
-        self.trailers = (!trailers.is_empty()).then(|| http2::headers(trailers, None));
+        self.trailers = (!trailers.is_empty()).then(|| trailers.clone());
     }
 
     /// The pending bytes.
@@ -48,7 +50,7 @@ impl Frames {
     }
 
     /// The trailers, to be sent after all data.
-    pub(in crate::exchange) fn trailers(&self) -> Option<&HeaderMap> {
+    pub(in crate::exchange) fn trailers(&self) -> Option<&Fields> {
         self.trailers.as_ref()
     }
 }

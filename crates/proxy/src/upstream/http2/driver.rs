@@ -1,43 +1,35 @@
 //! The task that drives an HTTP/2 connection, detects a dead endpoint and grows the stream window.
 
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::rc::{Rc, Weak};
 use std::task::{Context, Poll};
-
-use bytes::Bytes;
-use h2::client::Connection;
-use h2::{Ping, PingPong};
+use std::time::Duration;
 
 use super::{Http2Connection, Settings};
 use crate::error::ProxyError;
-use crate::http2::{Keepalive, Pinger, WindowTuner, setting};
+use crate::http2::{Keepalive, Transport, WindowTuner};
 use crate::reason::Reason;
-use crate::timer::Timer;
+use crate::timer::{Timer, with_timeout};
 use crate::upstream::connect;
 use crate::upstream::connection::UpstreamStream;
 use crate::window::{GrowingWindow, Progress, WindowBudget};
 
-/// Waits for the endpoint's SETTINGS, which precede its reply to a PING.
-pub(super) async fn await_settings(
-    connection: &mut Connection<UpstreamStream, Bytes>,
-    pings: &mut PingPong,
-) -> Result<(), ProxyError> {
-    let failed = || connect::failed(Reason::ConnectFailed);
-    pings.send_ping(Ping::opaque()).map_err(|_| failed())?;
-    poll_fn(|cx| {
-        if Pin::new(&mut *connection).poll(cx).is_ready() {
-            return Poll::Ready(Err(failed()));
-        }
-        pings.poll_pong(cx).map(|pong| pong.map(drop).map_err(|_| failed()))
+/// How long an endpoint gets to read the last frames of a connection.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Waits for the endpoint's SETTINGS.
+pub(super) async fn await_settings(transport: &mut Transport<UpstreamStream>) -> Result<(), ProxyError> {
+    poll_fn(|cx| match transport.poll(cx) {
+        Poll::Ready(()) => Poll::Ready(Err(connect::failed(Reason::ConnectFailed))),
+        Poll::Pending if transport.connection.has_settings() => Poll::Ready(Ok(())),
+        Poll::Pending => Poll::Pending,
     })
     .await
 }
 
 /// Drives a connection until it closes, or until it is unreferenced and its last stream has ended.
 pub(super) async fn drive(
-    mut connection: Connection<UpstreamStream, Bytes>,
-    mut pinger: Pinger,
+    mut transport: Transport<UpstreamStream>,
     conn: Weak<Http2Connection>,
     settings: Settings,
     budget: Rc<WindowBudget>,
@@ -45,30 +37,36 @@ pub(super) async fn drive(
 ) {
     let mut keepalive = Keepalive::new(settings.ping, settings.ping_timeout, timer.new_timer());
     let mut tuner = None;
-    let silent_for = || conn.upgrade().and_then(|conn| conn.silent_for(settings.pings_when_idle));
-    poll_fn(|cx| {
-        if Pin::new(&mut connection).poll(cx).is_ready() {
-            return Poll::Ready(());
+    let is_finished = poll_fn(|cx| {
+        if transport.poll_receive(cx).is_ready() {
+            return Poll::Ready(false);
         }
         let conn = conn.upgrade();
         if let Some(keepalive) = &mut keepalive {
             // The new stream that asks for it has woken this task.
             if conn.as_ref().is_some_and(|conn| conn.take_ping_request()) {
-                keepalive.ping_now(&mut pinger);
+                keepalive.ping_now(&transport.connection);
             }
-            if keepalive.poll(cx, &mut pinger, silent_for).is_ready() {
-                return Poll::Ready(());
+            if keepalive.poll(cx, &transport.connection, settings.pings_when_idle).is_ready() {
+                return Poll::Ready(false);
             }
         }
         if let Some(conn) = conn.filter(|conn| conn.downloads.total() > 0 && settings.grows_window) {
-            let tuner = tuner.get_or_insert_with(|| new_tuner(&conn, &settings, &budget, &timer));
-            tune_window(cx, tuner, &mut pinger, &mut connection, &conn);
+            tune_window(cx, tuner.get_or_insert_with(|| new_tuner(&conn, &settings, &budget, &timer)), &conn);
         }
-        Poll::Pending
-    })
-    .await;
-    if let Some(conn) = conn.upgrade() {
-        conn.retired.set(true);
+        match transport.poll_send(cx) {
+            Poll::Ready(Err(_)) => {
+                // An endpoint may respond and close without reading the whole request.
+                let _ = transport.poll_receive(cx);
+                Poll::Ready(false)
+            }
+            _ if transport.connection.is_finished() => Poll::Ready(true),
+            _ => Poll::Pending,
+        }
+    });
+    if is_finished.await {
+        timer.set(SHUTDOWN_TIMEOUT);
+        with_timeout(&timer, poll_fn(|cx| transport.poll_shutdown(cx))).await;
     }
 }
 
@@ -80,8 +78,9 @@ fn new_tuner(
     budget: &Rc<WindowBudget>,
     timer: &Timer,
 ) -> Box<WindowTuner> {
-    let window = GrowingWindow::new(budget, settings.window as usize, Progress::now(conn.downloads.total()))
-        .reserving_at_most(settings.connection_window as usize / 2);
+    let window =
+        GrowingWindow::new(budget, settings.config.stream_window, Progress::now(conn.downloads.total()))
+            .reserving_at_most(settings.config.connection_window / 2);
     Box::new(WindowTuner::new(window, budget.idle_timeout, timer.new_timer()))
 }
 
@@ -89,21 +88,12 @@ fn new_tuner(
 ///
 /// SETTINGS change the window of every stream. So the growth is reserved for each open one, and the connection is
 /// limited to that many from then on.
-fn tune_window(
-    cx: &mut Context<'_>,
-    tuner: &mut WindowTuner,
-    pinger: &mut Pinger,
-    connection: &mut Connection<UpstreamStream, Bytes>,
-    conn: &Http2Connection,
-) {
+fn tune_window(cx: &mut Context<'_>, tuner: &mut WindowTuner, conn: &Http2Connection) {
     let streams = conn.streams.get().max(1);
-    tuner.tune(cx, pinger, &conn.downloads, streams, |size| {
-        let is_queued = connection.set_initial_window_size(setting(size)).is_ok();
-        if is_queued {
-            conn.limit.set(streams);
-        }
-        is_queued
-    });
+    if let Some(size) = tuner.tune(&conn.connection, &conn.downloads, streams) {
+        conn.connection.grow_windows(size, 0);
+        conn.limit.set(streams);
+    }
     if tuner.is_idle(cx) {
         conn.retired.set(true);
     }

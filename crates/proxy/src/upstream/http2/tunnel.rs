@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use bytes::Bytes;
-use h2::{RecvStream, SendStream};
+use portcullis_http2::Stream;
 
 use super::StreamSlot;
 use crate::http2::StreamTunnel;
@@ -15,14 +14,8 @@ pub(crate) struct UpstreamTunnel {
 }
 
 impl UpstreamTunnel {
-    /// `buffered` is data that was already received.
-    pub(crate) fn new(
-        receive: RecvStream,
-        send: SendStream<Bytes>,
-        buffered: Bytes,
-        slot: StreamSlot,
-    ) -> UpstreamTunnel {
-        UpstreamTunnel { stream: StreamTunnel::new(receive, send, buffered), _slot: slot }
+    pub(crate) fn new(stream: Stream, slot: StreamSlot) -> UpstreamTunnel {
+        UpstreamTunnel { stream: StreamTunnel(stream), _slot: slot }
     }
 }
 

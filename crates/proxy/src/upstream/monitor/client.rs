@@ -1,14 +1,18 @@
 //! A minimal client for health checks and load reports. Each request has a connection of its own.
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
-use h2::RecvStream;
-use http::{Request, Response};
+use http::Request;
 use portcullis_filters::grpc;
+use portcullis_http1::Known;
+use portcullis_http2::{Body, Config, Connection, HeaderBlock, RequestLine, Role, Stream, StreamError};
 use portcullis_model::Hostname;
 
 use crate::budget::Throttle;
+use crate::http2::Transport;
 use crate::reason::Reason;
 use crate::upstream::cluster::Target;
 use crate::upstream::connect::{self, AddressPolicy, ConnectRequest};
@@ -42,7 +46,7 @@ pub(super) enum ProbeError {
     #[error("the connection failed: {0}")]
     Io(#[from] std::io::Error),
     #[error("the HTTP/2 stream failed: {0}")]
-    Http2(#[from] h2::Error),
+    Http2(#[from] StreamError),
     #[error("the request is invalid: {0}")]
     Request(#[from] http::Error),
     #[error("the response is malformed or incomplete")]
@@ -92,32 +96,77 @@ pub(super) fn grpc_call(
         .body(grpc::framed(message))?)
 }
 
+/// A response whose head has arrived.
+pub(super) struct Response {
+    pub(super) status: u16,
+    /// They are set once [`Self::read_data`] has returned false.
+    pub(super) trailers: Option<HeaderBlock>,
+    stream: Stream,
+}
+
+impl Response {
+    /// Appends the next part of the body. False at its end.
+    pub(super) async fn read_data(&mut self, into: &mut Vec<u8>) -> Result<bool, ProbeError> {
+        match poll_fn(|cx| self.stream.poll_body(cx, usize::MAX)).await? {
+            Body::Data(data) => into.extend_from_slice(&data),
+            Body::End(trailers) => {
+                self.trailers = trailers;
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
 /// Sends a request over HTTP/2, and keeps the connection running while `read` handles the response.
 pub(super) async fn send_http2<T>(
     stream: UpstreamStream,
     request: Request<Bytes>,
-    read: impl AsyncFnOnce(Response<RecvStream>) -> Result<T, ProbeError>,
+    read: impl AsyncFnOnce(Response) -> Result<T, ProbeError>,
 ) -> Result<T, ProbeError> {
-    let mut builder = h2::client::Builder::new();
-    builder.enable_push(false).max_header_list_size(u32::try_from(MAX_RESPONSE_BYTES).unwrap_or(u32::MAX));
-    let (mut sender, connection) = builder.handshake::<_, Bytes>(stream).await?;
-    let (head, body) = request.into_parts();
-    let (response, mut stream) = sender.send_request(Request::from_parts(head, ()), body.is_empty())?;
-    if !body.is_empty() {
-        stream.send_data(body, true)?;
-    }
-    let mut reading = std::pin::pin!(async { read(response.await?).await });
+    let config = Config {
+        max_header_list: MAX_RESPONSE_BYTES,
+        stream_window: MAX_RESPONSE_BYTES,
+        ..Config::default()
+    };
+    let connection = Connection::new(Role::Client, &config, Instant::now());
+    let mut transport = Transport::new(connection.clone(), stream);
+    let mut reading = std::pin::pin!(async { read(exchange(&connection, &request).await?).await });
     tokio::select! {
-        result = &mut reading => result,
-        // The stream still has what was received, and then the connection's error.
-        _ = connection => reading.await,
+        biased; // so that the request is written with the preface
+        result = &mut reading => return result,
+        () = poll_fn(|cx| transport.poll(cx)) => connection.close(),
+    }
+    reading.await // the stream still has what was received, and then the connection's error
+}
+
+/// Sends a request, and waits for the final response head.
+async fn exchange(connection: &Connection, request: &Request<Bytes>) -> Result<Response, StreamError> {
+    let uri = request.uri();
+    let line = RequestLine {
+        method: request.method().as_str().as_bytes(),
+        is_secure: uri.scheme() == Some(&http::uri::Scheme::HTTPS),
+        authority: uri.authority().map_or("", http::uri::Authority::as_str).as_bytes(),
+        path: uri.path_and_query().map_or("/", http::uri::PathAndQuery::as_str).as_bytes(),
+        protocol: None,
+    };
+    let fields = request.headers().iter().map(|(name, value)| (name.as_ref(), value.as_bytes()));
+    let fields = fields.map(|(name, value)| (name, value, Known::from_name(name)));
+    let mut stream =
+        connection.send_request(&line, fields, request.body().is_empty()).ok_or(StreamError::Closed)?;
+    // If the endpoint responds without reading the body, the response counts.
+    let _ = send_body(&mut stream, request.body()).await;
+    loop {
+        if let status @ 200.. = poll_fn(|cx| stream.poll_response(cx)).await?.status() {
+            return Ok(Response { status, trailers: None, stream });
+        }
     }
 }
 
-/// Appends the next part of a body. False at its end.
-pub(super) async fn read_data(body: &mut RecvStream, into: &mut Vec<u8>) -> Result<bool, ProbeError> {
-    let Some(data) = body.data().await.transpose()? else { return Ok(false) };
-    body.flow_control().release_capacity(data.len())?;
-    into.extend_from_slice(&data);
-    Ok(true)
+async fn send_body(stream: &mut Stream, mut body: &[u8]) -> Result<(), StreamError> {
+    while !body.is_empty() {
+        poll_fn(|cx| stream.poll_capacity(cx)).await?;
+        body = body.get(stream.send_data(body)?..).unwrap_or_default();
+    }
+    stream.send_end()
 }

@@ -70,7 +70,7 @@ async fn receive(
     client::send_http2(stream, request, async |mut response| {
         let mut input = Vec::new();
         loop {
-            let read = timeout(max_silence, client::read_data(response.body_mut(), &mut input)).await;
+            let read = timeout(max_silence, response.read_data(&mut input)).await;
             if !read.map_err(|_| ProbeError::Timeout)?? {
                 return Ok(());
             }

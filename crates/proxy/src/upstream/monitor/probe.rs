@@ -123,11 +123,11 @@ async fn http2(
     let body = Bytes::copy_from_slice(&probe.body);
     let request = client::request(target, &probe.method, host, &probe.path).body(body)?;
     client::send_http2(stream, request, async |mut response| {
-        check_status(probe, response.status().as_u16())?;
+        check_status(probe, response.status)?;
         let mut body = Vec::new();
         let mut searched = 0;
         while !contains(&body, &probe.expected_body, &mut searched) {
-            if body.len() >= MAX_RESPONSE_BYTES || !client::read_data(response.body_mut(), &mut body).await? {
+            if body.len() >= MAX_RESPONSE_BYTES || !response.read_data(&mut body).await? {
                 return Err(ProbeError::Payload);
             }
         }
@@ -141,13 +141,13 @@ async fn grpc(stream: UpstreamStream, target: &Target, service: &str) -> Result<
     let request = client::grpc_call(target, None, "/grpc.health.v1.Health/Check", &message)?;
     client::send_http2(stream, request, async |mut response| {
         let mut body = Vec::new();
-        while client::read_data(response.body_mut(), &mut body).await? {
+        while response.read_data(&mut body).await? {
             if body.len() > MAX_RESPONSE_BYTES {
                 return Err(ProbeError::Malformed);
             }
         }
-        let trailers = response.body_mut().trailers().await?.unwrap_or_default();
-        let is_ok = response.status() == 200 && trailers.get("grpc-status").is_some_and(|code| code == "0");
+        let code = response.trailers.as_ref().and_then(|trailers| trailers.fields().get(b"grpc-status"));
+        let is_ok = response.status == 200 && code == Some(b"0");
         let reply = body.get(GRPC_PREFIX..).and_then(|message| HealthCheckResponse::decode(message).ok());
         let is_serving = is_ok && reply.is_some_and(|reply| reply.status == SERVING);
         if is_serving { Ok(()) } else { Err(ProbeError::NotServing) }

@@ -60,13 +60,13 @@ fn a_connection_gets_goaway_at_its_last_request_its_maximum_age_or_when_idle() {
 fn a_malformed_request_closes_the_connection_only_if_the_listener_says_so() {
     let connection_header = [GET, b"\x00\x0aconnection\x05close"].concat();
     let other_host = [GET, b"\x00\x04host\x01b"].concat();
-    // The GOAWAY codes are ENHANCE_YOUR_CALM (11) and PROTOCOL_ERROR (1).
-    for (block, code) in [(connection_header, 11), (other_host, 1)] {
+    const PROTOCOL_ERROR: u32 = 1;
+    for block in [connection_header, other_host] {
         let malformed = frame(HEADERS, COMPLETE, 1, &block);
         let (running, _backend) = start(|options| options.http2.close_on_invalid_message = Some(true));
         assert_eq!(
             goaway(&send_raw(running.address(), &[preface(), malformed.clone()].concat())),
-            Some(code)
+            Some(PROTOCOL_ERROR)
         );
         let (running, _backend) = start(|options| options.http2.close_on_invalid_message = Some(false));
         let mut client = RawHttp2::connect(running.address(), b"");

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use hashbrown::HashMap;
 
-use crate::connection::hpack;
+use portcullis_http2::hpack;
 
 /// Names and values by index.
 const TABLE: [(&str, &str); 99] = [
@@ -131,14 +131,14 @@ pub(in super::super) fn write_field(into: &mut Vec<u8>, name: &[u8], value: &[u8
     let indexes = NAMES.get(name).map(Vec::as_slice).unwrap_or_default();
     let is_whole = |index: &&usize| TABLE.get(**index).is_some_and(|(_, known)| known.as_bytes() == value);
     match (indexes.iter().find(is_whole), indexes.first()) {
-        (Some(index), _) => return hpack::write(into, 0b1100_0000, 6, *index),
-        (None, Some(index)) => hpack::write(into, 0b0101_0000, 4, *index),
+        (Some(index), _) => return hpack::write_integer(into, 0b1100_0000, 6, *index),
+        (None, Some(index)) => hpack::write_integer(into, 0b0101_0000, 4, *index),
         (None, None) => {
-            hpack::write(into, 0b0010_0000, 3, name.len());
+            hpack::write_integer(into, 0b0010_0000, 3, name.len());
             into.extend_from_slice(name);
         }
     }
-    hpack::write(into, 0, 7, value.len());
+    hpack::write_integer(into, 0, 7, value.len());
     into.extend_from_slice(value);
 }
 

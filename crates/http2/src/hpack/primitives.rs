@@ -1,65 +1,35 @@
-//! The integers and strings of HPACK, which QPACK uses too (RFC 7541 §5.1, §5.2; RFC 9204 §4.1).
-//!
-//! `h2` does its own HPACK coding. These are for `http2::targets`, which rewrites header blocks before `h2` sees them,
-//! and for `http3::qpack`.
+//! Integers and strings (RFC 7541 §5.1, §5.2).
 
-mod huffman;
+use super::huffman;
 
 /// The largest shift of a 7-bit continuation group that keeps an integer below 2⁶³.
 const MAX_SHIFT: u32 = 56;
 
 /// An integer or string is truncated or invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct DecodingError;
-
-/// A string as it was sent.
-#[derive(Clone, Copy)]
-pub(super) struct CodedString<'s> {
-    pub(super) is_huffman: bool,
-    pub(super) bytes: &'s [u8],
-}
-
-impl CodedString<'_> {
-    /// Passes each decoded byte to `visit`.
-    pub(super) fn for_each(self, visit: impl FnMut(u8)) -> Result<(), DecodingError> {
-        if self.is_huffman {
-            return huffman::decode(self.bytes, visit).ok_or(DecodingError);
-        }
-        self.bytes.iter().copied().for_each(visit);
-        Ok(())
-    }
-
-    /// Appends the decoded string.
-    pub(super) fn decode(self, into: &mut Vec<u8>) -> Result<(), DecodingError> {
-        if self.is_huffman {
-            return self.for_each(|byte| into.push(byte));
-        }
-        into.extend_from_slice(self.bytes);
-        Ok(())
-    }
-}
+pub struct DecodingError;
 
 /// A cursor over an encoded header block or field section.
-pub(super) struct Reader<'s> {
+pub struct Reader<'s> {
     rest: &'s [u8],
 }
 
 impl<'s> Reader<'s> {
-    pub(super) fn new(section: &'s [u8]) -> Reader<'s> {
+    /// Starts at the first byte.
+    #[must_use]
+    pub fn new(section: &'s [u8]) -> Reader<'s> {
         Reader { rest: section }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    /// Whether all has been read.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
         self.rest.is_empty()
     }
 
-    /// The bytes that have not been read.
-    pub(super) fn rest(&self) -> &'s [u8] {
-        self.rest
-    }
-
     /// Peeks at the next byte; 0 at the end.
-    pub(super) fn first(&self) -> u8 {
+    #[must_use]
+    pub fn first(&self) -> u8 {
         self.rest.first().copied().unwrap_or_default()
     }
 
@@ -70,7 +40,11 @@ impl<'s> Reader<'s> {
     }
 
     /// Reads an integer with a prefix of `bits` bits. Also returns its first byte.
-    pub(super) fn integer(&mut self, bits: u8) -> Result<(u8, u64), DecodingError> {
+    ///
+    /// # Errors
+    /// If it is truncated, or above 2⁶³.
+    #[inline]
+    pub fn integer(&mut self, bits: u8) -> Result<(u8, u64), DecodingError> {
         let first = self.byte()?;
         let mask = u8::MAX >> (8 - bits);
         let mut value = u64::from(first & mask);
@@ -87,23 +61,26 @@ impl<'s> Reader<'s> {
         Err(DecodingError)
     }
 
-    /// A string whose length is in the low bits of a byte; the bit above says that it is Huffman-coded.
-    pub(super) fn coded_string(&mut self, bits: u8) -> Result<CodedString<'s>, DecodingError> {
+    /// Reads a string and appends it, decoded. Its length has a prefix of `bits` bits, and the bit above says that it
+    /// is Huffman-coded.
+    ///
+    /// # Errors
+    /// If it is truncated, or its Huffman code is invalid.
+    pub fn string(&mut self, bits: u8, into: &mut Vec<u8>) -> Result<(), DecodingError> {
         let (first, length) = self.integer(bits)?;
         let length = usize::try_from(length).map_err(|_| DecodingError)?;
-        let (bytes, rest) = self.rest.split_at_checked(length).ok_or(DecodingError)?;
-        self.rest = rest;
-        Ok(CodedString { is_huffman: first & (1 << bits) != 0, bytes })
-    }
-
-    /// Reads such a string and appends it, decoded.
-    pub(super) fn string(&mut self, bits: u8, into: &mut Vec<u8>) -> Result<(), DecodingError> {
-        self.coded_string(bits)?.decode(into)
+        let bytes = self.rest.split_off(..length).ok_or(DecodingError)?;
+        if first & (1 << bits) != 0 {
+            return huffman::decode(bytes, |byte| into.push(byte)).ok_or(DecodingError);
+        }
+        into.extend_from_slice(bytes);
+        Ok(())
     }
 }
 
 /// Writes an integer with a prefix of `bits` bits. `high` holds the other bits of the first byte.
-pub(super) fn write(into: &mut Vec<u8>, high: u8, bits: u8, value: usize) {
+#[inline]
+pub fn write_integer(into: &mut Vec<u8>, high: u8, bits: u8, value: usize) {
     let mask = usize::from(u8::MAX >> (8 - bits));
     let low = |value: usize| u8::try_from(value & 0xff).unwrap_or_default();
     if value < mask {
@@ -131,7 +108,7 @@ mod tests {
             [(5, &[0x0a][..], 10), (5, &[0x1f, 0x9a, 0x0a], 1337), (8, &[0x2a], 42), (5, &[0x1f, 0x00], 31)]
         {
             let mut written = Vec::new();
-            write(&mut written, 0, bits, value);
+            write_integer(&mut written, 0, bits, value);
             assert_eq!(written, bytes);
             assert_eq!(Reader::new(bytes).integer(bits), Ok((bytes[0], value as u64)));
         }
@@ -142,7 +119,7 @@ mod tests {
         #[test]
         fn integers_are_read_as_written(bits in 1u8..=8, value in 0..1usize << 62) {
             let mut written = Vec::new();
-            write(&mut written, 0, bits, value);
+            write_integer(&mut written, 0, bits, value);
             let mut reader = Reader::new(&written);
             prop_assert_eq!(reader.integer(bits).map(|(_, value)| value), Ok(value as u64));
             prop_assert!(reader.is_empty());

@@ -1,0 +1,58 @@
+//! The settings and limits of a connection.
+
+/// Which end of a connection this is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It opens streams.
+    Client,
+    /// It accepts streams.
+    Server,
+}
+
+/// The settings and limits of a connection. Sizes are in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct Config {
+    /// The most concurrent streams that a server accepts, or that a client opens before it knows the server's limit.
+    pub max_streams: usize,
+    /// How much of each body the peer may send ahead of its reader.
+    pub stream_window: usize,
+    /// The same for all streams together.
+    pub connection_window: usize,
+    /// The largest header list that is decoded, with 32 extra bytes for each field (RFC 9113 §6.5.2).
+    pub max_header_list: usize,
+    /// The output above which each stream may add only one more frame, until half of it is written.
+    pub send_buffer: usize,
+    /// The most 1xx responses to one request.
+    pub max_interim_responses: usize,
+    /// The most streams in ten seconds that the peer resets before they are complete, or causes to be reset.
+    pub max_resets: usize,
+    /// The most frames in ten seconds that advance no request.
+    pub max_control_frames: usize,
+    /// A malformed message closes the connection, and not only its stream.
+    pub closes_on_malformed_message: bool,
+}
+
+impl Default for Config {
+    /// Suits a client, which does not limit how often its server resets streams or sends PING frames.
+    fn default() -> Config {
+        Config {
+            max_streams: 100,
+            stream_window: 256 << 10,
+            connection_window: 1 << 20,
+            max_header_list: 64 << 10,
+            send_buffer: 64 << 10,
+            max_interim_responses: 16,
+            max_resets: usize::MAX,
+            max_control_frames: usize::MAX,
+            closes_on_malformed_message: false,
+        }
+    }
+}
+
+impl Config {
+    /// The largest header block that is buffered or decoded. A list that is too large but within this fails only its
+    /// own request, and a larger one the connection.
+    pub(crate) fn max_header_block(&self) -> usize {
+        self.max_header_list.saturating_mul(2).max(128 << 10)
+    }
+}

@@ -1,0 +1,196 @@
+//! The handle of a connection.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+use std::time::Instant;
+
+use crate::Field;
+use crate::config::{Config, Role};
+use crate::error::{ConnectionError, StreamError};
+use crate::header_block::{HeaderBlock, RequestLine};
+use crate::state::{Phase, State};
+use crate::stream::Stream;
+
+/// One end of an HTTP/2 connection. Clones refer to the same one.
+///
+/// One task drives it. In each poll that task calls [`resume`](Self::resume), passes on what it has read with
+/// [`receive`](Self::receive), writes with [`poll_write`](Self::poll_write), and calls [`suspend`](Self::suspend).
+#[derive(Clone)]
+pub struct Connection(Rc<RefCell<State>>);
+
+/// A request that a server has received.
+pub struct IncomingRequest {
+    /// Its stream.
+    pub stream: Stream,
+    /// Its pseudo-headers and fields.
+    pub head: HeaderBlock,
+    /// See [`Stream::has_ended_with_head`].
+    pub is_ended: bool,
+}
+
+impl Connection {
+    /// A connection whose preface is ready to be written.
+    #[must_use]
+    pub fn new(role: Role, config: &Config, now: Instant) -> Connection {
+        Connection(Rc::new(RefCell::new(State::new(role, config, now))))
+    }
+
+    /// Says that the driving task is running, so that what it causes to be sent does not wake it again.
+    pub fn resume(&self) {
+        self.0.borrow_mut().output.stay_awake();
+    }
+
+    /// Wakes the driving task when there is more to write, or when the last stream is dropped.
+    pub fn suspend(&self, cx: &Context<'_>) {
+        self.0.borrow_mut().output.sleep(cx.waker());
+    }
+
+    /// False after an error, and while a client does not read its responses.
+    #[must_use]
+    pub fn wants_input(&self) -> bool {
+        self.0.borrow().wants_input()
+    }
+
+    /// Handles all of the input, which may be split anywhere. If the peer is at fault, a GOAWAY is queued, all streams
+    /// fail, and [`error`](Self::error) says why.
+    pub fn receive(&self, input: &[u8], now: Instant) {
+        self.0.borrow_mut().receive(input, now);
+    }
+
+    /// Passes the output to `write` until none is left. `write` returns how many bytes it took, at least one, and must
+    /// not use this connection.
+    ///
+    /// # Errors
+    /// Those of `write`.
+    pub fn poll_write<E>(
+        &self,
+        mut write: impl FnMut(&[u8]) -> Poll<Result<usize, E>>,
+    ) -> Poll<Result<(), E>> {
+        let mut state = self.0.borrow_mut();
+        while let pending @ [_, ..] = state.output.pending() {
+            let written = ready!(write(pending))?;
+            state.advance_output(written);
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// The next request that a server has received.
+    #[must_use]
+    pub fn accept(&self) -> Option<IncomingRequest> {
+        let (id, head, is_ended) = self.0.borrow_mut().accept()?;
+        Some(IncomingRequest { stream: Stream::new(Rc::clone(&self.0), id), head, is_ended })
+    }
+
+    /// Opens a client's stream with a request head. `None`, with nothing sent, unless the connection
+    /// [accepts requests](Self::accepts_requests) and has fewer than [`max_streams`](Self::max_streams).
+    pub fn send_request<'f>(
+        &self,
+        line: &RequestLine<'_>,
+        fields: impl Iterator<Item = Field<'f>>,
+        ends_stream: bool,
+    ) -> Option<Stream> {
+        let id = self.0.borrow_mut().send_request(line, fields, ends_stream)?;
+        Some(Stream::new(Rc::clone(&self.0), id))
+    }
+
+    /// Whether a client's connection is neither closing nor out of stream identifiers.
+    #[must_use]
+    pub fn accepts_requests(&self) -> bool {
+        self.0.borrow().accepts_requests()
+    }
+
+    /// The server's limit on concurrent streams.
+    #[must_use]
+    pub fn max_streams(&self) -> usize {
+        self.0.borrow().peer.max_streams
+    }
+
+    /// Whether the server has enabled extended CONNECT (RFC 8441 §3).
+    #[must_use]
+    pub fn allows_extended_connect(&self) -> bool {
+        self.0.borrow().peer.allows_extended_connect
+    }
+
+    /// Whether the peer's first SETTINGS have arrived.
+    #[must_use]
+    pub fn has_settings(&self) -> bool {
+        self.0.borrow().peer.has_arrived
+    }
+
+    /// Whether a server has received the string that starts a client's preface.
+    #[must_use]
+    pub fn has_preface(&self) -> bool {
+        self.0.borrow().reader.has_preface()
+    }
+
+    /// Whether any [`Stream`] of it exists.
+    #[must_use]
+    pub fn has_streams(&self) -> bool {
+        !self.0.borrow().streams.is_empty()
+    }
+
+    /// When input last arrived, or else when the connection was made.
+    #[must_use]
+    pub fn last_received(&self) -> Instant {
+        self.0.borrow().last_received
+    }
+
+    /// When the unfinished header block started, if there is one. No other frame can arrive until it ends.
+    #[must_use]
+    pub fn head_since(&self) -> Option<Instant> {
+        self.0.borrow().head_since
+    }
+
+    /// Sends a PING, unless one is outstanding.
+    pub fn ping(&self) {
+        self.0.borrow_mut().ping();
+    }
+
+    /// Whether that PING has not been acknowledged.
+    #[must_use]
+    pub fn is_ping_outstanding(&self) -> bool {
+        self.0.borrow().is_ping_outstanding
+    }
+
+    /// Raises the receive windows of all streams and of the connection to these sizes, in bytes. Neither shrinks.
+    pub fn grow_windows(&self, stream: usize, connection: usize) {
+        self.0.borrow_mut().grow_windows(stream, connection);
+    }
+
+    /// Counts a stream that the application resets through the peer's fault against [`Config::max_resets`].
+    pub fn count_reset(&self, now: Instant) {
+        let mut state = self.0.borrow_mut();
+        if let Err(error) = state.count_reset(now) {
+            state.fail(error);
+        }
+    }
+
+    /// Begins a graceful shutdown. Open streams continue, and so do those that a client has in flight.
+    pub fn shut_down(&self) {
+        self.0.borrow_mut().shut_down();
+    }
+
+    /// Sends a GOAWAY for the error, and fails all streams.
+    pub fn fail(&self, error: ConnectionError) {
+        self.0.borrow_mut().fail(error);
+    }
+
+    /// Fails all streams, because the transport is closed.
+    pub fn close(&self) {
+        self.0.borrow_mut().close(StreamError::Closed);
+    }
+
+    /// The error for which a GOAWAY was queued.
+    #[must_use]
+    pub fn error(&self) -> Option<ConnectionError> {
+        self.0.borrow().error
+    }
+
+    /// Whether the transport can be closed once the output is written.
+    #[must_use]
+    pub fn is_finished(&self) -> bool {
+        let state = self.0.borrow();
+        state.phase == Phase::Closed || (state.phase == Phase::Draining && state.streams.is_empty())
+    }
+}

@@ -1,0 +1,135 @@
+//! Decodes header blocks (RFC 7541 §6).
+//!
+//! A field is validated once, when it arrives as a literal, and the tables hold it as a line of HTTP/1. An indexed
+//! field therefore costs one copy.
+
+use std::collections::VecDeque;
+use std::sync::LazyLock;
+
+use super::{DecodingError, MAX_TABLE_BYTES, Reader, static_table};
+use crate::error::ConnectionError;
+use crate::header_block::{FieldInfo, HeaderBlock, NameKind};
+use crate::pool;
+
+struct Entry {
+    /// `name: value\r\n`
+    line: Box<[u8]>,
+    info: FieldInfo,
+}
+
+static STATIC_TABLE: LazyLock<[Entry; static_table::FIELDS.len()]> = LazyLock::new(|| {
+    static_table::FIELDS.map(|(name, value)| Entry {
+        line: format!("{name}: {value}\r\n").into_bytes().into(),
+        info: FieldInfo::new(name.len(), NameKind::of(name.as_bytes()), value.as_bytes()),
+    })
+});
+
+pub(crate) struct Decoder {
+    /// The dynamic table, newest first.
+    table: VecDeque<Entry>,
+    size: usize,
+    max_size: usize,
+}
+
+impl From<DecodingError> for ConnectionError {
+    fn from(_: DecodingError) -> ConnectionError {
+        ConnectionError::COMPRESSION
+    }
+}
+
+impl Decoder {
+    pub(crate) fn new() -> Decoder {
+        Decoder { table: VecDeque::new(), size: 0, max_size: MAX_TABLE_BYTES }
+    }
+
+    /// Decodes a whole block into `decoded`. A few bytes can refer to kilobytes, so it gives up once the header list
+    /// exceeds `max_bytes`.
+    pub(crate) fn decode(
+        &mut self,
+        block: &[u8],
+        decoded: &mut HeaderBlock,
+        max_bytes: usize,
+    ) -> Result<(), ConnectionError> {
+        let mut reader = Reader::new(block);
+        while let 0x20..0x40 = reader.first() {
+            let size = usize::try_from(reader.integer(5)?.1).ok();
+            self.max_size = size.filter(|size| *size <= MAX_TABLE_BYTES).ok_or(DecodingError)?;
+            self.evict();
+        }
+        let mut line = pool::take_buffer();
+        while !reader.is_empty() {
+            match reader.first() {
+                0x80.. => {
+                    let entry = self.entry(reader.integer(7)?.1)?;
+                    decoded.push(&entry.line, entry.info);
+                }
+                0x40.. => {
+                    let info = self.literal(&mut reader, 6, &mut line)?;
+                    decoded.push(&line, info);
+                    self.insert(Entry { line: line.as_slice().into(), info });
+                }
+                0x20.. => return Err(DecodingError.into()), // a size update must come first (§4.2)
+                _ => {
+                    let info = self.literal(&mut reader, 4, &mut line)?;
+                    decoded.push(&line, info);
+                }
+            }
+            if decoded.size() > max_bytes {
+                return Err(ConnectionError::ExcessiveLoad);
+            }
+        }
+        pool::give_back_buffer(line);
+        Ok(())
+    }
+
+    fn entry(&self, index: u64) -> Result<&Entry, DecodingError> {
+        let at = usize::try_from(index).ok().and_then(|index| index.checked_sub(1)).ok_or(DecodingError)?;
+        let entry = match at.checked_sub(static_table::FIELDS.len()) {
+            None => STATIC_TABLE.get(at),
+            Some(at) => self.table.get(at),
+        };
+        entry.ok_or(DecodingError)
+    }
+
+    /// Reads a literal field into `line`. The index of its name has a prefix of `bits` bits.
+    fn literal(
+        &self,
+        reader: &mut Reader<'_>,
+        bits: u8,
+        line: &mut Vec<u8>,
+    ) -> Result<FieldInfo, DecodingError> {
+        line.clear();
+        let name = match reader.integer(bits)?.1 {
+            0 => {
+                reader.string(7, line)?;
+                NameKind::of(line)
+            }
+            index => {
+                let entry = self.entry(index)?;
+                line.extend_from_slice(entry.line.get(..entry.info.name_len).unwrap_or_default());
+                entry.info.name
+            }
+        };
+        let name_len = line.len();
+        line.extend_from_slice(b": ");
+        reader.string(7, line)?;
+        let info = FieldInfo::new(name_len, name, line.get(name_len + 2..).unwrap_or_default());
+        line.extend_from_slice(b"\r\n");
+        Ok(info)
+    }
+
+    /// An entry that is larger than the table empties it (§4.4).
+    fn insert(&mut self, entry: Entry) {
+        self.size += FieldInfo::size(&entry.line);
+        self.table.push_front(entry);
+        self.evict();
+    }
+
+    fn evict(&mut self) {
+        while self.size > self.max_size
+            && let Some(oldest) = self.table.pop_back()
+        {
+            self.size -= FieldInfo::size(&oldest.line);
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! A sans-I/O HTTP/2 codec (RFC 9113) for both sides of a proxy, on one thread.
+//!
+//! A [`Connection`] is given the bytes that arrive, and holds those that are to be sent. Each [`Stream`] is polled by
+//! its own task. There are no locks, header blocks are decoded into the heads of `portcullis-http1`, and a connection
+//! without streams holds only its HPACK tables. There is no server push, and priorities are ignored.
+//!
+//! Memory is bounded whatever the peer does: bodies by flow control, header blocks by [`Config`], and output by
+//! [`Connection::wants_input`].
+//!
+//! Read in this order:
+//! - [`Config`], [`Connection`] and [`Stream`]: the API
+//! - `frame` and `state::receive`: from bytes to frames, and what each frame does
+//! - [`hpack`] and [`HeaderBlock`]: header compression, and what makes a message malformed
+//! - `state::send`, `output` and `window`: flow control and fairness between streams
+#![forbid(unsafe_code)]
+
+mod config;
+mod connection;
+mod error;
+mod flood;
+mod frame;
+mod header_block;
+pub mod hpack;
+mod output;
+mod pool;
+mod state;
+mod stream;
+mod window;
+
+pub use config::{Config, Role};
+pub use connection::{Connection, IncomingRequest};
+pub use error::{ConnectionError, ErrorCode, StreamError};
+pub use flood::FloodCounter;
+pub use frame::PREFACE;
+pub use header_block::{HeaderBlock, RequestLine};
+pub use stream::{Body, Stream};
+
+/// A field to send: its name in any case, its value, and which known name it has. Both must be valid (RFC 9110 §5.5),
+/// and the field must not be connection-specific (RFC 9113 §8.2.2).
+pub type Field<'a> = (&'a [u8], &'a [u8], Option<portcullis_http1::Known>);

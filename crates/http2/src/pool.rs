@@ -1,0 +1,47 @@
+//! Each thread's spare buffers, so that busy connections do not allocate and idle ones hold nothing.
+
+use std::cell::RefCell;
+
+use portcullis_http1::Fields;
+
+/// The most spare buffers for output.
+const MAX_BUFFERS: usize = 32;
+/// Buffers with a larger capacity, in bytes, are freed.
+const MAX_BUFFER_BYTES: usize = 128 << 10;
+/// The most spare buffers for header blocks.
+const MAX_HEADER_BLOCKS: usize = 256;
+
+thread_local! {
+    static BUFFERS: RefCell<Vec<Vec<u8>>> = const { RefCell::new(Vec::new()) };
+    static HEADER_BLOCKS: RefCell<Vec<(Fields, Vec<u8>)>> = const { RefCell::new(Vec::new()) };
+}
+
+pub(crate) fn take_buffer() -> Vec<u8> {
+    BUFFERS.try_with(|spare| spare.borrow_mut().pop()).ok().flatten().unwrap_or_default()
+}
+
+pub(crate) fn give_back_buffer(mut buffer: Vec<u8>) {
+    if (1..=MAX_BUFFER_BYTES).contains(&buffer.capacity()) {
+        buffer.clear();
+        // This fails only while the thread ends.
+        let _ = BUFFERS.try_with(|spare| keep(spare, buffer, MAX_BUFFERS));
+    }
+}
+
+/// Empty buffers for the fields and the pseudo-headers of a header block.
+pub(crate) fn take_header_block() -> (Fields, Vec<u8>) {
+    HEADER_BLOCKS.try_with(|spare| spare.borrow_mut().pop()).ok().flatten().unwrap_or_default()
+}
+
+pub(crate) fn give_back_header_block(mut fields: Fields, mut text: Vec<u8>) {
+    fields.clear();
+    text.clear();
+    let _ = HEADER_BLOCKS.try_with(|spare| keep(spare, (fields, text), MAX_HEADER_BLOCKS));
+}
+
+fn keep<T>(spare: &RefCell<Vec<T>>, item: T, limit: usize) {
+    let mut spare = spare.borrow_mut();
+    if spare.len() < limit {
+        spare.push(item);
+    }
+}

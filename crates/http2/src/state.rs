@@ -1,0 +1,273 @@
+//! The state of a connection and its streams, and how it starts and ends.
+
+mod control;
+mod headers;
+mod receive;
+mod send;
+mod stream;
+
+use std::collections::VecDeque;
+use std::time::Instant;
+
+use hashbrown::HashMap;
+
+use self::headers::UnfinishedBlock;
+pub(crate) use self::stream::StreamState;
+use crate::config::{Config, Role};
+use crate::error::{ConnectionError, ErrorCode, StreamError};
+use crate::flood::FloodCounter;
+use crate::frame::{FrameReader, MAX_U31, PREFACE, StreamId, kind, saturating_u31, setting};
+use crate::header_block::HeaderBlock;
+use crate::hpack::{Decoder, Encoder};
+use crate::output::Output;
+use crate::window::{DEFAULT_WINDOW, ReceiveWindow};
+
+/// The payloads of this end's PING frames.
+const USER_PING: [u8; 8] = *b"\0\0\0\0ping";
+const SHUTDOWN_PING: [u8; 8] = *b"shutdown";
+
+/// How far a connection has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Phase {
+    Open,
+    /// A server has sent a GOAWAY that still allows the streams in flight, and waits one round trip for them (RFC 9113
+    /// §6.8).
+    ShutdownAnnounced,
+    /// No more streams start, and the open ones continue.
+    Draining,
+    /// Nothing more is read, and all streams have failed.
+    Closed,
+}
+
+/// What the peer has announced.
+pub(crate) struct PeerSettings {
+    pub(crate) has_arrived: bool,
+    pub(crate) max_streams: usize,
+    pub(crate) allows_extended_connect: bool,
+    stream_window: u32,
+}
+
+pub(crate) struct State {
+    pub(crate) role: Role,
+    config: Config,
+    pub(crate) phase: Phase,
+    pub(crate) error: Option<ConnectionError>,
+    pub(crate) peer: PeerSettings,
+    /// Until then the peer may use the default stream window.
+    are_settings_acknowledged: bool,
+    pub(crate) is_ping_outstanding: bool,
+
+    pub(crate) reader: FrameReader,
+    unfinished_block: Option<Box<UnfinishedBlock>>,
+    /// When the header block that is arriving started.
+    pub(crate) head_since: Option<Instant>,
+    pub(crate) last_received: Instant,
+    decoder: Decoder,
+    stream_window_size: u32,
+    window_size: u32,
+    window: ReceiveWindow,
+    resets: FloodCounter,
+    control_frames: FloodCounter,
+
+    pub(crate) output: Output,
+    encoder: Encoder,
+    send_window: i64,
+    /// The streams that wait to send, longest first.
+    blocked: VecDeque<StreamId>,
+    /// Counts how often the output has become short. Each stream may send a frame in each round.
+    round: u32,
+    /// The replies to control frames in this round.
+    replies: usize,
+
+    /// The streams that have a handle, or wait in `incoming` for one.
+    pub(crate) streams: HashMap<StreamId, StreamState>,
+    /// Those of them that are not closed, and so count against the limit (RFC 9113 §5.1.2).
+    open_streams: usize,
+    incoming: VecDeque<(StreamId, HeaderBlock)>,
+    /// The highest stream that the client has started.
+    last_stream: StreamId,
+    /// The highest stream that a server has accepted.
+    last_accepted: StreamId,
+    /// The highest stream that this end has reset or ignored. The peer may not know that yet, so frames of closed
+    /// streams up to here are no errors (RFC 9113 §5.1).
+    last_reset: StreamId,
+}
+
+impl State {
+    /// A connection whose preface is queued.
+    pub(crate) fn new(role: Role, config: &Config, now: Instant) -> State {
+        let mut state = State {
+            role,
+            config: Config { send_buffer: config.send_buffer.max(1), ..*config },
+            phase: Phase::Open,
+            error: None,
+            peer: PeerSettings {
+                has_arrived: false,
+                max_streams: config.max_streams,
+                allows_extended_connect: false,
+                stream_window: DEFAULT_WINDOW,
+            },
+            are_settings_acknowledged: false,
+            is_ping_outstanding: false,
+            reader: FrameReader::new(if role == Role::Server { PREFACE } else { b"" }),
+            unfinished_block: None,
+            head_since: None,
+            last_received: now,
+            decoder: Decoder::new(),
+            stream_window_size: saturating_u31(config.stream_window),
+            window_size: DEFAULT_WINDOW,
+            window: ReceiveWindow::default(),
+            resets: FloodCounter::new(config.max_resets),
+            control_frames: FloodCounter::new(config.max_control_frames),
+            output: Output::default(),
+            encoder: Encoder::new(role),
+            send_window: DEFAULT_WINDOW.into(),
+            blocked: VecDeque::new(),
+            round: 0,
+            replies: 0,
+            streams: HashMap::new(),
+            open_streams: 0,
+            incoming: VecDeque::new(),
+            last_stream: 0,
+            last_accepted: 0,
+            last_reset: 0,
+        };
+        state.send_preface();
+        state
+    }
+
+    fn send_preface(&mut self) {
+        let window = (setting::INITIAL_WINDOW_SIZE, self.stream_window_size);
+        let header_list = (setting::MAX_HEADER_LIST_SIZE, saturating_u31(self.config.max_header_list));
+        match self.role {
+            Role::Client => {
+                self.output.tail().extend_from_slice(PREFACE);
+                self.output.settings(&[(setting::ENABLE_PUSH, 0), window, header_list]);
+            }
+            Role::Server => {
+                let streams = (setting::MAX_CONCURRENT_STREAMS, saturating_u31(self.config.max_streams));
+                self.output.settings(&[streams, window, header_list, (setting::ENABLE_CONNECT_PROTOCOL, 1)]);
+            }
+        }
+        self.resize_window(saturating_u31(self.config.connection_window));
+    }
+
+    fn resize_window(&mut self, size: u32) {
+        self.window.resize(std::mem::replace(&mut self.window_size, size), size);
+        if let Some(credit) = self.window.take_credit() {
+            self.output.window_update(0, credit);
+        }
+    }
+
+    pub(crate) fn grow_windows(&mut self, stream: usize, connection: usize) {
+        if saturating_u31(stream) > self.stream_window_size {
+            self.stream_window_size = saturating_u31(stream);
+            self.output.settings(&[(setting::INITIAL_WINDOW_SIZE, self.stream_window_size)]);
+        }
+        if saturating_u31(connection) > self.window_size {
+            self.resize_window(saturating_u31(connection));
+        }
+    }
+
+    pub(crate) fn ping(&mut self) {
+        if !std::mem::replace(&mut self.is_ping_outstanding, true) {
+            self.output.frame(kind::PING, 0, 0, &USER_PING);
+        }
+    }
+
+    pub(crate) fn shut_down(&mut self) {
+        match (self.phase, self.role) {
+            (Phase::Open, Role::Server) => {
+                self.phase = Phase::ShutdownAnnounced;
+                self.output.goaway(MAX_U31, ErrorCode::NO_ERROR);
+                self.output.frame(kind::PING, 0, 0, &SHUTDOWN_PING);
+            }
+            (Phase::Open, Role::Client) => self.drain(),
+            _ => {}
+        }
+    }
+
+    /// Sends the final GOAWAY of a graceful shutdown.
+    fn drain(&mut self) {
+        if self.phase < Phase::Draining {
+            self.phase = Phase::Draining;
+            self.output.goaway(self.last_accepted, ErrorCode::NO_ERROR);
+        }
+    }
+
+    /// Sends a GOAWAY for the error, and fails all streams.
+    pub(crate) fn fail(&mut self, error: ConnectionError) {
+        if self.phase != Phase::Closed {
+            self.error = Some(error);
+            self.output.goaway(self.last_accepted, error.code());
+            self.close(StreamError::ConnectionFailed);
+        }
+    }
+
+    pub(crate) fn close(&mut self, error: StreamError) {
+        self.phase = Phase::Closed;
+        self.output.wake();
+        (self.unfinished_block, self.head_since) = (None, None);
+        for (id, _) in self.incoming.drain(..) {
+            self.streams.remove(&id);
+        }
+        self.streams.values_mut().for_each(|stream| stream.fail(error, &mut self.open_streams));
+    }
+
+    pub(crate) fn count_reset(&mut self, now: Instant) -> Result<(), ConnectionError> {
+        self.resets.count(now);
+        if self.resets.is_exceeded() { Err(ConnectionError::TooManyResets) } else { Ok(()) }
+    }
+
+    fn count_control_frame(&mut self) -> Result<(), ConnectionError> {
+        self.control_frames.count(self.last_received);
+        if self.control_frames.is_exceeded() { Err(ConnectionError::ExcessiveLoad) } else { Ok(()) }
+    }
+
+    /// The next request, and whether it has no body. One that the client has already cancelled is skipped.
+    pub(crate) fn accept(&mut self) -> Option<(StreamId, HeaderBlock, bool)> {
+        loop {
+            let (id, head) = self.incoming.pop_front()?;
+            match self.streams.get(&id) {
+                Some(stream) if !matches!(stream.error, Some(StreamError::Reset(_))) => {
+                    return Some((id, head, stream.has_ended_with_head));
+                }
+                _ => self.remove_stream(id),
+            }
+        }
+    }
+
+    /// Resets a stream, unless it is closed.
+    pub(crate) fn reset(&mut self, id: StreamId, code: ErrorCode, error: StreamError) {
+        if let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.is_open) {
+            stream.fail(error, &mut self.open_streams);
+            self.send_reset(id, code);
+        }
+    }
+
+    fn send_reset(&mut self, id: StreamId, code: ErrorCode) {
+        self.last_reset = self.last_reset.max(id);
+        self.output.reset(id, code);
+    }
+
+    /// Forgets a stream, and resets it if it is open.
+    pub(crate) fn remove_stream(&mut self, id: StreamId) {
+        let Some(stream) = self.streams.remove(&id) else { return };
+        if stream.is_open {
+            self.open_streams -= 1;
+            // RFC 9113 §8.1: a server may respond before the request ends.
+            let has_responded = self.role == Role::Server && stream.has_sent_end;
+            self.send_reset(id, if has_responded { ErrorCode::NO_ERROR } else { ErrorCode::CANCEL });
+        }
+        if stream.is_blocked {
+            self.blocked.retain(|blocked| *blocked != id);
+        }
+        if stream.buffered() > 0 {
+            self.consume(stream.buffered());
+        }
+        if self.streams.is_empty() {
+            (self.streams, self.incoming, self.blocked) = Default::default(); // frees their memory
+            self.output.wake();
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! HEADERS and CONTINUATION frames (RFC 9113 §6.2, §6.10): requests, responses and trailers (§8.1).
+
+use portcullis_http1::Method;
+
+use super::stream::{Expected, StreamState};
+use super::{Phase, State};
+use crate::config::Role;
+use crate::error::{ConnectionError, ErrorCode};
+use crate::frame::{FrameHeader, StreamId, flag, kind, read_u31};
+use crate::header_block::HeaderBlock;
+
+/// What a HEADERS frame says besides its block.
+#[derive(Clone, Copy)]
+struct BlockStart {
+    stream: StreamId,
+    ends_stream: bool,
+    /// Its priority names its own stream, which is an error (RFC 7540 §5.3.1).
+    depends_on_itself: bool,
+}
+
+/// A header block that CONTINUATION frames must complete before anything else arrives.
+pub(super) struct UnfinishedBlock {
+    start: BlockStart,
+    bytes: Vec<u8>,
+}
+
+impl State {
+    pub(super) fn on_headers(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), ConnectionError> {
+        if header.stream.is_multiple_of(2) {
+            return Err(ConnectionError::PROTOCOL);
+        }
+        let mut block = header.unpadded(payload)?;
+        let mut start = BlockStart {
+            stream: header.stream,
+            ends_stream: header.has(flag::END_STREAM),
+            depends_on_itself: false,
+        };
+        if header.has(flag::PRIORITY) {
+            let ([dependency @ .., _weight], rest) =
+                block.split_first_chunk::<5>().ok_or(ConnectionError::PROTOCOL)?;
+            (start.depends_on_itself, block) = (read_u31(*dependency) == header.stream, rest);
+        }
+        if header.has(flag::END_HEADERS) {
+            return self.on_block(start, block);
+        }
+        self.unfinished_block = Some(Box::new(UnfinishedBlock { start, bytes: block.to_vec() }));
+        Ok(())
+    }
+
+    /// Handles the frame that follows an unfinished block.
+    pub(super) fn on_continuation(
+        &mut self,
+        header: FrameHeader,
+        payload: &[u8],
+    ) -> Result<(), ConnectionError> {
+        let continues = |block: &UnfinishedBlock| {
+            header.kind == kind::CONTINUATION && header.stream == block.start.stream
+        };
+        let mut block =
+            self.unfinished_block.take_if(|block| continues(block)).ok_or(ConnectionError::PROTOCOL)?;
+        self.count_control_frame()?;
+        if block.bytes.len() + payload.len() > self.config.max_header_block() {
+            return Err(ConnectionError::ExcessiveLoad);
+        }
+        block.bytes.extend_from_slice(payload);
+        if header.has(flag::END_HEADERS) {
+            return self.on_block(block.start, &block.bytes);
+        }
+        self.unfinished_block = Some(block);
+        Ok(())
+    }
+
+    fn on_block(&mut self, start: BlockStart, bytes: &[u8]) -> Result<(), ConnectionError> {
+        let id = start.stream;
+        self.head_since = None;
+        // Even the block of a stream that is ignored changes the dynamic table.
+        let mut block = HeaderBlock::new(self.config.max_header_list);
+        self.decoder.decode(bytes, &mut block, self.config.max_header_block())?;
+        if self.role == Role::Server && id > self.last_stream {
+            self.last_stream = id;
+            return self.on_request(start, block);
+        }
+        self.check_started(id)?;
+        let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.is_open) else {
+            return match self.ignores_closed(id) {
+                true => self.count_control_frame(),
+                false => Err(ConnectionError::Protocol(ErrorCode::STREAM_CLOSED)),
+            };
+        };
+        let expected = match stream.expected {
+            Expected::Nothing => Err(ErrorCode::STREAM_CLOSED),
+            _ if start.depends_on_itself => Err(ErrorCode::PROTOCOL_ERROR),
+            Expected::Head { interim, method } if interim <= self.config.max_interim_responses => {
+                after_response(&block, interim, method, start.ends_stream)
+            }
+            body @ Expected::Body(_) if start.ends_stream && block.is_trailers() => body.after_data(0, true),
+            _ => Err(ErrorCode::PROTOCOL_ERROR),
+        };
+        stream.has_ended_with_head |= start.ends_stream && matches!(stream.expected, Expected::Head { .. });
+        match expected {
+            Ok(expected) => stream.expected = expected,
+            Err(code) => return self.stream_error(id, code),
+        }
+        stream.push_headers(block);
+        stream.close_if_complete(&mut self.open_streams);
+        stream.wake();
+        Ok(())
+    }
+
+    fn on_request(&mut self, start: BlockStart, head: HeaderBlock) -> Result<(), ConnectionError> {
+        let id = start.stream;
+        if self.phase == Phase::Draining {
+            self.last_reset = id; // the GOAWAY has told the client that it is not processed
+            return self.count_control_frame();
+        }
+        let is_valid = head.is_request() && !start.depends_on_itself;
+        let Some(expected) = declared_body(&head, start.ends_stream).ok().filter(|_| is_valid) else {
+            return self.stream_error(id, ErrorCode::PROTOCOL_ERROR);
+        };
+        if self.open_streams >= self.config.max_streams {
+            // It does not count as a reset, because a client may send its first requests before it knows the limit.
+            self.send_reset(id, ErrorCode::REFUSED_STREAM);
+            return self.count_control_frame();
+        }
+        self.streams.insert(id, StreamState::new(expected, self.peer.stream_window));
+        self.open_streams += 1;
+        self.last_accepted = id;
+        self.incoming.push_back((id, head));
+        Ok(())
+    }
+}
+
+/// What may follow a response head.
+fn after_response(
+    head: &HeaderBlock,
+    interim: usize,
+    method: Method,
+    ends_stream: bool,
+) -> Result<Expected, ErrorCode> {
+    if !head.is_response() {
+        return Err(ErrorCode::PROTOCOL_ERROR);
+    }
+    match head.status() {
+        ..200 if ends_stream => Err(ErrorCode::PROTOCOL_ERROR),
+        ..200 => Ok(Expected::Head { interim: interim + 1, method }),
+        // A tunnel has no length, and that of the others describes another response (RFC 9110 §8.6).
+        ..300 if method == Method::Connect => Expected::Body(None).after_data(0, ends_stream),
+        status if method == Method::Head || matches!(status, 204 | 304) => {
+            Expected::Body(None).after_data(0, ends_stream)
+        }
+        _ => declared_body(head, ends_stream),
+    }
+}
+
+/// What may follow a head whose Content-Length, if it has one, is that of its body.
+fn declared_body(head: &HeaderBlock, ends_stream: bool) -> Result<Expected, ErrorCode> {
+    let length = head.fields().content_length().map_err(|_| ErrorCode::PROTOCOL_ERROR)?;
+    Expected::Body(length).after_data(0, ends_stream)
+}

@@ -1,0 +1,134 @@
+//! Sending messages, within the peer's flow-control windows and the send buffer.
+//!
+//! A stream that cannot send waits in a queue, which it leaves only when it can. So it is served before those that
+//! have sent meanwhile.
+
+use std::task::{Context, Poll};
+
+use portcullis_http1::Method;
+
+use super::stream::{Expected, StreamState};
+use super::{Phase, State};
+use crate::Field;
+use crate::config::Role;
+use crate::error::StreamError;
+use crate::frame::{MAX_PAYLOAD, MAX_U31, StreamId};
+use crate::header_block::RequestLine;
+use crate::hpack::Encoder;
+
+/// A server reads no more requests while its output exceeds the send buffer by this many bytes.
+const MAX_BACKLOG: usize = 1 << 20;
+
+impl StreamState {
+    fn check_sendable(&self) -> Result<(), StreamError> {
+        self.error.or(self.has_sent_end.then_some(StreamError::Closed)).map_or(Ok(()), Err)
+    }
+}
+
+impl State {
+    /// A client always reads, so that two such ends cannot wait for each other.
+    pub(crate) fn wants_input(&self) -> bool {
+        let max_output = self.config.send_buffer.saturating_add(MAX_BACKLOG);
+        self.phase != Phase::Closed && (self.role == Role::Client || self.output.pending().len() < max_output)
+    }
+
+    pub(crate) fn advance_output(&mut self, bytes: usize) {
+        self.output.advance(bytes);
+        if self.output.pending().len() <= self.config.send_buffer / 2 {
+            (self.round, self.replies) = (self.round.wrapping_add(1), 0);
+            self.wake_blocked();
+        }
+    }
+
+    pub(super) fn wake_blocked(&self) {
+        let streams = self.blocked.iter().filter_map(|id| self.streams.get(id));
+        streams.filter(|stream| stream.send_window.min(self.send_window) > 0).for_each(StreamState::wake);
+    }
+
+    pub(crate) fn accepts_requests(&self) -> bool {
+        self.role == Role::Client && self.phase == Phase::Open && self.last_stream < MAX_U31
+    }
+
+    pub(crate) fn send_request<'f>(
+        &mut self,
+        line: &RequestLine<'_>,
+        fields: impl Iterator<Item = Field<'f>>,
+        ends_stream: bool,
+    ) -> Option<StreamId> {
+        if !self.accepts_requests() || self.open_streams >= self.peer.max_streams {
+            return None;
+        }
+        let id = (self.last_stream + 1) | 1;
+        let expected = Expected::Head { interim: 0, method: Method::from_bytes(line.method) };
+        let mut stream = StreamState::new(expected, self.peer.stream_window);
+        stream.has_sent_end = ends_stream;
+        self.streams.insert(id, stream);
+        (self.last_stream, self.open_streams) = (id, self.open_streams + 1);
+        self.output.headers(id, ends_stream, |out| {
+            self.encoder.start(out);
+            self.encoder.request_line(out, line);
+            fields.for_each(|field| self.encoder.field(out, field));
+        });
+        Some(id)
+    }
+
+    /// Sends a response head if there is a status, and else trailers.
+    pub(crate) fn send_headers<'f>(
+        &mut self,
+        id: StreamId,
+        status: Option<u16>,
+        fields: impl Iterator<Item = Field<'f>>,
+        ends_stream: bool,
+    ) -> Result<(), StreamError> {
+        let stream = self.streams.get_mut(&id).ok_or(StreamError::Closed)?;
+        stream.check_sendable()?;
+        stream.has_sent_end = ends_stream;
+        stream.close_if_complete(&mut self.open_streams);
+        self.output.headers(id, ends_stream, |out| {
+            self.encoder.start(out);
+            status.into_iter().for_each(|status| Encoder::status(out, status));
+            fields.for_each(|field| self.encoder.field(out, field));
+        });
+        Ok(())
+    }
+
+    pub(crate) fn poll_capacity(
+        &mut self,
+        id: StreamId,
+        cx: &Context<'_>,
+    ) -> Poll<Result<usize, StreamError>> {
+        let stream = self.streams.get_mut(&id).ok_or(StreamError::Closed)?;
+        stream.check_sendable()?;
+        let free = self.config.send_buffer.saturating_sub(self.output.pending().len());
+        // With a full buffer a stream still gets a frame in each round, so that a large body delays no small one.
+        let room = if free > 0 || stream.last_round != Some(self.round) { free.max(MAX_PAYLOAD) } else { 0 };
+        let capacity = room.min(usize::try_from(stream.send_window.min(self.send_window)).unwrap_or(0));
+        match (std::mem::replace(&mut stream.is_blocked, capacity == 0), capacity) {
+            (false, 0) => self.blocked.push_back(id),
+            (true, 1..) => self.blocked.retain(|blocked| *blocked != id),
+            _ => {}
+        }
+        if capacity == 0 { stream.wait(cx) } else { Poll::Ready(Ok(capacity)) }
+    }
+
+    pub(crate) fn send_data(&mut self, id: StreamId, data: &[u8]) -> Result<usize, StreamError> {
+        let stream = self.streams.get_mut(&id).ok_or(StreamError::Closed)?;
+        stream.check_sendable()?;
+        let window = usize::try_from(stream.send_window.min(self.send_window)).unwrap_or(0);
+        let data = data.get(..window).unwrap_or(data);
+        stream.send_window -= data.len() as i64;
+        stream.last_round = Some(self.round);
+        self.send_window -= data.len() as i64;
+        self.output.data(id, data);
+        Ok(data.len())
+    }
+
+    pub(crate) fn send_end(&mut self, id: StreamId) -> Result<(), StreamError> {
+        let stream = self.streams.get_mut(&id).ok_or(StreamError::Closed)?;
+        stream.check_sendable()?;
+        stream.has_sent_end = true;
+        stream.close_if_complete(&mut self.open_streams);
+        self.output.end_stream(id);
+        Ok(())
+    }
+}

@@ -1,0 +1,167 @@
+//! The state of one stream (RFC 9113 §5.1), and what it has received.
+
+use std::collections::VecDeque;
+use std::task::{Context, Poll, Waker};
+
+use bytes::BytesMut;
+use portcullis_http1::Method;
+
+use crate::error::StreamError;
+use crate::frame::{MAX_PAYLOAD, Payload};
+use crate::header_block::HeaderBlock;
+use crate::output::register;
+use crate::stream::Body;
+use crate::window::ReceiveWindow;
+
+/// What the peer may send next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Expected {
+    /// A response head.
+    Head {
+        /// The 1xx responses so far.
+        interim: usize,
+        /// That of the request.
+        method: Method,
+    },
+    /// Data, trailers or the end, with the bytes that are left of a declared length.
+    Body(Option<u64>),
+    Nothing,
+}
+
+enum Event {
+    Headers(HeaderBlock),
+    Data(BytesMut),
+}
+
+pub(crate) struct StreamState {
+    pub(super) expected: Expected,
+    /// The head of the peer's message had END_STREAM.
+    pub(crate) has_ended_with_head: bool,
+    events: VecDeque<Event>,
+    /// The bytes of data in `events`.
+    buffered: usize,
+    pub(super) window: ReceiveWindow,
+    pub(super) send_window: i64,
+    pub(super) has_sent_end: bool,
+    /// It is in the connection's queue of streams that wait to send.
+    pub(super) is_blocked: bool,
+    /// The connection's round in which it last sent data.
+    pub(super) last_round: Option<u32>,
+    pub(super) is_open: bool,
+    pub(crate) error: Option<StreamError>,
+    waker: Option<Waker>,
+}
+
+impl StreamState {
+    pub(super) fn new(expected: Expected, send_window: u32) -> StreamState {
+        StreamState {
+            expected,
+            has_ended_with_head: expected == Expected::Nothing,
+            events: VecDeque::new(),
+            buffered: 0,
+            window: ReceiveWindow::default(),
+            send_window: send_window.into(),
+            has_sent_end: false,
+            is_blocked: false,
+            last_round: None,
+            is_open: true,
+            error: None,
+            waker: None,
+        }
+    }
+
+    pub(super) fn buffered(&self) -> usize {
+        self.buffered
+    }
+
+    pub(crate) fn is_receiving(&self) -> bool {
+        self.expected != Expected::Nothing
+    }
+
+    /// Whether the peer's message has ended, and all of it was read.
+    pub(crate) fn is_at_end(&self) -> bool {
+        !self.is_receiving() && self.events.is_empty()
+    }
+
+    /// Whether only trailers or the end are left to read.
+    pub(crate) fn is_at_end_of_data(&self) -> bool {
+        !self.is_receiving() && self.buffered == 0
+    }
+
+    pub(super) fn wake(&self) {
+        self.waker.iter().for_each(Waker::wake_by_ref);
+    }
+
+    pub(super) fn wait<T>(&mut self, cx: &Context<'_>) -> Poll<T> {
+        register(&mut self.waker, cx.waker());
+        Poll::Pending
+    }
+
+    /// Closes the stream if both directions have ended. `open_streams` is the connection's count.
+    pub(super) fn close_if_complete(&mut self, open_streams: &mut usize) {
+        if self.has_sent_end && !self.is_receiving() {
+            *open_streams -= usize::from(std::mem::take(&mut self.is_open));
+        }
+    }
+
+    /// Closes the stream with an error, if it is open. What it has received can still be read.
+    pub(super) fn fail(&mut self, error: StreamError, open_streams: &mut usize) {
+        if std::mem::take(&mut self.is_open) {
+            *open_streams -= 1;
+            self.error = Some(error);
+            self.wake();
+        }
+    }
+
+    /// Drops what is unread, so that the message does not look complete. Returns the bytes of its data.
+    pub(super) fn discard(&mut self) -> usize {
+        (self.expected, self.events) = (Expected::Body(None), VecDeque::new());
+        std::mem::take(&mut self.buffered)
+    }
+
+    pub(super) fn push_headers(&mut self, block: HeaderBlock) {
+        self.events.push_back(Event::Headers(block));
+    }
+
+    /// Small frames are joined, so that the memory of a stream is proportional to its window.
+    pub(super) fn push_data(&mut self, data: Payload<'_>) {
+        self.buffered += data.len();
+        match (self.events.back_mut(), data) {
+            (_, data) if data.is_empty() => {}
+            (Some(Event::Data(last)), data) if last.len() + data.len() <= MAX_PAYLOAD => {
+                last.extend_from_slice(&data);
+            }
+            (_, Payload::Borrowed(data)) => self.events.push_back(Event::Data(data.into())),
+            (_, Payload::Owned(data)) => self.events.push_back(Event::Data(data)),
+        }
+    }
+
+    pub(crate) fn poll_error(&mut self, cx: &Context<'_>) -> Poll<StreamError> {
+        self.error.map_or_else(|| self.wait(cx), Poll::Ready)
+    }
+
+    pub(crate) fn poll_head(&mut self, cx: &Context<'_>) -> Poll<Result<HeaderBlock, StreamError>> {
+        match self.events.pop_front_if(|event| matches!(event, Event::Headers(_))) {
+            Some(Event::Headers(head)) => Poll::Ready(Ok(head)),
+            _ => self.poll_error(cx).map(Err),
+        }
+    }
+
+    pub(super) fn poll_body(&mut self, cx: &Context<'_>, max: usize) -> Poll<Result<Body, StreamError>> {
+        if let Some(Event::Data(data)) = self.events.front_mut()
+            && data.len() > max
+        {
+            self.buffered -= max;
+            return Poll::Ready(Ok(Body::Data(data.split_to(max).freeze())));
+        }
+        Poll::Ready(Ok(match self.events.pop_front() {
+            Some(Event::Data(data)) => {
+                self.buffered -= data.len();
+                Body::Data(data.freeze())
+            }
+            Some(Event::Headers(trailers)) => Body::End(Some(trailers)),
+            None if self.is_receiving() => return self.poll_error(cx).map(Err),
+            None => Body::End(None),
+        }))
+    }
+}

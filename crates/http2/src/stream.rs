@@ -1,0 +1,142 @@
+//! The handle of a stream.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+
+use crate::Field;
+use crate::error::{ErrorCode, StreamError};
+use crate::frame::StreamId;
+use crate::header_block::HeaderBlock;
+use crate::state::{State, StreamState};
+
+/// Both directions of a stream, for one task. Dropping it resets the stream, unless both have ended.
+///
+/// After an error, what had arrived before can still be read, unless the message is malformed. Everything else fails
+/// with that error.
+pub struct Stream {
+    connection: Rc<RefCell<State>>,
+    id: StreamId,
+}
+
+/// The next part of a body.
+#[derive(Debug)]
+pub enum Body {
+    /// At most 16 KiB of it.
+    Data(Bytes),
+    /// Its end, with the trailers if there are any. Its length has matched its Content-Length.
+    End(Option<HeaderBlock>),
+}
+
+impl Stream {
+    pub(crate) fn new(connection: Rc<RefCell<State>>, id: StreamId) -> Stream {
+        Stream { connection, id }
+    }
+
+    /// A client's next response head. Call it again after a 1xx, and [`poll_body`](Self::poll_body) after any other.
+    pub fn poll_response(&mut self, cx: &Context<'_>) -> Poll<Result<HeaderBlock, StreamError>> {
+        self.connection.borrow_mut().streams.get_mut(&self.id).ok_or(StreamError::Closed)?.poll_head(cx)
+    }
+
+    /// Takes up to `max` bytes of the body, or its end. The peer gets credit for what is taken, so a slow reader slows
+    /// it down.
+    pub fn poll_body(&mut self, cx: &Context<'_>, max: usize) -> Poll<Result<Body, StreamError>> {
+        self.connection.borrow_mut().poll_body(self.id, cx, max)
+    }
+
+    /// Whether the peer has not ended its message.
+    #[must_use]
+    pub fn is_receiving(&self) -> bool {
+        self.connection.borrow().streams.get(&self.id).is_some_and(StreamState::is_receiving)
+    }
+
+    /// Whether the head of the peer's message has ended the stream. An empty body is not the same: gRPC takes such a
+    /// response for trailers, and grpc-go never sees the end of such a request.
+    #[must_use]
+    pub fn has_ended_with_head(&self) -> bool {
+        self.connection.borrow().streams.get(&self.id).is_some_and(|stream| stream.has_ended_with_head)
+    }
+
+    /// Whether the peer's message has ended, and neither data nor trailers are left to read.
+    #[must_use]
+    pub fn is_at_end(&self) -> bool {
+        self.connection.borrow().streams.get(&self.id).is_some_and(StreamState::is_at_end)
+    }
+
+    /// Like [`is_at_end`](Self::is_at_end), but trailers may be left.
+    #[must_use]
+    pub fn is_at_end_of_data(&self) -> bool {
+        self.connection.borrow().streams.get(&self.id).is_some_and(StreamState::is_at_end_of_data)
+    }
+
+    /// Why the stream has failed, if it has.
+    #[must_use]
+    pub fn error(&self) -> Option<StreamError> {
+        self.connection.borrow().streams.get(&self.id)?.error
+    }
+
+    /// Ready when the stream has failed.
+    pub fn poll_error(&mut self, cx: &Context<'_>) -> Poll<StreamError> {
+        let mut connection = self.connection.borrow_mut();
+        connection
+            .streams
+            .get_mut(&self.id)
+            .map_or(Poll::Ready(StreamError::Closed), |stream| stream.poll_error(cx))
+    }
+
+    /// Sends a server's response head, with a status from 100 to 999.
+    ///
+    /// # Errors
+    /// If the stream has failed, or this end has ended it.
+    pub fn send_response<'f>(
+        &mut self,
+        status: u16,
+        fields: impl Iterator<Item = Field<'f>>,
+        ends_stream: bool,
+    ) -> Result<(), StreamError> {
+        self.connection.borrow_mut().send_headers(self.id, Some(status), fields, ends_stream)
+    }
+
+    /// How many bytes of the body should be sent now; at least 1. They are not reserved.
+    pub fn poll_capacity(&mut self, cx: &Context<'_>) -> Poll<Result<usize, StreamError>> {
+        self.connection.borrow_mut().poll_capacity(self.id, cx)
+    }
+
+    /// Sends as much as flow control allows, and returns how many bytes that is. It is at least the capacity, if no
+    /// other task has run since that was polled.
+    ///
+    /// # Errors
+    /// If the stream has failed, or this end has ended it.
+    pub fn send_data(&mut self, data: &[u8]) -> Result<usize, StreamError> {
+        self.connection.borrow_mut().send_data(self.id, data)
+    }
+
+    /// Ends the body.
+    ///
+    /// # Errors
+    /// If the stream has failed, or this end has ended it.
+    pub fn send_end(&mut self) -> Result<(), StreamError> {
+        self.connection.borrow_mut().send_end(self.id)
+    }
+
+    /// Ends the body with trailers.
+    ///
+    /// # Errors
+    /// If the stream has failed, or this end has ended it.
+    pub fn send_trailers<'f>(&mut self, fields: impl Iterator<Item = Field<'f>>) -> Result<(), StreamError> {
+        self.connection.borrow_mut().send_headers(self.id, None, fields, true)
+    }
+
+    /// Sends RST_STREAM, unless the stream is closed.
+    pub fn reset(&mut self, code: ErrorCode) {
+        self.connection.borrow_mut().reset(self.id, code, StreamError::Closed);
+    }
+}
+
+impl Drop for Stream {
+    fn drop(&mut self) {
+        self.connection.borrow_mut().remove_stream(self.id);
+    }
+}

@@ -1,0 +1,48 @@
+//! The receiving side of flow control (RFC 9113 §5.2, §6.9).
+
+/// The size of every window until SETTINGS or WINDOW_UPDATE change it, in bytes.
+pub(crate) const DEFAULT_WINDOW: u32 = 65_535;
+
+/// The most credit that is held back, in bytes. A sender cannot use that part of a large window.
+const MAX_WITHHELD: i64 = 128 << 10;
+
+/// What a peer has used of a window. Its size is not stored, because SETTINGS change that of all streams at once.
+#[derive(Debug, Default)]
+pub(crate) struct ReceiveWindow {
+    /// The bytes that were received, and for which the peer has no new credit yet.
+    used: i64,
+    /// The part of them that was read.
+    consumed: i64,
+}
+
+impl ReceiveWindow {
+    /// Counts a DATA frame. False if the peer had no credit for it.
+    pub(crate) fn receive(&mut self, bytes: usize, size: u32) -> bool {
+        self.used += bytes as i64;
+        bytes == 0 || self.used <= i64::from(size)
+    }
+
+    pub(crate) fn consume(&mut self, bytes: usize) {
+        self.consumed += bytes as i64;
+    }
+
+    /// Changes the size of a connection's window, which only WINDOW_UPDATE can do. It shrinks by withholding credit.
+    pub(crate) fn resize(&mut self, from: u32, to: u32) {
+        let growth = i64::from(to) - i64::from(from);
+        self.used += growth;
+        self.consumed += growth;
+    }
+
+    /// The increment of a WINDOW_UPDATE, once it would add half to what the peer may still send.
+    pub(crate) fn take_due_credit(&mut self, size: u32) -> Option<u32> {
+        let left = i64::from(size) - self.used;
+        (self.consumed >= (left / 2).min(MAX_WITHHELD)).then(|| self.take_credit()).flatten()
+    }
+
+    /// The increment of a WINDOW_UPDATE, if there is any.
+    pub(crate) fn take_credit(&mut self) -> Option<u32> {
+        let credit = u32::try_from(self.consumed).ok().filter(|credit| *credit > 0)?;
+        self.used -= std::mem::take(&mut self.consumed);
+        Some(credit)
+    }
+}

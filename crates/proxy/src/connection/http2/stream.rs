@@ -1,0 +1,112 @@
+//! The task of one stream: from its request head to its log line.
+
+use std::rc::Rc;
+use std::time::Instant;
+
+use portcullis_http1::{HeadLimits, RequestHead, Version};
+use portcullis_http2::{ConnectionError, ErrorCode, HeaderBlock, IncomingRequest};
+
+use super::downstream::Http2;
+use super::{SharedConnectionState, closes_on_invalid_message};
+use crate::buffers::InBuf;
+use crate::connection::linger;
+use crate::exchange::websocket::{self, WEBSOCKET};
+use crate::exchange::{ConnectionContext, ExchangeOutcome, run};
+use crate::http2::{StreamTunnel, encode_target};
+use crate::reason::Reason;
+use crate::telemetry::Record;
+use crate::tunnel;
+use crate::upstream::UpstreamStream;
+use crate::worker::Worker;
+
+/// Why a head was rejected.
+struct Rejection {
+    status: u16,
+    reason: Reason,
+}
+
+/// Serves one stream.
+pub(super) async fn serve(shared: Rc<SharedConnectionState>, request: IncomingRequest) {
+    let worker = &shared.worker;
+    let mut scratch = worker.scratches.take();
+    let mut record = Record::new(shared.client.address, Version::Http2);
+    let read = read_head(&shared, request.head, request.is_ended, &mut scratch.request);
+    let mut http2 = Http2::new(request.stream, &scratch.request, &shared.uploads);
+    if let Err(rejection) = read {
+        return reject(&shared, &mut http2, &rejection, &mut record);
+    }
+    let (timer, config) = (worker.timer(), worker.config());
+    let served = shared.policy.retired_port().or_else(|| config.port(&shared.address));
+    let ctx = ConnectionContext { worker, timer: &timer, client: &shared.client, served };
+    let ended = run(&ctx, &mut scratch, &mut http2, &mut record).await;
+    drop(config);
+    match ended {
+        Ok(ended) => {
+            worker.scratches.give_back(scratch);
+            if let ExchangeOutcome::Switched(endpoint, received) = ended {
+                Box::pin(run_tunnel(worker, http2, endpoint, received, &mut record)).await;
+                return record.log(worker);
+            }
+        }
+        Err(error) => {
+            // The codec has counted a stream that the client has reset, or that was malformed.
+            if http2.abort(error.code) && error.is_client_fault() {
+                shared.connection.count_reset(Instant::now());
+            }
+        }
+    }
+    record.log(worker);
+    if record.status >= 400 && http2.is_uploading_after_response() {
+        Box::pin(linger::discard_upload(http2.into_stream(), &timer)).await;
+    }
+}
+
+/// Moves a request into `head`, with the validation that all versions share.
+fn read_head(
+    shared: &SharedConnectionState,
+    block: HeaderBlock,
+    is_ended: bool,
+    head: &mut RequestHead,
+) -> Result<(), Rejection> {
+    if block.protocol().is_some_and(|protocol| protocol != WEBSOCKET.as_bytes()) {
+        return Err(Rejection { status: 501, reason: Reason::Unsupported });
+    }
+    let limits = shared.policy.limits(&shared.worker);
+    let limits = HeadLimits { block: limits.head_bytes.0, fields: limits.head_fields };
+    block.into_request(head, limits, is_ended).map_err(|error| match error.status() {
+        431 => Rejection { status: 431, reason: Reason::HeadTooLarge },
+        status => Rejection { status, reason: Reason::BadRequest },
+    })?;
+    encode_target(head);
+    if head.upgrade().is_some() {
+        websocket::add_key(head, shared.worker.nonce());
+    }
+    Ok(())
+}
+
+/// Responds to an invalid request.
+#[cold]
+fn reject(shared: &SharedConnectionState, http2: &mut Http2<'_>, rejection: &Rejection, record: &mut Record) {
+    (record.status, record.reason) = (rejection.status, rejection.reason);
+    record.prepare_unparsed_log(&shared.worker, &shared.address);
+    http2.reject(rejection.status);
+    if rejection.reason == Reason::BadRequest && closes_on_invalid_message(&shared.policy) {
+        shared.connection.fail(ConnectionError::Protocol(ErrorCode::PROTOCOL_ERROR));
+    }
+    record.count(&shared.worker.metrics);
+    record.log(&shared.worker);
+}
+
+/// Serves a tunnel to its end.
+async fn run_tunnel(
+    worker: &Worker,
+    http2: Http2<'_>,
+    mut endpoint: UpstreamStream,
+    received: tunnel::TunnelStart,
+    record: &mut Record,
+) {
+    let mut stream = StreamTunnel(http2.into_stream());
+    let input = InBuf::new(&worker.buffers);
+    (record.received, record.sent) =
+        tunnel::upgraded(&worker.splicer, &worker.metrics, &mut stream, input, &mut endpoint, received).await;
+}

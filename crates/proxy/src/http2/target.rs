@@ -1,0 +1,40 @@
+//! Percent-encodes the bytes of a target that clients send raw and that some HTTP/2 servers reject. Browsers encode the
+//! same ones (WHATWG URL §1.3).
+
+use std::borrow::Cow;
+
+use portcullis_http1::{RequestHead, percent_encode};
+
+fn is_encoded_in_path(byte: u8) -> bool {
+    matches!(byte, b'<' | b'>' | b'`' | 0x80..)
+}
+
+fn is_encoded_in_query(byte: u8) -> bool {
+    matches!(byte, b'<' | b'>' | b'"' | 0x80..)
+}
+
+/// `None` if nothing is to be encoded.
+fn encoded(part: &[u8], is_encoded: impl Fn(u8) -> bool) -> Option<Vec<u8>> {
+    part.iter().any(|byte| is_encoded(*byte)).then(|| {
+        let mut encoded = Vec::new();
+        percent_encode(&mut encoded, part, is_encoded);
+        encoded
+    })
+}
+
+/// Encodes the target of a request from an HTTP/2 client.
+pub(crate) fn encode_target(head: &mut RequestHead) {
+    if let Some(path) = encoded(head.path(), is_encoded_in_path) {
+        head.set_path(&path);
+    }
+    if let Some(query) = head.query().and_then(|query| encoded(query, is_encoded_in_query)) {
+        head.set_query(Some(&query));
+    }
+}
+
+/// The `:path` of a request to an HTTP/2 endpoint.
+pub(crate) fn encoded_target(head: &RequestHead) -> Cow<'_, [u8]> {
+    let path = encoded(head.path(), is_encoded_in_path).map_or(Cow::Borrowed(head.path()), Cow::Owned);
+    let Some(query) = head.query() else { return path };
+    [&path, &b"?"[..], encoded(query, is_encoded_in_query).as_deref().unwrap_or(query)].concat().into()
+}

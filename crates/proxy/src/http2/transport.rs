@@ -1,0 +1,87 @@
+//! Moves the bytes of an HTTP/2 connection between its socket and the codec.
+
+use std::cell::RefCell;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Instant;
+
+use portcullis_http2::Connection;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// The most bytes of one read.
+const READ_BYTES: usize = 64 * 1024;
+
+thread_local! {
+    /// The codec consumes all that it is given, so all connections can share this.
+    static READ_BUFFER: RefCell<Box<[u8]>> = RefCell::new(vec![0; READ_BYTES].into());
+}
+
+/// A connection and its socket. Dropping it fails the open streams.
+///
+/// Each poll of its task calls [`Self::poll_receive`] first and [`Self::poll_send`] last, so that one write carries the
+/// frames of all streams that have run since, and the replies to what was read.
+pub(crate) struct Transport<S> {
+    pub(crate) connection: Connection,
+    pub(crate) stream: S,
+    /// Reading waits until more is written.
+    is_paused: bool,
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
+    pub(crate) fn new(connection: Connection, stream: S) -> Transport<S> {
+        Transport { connection, stream, is_paused: false }
+    }
+
+    /// Reads what has arrived. Ready when the peer has closed the socket, or reading has failed.
+    pub(crate) fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.connection.resume();
+        READ_BUFFER.with_borrow_mut(|buffer| {
+            loop {
+                self.is_paused = !self.connection.wants_input();
+                if self.is_paused {
+                    return Poll::Pending;
+                }
+                let mut input = ReadBuf::new(buffer);
+                match (ready!(Pin::new(&mut self.stream).poll_read(cx, &mut input)), input.filled()) {
+                    (Err(_), _) | (_, []) => return Poll::Ready(()),
+                    (Ok(()), input) => self.connection.receive(input, Instant::now()),
+                }
+            }
+        })
+    }
+
+    /// Writes the output. Ready when none is left; the task is woken when there is more.
+    pub(crate) fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let written =
+            self.connection.poll_write(|output| match Pin::new(&mut self.stream).poll_write(cx, output) {
+                Poll::Ready(Ok(0)) => Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                written => written,
+            });
+        self.connection.suspend(cx);
+        if self.is_paused && self.connection.wants_input() {
+            cx.waker().wake_by_ref();
+        }
+        ready!(written)?;
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    /// Reads and writes. Ready when the connection has finished or its socket has.
+    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let is_closed = self.poll_receive(cx).is_ready();
+        let is_broken = matches!(self.poll_send(cx), Poll::Ready(Err(_)));
+        if is_closed || is_broken || self.connection.is_finished() { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    /// Writes the last output, and closes the sending side.
+    pub(crate) fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_send(cx))?;
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+impl<S> Drop for Transport<S> {
+    fn drop(&mut self) {
+        self.connection.close();
+    }
+}

@@ -1,4 +1,0 @@
-//! The libFuzzer entry point of the `http2_targets` target, which `testing/fuzzing` implements.
-#![no_main]
-
-libfuzzer_sys::fuzz_target!(|input: &[u8]| portcullis_fuzzing::run("http2_targets", input));
