@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portcullis_http1::{Known, RequestHead};
+use portcullis_http1::{Known, NameClass, RequestHead};
 use portcullis_model::{ProxyHeaders, Template, TemplatePart};
 
 use crate::chain::CompileError;
@@ -21,8 +21,8 @@ const INITIAL_BYTES: usize = 128;
 pub(crate) struct ProxyHeadersFilter {
     headers: Arc<ProxyHeaders>,
     needs_state: bool,
-    /// Whether all values are [simple](SimpleValues).
-    is_simple: bool,
+    /// Set if all values are simple.
+    simple: Option<Box<[SimpleHeader]>>,
 }
 
 impl HttpFilter for ProxyHeadersFilter {
@@ -31,8 +31,8 @@ impl HttpFilter for ProxyHeadersFilter {
 
     fn compile(config: &Self::Config, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
         let needs_state = config.0.iter().any(|(_, value)| Variables::need_state(value));
-        let is_simple = config.0.iter().all(|(_, value)| SimpleValues::covers(value));
-        Ok(ProxyHeadersFilter { headers: Arc::clone(config), needs_state, is_simple })
+        let simple = config.0.iter().map(|(name, value)| SimpleHeader::new(name.as_str(), value)).collect();
+        Ok(ProxyHeadersFilter { headers: Arc::clone(config), needs_state, simple })
     }
 
     async fn on_request_head(
@@ -53,7 +53,7 @@ impl HttpFilter for ProxyHeadersFilter {
 impl ProxyHeadersFilter {
     /// Does what the request hook does. Returns false, and changes nothing, if that needs the host or would fail.
     pub(crate) fn try_apply(&self, request: &mut RequestHead, client: IpAddr) -> bool {
-        if self.is_simple && SimpleValues::try_apply(&self.headers, request, client).is_some() {
+        if self.simple.as_ref().and_then(|headers| try_apply_simple(headers, request, client)).is_some() {
             return true;
         }
         let expanded = (!self.needs_state)
@@ -62,59 +62,65 @@ impl ProxyHeadersFilter {
     }
 }
 
-/// What the default headers of an Ingress consist of, besides constants. They are set without an allocation.
-struct SimpleValues<'v> {
-    ip: &'v [u8],
-    authority: &'v [u8],
-    scheme: &'v [u8],
+/// A header like the default ones of an Ingress. It is set without an allocation.
+#[derive(Debug)]
+struct SimpleHeader {
+    name: Box<[u8]>,
+    class: NameClass,
+    value: SimpleValue,
 }
 
-impl SimpleValues<'_> {
-    /// Longer values are left to [`ExpandedHeaders`].
-    const MAX_BYTES: usize = 128;
+#[derive(Debug)]
+enum SimpleValue {
+    Constant(Box<[u8]>),
+    ClientIp,
+    Authority,
+    Scheme,
+}
 
-    fn covers(template: &Template) -> bool {
-        match &template.0[..] {
-            [] | [TemplatePart::ClientIp | TemplatePart::Authority] => true,
-            [TemplatePart::Text(text)] => {
-                text.len() <= Self::MAX_BYTES && text.trim_ascii().len() == text.len()
+/// Longer values are left to [`ExpandedHeaders`].
+const MAX_SIMPLE_BYTES: usize = 128;
+
+impl SimpleHeader {
+    fn new(name: &str, template: &Template) -> Option<SimpleHeader> {
+        let value = match &template.0[..] {
+            [] => SimpleValue::Constant(Box::default()),
+            [TemplatePart::Text(text)]
+                if text.len() <= MAX_SIMPLE_BYTES && text.trim_ascii().len() == text.len() =>
+            {
+                SimpleValue::Constant(text.as_bytes().into())
             }
-            [TemplatePart::Header(name)] => name.as_str() == Known::XForwardedProto.name(),
-            _ => false,
-        }
-    }
-
-    /// The value of a template that it [covers](Self::covers).
-    fn of<'s>(&'s self, template: &'s Template) -> &'s [u8] {
-        match template.0.first() {
-            Some(TemplatePart::Text(text)) => text.as_bytes(),
-            Some(TemplatePart::ClientIp) => self.ip,
-            Some(TemplatePart::Authority) => self.authority,
-            Some(_) => self.scheme,
-            None => &[],
-        }
-    }
-
-    /// Has the result of [`ExpandedHeaders`], or returns `None` and changes nothing.
-    fn try_apply(headers: &ProxyHeaders, request: &mut RequestHead, client: IpAddr) -> Option<()> {
-        let (mut ip, mut authority) = ([0; MAX_IP_BYTES], [0; Self::MAX_BYTES]);
-        let written = request.authority().unwrap_or_default();
-        let authority = authority.get_mut(..written.len())?;
-        authority.copy_from_slice(written);
-        let values = SimpleValues {
-            ip: ip_text(client.to_canonical(), &mut ip),
-            authority,
-            scheme: usual_scheme(request)?,
+            [TemplatePart::ClientIp] => SimpleValue::ClientIp,
+            [TemplatePart::Authority] => SimpleValue::Authority,
+            [TemplatePart::Header(name)] if name.as_str() == Known::XForwardedProto.name() => {
+                SimpleValue::Scheme
+            }
+            _ => return None,
         };
-        request.fields.remove_all_with_aliases(&headers.0.iter().map(|(name, _)| name.as_str().as_bytes()));
-        for (name, template) in &headers.0 {
-            let value = values.of(template);
-            if !value.is_empty() {
-                request.fields.push(name.as_str().as_bytes(), value);
-            }
-        }
-        Some(())
+        Some(SimpleHeader { name: name.as_bytes().into(), class: NameClass::of(name.as_bytes()), value })
     }
+}
+
+/// Has the result of [`ExpandedHeaders`], or returns `None` and changes nothing.
+fn try_apply_simple(headers: &[SimpleHeader], request: &mut RequestHead, client: IpAddr) -> Option<()> {
+    let (mut ip, mut authority) = ([0; MAX_IP_BYTES], [0; MAX_SIMPLE_BYTES]);
+    let written = request.authority().unwrap_or_default();
+    let authority = authority.get_mut(..written.len())?;
+    authority.copy_from_slice(written);
+    let (ip, scheme) = (ip_text(client.to_canonical(), &mut ip), usual_scheme(request)?);
+    request.fields.remove_all_with_aliases(&headers.iter().map(|header| &*header.name));
+    for header in headers {
+        let value = match &header.value {
+            SimpleValue::Constant(text) => text,
+            SimpleValue::ClientIp => ip,
+            SimpleValue::Authority => &*authority,
+            SimpleValue::Scheme => scheme,
+        };
+        if !value.is_empty() {
+            request.fields.push_classified(&header.name, header.class, value);
+        }
+    }
+    Some(())
 }
 
 /// `None` unless `X-Forwarded-Proto` is one line with `http` or `https`.
@@ -190,7 +196,8 @@ mod tests {
             ("proxy", vec![]),
         ];
         let headers = ProxyHeaders(entries.map(|(header, parts)| (name(header), Template(parts))).into());
-        assert!(headers.0.iter().all(|(_, template)| SimpleValues::covers(template)));
+        let compiled: Vec<_> =
+            headers.0.iter().map(|(name, value)| SimpleHeader::new(name.as_str(), value).unwrap()).collect();
         for (client, host, fields, is_simple) in [
             ("::ffff:10.0.0.1", "a.test:8080", "x-forwarded-proto: http\r\nX_Real_IP: 1\r\nproxy: p", true),
             ("2001:db8::1", "a.test", "x-forwarded-proto: https", true),
@@ -205,7 +212,7 @@ mod tests {
                 RequestParser::default().parse(text.as_bytes(), &mut head).unwrap().unwrap();
                 head
             });
-            assert_eq!(SimpleValues::try_apply(&headers, &mut simple, client).is_some(), is_simple, "{text}");
+            assert_eq!(try_apply_simple(&compiled, &mut simple, client).is_some(), is_simple, "{text}");
             if is_simple {
                 ExpandedHeaders::new(&headers, &expected, &Variables::stateless(client))
                     .unwrap()

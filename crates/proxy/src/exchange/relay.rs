@@ -153,6 +153,12 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             Ok(Some(waiting)) => waiting,
             Err(error) => return Poll::Ready(Err(error)),
         };
+        // While waiting for the endpoint, a client's disconnect cancels the request.
+        if sending != WaitingFor::Client
+            && let Poll::Ready(client_closed) = self.exchange.down.poll_disconnected(cx)
+        {
+            return Poll::Ready(self.on_request_error(client_closed));
+        }
         let client = (sending == WaitingFor::Client && !self.is_grpc_call) || receiving == WaitingFor::Client;
         self.poll_deadlines(cx, client, sending == WaitingFor::Endpoint)
     }
@@ -177,7 +183,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         while !self.request_sent && !self.send_failed {
             let body_bytes = self.exchange.scratch.outgoing.body_bytes();
             if self.exchange.filters.active.poll_request_progress(cx, body_bytes).is_pending() {
-                return self.poll_client(cx, WaitingFor::Response);
+                return Ok(WaitingFor::Response);
             }
             match self.endpoint.poll_send(cx, self.exchange.scratch)? {
                 // All is sent so far. Without a retry left, the copy for a replay may no longer be needed.
@@ -189,7 +195,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
                     self.send_failed = true;
                     break;
                 }
-                Poll::Pending => return self.poll_client(cx, WaitingFor::Endpoint),
+                Poll::Pending => return Ok(WaitingFor::Endpoint),
             }
             if self.exchange.scratch.outgoing.ended() {
                 self.request_sent = true;
@@ -202,7 +208,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
                 return Ok(WaitingFor::Client);
             }
         }
-        self.poll_client(cx, WaitingFor::Response)
+        Ok(WaitingFor::Response)
     }
 
     fn poll_request_body(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
@@ -231,14 +237,6 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             scratch.outgoing.end(&chunk.trailers.unwrap_or_default());
         }
         Poll::Ready(Ok(()))
-    }
-
-    /// While waiting for the endpoint, a client's disconnect cancels the request.
-    fn poll_client(&mut self, cx: &mut Context<'_>, waiting: WaitingFor) -> Result<WaitingFor, ProxyError> {
-        match self.exchange.down.poll_disconnected(cx) {
-            Poll::Ready(client_closed) => Err(client_closed),
-            Poll::Pending => Ok(waiting),
-        }
     }
 
     /// Relays the part of the response that has arrived. `None` at its end.

@@ -40,16 +40,7 @@ pub(crate) enum UpstreamStream {
 }
 
 impl UpstreamStream {
-    /// Whether the reactor has seen neither data nor a close. Makes no system call. Always true for TLS, where
-    /// incoming data may be just a session ticket.
-    pub(crate) fn seems_idle(&self) -> bool {
-        match self {
-            UpstreamStream::Plaintext(socket) => socket.seems_idle(),
-            UpstreamStream::Tls(_) | UpstreamStream::Tunnel(_) => true,
-        }
-    }
-
-    /// Like [`seems_idle`](UpstreamStream::seems_idle), but checks with the kernel.
+    /// Whether it has neither data nor a close. Checks with the kernel.
     pub(crate) fn is_idle(&mut self) -> bool {
         match self {
             UpstreamStream::Plaintext(socket) => {

@@ -381,7 +381,7 @@ impl Pools {
                 idle.clear(); // the others are even older
                 return None;
             }
-            if !stream.is_exhausted() && stream.seems_idle() && stream.is_idle() {
+            if !stream.is_exhausted() && stream.is_idle() {
                 return Some(Upstream { stream, reused: true, pinned: false });
             }
         }

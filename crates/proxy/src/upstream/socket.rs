@@ -3,7 +3,7 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use rustix::net::RecvFlags;
@@ -82,17 +82,6 @@ impl Socket {
             Socket::Pod(pod) => Some(&pod.stream),
             Socket::Unix(_) => None,
             Socket::Managed(managed) => managed.socket.tcp(),
-        }
-    }
-
-    /// Whether the reactor has seen neither data nor a close. Makes no system call.
-    pub(super) fn seems_idle(&self) -> bool {
-        let mut cx = Context::from_waker(Waker::noop());
-        match self {
-            Socket::Tcp(stream) => stream.poll_read_ready(&mut cx).is_pending(),
-            Socket::Unix(stream) => stream.poll_read_ready(&mut cx).is_pending(),
-            Socket::Pod(pod) => pod.stream.poll_read_ready(&mut cx).is_pending(),
-            Socket::Managed(managed) => managed.socket.seems_idle(),
         }
     }
 
