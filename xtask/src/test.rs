@@ -16,6 +16,7 @@ mod libtest;
 mod packages;
 mod portability;
 mod python;
+mod releases;
 mod report;
 mod rust;
 mod scope;
@@ -167,7 +168,7 @@ mod tests {
             ("--only macos,format", &[], "format macos"),
             ("-p filters", &[], "format clippy rustdoc build tests"),
             ("-p portcullis-filters csrf", &[], "build tests"),
-            ("--all -p e2e h2spec", &[], "build tests extended portable"),
+            ("--all -p e2e h2spec", &[], "build tests extended portable upgrade"),
             ("--changed", &[], ""),
             ("--changed", proxy, "format edited-crates clippy rustdoc build tests conformance"),
             ("--changed -p proxy", proxy, "format edited-crates clippy rustdoc"),

@@ -4,13 +4,13 @@ use std::ffi::OsStr;
 use std::fmt::Write as _;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use portcullis_testkit::wait_for;
 use tempfile::TempDir;
 
 use crate::http::{Connection, Response};
-use crate::{Case, Portcullis, echo, files, manifests, ports};
+use crate::{Case, Portcullis, echo, files, manifests, ports, program};
 
 /// A data plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +63,16 @@ impl Engines {
         options: impl Fn(Engine) -> Vec<&'o str>,
         manifests: impl Fn(Engine, u16) -> String,
     ) -> Option<Engines> {
+        Engines::start_binary(program::binary(), engines, options, manifests)
+    }
+
+    /// Like [`Self::start_each`], with another binary.
+    pub fn start_binary<'o>(
+        program: &Path,
+        engines: &[Engine],
+        options: impl Fn(Engine) -> Vec<&'o str>,
+        manifests: impl Fn(Engine, u16) -> String,
+    ) -> Option<Engines> {
         let envoy =
             if engines.contains(&Engine::Envoy) { portcullis_envoy::for_test()? } else { PathBuf::new() };
         let mut running =
@@ -79,7 +89,9 @@ impl Engines {
             if engine == Engine::Envoy {
                 arguments.extend(["--envoy".as_ref(), envoy.as_os_str()]);
             }
-            running.processes.push((engine, Portcullis::begin(&running.log_file(engine), arguments)));
+            running
+                .processes
+                .push((engine, Portcullis::begin_binary(program, &running.log_file(engine), arguments)));
         }
         running.processes.iter_mut().for_each(|(_, process)| process.wait_until_ready());
         Some(running)

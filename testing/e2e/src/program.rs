@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 pub use portcullis_testkit::workspace::root;
-use portcullis_workspace::cargo;
+use portcullis_workspace::{cargo, releases};
 
 use crate::{http, ports};
 
@@ -24,6 +24,12 @@ fn build() -> PathBuf {
         return named.into();
     }
     cargo::debug_binary("portcullis", "portcullis").expect("the program builds")
+}
+
+/// The binary of an earlier release, by its commit in [`releases`].
+pub fn released(commit: &str) -> PathBuf {
+    let directory = std::env::var_os(releases::DIRECTORY_VARIABLE);
+    releases::binary(directory.expect("run `cargo xtask test --only upgrade`").as_ref(), commit)
 }
 
 /// Runs `portcullis` with these arguments until it exits.
@@ -55,7 +61,13 @@ impl Portcullis {
         path: &Path,
         arguments: impl IntoIterator<Item = S>,
     ) -> Portcullis {
-        Portcullis::start(bind, SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free())), path, arguments)
+        Portcullis::start(
+            binary(),
+            bind,
+            SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free())),
+            path,
+            arguments,
+        )
     }
 
     /// Like [`Self::run`], with a given admin address.
@@ -64,16 +76,27 @@ impl Portcullis {
         path: &Path,
         arguments: impl IntoIterator<Item = S>,
     ) -> Portcullis {
-        Portcullis::start(Ipv4Addr::LOCALHOST, admin, path, arguments)
+        Portcullis::run_binary_at(binary(), admin, path, arguments)
+    }
+
+    /// Like [`Self::run_at`], with another binary.
+    pub fn run_binary_at<S: AsRef<OsStr>>(
+        program: &Path,
+        admin: SocketAddr,
+        path: &Path,
+        arguments: impl IntoIterator<Item = S>,
+    ) -> Portcullis {
+        Portcullis::start(program, Ipv4Addr::LOCALHOST, admin, path, arguments)
     }
 
     fn start<S: AsRef<OsStr>>(
+        program: &Path,
         bind: Ipv4Addr,
         admin: SocketAddr,
         path: &Path,
         arguments: impl IntoIterator<Item = S>,
     ) -> Portcullis {
-        let child = Command::new(binary())
+        let child = Command::new(program)
             .arg("run")
             .arg(path)
             .args(["--bind", &bind.to_string(), "--admin", &admin.to_string()])
@@ -114,8 +137,17 @@ impl Portcullis {
     /// Starts `portcullis` with these arguments, a free admin address and a log file. Standard output goes to
     /// that path with the extension `out`. Does not wait for readiness.
     pub fn begin<S: AsRef<OsStr>>(log: &Path, arguments: impl IntoIterator<Item = S>) -> Portcullis {
+        Portcullis::begin_binary(binary(), log, arguments)
+    }
+
+    /// Like [`Self::begin`], with another binary.
+    pub fn begin_binary<S: AsRef<OsStr>>(
+        program: &Path,
+        log: &Path,
+        arguments: impl IntoIterator<Item = S>,
+    ) -> Portcullis {
         let admin = SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free()));
-        let child = Command::new(binary())
+        let child = Command::new(program)
             .args(arguments)
             .args(["--admin", &admin.to_string()])
             .current_dir(root())

@@ -217,6 +217,14 @@ pub(super) const STEPS: &[Step] = &[
         applies: |scope| !scope.tested_among(&[E2E]).is_empty(),
         run: |scope| suites::portable(&scope.tested_among(&[E2E]), &scope.names),
     },
+    Step {
+        name: "upgrade",
+        about: "Upgrades from the earlier releases, whose binaries are built from git history",
+        level: Level::All,
+        lane: Lane::Exclusive,
+        applies: |scope| !scope.tested_among(&[E2E]).is_empty(),
+        run: |scope| suites::upgrade(&scope.tested_among(&[E2E]), &scope.names),
+    },
 ];
 
 fn passed<T>(result: Result<T, Failure>) -> Result<Outcome, Failure> {

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
+use portcullis_workspace::releases::DIRECTORY_VARIABLE;
 use portcullis_workspace::{cargo, skip};
 use tempfile::NamedTempFile;
 use xtask::process::{self, Failure};
@@ -16,7 +17,7 @@ use xtask::tools::{
 use super::packages::Package;
 use super::report::{Outcome, TestCounts};
 use super::steps::{BINARY, CLUSTER, REFEREE};
-use super::{libtest, portability, rust};
+use super::{libtest, portability, releases, rust};
 use crate::cluster_tasks;
 
 const CARGO_NEXTEST: &str = "0.9.132";
@@ -77,6 +78,14 @@ pub(super) fn portable(packages: &[Package], names: &[String]) -> Result<Outcome
     nextest("portable", Build::Portable, packages, &arguments)
 }
 
+pub(super) fn upgrade(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
+    // They are among the tests of the default run, for their fixtures, and ignored there.
+    let arguments =
+        [&rust::integration_tests(packages, None), names, &["--run-ignored=only".to_owned()]].concat();
+    let mut run = nextest_command("upgrade", Build::Debug, packages, &arguments)?;
+    run_nextest("upgrade", run.env(DIRECTORY_VARIABLE, releases::build()?))
+}
+
 /// Not with nextest: the cluster tests share a control plane, so they must run in one process.
 pub(super) fn cluster(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
     tools::try_install(&[DIG, RUNC, BUILDAH, SETCAP])?;
@@ -111,6 +120,15 @@ fn nextest(
     packages: &[Package],
     arguments: &[String],
 ) -> Result<Outcome, Failure> {
+    run_nextest(profile, &mut nextest_command(profile, build, packages, arguments)?)
+}
+
+fn nextest_command(
+    profile: &str,
+    build: Build,
+    packages: &[Package],
+    arguments: &[String],
+) -> Result<Command, Failure> {
     let nextest = tools::cargo_tool("cargo-nextest", CARGO_NEXTEST)?;
     let mut run = process::command(&nextest.to_string_lossy(), &["nextest", "run", "--locked"]);
     run.args(["--no-tests=pass", "--profile", profile]).args(rust::select(packages)).args(arguments);
@@ -119,10 +137,14 @@ fn nextest(
     } else if packages.iter().any(Package::runs_binaries) {
         build.prepare(&mut run)?;
     }
+    Ok(run)
+}
+
+fn run_nextest(profile: &str, run: &mut Command) -> Result<Outcome, Failure> {
     // nextest writes here whatever the target directory is.
     let report = process::root().join("target/nextest").join(profile).join("junit.xml");
     let _ = fs::remove_file(&report); // it need not exist
-    count_tests(&mut run, |run| {
+    count_tests(run, |run| {
         let exit = process::run(run).map_err(rust::abbreviate("nextest"));
         match fs::read_to_string(&report).ok().as_deref().and_then(junit_counts) {
             Some(counts) if exit.is_ok() || counts.failed > 0 => Ok(counts),

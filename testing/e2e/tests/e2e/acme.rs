@@ -1,12 +1,14 @@
 //! Automatic certificates: `init --acme` and `run` against Pebble, with both challenges on both engines.
 
 mod pebble;
+mod upgrade;
 
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -79,10 +81,15 @@ impl Site {
         Site::with_ca(engine, challenge, |folder| Pebble::start(folder, lifetime, None))
     }
 
-    fn with_ca(
+    fn with_ca(engine: Engine, challenge: &str, start: impl FnOnce(&Path) -> Pebble) -> Option<Site> {
+        Site::written_by(program::binary(), engine, challenge, start)
+    }
+
+    fn written_by(
+        program: &Path,
         engine: Engine,
         challenge: &str,
-        start: impl FnOnce(&std::path::Path) -> Pebble,
+        start: impl FnOnce(&Path) -> Pebble,
     ) -> Option<Site> {
         let envoy = if engine == Engine::Envoy { Some(portcullis_envoy::for_test()?) } else { None };
         let folder = portcullis_golang::is_usable().then(|| tempfile::tempdir().unwrap())?;
@@ -99,7 +106,11 @@ impl Site {
         ];
         let manifests = folder.path().join("site");
         let command = ["init", manifests.to_str().unwrap(), "--acme"];
-        let output = program::output(command.into_iter().chain(options.into_iter().flat_map(<[_; 2]>::from)));
+        let output = Command::new(program)
+            .args(command)
+            .args(options.into_iter().flat_map(<[_; 2]>::from))
+            .output()
+            .unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         Some(Site { roots: pebble.roots(), folder, pebble, envoy, _app: app })
     }
@@ -110,11 +121,16 @@ impl Site {
 
     /// Starts `run`, which logs to the file `log`.
     fn run(&self, log: &str, options: &[&str]) -> Portcullis {
+        self.run_binary(program::binary(), log, options)
+    }
+
+    fn run_binary(&self, program: &Path, log: &str, options: &[&str]) -> Portcullis {
         let (site, state) = (self.path("site"), self.path("state"));
         let mut arguments =
             vec!["run", &site, "--state-dir", &state, "--bind", "127.0.0.1", "--workers", "1"];
         arguments.extend(self.envoy.iter().flat_map(|envoy| ["--envoy", envoy.to_str().unwrap()]));
-        let mut running = Portcullis::begin(self.path(log).as_ref(), arguments.iter().chain(options));
+        let mut running =
+            Portcullis::begin_binary(program, self.path(log).as_ref(), arguments.iter().chain(options));
         running.wait_until_ready();
         running
     }
@@ -218,7 +234,7 @@ fn a_certificate_is_issued_renewed_under_load_and_reused_after_a_restart() {
 #[test]
 fn a_ca_that_requires_an_external_account_issues_with_its_key() {
     const KEY: &str = "zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ1-_";
-    let start = |folder: &std::path::Path| Pebble::start(folder, LONG_LIFETIME, Some(KEY));
+    let start = |folder: &Path| Pebble::start(folder, LONG_LIFETIME, Some(KEY));
     let Some(site) = Site::with_ca(Engine::Native, "http-01", start) else { return };
     let gateway = fs::read_to_string(site.path("site/gateway.yaml")).unwrap();
     let option = "        options:\n          portcullis.dev/acmeExternalAccount: account\n";

@@ -2,6 +2,7 @@
 
 mod controller;
 mod home;
+mod upgrade;
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};

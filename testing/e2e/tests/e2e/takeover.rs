@@ -1,5 +1,7 @@
 //! Hot restart under load, and socket activation.
 
+mod upgrade;
+
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};

@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use portcullis_e2e::Portcullis;
 use portcullis_e2e::files::replace;
+use portcullis_e2e::{Portcullis, program};
 use portcullis_fleet::ca::{CertificateAuthority, IssuedCertificate};
 use tempfile::TempDir;
 
@@ -49,6 +49,10 @@ impl ProxyFiles {
 
     /// Starts the proxy without waiting for readiness.
     pub(crate) fn start(&self, controller: SocketAddr) -> Portcullis {
+        self.start_binary(program::binary(), controller)
+    }
+
+    pub(crate) fn start_binary(&self, program: &Path, controller: SocketAddr) -> Portcullis {
         let options = [
             ("--controller", controller.to_string()),
             ("--certificates", self.certificates().display().to_string()),
@@ -59,7 +63,11 @@ impl ProxyFiles {
             ("--workers", "1".to_owned()),
         ];
         let options = options.into_iter().flat_map(|(name, value)| [name.to_owned(), value]);
-        Portcullis::begin(&self.folder.path().join("log"), ["proxy".to_owned()].into_iter().chain(options))
+        Portcullis::begin_binary(
+            program,
+            &self.folder.path().join("log"),
+            ["proxy".to_owned()].into_iter().chain(options),
+        )
     }
 
     /// The log since the last start.

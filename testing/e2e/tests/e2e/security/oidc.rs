@@ -9,6 +9,7 @@ mod key;
 mod mock_provider;
 mod real_provider;
 mod refresh;
+mod upgrade;
 mod validation;
 
 use std::net::TcpListener;
