@@ -5,7 +5,8 @@
 //! request gets one, unless both rules are unchanged.
 //!
 //! Read in this order: `input` (the two configurations), `entries` (which ports are compared), `matches` (what has changed in
-//! one), `samples` and `classes` (the requests), `changes` (their differences), `output`.
+//! one), `samples` and `classes` (the requests), `changes` (their differences), `renames` (those that do not count), `weakening`
+//! (those that count as a lost protection), `output`.
 
 mod changes;
 mod classes;
@@ -13,9 +14,11 @@ mod entries;
 mod input;
 mod matches;
 mod output;
+mod renames;
 mod samples;
 #[cfg(test)]
 mod tests;
+mod weakening;
 
 use serde::Serialize;
 
@@ -49,6 +52,9 @@ struct Difference {
     kind: ChangeKind,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     lost_protections: Vec<&'static str>,
+    /// The kinds that stay, but let more requests pass.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    weakened_protections: Vec<&'static str>,
     /// What held before, and no longer does.
     old: Vec<Statement>,
     new: Vec<Statement>,
@@ -157,7 +163,7 @@ impl Diff {
         collector.finish()
     }
 
-    /// Whether a request no longer has to pass a kind of protection.
+    /// Whether a request no longer has to pass a kind of protection, or only a clearly weaker form of it.
     pub fn loses_protection(&self) -> bool {
         self.changes.iter().any(|change| change.difference.kind == ChangeKind::LostProtection)
     }

@@ -38,7 +38,10 @@ use portcullis_routing::{AmbiguousPath, ListenerTable, Matched, Preflight, Reque
 pub use crate::effective_policies::PolicyView;
 pub use crate::offline::UnservedRoute;
 pub use candidates::{Candidate, CandidateVerdict, MatchView, Shadow, ValueView};
-pub(crate) use effect::{AUTHORIZATION, DENIAL, DENIAL_BY_DEFAULT, Effect, Fact, Winner, hidden_difference};
+pub(crate) use effect::{
+    AUTHENTICATION, AUTHORIZATION, BACKEND_TLS, DENIAL, DENIAL_BY_DEFAULT, Effect, Fact, Reference,
+    ResolvedSettings, Winner, hidden_difference, other_conditions, protection,
+};
 pub use explainer::Explainer;
 use explanation::Rejection;
 pub use explanation::{

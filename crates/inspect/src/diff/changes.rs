@@ -6,12 +6,15 @@ use portcullis_model::Origin;
 
 use super::entries::Entry;
 use super::matches::{HostItems, Matches};
+use super::renames::changed_facts;
 use super::samples::{self, Field, Fields, HostSamples};
+use super::weakening::Weakenings;
 use super::{
     Both, Change, ChangeKind, Configuration, Diff, Difference, Requests, Sample, Side, Source, Statement,
 };
 use crate::explain::{
-    ConnectionQuery, DENIAL, Detail, Effect, Explainer, Fact, RequestQuery, Winner, hidden_difference,
+    AUTHORIZATION, ConnectionQuery, DENIAL, DENIAL_BY_DEFAULT, Detail, Effect, Explainer, Fact, RequestQuery,
+    ResolvedSettings, Winner, hidden_difference,
 };
 
 /// The most samples of one comparison. Further changed rules are reported as undecided.
@@ -29,6 +32,7 @@ pub(super) struct Collector<'c> {
     /// If the current entry is a Service's: what the scopes begin with, and on which sides calls are not intercepted.
     call: Option<(String, Both<bool>)>,
     samples: usize,
+    weakenings: Weakenings,
 }
 
 impl<'c> Collector<'c> {
@@ -40,6 +44,7 @@ impl<'c> Collector<'c> {
             seen: BTreeSet::new(),
             call: None,
             samples: 0,
+            weakenings: Weakenings::default(),
         }
     }
 
@@ -95,10 +100,14 @@ impl<'c> Collector<'c> {
         else {
             return;
         };
-        let effect = |explainer: &Explainer| {
-            Effect::of_request(&explainer.explain_in(&query, Detail::Outcome), explainer.model())
-        };
-        self.compare(scheme, sample, explainers.map(effect));
+        let explanations =
+            explainers.map(|explainer| (explainer.explain_in(&query, Detail::Outcome), explainer.model()));
+        let resolved = ResolvedSettings::of([&explanations.old.0, &explanations.new.0]);
+        self.compare(
+            scheme,
+            sample,
+            explanations.map(|(explanation, model)| Effect::of_request(explanation, model, resolved)),
+        );
     }
 
     fn connection(&mut self, entry: &Entry, scheme: &'static str, host: &str) {
@@ -121,20 +130,56 @@ impl<'c> Collector<'c> {
         {
             effect.facts.insert(Fact { aspect: "result", value: "not intercepted".to_owned() });
         }
-        let has_real_secrets = self.configurations.old.is_cluster() == self.configurations.new.is_cluster();
-        let Some(difference) = difference(&effects, has_real_secrets) else { return };
+        let Some(difference) = self.difference(&effects) else { return };
         let aspects =
             difference.old.iter().chain(&difference.new).map(|statement| statement.aspect).collect();
         let Both { old, new } = effects.map(|effect| effect.winner.clone());
         let scope = prefix + &scope(&effects);
         if self.seen.insert((scheme, old, new, difference.kind, aspects)) {
-            let sources = self.sources(&effects, difference.kind);
+            let sources = self.sources(&effects, &difference);
             self.changes.entry(difference).or_default().push(Requests { scope, sample, sources });
         }
     }
 
+    fn difference(&mut self, effects: &Both<Effect>) -> Option<Difference> {
+        let Both { old, new } = effects;
+        let statement = |Fact { aspect, value }: &Fact| Statement { aspect, value: value.clone() };
+        let Both { old: mut removed, new: mut added } = changed_facts(effects, self.configurations)
+            .map(|facts| Vec::from_iter(facts.iter().copied().map(statement)));
+        // For a request that is served on one side only, these would bury the rest.
+        for (statements, other) in [(&mut removed, new), (&mut added, old)] {
+            statements
+                .retain(|it| !other.facts.is_empty() || !matches!(it.aspect, "listener" | "TLS option"));
+        }
+        let has_real_secrets = self.configurations.old.is_cluster() == self.configurations.new.is_cluster();
+        let rules = old.rule.as_ref().zip(new.rule.as_ref());
+        let hidden = rules.and_then(|(old, new)| hidden_difference(old, new, has_real_secrets));
+        added.extend(hidden.map(|what| Statement { aspect: "changed", value: what.to_owned() }));
+        let is_lost =
+            |protection: &&str| new.is_allowed && (*protection != DENIAL || new.protections.is_empty());
+        let lost: Vec<&'static str> =
+            old.protections.difference(&new.protections).copied().filter(is_lost).collect();
+        let is_news =
+            |kind: &&str| new.is_allowed && !(*kind == AUTHORIZATION && lost.contains(&DENIAL_BY_DEFAULT));
+        let weakened: Vec<&'static str> = self.weakenings.of(effects).into_iter().filter(is_news).collect();
+        let kind = match () {
+            () if !lost.is_empty() || !weakened.is_empty() => ChangeKind::LostProtection,
+            () if removed.is_empty() && added.is_empty() => return None,
+            () if new.facts.is_empty() => ChangeKind::Removed,
+            () if old.facts.is_empty() => ChangeKind::Added,
+            () => ChangeKind::Changed,
+        };
+        Some(Difference {
+            kind,
+            lost_protections: lost,
+            weakened_protections: weakened,
+            old: removed,
+            new: added,
+        })
+    }
+
     /// The rule on each side that has one, and the authors of what differs.
-    fn sources(&self, effects: &Both<Effect>, kind: ChangeKind) -> Vec<Source> {
+    fn sources(&self, effects: &Both<Effect>, difference: &Difference) -> Vec<Source> {
         let mut sources = Vec::new();
         for (side, effect) in effects.sides() {
             let (configuration, other) = (self.configurations.get(side), effects.get(side.other()));
@@ -143,10 +188,13 @@ impl<'c> Collector<'c> {
             };
             let winner = effect.winner.as_ref().filter(|winner| side == Side::New || !is_same_rule(winner));
             sources.extend(winner.map(|winner| configuration.source(side, &winner.route, Some(winner.rule))));
+            let statements = if side == Side::Old { &difference.old } else { &difference.new };
+            let differs =
+                |fact: &Fact| statements.iter().any(|it| it.aspect == fact.aspect && it.value == fact.value);
             let authors = effect
                 .authors
                 .iter()
-                .filter(|(fact, _)| !other.facts.contains(fact) && kind != ChangeKind::Removed);
+                .filter(|(fact, _)| differs(fact) && difference.kind != ChangeKind::Removed);
             let authors: BTreeSet<&Origin> = authors.map(|(_, author)| author).collect();
             sources.extend(authors.into_iter().map(|author| configuration.source(side, author, None)));
         }
@@ -161,34 +209,6 @@ fn identify_certificate_by_secret(effect: &mut Effect) {
         fact.value = secret.to_string();
         effect.facts.insert(fact.clone());
     }
-}
-
-fn difference(Both { old, new }: &Both<Effect>, has_real_secrets: bool) -> Option<Difference> {
-    let statement = |Fact { aspect, value }: &Fact| Statement { aspect, value: value.clone() };
-    let only_in =
-        |one: &Effect, other: &Effect| one.facts.difference(&other.facts).map(statement).collect::<Vec<_>>();
-    let (mut removed, mut added) = (only_in(old, new), only_in(new, old));
-    // For a request that is served on one side only, these would bury the rest.
-    for (statements, other) in [(&mut removed, new), (&mut added, old)] {
-        statements.retain(|it| !other.facts.is_empty() || !matches!(it.aspect, "listener" | "TLS option"));
-    }
-    let hidden = old
-        .rule
-        .as_ref()
-        .zip(new.rule.as_ref())
-        .and_then(|(old, new)| hidden_difference(old, new, has_real_secrets));
-    added.extend(hidden.map(|what| Statement { aspect: "changed", value: what.to_owned() }));
-    let is_lost = |protection: &&str| new.is_allowed && (*protection != DENIAL || new.protections.is_empty());
-    let lost: Vec<&'static str> =
-        old.protections.difference(&new.protections).copied().filter(is_lost).collect();
-    let kind = match () {
-        () if !lost.is_empty() => ChangeKind::LostProtection,
-        () if removed.is_empty() && added.is_empty() => return None,
-        () if new.facts.is_empty() => ChangeKind::Removed,
-        () if old.facts.is_empty() => ChangeKind::Added,
-        () => ChangeKind::Changed,
-    };
-    Some(Difference { kind, lost_protections: lost, old: removed, new: added })
 }
 
 /// What the two rules match.

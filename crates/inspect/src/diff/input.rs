@@ -9,7 +9,7 @@ use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, Position};
 use portcullis_cluster::ConnectOptions;
 use portcullis_controller_core::{FatalError, object_key};
 use portcullis_files::rules::MISSING;
-use portcullis_model::{EndpointsKey, Model, Origin};
+use portcullis_model::{Endpoint, EndpointsKey, Model, Origin, Transport};
 use portcullis_store::Change;
 use tempfile::TempDir;
 
@@ -179,11 +179,36 @@ impl Configuration {
     }
 
     /// In a cluster the endpoints of Services come and go, so there they are left out.
+    fn compares_endpoints(&self, backend: &Origin) -> bool {
+        !self.is_for_cluster || *backend.kind != *Kind::Service.as_str()
+    }
+
+    /// Those of a Service's port, or of a Backend, whose key has no port.
+    pub(super) fn compared_endpoints(&self, backend: &Origin, port: Option<u16>) -> Option<&[Endpoint]> {
+        let keys = [port.unwrap_or(0), 0].into_iter().flat_map(|port| {
+            [Transport::Tcp, Transport::Udp].map(|transport| EndpointsKey {
+                origin: backend.clone(),
+                port,
+                transport,
+            })
+        });
+        let found = keys
+            .filter(|_| self.compares_endpoints(backend))
+            .find_map(|key| self.model().endpoints.get(&key));
+        found.map(|found| found.endpoints.as_slice())
+    }
+
+    /// An object, unless it is a placeholder or has been supplied.
+    pub(super) fn defined(&self, object: &Origin) -> Option<&Object> {
+        let is_defined =
+            |key: &ObjectKey| self.is_cluster || self.offline.sources.locate(key, &FieldPath::ROOT).is_some();
+        self.offline.store.get(&object_key(object).filter(is_defined)?)
+    }
+
     pub(super) fn compared_model(&self) -> Model {
-        let is_compared = |key: &EndpointsKey| *key.origin.kind != *Kind::Service.as_str();
         let mut model = self.model().clone();
         if self.is_for_cluster {
-            let kept = model.endpoints.iter().filter(|(key, _)| is_compared(key));
+            let kept = model.endpoints.iter().filter(|(key, _)| self.compares_endpoints(&key.origin));
             model.endpoints =
                 Arc::new(kept.map(|(key, endpoints)| (key.clone(), Arc::clone(endpoints))).collect());
         }

@@ -1,10 +1,12 @@
 //! A comparison as text and as Markdown.
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::fmt::{self, Display, Write};
 
 use portcullis_telemetry::escape;
 
-use super::{Change, ChangeKind, Diff, Requests, Sample, Side, Source, Statement};
+use super::{Change, ChangeKind, Diff, Difference, Requests, Sample, Side, Source, Statement};
 use crate::render::{Paint, shell_word};
 
 /// How many changes of a kind are shown, other than lost protections. JSON has all.
@@ -78,7 +80,13 @@ impl Diff {
         let mut sections = Vec::new();
         for (kind, heading, _) in KINDS {
             let limit = if kind == ChangeKind::LostProtection { usize::MAX } else { MAX_CHANGES };
-            sections.extend(self.of_kind(kind).take(limit).map(|change| section(change, heading)));
+            let mut changes: Vec<&Change> = self.of_kind(kind).collect();
+            changes.sort_by_key(|change| Reverse(change.requests.len()));
+            let first =
+                changes.first().filter(|_| kind == ChangeKind::Changed).map(|change| &change.difference);
+            for (index, change) in changes.iter().take(limit).enumerate() {
+                sections.push(section(change, heading, first.filter(|_| index > 0)));
+            }
             let omitted = self.of_kind(kind).skip(limit).count();
             sections.extend(
                 (omitted > 0)
@@ -102,24 +110,40 @@ const KINDS: [(ChangeKind, &str, &str); 4] = [
     (ChangeKind::Added, "Newly served", "newly served"),
 ];
 
-fn section(Change { difference, requests }: &Change, heading: &str) -> Section {
-    let lost = &difference.lost_protections;
+/// The lines of the statements about some aspects.
+fn statements(difference: &Difference, is_shown: impl Fn(&str) -> bool) -> Vec<String> {
+    let all = difference.old.iter().map(|it| ('-', it)).chain(difference.new.iter().map(|it| ('+', it)));
+    all.filter(|(_, it)| is_shown(it.aspect))
+        .map(|(sign, Statement { aspect, value })| format!("{sign} {aspect}: {value}"))
+        .collect()
+}
+
+/// Only names the aspects that change as in `first`, if that saves lines. Converted Ingresses all lose the same defaults.
+fn abridged_statements(difference: &Difference, first: Option<&Difference>) -> Vec<String> {
+    let lines = |difference: &Difference, aspect: &str| statements(difference, |other| other == aspect);
+    let mut same: BTreeSet<&str> = difference.old.iter().chain(&difference.new).map(|it| it.aspect).collect();
+    same.retain(|aspect| first.is_some_and(|first| lines(first, aspect) == lines(difference, aspect)));
+    if statements(difference, |aspect| same.contains(aspect)).len() < 2 {
+        return statements(difference, |_| true);
+    }
+    let mut lines = statements(difference, |aspect| !same.contains(aspect));
+    lines.push(format!("  (as in the first change: {})", Vec::from_iter(same).join(", ")));
+    lines
+}
+
+fn section(Change { difference, requests }: &Change, heading: &str, first: Option<&Difference>) -> Section {
+    let weakened = difference.weakened_protections.iter().map(|kind| format!("{kind} (weakened)"));
+    let lost: Vec<String> =
+        difference.lost_protections.iter().map(|&kind| kind.to_owned()).chain(weakened).collect();
     let heading =
         if lost.is_empty() { heading.to_owned() } else { format!("{heading}: {}", lost.join(", ")) };
-    let statements = |sign: char, all: &[Statement]| -> Vec<String> {
-        all.iter().map(|Statement { aspect, value }| format!("{sign} {aspect}: {value}")).collect()
-    };
     let lines = |Requests { scope, sample, sources }: &Requests| {
         [format!("  {scope}"), format!("    such as {sample}")]
             .into_iter()
             .chain(sources.iter().map(|it| format!("    {it}")))
             .collect()
     };
-    let lines = [
-        statements('-', &difference.old),
-        statements('+', &difference.new),
-        limited(requests.iter().map(lines), MAX_REQUESTS),
-    ];
+    let lines = [abridged_statements(difference, first), limited(requests.iter().map(lines), MAX_REQUESTS)];
     (difference.kind, heading, lines.concat())
 }
 

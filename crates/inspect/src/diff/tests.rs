@@ -187,7 +187,7 @@ fn endpoints_in_files_and_the_settings_of_ingresses_are_compared() {
     let old = site(80, "10.0.0.0/8", "192.0.2.0/24");
     for (new, aspect, value) in [
         (site(81, "10.0.0.0/8", "192.0.2.0/24"), "backend", "10.1.0.1:81"),
-        (site(80, "172.16.0.0/12", "192.0.2.0/24"), "addresses", "allows 172.16.0.0/12"),
+        (site(80, "172.16.0.0/12", "192.0.2.0/24"), "authorization", "allows 172.16.0.0/12"),
         (site(80, "10.0.0.0/8", "0.0.0.0/0"), "listener", "0.0.0.0/0"),
     ] {
         let diff = Diff::between(&old, &new);
@@ -199,6 +199,205 @@ fn endpoints_in_files_and_the_settings_of_ingresses_are_compared() {
             .collect();
         assert_eq!(found, [(aspect, true)].into(), "{diff:?}");
     }
+}
+
+/// The route `r` to a Service, and its SecurityPolicy with these fields.
+fn secured(service: &str, mut spec: Value) -> Vec<Value> {
+    spec["targetRefs"] = guard("p", "r")["spec"]["targetRefs"].take();
+    vec![
+        route("r", &[], &[(prefix("/"), service)]),
+        object("gateway.envoyproxy.io/v1alpha1", "SecurityPolicy", "p", spec),
+    ]
+}
+
+fn secret(name: &str, data: &Value) -> Value {
+    json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": data})
+}
+
+const ANN: &str = "ann:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=";
+const BOB: &str = "bob:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=";
+
+#[test]
+fn a_renamed_service_is_no_change_if_it_has_the_same_endpoints_or_pods() {
+    let site = |name: &str, selector: Value, target_port: u16, address: Option<&str>| {
+        let service = object(
+            "v1",
+            "Service",
+            name,
+            json!({"selector": selector, "ports": [{"port": 80, "targetPort": target_port}]}),
+        );
+        let slice = address.map(|address| {
+            json!({
+                "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+                "metadata": {"name": name, "labels": {"kubernetes.io/service-name": name}},
+                "ports": [{"port": target_port}], "endpoints": [{"addresses": [address]}],
+            })
+        });
+        let authorizer = json!({"extAuth": {"http": {"backendRefs": [{"name": name, "port": 80}]}}});
+        secured(name, authorizer).into_iter().chain([service]).chain(slice).collect::<Vec<_>>()
+    };
+    let (web, api) = (|| json!({"app": "web"}), || json!({"app": "api"}));
+    for (old, new, is_change) in [
+        (site("x", web(), 81, None), site("y", web(), 81, None), false),
+        (site("x", web(), 81, None), site("y", api(), 81, None), true),
+        (site("x", web(), 81, None), site("y", web(), 82, None), true),
+        (site("x", json!({}), 81, None), site("y", json!({}), 81, None), true),
+        (site("x", web(), 81, Some("10.1.0.1")), site("y", api(), 81, Some("10.1.0.1")), false),
+        (site("x", web(), 81, Some("10.1.0.1")), site("y", web(), 81, Some("10.1.0.2")), true),
+    ] {
+        assert_eq!(
+            changes(&old, &new),
+            Vec::from_iter(is_change.then_some("Changed GET http://any-host/")),
+            "{new:?}"
+        );
+    }
+}
+
+#[test]
+fn a_renamed_secret_is_no_change_if_it_has_the_same_data() {
+    let with = |spec, secret| [secured("a", spec), vec![secret]].concat();
+    let users = |name: &str, line: &str| {
+        with(json!({"basicAuth": {"users": {"name": name}}}), secret(name, &json!({".htpasswd": line})))
+    };
+    let keys = |name: &str, key: &str| {
+        let auth = json!({"credentialRefs": [{"name": name}], "extractFrom": [{"headers": ["x-key"]}]});
+        with(json!({"apiKeyAuth": auth}), secret(name, &json!({"ann": key})))
+    };
+    assert_eq!(changes(&users("x", ANN), &users("y", ANN)), [""; 0]);
+    assert_eq!(changes(&keys("x", "one"), &keys("y", "one")), [""; 0]);
+    assert_eq!(changes(&users("x", ANN), &users("y", BOB)), ["Changed GET http://any-host/"]);
+    assert_eq!(changes(&keys("x", "one"), &keys("y", "two")), ["Changed GET http://any-host/"]);
+}
+
+fn heading(old: &[Value], new: &[Value]) -> String {
+    let text = Diff::between(&configuration(old), &configuration(new)).text(crate::render::Paint::PLAIN);
+    text.lines().next().unwrap_or_default().to_owned()
+}
+
+#[test]
+fn authorization_is_weakened_if_it_allows_a_request_that_it_denied() {
+    let from =
+        |action: &str, networks: &[&str]| json!({"action": action, "principal": {"clientCIDRs": networks}});
+    let team = |values: &[&str]| json!({"action": "Allow", "principal": {"headers": [{"name": "team", "values": values}]}});
+    let office = || from("Allow", &["10.0.0.0/16"]);
+    let methods = |methods: &[&str]| {
+        let mut rule = office();
+        rule["operation"] = json!({"methods": methods});
+        rule
+    };
+    let policy = |default: &str, rules: &[Value]| {
+        secured("a", json!({"authorization": {"defaultAction": default, "rules": rules}}))
+    };
+    let (weakened, changed) = ("Protection lost: authorization (weakened)", "Changed");
+    for (default, old, new, expected) in [
+        ("Deny", vec![office()], vec![from("Allow", &["10.0.0.0/15"])], weakened),
+        ("Deny", vec![office()], vec![from("Allow", &["10.0.0.0/16", "::/0"])], weakened),
+        ("Deny", vec![office()], vec![from("Allow", &["10.0.0.0/17"])], changed),
+        ("Deny", vec![office()], vec![from("Allow", &["10.0.0.0/17", "10.0.128.0/17"])], changed),
+        (
+            "Deny",
+            vec![office()],
+            vec![from("Allow", &["0.0.0.0/0", "::/0"])],
+            "Protection lost: denial by default",
+        ),
+        (
+            "Deny",
+            vec![from("Deny", &["10.0.1.0/24"]), office()],
+            vec![office(), from("Deny", &["10.0.1.0/24"])],
+            weakened,
+        ),
+        ("Allow", vec![from("Deny", &["10.0.0.0/16"])], vec![from("Deny", &["10.0.0.0/17"])], weakened),
+        ("Allow", vec![from("Deny", &["10.0.0.0/17"])], vec![from("Deny", &["10.0.0.0/16"])], changed),
+        ("Deny", vec![methods(&["GET"])], vec![methods(&["GET", "PUT"])], weakened),
+        ("Deny", vec![methods(&["GET", "PUT"])], vec![methods(&["GET"])], changed),
+        ("Deny", vec![office()], vec![office(), team(&["a"])], weakened),
+        ("Deny", vec![office(), team(&["a"])], vec![office()], changed),
+        ("Deny", vec![team(&["a", "b"])], vec![team(&["a"])], changed),
+    ] {
+        assert_eq!(heading(&policy(default, &old), &policy(default, &new)), expected, "{old:?} {new:?}");
+    }
+    let blocked = [from("Deny", &["10.0.1.0/24"]), office()];
+    assert_eq!(
+        heading(&policy("Deny", &blocked), &policy("Allow", &blocked)),
+        "Protection lost: denial by default"
+    );
+}
+
+#[test]
+fn authentication_is_weakened_by_checking_less_and_not_by_a_further_user() {
+    let site = |users: &str, pointer: &str, value: Value| {
+        let provider =
+            json!({"name": "p", "audiences": ["shop"], "remoteJWKS": {"uri": "https://keys.test/"}});
+        let mut spec = json!({
+            "basicAuth": {"users": {"name": "users"}},
+            "jwt": {"optional": false, "providers": [provider]},
+            "extAuth": {"failOpen": false, "http": {"backendRefs": [{"name": "b", "port": 80}]}},
+        });
+        *spec.pointer_mut(pointer).unwrap() = value;
+        [secured("a", spec), vec![secret("users", &json!({".htpasswd": users}))]].concat()
+    };
+    let old = site(ANN, "/jwt/optional", json!(false));
+    for (pointer, value) in [
+        ("/jwt/optional", json!(true)),
+        ("/jwt/providers/0/audiences", json!([])),
+        ("/extAuth/failOpen", json!(true)),
+        ("/basicAuth", Value::Null),
+    ] {
+        let new = site(ANN, pointer, value);
+        assert_eq!(
+            [heading(&old, &new), heading(&new, &old)],
+            ["Protection lost: authentication (weakened)", "Changed"],
+            "{pointer}"
+        );
+    }
+    assert_eq!(heading(&old, &site(&format!("{ANN}\n{BOB}"), "/jwt/optional", json!(false))), "Changed");
+}
+
+#[test]
+fn a_change_of_a_redacted_field_is_named_without_its_value() {
+    let header = |value: &str| {
+        let rule =
+            json!({"action": "Allow", "principal": {"headers": [{"name": "token", "values": [value]}]}});
+        secured("a", json!({"authorization": {"rules": [rule]}}))
+    };
+    let keys = |value: &str| {
+        let provider = json!({"name": "p", "remoteJWKS": {"uri": format!("https://keys.test/?{value}")}});
+        secured("a", json!({"jwt": {"providers": [provider]}}))
+    };
+    let script = |value: &str| {
+        let inline = format!("function envoy_on_request(handle) local key = '{value}' end");
+        let mut objects = secured("a", json!({"lua": [{"type": "Inline", "inline": inline}]}));
+        objects[1]["kind"] = json!("EnvoyExtensionPolicy");
+        objects
+    };
+    for ([old, new], expected) in [
+        (["one", "two"].map(header), "the headers or expressions of authorization rules"),
+        (["one", "two"].map(keys), "the keys of a JWT provider, or their URL"),
+        (["one", "two"].map(script), "the Lua script"),
+    ] {
+        let diff = Diff::between(&configuration(&old), &configuration(&new));
+        let Difference { old, new, .. } = &diff.changes[0].difference;
+        assert_eq!((old, new), (&vec![], &vec![Statement { aspect: "changed", value: expected.to_owned() }]));
+    }
+}
+
+#[test]
+fn backend_tls_is_weakened_without_verification() {
+    let site = |tls: Value| {
+        let mut route = route("r", &[], &[(prefix("/"), "a")]);
+        route["spec"]["rules"][0]["backendRefs"] =
+            json!([{"group": "gateway.envoyproxy.io", "kind": "Backend", "name": "e"}]);
+        let spec = json!({"endpoints": [{"fqdn": {"hostname": "e.test", "port": 443}}], "tls": tls});
+        [route, object("gateway.envoyproxy.io/v1alpha1", "Backend", "e", spec)]
+    };
+    let (verified, unverified) = (
+        site(json!({"wellKnownCACertificates": "System", "sni": "e.test"})),
+        site(json!({"insecureSkipVerify": true})),
+    );
+    assert_eq!(
+        [heading(&verified, &unverified), heading(&unverified, &verified)],
+        ["Protection lost: backend TLS (weakened)", "Changed"]
+    );
 }
 
 #[test]

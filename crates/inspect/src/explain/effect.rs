@@ -2,17 +2,24 @@
 //!
 //! It leaves out the names and order of Gateways, routes and policies.
 
-use std::collections::BTreeSet;
+mod authorization;
+mod references;
+mod settings;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portcullis_model::{
-    Action, AuthorizationAction, ClientMode, ClientNetworks, ClientOptions, FailureReason, Filter, Listener,
-    ListenerFilters, Model, Origin, Protection, ProtectionKind, Reason, Rule, WeightedBackend,
+    Action, AuthorizationAction, AuthorizationRules, ClientMode, FailureReason, Filter, JwksSource,
+    JwtProvider, Listener, ListenerFilters, Model, Origin, Protection, ProtectionKind, Reason, Rule, Trust,
+    UpstreamName, UpstreamProtocol, WeightedBackend,
 };
-use serde_json::Value;
 
 use super::explanation::{BackendView, EndpointView, Explanation, FilterView, Object, Outcome, Tls};
 use super::{PolicyView, guards, text};
+pub(crate) use authorization::other_conditions;
+pub(crate) use references::{Anonymized, Reference};
+pub(crate) use settings::ResolvedSettings;
 
 /// One statement about a request, such as its backends.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,26 +44,34 @@ pub(crate) struct Effect {
     pub(crate) facts: BTreeSet<Fact>,
     /// The policy that each fact comes from, if any.
     pub(crate) authors: Vec<(Fact, Origin)>,
+    /// The facts that name objects.
+    pub(crate) anonymized: BTreeMap<Fact, Anonymized>,
     /// The kinds of protection that it must pass. Those of a kind can replace each other.
     pub(crate) protections: BTreeSet<&'static str>,
     /// Whether it can reach a backend, or get the content of a direct response.
     pub(crate) is_allowed: bool,
     pub(crate) winner: Option<Winner>,
     pub(crate) rule: Option<Arc<Rule>>,
+    /// The sets of rules that must all allow it, normalized.
+    pub(crate) authorization: Vec<AuthorizationRules>,
+    /// Whether it can reach a backend over TLS whose certificate is not verified.
+    pub(crate) has_unverified_backend: bool,
+    resolved: ResolvedSettings,
 }
 
 /// The protection of a rule that responds with an error. Any other protection replaces it.
 pub(crate) const DENIAL: &str = "denial";
 /// A stronger form of [`AUTHORIZATION`], which can be lost while that stays.
 pub(crate) const DENIAL_BY_DEFAULT: &str = "denial by default";
+pub(crate) const BACKEND_TLS: &str = "backend TLS";
 const CLIENT_CERTIFICATE: &str = "client certificate";
-const AUTHENTICATION: &str = "authentication";
+pub(crate) const AUTHENTICATION: &str = "authentication";
 pub(crate) const AUTHORIZATION: &str = "authorization";
 
 impl Effect {
     /// The effect of a request that `model` has explained.
-    pub(crate) fn of_request(explanation: &Explanation, model: &Model) -> Effect {
-        let mut effect = Effect::default();
+    pub(crate) fn of_request(explanation: &Explanation, model: &Model, resolved: ResolvedSettings) -> Effect {
+        let mut effect = Effect { resolved, ..Effect::default() };
         if explanation.outcome == Outcome::Reject {
             return effect;
         }
@@ -67,8 +82,7 @@ impl Effect {
                     .status
                     .is_some_and(|status| status < 400 && explanation.grpc_status.is_none()));
         effect.add_certificate(explanation.tls.as_ref());
-        effect.add_policies(&explanation.policies);
-        effect.add_filters(explanation.listener_filters.iter().chain(&explanation.filters), "");
+        effect.add_filters(explanation);
         text::timeouts(explanation).for_each(|timeout| effect.add("timeout", timeout));
         explanation.retry.iter().for_each(|retry| effect.add("retries", text::retry(retry)));
         effect.add_backends(explanation);
@@ -79,8 +93,9 @@ impl Effect {
         }
         if let (Some((listener, rule)), Some(matched)) = (&explanation.served_by, &explanation.matched) {
             effect.add_protections(listener, rule);
-            effect.add_settings(listener, rule);
-            effect.add_backend_tls(rule.backends(), model);
+            effect.add_listener_settings(listener);
+            effect.add_rule_settings(rule, model);
+            effect.add_backend_connections(rule.backends(), model);
             let listener_host = explanation.listener.as_ref().and_then(|listener| listener.hostname.clone());
             let matched =
                 super::MatchView { hostname: matched.hostname.clone().or(listener_host), ..matched.clone() };
@@ -91,6 +106,10 @@ impl Effect {
             });
             effect.rule = Some(Arc::clone(rule));
         }
+        effect.add_policies(&explanation.policies);
+        if resolved.rule && effect.rule.as_deref().is_some_and(is_not_found) {
+            effect.facts.clear();
+        }
         effect
     }
 
@@ -98,39 +117,22 @@ impl Effect {
         self.facts.insert(Fact { aspect, value });
     }
 
-    /// The settings that no policy lists, since they come from TLS options, Ingresses or their ConfigMap.
-    fn add_settings(&mut self, listener: &Listener, rule: &Rule) {
-        if listener.client.effective_policy.is_none() && *listener.client != ClientOptions::default() {
-            self.add_fields("listener", "", &serde_json::to_value(&*listener.client).unwrap_or_default());
+    fn add_naming(&mut self, fact: Fact, anonymized: Anonymized) {
+        if !anonymized.references.is_empty() {
+            self.anonymized.insert(fact.clone(), anonymized);
         }
-        if let Some(tls) = listener.protocol.tls() {
-            self.add_fields("TLS option", "", &serde_json::to_value(&tls.options).unwrap_or_default());
-        }
-        let lists = rule
-            .filters
-            .iter()
-            .filter_map(|filter| if let Filter::AddressFilter(list) = filter { Some(list) } else { None });
-        for (index, entry) in lists.flat_map(|list| list.rules.iter().enumerate()) {
-            let networks: Vec<String> = entry
-                .client_networks
-                .iter()
-                .flat_map(ClientNetworks::as_slice)
-                .map(ToString::to_string)
-                .collect();
-            let verb = if entry.action == AuthorizationAction::Allow { "allows" } else { "denies" };
-            let clients = if networks.is_empty() { "all others".to_owned() } else { networks.join(", ") };
-            self.add("addresses", format!("rule {index} {verb} {clients}"));
-        }
+        self.facts.insert(fact);
     }
 
-    /// A fact for each field that is no object.
-    fn add_fields(&mut self, aspect: &'static str, path: &str, value: &Value) {
-        match value.as_object() {
-            Some(fields) => fields
-                .iter()
-                .for_each(|(name, value)| self.add_fields(aspect, &format!("{path}.{name}"), value)),
-            None => self.add(aspect, format!("{}: {value}", path.trim_start_matches('.'))),
-        }
+    /// Adds a fact that may name these objects.
+    fn add_about(
+        &mut self,
+        aspect: &'static str,
+        value: String,
+        objects: impl IntoIterator<Item = (String, Reference)>,
+    ) {
+        let anonymized = Anonymized::of_text(&value, objects);
+        self.add_naming(Fact { aspect, value }, anonymized);
     }
 
     pub(super) fn add_certificate(&mut self, tls: Option<&Tls>) {
@@ -144,20 +146,59 @@ impl Effect {
         }
     }
 
+    /// The policy of a field that is compared as resolved becomes the author of the facts that have been added for that.
     pub(super) fn add_policies(&mut self, policies: &[PolicyView]) {
-        for (policy, path, value) in policies.iter().flat_map(PolicyView::fields) {
-            let fact = Fact { aspect: "policy", value: format!("{} {path}: {value}", policy.kind) };
-            self.authors.push((fact.clone(), policy.clone()));
-            self.facts.insert(fact);
+        for view in policies {
+            for field @ (policy, path, value) in view.fields() {
+                if let Some(aspect) = self.resolved.aspect_of(policy, path) {
+                    let facts = self.facts.iter().filter(|fact| fact.aspect == aspect);
+                    self.authors.extend(facts.map(|fact| (fact.clone(), policy.clone())));
+                    continue;
+                }
+                let fact = Fact { aspect: "policy", value: format!("{} {path}: {value}", policy.kind) };
+                self.authors.push((fact.clone(), policy.clone()));
+                if fact.value.contains("name") {
+                    self.add_naming(fact, Anonymized::of_field(view, field));
+                } else {
+                    self.facts.insert(fact);
+                }
+            }
         }
     }
 
-    /// A rewrite shows in the request that the backend gets, and a redirect in the result.
-    fn add_filters<'v>(&mut self, filters: impl Iterator<Item = &'v FilterView>, suffix: &str) {
-        let is_shown = |view: &&FilterView| {
-            !matches!(view, FilterView::UrlRewrite { .. } | FilterView::RequestRedirect { .. })
+    fn add_filters(&mut self, explanation: &Explanation) {
+        let (mut request, mut response) = (Vec::new(), Vec::new());
+        for view in explanation.listener_filters.iter().chain(&explanation.filters) {
+            match view {
+                FilterView::RequestHeaderModifier(headers) => request.push(headers),
+                FilterView::ResponseHeaderModifier(headers) => response.push(headers),
+                _ => self.add_filter(view, explanation, None),
+            }
+        }
+        self.add_headers("request header", request.into_iter(), explanation.request.scheme);
+        self.add_headers("response header", response.into_iter(), explanation.request.scheme);
+    }
+
+    fn add_filter(&mut self, view: &FilterView, explanation: &Explanation, backend: Option<&BackendView>) {
+        let (aspect, service) = match view {
+            // A rewrite shows in the request that the backend gets, and a redirect in the result.
+            FilterView::UrlRewrite { .. } | FilterView::RequestRedirect { .. } => return,
+            FilterView::Authorization { .. } | FilterView::Compression { .. } if self.resolved.rule => return,
+            FilterView::BasicAuth { .. } if self.resolved.rule => ("authentication", None),
+            // Its name is that of its policy.
+            FilterView::Lua { .. } => return self.add("filter", "runs a Lua script".to_owned()),
+            FilterView::BodyLimit { .. } => ("body limit", None),
+            FilterView::RequestMirror { object, port, .. }
+            | FilterView::ExternalAuth { object, port, .. } => ("filter", Some(named(object, *port))),
+            _ => ("filter", None),
         };
-        filters.filter(is_shown).for_each(|view| self.add("filter", format!("{view}{suffix}")));
+        let secrets = explanation.served_by.iter().flat_map(|(_, rule)| secrets(rule));
+        let secrets =
+            secrets.map(|secret| (secret.to_string(), Reference { object: secret.clone(), port: None }));
+        let value =
+            backend.map_or_else(|| view.to_string(), |backend| format!("{view}, for {}", backend.object));
+        let backend = backend.map(|backend| named(&backend.object, backend.port));
+        self.add_about(aspect, value, service.into_iter().chain(secrets).chain(backend));
     }
 
     fn add_backends(&mut self, explanation: &Explanation) {
@@ -165,7 +206,7 @@ impl Effect {
         for backend in explanation.backends.iter().filter(|backend| backend.weight > 0) {
             let BackendView { object, port, fallback, share, endpoints, reason, .. } = backend;
             self.add_backend((object, *port), (!fallback).then_some(*share), endpoints, *reason);
-            self.add_filters(backend.filters.iter(), &format!(", for {object}"));
+            backend.filters.iter().for_each(|view| self.add_filter(view, explanation, Some(backend)));
             let (host, path) = (backend.host.split(':').next(), backend.path.split('?').next());
             if (host, path) != (Some(&request.host), Some(&request.path)) {
                 self.add("rewrite", format!("{}{}", backend.host, backend.path));
@@ -183,31 +224,45 @@ impl Effect {
     ) {
         let share =
             share.map_or_else(|| "fallback".to_owned(), |share| format!("{}%", (share * 1e4).round() / 1e4));
-        let port = port.map(|port| format!(":{port}")).unwrap_or_default();
+        let suffix = port.map(|port| format!(":{port}")).unwrap_or_default();
         let addresses: Vec<&str> = endpoints.iter().map(|endpoint| endpoint.address.as_str()).collect();
         let note = match reason.filter(|reason| *reason != Reason::NoEndpoint.as_str()) {
             Some(reason) => format!(", which fails ({reason})"),
             None if addresses.is_empty() => String::new(),
             None => format!(" at {}", addresses.join(", ")),
         };
-        self.add("backend", format!("{share} {object}{port}{note}"));
+        self.add_about("backend", format!("{share} {object}{suffix}{note}"), [named(object, port)]);
     }
 
-    pub(super) fn add_backend_tls(&mut self, backends: &[WeightedBackend], model: &Model) {
+    pub(super) fn add_backend_connections(&mut self, backends: &[WeightedBackend], model: &Model) {
         let serving = backends.iter().filter(|backend| backend.weight > 0);
         let clusters = serving.filter_map(|backend| Some((backend, model.clusters.get(backend.cluster()?)?)));
         let mut has_tls = Vec::new();
         for (backend, cluster) in clusters {
             has_tls.push(cluster.tls.is_some());
+            let object = Object::of(&backend.origin);
+            if cluster.key.protocol == UpstreamProtocol::Http2 {
+                self.add_about(
+                    "backend protocol",
+                    format!("HTTP/2 to {object}"),
+                    [named(&object, backend.port)],
+                );
+            }
             if let Some(tls) = &cluster.tls {
-                let fact =
-                    Fact { aspect: "backend TLS", value: format!("to {}", Object::of(&backend.origin)) };
-                self.authors.push((fact.clone(), tls.origin.clone()));
-                self.facts.insert(fact);
+                let name = if let UpstreamName::Given(name) = &tls.server_name {
+                    format!(" as {}", name.as_str())
+                } else {
+                    String::new()
+                };
+                let is_unverified = tls.trust == Trust::Unchecked;
+                let value = format!("to {object}{name}{}", if is_unverified { ", not verified" } else { "" });
+                self.has_unverified_backend |= is_unverified;
+                self.authors.push((Fact { aspect: BACKEND_TLS, value: value.clone() }, tls.origin.clone()));
+                self.add_about(BACKEND_TLS, value, [named(&object, backend.port)]);
             }
         }
         if !has_tls.is_empty() && !has_tls.contains(&false) {
-            self.protections.insert("backend TLS");
+            self.protections.insert(BACKEND_TLS);
         }
     }
 
@@ -232,7 +287,7 @@ impl Effect {
         self.protections.extend(is_denied.then_some(DENIAL));
         for filter in listener.filter_chain(rule, None).rule {
             self.protections.extend(protection(filter, rule));
-            if matches!(filter, Filter::Authorization(rules) | Filter::AddressFilter(rules) if rules.default_action == AuthorizationAction::Deny)
+            if matches!(filter, Filter::Authorization(rules) | Filter::AddressFilter(rules) if authorization::default_action(rules) == AuthorizationAction::Deny)
             {
                 self.protections.insert(DENIAL_BY_DEFAULT);
             }
@@ -240,7 +295,32 @@ impl Effect {
     }
 }
 
-fn protection(filter: &Filter, rule: &Rule) -> Option<&'static str> {
+fn named(object: &Object, port: Option<u16>) -> (String, Reference) {
+    (object.to_string(), Reference { object: object.origin(), port })
+}
+
+/// The Secrets that the views of a rule's filters name.
+fn secrets(rule: &Rule) -> impl Iterator<Item = &Origin> {
+    let of_backends = rule.backends().iter().flat_map(|backend| &backend.filters);
+    rule.filters.iter().chain(of_backends).filter_map(|filter| match filter {
+        Filter::BasicAuth(filter) => Some(&filter.secret),
+        Filter::Credential(filter) => Some(&filter.secret),
+        Filter::ClientCertificate(filter) => Some(&filter.secret),
+        _ => None,
+    })
+}
+
+/// Whether it responds as the proxy does without a rule. Each host of an Ingress has such a rule, which `convert` may keep.
+fn is_not_found(rule: &Rule) -> bool {
+    match &rule.action {
+        Action::Fail(failure) => failure.reason == FailureReason::NoRule,
+        Action::Respond(response) => response.status == Some(404) && response.body.is_none(),
+        Action::Forward(_) | Action::Redirect(_) => false,
+    }
+}
+
+/// The kind of protection that a filter of a rule is.
+pub(crate) fn protection(filter: &Filter, rule: &Rule) -> Option<&'static str> {
     let is_guard = !guards::origins(filter, rule).is_empty();
     match (filter, filter.kind().protection()?) {
         (Filter::Authorization(_) | Filter::AddressFilter(_), _) => is_guard.then_some(AUTHORIZATION),
@@ -278,6 +358,30 @@ pub(crate) fn hidden_difference(old: &Rule, new: &Rule, has_real_secrets: bool) 
         }
         (Filter::ApiKeyAuth(old), Filter::ApiKeyAuth(new)) => {
             (old.keys != new.keys).then_some("the API keys")
+        }
+        (Filter::Authorization(old), Filter::Authorization(new)) => {
+            let [old, new] = [old, new].map(|all| {
+                let conditions = all.rules.iter().map(|rule| (&rule.headers, &rule.cel));
+                conditions.filter(|(headers, cel)| !headers.is_empty() || cel.is_some()).collect::<Vec<_>>()
+            });
+            (old != new).then_some("the headers or expressions of authorization rules")
+        }
+        (Filter::Lua(old), Filter::Lua(new)) if has_real_secrets => {
+            ((&old.source, &old.context) != (&new.source, &new.context)).then_some("the Lua script")
+        }
+        (Filter::Jwt(old), Filter::Jwt(new)) if has_real_secrets => {
+            let differs = |(old, new): (&JwtProvider, &JwtProvider)| match (&old.jwks, &new.jwks) {
+                (JwksSource::Local(old), JwksSource::Local(new)) => old != new,
+                (JwksSource::Remote(old), JwksSource::Remote(new)) => {
+                    (&old.authority, &old.target) != (&new.authority, &new.target)
+                }
+                _ => false,
+            };
+            old.providers
+                .iter()
+                .zip(&new.providers)
+                .any(differs)
+                .then_some("the keys of a JWT provider, or their URL")
         }
         (Filter::Directives(old), Filter::Directives(new)) => (old != new).then_some("the directives"),
         _ => None,

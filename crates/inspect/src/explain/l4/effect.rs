@@ -21,7 +21,8 @@ impl Effect {
         effect.add_certificate(tls.as_ref());
         effect.add_policies(policies);
         effect.add_client_validation(listener);
-        effect.add_backend_tls(&route.backends, model);
+        effect.add_backend_connections(&route.backends, model);
+        route.authorization.iter().for_each(|rules| effect.add_authorization(rules));
         effect.protections.extend(
             route.authorization.iter().filter(|rules| rules.restricts_access()).map(|_| AUTHORIZATION),
         );

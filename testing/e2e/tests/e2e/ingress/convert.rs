@@ -129,6 +129,53 @@ fn converted_routes_respond_to_random_requests_as_their_ingresses_do() {
 }
 
 #[test]
+fn diff_shows_only_what_a_conversion_really_changes() {
+    let mut ingresses = ingress_class(&[]);
+    for (name, annotations) in [
+        ("a", &BASIC_AUTH[..]),
+        ("b", &[("allowlist-source-range", "10.0.0.0/8"), ("upstream-vhost", "inner.test")]),
+        (
+            "c",
+            &[
+                ("denylist-source-range", "10.0.0.0/8"),
+                ("load-balance", "ewma"),
+                ("proxy-connect-timeout", "3"),
+            ],
+        ),
+        ("d", &[("permanent-redirect", "https://new.test$request_uri")]),
+        ("e", &[("proxy-read-timeout", "600")]),
+    ] {
+        ingresses += &ingress(name, annotations, &[&format!("Prefix {name}.test/a one")]);
+    }
+    let shared = http_gateway(80) + &backends();
+    let old = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+    fs::write(&old, shared.clone() + &ingresses).unwrap();
+    let routes = run(&["convert"], &(shared.clone() + &ingresses)).1;
+    let (code, output, _) = run(&["diff", old.path().to_str().unwrap()], &(shared + &routes));
+    let lines: Vec<&str> = output.lines().filter(|line| !line.starts_with("      ")).collect();
+    let expected = "\
+Changed
+  - body limit: 413 for a body of more than 1048576 bytes
+  - request header: set x-forwarded-for: $remote_addr
+  - request header: set x-forwarded-host: $http_host
+  - request header: set x-real-ip: $remote_addr
+  - retries: up to 2, on connection failure, refused stream; base backoff 25ms
+  - timeout: 60s without data
+  + request header: remove x-forwarded-host
+  + request header: remove x-real-ip
+    host a.test, path prefix /a
+    host b.test, path prefix /a
+    host c.test, path prefix /a
+
+Changed
+    (as in the first change: body limit, request header, retries)
+    host e.test, path prefix /a
+
+Matches: 4 changed.";
+    assert_eq!((code, lines.join("\n").as_str()), (Some(0), expected));
+}
+
+#[test]
 fn a_host_with_a_protection_that_cannot_be_expressed_gets_no_route() {
     let of_gateway = policy("SecurityPolicy", "Gateway", "web", "authorization: {defaultAction: Deny}");
     for (annotations, others, reason) in [
