@@ -219,7 +219,7 @@ impl Overview {
     pub fn explain(&self, query: &Query) -> Report {
         let Configuration { snapshot, explainer, .. } = &*self.configuration;
         let mesh = Mesh { store: &snapshot.store, sources: &snapshot.sources, model: explainer.model() };
-        if let Some(report) = query.explain_call(mesh) {
+        if let Some(report) = query.explain_call(mesh, self.live.as_ref()) {
             return report;
         }
         let query = query.with_proxy_offset(self.port_offset, explainer.model());

@@ -45,7 +45,7 @@ impl Query {
     pub fn explain(&self, offline: &Offline, admin: Option<SocketAddr>) -> Result<Report, FatalError> {
         let live = admin.map(admin::fetch).transpose()?;
         let resolved = offline.resolver.resolved();
-        if let Some(report) = self.explain_call(offline.mesh()) {
+        if let Some(report) = self.explain_call(offline.mesh(), live.as_ref()) {
             return Ok(report);
         }
         let port_offset = live.as_ref().and_then(|live| live.port_offset).map_or(0, NonZeroU16::get);
@@ -64,13 +64,14 @@ impl Query {
     }
 
     /// `None` unless it has a client.
-    pub(crate) fn explain_call(&self, mesh: Mesh<'_>) -> Option<Report> {
-        Some(Report(match self {
+    pub(crate) fn explain_call(&self, mesh: Mesh<'_>, live: Option<&EndpointsReport>) -> Option<Report> {
+        let layer = match self {
             Query::Request(query) => {
                 Layer::Http(Box::new(mesh.request(query.client.as_ref()?, query, Detail::Alternatives)))
             }
             Query::Connection(query) => Layer::L4(Box::new(mesh.connection(query.client.as_ref()?, query))),
-        }))
+        };
+        Some(self.report(layer, live))
     }
 
     /// This query with the port offset of a running proxy, unless it has one already. A port that clients cannot use, but
@@ -116,20 +117,23 @@ impl Query {
     /// Traces the traffic through tables that are kept, with the endpoint states of a running proxy if there is one. It
     /// does not list the routes of listeners that are not served.
     pub fn explain_with(&self, explainer: &Explainer, live: Option<&EndpointsReport>) -> Report {
-        Report(match self {
-            Query::Request(query) => {
-                let mut explanation = explainer.explain(query);
-                live.iter().for_each(|report| explanation.overlay_endpoints(report));
-                Layer::Http(Box::new(explanation))
+        let layer = match self {
+            Query::Request(query) => Layer::Http(Box::new(explainer.explain(query))),
+            Query::Connection(query) => Layer::L4(Box::new(l4::explain(explainer.model(), query))),
+        };
+        self.report(layer, live)
+    }
+
+    /// The report of this query's explanation, with the endpoint states of a running proxy if there is one.
+    fn report(&self, mut layer: Layer, live: Option<&EndpointsReport>) -> Report {
+        match (self, &mut layer, live) {
+            (_, Layer::Http(explanation), Some(live)) => explanation.overlay_endpoints(live),
+            (Query::Connection(query), Layer::L4(explanation), Some(live)) => {
+                admin::overlay(live, query.transport_name(), explanation.endpoints());
             }
-            Query::Connection(query) => {
-                let mut explanation = l4::explain(explainer.model(), query);
-                live.iter().for_each(|report| {
-                    admin::overlay(report, query.transport_name(), explanation.endpoints());
-                });
-                Layer::L4(Box::new(explanation))
-            }
-        })
+            _ => {}
+        }
+        Report(layer)
     }
 }
 

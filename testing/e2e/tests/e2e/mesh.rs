@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use portcullis_e2e::{program, transcript};
+use portcullis_e2e::{echo, program, transcript};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -110,4 +110,30 @@ fn the_client_selects_the_group_of_routes_or_is_not_intercepted() {
     }
     let (_, output) = portcullis(&folder, "explain http://cart.shop/ --mesh --from .");
     assert!(output.contains("no listener is bound to port 80"), "a frontend is no Gateway's port: {output}");
+}
+
+#[test]
+fn a_call_is_explained_with_the_live_states_of_endpoints() {
+    let folder = folder();
+    fs::write(folder.path().join("others.yaml"), OTHER_CLIENTS).unwrap();
+    let backend = |name: &str, port: u16, address: &str| {
+        let endpoint = json!({"address": address, "state": "ready", "used": false, "ejectedForSeconds": 17});
+        json!({"kind": "Service", "namespace": "shop", "name": name, "port": port, "protocol": "TCP", "endpoints": [endpoint]})
+    };
+    let report =
+        json!({"backends": [backend("cart", 80, "10.1.0.5:8080"), backend("db", 5432, "10.1.0.7:8080")]});
+    let admin = echo::spawn(move |_| echo::response(200, "", &report.to_string()));
+    for url in ["http://cart.shop/", "tcp://db.shop:5432"] {
+        let (code, output) = portcullis(
+            &folder,
+            &format!("explain {url} --client web --from . --admin 127.0.0.1:{admin} -o json"),
+        );
+        let got: Value = serde_json::from_str(&output).unwrap();
+        let endpoint = &got["backends"][0]["endpoints"][0];
+        assert_eq!(
+            json!([code, endpoint["used"], endpoint["ejectedForSeconds"]]),
+            json!([0, false, 17]),
+            "{url}"
+        );
+    }
 }
