@@ -60,6 +60,7 @@ pub mod route;
 mod schema;
 pub mod secret;
 pub mod security_policy;
+pub mod service;
 pub mod session_persistence;
 pub mod spelling;
 pub mod status;

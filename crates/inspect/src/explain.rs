@@ -43,6 +43,7 @@ pub(crate) use effect::{
     ResolvedSettings, Winner, hidden_difference, other_conditions, protection,
 };
 pub use explainer::Explainer;
+pub(crate) use explainer::gateway_ports;
 use explanation::Rejection;
 pub use explanation::{
     BackendView, CertificateView, Change, CorsView, EndpointView, Explanation, FilterView, HeadersView,
@@ -52,7 +53,7 @@ pub use explanation::{
 pub(crate) use guards::of as guards_of;
 pub use l4::ConnectionQuery;
 use listeners::PortTables;
-pub(crate) use mesh::{Mesh, model_of as model_of_frontend};
+pub(crate) use mesh::{Mesh, listeners_for, model_of as model_of_frontend};
 pub use mesh::{MeshView, RouteGroup};
 pub use query::{QueryError, RequestQuery};
 pub use report::{Query, Report};

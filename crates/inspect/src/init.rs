@@ -24,6 +24,7 @@ use local_ca::LocalCa;
 pub use next_steps::NextSteps;
 pub use pem_files::PemFiles;
 use pem_files::PemIdentity;
+pub use placement::Destination;
 use placement::Placement;
 pub use secrets::{Credentials, PasswordHash, credential_secret};
 
@@ -80,20 +81,23 @@ pub struct AcmeSettings {
 }
 
 impl Site {
-    /// The HTTP and HTTPS ports of the sites in a folder, for a further one to share.
-    pub fn ports_in(directory: &Path) -> (Option<u16>, Option<u16>) {
-        placement::ports(directory)
-    }
-
     /// Writes the site's files to a new or empty directory. If that has a Gateway already, they go to a new directory in it.
     ///
     /// # Errors
     /// If a setting or PEM file is unusable, the directory has other files, the site conflicts with another, or writing
     /// fails. Nothing is left behind then.
     pub fn write<'a>(&'a self, directory: &Path) -> Result<NextSteps<'a>, FatalError> {
+        self.write_to(&Destination::read(directory))
+    }
+
+    /// As [`Self::write`], for a directory that has been read already.
+    ///
+    /// # Errors
+    /// Those of [`Self::write`].
+    pub fn write_to<'a>(&'a self, destination: &Destination) -> Result<NextSteps<'a>, FatalError> {
         self.check_hosts()?;
         self.check_ports()?;
-        let place = Placement::find(directory, self)?;
+        let place = Placement::find(destination, self)?;
         let mut files = vec![
             NewFile::public(
                 "gateway.yaml",
@@ -111,7 +115,7 @@ impl Site {
             .then(|| LocalCa::find(&place, self, now))
             .flatten();
         files.extend(self.certificate_files(&place, known_ca.as_ref().map(|(_, leaf)| leaf), now)?);
-        let warnings = place.check(&files)?;
+        let warnings = place.check(&files, destination.objects())?;
         folder::write(&place.directory, &files)?;
         Ok(NextSteps::new(self, &place, known_ca.as_ref().map(|(path, _)| path.as_path()), files, warnings))
     }

@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
 use foldhash::quality::FixedState;
+use portcullis_api::service::cluster_ips;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
     BindAddress, HostPattern, L4Route, Listener, ListenerFilters, ListenerId, ListenerProtocol, Origin, Port,
@@ -71,9 +72,7 @@ impl FrontendsOf {
     /// Its cluster IPs, or else one of the discard-only block (RFC 6666), which tells it from other Services.
     fn addresses(&self, view: &View<'_>) -> BTreeSet<IpAddr> {
         let service = view.service(&self.service);
-        let specs = service.iter().flat_map(|service| &service.spec);
-        let written = specs.flat_map(|spec| spec.cluster_ips.iter().flatten().chain(&spec.cluster_ip));
-        let addresses: BTreeSet<IpAddr> = written.filter_map(|text| text.parse().ok()).collect();
+        let addresses: BTreeSet<IpAddr> = service.iter().flat_map(|service| cluster_ips(service)).collect();
         if !addresses.is_empty() {
             return addresses;
         }

@@ -5,11 +5,11 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
 use portcullis_api::Kind;
-use portcullis_model::{BindAddress, HostPattern, Listener, Model, Origin, Port, Transport};
+use portcullis_model::{BindAddress, HostPattern, Model, Origin, Port, Transport};
 use portcullis_resolve::mesh_fleet;
 
 use super::{Both, Configuration, Side};
-use crate::explain::{Mesh, model_of_frontend};
+use crate::explain::{Mesh, gateway_ports, listeners_for, model_of_frontend};
 
 /// A port of a Gateway or Service.
 pub(super) struct Entry {
@@ -67,11 +67,9 @@ pub(super) fn paired(configurations: Both<&Configuration>) -> Vec<Entry> {
 
 /// HTTP/3 serves the same rules as TCP, and a Gateway is the same at all of its addresses.
 fn bound_ports(model: &Model) -> ByNumber<'_> {
-    let fleets = model.fleets.iter().filter(|(fleet, _)| **fleet != mesh_fleet());
-    let all = model.ports.iter().chain(fleets.flat_map(|(_, ports)| ports.iter()));
     let mut by_number = ByNumber::new();
-    for (address, port) in
-        all.filter(|(address, port)| !(address.transport == Transport::Udp && port.serves_http3()))
+    for (address, port) in gateway_ports(model)
+        .filter(|(address, port)| !(address.transport == Transport::Udp && port.serves_http3()))
     {
         let gateways: BTreeSet<&Origin> =
             port.listeners.iter().map(|listener| &listener.id.gateway).collect();
@@ -119,25 +117,21 @@ fn hostnames(port: &Port) -> BTreeSet<&HostPattern> {
 
 /// For each port of a Service with routes, an entry for each client that may differ from the others.
 fn frontends(models: Both<&Model>, meshes: Both<Mesh<'_>>) -> Vec<Entry> {
-    type Groups<'m> = BTreeMap<(&'m Origin, u16), BTreeMap<&'m HostPattern, &'m Arc<Listener>>>;
-    let groups: Both<Groups<'_>> = models.map(|model| {
+    let frontends: Both<BTreeMap<(&Origin, u16), &Port>> = models.map(|model| {
         let ports = model.fleets.get(&mesh_fleet()).into_iter().flat_map(|ports| ports.values());
-        let mut groups = Groups::new();
-        for listener in ports.flat_map(|port| &port.listeners) {
-            groups
-                .entry((&listener.id.owner, listener.port))
-                .or_default()
-                .insert(&listener.hostname, listener);
-        }
-        groups
+        let by_service = ports.filter_map(|port| {
+            let listener = port.listeners.iter().next()?;
+            Some(((&listener.id.owner, listener.port), &**port))
+        });
+        by_service.collect()
     });
     let namespaces = meshes.sides().into_iter().flat_map(|(_, mesh)| mesh.store.list(Kind::Namespace));
     let namespaces: BTreeSet<String> = namespaces.map(|namespace| namespace.key().name.to_string()).collect();
     let mut entries = Vec::new();
-    for key @ (service, port) in groups.old.keys().chain(groups.new.keys()).collect::<BTreeSet<_>>() {
+    for key @ (service, port) in frontends.old.keys().chain(frontends.new.keys()).collect::<BTreeSet<_>>() {
         let listener = |side: Side, client: &str| {
-            let groups = groups.get(side).get(key).filter(|_| meshes.get(side).is_enrolled(client))?;
-            groups.get(&HostPattern::parse(client)).or_else(|| groups.get(&HostPattern::Any)).copied()
+            let frontend = frontends.get(side).get(key).filter(|_| meshes.get(side).is_enrolled(client))?;
+            listeners_for(frontend, client).0
         };
         let mut seen = BTreeSet::new();
         for client in &namespaces {

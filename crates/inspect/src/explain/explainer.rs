@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
-use portcullis_model::{Model, Origin, Port, Reason, Transport};
+use portcullis_model::{BindAddress, Model, Origin, Port, Reason, Transport};
 use portcullis_resolve::mesh_fleet;
 
 use super::explanation::{Explanation, Rejection};
@@ -42,17 +42,23 @@ impl BoundPort {
     }
 }
 
+/// The ports of a model and of its Gateways' fleets, without those of the mesh.
+pub(crate) fn gateway_ports(model: &Model) -> impl Iterator<Item = (&BindAddress, &Arc<Port>)> {
+    let fleets = model.fleets.iter().filter(|(fleet, _)| **fleet != mesh_fleet());
+    model.ports.iter().chain(fleets.flat_map(|(_, ports)| ports.iter()))
+}
+
 impl Explainer {
     /// Prepares for a model, with whose parts it shares memory.
     pub fn new(model: &Model) -> Explainer {
-        let fleets = model.fleets.iter().filter(|(fleet, _)| **fleet != mesh_fleet());
-        let ports = model.ports.iter().chain(fleets.flat_map(|(_, ports)| ports.iter()));
         let ports =
-            ports.filter(|(bind, _)| bind.transport == Transport::Tcp).map(|(bind, port)| BoundPort {
-                address: SocketAddr::new(bind.ip, bind.port),
-                port: Arc::clone(port),
-                gateways: port.listeners.iter().map(|listener| listener.id.gateway.clone()).collect(),
-                tables: OnceLock::new(),
+            gateway_ports(model).filter(|(bind, _)| bind.transport == Transport::Tcp).map(|(bind, port)| {
+                BoundPort {
+                    address: SocketAddr::new(bind.ip, bind.port),
+                    port: Arc::clone(port),
+                    gateways: port.listeners.iter().map(|listener| listener.id.gateway.clone()).collect(),
+                    tables: OnceLock::new(),
+                }
             });
         Explainer { model: model.clone(), ports: ports.collect() }
     }

@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
 use portcullis_api::k8s_openapi::api::core::v1::Service;
+use portcullis_api::service::cluster_ips;
 use portcullis_api::{FieldPath, Kind, Object as StoredObject, ObjectKey};
 use portcullis_files::SourceMap;
 use portcullis_model::{
@@ -128,23 +129,22 @@ impl<'a> Mesh<'a> {
             namespace: key.namespace.to_string(),
             name: key.name.to_string(),
         };
-        let frontend = self.frontend(&service, port);
-        let with_host =
-            |hostname: HostPattern| frontend?.listeners.iter().find(|listener| listener.hostname == hostname);
-        let (consumer, producer) = (with_host(HostPattern::parse(client)), with_host(HostPattern::Any));
-        let listener = match consumer.or(producer) {
+        let listeners = self.frontend(&service, port).map(|frontend| listeners_for(frontend, client));
+        let (serving, replaced) = listeners.unwrap_or_default();
+        let listener = match serving {
             _ if transport == Transport::Udp => Err("the mesh does not intercept UDP".to_owned()),
             _ if !self.is_enrolled(client) => {
                 Err(format!("namespace {client} lacks the label {MESH_LABEL}=enabled"))
             }
             None if !self.model.fleets.contains_key(&mesh_fleet()) => Err("the mesh is off".to_owned()),
             None => Err(format!("the port has no route for namespace {client}")),
-            Some(listener) => Ok(&**listener),
+            Some(listener) => Ok(listener),
         };
-        let group = if consumer.is_some() { RouteGroup::Consumer } else { RouteGroup::Producer };
-        let group = listener.is_ok().then_some(group);
-        let shadowed =
-            producer.filter(|_| group == Some(RouteGroup::Consumer)).map(|it| routes(it)).unwrap_or_default();
+        let group = listener.as_ref().ok().map(|listener| match listener.hostname {
+            HostPattern::Any => RouteGroup::Producer,
+            _ => RouteGroup::Consumer,
+        });
+        let shadowed = replaced.filter(|_| group.is_some()).map(routes).unwrap_or_default();
         Ok(Call { view: MeshView { client: client.to_owned(), service, port, group, shadowed }, listener })
     }
 
@@ -155,13 +155,7 @@ impl<'a> Mesh<'a> {
             _ => None,
         };
         if let Ok(ip) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
-            let has_ip = |(_, service): &(ObjectKey, &Service)| {
-                let mut all = service
-                    .spec
-                    .iter()
-                    .flat_map(|spec| spec.cluster_ips.iter().flatten().chain(&spec.cluster_ip));
-                all.any(|text| text.parse() == Ok(ip))
-            };
+            let has_ip = |(_, service): &(ObjectKey, &Service)| cluster_ips(service).any(|own| own == ip);
             return self.store.list(Kind::Service).filter_map(as_service).find(has_ip);
         }
         let key = match host.split('.').collect::<Vec<_>>()[..] {
@@ -189,6 +183,19 @@ impl<'a> Mesh<'a> {
         matches!(self.store.get(&key), Some(StoredObject::Namespace(namespace)) if is_enrolled(namespace))
             || (!is_defined(&key) && is_from_files())
     }
+}
+
+/// The listener of a frontend that serves a client's namespace, which is that of its consumer routes or else that of the
+/// producer routes; and the latter if it is replaced.
+pub(crate) fn listeners_for<'m>(
+    frontend: &'m Port,
+    client: &str,
+) -> (Option<&'m Listener>, Option<&'m Listener>) {
+    let with_host = |hostname: HostPattern| {
+        frontend.listeners.iter().find(|listener| listener.hostname == hostname).map(Arc::as_ref)
+    };
+    let (consumer, producer) = (with_host(HostPattern::parse(client)), with_host(HostPattern::Any));
+    (consumer.or(producer), consumer.and(producer))
 }
 
 /// A model with only this listener of a frontend, for every address and host.

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 use portcullis_api::{Diagnostic, Kind, Object, ObjectKey, Severity};
 use portcullis_controller_core::FatalError;
-use portcullis_files::LoadResult;
 use portcullis_resolve::Engine;
 
 use super::folder::NewFile;
@@ -31,47 +30,65 @@ pub(super) struct Placement {
     pub(super) class: Option<String>,
 }
 
-/// The folder with the sites that a new one in `directory` would be served with, and their objects.
-fn existing(directory: &Path) -> Option<(&Path, LoadResult)> {
-    let with_gateway = |folder: &Path| {
-        Some(portcullis_files::load(&[folder.to_owned()])).filter(|loaded| gateways(loaded).next().is_some())
-    };
-    let parent =
-        directory.parent().map(|parent| if parent.as_os_str().is_empty() { Path::new(".") } else { parent });
-    let is_ours = |folder: &&Path| {
-        fs::read_to_string(folder.join("gateway.yaml")).is_ok_and(|text| text.starts_with(manifests::HEADER))
-    };
-    let folders = parent.filter(is_ours).into_iter().chain(directory.is_dir().then_some(directory));
-    folders.into_iter().find_map(|folder| Some((folder, with_gateway(folder)?)))
+/// The directory that a new site is meant for, and the sites that it would be served with. They are loaded once.
+#[derive(Debug)]
+pub struct Destination {
+    directory: PathBuf,
+    /// The folder with those sites, and their objects.
+    existing: Option<(PathBuf, Vec<Object>)>,
 }
 
-fn gateways(loaded: &LoadResult) -> impl Iterator<Item = &portcullis_api::gateway::Gateway> {
-    loaded
-        .objects
+impl Destination {
+    /// Loads the sites in a directory, or in its parent if `init` wrote that. The directory need not exist.
+    pub fn read(directory: &Path) -> Destination {
+        let with_gateway = |folder: &Path| {
+            let objects = portcullis_files::load(&[folder.to_owned()]).objects;
+            let has_gateway = gateways(&objects).next().is_some();
+            has_gateway.then(|| (folder.to_owned(), objects))
+        };
+        let parent = directory
+            .parent()
+            .map(|parent| if parent.as_os_str().is_empty() { Path::new(".") } else { parent });
+        let is_ours = |folder: &&Path| {
+            fs::read_to_string(folder.join("gateway.yaml"))
+                .is_ok_and(|text| text.starts_with(manifests::HEADER))
+        };
+        let mut folders = parent.filter(is_ours).into_iter().chain(directory.is_dir().then_some(directory));
+        Destination { directory: directory.to_owned(), existing: folders.find_map(with_gateway) }
+    }
+
+    /// The HTTP and HTTPS ports of its sites, for a further one to share.
+    pub fn ports(&self) -> (Option<u16>, Option<u16>) {
+        let listeners = || gateways(self.objects()).flat_map(|gateway| &gateway.spec.listeners);
+        let port = |protocol: &str| {
+            listeners().find(|listener| listener.protocol.as_str() == protocol).map(|it| it.port.get())
+        };
+        (port("HTTP"), port("HTTPS"))
+    }
+
+    pub(super) fn objects(&self) -> &[Object] {
+        self.existing.as_ref().map_or(&[], |(_, objects)| objects)
+    }
+}
+
+fn gateways(objects: &[Object]) -> impl Iterator<Item = &portcullis_api::gateway::Gateway> {
+    objects
         .iter()
         .filter_map(|object| if let Object::Gateway(gateway) = object { Some(&**gateway) } else { None })
 }
 
-pub(super) fn ports(directory: &Path) -> (Option<u16>, Option<u16>) {
-    let Some((_, loaded)) = existing(directory) else { return (None, None) };
-    let listeners = || gateways(&loaded).flat_map(|gateway| &gateway.spec.listeners);
-    let port = |protocol: &str| {
-        listeners().find(|listener| listener.protocol.as_str() == protocol).map(|it| it.port.get())
-    };
-    (port("HTTP"), port("HTTPS"))
-}
-
 impl Placement {
-    pub(super) fn find(directory: &Path, site: &Site) -> Result<Placement, FatalError> {
-        let Some((root, loaded)) = existing(directory) else {
+    pub(super) fn find(destination: &Destination, site: &Site) -> Result<Placement, FatalError> {
+        let directory = &destination.directory;
+        let Some((root, objects)) = &destination.existing else {
             return Ok(Placement {
-                root: directory.to_owned(),
-                directory: directory.to_owned(),
+                root: directory.clone(),
+                directory: directory.clone(),
                 prefix: None,
                 class: None,
             });
         };
-        let listeners = gateways(&loaded).flat_map(|gateway| &gateway.spec.listeners);
+        let listeners = gateways(objects).flat_map(|gateway| &gateway.spec.listeners);
         let served: BTreeSet<&str> = listeners.filter_map(|listener| listener.hostname.as_deref()).collect();
         if let Some(host) = site.hosts().find(|host| served.contains(host.as_str())) {
             return Err(FatalError::new(format!(
@@ -80,12 +97,12 @@ impl Placement {
             ))
             .hint("edit that site's files, or remove them first"));
         }
-        let keys: Vec<ObjectKey> = loaded.objects.iter().map(Object::key).collect();
+        let keys: Vec<ObjectKey> = objects.iter().map(Object::key).collect();
         let class =
-            gateways(&loaded).next().map(|gateway| gateway.spec.gateway_class_name.as_str().to_owned());
-        let directory = if root == directory { root.join(site.host.as_str()) } else { directory.to_owned() };
+            gateways(objects).next().map(|gateway| gateway.spec.gateway_class_name.as_str().to_owned());
+        let directory = if root == directory { root.join(site.host.as_str()) } else { directory.clone() };
         Ok(Placement {
-            root: root.to_owned(),
+            root: root.clone(),
             directory,
             prefix: Some(prefix(site.host.as_str(), &keys)),
             class,
@@ -103,12 +120,19 @@ impl Placement {
 
     /// Checks the new manifests as `check` would, and returns their warnings. An error can only come from an argument, or
     /// from a conflict with another site.
-    pub(super) fn check(&self, files: &[NewFile]) -> Result<Vec<Diagnostic>, FatalError> {
+    pub(super) fn check(
+        &self,
+        files: &[NewFile],
+        existing: &[Object],
+    ) -> Result<Vec<Diagnostic>, FatalError> {
         let manifests =
             files.iter().filter(|file| file.name.ends_with(".yaml")).map(|file| file.text.as_str());
         let text = manifests.collect::<Vec<_>>().join("---\n");
-        let mut found =
-            if self.is_first() { Report::for_text(&text).diagnostics } else { self.new_diagnostics(&text) };
+        let mut found = if self.is_first() {
+            Report::for_text(&text).diagnostics
+        } else {
+            Self::new_diagnostics(&text, existing)
+        };
         if let Some(error) = found.iter().find(|found| found.is_error()) {
             return Err(FatalError::usage(error.message.clone()));
         }
@@ -117,11 +141,11 @@ impl Placement {
     }
 
     /// Those that the root does not have without these manifests.
-    fn new_diagnostics(&self, text: &str) -> Vec<Diagnostic> {
+    fn new_diagnostics(text: &str, existing: &[Object]) -> Vec<Diagnostic> {
         let diagnostics = |text: &str| {
             let mut loaded = portcullis_files::read("-".as_ref(), text.as_bytes());
             // The root's Namespace may have labels, which the implicit one lacks.
-            loaded.objects.extend(portcullis_files::load(std::slice::from_ref(&self.root)).objects);
+            loaded.objects.extend_from_slice(existing);
             Offline::from_loaded(loaded, ServingOptions::default(), |_| Engine::native_from_files())
                 .diagnostics()
         };

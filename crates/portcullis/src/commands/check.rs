@@ -1,7 +1,6 @@
 //! `portcullis check`: validates manifests.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use portcullis_api::Severity;
@@ -10,7 +9,7 @@ use portcullis_inspect::check::Report;
 use portcullis_inspect::render::{Paint, diagnostics_json, sarif};
 
 use crate::exit::Outcome;
-use crate::options::{ResolutionOptions, values};
+use crate::options::{PathOptions, ResolutionOptions, values};
 use crate::{output, progress};
 
 /// Validate manifests: report what an API server would reject, what would not take effect, and likely mistakes
@@ -24,12 +23,8 @@ Examples:
   kubectl kustomize overlays/prod | portcullis check --for cluster -
   portcullis check -o sarif deploy > portcullis.sarif")]
 pub(crate) struct Check {
-    /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
-    #[arg(value_name = "PATH", required_unless_present = "from")]
-    paths: Vec<PathBuf>,
-    /// The same as PATH (repeatable)
-    #[arg(long, value_name = "PATH")]
-    from: Vec<PathBuf>,
+    #[command(flatten)]
+    paths: PathOptions,
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     output: Format,
@@ -71,7 +66,7 @@ enum Format {
 
 impl Check {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let paths = [&self.paths[..], &self.from].concat();
+        let paths = self.paths.all();
         let report = progress::show_load(|| match (self.target, self.admin) {
             (_, Some(admin)) => Report::for_running(&paths, self.envoy, admin, self.resolution.settings()),
             (Target::Files, None) => Ok(Report::for_files(&paths, self.envoy, self.resolution.settings())),

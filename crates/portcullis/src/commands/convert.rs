@@ -1,7 +1,5 @@
 //! `portcullis convert`: Ingresses as Gateway API objects.
 
-use std::path::PathBuf;
-
 use clap::Args;
 use portcullis_api::ingress::qualified_object;
 use portcullis_api::{Kind, ObjectKey};
@@ -10,7 +8,7 @@ use portcullis_inspect::ServingOptions;
 use portcullis_inspect::convert::{ConvertOptions, convert};
 
 use crate::exit::Outcome;
-use crate::options::AccessOptions;
+use crate::options::{AccessOptions, PathOptions};
 use crate::output;
 
 /// Print the Ingresses of ingress-nginx as Gateway API objects and policies, and report every difference
@@ -22,13 +20,10 @@ Examples:
   portcullis convert examples/ingress.yaml
   portcullis convert --context staging --tcp-services ingress-nginx/tcp-services > routes.yaml"
 )]
+#[command(mut_args = PathOptions::or_cluster(&[]))]
 pub(crate) struct Convert {
-    /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
-    #[arg(value_name = "PATH", required_unless_present_any = ["from", "kubeconfig", "context"], conflicts_with_all = ["kubeconfig", "context"])]
-    paths: Vec<PathBuf>,
-    /// The same as PATH (repeatable)
-    #[arg(long, value_name = "PATH", conflicts_with_all = ["kubeconfig", "context"])]
-    from: Vec<PathBuf>,
+    #[command(flatten)]
+    paths: PathOptions,
 
     #[command(flatten)]
     access: AccessOptions,
@@ -61,7 +56,7 @@ pub(crate) struct Convert {
 
 impl Convert {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let paths = [&self.paths[..], &self.from].concat();
+        let paths = self.paths.all();
         let options = ConvertOptions {
             class: self.class.clone(),
             gateway: self.gateway.clone(),

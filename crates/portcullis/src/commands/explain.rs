@@ -76,17 +76,14 @@ impl Explain {
         }
         let paths: Vec<PathBuf> =
             self.from.iter().cloned().chain(extra_paths.iter().map(PathBuf::from)).collect();
-        let has_cluster = self.access.kubeconfig.is_some() || self.access.context.is_some();
-        match self.admin {
-            _ if has_cluster && !paths.is_empty() => {
-                return Err(FatalError::usage("name either files or a cluster"));
-            }
-            _ if has_cluster || !paths.is_empty() => {}
-            Some(admin) => return self.of_running(admin, method, url),
-            None => {
+        match (self.access.names_cluster(), paths.is_empty(), self.admin) {
+            (true, false, _) => return Err(FatalError::usage("name either files or a cluster")),
+            (false, true, Some(admin)) => return self.of_running(admin, method, url),
+            (false, true, None) => {
                 return Err(FatalError::usage("the configuration is missing")
                     .hint("add a PATH, --context NAME or --admin ADDR"));
             }
+            _ => {}
         }
         let mut offline = self.access.read_cluster_or(&paths, self.envoy, settings)?;
         if let Some(admin) = self.admin {

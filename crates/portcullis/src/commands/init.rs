@@ -4,7 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use portcullis_controller::FatalError;
-use portcullis_inspect::init::{AcmeSettings, BackendAddress, CertificateSource, PemFiles, Site, SiteHost};
+use portcullis_inspect::init::{
+    AcmeSettings, BackendAddress, CertificateSource, Destination, PemFiles, Site, SiteHost,
+};
 use portcullis_inspect::render::Paint;
 
 use crate::exit::Outcome;
@@ -72,7 +74,8 @@ impl Init {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let (host, aliases) =
             self.host.split_first().ok_or_else(|| FatalError::usage("--host is missing"))?;
-        let (http_port, https_port) = Site::ports_in(&self.directory);
+        let destination = Destination::read(&self.directory);
+        let (http_port, https_port) = destination.ports();
         let site = Site {
             host: host.clone(),
             aliases: aliases.to_vec(),
@@ -81,7 +84,7 @@ impl Init {
             https_port: self.https_port.or(https_port).unwrap_or(443),
             certificate: self.certificate(),
         };
-        output::print(&site.write(&self.directory)?.text(Paint::stdout()))?;
+        output::print(&site.write_to(&destination)?.text(Paint::stdout()))?;
         Ok(Outcome::Clean)
     }
 

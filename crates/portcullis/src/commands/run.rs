@@ -15,7 +15,7 @@ use portcullis_xds::Settings;
 
 use crate::exit::Outcome;
 use crate::logs::{self, LogOptions};
-use crate::options::{DataPlaneOptions, ExtensionOptions, RateLimitServingOptions, values};
+use crate::options::{DataPlaneOptions, ExtensionOptions, PathOptions, RateLimitServingOptions, values};
 use crate::{output, progress};
 
 /// Serve Gateways from manifest files, and reload them when they change
@@ -27,12 +27,8 @@ use crate::{output, progress};
 
 SIGTERM or SIGINT drains connections; a second one exits immediately. SIGHUP or SIGUSR1 reopens the access log.")]
 pub(crate) struct Run {
-    /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
-    #[arg(value_name = "PATH", required_unless_present = "from")]
-    paths: Vec<PathBuf>,
-    /// The same as PATH (repeatable)
-    #[arg(long, value_name = "PATH")]
-    from: Vec<PathBuf>,
+    #[command(flatten)]
+    paths: PathOptions,
     /// Addresses to listen on for Gateways that request none (comma-separated; default: all)
     #[arg(long, value_name = "IP", value_delimiter = ',')]
     bind: Vec<IpAddr>,
@@ -74,7 +70,7 @@ impl Run {
             }
             None => EngineOptions::Native(Box::new(self.data_plane.proxy(self.port_offset)?)),
         };
-        let manifests = progress::show_load(|| Manifests::watch(&[&self.paths[..], &self.from].concat()))?;
+        let manifests = progress::show_load(|| Manifests::watch(&self.paths.all()))?;
         if manifests.diagnostics().iter().any(Diagnostic::is_error) {
             return Ok(reject(manifests.diagnostics()));
         }

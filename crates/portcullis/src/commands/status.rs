@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use portcullis_controller::{FatalError, conditions};
@@ -14,7 +13,7 @@ use portcullis_inspect::render::{
 use portcullis_inspect::{EffectivePolicies, Offline, RunningView, mesh_nodes_text};
 
 use crate::exit::{self, Outcome};
-use crate::options::{AccessOptions, ResolutionOptions, values};
+use crate::options::{AccessOptions, PathOptions, ResolutionOptions, values};
 use crate::{output, progress};
 
 /// Shown while the overview is made.
@@ -28,13 +27,10 @@ const PROGRESS: &str = "Looking for problems";
   portcullis status --admin 127.0.0.1:9975
   portcullis status -o json - < gateway.yaml
   portcullis status --context staging")]
+#[command(mut_args = PathOptions::or_cluster(&["admin"]))]
 pub(crate) struct Status {
-    /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
-    #[arg(value_name = "PATH", required_unless_present_any = ["from", "kubeconfig", "context", "admin"], conflicts_with_all = ["kubeconfig", "context"])]
-    paths: Vec<PathBuf>,
-    /// The same as PATH (repeatable)
-    #[arg(long, value_name = "PATH", conflicts_with_all = ["kubeconfig", "context"])]
-    from: Vec<PathBuf>,
+    #[command(flatten)]
+    paths: PathOptions,
     /// Resolve files for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
     #[arg(long, conflicts_with_all = ["kubeconfig", "context"])]
     envoy: bool,
@@ -62,7 +58,7 @@ enum Format {
 
 impl Status {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let paths = [&self.paths[..], &self.from].concat();
+        let paths = self.paths.all();
         let default = if std::io::stdout().is_terminal() { Format::Table } else { Format::Text };
         let format = self.output.unwrap_or(default);
         if let Some(admin) = self.admin.filter(|_| paths.is_empty()) {

@@ -1,13 +1,11 @@
 //! `portcullis translate`: prints the configuration that an engine would receive.
 
-use std::path::PathBuf;
-
 use clap::{Args, ValueEnum};
 use portcullis_controller::FatalError;
 use portcullis_inspect::translate;
 
 use crate::exit::{self, Outcome};
-use crate::options::{ResolutionOptions, values};
+use crate::options::{PathOptions, ResolutionOptions, values};
 use crate::{output, progress};
 
 /// Print the configuration that a data plane would receive, with private keys redacted
@@ -18,12 +16,8 @@ use crate::{output, progress};
   portcullis translate --to bootstrap examples/quickstart
   portcullis translate --to xds -o json - < gateway.yaml")]
 pub(crate) struct Translate {
-    /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
-    #[arg(value_name = "PATH", required_unless_present = "from")]
-    paths: Vec<PathBuf>,
-    /// The same as PATH (repeatable)
-    #[arg(long, value_name = "PATH")]
-    from: Vec<PathBuf>,
+    #[command(flatten)]
+    paths: PathOptions,
     /// What to print: xds (Envoy's resources by type), model (the engine-neutral configuration) or bootstrap
     /// (Envoy's bootstrap, as an EnvoyProxy)
     #[arg(long, value_name = "FORM")]
@@ -53,7 +47,7 @@ enum Format {
 
 impl Translate {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let paths = [&self.paths[..], &self.from].concat();
+        let paths = self.paths.all();
         let (json, offline) = progress::show_load(|| match self.to {
             Form::Bootstrap => translate::to_bootstrap(&paths),
             Form::Model => translate::to_model(&paths, self.resolution.settings()),

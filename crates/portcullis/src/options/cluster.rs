@@ -52,6 +52,10 @@ impl AccessOptions {
         self.controller_names.shared()
     }
 
+    pub(crate) fn names_cluster(&self) -> bool {
+        self.kubeconfig.is_some() || self.context.is_some()
+    }
+
     /// Reads the cluster if an option names one, and `paths` otherwise: for Envoy if `envoy` is set.
     pub(crate) fn read_cluster_or(
         &self,
@@ -59,7 +63,7 @@ impl AccessOptions {
         envoy: bool,
         options: ServingOptions,
     ) -> Result<Offline, FatalError> {
-        match self.kubeconfig.is_some() || self.context.is_some() {
+        match self.names_cluster() {
             true => progress::show("Reading the cluster", || {
                 Offline::read_cluster(&self.access(), &self.controller_names(), options)
             }),

@@ -8,6 +8,7 @@ use portcullis_api::backend::BackendEndpoint;
 use portcullis_api::intern::intern;
 use portcullis_api::k8s_openapi::api::core::v1::Service;
 use portcullis_api::k8s_openapi::api::discovery::v1::{EndpointConditions, EndpointSlice};
+use portcullis_api::service::cluster_ips;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
     Endpoint, EndpointAddress, EndpointState, Endpoints, EndpointsKey, Hostname, Transport,
@@ -97,11 +98,7 @@ fn service_endpoints(
 
 /// The cluster IPs of a Service. Headless Services have none.
 fn cluster_ip_endpoints(service: &Service, port: u16, transport: Transport) -> Vec<Endpoint> {
-    let Some(spec) = service.spec.as_ref().filter(|_| find_port(service, port, transport).is_some()) else {
-        return Vec::new();
-    };
-    let cluster_ips = spec.cluster_ips.iter().flatten().chain(&spec.cluster_ip);
-    let addresses = cluster_ips.filter_map(|ip| ip.parse::<IpAddr>().ok());
+    let addresses = cluster_ips(service).filter(|_| find_port(service, port, transport).is_some());
     addresses.map(|ip| Endpoint::ready(EndpointAddress::Socket(SocketAddr::new(ip, port)))).collect()
 }
 

@@ -1,0 +1,33 @@
+//! The manifests that a command reads.
+
+use std::path::PathBuf;
+
+use clap::{Arg, Args};
+
+#[derive(Args, Debug)]
+pub(crate) struct PathOptions {
+    /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
+    #[arg(value_name = "PATH", required_unless_present = "from")]
+    paths: Vec<PathBuf>,
+    /// The same as PATH (repeatable)
+    #[arg(long, value_name = "PATH")]
+    from: Vec<PathBuf>,
+}
+
+impl PathOptions {
+    pub(crate) fn all(&self) -> Vec<PathBuf> {
+        [&self.paths[..], &self.from].concat()
+    }
+
+    /// For `mut_args` of a command that can read a cluster instead. With one of `others` it needs no path either.
+    pub(crate) fn or_cluster(others: &'static [&'static str]) -> impl Fn(Arg) -> Arg {
+        const CLUSTER: [&str; 2] = ["kubeconfig", "context"];
+        move |argument| match argument.get_id().as_str() {
+            "paths" => {
+                argument.required_unless_present_any(CLUSTER.iter().chain(others)).conflicts_with_all(CLUSTER)
+            }
+            "from" => argument.conflicts_with_all(CLUSTER),
+            _ => argument,
+        }
+    }
+}
