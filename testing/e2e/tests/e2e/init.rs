@@ -1,7 +1,7 @@
 //! `init` and `secret`: the printed commands serve the application, and bad input leaves nothing behind.
 
 use std::fs;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixListener;
@@ -144,6 +144,50 @@ fn secret(arguments: &str, input: &str) -> (Option<i32>, String) {
     let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
     let output = child.wait_with_output().unwrap();
     (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+/// Types two passwords for `secret` on a pseudo-terminal. Returns the exit code, and all that the terminal showed.
+fn secret_on_terminal(passwords: [&str; 2]) -> (Option<i32>, String) {
+    let line = r#"tty && exec "$PROGRAM" secret users --user ann --hash sha1"#;
+    let mut script = Command::new("script");
+    script
+        .args(["--quiet", "--return", "--command", line, "/dev/null"])
+        .env("SHELL", "/bin/sh")
+        .env("PROGRAM", program::binary());
+    let mut child = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let (mut keyboard, mut screen) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
+    let mut shown = String::new();
+    for (prompt, password) in ["Password for ann: ", "Once more: "].into_iter().zip(passwords) {
+        while !shown.ends_with(prompt) {
+            let mut byte = [0];
+            screen.read_exact(&mut byte).expect(&shown);
+            shown.push(byte[0].into());
+        }
+        // The prompt is written before the echo is turned off.
+        let terminal = shown.lines().next().unwrap();
+        wait_for("the echo is off", || {
+            let modes = Command::new("stty").args(["--file", terminal]).output().unwrap().stdout;
+            String::from_utf8(modes).unwrap().split_whitespace().any(|mode| mode == "-echo")
+        });
+        writeln!(keyboard, "{password}").unwrap();
+    }
+    screen.read_to_string(&mut shown).unwrap();
+    (child.wait().unwrap().code(), shown.replace('\r', "").split_once('\n').unwrap().1.to_owned())
+}
+
+#[test]
+fn on_a_terminal_secret_asks_twice_and_shows_no_password() {
+    let (_, manifest) = secret("users --user ann --hash sha1", "open sesame");
+    assert_eq!(
+        secret_on_terminal(["open sesame"; 2]),
+        (Some(0), format!("Password for ann: \nOnce more: \n{manifest}"))
+    );
+    let (code, shown) = secret_on_terminal(["open sesame", "open barley"]);
+    assert_eq!(
+        (code, shown.contains("the two passwords differ"), shown.contains("open")),
+        (Some(1), true, false),
+        "{shown}"
+    );
 }
 
 #[test]
