@@ -26,7 +26,10 @@ func newStreamClient() *streamClient {
 		end := func() error { return connection.CloseWithError(quic.ApplicationErrorCode(http3.ErrCodeNoError), "") }
 		return &streamClient{(&http3.Transport{}).NewClientConn(connection), end}
 	}
-	connection := must((&http2.Transport{AllowHTTP: true}).NewClientConn(must(dial(host, "h2"))))
+	// With Go 1.27, NewClientConn panics on a Transport that is not linked to one of net/http.
+	transport := must(http2.ConfigureTransports(&http.Transport{}))
+	transport.AllowHTTP = true
+	connection := must(transport.NewClientConn(must(dial(host, "h2"))))
 	return &streamClient{connection, connection.Close}
 }
 
