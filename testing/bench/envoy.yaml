@@ -46,6 +46,10 @@ static_resources:
               domains: [bench.example]
               routes: [{match: {prefix: "/"}, route: {cluster: backend, append_x_forwarded_host: true}}]
       #end
+      #if http2-upload
+          # 1 Gbit/s at a round trip of 100 ms keeps 12.5 MB in flight.
+          http2_protocol_options: {initial_stream_window_size: 16777216, initial_connection_window_size: 25165824}
+      #end
       #if log
           access_log:
           - name: file

@@ -99,15 +99,13 @@ pub fn try_install(tools: &[Tool]) -> Result<bool, Failure> {
     }
 }
 
-/// Installs this version of a program from crates.io into the cache and returns its path. Uses conda-forge's build if
-/// `micromamba` is installed, because compiling it takes several minutes.
-///
-/// # Errors
-/// When it can be neither downloaded nor built.
-pub fn cargo_tool(name: &str, version: &str) -> Result<PathBuf, Failure> {
-    let home = cache_folder().join("tools").join(format!("{name}-{version}"));
-    let program = home.join("bin").join(name);
-    if !program.exists() && find("micromamba").is_some() {
+/// Installs this version of a conda-forge package into the cache, and returns the folder that has its `bin`. Returns `None`
+/// if `micromamba` is missing or fails.
+#[must_use]
+pub fn conda_package(name: &str, version: &str) -> Option<PathBuf> {
+    let home = home(name, version);
+    let is_installed = || home.join("bin").join(name).exists();
+    if !is_installed() && find("micromamba").is_some() {
         println!("downloading {name} {version}");
         let create =
             ["create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix"];
@@ -116,6 +114,21 @@ pub fn cargo_tool(name: &str, version: &str) -> Result<PathBuf, Failure> {
             println!("{failure}");
         }
     }
+    is_installed().then_some(home)
+}
+
+fn home(name: &str, version: &str) -> PathBuf {
+    cache_folder().join("tools").join(format!("{name}-{version}"))
+}
+
+/// Installs this version of a program from crates.io into the cache and returns its path. Uses conda-forge's build if
+/// `micromamba` is installed, because compiling it takes several minutes.
+///
+/// # Errors
+/// When it can be neither downloaded nor built.
+pub fn cargo_tool(name: &str, version: &str) -> Result<PathBuf, Failure> {
+    let home = conda_package(name, version).unwrap_or_else(|| home(name, version));
+    let program = home.join("bin").join(name);
     if !program.exists() {
         println!("building {name} {version}");
         let target = cache_folder().join("tools").join("target");

@@ -9,6 +9,7 @@
 //! in a cluster.
 
 mod baselines;
+mod builds;
 mod case;
 mod certificate;
 mod chart;
@@ -22,6 +23,7 @@ mod mesh;
 mod metric;
 mod outcome;
 mod page;
+mod peer_wins;
 mod peers;
 mod record;
 mod report;

@@ -4,11 +4,13 @@ use std::path::{Path, PathBuf};
 
 use super::harness::Harness;
 use super::metric::Metric;
-use super::site::Site;
+use super::site::{Protocol, Site};
 use super::workload::Workload;
 
 const PORTCULLIS: &str = "Portcullis";
 pub(super) const NGINX: &str = "nginx";
+/// The current release of nginx. Targets and headlines that name [`NGINX`] use the better of the two builds.
+pub(super) const NGINX_MAINLINE: &str = "nginx mainline";
 pub(super) const HAPROXY: &str = "HAProxy";
 pub(super) const ENVOY: &str = "Envoy";
 pub(super) const FLOOR: &str = "floor";
@@ -49,7 +51,10 @@ pub(super) enum Proxy {
     OtherBuild(PathBuf),
     /// An Envoy that `portcullis run --envoy` configures.
     ManagedEnvoy,
+    /// Debian's build.
     Nginx,
+    /// conda-forge's build.
+    NginxMainline,
     Haproxy,
     Envoy,
     /// A relay that parses nothing.
@@ -91,7 +96,11 @@ impl Case {
     }
 
     pub(super) fn with_nginx(self) -> Case {
-        self.compared_with(NGINX, |it| it.proxy = Proxy::Nginx)
+        let case = self.compared_with(NGINX, |it| it.proxy = Proxy::Nginx);
+        if case.subject.site.protocol == Protocol::Passthrough {
+            return case; // conda-forge's build lacks `ssl_preread`
+        }
+        case.compared_with(NGINX_MAINLINE, |it| it.proxy = Proxy::NginxMainline)
     }
 
     pub(super) fn with_envoy(self) -> Case {
@@ -152,8 +161,15 @@ impl Case {
     pub(super) fn has_target_for(&self, under_test: &ProxyUnderTest) -> bool {
         let is_portcullis =
             under_test.label == self.subject.label || matches!(under_test.proxy, Proxy::OtherBuild(_));
-        self.targets.iter().any(|target| is_portcullis || target.compared_with == Some(under_test.label))
+        self.targets
+            .iter()
+            .any(|target| is_portcullis || target.compared_with == Some(product(under_test.label)))
     }
+}
+
+/// The name under which targets and headlines know the proxy with this label.
+pub(super) fn product(label: &str) -> &str {
+    if label == NGINX_MAINLINE { NGINX } else { label }
 }
 
 impl ProxyUnderTest {
@@ -166,6 +182,6 @@ impl ProxyUnderTest {
 impl Proxy {
     /// Whether this is a proxy that runs without Portcullis.
     pub(super) fn is_peer(&self) -> bool {
-        matches!(self, Proxy::Nginx | Proxy::Haproxy | Proxy::Envoy | Proxy::Floor)
+        matches!(self, Proxy::Nginx | Proxy::NginxMainline | Proxy::Haproxy | Proxy::Envoy | Proxy::Floor)
     }
 }

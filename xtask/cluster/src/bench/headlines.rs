@@ -1,7 +1,9 @@
 //! The headline ratios: the table and the chart's data, for the performance page and the README.
 
+use std::collections::BTreeSet;
+
 use super::case::{ENVOY, HAPROXY, NGINX};
-use super::metric::Metric::{self, Connection, Cpu, P99, Transfer};
+use super::metric::Metric::{self, Connection, Cpu, SlowShare, Transfer};
 use super::outcome::Outcome;
 use super::statistics::Summary;
 use super::table::{number, table};
@@ -16,7 +18,7 @@ const HEADLINES: [(&str, &str, &str, Metric); 16] = [
     ("gzip", "compression", "gzip", Cpu),
     ("Brotli", "compression", "Brotli", Cpu),
     ("Zstandard", "compression", "Zstandard", Cpu),
-    ("Least request, one slow endpoint", "balancing", "one slow endpoint", P99),
+    ("Least request, one slow endpoint", "balancing", "one slow endpoint", SlowShare),
     ("HTTP/2 upload, 100 ms round trip", "transfers", "HTTP/2 upload of 64 MiB", Transfer),
     ("HTTP/3 download, 100 ms round trip", "transfers", "HTTP/3 download of 128 MiB", Transfer),
     ("Minimal request", "http1", "GET 12 B", Cpu),
@@ -36,6 +38,8 @@ pub(super) struct Headline {
     pub(super) cost: &'static str,
     /// In the order of [`PEERS`].
     pub(super) ratios: [Option<Summary>; 3],
+    /// The version that each ratio is taken against.
+    versions: [Option<String>; 3],
 }
 
 /// The headlines that have a valid result.
@@ -44,24 +48,30 @@ pub(super) fn collect(outcomes: &[Outcome]) -> Vec<Headline> {
         let outcome = outcomes.iter().find(|outcome| outcome.scenario == scenario)?;
         let case = outcome.cases.iter().find(|case| case.name == name && case.is_valid())?;
         let cost = match metric {
-            P99 => "p99 latency",
+            SlowShare => "its share",
             Transfer => "duration",
             Connection => "memory",
             _ => "CPU",
         };
-        Some(Headline { title, scenario, cost, ratios: PEERS.map(|peer| case.summary(metric, Some(peer))) })
+        let ratios = PEERS.map(|peer| case.summary(metric, Some(peer)));
+        let versions = PEERS.map(|peer| case.best_build(peer, metric)?.version.clone());
+        Some(Headline { title, scenario, cost, ratios, versions })
     };
     HEADLINES.into_iter().filter_map(headline).collect()
 }
 
 /// A row per headline, which links to its scenario on `page`.
 pub(super) fn render(headlines: &[Headline], page: &str) -> String {
-    let row = |Headline { title, scenario, cost, ratios }: &Headline| {
+    let row = |Headline { title, scenario, cost, ratios, .. }: &Headline| {
         let ratios = ratios.map(|ratio| ratio.map(|it| number(it.median)).unwrap_or_default());
         [format!("[{title}]({page}#{scenario})"), (*cost).to_owned()].into_iter().chain(ratios).collect()
     };
-    let head =
-        ["workload", "cost"].map(String::from).into_iter().chain(PEERS.map(|peer| format!("÷ {peer}")));
+    let column = |(index, peer): (usize, _)| {
+        let versions: BTreeSet<&str> =
+            headlines.iter().filter_map(|it| it.versions.get(index)?.as_deref()).collect();
+        format!("÷ {peer} {}", Vec::from_iter(versions).join(" or ")).trim_end().to_owned()
+    };
+    let head = ["workload", "cost"].map(String::from).into_iter().chain(PEERS.iter().enumerate().map(column));
     let rows: Vec<Vec<String>> = std::iter::once(head.collect()).chain(headlines.iter().map(row)).collect();
     table(&rows, 2)
 }
@@ -69,7 +79,7 @@ pub(super) fn render(headlines: &[Headline], page: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::outcome::tests::case_with_nginx_at;
+    use crate::bench::outcome::tests::{case_with_builds_at, case_with_nginx_at};
     use crate::bench::outcome::{CaseOutcome, Validity};
     use crate::bench::scenarios;
 
@@ -80,6 +90,21 @@ mod tests {
             let mut cases = all.iter().filter(|it| it.name == scenario).flat_map(|it| &it.cases);
             assert!(cases.any(|case| case.name == name), "{scenario}: {name}");
         }
+    }
+
+    #[test]
+    fn the_table_names_the_versions_of_the_faster_builds() {
+        let case =
+            |name: &str, mainline| CaseOutcome { name: name.into(), ..case_with_builds_at(20.0, mainline) };
+        let cases = vec![case("gzip", 40.0), case("Brotli", 12.5)];
+        let outcome = Outcome { scenario: "compression".into(), cases, ..Outcome::default() };
+        let table = "\
+| workload               | cost | ÷ nginx 1.22.1 or 1.31.1 | ÷ HAProxy | ÷ Envoy |
+| ---------------------- | ---- | -----------------------: | --------: | ------: |
+| [gzip](#compression)   | CPU  |                     0.50 |           |         |
+| [Brotli](#compression) | CPU  |                     0.80 |           |         |
+";
+        assert_eq!(render(&collect(&[outcome]), ""), table);
     }
 
     #[test]

@@ -9,10 +9,12 @@ use super::statistics::Summary;
 /// The figures of one run.
 pub(super) type Sample = BTreeMap<Metric, f64>;
 
-/// In the order of a table's columns; [`Metric::title`] has the units.
+/// In the order of a table's columns. The first that a case measures is its main figure. [`Metric::title`] has the units.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Metric {
+    SlowShare,
+    Transfer,
     Throughput,
     Cpu,
     User,
@@ -24,9 +26,7 @@ pub(super) enum Metric {
     P99,
     P999,
     Longest,
-    SlowShare,
     Compression,
-    Transfer,
     Scrape,
     Start,
     Connection,
@@ -73,6 +73,11 @@ impl Metric {
     /// Whether a target is a lower limit.
     pub(super) fn is_higher_better(self) -> bool {
         matches!(self, Metric::Throughput | Metric::Rate | Metric::Compression)
+    }
+
+    /// A ratio of figures as a ratio of costs, in which less is better.
+    pub(super) fn cost_ratio(self, ratio: f64) -> f64 {
+        if self.is_higher_better() { ratio.recip() } else { ratio }
     }
 
     /// The values between which the true figure is taken to lie.

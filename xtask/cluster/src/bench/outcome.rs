@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use xtask::process::Failure;
 
-use super::case::{Case, ProxyUnderTest, Target};
+use super::case::{Case, ProxyUnderTest, Target, product};
 use super::metric::{Metric, Sample};
 use super::statistics::Summary;
 
@@ -50,6 +50,9 @@ pub(super) struct Row {
     pub(super) label: String,
     /// Whether this is a third-party proxy, whose figures are checked against a recorded baseline.
     pub(super) peer: bool,
+    /// A peer's version. Older results have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) version: Option<String>,
     pub(super) runs: usize,
     pub(super) figures: BTreeMap<Metric, Summary>,
     /// The subject's figures divided by these, pair by pair.
@@ -115,6 +118,11 @@ impl CaseOutcome {
         CaseOutcome { results: self.results.iter().map(judge).collect(), ..self }
     }
 
+    /// The first metric that the case measured.
+    pub(super) fn main_metric(&self) -> Option<Metric> {
+        self.rows.first()?.figures.keys().next().copied()
+    }
+
     pub(super) fn is_valid(&self) -> bool {
         matches!(self.validity, Validity::Valid | Validity::Unchecked)
     }
@@ -123,13 +131,21 @@ impl CaseOutcome {
         self.is_valid() && self.results.iter().all(|result| self.verdict(result) == Verdict::Met)
     }
 
-    /// The subject's figure, or its ratio to the row with the label `compared_with`.
+    /// The subject's figure, or its ratio to the proxy `compared_with`.
     pub(super) fn summary(&self, metric: Metric, compared_with: Option<&str>) -> Option<Summary> {
         let summaries = match compared_with {
             None => &self.rows.first()?.figures,
-            Some(label) => &self.rows.iter().find(|row| row.label == label)?.ratios,
+            Some(name) => &self.best_build(name, metric)?.ratios,
         };
         summaries.get(&metric).copied()
+    }
+
+    /// Of a proxy's builds, the one against which the subject does worst.
+    pub(super) fn best_build(&self, name: &str, metric: Metric) -> Option<&Row> {
+        let cost = |row: &Row| Some(metric.cost_ratio(row.ratios.get(&metric)?.median));
+        let builds = self.rows.iter().filter(|row| product(&row.label) == name);
+        let measured = builds.filter_map(|row| Some((row, cost(row)?)));
+        measured.max_by(|(_, one), (_, other)| one.total_cmp(other)).map(|(row, _)| row)
     }
 
     fn summary_for(&self, result: &TargetResult) -> Option<Summary> {
@@ -163,6 +179,14 @@ fn equal_work(rows: &[Row]) -> Validity {
 }
 
 impl Row {
+    /// The label, or a peer's name and version.
+    pub(super) fn title(&self) -> String {
+        match &self.version {
+            Some(version) => format!("{} {version}", product(&self.label)),
+            None => self.label.clone(),
+        }
+    }
+
     /// `subject` holds the subject's runs, for the ratios. It is empty for the subject's own row.
     fn new(under_test: &ProxyUnderTest, samples: &[Sample], subject: &[Sample]) -> Row {
         let (mut figures, mut ratios) = (BTreeMap::new(), BTreeMap::new());
@@ -175,6 +199,7 @@ impl Row {
         Row {
             label: under_test.label.to_owned(),
             peer: under_test.proxy.is_peer(),
+            version: None,
             runs: samples.len(),
             figures,
             ratios,
@@ -213,6 +238,23 @@ pub(super) mod tests {
     pub(in crate::bench) fn case_with_nginx_at(peer: f64) -> CaseOutcome {
         let case = case().with_nginx().at_most_times(Metric::Cpu, 0.95, NGINX);
         CaseOutcome::new(&case, &[runs(Metric::Cpu, [9.0, 10.0, 11.0]), runs(Metric::Cpu, [peer; 3])])
+    }
+
+    /// Like [`case_with_nginx_at`], with both builds.
+    pub(in crate::bench) fn case_with_builds_at(debian: f64, mainline: f64) -> CaseOutcome {
+        let case = case().with_nginx().at_most_times(Metric::Cpu, 0.95, NGINX);
+        let mut outcome =
+            CaseOutcome::new(&case, &[10.0, debian, mainline].map(|cpu| runs(Metric::Cpu, [cpu; 3])));
+        for (row, version) in outcome.rows.iter_mut().skip(1).zip(["1.22.1", "1.31.1"]) {
+            row.version = Some(version.to_owned());
+        }
+        outcome
+    }
+
+    #[test]
+    fn a_target_is_compared_with_the_faster_build() {
+        let measured = |debian, mainline| case_with_builds_at(debian, mainline).results[0].measured;
+        assert_eq!([measured(20.0, 8.0), measured(12.5, 20.0)], [Some(1.25), Some(0.8)]);
     }
 
     fn verdict(outcome: &CaseOutcome) -> Verdict {

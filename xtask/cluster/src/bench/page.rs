@@ -62,8 +62,8 @@ fn figures(case: &CaseOutcome) -> String {
     };
     let mut rows =
         vec![["", "runs"].into_iter().chain(metrics().map(Metric::title)).map(String::from).collect()];
-    rows.extend(case.rows.iter().map(|row| line(row.label.clone(), row.runs, &row.figures)));
-    rows.extend(others.iter().map(|row| line(format!("÷ {}", row.label), row.runs, &row.ratios)));
+    rows.extend(case.rows.iter().map(|row| line(row.title(), row.runs, &row.figures)));
+    rows.extend(others.iter().map(|row| line(format!("÷ {}", row.title()), row.runs, &row.ratios)));
     table(&rows, 1)
 }
 
@@ -75,7 +75,7 @@ pub(super) fn cell(metric: Metric, summary: Summary) -> String {
 
 /// The metric, its limit, and the measured value with its interval. Ratios have one more digit than their limits, to
 /// show near misses.
-pub(super) fn cells(case: &CaseOutcome, result: &TargetResult) -> [String; 3] {
+fn cells(case: &CaseOutcome, result: &TargetResult) -> [String; 3] {
     let TargetResult { metric, compared_with, limit, measured, .. } = result;
     let (figure, digits): (_, fn(f64) -> String) = match compared_with {
         Some(other) => (format!("{} ÷ {other}", metric.title()), |ratio| format!("{ratio:.3}")),
@@ -89,7 +89,7 @@ pub(super) fn cells(case: &CaseOutcome, result: &TargetResult) -> [String; 3] {
 }
 
 /// A target's verdict, unless its case failed or is invalid.
-pub(super) fn verdict(case: &CaseOutcome, verdict: Verdict) -> &'static str {
+fn verdict(case: &CaseOutcome, verdict: Verdict) -> &'static str {
     match (&case.validity, verdict) {
         (Validity::Failed(_), _) => "**failed**",
         (Validity::Invalid(_), _) => "**invalid**",

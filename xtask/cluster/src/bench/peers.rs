@@ -7,6 +7,7 @@ use std::process::Command;
 use xtask::process::{self, Failure};
 use xtask::tools::{self, HAPROXY, NGINX};
 
+use super::builds::NginxBuild;
 use super::certificate;
 use super::guards::{self, ALLOW_LIST, AUDIENCE, ISSUER, RATE_LIMIT};
 use super::harness::{Core, Harness, ServerSlot, local, source, write};
@@ -15,7 +16,12 @@ use super::site::{
 };
 use super::template;
 
-pub(super) fn nginx(site: &Site, slot: &ServerSlot, backend: u16) -> Result<Command, Failure> {
+pub(super) fn nginx(
+    build: &NginxBuild,
+    site: &Site,
+    slot: &ServerSlot,
+    backend: u16,
+) -> Result<Command, Failure> {
     let template = match site.protocol {
         Protocol::Tcp | Protocol::Passthrough | Protocol::Udp => "nginx-stream.conf",
         _ => "nginx.conf",
@@ -32,8 +38,14 @@ pub(super) fn nginx(site: &Site, slot: &ServerSlot, backend: u16) -> Result<Comm
         Routes::Hosts(count) | Routes::Ingresses(count) => ("return 404;".to_owned(), each(count, server)),
         _ => return Err(Failure::other("nginx has no such routes")),
     };
-    let values = vec![("BACKEND", backend.to_string()), ("LOCATIONS", locations), ("SERVERS", servers)];
-    let mut command = Core::Proxy.command(tools::path(&NGINX));
+    let values = vec![
+        ("BACKEND", backend.to_string()),
+        ("LOCATIONS", locations),
+        ("SERVERS", servers),
+        ("MODULES", build.modules.display().to_string()),
+    ];
+    let mut command = Core::Proxy.command(&build.program);
+    command.args(["-e", "stderr"]);
     command.arg("-c").arg(configure(template, site, slot, values)?);
     Ok(command)
 }

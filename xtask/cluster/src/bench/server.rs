@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use xtask::process::{self, Failure};
 
+use super::builds::NginxBuild;
 use super::case::{Proxy, ProxyUnderTest};
 use super::harness::{Core, Harness, ServerSlot, local, write};
 use super::site::Site;
@@ -47,7 +48,8 @@ impl Server {
     ) -> Result<Server, Failure> {
         let (site, slot) = (&under_test.site, harness.slot()?);
         let mut command = match &under_test.proxy {
-            Proxy::Nginx => peers::nginx(site, &slot, backend)?,
+            Proxy::Nginx => peers::nginx(&NginxBuild::debian(), site, &slot, backend)?,
+            Proxy::NginxMainline => peers::nginx(&NginxBuild::mainline()?, site, &slot, backend)?,
             Proxy::Haproxy => peers::haproxy(site, &slot, backend)?,
             Proxy::Envoy => peers::envoy(site, &slot, backend)?,
             Proxy::Floor => peers::floor(&slot, backend)?,

@@ -200,6 +200,7 @@ impl Site {
             self.tls.map(|_| "tls"),
             (self.routes == Routes::Filtered).then_some("filters"),
             (self.upload.max(self.download) >= LARGE_BODY_BYTES).then_some("large"),
+            (self.protocol == Protocol::Http2 && self.upload >= LARGE_BODY_BYTES).then_some("http2-upload"),
             matches!(self.routes, Routes::Ingresses(_)).then_some("ingress"),
             self.browser.then_some("browser"),
             self.access_log.then_some("log"),

@@ -8,7 +8,8 @@ use xtask::process::{self, Failure};
 use xtask::tools::{self, H2LOAD, HAPROXY, NGINX, NGINX_STREAM, WRK};
 
 use super::baselines::{self, Baselines, Learning};
-use super::case::{Case, Scenario};
+use super::builds::{self, NginxBuild};
+use super::case::{Case, Proxy, Scenario};
 use super::harness::Harness;
 use super::outcome::{CaseOutcome, Outcome, Validity};
 use super::runner::{self, RUNS_FOR_TARGET, RunLength};
@@ -51,7 +52,8 @@ pub(super) struct Suite {
 impl Suite {
     /// Runs every selected case, then fails if any did not meet a target, was invalid or failed.
     pub(super) fn run(&self) -> Result<(), Failure> {
-        let chosen: Vec<Scenario> = scenarios::all().into_iter().filter_map(|it| self.choose(it)).collect();
+        let mut chosen: Vec<Scenario> =
+            scenarios::all().into_iter().filter_map(|it| self.choose(it)).collect();
         if chosen.is_empty() {
             return Err(Failure::other("no case is chosen by these options"));
         }
@@ -60,6 +62,7 @@ impl Suite {
         }
         if self.needs_peers(&chosen) {
             tools::need(&[NGINX, NGINX_STREAM, HAPROXY, WRK, H2LOAD])?;
+            self.install_mainline(&mut chosen)?;
         }
         let harness = Harness::new(self.keep)?;
         let mut baselines = Baselines::read()?;
@@ -93,6 +96,19 @@ impl Suite {
     fn needs_peers(&self, chosen: &[Scenario]) -> bool {
         let mut cases = chosen.iter().flat_map(|scenario| &scenario.cases);
         self.learn.is_some() || cases.any(|case| !matches!(case.subject.workload, Workload::Beside(_)))
+    }
+
+    /// Leaves out nginx's current release if it cannot be installed, unless the results are to be kept.
+    fn install_mainline(&self, chosen: &mut [Scenario]) -> Result<(), Failure> {
+        let Err(failure) = NginxBuild::mainline() else { return Ok(()) };
+        if self.record || self.learn.is_some() {
+            return Err(failure);
+        }
+        println!("{failure}; comparing with Debian's build alone\n");
+        for case in chosen.iter_mut().flat_map(|scenario| &mut scenario.cases) {
+            case.others.retain(|other| other.proxy != Proxy::NginxMainline);
+        }
+        Ok(())
     }
 
     /// A new case has no baseline that could show a disturbed machine, so one that has a baseline is run first.
@@ -160,8 +176,12 @@ impl Suite {
 }
 
 fn measure_case(harness: &Harness, case: &Case, run_length: RunLength) -> CaseOutcome {
-    match runner::run(harness, case, run_length) {
-        Ok(runs) => CaseOutcome::new(case, &runs),
-        Err(failure) => CaseOutcome::failed(case, &failure),
-    }
+    let measure = || {
+        let mut outcome = CaseOutcome::new(case, &runner::run(harness, case, run_length)?);
+        for (row, under_test) in outcome.rows.iter_mut().zip(case.proxies()) {
+            row.version = builds::version(&under_test.proxy)?;
+        }
+        Ok(outcome)
+    };
+    measure().unwrap_or_else(|failure| CaseOutcome::failed(case, &failure))
 }

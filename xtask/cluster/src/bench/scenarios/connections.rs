@@ -76,15 +76,13 @@ pub(super) fn idle() -> Scenario {
     Scenario {
         name: "idle",
         description: "Growth of resident memory for 10,000 idle connections that have each served one request and must serve another.\n\
-                Kernel memory, and what nginx preallocates at startup, are not counted.\n\n\
-                HTTP/2 needs more than in nginx: the `h2` crate keeps read, write and HPACK buffers for the life of a connection,\n\
-                and rustls keeps a record buffer. Each has one resident page, 16 KB in all, and no option releases them.",
+                Kernel memory, and what nginx preallocates at startup, are not counted.",
         cases: vec![
             idle_case("HTTP/1.1", HTTP1).at_most(Connection, 1.5).quick(),
             idle_case("HTTP/1.1 over TLS", HTTPS)
                 .at_most(Connection, 13.0)
                 .at_most_times(Connection, 1.0, NGINX),
-            idle_case("HTTP/2 over TLS", HTTP2_OVER_TLS).at_most(Connection, 30.0),
+            idle_case("HTTP/2 over TLS", HTTP2_OVER_TLS).at_most_times(Connection, 1.0, NGINX),
         ],
     }
 }

@@ -1,7 +1,7 @@
 //! Scenarios for requests on keep-alive connections, in each protocol.
 
 use super::{HTTP1, HTTP2_OVER_TLS};
-use crate::bench::case::{Case, ENVOY, FLOOR, NGINX, Scenario};
+use crate::bench::case::{Case, ENVOY, FLOOR, HAPROXY, NGINX, Scenario};
 use crate::bench::metric::Metric::{Cpu, P99, User};
 use crate::bench::site::{Key, Protocol, Site};
 use crate::bench::workload::{Connections, Workload};
@@ -56,7 +56,7 @@ pub(super) fn grpc() -> Scenario {
     Scenario {
         name: "grpc",
         description: "Calls with 12 bytes each way, 100 at a time on one connection, from h2load. Both sides use plaintext HTTP/2.",
-        cases: vec![streams("unary", Site::new(Protocol::Grpc)).quick()],
+        cases: vec![streams("unary", Site::new(Protocol::Grpc)).at_most_times(Cpu, 0.9, HAPROXY).quick()],
     }
 }
 
@@ -73,7 +73,7 @@ pub(super) fn http3() -> Scenario {
     .at_most_times(Cpu, 1.5, HTTP2);
     Scenario {
         name: "http3",
-        description: "64 concurrent requests on 16 connections, from quic-go. Debian's nginx and HAProxy have no HTTP/3.",
+        description: "64 concurrent requests on 16 connections, from quic-go. These builds of nginx and HAProxy have no HTTP/3.",
         cases: vec![case.quick()],
     }
 }

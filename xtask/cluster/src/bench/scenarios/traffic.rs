@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{HTTP1, HTTP2_OVER_TLS};
-use crate::bench::case::{Case, ENVOY, NGINX, Scenario};
-use crate::bench::metric::Metric::{Cpu, P99, Peak, Scrape, Throughput};
+use crate::bench::case::{Case, ENVOY, HAPROXY, NGINX, Scenario};
+use crate::bench::metric::Metric::{Cpu, Peak, Scrape, SlowShare, Throughput, Transfer};
 use crate::bench::runner::RUNS_FOR_TARGET;
 use crate::bench::site::{Coding, Key, Policy, Protocol, Routes, Site};
 use crate::bench::workload::{Connections, Workload};
@@ -23,7 +23,12 @@ pub(super) fn browser() -> Scenario {
                 and logs nothing.",
         cases: vec![
             http1.at_most_times(Cpu, 0.8, NGINX).with_rounds(ROUNDS).quick(),
-            http2.at_most_times(Cpu, 0.85, NGINX).at_most_times(Cpu, 0.3, ENVOY).with_rounds(ROUNDS).quick(),
+            http2
+                .at_most_times(Cpu, 0.85, NGINX)
+                .at_most_times(Cpu, 0.9, HAPROXY)
+                .at_most_times(Cpu, 0.3, ENVOY)
+                .with_rounds(ROUNDS)
+                .quick(),
         ],
     }
 }
@@ -68,9 +73,9 @@ pub(super) fn balancing() -> Scenario {
     Scenario {
         name: "balancing",
         description: "Least request at 2,000 requests per second. Three endpoints take 4 ms and one 40 ms. Each serves eight requests at\n\
-                once and queues the others. Portcullis and Envoy compare two random endpoints, and nginx and HAProxy all four.\n\
-                The p99 shows only whether the slow endpoint has a queue, so also compare its share of the requests.",
-        cases: vec![case.with_peers().at_most_times(P99, 1.0, ENVOY)],
+                once and queues the others. Portcullis, nginx and HAProxy compare all four endpoints, and Envoy two random ones.\n\
+                The main figure is the slow endpoint's share of the requests. The p99 shows only whether it has a queue.",
+        cases: vec![case.with_peers().at_most_times(SlowShare, 1.05, NGINX)],
     }
 }
 
@@ -78,6 +83,7 @@ pub(super) fn transfers() -> Scenario {
     const ROUND_TRIP: Duration = Duration::from_millis(100);
     /// An idle proxy, and the 64 MiB of `window-growth-bytes`.
     const PEAK_MB: f64 = 95.0;
+    // The rates are five times what fixed windows of 256 KiB and 1 MiB allow.
     let case = |name, site, megabytes_per_second| {
         Case::new(name, site, Workload::Transfer(ROUND_TRIP))
             .with_envoy()
@@ -87,10 +93,12 @@ pub(super) fn transfers() -> Scenario {
     let http3 = Site::new(Protocol::Http3).with_tls(Key::P256);
     Scenario {
         name: "transfers",
-        description: "One transfer on a new connection with a round trip of 100 ms. MB/s is the rate of its second half. The targets are five\n\
-                times what fixed windows of 256 KiB and 1 MiB allow. Envoy has its default windows.",
+        description: "One transfer on a new connection with a round trip of 100 ms. MB/s is the rate of its second half. Envoy's HTTP/2 windows\n\
+                are sized for large uploads: 16 MiB per stream, above the bandwidth-delay product of 1 Gbit/s, and 24 MiB per connection.\n\
+                Portcullis has its default limits.",
         cases: vec![
-            case("HTTP/2 upload of 64 MiB", Site { upload: 64 << 20, ..HTTP2_OVER_TLS }, 13.1),
+            case("HTTP/2 upload of 64 MiB", Site { upload: 64 << 20, ..HTTP2_OVER_TLS }, 13.1)
+                .at_most_times(Transfer, 1.1, ENVOY),
             case("HTTP/3 download of 128 MiB", Site { download: 128 << 20, ..http3 }, 52.4),
         ],
     }
