@@ -38,6 +38,8 @@ enum Task {
     Dist(dist::Options),
     /// Benchmark the proxy against nginx, HAProxy and Envoy.
     Bench(cluster_tasks::Arguments),
+    /// Run mixed traffic for a long time, while the configuration changes and dependencies fail.
+    Soak(cluster_tasks::Arguments),
     /// Build the OCI image as an archive, without a registry or a container engine.
     Image(cluster_tasks::Arguments),
     /// Start, use and remove local Kubernetes clusters.
@@ -60,6 +62,7 @@ fn main() -> ExitCode {
         Task::Descriptors => descriptors::run(),
         Task::Dist(options) => dist::run(&options),
         Task::Bench(arguments) => cluster_tasks::exec("bench", &arguments),
+        Task::Soak(arguments) => cluster_tasks::exec("soak", &arguments),
         Task::Image(arguments) => cluster_tasks::exec("image", &arguments),
         Task::Cluster(arguments) => cluster_tasks::exec("cluster", &arguments),
         Task::Conformance(arguments) => cluster_tasks::exec("conformance", &arguments),

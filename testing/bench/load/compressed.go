@@ -27,13 +27,17 @@ type compressedClient struct {
 
 func newCompressedClient() client {
 	pages() // before the clock starts
-	switch *encoding {
+	return &compressedClient{decoder: newDecoder(*encoding)}
+}
+
+func newDecoder(encoding string) decoder {
+	switch encoding {
 	case "br":
-		return &compressedClient{decoder: brotli.NewReader(nil)}
+		return brotli.NewReader(nil)
 	case "zstd":
-		return &compressedClient{decoder: must(zstd.NewReader(nil, zstd.WithDecoderConcurrency(1)))}
+		return must(zstd.NewReader(nil, zstd.WithDecoderConcurrency(1)))
 	default:
-		return &compressedClient{decoder: new(gzip.Reader)}
+		return new(gzip.Reader)
 	}
 }
 

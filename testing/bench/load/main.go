@@ -7,8 +7,10 @@
 //	load transfer FLAGS  times one upload or download at a -round-trip time
 //	load serve FLAGS     serves uploads and WebSockets, gRPC calls, HTML pages (-encoding) or uneven -endpoints
 //	load noisy FLAGS     is a noisy tenant: its backends, and clients that accept any response
+//	load soak FLAGS      sends the mixed traffic of a -plan, for `cargo xtask soak`
+//	load soak-backend    serves that traffic
 //
-// The results are printed as one line of JSON.
+// The results are printed as JSON.
 package main
 
 import (
@@ -40,6 +42,7 @@ var (
 	template    = flag.String("template", "", "what is written there, with a rising number for @VERSION@")
 	patience    = flag.Duration("patience", time.Minute, "how long after the end of a run a response may still arrive")
 	announce    = flag.Bool("announce", false, "print a line when the measurement starts")
+	planFile    = flag.String("plan", "", "file with the probes of a soak test, in JSON")
 	prefix      = flag.String("prefix", "", "what precedes a noisy client's number in its path")
 	cookie      = flag.Int("cookie", 1, "bytes of a noisy client's cookie")
 	pause       = flag.Bool("pause", false, "a noisy client never sends the last byte of its upload")
@@ -50,9 +53,12 @@ func main() {
 	log.SetFlags(0)
 	// Garbage collection pauses would appear as proxy latency.
 	debug.SetGCPercent(800)
-	commands := map[string]func(){"ask": ask, "follow": follow, "hold": hold, "transfer": transfer, "serve": serve, "noisy": noisy}
+	commands := map[string]func(){
+		"ask": ask, "follow": follow, "hold": hold, "transfer": transfer, "serve": serve, "noisy": noisy,
+		"soak": soak, "soak-backend": soakBackend,
+	}
 	if len(os.Args) < 2 || commands[os.Args[1]] == nil {
-		log.Fatal("usage: load ask|follow|hold|transfer|serve|noisy FLAGS")
+		log.Fatal("usage: load ask|follow|hold|transfer|serve|noisy|soak|soak-backend FLAGS")
 	}
 	check(flag.CommandLine.Parse(os.Args[2:]))
 	commands[os.Args[1]]()

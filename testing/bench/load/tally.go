@@ -44,6 +44,11 @@ func (t *tally) note(since time.Time, answer head, err error) {
 	}
 }
 
+// quantile is in milliseconds.
+func quantile(sorted []time.Duration, permille int) float64 {
+	return sorted[(len(sorted)*permille-1)/1000].Seconds() * 1e3
+}
+
 // print reports times in milliseconds.
 func (t *tally) print(took time.Duration) {
 	if len(t.times) == 0 {
@@ -54,7 +59,7 @@ func (t *tally) print(took time.Duration) {
 	for _, one := range t.times {
 		sum += one
 	}
-	at := func(permille int) float64 { return t.times[(len(t.times)*permille-1)/1000].Seconds() * 1e3 }
+	at := func(permille int) float64 { return quantile(t.times, permille) }
 	check(json.NewEncoder(os.Stdout).Encode(map[string]any{
 		"responses": len(t.times) - t.wrong, "wrong": t.wrong, "size": t.size, "changes": t.changes, "seconds": took.Seconds(),
 		"body_bytes": t.bodyBytes, "slow": t.slow,

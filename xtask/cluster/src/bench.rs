@@ -6,7 +6,7 @@
 //! [`headlines`] (the output).
 //!
 //! `docs/internals/benchmarks.md` describes the method. [`cluster`], [`fleet`] and [`mesh`] are separate benchmarks
-//! in a cluster.
+//! in a cluster, and [`soak`] is a long run with the same harness.
 
 mod baselines;
 mod builds;
@@ -31,6 +31,7 @@ mod runner;
 mod scenarios;
 mod server;
 mod site;
+pub(crate) mod soak;
 mod statistics;
 mod suite;
 mod table;

@@ -20,6 +20,8 @@ enum Task {
     Bench(bench::Options),
     /// Regenerate the performance page from the recorded results.
     BenchPage,
+    /// Run mixed traffic for a long time, while the configuration changes and dependencies fail.
+    Soak(bench::soak::Options),
     /// Build the OCI image as an archive, without a registry or a container engine.
     Image(image::Options),
     /// Start, use and remove local Kubernetes clusters.
@@ -32,6 +34,7 @@ fn main() -> ExitCode {
     process::exit_code(match Task::parse() {
         Task::Bench(options) => bench::run(&options),
         Task::BenchPage => bench::write_page(),
+        Task::Soak(options) => bench::soak::run(&options),
         Task::Image(options) => image::run(&options),
         Task::Cluster(options) => cluster::run(&options),
         Task::Conformance(options) => conformance::run(&options),

@@ -80,6 +80,16 @@ pub(crate) fn peak_resident(pid: u32) -> f64 {
     memory(pid, "VmHWM:")
 }
 
+/// Resident memory without mapped files, whose pages come and go with the page cache. In millions of bytes.
+pub(crate) fn anonymous_resident(pid: u32) -> f64 {
+    memory(pid, "RssAnon:")
+}
+
+/// The number of open file descriptors.
+pub(crate) fn open_files(pid: u32) -> usize {
+    with_children(pid).into_iter().flat_map(|pid| fs::read_dir(format!("/proc/{pid}/fd"))).flatten().count()
+}
+
 fn memory(pid: u32, field: &str) -> f64 {
     let kibibytes = |pid: u32| {
         let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;

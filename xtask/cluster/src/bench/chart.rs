@@ -34,13 +34,16 @@ pub(super) fn render(headlines: &[Headline]) -> String {
         groups += &group(headline, top);
         top += height(headline) + GROUP_GAP;
     }
-    let total = top + MARGIN / 2.0;
+    let title = "The cost of Portcullis relative to nginx, HAProxy and Envoy";
+    document(title, top + MARGIN / 2.0, &[legend(), axis(top), groups].concat())
+}
+
+/// A whole image, with the style and the background.
+pub(super) fn document(title: &str, height: f64, content: &str) -> String {
     format!(
-        "<svg xmlns='http://www.w3.org/2000/svg' width='{WIDTH}' height='{total}' viewBox='0 0 {WIDTH} {total}' role='img'>\n\
-         <title>The cost of Portcullis relative to nginx, HAProxy and Envoy</title>\n\
-         {STYLE}<rect class='paper' width='100%' height='100%' rx='6'/>\n{}{}{groups}</svg>\n",
-        legend(),
-        axis(top),
+        "<svg xmlns='http://www.w3.org/2000/svg' width='{WIDTH}' height='{height}' viewBox='0 0 {WIDTH} {height}' role='img'>\n\
+         <title>{title}</title>\n\
+         {STYLE}<rect class='paper' width='100%' height='100%' rx='6'/>\n{content}</svg>\n"
     )
 }
 

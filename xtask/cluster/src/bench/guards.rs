@@ -29,17 +29,21 @@ const OUTSIDER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 static KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate(Algorithm::Rs256, KEY_ID));
 /// Valid tokens, each of another user.
 pub(super) static TOKENS: LazyLock<Vec<String>> =
-    LazyLock::new(|| (0..TOKEN_COUNT).map(|user| token(&KEY, user)).collect());
+    LazyLock::new(|| (0..TOKEN_COUNT).map(|user| valid_token(user, TOKEN_LIFETIME_SECONDS)).collect());
 
 pub(super) fn jwks() -> String {
     jwt::jwks(&[&KEY])
 }
 
-fn token(key: &SigningKey, user: usize) -> String {
+pub(super) fn valid_token(user: usize, lifetime_seconds: i64) -> String {
+    token(&KEY, user, lifetime_seconds)
+}
+
+fn token(key: &SigningKey, user: usize, lifetime_seconds: i64) -> String {
     let now = jwt::unix_time();
     key.sign(&serde_json::json!({
         "iss": ISSUER, "aud": AUDIENCE, "sub": format!("user-{user:05}"), "scope": "openid profile orders:read",
-        "iat": now, "exp": now + TOKEN_LIFETIME_SECONDS,
+        "iat": now, "exp": now + lifetime_seconds,
     }))
 }
 
@@ -60,7 +64,7 @@ pub(super) fn check_rate_limit(port: u16) -> Result<(), Failure> {
 
 fn expect(what: &str, source: Ipv4Addr, port: u16, key: &SigningKey, wanted: &str) -> Result<(), Failure> {
     let stream = connect_from(source, port).map_err(Failure::other)?;
-    let fields = format!("Host: {HOST}\r\nAuthorization: Bearer {}", token(key, 0));
+    let fields = format!("Host: {HOST}\r\nAuthorization: Bearer {}", token(key, 0, TOKEN_LIFETIME_SECONDS));
     match exchange(stream, "/", &fields).map_err(Failure::other)? {
         response if response.contains(wanted) => Ok(()),
         response => Err(Failure::Other(format!("{what} did not get `{wanted}`: {response}"))),

@@ -22,7 +22,7 @@ pub(super) struct Harness {
     /// The build that is measured.
     pub(super) portcullis: PathBuf,
     /// The load generator, built from `testing/bench/load`.
-    load: PathBuf,
+    pub(super) load: PathBuf,
     folder: PathBuf,
     next_port: AtomicU16,
     /// `--keep`: print commands and leave the servers' folders in place.

@@ -1,0 +1,90 @@
+//! `cargo xtask soak`: mixed traffic for a long time, while the configuration changes and dependencies fail.
+//!
+//! Read in this order: [`probes`] (the traffic), [`changes`] and [`outages`] (what happens meanwhile), [`run`] (the
+//! processes), [`verdict`] and [`trend`] (what must hold), [`plot`].
+
+mod changes;
+mod isolation;
+mod journal;
+mod outages;
+mod plot;
+mod probes;
+mod run;
+mod trend;
+mod verdict;
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::value_parser;
+use xtask::process::{self, Failure};
+
+use super::harness::{Harness, write};
+
+/// What to run, and for how long.
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// The data plane.
+    #[arg(long, default_value = "native")]
+    engine: Engine,
+    /// The length of the run. Its first quarter is the warm-up.
+    #[arg(long, default_value_t = 60, value_parser = value_parser!(u32).range(1..))]
+    minutes: u32,
+    /// Requests per second, over all protocols.
+    #[arg(long, default_value_t = 50, value_parser = value_parser!(u32).range(30..))]
+    rate: u32,
+    /// Changes of the configuration per second (with Envoy, where they cost more, the default is 1).
+    #[arg(long, default_value_t = 5, default_value_if("engine", "envoy", "1"))]
+    #[arg(value_parser = value_parser!(u32).range(1..=100))]
+    changes: u32,
+    /// The folder for the plot, the report and the logs (default: target/soak/ENGINE).
+    #[arg(long, value_name = "FOLDER")]
+    output: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
+enum Engine {
+    Native,
+    Envoy,
+}
+
+impl Engine {
+    fn name(self) -> &'static str {
+        match self {
+            Engine::Native => "native",
+            Engine::Envoy => "envoy",
+        }
+    }
+}
+
+impl Options {
+    fn duration(&self) -> Duration {
+        Duration::from_secs(60) * self.minutes
+    }
+}
+
+/// Runs the soak test, and fails unless its verdict is a pass.
+pub(crate) fn run(options: &Options) -> Result<(), Failure> {
+    // Both may download, which they cannot in the namespaces.
+    let harness = Harness::new(false)?;
+    let envoy = (options.engine == Engine::Envoy).then(portcullis_envoy::program);
+    let envoy = envoy.transpose().map_err(Failure::other)?;
+    if !isolation::is_inside() {
+        return isolation::rerun(&harness.portcullis);
+    }
+    let default = || process::target_directory().join("soak").join(options.engine.name());
+    let output = options.output.clone().unwrap_or_else(default);
+    fs::create_dir_all(&output).map_err(Failure::file(&output))?;
+    let recording = run::record(&harness, options, envoy.as_deref(), &output)?;
+    let probes = probes::all(options.engine);
+    let verdict = verdict::Verdict::of(&recording, &probes);
+    let Options { minutes, rate, changes, .. } = options;
+    let title =
+        format!("Soak, {}: {minutes} min, {rate} requests/s, {changes} changes/s", options.engine.name());
+    let report = format!("# {title}\n\n{}", verdict.report());
+    write(output.join("report.md"), &report)?;
+    let plot = write(output.join("soak.svg"), plot::render(&title, &recording.series, recording.seconds))?;
+    println!("\n{report}\nThe plot is {}.", plot.display());
+    if verdict.passes() { Ok(()) } else { Err(Failure::other("the soak test failed")) }
+}
