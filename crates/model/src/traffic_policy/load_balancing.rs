@@ -17,7 +17,7 @@ pub enum LoadBalancer {
     EngineDefault,
     /// Each endpoint in turn.
     RoundRobin,
-    /// Of two random endpoints, the one with fewer active requests.
+    /// Of several endpoints, the one with the fewest active requests.
     LeastRequest,
     /// A random endpoint.
     Random,

@@ -1,6 +1,8 @@
 //! Load balancing under a traffic policy: first a zone, then one of its endpoints by the policy's algorithm.
 
 mod random;
+#[cfg(test)]
+mod tests;
 mod utilization;
 mod zones;
 
@@ -18,6 +20,9 @@ use crate::clock::Clock;
 
 /// The panic threshold of a policy that sets none, in percent. The same as Envoy's.
 const DEFAULT_PANIC_THRESHOLD: u8 = 50;
+
+/// The most endpoints that least request compares. Each is a read of a counter that other workers write.
+const LEAST_REQUEST_CHOICES: usize = 8;
 
 /// A cluster's endpoints, prepared for its load balancing policy.
 #[derive(Debug)]
@@ -52,7 +57,7 @@ pub(super) struct PickContext<'a> {
 
 impl Balancer {
     pub(super) fn new(policy: &TrafficPolicy, targets: &[Arc<Target>], local_zone: Option<&str>) -> Balancer {
-        let mut all = EndpointGroup::default();
+        let mut all = EndpointGroup::with_capacity(targets.len());
         targets.iter().enumerate().for_each(|(index, target)| all.push(index, target));
         Balancer { all, zones: policy.zones.as_ref().map(|config| Zones::new(config, targets, local_zone)) }
     }
@@ -104,12 +109,30 @@ impl Balancer {
         round_robin.pick(turn).filter(|position| !round_robin.is_unavailable(*position, ctx.clock.now()))
     }
 
-    /// The less busy of two different random endpoints ("the power of two choices").
+    /// A random endpoint, unless one of its [`least_request_rivals`] has fewer active requests.
+    ///
+    /// Ties are broken randomly, so that workers that read the same counts do not all pick the same endpoint.
     fn by_least_request(&self, group: &EndpointGroup, ctx: &PickContext<'_>) -> Option<usize> {
-        let turn = ctx.random.index();
-        let distance = 1 + ctx.random.index().checked_rem(group.healths.len().saturating_sub(1)).unwrap_or(0);
-        let choices = [turn, turn + distance].into_iter().filter_map(|turn| self.by_turn(group, turn, ctx));
-        choices.min_by_key(|position| group.healths.get(*position).map(|health| health.active.get()))
+        let first = self.by_turn(group, ctx.random.index(), ctx)?;
+        let health = group.healths.get(first)?;
+        let active = health.active.get();
+        if active == 0 {
+            return Some(first);
+        }
+        // An endpoint in slow start is nearly idle, so it would win far more than its share against healthy ones.
+        let is_usable = (!health.is_healthy()).then(|| self.usable(ctx));
+        let rivals = least_request_rivals(first, group.healths.len(), ctx.random).filter_map(|position| {
+            let rival = group.healths.get(position)?;
+            let is_eligible =
+                is_usable.as_ref().map_or_else(|| rival.is_healthy(), |is_usable| is_usable(rival));
+            is_eligible.then(|| (rival.active.get(), position))
+        });
+        let less_busy = rivals.filter(|(rival_active, _)| *rival_active < active);
+        Some(
+            less_busy
+                .min_by_key(|(active, _)| (*active, ctx.random.next()))
+                .map_or(first, |(_, position)| position),
+        )
     }
 
     /// Slow start does not apply, because it would move keys back and forth.
@@ -122,6 +145,15 @@ impl Balancer {
 }
 
 impl EndpointGroup {
+    fn with_capacity(capacity: usize) -> EndpointGroup {
+        EndpointGroup {
+            healths: Vec::with_capacity(capacity),
+            indexes: Vec::with_capacity(capacity),
+            hashes: Vec::with_capacity(capacity),
+            weights: WeightCache::default(),
+        }
+    }
+
     fn push(&mut self, index: usize, target: &Target) {
         self.healths.push(Arc::clone(&target.health));
         self.indexes.push(index);
@@ -132,6 +164,14 @@ impl EndpointGroup {
     fn available(&self, now: u64) -> usize {
         self.healths.iter().filter(|health| health.is_available(now)).count()
     }
+}
+
+/// The positions to compare with `first`: all others in a small group, and random ones in a large group.
+fn least_request_rivals(first: usize, len: usize, random: &Random) -> impl Iterator<Item = usize> {
+    (1..len.min(LEAST_REQUEST_CHOICES)).map(move |step| {
+        let distance = if len <= LEAST_REQUEST_CHOICES { step } else { 1 + random.index() % (len - 1) };
+        (first + distance) % len
+    })
 }
 
 /// The index of a weight, chosen in proportion to it by a position from 0 to below 1. `None` if all are zero.

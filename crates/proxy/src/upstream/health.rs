@@ -114,8 +114,12 @@ impl Health {
 
     /// An endpoint that belongs to no set, and so is never ejected.
     pub(super) fn standalone(address: &EndpointAddress) -> Arc<Health> {
-        let policy = HealthPolicy::new(&Limits::default());
-        Arc::new(Health::new(address, HealthState::Healthy, policy, &Weak::new()))
+        Health::standalone_in(address, HealthState::Healthy)
+    }
+
+    /// Like [`Health::standalone`], in a given state.
+    pub(super) fn standalone_in(address: &EndpointAddress, state: HealthState) -> Arc<Health> {
+        Arc::new(Health::new(address, state, HealthPolicy::new(&Limits::default()), &Weak::new()))
     }
 
     /// The fast path: whether it is available and not in slow start.

@@ -18,6 +18,11 @@ impl Default for Random {
 }
 
 impl Random {
+    #[cfg(test)]
+    pub(super) fn seeded(seed: u64) -> Random {
+        Random(Cell::new(seed))
+    }
+
     pub(in crate::upstream) fn next(&self) -> u64 {
         self.0.set(self.0.get().wrapping_add(GOLDEN));
         mix(self.0.get())

@@ -45,7 +45,7 @@ impl Gauge {
         self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, increment).is_ok()
     }
 
-    pub(super) fn increment(&self) {
+    pub(in crate::upstream) fn increment(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 

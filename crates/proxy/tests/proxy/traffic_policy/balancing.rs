@@ -56,6 +56,26 @@ fn least_request_avoids_an_endpoint_that_is_busy_on_any_worker() {
 }
 
 #[test]
+fn least_request_compares_all_endpoints_of_a_small_cluster() {
+    let backends = NAMES.map(|name| {
+        Backend::scripted(move |connection| {
+            connection.write(name);
+            connection.read_rest();
+        })
+    });
+    let running =
+        start(&tcp(&backends.each_ref().map(|one| one.address)), &balanced_by(LoadBalancer::LeastRequest));
+    let mut open = Vec::new();
+    for _ in 0..20 {
+        let round = [(); 3].map(|()| {
+            open.push(running.client());
+            open.last_mut().unwrap().read_exactly(1)
+        });
+        assert_eq!(distinct(&round), NAMES);
+    }
+}
+
+#[test]
 fn least_request_counts_open_tcp_connections() {
     let backends = NAMES.map(|name| {
         Backend::scripted(move |connection| {
