@@ -1,10 +1,13 @@
 //! Envoy resources as protobuf JSON, with the field names of Envoy's documentation.
 
+mod parts;
+
 use std::sync::OnceLock;
 
-use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, SerializeOptions};
+use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor};
 use serde_json::{Value, json};
 
+pub use self::parts::{EncodedMessage, JsonPart};
 use crate::resource::Resource;
 
 /// The descriptors of Envoy's messages, written by `cargo xtask descriptors`.
@@ -52,19 +55,16 @@ impl Resource {
     /// # Errors
     /// As [`Resource::json`].
     pub fn json_with_keys(&self) -> Result<Value, JsonError> {
-        let kind = self.body.type_url.rsplit('/').next().unwrap_or_default();
-        let descriptor = descriptor(kind)?;
-        let malformed = |cause: String| JsonError::Malformed {
-            name: self.name.to_string(),
-            kind: kind.to_owned(),
-            cause,
-        };
-        let message = DynamicMessage::decode(descriptor, &*self.body.value)
-            .map_err(|error| malformed(error.to_string()))?;
-        let options = SerializeOptions::new().use_proto_field_name(true);
-        message
-            .serialize_with_options(serde_json::value::Serializer, &options)
-            .map_err(|error| malformed(error.to_string()))
+        self.message()?.decode(&self.body.value)
+    }
+
+    /// The resource's message, for converting it to JSON part by part.
+    ///
+    /// # Errors
+    /// As [`Resource::json`].
+    pub fn message(&self) -> Result<EncodedMessage<'_>, JsonError> {
+        let descriptor = descriptor(self.body.type_url.rsplit('/').next().unwrap_or_default())?;
+        Ok(EncodedMessage { resource: &self.name, descriptor, bytes: &self.body.value })
     }
 }
 

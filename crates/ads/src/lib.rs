@@ -22,7 +22,7 @@ mod server;
 pub use client::{CacheFileError, Client, ResourceCache, Update, UpdateHandler, Versions};
 pub use deprecated::*;
 pub use features::{FIRST_RELEASE_FILTERS, ProxyFeature, ProxySupport};
-pub use json::{JsonError, REDACTED, check_json, descriptor};
+pub use json::{EncodedMessage, JsonError, JsonPart, REDACTED, check_json, descriptor};
 pub use received::{ReceivedResource, RejectedResource, nack_message};
 pub use resource::{ModuleMap, Resource, ResourceType, Snapshot};
 pub use resource_map::ResourceMap;

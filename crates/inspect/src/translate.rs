@@ -1,11 +1,15 @@
 //! The configuration that an engine would receive, as JSON with private keys redacted.
 //!
-//! Each function also returns the resolved manifests, which list the objects that were rejected, and fails only if the result
-//! cannot be built or serialized.
+//! Each `to_` function also returns the resolved manifests, which list the objects that were rejected, and fails only if the
+//! result cannot be built or serialized.
+
+mod stream;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use portcullis_ads::{JsonError, ResourceType, Snapshot};
+use portcullis_api::Diagnostic;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_controller_core::{FatalError, bootstrap, metric_sinks};
 use portcullis_fleet::bootstrap::MetricSink;
@@ -13,6 +17,7 @@ use portcullis_resolve::{Engine, process_metric_collectors, process_settings};
 use portcullis_xds::{Settings, Translator};
 use serde_json::{Map, Value, json};
 
+pub use self::stream::{Syntax, write_xds};
 use crate::{Offline, ServingOptions, render};
 
 /// The engine-neutral model.
@@ -32,6 +37,21 @@ pub fn to_xds(
     let mut translator = Translator::new(Settings { port_offset, ..Settings::default() });
     let json = xds(translator.update(&offline.resolver.resolved().model));
     Ok((json.map_err(|error| FatalError::new(error.to_string()))?, offline))
+}
+
+/// The resources of [`to_xds`] for [`write_xds`], which needs a fraction of the memory, and the parse and admission diagnostics.
+pub fn xds_snapshot(
+    paths: &[PathBuf],
+    port_offset: u16,
+    options: ServingOptions,
+) -> (Snapshot, Vec<Diagnostic>) {
+    // The objects and the resolver are dropped first, so that the translation reuses their memory.
+    let (model, admission) = {
+        let offline = Offline::read_for(bootstrap::engine(), paths, options);
+        (Arc::clone(&offline.resolver.resolved().model), offline.admission)
+    };
+    let mut translator = Translator::new(Settings { port_offset, ..Settings::default() });
+    (translator.update(&model).clone(), admission)
 }
 
 /// Envoy's bootstrap, wrapped in an EnvoyProxy.

@@ -17,6 +17,22 @@ pub fn yaml(value: &Value) -> Result<String, FatalError> {
     Ok(escape::json(&text).into_owned())
 }
 
+/// Like [`yaml`], for one entry of a block mapping.
+pub(crate) fn yaml_entry(key: String, value: Value) -> Result<String, FatalError> {
+    if needs_escapes(&key) || has_control_in_key(&value) {
+        return Ok(format!("{} {}\n", yaml_key(&key), escape::json(&value.to_string())));
+    }
+    yaml(&Value::Object([(key, value)].into_iter().collect()))
+}
+
+/// A key of a block mapping, with its colon. Any but a field name is explicit, because an implicit one has a length limit.
+pub(crate) fn yaml_key(key: &str) -> String {
+    if !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_') {
+        return format!("{key}:");
+    }
+    format!("? {}\n:", escape::json(&Value::from(key).to_string()))
+}
+
 /// Double-quotes strings with control characters, since YAML allows escapes nowhere else.
 struct Yaml<'v>(&'v Value);
 
@@ -62,5 +78,13 @@ mod tests {
             "a:\n- \"\\e[31m\\nb\"\n- \"c\\u202e\"\n- \"\\x9B\"\nlines: |\n  one\n  two\n"
         );
         assert_eq!(yaml(&json!({"a\u{202e}": 1})).unwrap(), "{\n  \"a\\u202e\": 1\n}\n");
+    }
+
+    #[test]
+    fn an_entry_stays_in_its_mapping_if_its_value_must_be_json() {
+        let entry = |value| yaml_entry("key".to_owned(), value).unwrap();
+        assert_eq!(entry(json!({"a": 1})), "key:\n  a: 1\n");
+        assert_eq!(entry(json!({"a\u{202e}": 1})), "key: {\"a\\u202e\":1}\n");
+        assert_eq!(yaml_entry("a\u{202e}".to_owned(), json!(1)).unwrap(), "? \"a\\u202e\"\n: 1\n");
     }
 }

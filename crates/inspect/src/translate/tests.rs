@@ -1,5 +1,7 @@
 //! Tests that every example translates to xDS and to the model, and that private keys are redacted.
 
+use std::path::Path;
+
 use portcullis_ads::REDACTED;
 
 use super::*;
@@ -56,4 +58,59 @@ fn private_keys_are_redacted_in_the_model() {
         shown["ports"].as_object().unwrap().values().flat_map(|port| port["listeners"].as_array());
     let https = listeners.flatten().find_map(|listener| listener["protocol"].get("https")).unwrap();
     assert_eq!(https["certificates"][0]["key"], REDACTED);
+}
+
+/// The chunks of an example's xDS resources.
+fn streamed(path: &Path, syntax: Syntax) -> Vec<String> {
+    let (snapshot, _) = xds_snapshot(&[path.to_owned()], 0, ServingOptions::default());
+    let mut chunks = Vec::new();
+    let mut write = |chunk: &str| {
+        chunks.push(chunk.to_owned());
+        Ok(true)
+    };
+    write_xds(&snapshot, syntax, &mut write).unwrap();
+    chunks
+}
+
+#[test]
+fn streaming_writes_the_same_document_for_every_example() {
+    let examples = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../examples");
+    for example in std::fs::read_dir(examples).unwrap() {
+        let path = example.unwrap().path();
+        let whole = translated(&path.to_string_lossy());
+        assert_eq!(streamed(&path, Syntax::Json).concat(), format!("{whole:#}\n"), "{}", path.display());
+        let yaml = streamed(&path, Syntax::Yaml).concat();
+        assert_eq!(serde_saphyr::from_str::<Value>(&yaml).unwrap(), whole, "{}", path.display());
+    }
+}
+
+#[test]
+fn one_virtual_host_is_written_in_chunks_until_the_output_is_closed() {
+    let route = |number| {
+        format!(
+            "---\n{{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {{name: r{number}}}, \
+             spec: {{parentRefs: [{{name: g}}], rules: [{{matches: [{{path: {{value: /{number}}}}}]}}]}}}}\n"
+        )
+    };
+    let gateway = "{apiVersion: gateway.networking.k8s.io/v1, kind: GatewayClass, metadata: {name: c}, \
+        spec: {controllerName: a.test/b}}\n---\n\
+        {apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: g}, \
+        spec: {gatewayClassName: c, listeners: [{name: http, port: 80, protocol: HTTP}]}}\n";
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("all.yaml");
+    std::fs::write(&path, gateway.to_owned() + &(0..200).map(route).collect::<String>()).unwrap();
+    let chunks = streamed(&path, Syntax::Json);
+    let whole = translated(&path.to_string_lossy());
+    assert_eq!(chunks.concat(), format!("{whole:#}\n"));
+    assert_eq!(chunks.iter().filter(|chunk| chunk.len() > 128 << 10).count(), 0);
+    assert!(chunks.len() > 10, "{}", chunks.len());
+    assert_eq!(streamed(&path, Syntax::Yaml).concat(), render::yaml(&whole).unwrap());
+
+    let (snapshot, mut writes) = (xds_snapshot(&[path], 0, ServingOptions::default()).0, 0);
+    let mut closed = |_: &str| {
+        writes += 1;
+        Ok(false)
+    };
+    write_xds(&snapshot, Syntax::Json, &mut closed).unwrap();
+    assert_eq!(writes, 1);
 }
