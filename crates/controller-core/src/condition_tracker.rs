@@ -94,17 +94,17 @@ impl ConditionTracker {
         transitions
     }
 
-    /// Sets or removes an object's status, for callers that only need failures and recoveries. Routes and ListenerSets are
-    /// numerous, so they are only stored while unhealthy.
+    /// Sets or removes an object's status, for callers that only need failures and recoveries. Routes, ListenerSets and
+    /// policies are numerous, so they are only stored while unhealthy.
     pub fn track(&mut self, object: &ObjectKey, status: Option<&Status>, now: &str) -> Vec<Transition> {
         let is_ok = |condition: &Condition| is_healthy(&condition.condition_type, condition.status.as_str());
         let is_ok_or_unknown =
             |condition: &Condition| is_ok(condition) || condition.status == ConditionStatus::Unknown;
-        if !self.latest.contains_key(object) && is_route_or_set_with(status, is_ok_or_unknown) {
+        if !self.latest.contains_key(object) && is_numerous_with(status, is_ok_or_unknown) {
             return Vec::new();
         }
         let transitions = self.update(object, status.map(status_json), now);
-        if is_route_or_set_with(status, is_ok) {
+        if is_numerous_with(status, is_ok) {
             self.latest.remove(object);
         }
         transitions
@@ -133,8 +133,8 @@ impl ConditionTracker {
     }
 }
 
-/// Whether this is the status of a route or ListenerSet, and all its conditions satisfy `predicate`.
-fn is_route_or_set_with(status: Option<&Status>, predicate: impl Fn(&Condition) -> bool) -> bool {
+/// Whether this is the status of a route, ListenerSet or policy, and all its conditions satisfy `predicate`.
+fn is_numerous_with(status: Option<&Status>, predicate: impl Fn(&Condition) -> bool) -> bool {
     match status {
         Some(Status::Route(route)) => {
             route.parents.iter().flat_map(|parent| &parent.conditions).all(predicate)
@@ -145,6 +145,9 @@ fn is_route_or_set_with(status: Option<&Status>, predicate: impl Fn(&Condition) 
             .flat_map(|listener| &listener.conditions)
             .chain(&set.conditions)
             .all(predicate),
+        Some(Status::Policy(policy)) => {
+            policy.ancestors.iter().flat_map(|ancestor| &ancestor.conditions).all(predicate)
+        }
         Some(Status::Ingress(_)) => true,
         _ => false,
     }
@@ -254,6 +257,21 @@ mod tests {
             let parent = json!({"parentRef": parent, "controllerName": "a.test/b", "conditions": conditions});
             let status = Status::Route(serde_json::from_value(json!({"parents": [parent]})).unwrap());
             (statuses.track(&route, Some(&status), "1").len(), statuses.items().len())
+        });
+        assert_eq!(seen, [(0, 0), (1, 1), (0, 1), (1, 0), (0, 0)]);
+    }
+
+    #[test]
+    fn a_policy_is_stored_only_while_it_is_unhealthy() {
+        let (policy, mut statuses) =
+            (ObjectKey::new(Kind::SecurityPolicy, "edge", "web"), ConditionTracker::default());
+        let seen = ["True", "False", "False", "True", "True"].map(|accepted| {
+            let conditions = json!([{"type": "Accepted", "status": accepted, "reason": "R", "message": "m"}]);
+            let parent = json!({"group": "", "kind": "Gateway", "name": "g"});
+            let entry =
+                json!({"ancestorRef": parent, "controllerName": "a.test/b", "conditions": conditions});
+            let status = Status::Policy(serde_json::from_value(json!({"ancestors": [entry]})).unwrap());
+            (statuses.track(&policy, Some(&status), "1").len(), statuses.items().len())
         });
         assert_eq!(seen, [(0, 0), (1, 1), (0, 1), (1, 0), (0, 0)]);
     }

@@ -24,11 +24,12 @@ pub struct StateRegistry {
     tables: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
 }
 
-type Table<K> = Mutex<HashMap<K, Weak<SharedState<K>>>>;
+/// Keys can take hundreds of bytes, so the table shares each with its state.
+type Table<K> = Mutex<HashMap<Arc<K>, Weak<SharedState<K>>>>;
 
 /// The state of a key. Dropping it removes the key from its registry.
 pub struct SharedState<K: StateKey> {
-    key: K,
+    key: Arc<K>,
     state: K::State,
     table: Arc<Table<K>>,
 }
@@ -45,7 +46,9 @@ impl StateRegistry {
         if let Some(existing) = entries.get(&key).and_then(Weak::upgrade) {
             return existing;
         }
-        let shared = Arc::new(SharedState { key: key.clone(), state: create(), table: Arc::clone(&table) });
+        let key = Arc::new(key);
+        let shared =
+            Arc::new(SharedState { key: Arc::clone(&key), state: create(), table: Arc::clone(&table) });
         entries.insert(key, Arc::downgrade(&shared));
         shared
     }
@@ -120,7 +123,7 @@ mod tests {
         assert_eq!([**first, **second, **other], [1, 1, 3]);
 
         drop((first, other));
-        assert_eq!(lock(&registry.table::<Name>()).keys().collect::<Vec<_>>(), [&Name("a")]);
+        assert_eq!(lock(&registry.table::<Name>()).keys().collect::<Vec<_>>(), [&Arc::new(Name("a"))]);
         drop(second);
         assert!(lock(&registry.table::<Name>()).is_empty());
         assert_eq!(**registry.get_or_insert(Name("a"), || 4), 4);

@@ -111,7 +111,7 @@ impl FiltersOf {
         listener: Option<(&ObjectKey, &Arc<str>)>,
         traffic: Traffic,
     ) -> FiltersOf {
-        let listener = listener.filter(|_| *view.get(&NeedsListener { stack: stack.clone() }));
+        let listener = listener.filter(|_| needs_listener(view, &stack));
         let listener = listener.map(|(owner, name)| (owner.clone(), Arc::clone(name)));
         FiltersOf { scope: PolicyScope { stack, gateway, listener }, traffic }
     }
@@ -157,7 +157,8 @@ impl Query for FiltersOf {
         let policies = self.scope.stack.policies();
         let mut cx =
             PolicyContext::new(Validator::for_objects(view, &policies), &self.scope, spec.settings());
-        let filters = self.convert(&mut cx, &spec);
+        let mut filters = self.convert(&mut cx, &spec);
+        filters.shrink_to_fit();
         let filters = if cx.fails_closed() { failure() } else { Ok(filters) };
         let (clusters, findings) = cx.finish();
         PolicyFilters { filters, clusters, findings }
@@ -170,7 +171,15 @@ fn http_only_fields(settings: &Value) -> Vec<FieldPath> {
     names.filter(|name| *name != "authorization").map(|name| FieldPath::of("spec").field(name)).collect()
 }
 
-/// Query: whether the filters of a stack depend on how the listener determines a client's address.
+/// Whether the filters of a stack depend on how the listener determines a client's address.
+fn needs_listener(view: &View<'_>, stack: &PolicyStack) -> bool {
+    if stack.merged_into.is_some() {
+        return *view.get(&NeedsListener { stack: stack.clone() });
+    }
+    matches!(view.object(&stack.policy), Some(Object::SecurityPolicy(policy)) if security_policy::matches_locations(&policy.spec))
+}
+
+/// Query: [`needs_listener`] for a stack that must be merged first.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct NeedsListener {
     stack: PolicyStack,

@@ -56,13 +56,15 @@ impl Outcome {
     }
 }
 
-/// Interns recent route statuses, because the routes of one parent mostly have equal ones.
+/// Interns recent statuses, because the routes of one parent, and their policies, mostly have equal ones.
 fn intern_status(status: Status) -> Arc<Status> {
     thread_local! {
         static RECENT: Recent<Status> = const { Recent::new() };
     }
     match status {
-        Status::Route(_) | Status::Ingress(_) => RECENT.with(|recent| recent.intern(Arc::new(status))),
+        Status::Route(_) | Status::Ingress(_) | Status::Policy(_) => {
+            RECENT.with(|recent| recent.intern(Arc::new(status)))
+        }
         _ => Arc::new(status),
     }
 }

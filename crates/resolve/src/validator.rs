@@ -336,7 +336,12 @@ impl<'a> Validator<'a> {
         items: &[S],
         mut convert: impl FnMut(&mut Self, &FieldPath, &S) -> Option<T>,
     ) -> Vec<T> {
-        items.iter().enumerate().filter_map(|(index, item)| convert(self, &path.index(index), item)).collect()
+        // `collect` would reserve capacity for four, while most lists have one item.
+        let mut list = Vec::with_capacity(items.len());
+        list.extend(
+            items.iter().enumerate().filter_map(|(index, item)| convert(self, &path.index(index), item)),
+        );
+        list
     }
 }
 

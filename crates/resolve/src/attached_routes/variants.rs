@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{Action, Cluster, ClusterKey, L4Route, Route, Rule, Target};
+use portcullis_model::{Action, Cluster, ClusterKey, L4Route, Route, Rule, RuleOptions, Target};
 
 use super::header_operators;
 use super::mesh::MeshAdapter;
@@ -21,6 +21,7 @@ use crate::listeners::DeclaredListener;
 use crate::memo::{Barrier, Query};
 use crate::policies::{AppliedPolicy, PolicyEffects, ROUTE_POLICY_KINDS, RoutePlace};
 use crate::policy_targets::sections;
+use crate::recent::Recent;
 use crate::routes::ServedRoute;
 use crate::view::View;
 
@@ -73,6 +74,7 @@ impl RouteVariants {
                 by_listener.push((parent.key().clone(), Arc::clone(name), served));
             }
         }
+        by_listener.shrink_to_fit();
         let PolicyEffects { clusters: variants, skipped_checks, mesh_findings, has_applied: true } = effects
         else {
             return None;
@@ -121,6 +123,14 @@ impl Query for RoutePolicyKinds {
     fn compute(&self, view: &View<'_>) -> Vec<Kind> {
         ROUTE_POLICY_KINDS.into_iter().filter(|kind| view.has_any(*kind)).collect()
     }
+}
+
+/// The rules under the same policies share their options.
+fn intern_options(options: Arc<RuleOptions>) -> Arc<RuleOptions> {
+    thread_local! {
+        static RECENT: Recent<RuleOptions> = const { Recent::new() };
+    }
+    RECENT.with(|recent| recent.intern(options))
 }
 
 impl RoutePlace<'_> {
@@ -188,7 +198,7 @@ impl RoutePlace<'_> {
                 let failure = MeshAdapter { view: self.view, effects }.refuse(rule.id.index, policy);
                 (rule.filters, rule.action) = (Vec::new(), Action::Fail(failure));
             }
-            Some(_) => FilterApplier { place: self, effects }.rule(&mut rule, policies),
+            Some(_) => FilterApplier { place: self, effects }.rule(&mut rule, &policies),
         }
         if let Some(applied) = traffic {
             rule = TrafficApplier { place: self, effects }.rule(rule, applied);
@@ -201,6 +211,8 @@ impl RoutePlace<'_> {
             options.path_rank.clone_from(&own.path_rank);
             options.stream_idle_timeout = own.stream_idle_timeout.or(options.stream_idle_timeout);
         }
+        rule.options = rule.options.map(intern_options);
+        rule.filters.shrink_to_fit();
         Arc::new(rule)
     }
 

@@ -41,14 +41,7 @@ impl TrafficApplier<'_> {
 
     pub(crate) fn rule(&mut self, mut rule: Rule, applied: AppliedPolicy) -> Rule {
         let stack = PolicyStack::of(&applied);
-        let mut options = Arc::clone(&*self.place.view.get(&OptionsOf { applied }));
-        if let Some(name) = options.stat_name.as_ref().map(|pattern| stat_name(pattern, &rule.id)) {
-            Arc::make_mut(&mut options).stat_name = Some(name);
-        }
-        if let Some(earlier) = &rule.options {
-            Arc::make_mut(&mut options).filter_policies.clone_from(&earlier.filter_policies);
-        }
-        rule.options = Some(options);
+        rule.options = Some(Arc::new(self.options(&rule, &stack, applied)));
         let settings = match self.settings(&stack) {
             Ok(settings) => settings,
             Err(_) if matches!(rule.action, Action::Fail(_)) => return rule,
@@ -64,6 +57,22 @@ impl TrafficApplier<'_> {
             self.set_timeouts_and_retry(&mut rule, &settings);
         }
         rule
+    }
+
+    /// The options that the policy gives a rule, with the provenance of all of the rule's policies.
+    fn options(&self, rule: &Rule, stack: &PolicyStack, applied: AppliedPolicy) -> RuleOptions {
+        let resolved = self.place.view.get(&SettingsOf { stack: stack.clone() });
+        let mut options = resolved
+            .settings
+            .as_ref()
+            .map(|settings| RuleOptions::clone(&settings.options))
+            .unwrap_or_default();
+        options.effective_policy = Some(self.place.view.get(&Provenance { applied }));
+        options.stat_name = options.stat_name.as_ref().map(|pattern| stat_name(pattern, &rule.id));
+        if let Some(earlier) = &rule.options {
+            options.filter_policies.clone_from(&earlier.filter_policies);
+        }
+        options
     }
 
     /// A rule's own `timeouts` and `retry` beat the policy's, even a timeout of zero.
@@ -137,24 +146,20 @@ fn applies_to(filter: &Filter, action: &Action) -> bool {
     }
 }
 
-/// Query: the options of the rules under a policy, with their provenance. The rules share them.
+/// Query: the provenance of the settings of the rules under a policy. The rules share it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct OptionsOf {
+struct Provenance {
     applied: AppliedPolicy,
 }
 
-impl Query for OptionsOf {
-    type Value = Arc<RuleOptions>;
+impl Query for Provenance {
+    type Value = EffectivePolicy;
 
-    fn compute(&self, view: &View<'_>) -> Arc<RuleOptions> {
+    fn compute(&self, view: &View<'_>) -> EffectivePolicy {
         let stack = PolicyStack::of(&self.applied);
         let effective =
             CombinedSpec::of(view, &stack).map(|combined| combined.spec.settings()).unwrap_or_default();
-        let effective_policy =
-            Some(Arc::new(provenance(view, &effective, &stack.policies(), &self.applied.overridden)));
-        let resolved = view.get(&SettingsOf { stack });
-        let options = resolved.settings.as_ref().map(|settings| settings.options.clone()).unwrap_or_default();
-        Arc::new(RuleOptions { effective_policy, ..options })
+        provenance(view, &effective, &stack.policies(), &self.applied.overridden)
     }
 }
 

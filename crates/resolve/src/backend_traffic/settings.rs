@@ -17,6 +17,7 @@ use crate::cluster_settings::{PolicyRetry, admission_control, retry, traffic_pol
 use crate::finding::Finding;
 use crate::memo::Query;
 use crate::policies::PolicyStack;
+use crate::recent::Recent;
 use crate::validator::Validator;
 use crate::view::View;
 
@@ -37,10 +38,10 @@ pub(crate) struct ResolvedSettings {
 pub(crate) struct Settings {
     pub(super) filters: Vec<Filter>,
     /// Without provenance, and with the operators of `stat_name` not yet expanded.
-    pub(super) options: RuleOptions,
+    pub(super) options: Arc<RuleOptions>,
     pub(super) request_timeout: Option<Duration>,
     pub(super) retry: Option<PolicyRetry>,
-    pub(crate) traffic: TrafficPolicy,
+    pub(crate) traffic: Arc<TrafficPolicy>,
     pub(super) routing: Option<Routing>,
 }
 
@@ -87,14 +88,14 @@ fn convert(validator: &mut Validator<'_>, combined: &CombinedSpec<'_>) -> Settin
     let request_timeout = cluster.timeout.as_ref().and_then(|timeout| timeout.http.as_ref()?.request_timeout);
     Settings {
         filters: all_filters(validator, &path, combined),
-        options: rule_options(validator, &path, spec),
+        options: intern_options(rule_options(validator, &path, spec)),
         request_timeout: request_timeout.map(ApiDuration::get).filter(|timeout| !timeout.is_zero()),
         retry: cluster.retry.as_ref().map(|source| retry(validator, &path.field("retry"), source)),
-        traffic: TrafficPolicy {
-            admission_control: admission.as_ref().map(admission_control),
+        traffic: intern_traffic(TrafficPolicy {
+            admission_control: admission.as_deref().map(admission_control),
             use_client_protocol: *use_client_protocol == Some(true),
             ..traffic_policy(validator, &path, cluster)
-        },
+        }),
         routing: routing_type.as_ref().and_then(|routing| match routing {
             RoutingType::Service => Some(Routing::ClusterIp),
             RoutingType::Endpoint => Some(Routing::EndpointSlice),
@@ -125,5 +126,22 @@ fn all_filters(validator: &mut Validator<'_>, path: &FieldPath, combined: &Combi
     );
     all.extend(filters::compression(validator, path, combined));
     validator.require_filters(path, &all);
+    all.shrink_to_fit();
     all
+}
+
+/// Policies that differ only in their filters, or only in their targets, share their cluster settings.
+pub(super) fn intern_traffic(traffic: TrafficPolicy) -> Arc<TrafficPolicy> {
+    thread_local! {
+        static RECENT: Recent<TrafficPolicy> = const { Recent::new() };
+    }
+    RECENT.with(|recent| recent.intern(Arc::new(traffic)))
+}
+
+/// Most policies set none of a rule's options.
+fn intern_options(options: RuleOptions) -> Arc<RuleOptions> {
+    thread_local! {
+        static RECENT: Recent<RuleOptions> = const { Recent::new() };
+    }
+    RECENT.with(|recent| recent.intern(Arc::new(options)))
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{Cluster, ClusterKey, HealthCheckLog, LoadBalancer, Probe, TrafficPolicy};
 
-use super::settings::{Settings, SettingsOf};
+use super::settings::{Settings, SettingsOf, intern_traffic};
 use crate::backends::{ClusterOf, may_reach_blocked_addresses, with_routing};
 use crate::causes::POLICY_INVALID;
 use crate::cluster_settings::{for_protocol, health_check_log, set_default_host};
@@ -123,7 +123,9 @@ impl Query for VariantCluster {
             }
         }
         let key = ClusterKey { variant: Some(variant.to_string().into()), ..base.clone() };
-        Arc::new(Cluster { key, policy: Arc::new(policy), ..Cluster::clone(&plain) })
+        let policy =
+            if policy == *settings.traffic { Arc::clone(&settings.traffic) } else { intern_traffic(policy) };
+        Arc::new(Cluster { key, policy, ..Cluster::clone(&plain) })
     }
 }
 

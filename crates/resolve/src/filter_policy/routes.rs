@@ -23,8 +23,8 @@ pub(crate) struct FilterApplier<'a> {
 
 impl FilterApplier<'_> {
     /// A rule that fails every request gets no filters, since one of them could respond in its place.
-    pub(crate) fn rule(&mut self, rule: &mut Rule, policies: Vec<AppliedPolicy>) {
-        for applied in &policies {
+    pub(crate) fn rule(&mut self, rule: &mut Rule, policies: &[AppliedPolicy]) {
+        for applied in policies {
             if matches!(rule.action, Action::Fail(_)) {
                 break;
             }
@@ -34,7 +34,9 @@ impl FilterApplier<'_> {
             }
         }
         security_policy::describe_route(self.place.view, self.place.route, rule);
-        rule.options = Some(Arc::clone(&self.place.view.get(&OptionsOf { policies })));
+        let provenance = |applied| self.place.view.get(&Provenance { applied });
+        let filter_policies = policies.iter().cloned().map(provenance).collect();
+        rule.options = Some(Arc::new(RuleOptions { filter_policies, ..RuleOptions::default() }));
     }
 
     /// The authorization is that of the most specific policy that has one.
@@ -47,8 +49,7 @@ impl FilterApplier<'_> {
             let target = attached
                 .find(|attached| attached.policy == stack.policy)
                 .map(|attached| attached.target.clone());
-            let is_whole_target =
-                target.is_some_and(|target| *self.place.view.get(&CarriesNoHttp { target }));
+            let is_whole_target = target.is_some_and(|target| carries_no_http(self.place.view, &target));
             let traffic = Traffic::L4 { route_kind: self.place.route.kind, is_whole_target };
             match self.filters(stack.clone(), traffic).filters.as_deref() {
                 Ok([]) => {}
@@ -90,43 +91,41 @@ fn close(route: &mut L4Route, failure: &Failure) {
     }
 }
 
-/// Query: whether a target is an L4 route, or has only L4 listeners.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct CarriesNoHttp {
-    pub(super) target: Target,
+/// Whether a target is an L4 route, or has only L4 listeners.
+pub(super) fn carries_no_http(view: &View<'_>, target: &Target) -> bool {
+    match target.object.kind {
+        Kind::Gateway | Kind::ListenerSet => *view.get(&HasOnlyL4Listeners { target: target.clone() }),
+        kind => !RouteKind::of(kind).is_some_and(|route| route.protocol().is_http()),
+    }
 }
 
-impl Query for CarriesNoHttp {
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct HasOnlyL4Listeners {
+    target: Target,
+}
+
+impl Query for HasOnlyL4Listeners {
     type Value = bool;
 
     fn compute(&self, view: &View<'_>) -> bool {
-        match self.target.object.kind {
-            Kind::Gateway | Kind::ListenerSet => l4_protocol(view, &self.target).is_some(),
-            kind => !RouteKind::of(kind).is_some_and(|route| route.protocol().is_http()),
-        }
+        l4_protocol(view, &self.target).is_some()
     }
 }
 
-/// Query: the options of the rules under some policies, which hold only their provenance. The rules share them.
+/// Query: the provenance of the filters of the rules under a policy. The rules share it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct OptionsOf {
-    policies: Vec<AppliedPolicy>,
+struct Provenance {
+    applied: AppliedPolicy,
 }
 
-impl Query for OptionsOf {
-    type Value = Arc<RuleOptions>;
+impl Query for Provenance {
+    type Value = EffectivePolicy;
 
-    fn compute(&self, view: &View<'_>) -> Arc<RuleOptions> {
-        let filter_policies =
-            self.policies.iter().map(|applied| Arc::new(effective_policy(view, applied))).collect();
-        Arc::new(RuleOptions { filter_policies, ..RuleOptions::default() })
+    fn compute(&self, view: &View<'_>) -> EffectivePolicy {
+        let stack = PolicyStack::of(&self.applied);
+        let effective = MergedSpec::of(view, &stack).map(|spec| spec.settings()).unwrap_or_default();
+        provenance(view, &effective, &stack.policies(), &self.applied.overridden)
     }
-}
-
-fn effective_policy(view: &View<'_>, applied: &AppliedPolicy) -> EffectivePolicy {
-    let stack = PolicyStack::of(applied);
-    let effective = MergedSpec::of(view, &stack).map(|spec| spec.settings()).unwrap_or_default();
-    provenance(view, &effective, &stack.policies(), &applied.overridden)
 }
 
 /// Query: the provenance of an L4 route's authorization. The routes under the same policies share it.

@@ -2,7 +2,7 @@
 
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 
-use super::routes::CarriesNoHttp;
+use super::routes::carries_no_http;
 use super::{FiltersOf, Traffic, http_only_fields};
 use crate::causes::{MESH_PROTECTION_REFUSED, POLICY_PARTLY_FOR_HTTP};
 use crate::finding::Finding;
@@ -25,7 +25,7 @@ fn findings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec
             message,
         )];
     }
-    let is_whole_target = *view.get(&CarriesNoHttp { target: target.clone() });
+    let is_whole_target = carries_no_http(view, target);
     let convert = |listener: Option<&CoveredListener>, l4_route_kind: Option<Kind>| {
         let traffic =
             l4_route_kind.map_or(Traffic::Http, |route_kind| Traffic::L4 { route_kind, is_whole_target });

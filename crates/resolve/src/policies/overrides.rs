@@ -69,8 +69,12 @@ impl Overrides {
     /// The policies that override `wider`. For a whole Gateway, these include those in its ListenerSets.
     pub(super) fn of(view: &View<'_>, wider: &AttachedPolicy) -> Overrides {
         let Target { object, section } = &wider.target;
-        let mut overrides =
-            Overrides::clone(&view.get(&OverridesIn { wider: wider.clone(), object: object.clone() }));
+        let query = OverridesIn { wider: wider.clone(), object: object.clone() };
+        if object.kind.is_route() {
+            // A route has few rules, so caching the result would only cost memory.
+            return query.compute(view);
+        }
+        let mut overrides = Overrides::clone(&view.get(&query));
         if object.kind == Kind::Gateway && section.is_none() {
             for set in view.attached(Kind::ListenerSet, object) {
                 let in_set = view.get(&OverridesIn { wider: wider.clone(), object: set });

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use portcullis_api::field_path::leaves;
+use portcullis_api::intern::intern;
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey, constraints, is_sensitive};
 use portcullis_model::{EffectiveField, EffectivePolicy};
 use serde_json::Value;
@@ -48,15 +49,16 @@ pub(crate) fn provenance(
             return None;
         }
         Some(EffectiveField {
-            overrides: replaced.into_iter().map(|(policy, _)| origin(policy)).collect(),
-            value: shown_value(first.kind, &path, value).to_string().into(),
-            path: path.to_string().into(),
+            overrides: replaced.iter().map(|(policy, _)| origin(policy)).collect(),
+            value: intern(&shown_value(first.kind, &path, value).to_string()),
+            path: intern(&path.to_string()),
             origin: origin(first),
         })
     };
     let leaves = leaves(effective).into_iter().filter(|(path, _)| !path.is_root());
     let mut fields: Vec<EffectiveField> = leaves.filter_map(field).collect();
     fields.sort_by_key(|field| Arc::clone(&field.path));
+    fields.shrink_to_fit();
     EffectivePolicy {
         policies: in_effect.iter().map(origin).collect(),
         fields,

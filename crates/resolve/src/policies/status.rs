@@ -55,13 +55,17 @@ pub(crate) fn policy_outcome(
     };
     let (mut entries, mut findings) = (Entries::default(), Vec::new());
     let selectors = selector_warnings(view, key);
-    for target in all_targets(view, key) {
-        let state = view.get(&TargetStateOf { policy: key.clone(), target: target.clone() });
+    let targets = all_targets(view, key);
+    for target in &targets {
+        let state = TargetStateOf { policy: key.clone(), target: target.clone() }.get(view, targets.len());
         match &state.attachment {
-            Ok(attachment) => entries.attach(&target, &state.ancestors, attachment, &validate),
+            Ok(attachment) => entries.attach(target, &state.ancestors, attachment, &validate),
             Err(finding) => {
-                state.ancestors.iter().for_each(|ancestor| entries.at(ancestor).add([finding.clone()]));
-                findings.extend(state.ancestors.is_empty().then(|| finding.clone()));
+                state
+                    .ancestors
+                    .iter()
+                    .for_each(|ancestor| entries.at(ancestor).add([Finding::clone(finding)]));
+                findings.extend(state.ancestors.is_empty().then(|| Finding::clone(finding)));
             }
         }
     }

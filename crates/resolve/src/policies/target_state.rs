@@ -14,6 +14,7 @@ use crate::causes::{POLICY_CONFLICTED, POLICY_NO_TARGET, POLICY_SECTION_NOT_FOUN
 use crate::finding::Finding;
 use crate::memo::Query;
 use crate::policy_targets::{Target, has_section, winner};
+use crate::recent::Recent;
 use crate::view::View;
 
 /// Query: the state of a policy on a target that it names or selects.
@@ -26,9 +27,9 @@ pub(super) struct TargetStateOf {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TargetState {
     /// Empty if the target does not exist or belongs to another controller.
-    pub(super) ancestors: Vec<Ancestor>,
+    pub(super) ancestors: Arc<[Ancestor]>,
     /// The error says why the policy does not attach.
-    pub(super) attachment: Result<TargetAttachment, Finding>,
+    pub(super) attachment: Result<TargetAttachment, Box<Finding>>,
 }
 
 /// How a policy that wins on a target relates to other policies.
@@ -43,11 +44,26 @@ impl Query for TargetStateOf {
     type Value = TargetState;
 
     fn compute(&self, view: &View<'_>) -> TargetState {
-        TargetState { ancestors: ancestors_of(view, &self.target), attachment: self.attachment(view) }
+        thread_local! {
+            /// The routes of one parent have the same ancestors.
+            static RECENT: Recent<[Ancestor]> = const { Recent::new() };
+        }
+        let ancestors = RECENT.with(|recent| recent.intern(ancestors_of(view, &self.target).into()));
+        TargetState { ancestors, attachment: self.attachment(view).map_err(Box::new) }
     }
 }
 
 impl TargetStateOf {
+    /// The state, given the number of the policy's targets. That of a policy on one route is not cached: there can be
+    /// thousands of those, and a change has no other targets to skip.
+    pub(super) fn get(&self, view: &View<'_>, targets: usize) -> Arc<TargetState> {
+        if targets == 1 && self.target.object.kind.is_route() {
+            Arc::new(self.compute(view))
+        } else {
+            view.get(self)
+        }
+    }
+
     fn attachment(&self, view: &View<'_>) -> Result<TargetAttachment, Finding> {
         let TargetStateOf { policy, target } = self;
         let error =
