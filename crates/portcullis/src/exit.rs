@@ -49,7 +49,12 @@ pub(crate) fn code(result: Result<Outcome, FatalError>) -> ExitCode {
 /// Prints the errors of objects that were rejected, and so are missing from the output. They go to standard error, which keeps
 /// standard output parseable.
 pub(crate) fn report_rejected(offline: Offline) -> Outcome {
-    let errors: Vec<Diagnostic> = offline.admission.into_iter().filter(Diagnostic::is_error).collect();
+    report_errors(offline.admission)
+}
+
+/// Like [`report_rejected`], given the parse and admission diagnostics.
+pub(crate) fn report_errors(admission: Vec<Diagnostic>) -> Outcome {
+    let errors: Vec<Diagnostic> = admission.into_iter().filter(Diagnostic::is_error).collect();
     output::print_error(&diagnostics_text(&errors, Paint::stderr()));
     if errors.is_empty() { Outcome::Clean } else { Outcome::Errors }
 }

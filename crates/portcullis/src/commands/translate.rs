@@ -1,8 +1,10 @@
 //! `portcullis translate`: prints the configuration that an engine would receive.
 
+use std::path::PathBuf;
+
 use clap::{Args, ValueEnum};
 use portcullis_controller::FatalError;
-use portcullis_inspect::translate;
+use portcullis_inspect::translate::{self, Syntax};
 
 use crate::exit::{self, Outcome};
 use crate::options::{PathOptions, ResolutionOptions, values};
@@ -48,15 +50,28 @@ enum Format {
 impl Translate {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let paths = self.paths.all();
-        let (json, offline) = progress::show_load(|| match self.to {
-            Form::Bootstrap => translate::to_bootstrap(&paths),
-            Form::Model => translate::to_model(&paths, self.resolution.settings()),
-            Form::Xds => translate::to_xds(&paths, self.port_offset, self.resolution.settings()),
-        })?;
+        let (json, offline) = match self.to {
+            Form::Bootstrap => progress::show_load(|| translate::to_bootstrap(&paths))?,
+            Form::Model => progress::show_load(|| translate::to_model(&paths, self.resolution.settings()))?,
+            Form::Xds => return self.print_xds(&paths),
+        };
         match self.output {
             Format::Yaml => output::print_yaml(&json)?,
             Format::Json => output::print_json(&json)?,
         }
         Ok(exit::report_rejected(offline))
+    }
+
+    /// Streams the resources, which are many times larger than the manifests.
+    fn print_xds(&self, paths: &[PathBuf]) -> Result<Outcome, FatalError> {
+        let (snapshot, admission) = progress::show_load(|| {
+            translate::xds_snapshot(paths, self.port_offset, self.resolution.settings())
+        });
+        let syntax = match self.output {
+            Format::Yaml => Syntax::Yaml,
+            Format::Json => Syntax::Json,
+        };
+        translate::write_xds(&snapshot, syntax, &mut output::print_if_open)?;
+        Ok(exit::report_errors(admission))
     }
 }
