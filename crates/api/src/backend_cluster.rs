@@ -19,7 +19,7 @@ object! {
         /// The backends.
         pub backend_refs as "backendRefs": Vec<ClusterBackendRef> [.max_items(16)],
         /// The settings for connections to them.
-        pub backend_settings as "backendSettings": Option<Box<ClusterSettings>>,
+        pub backend_settings as "backendSettings": Option<ClusterSettings>,
     }
 }
 

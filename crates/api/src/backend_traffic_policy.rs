@@ -39,15 +39,15 @@ object! {
         /// How a route's policy is merged over its parent's. If absent, it replaces the parent's.
         pub merge_type as "mergeType": Option<PolicyMergeType> [.rules(&[&rules::NOT_REPLACE])],
         /// Rejects a share of requests while the backend's success rate is low.
-        pub admission_control as "admissionControl": Option<Box<AdmissionControl>>,
+        pub admission_control as "admissionControl": Option<AdmissionControl>,
         /// Limits the transfer rate of bodies.
-        pub bandwidth_limit as "bandwidthLimit": Option<Box<BandwidthLimit>>,
+        pub bandwidth_limit as "bandwidthLimit": Option<BandwidthLimit>,
         /// Response compression. Deprecated in favour of `compressor`.
         pub compression: Vec<Compression>,
         /// Response compression, in order of preference.
         pub compressor: Vec<Compression>,
         /// Injects delays and errors.
-        pub fault_injection as "faultInjection": Option<Box<FaultInjection>>,
+        pub fault_injection as "faultInjection": Option<FaultInjection>,
         /// The allowed protocol upgrades; WebSocket if there are none.
         pub http_upgrade as "httpUpgrade": Vec<HttpUpgrade>,
         /// Local and global rate limits.
@@ -59,7 +59,7 @@ object! {
         /// Whether requests go to a Service's cluster IP or to its endpoints.
         pub routing_type as "routingType": Option<RoutingType>,
         /// Metrics and tracing settings of the routes.
-        pub telemetry: Option<Box<BackendTelemetry>>,
+        pub telemetry: Option<BackendTelemetry>,
         /// Whether the backend is spoken to in the client's HTTP version.
         pub use_client_protocol as "useClientProtocol": Option<bool>,
     }

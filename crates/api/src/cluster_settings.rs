@@ -24,23 +24,23 @@ object! {
         /// Circuit breaker limits.
         pub circuit_breaker as "circuitBreaker": Option<CircuitBreaker>,
         /// Buffer limits and preconnecting.
-        pub connection: Option<Box<conn::BackendConnection>>,
+        pub connection: Option<conn::BackendConnection>,
         /// DNS resolution of backend hostnames.
         pub dns: Option<Dns>,
         /// Active and passive health checks.
-        pub health_check as "healthCheck": Option<Box<health_check::HealthCheck>>,
+        pub health_check as "healthCheck": Option<health_check::HealthCheck>,
         /// Upstream HTTP/2 settings.
-        pub http2: Option<Box<conn::Http2Settings>>,
+        pub http2: Option<conn::Http2Settings>,
         /// The load balancing policy.
-        pub load_balancer as "loadBalancer": Option<Box<load_balancer::LoadBalancer>>,
+        pub load_balancer as "loadBalancer": Option<load_balancer::LoadBalancer>,
         /// Whether to send the PROXY protocol to backends.
         pub proxy_protocol as "proxyProtocol": Option<conn::ProxyProtocol>,
         /// The retry policy.
-        pub retry: Option<Box<retry::Retry>>,
+        pub retry: Option<retry::Retry>,
         /// TCP keepalive settings.
         pub tcp_keepalive as "tcpKeepalive": Option<conn::TcpKeepalive>,
         /// Timeouts.
-        pub timeout: Option<Box<Timeouts>>,
+        pub timeout: Option<Timeouts>,
     }
     rules rules::CLUSTER_SETTINGS
 }

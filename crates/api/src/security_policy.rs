@@ -24,21 +24,21 @@ object! {
         /// How a route's policy is merged over its parent's. If absent, it replaces the parent's.
         pub merge_type as "mergeType": Option<PolicyMergeType> [.rules(&[&NOT_REPLACE])],
         /// Authentication by API key.
-        pub api_key_auth as "apiKeyAuth": Option<Box<api_key_auth::ApiKeyAuth>> [.security_setting()],
+        pub api_key_auth as "apiKeyAuth": Option<api_key_auth::ApiKeyAuth> [.security_setting()],
         /// Rules that allow or deny requests.
         pub authorization: Option<authorization::Authorization> [.security_setting()],
         /// Authentication by user name and password.
-        pub basic_auth as "basicAuth": Option<Box<basic_auth::BasicAuth>> [.security_setting()],
+        pub basic_auth as "basicAuth": Option<basic_auth::BasicAuth> [.security_setting()],
         /// Cross-origin resource sharing.
-        pub cors: Option<Box<cors::Cors>>,
+        pub cors: Option<cors::Cors>,
         /// Protection against cross-site request forgery.
         pub csrf: Option<csrf::Csrf> [.security_setting()],
         /// Authorization by an external service.
-        pub ext_auth as "extAuth": Option<Box<ext_auth::ExtAuth>> [.security_setting()],
+        pub ext_auth as "extAuth": Option<ext_auth::ExtAuth> [.security_setting()],
         /// Authentication by JSON Web Token.
         pub jwt: Option<jwt::Jwt> [.security_setting()],
         /// Login with an OpenID Connect provider.
-        pub oidc: Option<Box<oidc::Oidc>> [.security_setting()],
+        pub oidc: Option<oidc::Oidc> [.security_setting()],
     }
     inline {
         /// What the policy applies to.

@@ -20,17 +20,17 @@ object! {
         /// The algorithm.
         pub balancer_type as "type": LoadBalancerType,
         /// Settings of `BackendUtilization`.
-        pub backend_utilization as "backendUtilization": Option<Box<BackendUtilization>>,
+        pub backend_utilization as "backendUtilization": Option<BackendUtilization>,
         /// Settings of `ConsistentHash`.
-        pub consistent_hash as "consistentHash": Option<Box<ConsistentHash>>,
+        pub consistent_hash as "consistentHash": Option<ConsistentHash>,
         /// Settings of `DynamicModule`.
-        pub dynamic_module as "dynamicModule": Option<Box<BalancingModule>>,
+        pub dynamic_module as "dynamicModule": Option<BalancingModule>,
         /// Lets a request select its endpoint.
         pub endpoint_override as "endpointOverride": Option<EndpointOverride>,
         /// Ramps up traffic to new endpoints gradually.
         pub slow_start as "slowStart": Option<SlowStart>,
         /// Zone-aware routing.
-        pub zone_aware as "zoneAware": Option<Box<ZoneAware>>,
+        pub zone_aware as "zoneAware": Option<ZoneAware>,
     }
     rules rules::LOAD_BALANCER
 }
@@ -40,7 +40,7 @@ open_enum! {
     pub enum LoadBalancerType {
         /// By a hash of the request.
         ConsistentHash = "ConsistentHash",
-        /// An endpoint with few active requests.
+        /// The less busy of two randomly picked endpoints.
         LeastRequest = "LeastRequest",
         /// A random endpoint.
         Random = "Random",

@@ -163,7 +163,6 @@ impl<T: SchemaType> SchemaType for Option<T> {
     }
 }
 
-/// Large optional blocks are boxed, since an absent one would take its whole size in each of thousands of objects.
 impl<T: SchemaType> SchemaType for Box<T> {
     const IS_INDEXED: bool = T::IS_INDEXED;
 

@@ -92,7 +92,7 @@ fn convert(validator: &mut Validator<'_>, combined: &CombinedSpec<'_>) -> Settin
         request_timeout: request_timeout.map(ApiDuration::get).filter(|timeout| !timeout.is_zero()),
         retry: cluster.retry.as_ref().map(|source| retry(validator, &path.field("retry"), source)),
         traffic: intern_traffic(TrafficPolicy {
-            admission_control: admission.as_deref().map(admission_control),
+            admission_control: admission.as_ref().map(admission_control),
             use_client_protocol: *use_client_protocol == Some(true),
             ..traffic_policy(validator, &path, cluster)
         }),

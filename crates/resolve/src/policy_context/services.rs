@@ -104,7 +104,7 @@ impl PolicyContext<'_> {
         source: &BackendCluster,
         service: ServiceCluster,
     ) -> ServiceCluster {
-        let Some(mut settings): Option<Box<ClusterSettings>> = source.backend_settings.clone() else {
+        let Some(mut settings): Option<ClusterSettings> = source.backend_settings.clone() else {
             return service;
         };
         let path = path.field("backendSettings");
