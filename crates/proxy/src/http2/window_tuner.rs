@@ -72,10 +72,10 @@ impl WindowTuner {
         }
         self.idle_timer.set(self.idle_timeout);
         let (progress, before) = (Progress::now(meter.total()), self.window.size());
-        let capacity = self.bursts.path_capacity(progress, rtt, before);
+        let wanted = self.bursts.wanted_window(progress, rtt, before);
         self.window.update(progress, rtt?, buffers, |_| meter.has_reader.get());
-        if let Some(capacity) = capacity.filter(|_| meter.has_reader.get()) {
-            self.window.grow_ahead(capacity, buffers);
+        if let Some(wanted) = wanted.filter(|_| meter.has_reader.get()) {
+            self.window.grow_ahead(wanted, buffers);
         }
         Some(self.window.size()).filter(|size| *size > before)
     }

@@ -63,8 +63,8 @@ impl BurstEstimator {
         BurstEstimator { burst_start: start, last: start }
     }
 
-    /// The path's BDP in bytes, if half of `window` has arrived in a burst that took at most a quarter of a round trip.
-    pub(crate) fn path_capacity(
+    /// A window for the path's BDP in bytes, if half of `window` has arrived in a burst that took at most a quarter of a round trip.
+    pub(crate) fn wanted_window(
         &mut self,
         now: Progress,
         rtt: Option<Duration>,
@@ -78,7 +78,7 @@ impl BurstEstimator {
         let elapsed = now.at.saturating_duration_since(self.burst_start.at).max(MIN_BURST_TIME);
         let bytes = now.bytes.saturating_sub(self.burst_start.bytes);
         let bdp = usize::try_from(u128::from(bytes) * rtt.as_micros() / elapsed.as_micros()).ok()?;
-        (bytes >= window as u64 / 2 && elapsed <= rtt / 4).then_some(bdp)
+        (bytes >= window as u64 / 2 && elapsed <= rtt / 4).then(|| bdp.saturating_mul(GAIN))
     }
 }
 
@@ -90,8 +90,8 @@ mod tests {
     fn a_short_burst_of_half_a_window_shows_the_capacity_of_the_path() {
         // Milliseconds and total bytes of each sample, with a window of 1000 bytes.
         for (case, samples, rtt, expected) in [
-            ("read at once", &[(100, 1000)][..], 100, Some(100_000)),
-            ("over 10 ms", &[(100, 100), (105, 300), (110, 500)], 100, Some(5000)),
+            ("read at once", &[(100, 1000)][..], 100, Some(300_000)),
+            ("over 10 ms", &[(100, 100), (105, 300), (110, 500)], 100, Some(15_000)),
             ("less than half", &[(100, 100), (110, 499)], 100, None),
             ("a steady rate", &[(100, 100), (120, 300), (140, 500)], 100, None),
             ("two small bursts", &[(100, 400), (200, 800)], 100, None),
@@ -100,9 +100,9 @@ mod tests {
             let start = Progress::now(0);
             let (mut estimator, rtt) = (BurstEstimator::new(start), Some(Duration::from_millis(rtt)));
             let at = |&(millis, bytes)| Progress { at: start.at + Duration::from_millis(millis), bytes };
-            let capacities: Vec<_> =
-                samples.iter().map(|sample| estimator.path_capacity(at(sample), rtt, 1000)).collect();
-            assert_eq!(capacities.last(), Some(&expected), "{case}");
+            let windows: Vec<_> =
+                samples.iter().map(|sample| estimator.wanted_window(at(sample), rtt, 1000)).collect();
+            assert_eq!(windows.last(), Some(&expected), "{case}");
         }
     }
 

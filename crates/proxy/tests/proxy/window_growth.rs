@@ -145,15 +145,17 @@ fn a_backend_that_does_not_read_grows_no_window() {
     let running = TestProxy::with_limits(&Gateway::to(backend.address), |limits| {
         limits.upstream_send_timeout = 10 * RTT;
     });
-    let relay = Http2Relay::to(running.address(), RTT, Duration::ZERO);
-    run(async {
-        let mut client = Http2::connect(relay.address).await;
-        let (response, mut body) =
-            client.send_head(Request::post("http://a/").body(()).unwrap(), false).await;
-        body.send_data(vec![0; 16 << 20].into(), true).unwrap();
-        assert_eq!(response.await.unwrap().status(), 504);
-    });
-    assert_eq!((relay.sent_by_server().stream_windows, reserved(&running)), (vec![INITIAL], 0));
+    for request in [Request::post("http://a/"), Request::post("http://a/").header("content-length", 16 << 20)]
+    {
+        let relay = Http2Relay::to(running.address(), RTT, Duration::ZERO);
+        run(async {
+            let mut client = Http2::connect(relay.address).await;
+            let (response, mut body) = client.send_head(request.body(()).unwrap(), false).await;
+            body.send_data(vec![0; 16 << 20].into(), true).unwrap();
+            assert_eq!(response.await.unwrap().status(), 504);
+        });
+        assert_eq!((relay.sent_by_server().stream_windows, reserved(&running)), (vec![INITIAL], 0));
+    }
 }
 
 #[test]

@@ -12,6 +12,10 @@ use crate::http2::{self, BodyMeter};
 use crate::reason::Reason;
 use crate::window::UNMEASURED_BYTES;
 
+/// What the sockets to an HTTP/1 endpoint take without it reading: 128 KiB on each side, and the packets that cross
+/// those limits. A large upload passes this in its third round trip, and [`UNMEASURED_BYTES`] only in its fourth.
+const ENDPOINT_BUFFER_BYTES: u64 = 384 << 10;
+
 /// A stream and the state of its exchange.
 pub(super) struct Http2<'c> {
     stream: Stream,
@@ -91,7 +95,9 @@ impl Downstream for Http2<'_> {
         match ready!(self.stream.poll_body(cx, usize::MAX)).map_err(failed)? {
             Body::Data(data) => {
                 self.bytes_transferred += data.len() as u64;
-                if self.bytes_transferred > UNMEASURED_BYTES {
+                if self.bytes_transferred
+                    > if self.is_large { ENDPOINT_BUFFER_BYTES } else { UNMEASURED_BYTES }
+                {
                     self.uploads.count(data.len());
                 } else if self.is_large {
                     self.uploads.count_early(data.len());
