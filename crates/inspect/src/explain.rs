@@ -39,8 +39,8 @@ pub use crate::effective_policies::PolicyView;
 pub use crate::offline::UnservedRoute;
 pub use candidates::{Candidate, CandidateVerdict, MatchView, Shadow, ValueView};
 pub(crate) use effect::{
-    AUTHENTICATION, AUTHORIZATION, BACKEND_TLS, DENIAL, DENIAL_BY_DEFAULT, Effect, Fact, Reference,
-    ResolvedSettings, Winner, hidden_difference, other_conditions, protection,
+    AUTHENTICATION, AUTHORIZATION, BACKEND_TLS, DENIAL, DENIAL_BY_DEFAULT, Effect, Fact, HiddenSetting,
+    Reference, ResolvedSettings, Winner, hidden_differences, other_conditions, protection,
 };
 pub use explainer::Explainer;
 pub(crate) use explainer::gateway_ports;

@@ -13,8 +13,8 @@ use super::{
     Both, Change, ChangeKind, Configuration, Diff, Difference, Requests, Sample, Side, Source, Statement,
 };
 use crate::explain::{
-    AUTHORIZATION, ConnectionQuery, DENIAL, DENIAL_BY_DEFAULT, Detail, Effect, Explainer, Fact, RequestQuery,
-    ResolvedSettings, Winner, hidden_difference,
+    AUTHORIZATION, ConnectionQuery, DENIAL, DENIAL_BY_DEFAULT, Detail, Effect, Explainer, Fact,
+    HiddenSetting, RequestQuery, ResolvedSettings, Winner, hidden_differences,
 };
 
 /// The most samples of one comparison. Further changed rules are reported as undecided.
@@ -119,10 +119,9 @@ impl<'c> Collector<'c> {
 
     fn compare(&mut self, scheme: &'static str, sample: Sample, mut effects: Both<Effect>) {
         self.samples += 1;
-        if self.configurations.sides().iter().any(|(_, configuration)| configuration.is_for_cluster()) {
-            identify_certificate_by_secret(&mut effects.old);
-            identify_certificate_by_secret(&mut effects.new);
-        }
+        let is_for_cluster = self.configurations.sides().iter().any(|(_, it)| it.is_for_cluster());
+        identify_certificate_by_secret(&mut effects.old, self.configurations.old, is_for_cluster);
+        identify_certificate_by_secret(&mut effects.new, self.configurations.new, is_for_cluster);
         let (prefix, is_direct) = self.call.clone().unwrap_or_default();
         for (effect, _) in [(&mut effects.old, is_direct.old), (&mut effects.new, is_direct.new)]
             .into_iter()
@@ -151,10 +150,7 @@ impl<'c> Collector<'c> {
             statements
                 .retain(|it| !other.facts.is_empty() || !matches!(it.aspect, "listener" | "TLS option"));
         }
-        let has_real_secrets = self.configurations.old.is_cluster() == self.configurations.new.is_cluster();
-        let rules = old.rule.as_ref().zip(new.rule.as_ref());
-        let hidden = rules.and_then(|(old, new)| hidden_difference(old, new, has_real_secrets));
-        added.extend(hidden.map(|what| Statement { aspect: "changed", value: what.to_owned() }));
+        added.extend(self.hidden_statements(effects));
         let is_lost =
             |protection: &&str| new.is_allowed && (*protection != DENIAL || new.protections.is_empty());
         let lost: Vec<&'static str> =
@@ -176,6 +172,33 @@ impl<'c> Collector<'c> {
             old: removed,
             new: added,
         })
+    }
+
+    /// What differs in the settings that facts leave out.
+    fn hidden_statements(&self, effects: &Both<Effect>) -> Vec<Statement> {
+        let Some((old, new)) = effects.old.rule.as_ref().zip(effects.new.rule.as_ref()) else {
+            return Vec::new();
+        };
+        let has_real_secrets = self.configurations.old.is_cluster() == self.configurations.new.is_cluster();
+        let assumed = |side: Side| -> BTreeSet<String> {
+            let named = effects.get(side).anonymized.values().flat_map(|fact| &fact.references);
+            let assumed = named.filter(|it| self.configurations.get(side).is_assumed(&it.object));
+            assumed.map(|it| it.object.to_string()).collect()
+        };
+        let statement = |HiddenSetting { name, is_in_secret }| {
+            // A placeholder differs from any real Secret, which says nothing about the one that it stands for.
+            let unknown =
+                if is_in_secret { &assumed(Side::Old) ^ &assumed(Side::New) } else { BTreeSet::new() };
+            if unknown.is_empty() {
+                return Statement { aspect: "changed", value: name.to_owned() };
+            }
+            let secrets = Vec::from_iter(unknown).join(", ");
+            Statement {
+                aspect: "may change",
+                value: format!("{name}, since the content of {secrets} is unknown"),
+            }
+        };
+        hidden_differences(old, new, has_real_secrets).into_iter().map(statement).collect()
     }
 
     /// The rule on each side that has one, and the authors of what differs.
@@ -202,19 +225,26 @@ impl<'c> Collector<'c> {
     }
 }
 
-/// In a cluster something else issues and renews certificates, and manifests have placeholders for them.
-fn identify_certificate_by_secret(effect: &mut Effect) {
+/// In a cluster something else issues and renews certificates, and the names and expiry of a placeholder mean nothing.
+fn identify_certificate_by_secret(effect: &mut Effect, configuration: &Configuration, is_for_cluster: bool) {
     for (fact, secret) in effect.authors.iter_mut().filter(|(fact, _)| fact.aspect == "certificate") {
+        let value = match () {
+            () if is_for_cluster => secret.to_string(),
+            () if configuration.is_assumed(secret) => format!("{secret}, whose content is unknown"),
+            () => continue,
+        };
         effect.facts.remove(fact);
-        fact.value = secret.to_string();
+        fact.value = value;
         effect.facts.insert(fact.clone());
     }
 }
 
-/// What the two rules match.
+/// What both rules match.
 fn scope(effects: &Both<Effect>) -> String {
     match effects.map(|effect| effect.winner.as_ref().map(|winner| winner.scope.as_str())) {
-        Both { old: Some(old), new: Some(new) } if old != new => format!("{new}, which was served by {old}"),
+        Both { old: Some(old), new: Some(new) } if old != new => {
+            format!("only requests that matched {old} and now match {new}")
+        }
         Both { old, new } => new.or(old).unwrap_or("no rule").to_owned(),
     }
 }

@@ -57,6 +57,8 @@ pub struct Configuration {
     is_cluster: bool,
     /// For a git revision: the directory in which it was read, and what stands for that in positions.
     checkout: Option<(PathBuf, String)>,
+    /// The Secrets that are placeholders, whose content is unknown.
+    assumed: BTreeSet<ObjectKey>,
 }
 
 impl Configuration {
@@ -74,15 +76,14 @@ impl Configuration {
         let read_files = |path: &Path, options| {
             let paths = [path.to_owned()];
             if !for_cluster {
-                return Ok(Offline::read(&paths, envoy, options));
+                return Ok((Offline::read(&paths, envoy, options), BTreeSet::new()));
             }
             let cluster = ForCluster::read(&paths, envoy, options)?;
-            Ok::<_, FatalError>(Offline {
-                admission: cluster.adjust(cluster.offline.admission.clone()),
-                ..cluster.offline
-            })
+            let (admission, assumed) =
+                (cluster.adjust(cluster.offline.admission.clone()), cluster.assumed_secrets());
+            Ok::<_, FatalError>((Offline { admission, ..cluster.offline }, assumed))
         };
-        let (offline, checkout) = match input {
+        let ((offline, assumed), checkout) = match input {
             Input::Path(path) => (read_files(path, options)?, None),
             Input::Git { revision, path } => {
                 let (_guard, directory) = check_out(revision, path)?;
@@ -92,7 +93,7 @@ impl Configuration {
                 let access =
                     ConnectOptions { context: context.clone(), ..access.clone() }.or_current_context();
                 let offline = Offline::read_cluster(&access, controller_names, options);
-                (offline.map_err(|error| FatalError::usage(error.to_string()))?, None)
+                ((offline.map_err(|error| FatalError::usage(error.to_string()))?, BTreeSet::new()), None)
             }
         };
         let missing = offline
@@ -108,6 +109,7 @@ impl Configuration {
             is_for_cluster: for_cluster,
             is_cluster: matches!(input, Input::Cluster(_)),
             checkout,
+            assumed,
         })
     }
 
@@ -120,42 +122,72 @@ impl Configuration {
         };
         let offline =
             Offline::from_loaded(loaded, options, |_| portcullis_resolve::Engine::native_from_files());
-        Configuration { offline, is_for_cluster: false, is_cluster: false, checkout: None }
+        Configuration {
+            offline,
+            is_for_cluster: false,
+            is_cluster: false,
+            checkout: None,
+            assumed: BTreeSet::new(),
+        }
     }
 
     /// Supplies the Secrets that a side refers to and lacks because they are kept out of git: from the other side if that is a
     /// work tree with them, and otherwise as placeholders. Without its certificate, a site would not be compared at all.
     ///
-    /// Returns their names. A Secret that is only missing from one of two like sides stays missing.
+    /// Returns their names, without the placeholders of a cluster's manifests, where those are the rule. A Secret that is only
+    /// missing from one of two like sides stays missing.
     ///
     /// # Errors
     /// If no placeholder certificate can be generated.
     pub fn supply_secrets(sides: &mut [Configuration; 2]) -> Result<BTreeSet<String>, FatalError> {
         let mut supplied: BTreeMap<ObjectKey, Object> = BTreeMap::new();
-        let mut additions = [Vec::new(), Vec::new()];
+        let (mut names, mut additions) = (BTreeSet::new(), [Vec::new(), Vec::new()]);
         let [old, new] = &*sides;
-        for ((own, other), added) in [(old, new), (new, old)]
-            .into_iter()
-            .zip(&mut additions)
-            .filter(|((own, _), _)| !own.is_for_cluster)
-        {
-            for placeholder in placeholders(&own.offline.store)?
-                .into_iter()
-                .filter(|object| object.key().kind == Kind::Secret)
-            {
-                let secret = match other.offline.store.get(&placeholder.key()) {
-                    Some(real) if own.checkout.is_some() && other.checkout.is_none() => real.clone(),
-                    Some(_) => continue,
-                    None => placeholder,
-                };
-                added.push(Change::Put(supplied.entry(secret.key()).or_insert(secret).clone()));
+        for ((own, other), added) in [(old, new), (new, old)].into_iter().zip(&mut additions) {
+            let reads_work_tree = own.checkout.is_some() && other.checkout.is_none() && !other.is_cluster;
+            for placeholder in own.placeholder_secrets()? {
+                let key = placeholder.key();
+                let (secret, is_real) =
+                    match other.offline.store.get(&key).filter(|_| !other.assumed.contains(&key)) {
+                        Some(real) if reads_work_tree => (real.clone(), true),
+                        Some(_) => continue,
+                        None => (placeholder, false),
+                    };
+                names.extend((is_real || !own.is_for_cluster).then(|| key.to_string()));
+                // Each placeholder has a new key pair, so both sides get the same one.
+                added.push((supplied.entry(key).or_insert(secret).clone(), is_real));
             }
         }
-        for (Configuration { offline, .. }, added) in sides.iter_mut().zip(additions) {
-            let changes = offline.store.apply(added);
+        for (Configuration { offline, assumed, .. }, added) in sides.iter_mut().zip(additions) {
+            for (secret, is_real) in &added {
+                if *is_real {
+                    assumed.remove(&secret.key());
+                } else {
+                    assumed.insert(secret.key());
+                }
+            }
+            let changes = offline.store.apply(added.into_iter().map(|(secret, _)| Change::Put(secret)));
             offline.resolver.update(&offline.store, &changes);
         }
-        Ok(supplied.keys().map(ToString::to_string).collect())
+        Ok(names)
+    }
+
+    /// One for each Secret that it refers to and lacks.
+    fn placeholder_secrets(&self) -> Result<Vec<Object>, FatalError> {
+        let store = &self.offline.store;
+        if self.is_for_cluster {
+            return Ok(self.assumed.iter().filter_map(|key| store.get(key)).cloned().collect());
+        }
+        Ok(placeholders(store)?.into_iter().filter(|object| object.key().kind == Kind::Secret).collect())
+    }
+
+    /// The names of the Secrets that are only assumed to exist.
+    pub fn assumed_secrets(&self) -> impl Iterator<Item = String> {
+        self.assumed.iter().map(ToString::to_string)
+    }
+
+    pub(super) fn is_assumed(&self, secret: &Origin) -> bool {
+        !self.assumed.is_empty() && object_key(secret).is_some_and(|key| self.assumed.contains(&key))
     }
 
     /// The errors of the files and objects that could not be loaded, and so are missing from the comparison.
@@ -198,10 +230,12 @@ impl Configuration {
         found.map(|found| found.endpoints.as_slice())
     }
 
-    /// An object, unless it is a placeholder or has been supplied.
+    /// An object, unless it is a placeholder.
     pub(super) fn defined(&self, object: &Origin) -> Option<&Object> {
-        let is_defined =
-            |key: &ObjectKey| self.is_cluster || self.offline.sources.locate(key, &FieldPath::ROOT).is_some();
+        let is_defined = |key: &ObjectKey| match key.kind {
+            Kind::Secret => !self.assumed.contains(key),
+            _ => self.is_cluster || self.offline.sources.locate(key, &FieldPath::ROOT).is_some(),
+        };
         self.offline.store.get(&object_key(object).filter(is_defined)?)
     }
 

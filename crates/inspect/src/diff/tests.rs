@@ -47,7 +47,7 @@ fn guard(name: &str, route: &str) -> Value {
 }
 
 /// With the Services `a`, `b` and `c`, and an HTTP Gateway `gw` unless there is one.
-fn configuration(objects: &[Value]) -> Configuration {
+fn manifests(objects: &[Value]) -> String {
     let class = object(
         API,
         "GatewayClass",
@@ -59,8 +59,11 @@ fn configuration(objects: &[Value]) -> Configuration {
     let default = gateway("gw", &json!([{"name": "http", "port": 80, "protocol": "HTTP"}]));
     let default = objects.iter().all(|object| object["kind"] != "Gateway").then_some(default);
     let all = [class].into_iter().chain(services).chain(default).chain(objects.iter().cloned());
-    let configuration =
-        Configuration::of(&all.map(|object| object.to_string()).collect::<Vec<_>>().join("\n---\n"));
+    all.map(|object| object.to_string()).collect::<Vec<_>>().join("\n---\n")
+}
+
+fn configuration(objects: &[Value]) -> Configuration {
+    let configuration = Configuration::of(&manifests(objects));
     assert_eq!(configuration.errors(), []);
     configuration
 }
@@ -353,6 +356,56 @@ fn authentication_is_weakened_by_checking_less_and_not_by_a_further_user() {
     assert_eq!(heading(&old, &site(&format!("{ANN}\n{BOB}"), "/jwt/optional", json!(false))), "Changed");
 }
 
+/// The route `r`, and its EnvoyExtensionPolicy with these fields.
+fn extended(spec: Value) -> Vec<Value> {
+    let mut objects = secured("a", spec);
+    objects[1]["kind"] = json!("EnvoyExtensionPolicy");
+    objects
+}
+
+fn lua(value: &str) -> Value {
+    json!({"type": "Inline", "inline": format!("function envoy_on_request(handle) local key = '{value}' end")})
+}
+
+#[test]
+fn each_redacted_field_that_changes_is_named() {
+    let site = |value: &str| {
+        let code = json!({"type": "HTTP", "http": {"url": "https://modules.test/a.wasm"}});
+        let objects =
+            extended(json!({"lua": [lua(value)], "wasm": [{"code": code, "config": {"key": value}}]}));
+        let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+        std::fs::write(file.path(), manifests(&objects)).unwrap();
+        let access = (&portcullis_cluster::ConnectOptions::default(), &[][..]);
+        Configuration::read(
+            &Input::Path(file.path().into()),
+            (false, true),
+            access,
+            crate::ServingOptions::default(),
+        )
+        .unwrap()
+    };
+    let text = Diff::between(&site("one"), &site("two")).text(crate::render::Paint::PLAIN);
+    assert_eq!(
+        text.lines().take(4).collect::<Vec<_>>(),
+        [
+            "Changed",
+            "  + changed: the Lua script",
+            "  + changed: the configuration of a Wasm module",
+            "    path prefix /",
+        ]
+    );
+}
+
+#[test]
+fn the_scope_of_a_removed_rule_is_what_both_rules_match() {
+    let site = route("site", &["x.test"], &[(prefix("/"), "a")]);
+    let old = [site.clone(), route("admin", &["x.test"], &[(prefix("/admin"), "a")]), guard("p", "admin")];
+    assert_eq!(
+        Diff::between(&configuration(&old), &configuration(&[site])).changes[0].requests[0].scope,
+        "only requests that matched host x.test, path prefix /admin and now match host x.test, path prefix /"
+    );
+}
+
 #[test]
 fn a_change_of_a_redacted_field_is_named_without_its_value() {
     let header = |value: &str| {
@@ -364,16 +417,22 @@ fn a_change_of_a_redacted_field_is_named_without_its_value() {
         let provider = json!({"name": "p", "remoteJWKS": {"uri": format!("https://keys.test/?{value}")}});
         secured("a", json!({"jwt": {"providers": [provider]}}))
     };
-    let script = |value: &str| {
-        let inline = format!("function envoy_on_request(handle) local key = '{value}' end");
-        let mut objects = secured("a", json!({"lua": [{"type": "Inline", "inline": inline}]}));
-        objects[1]["kind"] = json!("EnvoyExtensionPolicy");
-        objects
+    let context = |value: &str| {
+        let (service, extension) =
+            (json!({"name": "b", "port": 80}), json!({"name": "k", "type": "Value", "value": value}));
+        secured(
+            "a",
+            json!({"extAuth": {"grpc": {"backendRefs": [service]}, "contextExtensions": [extension]}}),
+        )
     };
+    let script = |value: &str| extended(json!({"lua": [lua(value)]}));
+    let second_script = |value: &str| extended(json!({"lua": [lua("first"), lua(value)]}));
     for ([old, new], expected) in [
         (["one", "two"].map(header), "the headers or expressions of authorization rules"),
         (["one", "two"].map(keys), "the keys of a JWT provider, or their URL"),
+        (["one", "two"].map(context), "the context extensions of external authorization"),
         (["one", "two"].map(script), "the Lua script"),
+        (["one", "two"].map(second_script), "the Lua script"),
     ] {
         let diff = Diff::between(&configuration(&old), &configuration(&new));
         let Difference { old, new, .. } = &diff.changes[0].difference;

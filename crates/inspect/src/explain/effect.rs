@@ -3,6 +3,7 @@
 //! It leaves out the names and order of Gateways, routes and policies.
 
 mod authorization;
+mod hidden;
 mod references;
 mod settings;
 
@@ -10,14 +11,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portcullis_model::{
-    Action, AuthorizationAction, AuthorizationRules, ClientMode, FailureReason, Filter, JwksSource,
-    JwtProvider, Listener, ListenerFilters, Model, Origin, Protection, ProtectionKind, Reason, Rule, Trust,
-    UpstreamName, UpstreamProtocol, WeightedBackend,
+    Action, AuthorizationAction, AuthorizationRules, ClientMode, FailureReason, Filter, Listener,
+    ListenerFilters, Model, Origin, Protection, ProtectionKind, Reason, Rule, Trust, UpstreamName,
+    UpstreamProtocol, WeightedBackend,
 };
 
 use super::explanation::{BackendView, EndpointView, Explanation, FilterView, Object, Outcome, Tls};
 use super::{PolicyView, guards, text};
 pub(crate) use authorization::other_conditions;
+pub(crate) use hidden::{HiddenSetting, hidden_differences};
 pub(crate) use references::{Anonymized, Reference};
 pub(crate) use settings::ResolvedSettings;
 
@@ -346,55 +348,4 @@ fn result(explanation: &Explanation) -> String {
         (_, Some(location)) => format!("{status} to {location}"),
         _ => format!("{status} ({})", explanation.reason.unwrap_or_default()),
     }
-}
-
-/// The name of a setting in which two rules differ although their explanations may not, since those leave out credentials
-/// and code. Credentials count only with `has_real_secrets`.
-pub(crate) fn hidden_difference(old: &Rule, new: &Rule, has_real_secrets: bool) -> Option<&'static str> {
-    let difference = |pair: (&Filter, &Filter)| match pair {
-        (Filter::BasicAuth(_) | Filter::ApiKeyAuth(_), _) if !has_real_secrets => None,
-        (Filter::BasicAuth(old), Filter::BasicAuth(new)) => {
-            (old.users != new.users).then_some("the users or their passwords")
-        }
-        (Filter::ApiKeyAuth(old), Filter::ApiKeyAuth(new)) => {
-            (old.keys != new.keys).then_some("the API keys")
-        }
-        (Filter::Authorization(old), Filter::Authorization(new)) => {
-            let [old, new] = [old, new].map(|all| {
-                let conditions = all.rules.iter().map(|rule| (&rule.headers, &rule.cel));
-                conditions.filter(|(headers, cel)| !headers.is_empty() || cel.is_some()).collect::<Vec<_>>()
-            });
-            (old != new).then_some("the headers or expressions of authorization rules")
-        }
-        (Filter::Lua(old), Filter::Lua(new)) if has_real_secrets => {
-            ((&old.source, &old.context) != (&new.source, &new.context)).then_some("the Lua script")
-        }
-        (Filter::Jwt(old), Filter::Jwt(new)) if has_real_secrets => {
-            let differs = |(old, new): (&JwtProvider, &JwtProvider)| match (&old.jwks, &new.jwks) {
-                (JwksSource::Local(old), JwksSource::Local(new)) => old != new,
-                (JwksSource::Remote(old), JwksSource::Remote(new)) => {
-                    (&old.authority, &old.target) != (&new.authority, &new.target)
-                }
-                _ => false,
-            };
-            old.providers
-                .iter()
-                .zip(&new.providers)
-                .any(differs)
-                .then_some("the keys of a JWT provider, or their URL")
-        }
-        (Filter::Directives(old), Filter::Directives(new)) => (old != new).then_some("the directives"),
-        _ => None,
-    };
-    let pairs = old
-        .filters
-        .iter()
-        .filter_map(|old| Some((old, new.filters.iter().find(|new| new.kind() == old.kind())?)));
-    let is_single = |(old_filter, _): &(&Filter, &Filter)| {
-        old.filters.iter().filter(|other| other.kind() == old_filter.kind()).count() == 1
-    };
-    pairs.filter(is_single).find_map(difference).or(match (&old.action, &new.action) {
-        (Action::Respond(old), Action::Respond(new)) => (old != new).then_some("the direct response"),
-        _ => None,
-    })
 }

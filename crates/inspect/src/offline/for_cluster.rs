@@ -87,6 +87,11 @@ impl ForCluster {
         Ok(Self { offline, external, absent, unknown })
     }
 
+    /// The Secrets that are placeholders.
+    pub(crate) fn assumed_secrets(&self) -> BTreeSet<ObjectKey> {
+        self.external.keys().filter(|key| key.kind == Kind::Secret).cloned().collect()
+    }
+
     /// Keeps the diagnostics that apply in a cluster, and adds those about missing objects.
     pub(crate) fn adjust(&self, found: Vec<Diagnostic>) -> Vec<Diagnostic> {
         let kept = found.into_iter().filter(|finding| !self.is_irrelevant(finding));

@@ -22,7 +22,7 @@ use crate::{output, progress};
   git:REVISION[:PATH]  a path in a git revision (default: the other side's path)
   cluster:[CONTEXT]    the cluster of a kubeconfig context (default: the current one)
 
-Exit code: 0 compared, 1 NEW has objects that cannot be loaded, 2 usage error, 3 a protection is lost.
+Exit code: 0 compared, 1 NEW has objects that cannot be loaded, 2 usage error, 3 a protection is lost or weakened.
 
 Examples:
   portcullis diff git:main gateway/
@@ -73,11 +73,15 @@ impl Diff {
         }
         let errors = new.errors();
         output::print_error(&diagnostics_text(&[old.errors(), errors.clone()].concat(), Paint::stderr()));
-        if !supplied.is_empty() {
-            let names = Vec::from_iter(supplied).join(", ");
-            output::print_error(&format!(
-                "note: assumed to exist, and to be the same on both sides: {names}\n"
-            ));
+        let assumed: BTreeSet<String> = old.assumed_secrets().chain(new.assumed_secrets()).collect();
+        let (unknown, read): (Vec<_>, Vec<_>) = supplied.into_iter().partition(|name| assumed.contains(name));
+        for (names, note) in [
+            (read, "not in git, so read from the work tree for both sides"),
+            (unknown, "assumed to exist, with unknown content"),
+        ] {
+            if !names.is_empty() {
+                output::print_error(&format!("note: {note}: {}\n", names.join(", ")));
+            }
         }
         Ok(match (errors.is_empty(), diff.loses_protection()) {
             (false, _) => Outcome::Errors,

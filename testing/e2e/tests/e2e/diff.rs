@@ -1,5 +1,6 @@
 //! `portcullis diff` on a git repository: output, exit codes, and samples that `explain` confirms.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -94,9 +95,8 @@ fn exit_codes_tell_changes_from_lost_protections_and_bad_input() {
     }
 }
 
-/// `init` keeps certificates and other Secrets out of git.
-#[test]
-fn a_dropped_password_is_caught_although_the_secrets_are_not_committed() {
+/// A repository with a site from `init`, which keeps Secrets out of git. It has a password on `/admin`, and API keys elsewhere.
+fn site_with_ignored_secrets() -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let (root, site) = (folder.path(), folder.path().join("gateway"));
     assert_eq!(portcullis(root, "init --host app.localhost --to 3000").0, 0);
@@ -108,11 +108,82 @@ fn a_dropped_password_is_caught_although_the_secrets_are_not_committed() {
         portcullis(root, "secret users --user ann --from-file password").1,
     )
     .unwrap();
+    fs::write(
+        site.join("keys.secret.yaml"),
+        portcullis(root, "secret clients --api-key ann --from-file password").1,
+    )
+    .unwrap();
+    let policy = json!({
+        "apiVersion": "gateway.envoyproxy.io/v1alpha1", "kind": "SecurityPolicy", "metadata": {"name": "keys"},
+        "spec": {
+            "targetRefs": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "app"}],
+            "apiKeyAuth": {"credentialRefs": [{"name": "clients"}], "extractFrom": [{"headers": ["x-key"]}]},
+        },
+    });
+    fs::write(site.join("keys.yaml"), policy.to_string()).unwrap();
     for line in ["init", "add gateway", "commit --message first"] {
         git(root, line);
     }
-    let note = "note: assumed to exist, and to be the same on both sides: Secret/default/app-certificate, Secret/default/users\n";
-    assert_eq!(portcullis(root, "diff git:HEAD gateway"), (0, String::new(), note.to_owned()));
+    folder
+}
+
+const IGNORED_SECRETS: &str = "Secret/default/app-certificate, Secret/default/clients, Secret/default/users";
+
+#[test]
+fn secrets_that_are_not_committed_are_no_change() {
+    let folder = site_with_ignored_secrets();
+    let diff = |options: &str| portcullis(folder.path(), &format!("diff git:HEAD gateway{options}"));
+    let read = format!("note: not in git, so read from the work tree for both sides: {IGNORED_SECRETS}\n");
+    assert_eq!(diff(""), (0, String::new(), read.clone()));
+    assert_eq!(diff(" --for cluster"), (0, String::new(), read));
+    git(folder.path(), "clean --force -X gateway");
+    let assumed = format!("note: assumed to exist, with unknown content: {IGNORED_SECRETS}\n");
+    assert_eq!(diff(""), (0, String::new(), assumed));
+    assert_eq!(diff(" --for cluster"), (0, String::new(), String::new()));
+}
+
+#[test]
+fn the_content_of_a_renamed_secret_that_is_not_committed_is_unknown() {
+    for (name, expected) in [
+        ("app-certificate", "- certificate: Secret/default/app-certificate, whose content is unknown"),
+        (
+            "users",
+            "+ may change: the users or their passwords, since the content of Secret/default/users is unknown",
+        ),
+        ("clients", "+ may change: the API keys, since the content of Secret/default/clients is unknown"),
+    ] {
+        let folder = site_with_ignored_secrets();
+        for entry in fs::read_dir(folder.path().join("gateway")).unwrap() {
+            let path = entry.unwrap().path();
+            let text = fs::read_to_string(&path).unwrap();
+            let text = text
+                .replace(&format!("name: {name}"), "name: renamed")
+                .replace(&format!("\"{name}\""), "\"renamed\"");
+            fs::write(path, text).unwrap();
+        }
+        let (code, output, notes) = portcullis(folder.path(), "diff git:HEAD gateway");
+        let is_about_content = |line: &&str| {
+            ["- certificate", "- result", "+ changed", "+ may"].iter().any(|it| line.starts_with(it))
+        };
+        let lines: Vec<&str> = output
+            .lines()
+            .map(str::trim)
+            .filter(is_about_content)
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .collect();
+        let note = format!("note: assumed to exist, with unknown content: Secret/default/{name}");
+        assert_eq!((code, lines, notes.lines().last()), (0, vec![expected], Some(&*note)), "{output}");
+    }
+}
+
+#[test]
+fn a_dropped_password_is_caught_although_the_secrets_are_not_committed() {
+    let folder = site_with_ignored_secrets();
+    let root = folder.path();
+    // Otherwise the API keys would take the password's place.
+    git(root, "rm gateway/keys.yaml");
+    git(root, "commit --message second");
     // First in the work tree, then as in a fresh clone.
     for line in ["rm gateway/admin.yaml", "clean --force -X gateway"] {
         git(root, line);

@@ -72,6 +72,10 @@ impl External {
         self.0.contains_key(key)
     }
 
+    pub(super) fn keys(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.0.keys()
+    }
+
     /// Whether the reference that a diagnostic is about points to a missing object.
     pub(super) fn is_target_of(&self, finding: &Diagnostic, store: &Store) -> bool {
         target(store, finding).is_some_and(|target| self.contains(&target))
@@ -108,6 +112,10 @@ impl External {
         let placeholders = self.0.iter().filter_map(|(key, uses)| {
             let (field, content) = match key.kind {
                 Kind::Service => ("spec", json!({"ports": uses.service_ports()})),
+                // Each entry would be read as a key, which must be unique and fit in a header.
+                Kind::Secret if uses.path.to_string().starts_with("spec.apiKeyAuth") => {
+                    ("stringData", json!({format!("{}.{}", key.namespace, key.name): key.to_string()}))
+                }
                 Kind::Secret => (
                     "stringData",
                     json!({
