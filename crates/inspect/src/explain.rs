@@ -50,7 +50,7 @@ pub use explanation::{
     ListenerView, LosingListener, Object, Outcome, RequestView, RetryView, RuleView, TimeoutsView, Tls,
     TopologyHint,
 };
-pub(crate) use guards::of as guards_of;
+pub(crate) use guards::{of as guards_of, request_check_policies};
 pub use l4::ConnectionQuery;
 use listeners::PortTables;
 pub(crate) use mesh::{Mesh, listeners_for, model_of as model_of_frontend};

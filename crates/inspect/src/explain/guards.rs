@@ -25,6 +25,19 @@ pub(crate) fn of(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option
     Some(guards)
 }
 
+/// The policies of a rule's rate limits and CSRF check. They protect it, but are no guards, since any client can pass them.
+pub(crate) fn request_check_policies(rule: &Rule) -> impl Iterator<Item = Origin> {
+    rule.filters.iter().filter(|filter| super::protection(filter, rule).is_some()).flat_map(|filter| {
+        match filter {
+            Filter::LocalRateLimit(_) | Filter::GlobalRateLimit(_) => {
+                policies_setting(rule, Kind::BackendTrafficPolicy, "rateLimit")
+            }
+            Filter::Csrf(_) => policies_setting(rule, Kind::SecurityPolicy, "csrf"),
+            _ => Vec::new(),
+        }
+    })
+}
+
 /// Where a filter comes from, if it is a guard.
 pub(super) fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
     // Any client can pass an optional JWT or a request check, by sending no token or the right headers.
@@ -45,8 +58,11 @@ pub(super) fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
         Some(ProtectionKind::Extension) => Kind::EnvoyExtensionPolicy,
         Some(ProtectionKind::RequestCheck | ProtectionKind::RateLimit) | None => return Vec::new(),
     };
-    let Some(block) = filter.policy_field() else { return Vec::new() };
-    let policies = rule.options.iter().flat_map(|options| &options.filter_policies);
+    filter.policy_field().map(|block| policies_setting(rule, kind, block)).unwrap_or_default()
+}
+
+fn policies_setting(rule: &Rule, kind: Kind, block: &str) -> Vec<Origin> {
+    let policies = rule.options.iter().flat_map(|options| options.effective_policies());
     let of_kind = policies.filter(|policy| policy.policies.iter().any(|one| &*one.kind == kind.as_str()));
     of_kind.flat_map(|policy| authors(policy, block)).collect()
 }

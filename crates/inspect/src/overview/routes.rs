@@ -11,7 +11,9 @@ use super::configuration::ServedListeners;
 use super::{BackendId, BackendShare, ProtectionSummary, RouteSummary, RuleAction, RuleSummary, origin};
 use crate::EffectivePolicies;
 use crate::effective_policies::PolicyScope;
-use crate::explain::{AUTHORIZATION, DENIAL, DENIAL_BY_DEFAULT, Effect, MatchView, guards_of};
+use crate::explain::{
+    AUTHORIZATION, DENIAL, DENIAL_BY_DEFAULT, Effect, MatchView, guards_of, request_check_policies,
+};
 
 /// The routes that have a status or a diagnostic, sorted. A cluster's other routes belong to other controllers.
 pub(super) fn summaries(
@@ -101,7 +103,8 @@ fn add_protections(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Liste
         let mut effect = Effect::default();
         effect.add_protections(listener, rule);
         if !effect.protections.contains(DENIAL) {
-            add(&rule.id.route, effect.protections, guards_of(listener, rule, false).unwrap_or_default());
+            let guards = guards_of(listener, rule, false).into_iter().flatten();
+            add(&rule.id.route, effect.protections, guards.chain(request_check_policies(rule)).collect());
         }
     }
     for route in listener.protocol.l4_routes() {

@@ -90,7 +90,7 @@ pub struct ProtectionSummary {
     pub kinds: BTreeMap<&'static str, usize>,
     /// How many there are, each counted on each listener.
     pub rules: usize,
-    /// The policies that can deny access; the route itself for an Ingress's annotations; and the services of ExternalAuth filters.
+    /// The policies that can deny or limit requests; the route itself for an Ingress's annotations; and the services of ExternalAuth filters.
     pub guards: BTreeSet<Origin>,
 }
 

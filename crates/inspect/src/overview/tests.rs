@@ -248,6 +248,31 @@ fn routes_show_their_rules_and_policies_but_no_secrets() {
 }
 
 #[test]
+fn a_rate_limit_and_a_csrf_check_name_their_policies() {
+    let policy = |kind: &str, name: &str, target: &str, fields: &str| {
+        format!(
+            "apiVersion: gateway.envoyproxy.io/v1alpha1\nkind: {kind}\nmetadata: {{name: {name}}}\n\
+             spec: {{targetRefs: [{{group: gateway.networking.k8s.io, {target}}}], {fields}}}\n---\n"
+        )
+    };
+    let (gateway, route) = ("kind: Gateway, name: web", "kind: HTTPRoute, name: shop");
+    let limit = "rateLimit: {local: {rules: [{limit: {requests: 1, unit: Second}}]}}";
+    let timeout = "mergeType: StrategicMerge, timeout: {http: {requestTimeout: 9s}}";
+    let manifests = shop(HTTP, 1)
+        + &policy("BackendTrafficPolicy", "limit", gateway, limit)
+        + &policy("BackendTrafficPolicy", "slow", route, timeout)
+        + &policy("SecurityPolicy", "csrf", route, "csrf: {}");
+    assert_eq!(
+        overview(&manifests, None, day("2030-01-01")).routes[0].protection,
+        ProtectionSummary {
+            kinds: [("CSRF check", 1), ("rate limit", 1)].into(),
+            rules: 1,
+            guards: [object("BackendTrafficPolicy", "limit"), object("SecurityPolicy", "csrf")].into(),
+        }
+    );
+}
+
+#[test]
 fn fleets_are_summarized_and_linted_too() {
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
     std::fs::write(file.path(), shop(HTTP, 1) + &route("twin", "{backendRefs: [{name: shop, port: 80}]}"))
