@@ -15,6 +15,8 @@ const MAX_LINES: usize = 10;
 const MAX_NAMES: usize = 3;
 /// Reasons that only summarize the conditions of an object's listeners.
 const SUMMARY_REASONS: [&str; 3] = ["ListenersNotValid", "ListenersNotResolved", "Invalid"];
+/// The condition that only reports notes (PC0330 and PC0331), which are not logged.
+const NOTE_CONDITION: &str = "OverlappingTLSConfig";
 
 /// Counts the lines of one change by category.
 #[derive(Debug, Default)]
@@ -31,7 +33,9 @@ impl ChangeLog {
     /// that are already in the log.
     pub(super) fn transitions(&mut self, transitions: &[Transition], already_logged: &[&str]) {
         let is_bad = |transition: &Transition| {
-            transition.status != "Unknown" && !is_healthy(&transition.condition, &transition.status)
+            transition.status != "Unknown"
+                && transition.condition != NOTE_CONDITION
+                && !is_healthy(&transition.condition, &transition.status)
         };
         // A part is an entry of the status with its own conditions, such as a listener; empty for the object itself.
         let parts_are_bad =

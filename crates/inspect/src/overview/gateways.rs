@@ -7,7 +7,6 @@ use portcullis_api::listener::{Listener, ListenerStatus};
 use portcullis_api::status::Condition;
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_controller_core::Snapshot;
-use portcullis_controller_core::conditions::is_healthy;
 use portcullis_model::{ListenerId, Origin};
 use portcullis_resolve::Status;
 
@@ -15,6 +14,7 @@ use super::configuration::ServedListeners;
 use super::{GatewaySummary, Health, ListenerSummary, certificates, origin};
 use crate::EffectivePolicies;
 use crate::effective_policies::PolicyScope;
+use crate::render::is_problem;
 
 /// The Gateways that have a status, which are those managed here.
 pub(super) fn summaries(
@@ -101,12 +101,11 @@ impl ListenerContext<'_> {
     }
 }
 
-/// A listener fails if it is not programmed. Overlapping hostnames alone are normal for a wildcard beside exact names.
+/// A listener fails if it is not programmed.
 fn health(conditions: &[Condition]) -> Health {
-    let unhealthy = conditions.iter().filter(|one| !is_healthy(&one.condition_type, one.status.as_str()));
+    let unhealthy = conditions.iter().filter(|one| is_problem(&one.condition_type, one.status.as_str()));
     let health = unhealthy.map(|condition| match &*condition.condition_type {
         "Accepted" | "Programmed" => Health::Failing,
-        "OverlappingTLSConfig" => Health::Healthy,
         _ => Health::Degraded,
     });
     health.max().unwrap_or(Health::Healthy)

@@ -84,12 +84,18 @@ fn write_listener(text: &mut String, listener: &Value, paint: Paint) {
     write_conditions(text, listener, "    ", paint);
 }
 
+/// Whether a condition calls for action. `OverlappingTLSConfig` does not: it is normal for a wildcard beside exact names and for
+/// a certificate with several names, and `check` has it as a note.
+pub(crate) fn is_problem(kind: &str, status: &str) -> bool {
+    !is_healthy(kind, status) && kind != "OverlappingTLSConfig"
+}
+
 fn write_conditions(text: &mut String, holder: &Value, indent: &str, paint: Paint) {
     for condition in list(holder, "conditions") {
         let (kind, status) = (string(condition, "type"), string(condition, "status"));
         let (reason, message) = (string(condition, "reason"), string(condition, "message"));
         let good = is_healthy(kind, status);
-        let painted = if good { paint.good(status) } else { paint.error(status) };
+        let painted = if is_problem(kind, status) { paint.error(status) } else { paint.good(status) };
         let _ = write!(text, "{indent}{kind:<22} {painted:<8} {reason}");
         if (!good || matches!(kind, "Overridden" | "Merged" | "Warning")) && !message.is_empty() {
             let _ = write!(text, ": {}", escape::line(message));

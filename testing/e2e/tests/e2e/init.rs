@@ -220,6 +220,16 @@ fn the_manual_protects_only_the_admin_pages_with_a_password_from_secret() {
 }
 
 #[test]
+fn a_site_with_two_hosts_is_healthy() {
+    let folder = tempfile::tempdir().unwrap();
+    stdout_in(folder.path(), "init --host a.localhost --host b.test --to unix:/run/app.sock");
+    assert_eq!(
+        stdout_in(folder.path(), "status gateway -o table").lines().last(),
+        Some("0 failing, 0 degraded, 5 healthy. Use -o text for every condition.")
+    );
+}
+
+#[test]
 fn secrets_have_the_keys_that_policies_read_and_bad_input_is_not_quoted() {
     let long = "s3cret".repeat(13);
     for (arguments, input, code, expected) in [

@@ -67,6 +67,15 @@ fn lines_beyond_the_cap_are_only_counted() {
 }
 
 #[test]
+fn overlapping_certificates_are_no_warning() {
+    let overlap = Transition {
+        condition: "OverlappingTLSConfig".to_owned(),
+        ..transition("https", "True", "OverlappingCertificates", "it shares names")
+    };
+    assert_eq!(logged(|change_log| change_log.transitions(&[overlap], &[])), [""; 0]);
+}
+
+#[test]
 fn a_resolved_diagnostic_is_logged() {
     let finding = Diagnostic::new(&PARENT, FieldPath::ROOT, "parent Gateway x does not exist");
     assert_eq!(
