@@ -230,6 +230,25 @@ fn a_site_with_two_hosts_is_healthy() {
 }
 
 #[test]
+fn the_manual_combines_an_upload_limit_with_a_rate_limit_and_compression() {
+    let folder = tempfile::tempdir().unwrap();
+    stdout_in(folder.path(), "init --host app.localhost --to 3000");
+    for (name, marker) in
+        [("policies", "<!-- test: combined -->"), ("compression", "<!-- test: compression -->")]
+    {
+        let page = fs::read_to_string(program::root().join(format!("docs/tasks/{name}.md"))).unwrap();
+        let manifest = portcullis_e2e::transcript::fenced(&page, marker).join("\n");
+        fs::write(folder.path().join(format!("gateway/{name}.yaml")), manifest).unwrap();
+    }
+    assert_eq!(stdout_in(folder.path(), "check gateway"), "9 objects: nothing to report\n");
+    let explained = stdout_in(folder.path(), "explain https://app.localhost/ --from gateway -o json");
+    let explained: serde_json::Value = serde_json::from_str(&explained).unwrap();
+    let filters: Vec<_> =
+        explained["filters"].as_array().unwrap().iter().map(|filter| &filter["type"]).collect();
+    assert_eq!(filters, ["RequestBuffer", "LocalRateLimit", "Compression"]);
+}
+
+#[test]
 fn secrets_have_the_keys_that_policies_read_and_bad_input_is_not_quoted() {
     let long = "s3cret".repeat(13);
     for (arguments, input, code, expected) in [
