@@ -63,7 +63,8 @@ pub fn credential_secret(
 ) -> Result<String, FatalError> {
     let names = credentials.value_names();
     if values.len() != names.len() {
-        let message = format!("the input has {} lines, and should have {}", values.len(), names.len());
+        let plural = if values.len() == 1 { "" } else { "s" };
+        let message = format!("the input has {} line{plural}, and should have {}", values.len(), names.len());
         return Err(
             FatalError::usage(message).hint(format!("write one line for each of: {}", names.join("; ")))
         );

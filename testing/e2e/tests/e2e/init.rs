@@ -261,7 +261,7 @@ fn secrets_have_the_keys_that_policies_read_and_bad_input_is_not_quoted() {
         ),
         ("a --api-key billing --api-key 7", "k\nl\n", 0, "  billing: aw==\n  \"7\": bA==\n"),
         ("a --oidc-client", "k\n", 0, "  client-secret: aw==\n"),
-        ("a --user ann --user bob", "s3cret\n", 2, "the input has 1 lines, and should have 2"),
+        ("a --user ann --user bob", "s3cret\n", 2, "the input has 1 line, and should have 2"),
         ("a --user ann --user ann", "s3cret\ns3cret", 2, "Password for ann: the name is given twice"),
         ("a --user a:b", "s3cret", 2, "\"a:b\" cannot be a user name"),
         ("a --user ann", &long, 2, "bcrypt takes at most 72 bytes"),
