@@ -60,13 +60,24 @@ impl Baselines {
         }
     }
 
-    /// Marks a case as unchecked if a peer has no baseline, or invalid if a peer is far from it.
+    /// How many times their baselines the peers take. If several show the same, it is the machine's speed, which does
+    /// not affect ratios.
+    fn machine_factor(&self, run: &Outcome, case: &CaseOutcome) -> f64 {
+        let baselines = self.0.get(&run.machine).and_then(|cases| cases.get(&key(run, case)));
+        let factor = |(peer, cpu): (String, f64)| Some(cpu / baselines?.get(&peer)?);
+        let mut factors: Vec<f64> = peer_cpu(case).into_iter().filter_map(factor).collect();
+        factors.sort_by(f64::total_cmp);
+        factors.get(factors.len() / 2).copied().filter(|_| factors.len() > 1).unwrap_or(1.0)
+    }
+
+    /// Marks a case as unchecked if a peer has no baseline, or invalid if a peer is far from it, unlike the others.
     fn validate(&self, run: &Outcome, case: &mut CaseOutcome) {
         let baseline = self.0.get(&run.machine).and_then(|cases| cases.get(&key(run, case)));
+        let machine_factor = self.machine_factor(run, case);
         for (peer, cpu) in peer_cpu(case) {
             match baseline.and_then(|peers| peers.get(&peer)) {
                 None => case.validity = Validity::Unchecked,
-                Some(baseline) if VALID_RANGE.contains(&(cpu / baseline)) => {}
+                Some(baseline) if VALID_RANGE.contains(&(cpu / baseline / machine_factor)) => {}
                 Some(baseline) => {
                     case.validity = Validity::Invalid(format!(
                         "{peer} took {cpu:.1} µs against a baseline of {baseline}"
@@ -105,7 +116,7 @@ fn processor_name(info: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::outcome::tests::case_with_nginx_at;
+    use crate::bench::outcome::tests::{case_with_builds_at, case_with_nginx_at};
 
     /// Checks a case against a baseline of 20 µs for nginx on the machine type "known".
     fn validated(machine: &str, nginx: f64) -> CaseOutcome {
@@ -120,6 +131,18 @@ mod tests {
     fn a_peer_far_from_its_baseline_invalidates_the_case() {
         let passes = [11.9, 12.1, 33.9, 34.1].map(|nginx| validated("known", nginx).passes());
         assert_eq!(passes, [false, true, true, false]);
+    }
+
+    #[test]
+    fn a_machine_that_is_slow_for_all_peers_invalidates_nothing() {
+        let mut baselines = Baselines::default();
+        baselines.learn(&Outcome::default(), &case_with_builds_at(20.0, 20.0), Learning::All);
+        let is_valid = [(50.0, 45.0), (50.0, 20.0), (20.0, 50.0)].map(|(debian, mainline)| {
+            let mut case = case_with_builds_at(debian, mainline);
+            baselines.review(&Outcome::default(), &mut case, None);
+            case.validity == Validity::Valid
+        });
+        assert_eq!(is_valid, [true, false, false]);
     }
 
     #[test]
