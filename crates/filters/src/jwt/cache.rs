@@ -19,6 +19,10 @@ use crate::limits::{MAX_CACHED_TOKEN_BYTES, TOKEN_CACHE_BYTES};
 /// The random buckets in which each insertion looks for expired tokens.
 const EXPIRY_SAMPLES: usize = 8;
 
+/// The age from which an entry is evicted like an expired one, in seconds. Nothing else removes those of a policy or a
+/// key set that is gone.
+const MAX_AGE: u64 = 300;
+
 thread_local! {
     static CACHE: RefCell<TokenCache> = RefCell::default();
 }
@@ -64,6 +68,8 @@ struct CacheEntry {
     token: Rc<AcceptedToken>,
     /// An estimate of its memory.
     bytes: usize,
+    /// In seconds since the epoch.
+    inserted: u64,
 }
 
 impl TokenCache {
@@ -81,24 +87,27 @@ impl TokenCache {
             return;
         }
         for _ in 0..EXPIRY_SAMPLES {
-            self.evict_random_if(|token| token.validity.check(now) == Err(TokenError::Expired));
+            self.evict_random_if(|entry| {
+                now.saturating_sub(entry.inserted) > MAX_AGE
+                    || entry.token.validity.check(now) == Err(TokenError::Expired)
+            });
         }
         // Not the least recently used: that would miss every time if too many tokens came in turn.
         while self.bytes + bytes > TOKEN_CACHE_BYTES {
             self.evict_random_if(|_| true);
         }
         self.bytes += bytes;
-        let entry = CacheEntry { text: text.into(), scope, token, bytes };
+        let entry = CacheEntry { text: text.into(), scope, token, bytes, inserted: now };
         let hash = |entry: &CacheEntry| self.hasher.hash_one(&*entry.text);
         self.entries.insert_unique(hash(&entry), entry, hash);
     }
 
     /// Looks at one bucket, which may be empty.
-    fn evict_random_if(&mut self, condition: impl FnOnce(&AcceptedToken) -> bool) {
+    fn evict_random_if(&mut self, condition: impl FnOnce(&CacheEntry) -> bool) {
         self.samples += 1;
         let bucket = self.hasher.hash_one(self.samples) as usize % self.entries.num_buckets().max(1);
         if let Ok(entry) = self.entries.get_bucket_entry(bucket)
-            && condition(&entry.get().token)
+            && condition(entry.get())
         {
             self.bytes -= entry.remove().0.bytes;
         }
@@ -152,6 +161,17 @@ mod tests {
         fill(&mut cache, 0..20, 2_000, 1_000);
         fill(&mut cache, 20..3_000, 2_000, 3_000);
         assert!(cache.entries.len() < 100, "{} are left", cache.entries.len());
+    }
+
+    #[test]
+    fn old_entries_make_way_although_their_tokens_are_valid() {
+        let left = [300, 301].map(|age| {
+            let mut cache = TokenCache::default();
+            fill(&mut cache, 0..20, 9_000, 1_000);
+            fill(&mut cache, 20..3_000, 9_000, 1_000 + age);
+            cache.entries.iter().filter(|entry| entry.inserted == 1_000).count()
+        });
+        assert!(left[0] == 20 && left[1] < 10, "{left:?}");
     }
 
     #[test]
