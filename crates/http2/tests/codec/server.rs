@@ -191,7 +191,8 @@ fn a_dropped_stream_is_reset_unless_it_is_complete() {
 #[test]
 fn floods_are_limited_in_each_period() {
     let config = Config { max_resets: 3, max_control_frames: 5, ..Config::default() };
-    let cases: [(fn(u32) -> Vec<u8>, u32, ConnectionError); 6] = [
+    type Frames = fn(u32) -> Vec<u8>;
+    let cases: [(Frames, u32, ConnectionError); 6] = [
         (|id| [request(id, 0, &[]), reset(id, CANCEL)].concat(), 3, ConnectionError::TooManyResets),
         (|id| [request(id, 0, &[]), window_update(id, 0)].concat(), 3, ConnectionError::TooManyResets),
         (|id| headers(id, 0, &[]), 3, ConnectionError::TooManyResets),
