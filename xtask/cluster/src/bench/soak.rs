@@ -1,6 +1,6 @@
 //! `cargo xtask soak`: mixed traffic for a long time, while the configuration changes and dependencies fail.
 //!
-//! Read in this order: [`probes`] (the traffic), [`changes`] and [`outages`] (what happens meanwhile), [`run`] (the
+//! Read in this order: [`probes`] (the traffic), [`changes`] and [`outages`] (what happens meanwhile), [`mod@run`] (the
 //! processes), [`verdict`] and [`trend`] (what must hold), [`plot`].
 
 mod changes;
