@@ -20,7 +20,7 @@ mod dashboard;
 mod edits;
 mod flows;
 mod heads;
-#[path = "../../../crates/http2/tests/codec/differential.rs"]
+#[path = "../shared/http2/differential.rs"]
 mod http2;
 mod http3;
 mod ingress;
