@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-26T02:31:12Z"
+date: "2026-12-29T20:15:10Z"
 gatewayAPIChannel: experimental
 gatewayAPIVersion: v1.7.0
 implementation:
@@ -8,7 +8,7 @@ implementation:
   organization: portcullis
   project: portcullis
   url: https://portcullis.invalid
-  version: v0.1.0
+  version: v0.2.0
 kind: ConformanceReport
 mode: default
 profiles:
