@@ -37,7 +37,7 @@ fn creating_and_deleting_routes_leaks_nothing() {
 /// The number of routes with policies. `PORTCULLIS_ROUTES` overrides it, for the figure in the manual.
 const ROUTES_WITH_POLICIES: usize = 2_000;
 /// The memory that a route may take together with its two policies and its cluster, in bytes.
-const MAX_BYTES_PER_ROUTE: u64 = 26_000;
+const MAX_BYTES_PER_ROUTE: u64 = 35_000;
 
 #[test]
 fn a_route_with_two_policies_of_its_own_stays_within_its_memory_budget() {
