@@ -224,6 +224,10 @@ proptest! {
         let echoed = run(async || {
             let (client, io) = connect(Role::Client, settings);
             spawn_local(serve_with_h2(io, settings));
+            // When `h2` shrinks a window, it never returns the credit for what it has read until then.
+            while settings.stream_windows[1] < 65_535 && !client.has_settings() {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
             let send = |message: Message| {
                 let mut stream = client.send_request(&LINE, fields(&message.headers), false).unwrap();
                 spawn_local(async move {
