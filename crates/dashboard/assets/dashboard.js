@@ -10,7 +10,7 @@ const MAX_TAP_ROWS = 200;
 const TAP_DRAW_INTERVAL_MS = 200;
 
 /** @typedef {"rate" | "rejections" | "errors" | "latency"} Series */
-/** @typedef {{time: number, p95: number | null} & Record<Series, number | null>} Sample */
+/** @typedef {{time: number} & Record<Series | "p50" | "p99", number | null>} Sample `latency` is the 95th percentile. */
 /**
  * @typedef {object} TappedRequest
  * @property {"request"} type
@@ -105,13 +105,42 @@ async function refresh() {
 
 /** @param {number} value */
 const percent = (value) => `${threeDigits(value)}%`;
+/** The highest percentile that the histogram gives. It also stands for everything longer. */
+const MAX_PERCENTILE_MS = 50_000;
+/**
+ * With two digits, because it is an estimate.
+ * @param {number} ms
+ */
+const percentile = (ms) => (ms < MAX_PERCENTILE_MS ? "" : "≥ ") + duration(ms < 100 ? Number(ms.toPrecision(2)) : ms);
 /** @type {Record<Series, (value: number) => string>} */
-const UNITS = { rate: (value) => `${threeDigits(value)}/s`, rejections: percent, errors: percent, latency: duration };
-/** The highest bound of the latency histogram, which also stands for everything above it. */
-const MAX_BOUND_MS = 30_000;
+const UNITS = { rate: (value) => `${threeDigits(value)}/s`, rejections: percent, errors: percent, latency: percentile };
 
 /**
- * Draws one series from 0 to its peak, in a box of 100 by 100. Samples without a value leave a gap.
+ * The points of a series in a box of 100 by 100, as one list for each run of samples that have a value.
+ * @param {Sample[]} samples
+ * @param {keyof Sample} series
+ * @param {number} seconds The time that the width stands for.
+ * @param {number} peak The value that the height stands for.
+ */
+function plot(samples, series, seconds, peak) {
+  const end = samples[samples.length - 1].time;
+  /** @type {number[][][]} */
+  const runs = [[]];
+  for (const { time, [series]: value } of samples) {
+    if (value === null) runs.push([]);
+    else runs.at(-1)?.push([100 - (100 * (end - time)) / seconds, 97 - (90 * value) / (peak || 1)]);
+  }
+  return runs.filter((points) => points.length > 0);
+}
+
+/**
+ * The path of a line. `h0` makes a single point visible.
+ * @param {number[][][]} runs
+ */
+const line = (runs) => runs.map((points) => `M${points.join("L")}h0`).join("");
+
+/**
+ * Draws a series from 0 to its peak. Latency also has the percentiles below and above it.
  * @param {HTMLElement} figure
  * @param {Sample[]} samples
  * @param {number} seconds The time that the width stands for.
@@ -119,22 +148,21 @@ const MAX_BOUND_MS = 30_000;
 function drawChart(figure, samples, seconds) {
   const series = /** @type {Series} */ (figure.dataset.series);
   const last = samples[samples.length - 1];
-  const peak = Math.max(...samples.map((sample) => sample[series] ?? 0));
-  /** @type {number[][][]} */
-  const segments = [[]];
-  for (const sample of samples) {
-    const value = sample[series];
-    if (value === null) segments.push([]);
-    else segments.at(-1)?.push([100 - (100 * (last.time - sample.time)) / seconds, 97 - (90 * value) / (peak || 1)]);
+  const peak = Math.max(...samples.map((sample) => sample[series === "latency" ? "p99" : series] ?? 0));
+  const runs = plot(samples, series, seconds, peak);
+  /** @param {number | null} value */
+  const text = (value) => (value === null ? "–" : UNITS[series](value));
+  find(".line", figure).setAttribute("d", line(runs));
+  find(".area", figure).setAttribute("d", runs.map((points) => `M${points[0][0]},100L${points.join("L")}V100z`).join(""));
+  find(".value", figure).textContent = text(last[series]);
+  if (series !== "latency") {
+    find(".peak", figure).textContent = peak > 0 ? `peak ${text(peak)}` : "";
+    return;
   }
-  const drawn = segments.filter((points) => points.length > 0);
-  // `h0` makes a single point visible.
-  find(".line", figure).setAttribute("d", drawn.map((points) => `M${points.join("L")}h0`).join(""));
-  find(".area", figure).setAttribute("d", drawn.map((points) => `M${points[0][0]},100L${points.join("L")}V100z`).join(""));
-  const value = last[series];
-  find(".value", figure).textContent = value === null ? "–" : UNITS[series](value);
-  const p95 = series === "latency" && last.p95 && `p95 ${last.p95 < MAX_BOUND_MS ? "≤" : "up to or over"} ${duration(last.p95)}`;
-  find(".peak", figure).textContent = p95 || (peak > 0 ? `peak ${UNITS[series](peak)}` : "");
+  for (const other of /** @type {const} */ (["p50", "p99"])) {
+    find(`path.${other}`, figure).setAttribute("d", line(plot(samples, other, seconds, peak)));
+    find(`span.${other}`, figure).textContent = `${other} ${text(last[other])}`;
+  }
 }
 
 /** @param {HTMLElement} charts */

@@ -18,7 +18,7 @@ pub(crate) struct TrafficCells {
     success: String,
     has_errors: bool,
     rejections: Option<String>,
-    latency: String,
+    p50: String,
     p95: Option<String>,
 }
 
@@ -27,43 +27,37 @@ impl HtmlSafe for TrafficCells {}
 impl TrafficCells {
     pub(crate) fn new(sample: Option<Sample>) -> TrafficCells {
         let cell = |text: Option<String>| text.unwrap_or_else(|| "–".to_owned());
-        let (errors, highest_bound) =
-            (sample.and_then(|it| it.errors), Durations::bounds().last().map(|seconds| seconds * 1e3));
-        let p95 = |bound: f64| {
-            format!(
-                "p95 {} {}",
-                if Some(bound) == highest_bound { "up to or over" } else { "≤" },
-                duration(bound)
-            )
-        };
+        let errors = sample.and_then(|it| it.errors);
         TrafficCells {
-            rate: cell(sample.map(|sample| format!("{}/s", three_digits(sample.rate)))),
+            rate: cell(sample.map(|sample| format!("{}/s", rounded(sample.rate, 3)))),
             // Rounded down, so that a few errors never read as 100%.
             success: cell(errors.map(|errors| format!("{}%", ((100.0 - errors) * 10.0).floor() / 10.0))),
             has_errors: errors.is_some_and(|errors| errors > 0.0),
             rejections: sample
                 .and_then(|it| it.rejections)
                 .filter(|share| *share > 0.0)
-                .map(|share| format!("{}% 4xx", three_digits(share))),
-            latency: cell(sample.and_then(|sample| sample.latency).map(duration)),
-            p95: sample.and_then(|sample| sample.p95).map(p95),
+                .map(|share| format!("{}% 4xx", rounded(share, 3))),
+            p50: cell(sample.and_then(|sample| sample.p50).map(percentile)),
+            p95: sample.and_then(|sample| sample.p95).map(percentile),
         }
     }
 }
 
-fn three_digits(value: f64) -> String {
-    let scale = [(100.0, 1.0), (10.0, 10.0)]
-        .into_iter()
-        .find(|(least, _)| value >= *least)
-        .map_or(100.0, |(_, scale)| scale);
-    ((value * scale).round() / scale).to_string()
+/// To this many significant digits, but to no more decimals than the number 1 would get.
+fn rounded(value: f64, digits: i32) -> f64 {
+    let scale = 10_f64.powi((digits - 1 - value.max(1.0).log10() as i32).max(0));
+    (value * scale).round() / scale
 }
 
-fn duration(millis: f64) -> String {
-    if millis < 1e3 {
-        format!("{} ms", three_digits(millis))
-    } else {
-        format!("{} s", three_digits(millis / 1e3))
+/// With two digits, because it is an estimate.
+fn percentile(millis: f64) -> String {
+    match millis {
+        ..1.0 => format!("{} ms", rounded(millis, 3)),
+        ..1e3 => format!("{} ms", rounded(millis, 2)),
+        _ if millis < Durations::MAX_QUANTILE.as_secs_f64() * 1e3 => {
+            format!("{} s", rounded(millis / 1e3, 2))
+        }
+        _ => format!("≥ {} s", Durations::MAX_QUANTILE.as_secs()),
     }
 }
 
@@ -95,4 +89,15 @@ pub(crate) fn protection_kinds(ProtectionSummary { kinds, rules, .. }: &Protecti
         .iter()
         .map(|(kind, count)| if count == rules { (*kind).to_owned() } else { format!("{kind} (in part)") })
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_percentile_shows_no_more_than_is_known() {
+        let shown = [0.274, 1.27, 27.4, 274.4, 2740.0, 50_000.0].map(percentile);
+        assert_eq!(shown, ["0.27 ms", "1.3 ms", "27 ms", "274 ms", "2.7 s", "≥ 50 s"]);
+    }
 }

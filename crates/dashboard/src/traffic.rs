@@ -7,7 +7,7 @@ use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use portcullis_model::Origin;
-use portcullis_telemetry::{Durations, Traffic, TrafficKey, TrafficTotals};
+use portcullis_telemetry::{Traffic, TrafficKey, TrafficTotals};
 use serde::Serialize;
 
 use crate::limits::{CHART_WINDOW, MAX_CHARTED_ROUTES, MAX_SAMPLE_INTERVAL, MIN_SAMPLE_INTERVAL};
@@ -74,25 +74,28 @@ pub(crate) struct Sample {
     pub(crate) rejections: Option<f64>,
     /// The percentage of 5xx responses.
     pub(crate) errors: Option<f64>,
-    /// The mean duration, in milliseconds. Unlike a percentile, it is exact.
-    pub(crate) latency: Option<f64>,
-    /// The bound of the histogram's bucket that has the 95th percentile, in milliseconds. Interpolating within a bucket would
-    /// give the same made-up figure for any route that is faster than the bound.
+    /// The median duration, in milliseconds.
+    pub(crate) p50: Option<f64>,
+    /// The 95th percentile, likewise.
+    #[serde(rename = "latency")]
     pub(crate) p95: Option<f64>,
+    /// The 99th percentile, likewise.
+    pub(crate) p99: Option<f64>,
 }
 
 impl Sample {
     pub(crate) fn new(time: f64, added: &TrafficTotals, interval: Duration) -> Sample {
         let requests = added.requests() as f64;
         let share = |count: u64| (requests > 0.0).then(|| 100.0 * count as f64 / requests);
-        let bound = |estimate: Duration| Durations::bounds().find(|bound| *bound >= estimate.as_secs_f64());
+        let millis = |quantile| added.durations.quantile(quantile).map(|it| it.as_micros() as f64 / 1e3);
         Sample {
             time,
             rate: requests / interval.as_secs_f64(),
             rejections: share(added.responses[4]),
             errors: share(added.errors()),
-            latency: added.durations.mean().map(|mean| mean.as_secs_f64() * 1e3),
-            p95: added.durations.quantile(0.95).and_then(bound).map(|seconds| seconds * 1e3),
+            p50: millis(0.5),
+            p95: millis(0.95),
+            p99: millis(0.99),
         }
     }
 }
@@ -162,15 +165,9 @@ mod tests {
         let mut read = |millis, totals| {
             history.sample(None, totals, start + Duration::from_millis(millis), VecDeque::new)
         };
-        let busy = Sample {
-            time: 2.0,
-            rate: 20.0,
-            rejections: Some(0.0),
-            errors: Some(25.0),
-            latency: None,
-            p95: None,
-        };
-        let idle = Sample { time: 3.0, rate: 0.0, rejections: None, errors: None, latency: None, p95: None };
+        let (p50, p95, p99) = (None, None, None);
+        let busy = Sample { time: 2.0, rate: 20.0, rejections: Some(0.0), errors: Some(25.0), p50, p95, p99 };
+        let idle = Sample { time: 3.0, rate: 0.0, rejections: None, errors: None, ..busy };
         assert_eq!(read(0, totals(100, 0)), []);
         assert_eq!(read(2_000, totals(130, 10)), [busy]);
         assert_eq!(read(2_100, totals(130, 10)), [busy], "a second browser adds no sample");
@@ -180,11 +177,11 @@ mod tests {
 
     #[test]
     fn rejections_are_no_errors_and_a_fast_route_shows_its_own_latency() {
-        let durations = [100, 300].map(Duration::from_micros).into_iter().collect();
-        let added = TrafficTotals { responses: [0, 0, 1, 0, 3, 0], durations, ..TrafficTotals::default() };
-        let Sample { rejections, errors, latency, p95, .. } =
+        let durations = (1..=100).map(|tens| Duration::from_micros(10 * tens)).collect();
+        let added = TrafficTotals { responses: [0, 0, 25, 0, 75, 0], durations, ..TrafficTotals::default() };
+        let Sample { rejections, errors, p50, p95, p99, .. } =
             Sample::new(0.0, &added, Duration::from_secs(1));
-        assert_eq!([rejections, errors, latency, p95], [75.0, 0.0, 0.2, 1.0].map(Some));
+        assert_eq!([rejections, errors, p50, p95, p99], [75.0, 0.0, 0.5, 0.95, 0.99].map(Some));
     }
 
     #[test]

@@ -185,6 +185,6 @@ mod tests {
         assert_eq!((metrics.statuses(4), metrics.statuses(0), metrics.statuses(2)), (1, 1, 0));
         assert_eq!((metrics.versions(Version::Http2), metrics.versions(Version::Http11)), (1, 1));
         assert_eq!(metrics.requests_ended(Reason::NoRule), 1);
-        assert_eq!(metrics.durations.read().buckets, [0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
+        assert_eq!(metrics.durations.read().exported_buckets(), [0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
     }
 }

@@ -1,21 +1,44 @@
 //! Histograms of durations. All have the same buckets.
+//!
+//! They count in narrow buckets, for the dashboard's percentiles. Those are merged into few for export, where each is a
+//! time series.
 
 use std::time::Duration;
 
 use super::Counter;
 
-/// Upper bounds of the buckets, in microseconds. One more bucket holds the rest.
-const BOUNDS: [u64; 12] = [
+/// Upper bounds of the exported buckets, in microseconds. Each is one of [`BOUNDS`]. One more bucket holds the rest.
+const EXPORTED_BOUNDS: [u64; 12] = [
     1_000, 2_000, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 5_000_000, 30_000_000,
 ];
+
+/// The first bounds, in microseconds. Each is at most a quarter above the one before.
+const FIRST_DECADE: [u64; 13] = [50, 60, 70, 85, 100, 120, 140, 170, 200, 250, 300, 350, 420];
+
+/// Upper bounds of the buckets, in microseconds: from 50 µs to 50 s. One more bucket holds the rest.
+#[expect(clippy::indexing_slicing, reason = "evaluated at compile time")]
+const BOUNDS: [u64; 6 * FIRST_DECADE.len() + 1] = {
+    let (mut bounds, mut index, steps) = ([0; _], 0, FIRST_DECADE.len());
+    while index < bounds.len() {
+        bounds[index] = FIRST_DECADE[index % steps] * 10_u64.pow((index / steps) as u32);
+        index += 1;
+    }
+    bounds
+};
 
 const BUCKETS: usize = BOUNDS.len() + 1;
 
 /// A histogram with one writer.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct DurationHistogram {
-    buckets: [Counter; BUCKETS],
     micros: Counter,
+    buckets: [Counter; BUCKETS],
+}
+
+impl Default for DurationHistogram {
+    fn default() -> DurationHistogram {
+        DurationHistogram { micros: Counter::default(), buckets: std::array::from_fn(|_| Counter::default()) }
+    }
 }
 
 impl DurationHistogram {
@@ -33,18 +56,36 @@ impl DurationHistogram {
     }
 }
 
-/// A reading of a histogram of durations, with buckets from 1 ms to 30 s.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// A reading of a histogram of durations.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Durations {
     /// The count of each bucket, not cumulative. The last bucket has no upper bound.
-    pub(crate) buckets: [u64; BUCKETS],
+    buckets: [u64; BUCKETS],
     micros: u64,
 }
 
+impl Default for Durations {
+    fn default() -> Durations {
+        Durations { buckets: [0; BUCKETS], micros: 0 }
+    }
+}
+
 impl Durations {
-    /// The upper bounds of the buckets, in seconds.
+    /// The highest result of [`quantile`](Self::quantile). It also stands for everything longer.
+    pub const MAX_QUANTILE: Duration = Duration::from_secs(50);
+
+    /// The upper bounds of the exported buckets, in seconds.
     pub fn bounds() -> impl Iterator<Item = f64> {
-        BOUNDS.into_iter().map(|micros| micros as f64 / 1e6)
+        EXPORTED_BOUNDS.into_iter().map(|micros| micros as f64 / 1e6)
+    }
+
+    /// The count of each exported bucket, not cumulative. The last has no upper bound.
+    pub(crate) fn exported_buckets(&self) -> [u64; EXPORTED_BOUNDS.len() + 1] {
+        let mut counts = BOUNDS.into_iter().chain([u64::MAX]).zip(self.buckets).peekable();
+        std::array::from_fn(|index| {
+            let limit = EXPORTED_BOUNDS.get(index).copied().unwrap_or(u64::MAX);
+            std::iter::from_fn(|| counts.next_if(|(bound, _)| *bound <= limit)).map(|(_, count)| count).sum()
+        })
     }
 
     /// The number of observations.
@@ -64,19 +105,20 @@ impl Durations {
         self.micros.checked_div(self.count()).map(Duration::from_micros)
     }
 
-    /// Estimates a quantile from 0 to 1 as PromQL's `histogram_quantile` does: linearly within its bucket, and at most
-    /// the highest bound. `None` without observations.
+    /// Estimates a quantile from 0 to 1, linearly within its bucket. From 50 µs to [`MAX_QUANTILE`](Self::MAX_QUANTILE)
+    /// it is within 25 % of the true one. `None` without observations.
     #[must_use]
     pub fn quantile(&self, quantile: f64) -> Option<Duration> {
         let mut rank = quantile.clamp(0.0, 1.0) * self.count() as f64;
         let mut lower = 0.0;
-        for (upper, count) in Durations::bounds().zip(self.buckets.map(|count| count as f64)) {
+        for (upper, count) in BOUNDS.into_iter().zip(self.buckets) {
+            let (upper, count) = (upper as f64 / 1e6, count as f64);
             if count > 0.0 && rank <= count {
                 return Duration::try_from_secs_f64(lower + (upper - lower) * rank / count).ok();
             }
             (rank, lower) = (rank - count, upper);
         }
-        (self.count() > 0).then(|| Duration::from_secs_f64(lower))
+        (self.count() > 0).then_some(Durations::MAX_QUANTILE)
     }
 
     /// Combines each count with its counterpart in another reading.
@@ -108,6 +150,8 @@ pub(super) fn combine<const N: usize>(
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
     fn of_micros(observations: &[u64]) -> Durations {
@@ -117,22 +161,42 @@ mod tests {
     #[test]
     fn a_bucket_includes_its_bound_and_nothing_above() {
         let durations = of_micros(&[0, 1_000, 1_001, 2_000, 30_000_000, 30_000_001]);
-        assert_eq!(durations.buckets, [2, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 1]);
+        assert_eq!(durations.exported_buckets(), [2, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 1]);
     }
 
     #[test]
     fn quantiles_are_interpolated_within_their_bucket() {
         let cases: [(&[u64], f64, Option<u64>); 5] = [
             (&[], 0.5, None),
-            (&[300], 0.5, Some(500)),
-            (&[300, 300, 60_000, 60_000], 0.75, Some(75_000)),
+            (&[300], 0.5, Some(275)),
+            (&[300, 300, 60_000, 60_000], 0.75, Some(55_000)),
             (&[60_000], 0.0, Some(50_000)),
-            (&[300, 60_000_000], 0.99, Some(30_000_000)),
+            (&[300, 60_000_000], 0.99, Some(50_000_000)),
         ];
         for (observations, quantile, micros) in cases {
             assert_eq!(of_micros(observations).quantile(quantile), micros.map(Duration::from_micros));
         }
         assert_eq!(of_micros(&[100, 300]).mean(), Some(Duration::from_micros(200)));
         assert_eq!(of_micros(&[]).mean(), None);
+    }
+
+    #[test]
+    fn exported_buckets_are_unions_of_buckets() {
+        assert_eq!(EXPORTED_BOUNDS.map(|bound| BOUNDS.contains(&bound)), [true; EXPORTED_BOUNDS.len()]);
+        assert_eq!(BOUNDS.last().copied().map(Duration::from_micros), Some(Durations::MAX_QUANTILE));
+    }
+
+    proptest! {
+        #[test]
+        fn a_percentile_is_within_a_quarter_of_the_exact_one(
+            exponents in prop::collection::vec(1.71..7.69f64, 1..200),
+            quantile in prop::sample::select(vec![0.5, 0.95, 0.99]),
+        ) {
+            let mut micros: Vec<u64> = exponents.iter().map(|exponent| 10f64.powf(*exponent) as u64).collect();
+            micros.sort_unstable();
+            let exact = micros[(quantile * micros.len() as f64).ceil() as usize - 1] as f64;
+            let estimate = of_micros(&micros).quantile(quantile).unwrap().as_secs_f64() * 1e6;
+            prop_assert!((estimate / exact - 1.0).abs() <= 0.25, "{estimate} for {exact}");
+        }
     }
 }

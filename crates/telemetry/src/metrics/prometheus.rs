@@ -49,7 +49,7 @@ impl Page {
         for (labels, durations) in series {
             self.set_labels(labels);
             let mut cumulative = 0;
-            for (bound, observations) in bounds.iter().zip(durations.buckets) {
+            for (bound, observations) in bounds.iter().zip(durations.exported_buckets()) {
                 cumulative += observations;
                 self.sample(&bucket, bound, itoa::Buffer::new().format(cumulative));
             }

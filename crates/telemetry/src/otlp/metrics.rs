@@ -111,7 +111,7 @@ fn histogram_point((labels, durations): Series<Durations>, start: u64, now: u64)
         count: durations.count(),
         sum: Some(durations.seconds()),
         attributes: labels.into_iter().map(|(name, value)| attribute(name, &*value)).collect(),
-        bucket_counts: durations.buckets.into(),
+        bucket_counts: durations.exported_buckets().into(),
         explicit_bounds: Durations::bounds().collect(),
         ..HistogramDataPoint::default()
     }

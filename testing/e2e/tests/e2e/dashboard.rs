@@ -136,6 +136,11 @@ fn protections_policies_and_current_figures_are_shown() {
     // No request is sent while this chart is open.
     session.open("/ui/route?id=HTTPRoute/default/cart");
     session.expect("[data-series=rejections] .peak", &["peak 100%"]);
+    wait_for("the percentiles", || {
+        assert_eq!(send(&engines, "/cart"), 403);
+        let texts = session.texts("[data-series=latency] :is(.value, .legend span)");
+        texts.iter().filter(|text| text.ends_with(" ms")).count() == 3
+    });
 }
 
 /// The form's URL field has the focus.

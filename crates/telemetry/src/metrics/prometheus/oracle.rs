@@ -46,7 +46,7 @@ fn encode_family(family: &MetricFamily, encoder: &mut DescriptorEncoder<'_>) -> 
             let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
             series.iter().try_for_each(|(labels, durations)| {
                 let bounds = Durations::bounds().chain([f64::INFINITY]);
-                let buckets: Vec<(f64, u64)> = bounds.zip(durations.buckets).collect();
+                let buckets: Vec<(f64, u64)> = bounds.zip(durations.exported_buckets()).collect();
                 let (sum, count) = (durations.seconds(), durations.count());
                 metric.encode_family(labels)?.encode_histogram::<NoLabelSet>(sum, count, &buckets, None)
             })

@@ -140,8 +140,8 @@ mod tests {
 
     /// The manual states this size.
     #[test]
-    fn a_series_takes_256_bytes_per_worker() {
-        assert_eq!(size_of::<TrafficCounters>(), 256);
+    fn a_series_takes_768_bytes_per_worker() {
+        assert_eq!(size_of::<TrafficCounters>(), 768);
     }
 
     #[test]
