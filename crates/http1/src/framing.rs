@@ -62,7 +62,7 @@ fn declared(fields: &Fields, version: Version) -> Result<DeclaredFraming, HeadEr
             _ => Err(HeadError::TransferEncoding),
         };
     }
-    Ok(DeclaredFraming { length: declared_length(fields)?, chunked: false })
+    Ok(DeclaredFraming { length: fields.content_length()?, chunked: false })
 }
 
 impl Fields {
@@ -71,19 +71,14 @@ impl Fields {
     /// # Errors
     /// If it is repeated, or not a number.
     pub fn content_length(&self) -> Result<Option<u64>, HeadError> {
-        declared_length(self)
-    }
-}
-
-/// The one Content-Length of `fields`, if there is one.
-pub(crate) fn declared_length(fields: &Fields) -> Result<Option<u64>, HeadError> {
-    if !fields.has(Known::ContentLength) {
-        return Ok(None);
-    }
-    let mut values = fields.known_values(Known::ContentLength);
-    match (values.next(), values.next()) {
-        (Some(value), None) => syntax::parse_decimal(value).map(Some).ok_or(HeadError::ContentLength),
-        _ => Err(HeadError::RepeatedContentLength),
+        if !self.has(Known::ContentLength) {
+            return Ok(None);
+        }
+        let mut values = self.known_values(Known::ContentLength);
+        match (values.next(), values.next()) {
+            (Some(value), None) => syntax::parse_decimal(value).map(Some).ok_or(HeadError::ContentLength),
+            _ => Err(HeadError::RepeatedContentLength),
+        }
     }
 }
 
@@ -100,7 +95,7 @@ pub(crate) fn request(fields: &Fields, version: Version) -> Result<Framing, Head
 /// An HTTP/2 or 3 request's framing. The end of the stream is authoritative and Content-Length must agree with it
 /// (RFC 9113 §8.1.1). `ended` means that no body follows the head.
 pub(crate) fn multiplexed(fields: &Fields, ended: bool) -> Result<Framing, HeadError> {
-    match (declared_length(fields)?, ended) {
+    match (fields.content_length()?, ended) {
         (None | Some(0), true) => Ok(Framing::None),
         (Some(_), true) => Err(HeadError::ContentLength),
         (Some(length), false) => Ok(Framing::Length(length)),

@@ -166,7 +166,7 @@ impl ResponseHead {
         let bodiless = method == Method::Head || matches!(self.status, 100..=199 | 204 | 304);
         if bodiless {
             // Its Content-Length describes another response, but is forwarded to the client, so it must be valid.
-            framing::declared_length(&self.fields)?;
+            self.fields.content_length()?;
             if matches!(self.status, 100..=199 | 204) {
                 self.fields.remove_known(Known::ContentLength); // RFC 9110 §8.6
             }

@@ -10,6 +10,7 @@ pub(crate) mod http3;
 mod linger;
 mod policy;
 mod redirected;
+mod rejection;
 
 use std::future::poll_fn;
 use std::net::SocketAddr;

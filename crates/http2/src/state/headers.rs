@@ -2,7 +2,7 @@
 
 use portcullis_http1::Method;
 
-use super::stream::{Expected, StreamState};
+use super::stream::{ReceiveState, StreamState};
 use super::{Phase, State};
 use crate::config::Role;
 use crate::error::{ConnectionError, ErrorCode};
@@ -87,18 +87,21 @@ impl State {
                 false => Err(ConnectionError::Protocol(ErrorCode::STREAM_CLOSED)),
             };
         };
-        let expected = match stream.expected {
-            Expected::Nothing => Err(ErrorCode::STREAM_CLOSED),
+        let receive_state = match stream.receive_state {
+            ReceiveState::Ended => Err(ErrorCode::STREAM_CLOSED),
             _ if start.depends_on_itself => Err(ErrorCode::PROTOCOL_ERROR),
-            Expected::Head { interim, method } if interim <= self.config.max_interim_responses => {
+            ReceiveState::Head { interim, method } if interim <= self.config.max_interim_responses => {
                 after_response(&block, interim, method, start.ends_stream)
             }
-            body @ Expected::Body(_) if start.ends_stream && block.is_trailers() => body.after_data(0, true),
+            body @ ReceiveState::Body(_) if start.ends_stream && block.is_trailers() => {
+                body.after_data(0, true)
+            }
             _ => Err(ErrorCode::PROTOCOL_ERROR),
         };
-        stream.has_ended_with_head |= start.ends_stream && matches!(stream.expected, Expected::Head { .. });
-        match expected {
-            Ok(expected) => stream.expected = expected,
+        stream.has_ended_with_head |=
+            start.ends_stream && matches!(stream.receive_state, ReceiveState::Head { .. });
+        match receive_state {
+            Ok(receive_state) => stream.receive_state = receive_state,
             Err(code) => return self.stream_error(id, code),
         }
         stream.push_headers(block);
@@ -114,7 +117,7 @@ impl State {
             return self.count_control_frame();
         }
         let is_valid = head.is_request() && !start.depends_on_itself;
-        let Some(expected) = declared_body(&head, start.ends_stream).ok().filter(|_| is_valid) else {
+        let Some(receive_state) = declared_body(&head, start.ends_stream).ok().filter(|_| is_valid) else {
             return self.stream_error(id, ErrorCode::PROTOCOL_ERROR);
         };
         if self.open_streams >= self.config.max_streams {
@@ -122,7 +125,7 @@ impl State {
             self.send_reset(id, ErrorCode::REFUSED_STREAM);
             return self.count_control_frame();
         }
-        self.streams.insert(id, StreamState::new(expected, self.peer.stream_window));
+        self.streams.insert(id, StreamState::new(receive_state, self.peer.stream_window));
         self.open_streams += 1;
         self.last_accepted = id;
         self.incoming.push_back((id, head));
@@ -136,24 +139,24 @@ fn after_response(
     interim: usize,
     method: Method,
     ends_stream: bool,
-) -> Result<Expected, ErrorCode> {
+) -> Result<ReceiveState, ErrorCode> {
     if !head.is_response() {
         return Err(ErrorCode::PROTOCOL_ERROR);
     }
     match head.status() {
         ..200 if ends_stream => Err(ErrorCode::PROTOCOL_ERROR),
-        ..200 => Ok(Expected::Head { interim: interim + 1, method }),
+        ..200 => Ok(ReceiveState::Head { interim: interim + 1, method }),
         // A tunnel has no length, and that of the others describes another response (RFC 9110 §8.6).
-        ..300 if method == Method::Connect => Expected::Body(None).after_data(0, ends_stream),
+        ..300 if method == Method::Connect => ReceiveState::Body(None).after_data(0, ends_stream),
         status if method == Method::Head || matches!(status, 204 | 304) => {
-            Expected::Body(None).after_data(0, ends_stream)
+            ReceiveState::Body(None).after_data(0, ends_stream)
         }
         _ => declared_body(head, ends_stream),
     }
 }
 
 /// What may follow a head whose Content-Length, if it has one, is that of its body.
-fn declared_body(head: &HeaderBlock, ends_stream: bool) -> Result<Expected, ErrorCode> {
+fn declared_body(head: &HeaderBlock, ends_stream: bool) -> Result<ReceiveState, ErrorCode> {
     let length = head.fields().content_length().map_err(|_| ErrorCode::PROTOCOL_ERROR)?;
-    Expected::Body(length).after_data(0, ends_stream)
+    ReceiveState::Body(length).after_data(0, ends_stream)
 }

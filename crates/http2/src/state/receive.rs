@@ -3,7 +3,7 @@
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
-use super::stream::Expected;
+use super::stream::ReceiveState;
 use super::{Phase, State};
 use crate::config::Role;
 use crate::error::{ConnectionError, ErrorCode, StreamError};
@@ -101,8 +101,8 @@ impl State {
             };
         };
         let has_credit = stream.window.receive(header.len, window_size);
-        match stream.expected.after_data(len, ends_stream) {
-            Ok(expected) if has_credit => stream.expected = expected,
+        match stream.receive_state.after_data(len, ends_stream) {
+            Ok(receive_state) if has_credit => stream.receive_state = receive_state,
             checked => {
                 self.consume(header.len);
                 return self.stream_error(id, checked.err().unwrap_or(ErrorCode::FLOW_CONTROL_ERROR));
@@ -155,20 +155,20 @@ impl State {
     }
 }
 
-impl Expected {
+impl ReceiveState {
     /// What may follow `len` bytes of a body, which must match its Content-Length (§8.1.1).
-    pub(super) fn after_data(self, len: usize, ends_stream: bool) -> Result<Expected, ErrorCode> {
+    pub(super) fn after_data(self, len: usize, ends_stream: bool) -> Result<ReceiveState, ErrorCode> {
         let left = match self {
-            Expected::Nothing => return Err(ErrorCode::STREAM_CLOSED),
-            Expected::Head { .. } => return Err(ErrorCode::PROTOCOL_ERROR),
-            Expected::Body(None) => None,
-            Expected::Body(Some(left)) => {
+            ReceiveState::Ended => return Err(ErrorCode::STREAM_CLOSED),
+            ReceiveState::Head { .. } => return Err(ErrorCode::PROTOCOL_ERROR),
+            ReceiveState::Body(None) => None,
+            ReceiveState::Body(Some(left)) => {
                 Some(left.checked_sub(len as u64).ok_or(ErrorCode::PROTOCOL_ERROR)?)
             }
         };
         match (ends_stream, left) {
-            (false, _) => Ok(Expected::Body(left)),
-            (true, None | Some(0)) => Ok(Expected::Nothing),
+            (false, _) => Ok(ReceiveState::Body(left)),
+            (true, None | Some(0)) => Ok(ReceiveState::Ended),
             (true, Some(_)) => Err(ErrorCode::PROTOCOL_ERROR),
         }
     }

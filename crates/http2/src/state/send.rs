@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 
 use portcullis_http1::Method;
 
-use super::stream::{Expected, StreamState};
+use super::stream::{ReceiveState, StreamState};
 use super::{Phase, State};
 use crate::Field;
 use crate::config::Role;
@@ -59,8 +59,8 @@ impl State {
             return None;
         }
         let id = (self.last_stream + 1) | 1;
-        let expected = Expected::Head { interim: 0, method: Method::from_bytes(line.method) };
-        let mut stream = StreamState::new(expected, self.peer.stream_window);
+        let receive_state = ReceiveState::Head { interim: 0, method: Method::from_bytes(line.method) };
+        let mut stream = StreamState::new(receive_state, self.peer.stream_window);
         stream.has_sent_end = ends_stream;
         self.streams.insert(id, stream);
         (self.last_stream, self.open_streams) = (id, self.open_streams + 1);

@@ -15,7 +15,7 @@ use crate::window::ReceiveWindow;
 
 /// What the peer may send next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Expected {
+pub(super) enum ReceiveState {
     /// A response head.
     Head {
         /// The 1xx responses so far.
@@ -25,7 +25,7 @@ pub(super) enum Expected {
     },
     /// Data, trailers or the end, with the bytes that are left of a declared length.
     Body(Option<u64>),
-    Nothing,
+    Ended,
 }
 
 enum Event {
@@ -34,7 +34,7 @@ enum Event {
 }
 
 pub(crate) struct StreamState {
-    pub(super) expected: Expected,
+    pub(super) receive_state: ReceiveState,
     /// The head of the peer's message had END_STREAM.
     pub(crate) has_ended_with_head: bool,
     events: VecDeque<Event>,
@@ -53,10 +53,10 @@ pub(crate) struct StreamState {
 }
 
 impl StreamState {
-    pub(super) fn new(expected: Expected, send_window: u32) -> StreamState {
+    pub(super) fn new(receive_state: ReceiveState, send_window: u32) -> StreamState {
         StreamState {
-            expected,
-            has_ended_with_head: expected == Expected::Nothing,
+            receive_state,
+            has_ended_with_head: receive_state == ReceiveState::Ended,
             events: VecDeque::new(),
             buffered: 0,
             window: ReceiveWindow::default(),
@@ -75,7 +75,7 @@ impl StreamState {
     }
 
     pub(crate) fn is_receiving(&self) -> bool {
-        self.expected != Expected::Nothing
+        self.receive_state != ReceiveState::Ended
     }
 
     /// Whether the peer's message has ended, and all of it was read.
@@ -115,7 +115,7 @@ impl StreamState {
 
     /// Drops what is unread, so that the message does not look complete. Returns the bytes of its data.
     pub(super) fn discard(&mut self) -> usize {
-        (self.expected, self.events) = (Expected::Body(None), VecDeque::new());
+        (self.receive_state, self.events) = (ReceiveState::Body(None), VecDeque::new());
         std::mem::take(&mut self.buffered)
     }
 

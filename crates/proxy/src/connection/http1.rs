@@ -15,6 +15,7 @@ use portcullis_http1::{Framing, HeadLimits, RequestHead, RequestParser, Response
 
 use self::downstream::Http1;
 use self::head::{HeadWait, Next};
+use super::rejection::Rejection;
 use super::{Connection, http2, linger};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Stage};
@@ -144,7 +145,7 @@ fn log(connection: &Connection, record: &Record) {
 }
 
 /// Responds to an invalid request. The connection cannot be used afterwards.
-async fn reject(connection: &Connection, http1: &mut Http1, rejection: head::Rejection) {
+async fn reject(connection: &Connection, http1: &mut Http1, rejection: Rejection) {
     let mut record = Record::new(connection.client.address, Version::Http11);
     (record.status, record.reason) = (rejection.status, rejection.reason);
     record.prepare_unparsed_log(&connection.worker, &connection.address);

@@ -4,13 +4,13 @@ use std::future::poll_fn;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use portcullis_http1::{HeadError, RequestParser};
+use portcullis_http1::RequestParser;
 use portcullis_http2::PREFACE;
 
 use super::downstream::Http1;
 use super::{NO_TIMEOUT, parser};
 use crate::connection::Connection;
-use crate::reason::Reason;
+use crate::connection::rejection::Rejection;
 use crate::scratch::Scratch;
 
 /// How long an active connection waits for its next request before it becomes idle.
@@ -28,19 +28,6 @@ pub(super) enum Next {
     Idle,
     /// The connection was closed or timed out while idle.
     End,
-}
-
-/// The response to an invalid request.
-pub(super) struct Rejection {
-    pub(super) status: u16,
-    pub(super) reason: Reason,
-}
-
-impl From<HeadError> for Rejection {
-    fn from(error: HeadError) -> Rejection {
-        let status = error.status();
-        Rejection { status, reason: if status == 431 { Reason::HeadTooLarge } else { Reason::BadRequest } }
-    }
 }
 
 /// The part of a wait for a request that an idle connection keeps. Its deadline is in the connection's timer.
@@ -119,10 +106,7 @@ impl HeadReader<'_> {
                 Poll::Ready(Ok(read)) if read > 0 => {}
                 // A truncated head. The client may have only half-closed, so it gets a response.
                 Poll::Ready(Ok(_)) if !http1.input.is_empty() => {
-                    return Poll::Ready(Next::Rejected(Rejection {
-                        status: 400,
-                        reason: Reason::BadRequest,
-                    }));
+                    return Poll::Ready(Next::Rejected(Rejection::MALFORMED));
                 }
                 Poll::Ready(_) => return Poll::Ready(Next::End),
                 Poll::Pending => return self.poll_timeout(cx, http1),
@@ -179,9 +163,7 @@ impl HeadReader<'_> {
             (Poll::Pending, true) => Poll::Ready(Next::Idle),
             (Poll::Pending, false) => Poll::Pending,
             (Poll::Ready(()), true) => Poll::Ready(Next::End),
-            (Poll::Ready(()), false) => {
-                Poll::Ready(Next::Rejected(Rejection { status: 408, reason: Reason::ClientTimeout }))
-            }
+            (Poll::Ready(()), false) => Poll::Ready(Next::Rejected(Rejection::TIMED_OUT)),
         }
     }
 }

@@ -10,6 +10,7 @@ use super::downstream::Http2;
 use super::{SharedConnectionState, closes_on_invalid_message};
 use crate::buffers::InBuf;
 use crate::connection::linger;
+use crate::connection::rejection::Rejection;
 use crate::exchange::websocket::{self, WEBSOCKET};
 use crate::exchange::{ConnectionContext, ExchangeOutcome, run};
 use crate::http2::{StreamTunnel, encode_target};
@@ -19,12 +20,6 @@ use crate::tunnel;
 use crate::upstream::UpstreamStream;
 use crate::worker::Worker;
 
-/// Why a head was rejected.
-struct Rejection {
-    status: u16,
-    reason: Reason,
-}
-
 /// Serves one stream.
 pub(super) async fn serve(shared: Rc<SharedConnectionState>, request: IncomingRequest) {
     let worker = &shared.worker;
@@ -33,7 +28,7 @@ pub(super) async fn serve(shared: Rc<SharedConnectionState>, request: IncomingRe
     let read = read_head(&shared, request.head, request.is_ended, &mut scratch.request);
     let mut http2 = Http2::new(request.stream, &scratch.request, &shared.uploads);
     if let Err(rejection) = read {
-        return reject(&shared, &mut http2, &rejection, &mut record);
+        return reject(&shared, &mut http2, rejection, &mut record);
     }
     let (timer, config) = (worker.timer(), worker.config());
     let served = shared.policy.retired_port().or_else(|| config.port(&shared.address));
@@ -69,14 +64,11 @@ fn read_head(
     head: &mut RequestHead,
 ) -> Result<(), Rejection> {
     if block.protocol().is_some_and(|protocol| protocol != WEBSOCKET.as_bytes()) {
-        return Err(Rejection { status: 501, reason: Reason::Unsupported });
+        return Err(Rejection::UNKNOWN_PROTOCOL);
     }
     let limits = shared.policy.limits(&shared.worker);
     let limits = HeadLimits { block: limits.head_bytes.0, fields: limits.head_fields };
-    block.into_request(head, limits, is_ended).map_err(|error| match error.status() {
-        431 => Rejection { status: 431, reason: Reason::HeadTooLarge },
-        status => Rejection { status, reason: Reason::BadRequest },
-    })?;
+    block.into_request(head, limits, is_ended)?;
     encode_target(head);
     if head.upgrade().is_some() {
         websocket::add_key(head, shared.worker.nonce());
@@ -86,7 +78,7 @@ fn read_head(
 
 /// Responds to an invalid request.
 #[cold]
-fn reject(shared: &SharedConnectionState, http2: &mut Http2<'_>, rejection: &Rejection, record: &mut Record) {
+fn reject(shared: &SharedConnectionState, http2: &mut Http2<'_>, rejection: Rejection, record: &mut Record) {
     (record.status, record.reason) = (rejection.status, rejection.reason);
     record.prepare_unparsed_log(&shared.worker, &shared.address);
     http2.reject(rejection.status);

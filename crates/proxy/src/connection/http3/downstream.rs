@@ -18,7 +18,7 @@ use super::SharedConnectionState;
 use super::control::Stopped;
 use super::frame::{Code, kind, write_header};
 use super::receive::{Part, ReceiveError, RequestReceiver};
-use super::section::{self, Rejection};
+use super::section::{self, SectionError};
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
@@ -200,9 +200,9 @@ impl<'s> Http3<'s> {
 
     fn read_trailers(&mut self, section: &[u8]) -> Result<Fields, ProxyError> {
         let limits = self.shared.limits();
-        section::read_trailers(section, limits).map_err(|rejection| match rejection {
-            Rejection::Response(_, reason) => ProxyError::downstream(Stage::ReceiveBody, reason),
-            Rejection::Connection(code) => self.failed(ReceiveError::Protocol(code)),
+        section::read_trailers(section, limits).map_err(|error| match error {
+            SectionError::Rejected(rejection) => ProxyError::downstream(Stage::ReceiveBody, rejection.reason),
+            SectionError::Connection(code) => self.failed(ReceiveError::Protocol(code)),
         })
     }
 }

@@ -4,28 +4,27 @@
 
 use portcullis_http1::{
     Fields, HeadError, HeadLimits, KnownSet, PseudoFields, RequestHead, Version, check_multiplexed_field,
-    is_forbidden_trailer,
 };
 
 use super::frame::Code;
 use super::qpack::{self, Section, write_field};
+use crate::connection::rejection::Rejection;
 use crate::exchange::websocket::{self, WEBSOCKET};
+use crate::http2::forwarded;
 use crate::limits::Limits;
-use crate::reason::Reason;
 
 /// Why a section was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rejection {
-    /// The request gets a response with this status.
-    Response(u16, Reason),
+pub(super) enum SectionError {
+    /// The request gets a response.
+    Rejected(Rejection),
     /// The connection is closed.
     Connection(Code),
 }
 
-impl From<HeadError> for Rejection {
-    fn from(error: HeadError) -> Rejection {
-        let status = error.status();
-        Rejection::Response(status, if status == 431 { Reason::HeadTooLarge } else { Reason::BadRequest })
+impl From<HeadError> for SectionError {
+    fn from(error: HeadError) -> SectionError {
+        SectionError::Rejected(error.into())
     }
 }
 
@@ -34,22 +33,22 @@ pub(super) fn max_decoded_bytes(limits: &Limits) -> usize {
     limits.head_bytes.0.saturating_mul(2)
 }
 
-fn decode(section: &[u8], limits: &Limits) -> Result<Section, Rejection> {
+fn decode(section: &[u8], limits: &Limits) -> Result<Section, SectionError> {
     Section::decode(section, max_decoded_bytes(limits)).map_err(|error| match error {
         qpack::Error::TooLarge => HeadError::BlockTooLarge.into(),
-        qpack::Error::Malformed => Rejection::Connection(Code::QpackDecompression),
+        qpack::Error::Malformed => SectionError::Connection(Code::QpackDecompression),
     })
 }
 
 /// Reads a section into a request head, which [`finish`] still has to validate.
-pub(super) fn read(head: &mut RequestHead, section: &[u8], limits: &Limits) -> Result<(), Rejection> {
+pub(super) fn read(head: &mut RequestHead, section: &[u8], limits: &Limits) -> Result<(), SectionError> {
     let fields = decode(section, limits)?;
     match pseudo_fields(&fields)? {
         (pseudo, None) => head.start_multiplexed(Version::Http3, pseudo)?,
         (pseudo, Some(protocol)) if protocol == WEBSOCKET.as_bytes() => {
             head.start_extended_connect(Version::Http3, pseudo, protocol)?;
         }
-        (_, Some(_)) => return Err(Rejection::Response(501, Reason::Unsupported)), // RFC 9220 §3
+        (_, Some(_)) => return Err(SectionError::Rejected(Rejection::UNKNOWN_PROTOCOL)),
     }
     for (name, value) in fields.iter().skip_while(|(name, _)| is_pseudo(name)) {
         head.fields.push(name, value);
@@ -63,7 +62,7 @@ pub(super) fn finish(
     ended: bool,
     limits: &Limits,
     nonce: impl FnOnce() -> [u8; 16],
-) -> Result<(), Rejection> {
+) -> Result<(), SectionError> {
     let limits = HeadLimits { block: limits.head_bytes.0, fields: limits.head_fields };
     head.finish_multiplexed(limits, ended)?;
     if head.upgrade().is_some() {
@@ -101,7 +100,7 @@ fn pseudo_fields(fields: &Section) -> Result<(PseudoFields<'_>, Option<&[u8]>), 
 }
 
 /// Reads trailers, dropping those that must not be forwarded (RFC 9110 §6.5.1).
-pub(super) fn read_trailers(section: &[u8], limits: &Limits) -> Result<Fields, Rejection> {
+pub(super) fn read_trailers(section: &[u8], limits: &Limits) -> Result<Fields, SectionError> {
     let decoded = decode(section, limits)?;
     if decoded.len() > limits.head_fields {
         return Err(HeadError::TooManyFields.into());
@@ -109,10 +108,9 @@ pub(super) fn read_trailers(section: &[u8], limits: &Limits) -> Result<Fields, R
     let mut trailers = Fields::new();
     for (name, value) in decoded.iter() {
         check_multiplexed_field(name, value)?;
-        if !is_forbidden_trailer(name) {
-            trailers.push(name, value);
-        }
+        trailers.push(name, value);
     }
+    trailers.remove_forbidden_trailers();
     Ok(trailers)
 }
 
@@ -129,10 +127,7 @@ pub(super) fn write(status: Option<u16>, fields: &Fields) -> Vec<u8> {
     if let Some(status) = status {
         write_field(&mut section, b":status", status.to_string().as_bytes());
     }
-    for (name, value, known) in fields.iter() {
-        if known.is_some_and(|known| KnownSet::NOT_FORWARDED.contains(known)) {
-            continue;
-        }
+    for (name, value, _) in forwarded(fields, KnownSet::of(&[])) {
         if name.iter().any(u8::is_ascii_uppercase) {
             write_field(&mut section, &name.to_ascii_lowercase(), value);
         } else {
@@ -159,7 +154,7 @@ mod tests {
 
     const CONNECT: (&str, &str) = (":method", "CONNECT");
 
-    fn parse(fields: &[(&str, &str)]) -> Result<RequestHead, Rejection> {
+    fn parse(fields: &[(&str, &str)]) -> Result<RequestHead, SectionError> {
         let mut head = RequestHead::new();
         read(&mut head, &section(fields), &Limits::default())?;
         finish(&mut head, !fields.contains(&CONNECT), &Limits::default(), || [0; 16]).map(|()| head)
@@ -182,7 +177,7 @@ mod tests {
     #[test]
     fn malformed_sections_are_rejected() {
         let with = |more: &[(&'static str, &'static str)]| [&GET[..], more].concat();
-        let bad = Rejection::Response(400, Reason::BadRequest);
+        let bad = SectionError::Rejected(Rejection::MALFORMED);
         let without = |name: &str| GET.into_iter().filter(|(this, _)| *this != name).collect::<Vec<_>>();
         let replaced = |name: &str, value: &'static str| {
             GET.into_iter()
@@ -234,9 +229,9 @@ mod tests {
         assert_eq!(head.fields.get(b"sec-websocket-key"), Some(&b"AAAAAAAAAAAAAAAAAAAAAA=="[..]));
         assert_eq!(
             parse(&extended_connect("other")).err(),
-            Some(Rejection::Response(501, Reason::Unsupported))
+            Some(SectionError::Rejected(Rejection::UNKNOWN_PROTOCOL))
         );
-        let bad = Some(Rejection::Response(400, Reason::BadRequest));
+        let bad = Some(SectionError::Rejected(Rejection::MALFORMED));
         for omitted in 2..5 {
             let mut fields = extended_connect("websocket");
             fields.remove(omitted);
@@ -262,16 +257,16 @@ mod tests {
     fn large_heads_get_431() {
         let long = "x".repeat(Limits::default().head_bytes.0 * 3);
         let found = parse(&[&GET[..], &[("a", &long)]].concat()).err();
-        assert_eq!(found, Some(Rejection::Response(431, Reason::HeadTooLarge)));
+        assert_eq!(found, Some(SectionError::Rejected(Rejection::TOO_LARGE)));
         let many: Vec<_> = GET.into_iter().chain(std::iter::repeat_n(("a", "b"), 1000)).collect();
-        assert_eq!(parse(&many).err(), Some(Rejection::Response(431, Reason::HeadTooLarge)));
+        assert_eq!(parse(&many).err(), Some(SectionError::Rejected(Rejection::TOO_LARGE)));
     }
 
     #[test]
     fn a_dynamic_table_reference_closes_the_connection() {
         let mut head = RequestHead::new();
         let found = read(&mut head, &[0, 0, 0x80], &Limits::default());
-        assert_eq!(found, Err(Rejection::Connection(Code::QpackDecompression)));
+        assert_eq!(found, Err(SectionError::Connection(Code::QpackDecompression)));
     }
 
     #[test]
@@ -282,7 +277,7 @@ mod tests {
         assert_eq!(kept, [(&b"grpc-status"[..], &b"0"[..])]);
         for bad in [(":path", "/"), ("a", "b\r\nc: d"), ("A", "b")] {
             let found = read_trailers(&section(&[bad]), &limits).err();
-            assert_eq!(found, Some(Rejection::Response(400, Reason::BadRequest)), "{bad:?}");
+            assert_eq!(found, Some(SectionError::Rejected(Rejection::MALFORMED)), "{bad:?}");
         }
     }
 

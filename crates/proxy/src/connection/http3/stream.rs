@@ -14,8 +14,9 @@ use super::SharedConnectionState;
 use super::downstream::{Http3, Tunnel};
 use super::frame::Code;
 use super::receive::{Part, ReceiveError, RequestReceiver};
-use super::section::{self, Rejection};
+use super::section::{self, SectionError};
 use crate::buffers::InBuf;
+use crate::connection::rejection::Rejection;
 use crate::error::ProxyError;
 use crate::exchange::{ConnectionContext, ExchangeOutcome, run};
 use crate::reason::Reason;
@@ -77,7 +78,7 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
                 Err(error) => fail(shared, &mut http3, &error),
             }
         }
-        Some(Err(HeadFailure::Response(status, reason))) => {
+        Some(Err(HeadFailure::Rejected(Rejection { status, reason }))) => {
             (record.status, record.reason) = (status, reason);
             record.prepare_unparsed_log(worker, &shared.address);
             http3.reject(status);
@@ -147,8 +148,8 @@ fn fail(shared: &SharedConnectionState, http3: &mut Http3<'_>, error: &ProxyErro
 
 /// Why no request could be read.
 enum HeadFailure {
-    /// The client gets an error response with this status.
-    Response(u16, Reason),
+    /// The client gets an error response.
+    Rejected(Rejection),
     /// The stream is reset.
     Reset(Code),
     /// The whole connection is closed.
@@ -159,17 +160,17 @@ impl From<ReceiveError> for HeadFailure {
     fn from(error: ReceiveError) -> HeadFailure {
         match error {
             ReceiveError::Gone => HeadFailure::Reset(Code::RequestCancelled),
-            ReceiveError::TooLarge => HeadFailure::Response(431, Reason::HeadTooLarge),
+            ReceiveError::TooLarge => HeadFailure::Rejected(Rejection::TOO_LARGE),
             ReceiveError::Protocol(code) => HeadFailure::Connection(code),
         }
     }
 }
 
-impl From<Rejection> for HeadFailure {
-    fn from(rejection: Rejection) -> HeadFailure {
-        match rejection {
-            Rejection::Response(status, reason) => HeadFailure::Response(status, reason),
-            Rejection::Connection(code) => HeadFailure::Connection(code),
+impl From<SectionError> for HeadFailure {
+    fn from(error: SectionError) -> HeadFailure {
+        match error {
+            SectionError::Rejected(rejection) => HeadFailure::Rejected(rejection),
+            SectionError::Connection(code) => HeadFailure::Connection(code),
         }
     }
 }
