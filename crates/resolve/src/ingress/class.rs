@@ -71,8 +71,7 @@ impl Query for ClassOf {
         report_unknown_annotations(&mut validator, &class);
         let is_own = class.spec.as_ref().and_then(|spec| spec.controller.as_deref()) == Some(CONTROLLER);
         if !is_own && class_config_map(&class).is_none() {
-            let problem = "it is not set, so the defaults and protections in the ConfigMap of ingress-nginx do not apply";
-            validator.partly_ignored(&annotation_field(CONFIG_MAP_ANNOTATION), problem);
+            validator.add([unset_config_map()]);
         }
         let config = config(&mut validator, &class).unwrap_or_default();
         let configures_gateway = flag(&class, CONFIGURE_GATEWAY) == Some(true);
@@ -90,6 +89,16 @@ impl Query for ClassOf {
             findings: validator.finish(),
         }))
     }
+}
+
+fn unset_config_map() -> Finding {
+    let path = annotation_field(CONFIG_MAP_ANNOTATION);
+    let message = format!(
+        "{path} is not set, so the defaults and protections in the ConfigMap of ingress-nginx do not apply"
+    );
+    let hint =
+        "set it to the namespace/name of that ConfigMap, such as ingress-nginx/ingress-nginx-controller";
+    Finding { hint: Some(hint.into()), ..Finding::new(CAUSES.ignored, path, message) }
 }
 
 /// The class of an Ingress, if it is ours.
