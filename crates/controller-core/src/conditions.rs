@@ -31,6 +31,12 @@ pub fn is_healthy(kind: &str, status: &str) -> bool {
     status == if has_negative_polarity { "False" } else { "True" }
 }
 
+/// Whether a condition calls for action. `OverlappingTLSConfig` does not: it is normal for a wildcard beside exact names
+/// and for a certificate with several names, and `check` has it as a note.
+pub fn is_problem(kind: &str, status: &str) -> bool {
+    !is_healthy(kind, status) && kind != "OverlappingTLSConfig"
+}
+
 /// The status of every resolved object as it would be written to a cluster now, ordered by kind, namespace and name.
 pub fn snapshot(resolved: &Resolved) -> Vec<ObjectStatus> {
     let (mut statuses, now) = (ConditionTracker::default(), now());

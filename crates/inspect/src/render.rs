@@ -13,7 +13,6 @@ pub use paint::{Paint, StyledText};
 pub use sarif::sarif;
 pub(crate) use shell::shell_word;
 pub use status_table::status_table;
-pub(crate) use statuses::is_problem;
 pub use statuses::{statuses_json, statuses_json_with_policies, statuses_text, statuses_text_with_policies};
 pub use yaml::yaml;
 pub(crate) use yaml::{yaml_entry, yaml_key};

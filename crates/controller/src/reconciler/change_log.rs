@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use portcullis_api::{CERTIFICATE_EXPIRED_CODE, Diagnostic, Kind, ObjectKey, Severity};
 use portcullis_controller_core::condition_tracker::Transition;
-use portcullis_controller_core::conditions::is_healthy;
+use portcullis_controller_core::conditions::{is_healthy, is_problem};
 use portcullis_files::SourceMap;
 use portcullis_store::{Change, Store};
 
@@ -15,8 +15,6 @@ const MAX_LINES: usize = 10;
 const MAX_NAMES: usize = 3;
 /// Reasons that only summarize the conditions of an object's listeners.
 const SUMMARY_REASONS: [&str; 3] = ["ListenersNotValid", "ListenersNotResolved", "Invalid"];
-/// The condition that only reports notes (PC0330 and PC0331), which are not logged.
-const NOTE_CONDITION: &str = "OverlappingTLSConfig";
 
 /// Counts the lines of one change by category.
 #[derive(Debug, Default)]
@@ -33,9 +31,7 @@ impl ChangeLog {
     /// that are already in the log.
     pub(super) fn transitions(&mut self, transitions: &[Transition], already_logged: &[&str]) {
         let is_bad = |transition: &Transition| {
-            transition.status != "Unknown"
-                && transition.condition != NOTE_CONDITION
-                && !is_healthy(&transition.condition, &transition.status)
+            transition.status != "Unknown" && is_problem(&transition.condition, &transition.status)
         };
         // A part is an entry of the status with its own conditions, such as a listener; empty for the object itself.
         let parts_are_bad =
@@ -118,7 +114,7 @@ fn format_conditions(transitions: &[Transition], include: impl Fn(&Transition) -
 
 fn is_recovery(transition: &Transition) -> bool {
     let was_bad =
-        transition.before.as_deref().is_some_and(|before| !is_healthy(&transition.condition, before));
+        transition.before.as_deref().is_some_and(|before| is_problem(&transition.condition, before));
     was_bad && is_healthy(&transition.condition, &transition.status)
 }
 

@@ -20,7 +20,7 @@ use super::explanation::{BackendView, EndpointView, Explanation, FilterView, Obj
 use super::{PolicyView, guards, text};
 pub(crate) use authorization::other_conditions;
 pub(crate) use hidden::{HiddenSetting, hidden_differences};
-pub(crate) use references::{Anonymized, Reference};
+pub(crate) use references::{AnonymizedFact, Reference};
 pub(crate) use settings::ResolvedSettings;
 
 /// One statement about a request, such as its backends.
@@ -47,7 +47,7 @@ pub(crate) struct Effect {
     /// The policy that each fact comes from, if any.
     pub(crate) authors: Vec<(Fact, Origin)>,
     /// The facts that name objects.
-    pub(crate) anonymized: BTreeMap<Fact, Anonymized>,
+    pub(crate) anonymized: BTreeMap<Fact, AnonymizedFact>,
     /// The kinds of protection that it must pass. Those of a kind can replace each other.
     pub(crate) protections: BTreeSet<&'static str>,
     /// Whether it can reach a backend, or get the content of a direct response.
@@ -119,7 +119,7 @@ impl Effect {
         self.facts.insert(Fact { aspect, value });
     }
 
-    fn add_naming(&mut self, fact: Fact, anonymized: Anonymized) {
+    fn add_naming(&mut self, fact: Fact, anonymized: AnonymizedFact) {
         if !anonymized.references.is_empty() {
             self.anonymized.insert(fact.clone(), anonymized);
         }
@@ -133,7 +133,7 @@ impl Effect {
         value: String,
         objects: impl IntoIterator<Item = (String, Reference)>,
     ) {
-        let anonymized = Anonymized::of_text(&value, objects);
+        let anonymized = AnonymizedFact::of_text(&value, objects);
         self.add_naming(Fact { aspect, value }, anonymized);
     }
 
@@ -160,7 +160,7 @@ impl Effect {
                 let fact = Fact { aspect: "policy", value: format!("{} {path}: {value}", policy.kind) };
                 self.authors.push((fact.clone(), policy.clone()));
                 if fact.value.contains("name") {
-                    self.add_naming(fact, Anonymized::of_field(view, field));
+                    self.add_naming(fact, AnonymizedFact::of_field(view, field));
                 } else {
                     self.facts.insert(fact);
                 }

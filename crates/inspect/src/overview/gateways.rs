@@ -7,6 +7,7 @@ use portcullis_api::listener::{Listener, ListenerStatus};
 use portcullis_api::status::Condition;
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_controller_core::Snapshot;
+use portcullis_controller_core::conditions::is_problem;
 use portcullis_model::{ListenerId, Origin};
 use portcullis_resolve::Status;
 
@@ -14,7 +15,6 @@ use super::configuration::ServedListeners;
 use super::{GatewaySummary, Health, ListenerSummary, certificates, origin};
 use crate::EffectivePolicies;
 use crate::effective_policies::PolicyScope;
-use crate::render::is_problem;
 
 /// The Gateways that have a status, which are those managed here.
 pub(super) fn summaries(

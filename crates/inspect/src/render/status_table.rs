@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-use portcullis_controller_core::conditions::ObjectStatus;
+use portcullis_controller_core::conditions::{ObjectStatus, is_problem};
 use portcullis_telemetry::escape;
 use serde_json::Value;
 
@@ -133,7 +133,7 @@ fn status_row(status: &Value) -> Row {
 fn condition_row(condition: &Value) -> Option<Row> {
     let (kind, status) = (string(condition, "type"), string(condition, "status"));
     let health = match (kind, status) {
-        _ if !super::is_problem(kind, status) => return None,
+        _ if !is_problem(kind, status) => return None,
         ("Accepted" | "Programmed" | "ResolvedRefs", "False") => Health::Failing,
         _ => Health::Degraded,
     };

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use portcullis_controller_core::conditions::{ObjectStatus, is_healthy};
+use portcullis_controller_core::conditions::{ObjectStatus, is_healthy, is_problem};
 use portcullis_telemetry::escape;
 use serde_json::{Value, json};
 
@@ -82,12 +82,6 @@ fn write_listener(text: &mut String, listener: &Value, paint: Paint) {
     let name = escape::line(string(listener, "name"));
     let _ = writeln!(text, "  {} {name} ({routes} {plural})", paint.faint("listener"));
     write_conditions(text, listener, "    ", paint);
-}
-
-/// Whether a condition calls for action. `OverlappingTLSConfig` does not: it is normal for a wildcard beside exact names and for
-/// a certificate with several names, and `check` has it as a note.
-pub(crate) fn is_problem(kind: &str, status: &str) -> bool {
-    !is_healthy(kind, status) && kind != "OverlappingTLSConfig"
 }
 
 fn write_conditions(text: &mut String, holder: &Value, indent: &str, paint: Paint) {

@@ -14,15 +14,18 @@ pub(crate) struct Reference {
 
 /// A fact's value without the names of objects, and those objects in order.
 #[derive(Debug)]
-pub(crate) struct Anonymized {
+pub(crate) struct AnonymizedFact {
     pub(crate) value: String,
     pub(crate) references: Vec<Reference>,
 }
 
-impl Anonymized {
+impl AnonymizedFact {
     /// Removes from a value those of the objects that it has, each of which comes with its text.
-    pub(super) fn of_text(value: &str, objects: impl IntoIterator<Item = (String, Reference)>) -> Anonymized {
-        let mut anonymized = Anonymized { value: value.to_owned(), references: Vec::new() };
+    pub(super) fn of_text(
+        value: &str,
+        objects: impl IntoIterator<Item = (String, Reference)>,
+    ) -> AnonymizedFact {
+        let mut anonymized = AnonymizedFact { value: value.to_owned(), references: Vec::new() };
         for (text, reference) in objects.into_iter().filter(|(text, _)| value.contains(text)) {
             anonymized.value = anonymized.value.replacen(&text, "", 1);
             anonymized.references.push(reference);
@@ -31,7 +34,10 @@ impl Anonymized {
     }
 
     /// A field of a policy. A reference that is not in a list has a field for each of its parts.
-    pub(super) fn of_field(view: &PolicyView, (policy, path, value): (&Origin, &str, &Value)) -> Anonymized {
+    pub(super) fn of_field(
+        view: &PolicyView,
+        (policy, path, value): (&Origin, &str, &Value),
+    ) -> AnonymizedFact {
         let (mut value, mut references) = (value.clone(), Vec::new());
         match path.strip_suffix(".name").filter(|parent| is_reference(parent)) {
             Some(parent) => {
@@ -43,7 +49,7 @@ impl Anonymized {
             }
             None => remove_names(path, &mut value, policy, &mut references),
         }
-        Anonymized { value: format!("{} {path}: {value}", policy.kind), references }
+        AnonymizedFact { value: format!("{} {path}: {value}", policy.kind), references }
     }
 }
 
