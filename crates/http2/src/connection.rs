@@ -100,6 +100,13 @@ impl Connection {
         self.0.borrow().accepts_requests()
     }
 
+    /// Whether the peer has left too much unread. A client should then open no more streams: the head of a request stays
+    /// in the output even if it is cancelled.
+    #[must_use]
+    pub fn is_backlogged(&self) -> bool {
+        self.0.borrow().is_backlogged()
+    }
+
     /// The server's limit on concurrent streams.
     #[must_use]
     pub fn max_streams(&self) -> usize {

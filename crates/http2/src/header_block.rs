@@ -79,7 +79,7 @@ impl FieldInfo {
 }
 
 /// The pseudo-headers and fields of a request, a response or trailers. Names and values are valid, except that a
-/// value may begin or end with white space.
+/// request's value may begin or end with white space.
 #[derive(Debug)]
 pub struct HeaderBlock {
     fields: Fields,
@@ -146,6 +146,14 @@ impl HeaderBlock {
             let start = self.text.len() as u32;
             self.text.extend_from_slice(value);
             *range = start..self.text.len() as u32;
+        }
+    }
+
+    /// Removes the white space around values, as an HTTP/1 parser would. It may not be forwarded (RFC 9113 §8.2.1).
+    pub(crate) fn trim_values(&mut self) {
+        if std::mem::take(&mut self.has_padded_value) {
+            let padded = std::mem::take(&mut self.fields);
+            padded.iter().for_each(|(name, value, _)| self.fields.push(name, value.trim_ascii()));
         }
     }
 

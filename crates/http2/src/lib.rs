@@ -5,7 +5,7 @@
 //! without streams holds only its HPACK tables. There is no server push, and priorities are ignored.
 //!
 //! Memory is bounded whatever the peer does: bodies by flow control, header blocks by [`Config`], and output by
-//! [`Connection::wants_input`].
+//! [`Connection::wants_input`] and [`Connection::is_backlogged`].
 //!
 //! Read in this order:
 //! - [`Config`], [`Connection`] and [`Stream`]: the API

@@ -16,6 +16,8 @@ pub(crate) struct Output {
     written: usize,
     /// The stream and position of the last DATA frame, while nothing has been written since.
     last_data: Option<(StreamId, usize)>,
+    /// The acknowledgements and WINDOW_UPDATE frames since the peer last kept up with the output.
+    pub(crate) replies: usize,
     /// The task that writes.
     waker: Option<Waker>,
     /// That task is running or about to.
@@ -121,6 +123,7 @@ impl Output {
     }
 
     pub(crate) fn window_update(&mut self, stream: StreamId, increment: u32) {
+        self.replies += 1;
         self.frame(kind::WINDOW_UPDATE, 0, stream, &increment.to_be_bytes());
     }
 

@@ -76,8 +76,6 @@ pub(crate) struct State {
     blocked: VecDeque<StreamId>,
     /// Counts how often the output has become short. Each stream may send a frame in each round.
     round: u32,
-    /// The replies to control frames in this round.
-    replies: usize,
 
     /// The streams that have a handle, or wait in `incoming` for one.
     pub(crate) streams: HashMap<StreamId, StreamState>,
@@ -124,7 +122,6 @@ impl State {
             send_window: DEFAULT_WINDOW.into(),
             blocked: VecDeque::new(),
             round: 0,
-            replies: 0,
             streams: HashMap::new(),
             open_streams: 0,
             incoming: VecDeque::new(),

@@ -5,9 +5,6 @@ use crate::config::Role;
 use crate::error::{ConnectionError, ErrorCode, StreamError};
 use crate::frame::{FrameHeader, MAX_PAYLOAD, MAX_U31, flag, kind, read_u31, setting};
 
-/// The most acknowledgements that wait for a peer that does not read them (CVE-2019-9512, CVE-2019-9515).
-const MAX_UNSENT_REPLIES: usize = 10_000;
-
 /// The payload of a frame that has a fixed size.
 fn fixed<const N: usize>(payload: &[u8]) -> Result<[u8; N], ConnectionError> {
     payload.try_into().map_err(|_| ConnectionError::FRAME_SIZE)
@@ -19,10 +16,9 @@ impl State {
         if header.stream == 0 { self.count_control_frame() } else { Err(ConnectionError::PROTOCOL) }
     }
 
-    fn acknowledge(&mut self, kind: u8, payload: &[u8]) -> Result<(), ConnectionError> {
-        self.replies += 1;
+    fn acknowledge(&mut self, kind: u8, payload: &[u8]) {
+        self.output.replies += 1;
         self.output.frame(kind, flag::ACK, 0, payload);
-        if self.replies > MAX_UNSENT_REPLIES { Err(ConnectionError::ExcessiveLoad) } else { Ok(()) }
     }
 
     pub(super) fn on_settings(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), ConnectionError> {
@@ -54,7 +50,8 @@ impl State {
             }
         }
         self.resize_send_windows(window)?;
-        self.acknowledge(kind::SETTINGS, &[])
+        self.acknowledge(kind::SETTINGS, &[]);
+        Ok(())
     }
 
     /// §6.9.2: the windows of open streams change by as much as the initial one, and may become negative.
@@ -121,7 +118,7 @@ impl State {
     pub(super) fn on_ping(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), ConnectionError> {
         self.on_connection_frame(header)?;
         match fixed(payload)? {
-            _ if !header.has(flag::ACK) => return self.acknowledge(kind::PING, payload),
+            _ if !header.has(flag::ACK) => self.acknowledge(kind::PING, payload),
             USER_PING => self.is_ping_outstanding = false,
             SHUTDOWN_PING if self.phase == Phase::ShutdownAnnounced => self.drain(),
             _ => {}

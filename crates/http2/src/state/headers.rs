@@ -81,6 +81,7 @@ impl State {
             return self.on_request(start, block);
         }
         self.check_started(id)?;
+        block.trim_values();
         let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.is_open) else {
             return match self.ignores_closed(id) {
                 true => self.count_control_frame(),

@@ -11,6 +11,9 @@ use crate::frame::{FrameHeader, Payload, StreamId, flag, kind};
 use crate::stream::Body;
 use crate::window::DEFAULT_WINDOW;
 
+/// The most replies that wait for a peer that does not read them (CVE-2019-9512, CVE-2019-9515).
+const MAX_UNSENT_REPLIES: usize = 10_000;
+
 impl State {
     pub(crate) fn receive(&mut self, input: &[u8], now: Instant) {
         if self.phase == Phase::Closed {
@@ -50,7 +53,7 @@ impl State {
                 _ => self.count_control_frame()?, // unknown types are ignored (§4.1)
             }
         }
-        Ok(())
+        if self.output.replies > MAX_UNSENT_REPLIES { Err(ConnectionError::ExcessiveLoad) } else { Ok(()) }
     }
 
     /// Rejects stream 0 and idle streams. Without server push, those with an even identifier are always idle.

@@ -16,7 +16,7 @@ use crate::frame::{MAX_PAYLOAD, MAX_U31, StreamId};
 use crate::header_block::RequestLine;
 use crate::hpack::Encoder;
 
-/// A server reads no more requests while its output exceeds the send buffer by this many bytes.
+/// How many bytes of output beyond the send buffer mean that the peer does not read.
 const MAX_BACKLOG: usize = 1 << 20;
 
 impl StreamState {
@@ -32,10 +32,17 @@ impl State {
         self.phase != Phase::Closed && (self.role == Role::Client || self.output.pending().len() < max_output)
     }
 
+    /// Each open stream may have a frame beyond the send buffer, even if the peer reads.
+    pub(crate) fn is_backlogged(&self) -> bool {
+        let max_output =
+            self.config.send_buffer.saturating_add(MAX_BACKLOG + self.open_streams * MAX_PAYLOAD);
+        self.output.pending().len() >= max_output
+    }
+
     pub(crate) fn advance_output(&mut self, bytes: usize) {
         self.output.advance(bytes);
         if self.output.pending().len() <= self.config.send_buffer / 2 {
-            (self.round, self.replies) = (self.round.wrapping_add(1), 0);
+            (self.round, self.output.replies) = (self.round.wrapping_add(1), 0);
             self.wake_blocked();
         }
     }

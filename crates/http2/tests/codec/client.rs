@@ -1,12 +1,13 @@
 //! What a client does with invalid responses, and with a server that limits or closes its connection.
 
-use std::iter::empty;
+use std::iter::{empty, once};
 use std::task::Poll;
 
-use portcullis_http2::{ConnectionError, ErrorCode, RequestLine, StreamError};
+use portcullis_http2::{Body, Config, ConnectionError, ErrorCode, RequestLine, Role, StreamError};
 
 use crate::peer::*;
 
+const PADDED: u8 = 0x8;
 const OK: (&str, &str) = (":status", "200");
 
 #[test]
@@ -116,4 +117,42 @@ fn a_server_may_ping_without_limit_only_if_it_reads_the_replies() {
     assert_eq!(peer.0.error(), None);
     peer.send(&pings);
     assert_eq!(peer.0.error(), Some(ConnectionError::ExcessiveLoad));
+}
+
+/// With one byte of window left, the credit for each byte of padding is due at once.
+#[test]
+fn a_server_that_does_not_read_cannot_pile_up_window_updates() {
+    let peer = Peer::new(Role::Client, &Config { stream_window: 100, ..Config::default() });
+    let _stream = peer.requested();
+    let padding = [data(1, PADDED, &[0]).repeat(6000)];
+    peer.send(&[headers(1, 0, &[OK]), data(1, 0, &[0; 99])]);
+    peer.send(&padding);
+    assert_eq!((peer.read().len(), peer.0.error()), (6000, None));
+    peer.send(&padding);
+    assert_eq!(peer.0.error(), None);
+    peer.send(&padding);
+    assert_eq!(peer.0.error(), Some(ConnectionError::ExcessiveLoad));
+}
+
+#[test]
+fn the_heads_of_cancelled_requests_are_a_backlog_until_they_are_read() {
+    let (peer, value) = (Peer::of_client(), [b'a'; 50_000]);
+    let cancel = || drop(peer.0.send_request(&LINE, once((&b"x"[..], &value[..], None)), true));
+    (0..22).for_each(|_| cancel());
+    assert!(!peer.0.is_backlogged());
+    cancel();
+    assert!(peer.0.is_backlogged());
+    peer.output();
+    assert!(!peer.0.is_backlogged());
+}
+
+/// RFC 9113 §8.2.1.
+#[test]
+fn white_space_around_the_values_of_a_response_and_of_trailers_is_removed() {
+    let peer = Peer::of_client();
+    let mut stream = peer.requested();
+    peer.send(&[headers(1, 0, &[OK, ("x", " a b\t")]), headers(1, END_STREAM, &[("x", "c ")])]);
+    let Poll::Ready(Ok(head)) = stream.poll_response(&cx()) else { panic!() };
+    let Poll::Ready(Ok(Body::End(Some(trailers)))) = stream.poll_body(&cx(), 1) else { panic!() };
+    assert_eq!([head.fields().get(b"x"), trailers.fields().get(b"x")], [Some(&b"a b"[..]), Some(b"c")]);
 }

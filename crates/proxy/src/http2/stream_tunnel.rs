@@ -15,6 +15,12 @@ impl StreamTunnel {
     pub(crate) fn reset(&mut self) {
         self.0.reset(ErrorCode::CANCEL);
     }
+
+    /// Whether the peer has ended its side and then stopped reading (RFC 9113 §8.1). What it has sent is still delivered.
+    fn is_closed_cleanly(&self) -> bool {
+        matches!(self.0.error(), Some(StreamError::Reset(ErrorCode::NO_ERROR) | StreamError::Closed))
+            && !self.0.is_receiving()
+    }
 }
 
 fn broken(_: StreamError) -> io::Error {
@@ -34,6 +40,9 @@ impl AsyncRead for StreamTunnel {
 
 impl AsyncWrite for StreamTunnel {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        if self.is_closed_cleanly() && !self.0.is_at_end() {
+            return Poll::Ready(Ok(buf.len()));
+        }
         let stream = &mut self.get_mut().0;
         let capacity = ready!(stream.poll_capacity(cx)).map_err(broken)?;
         Poll::Ready(stream.send_data(buf.get(..capacity).unwrap_or(buf)).map_err(broken))
@@ -41,13 +50,72 @@ impl AsyncWrite for StreamTunnel {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         // This is the only place that notices a reset by the peer.
-        match self.get_mut().0.poll_error(cx) {
-            Poll::Ready(error) => Poll::Ready(Err(broken(error))),
-            Poll::Pending => Poll::Ready(Ok(())),
+        let tunnel = self.get_mut();
+        match tunnel.0.poll_error(cx) {
+            Poll::Ready(error) if !tunnel.is_closed_cleanly() => Poll::Ready(Err(broken(error))),
+            _ => Poll::Ready(Ok(())),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(self.get_mut().0.send_end().map_err(broken))
+        Poll::Ready(if self.is_closed_cleanly() {
+            Ok(())
+        } else {
+            self.get_mut().0.send_end().map_err(broken)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::iter::empty;
+    use std::time::Instant;
+
+    use portcullis_http2::{Config, Connection, RequestLine, Role};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    fn deliver(from: &Connection, to: &Connection) {
+        let _ = from.poll_write(|bytes| {
+            to.receive(bytes, Instant::now());
+            Poll::Ready(Ok::<_, ()>(bytes.len()))
+        });
+    }
+
+    /// A tunnel whose server has sent `bye` and reset the stream.
+    fn reset_by_server(has_ended: bool) -> StreamTunnel {
+        let [client, server] = [Role::Client, Role::Server]
+            .map(|role| Connection::new(role, &Config::default(), Instant::now()));
+        let line = RequestLine {
+            method: b"CONNECT",
+            is_secure: false,
+            authority: b"a",
+            path: b"/",
+            protocol: Some(b"websocket"),
+        };
+        let tunnel = client.send_request(&line, empty(), false).unwrap();
+        deliver(&client, &server);
+        let mut stream = server.accept().unwrap().stream;
+        stream.send_response(200, empty(), false).unwrap();
+        stream.send_data(b"bye").unwrap();
+        if has_ended {
+            stream.send_end().unwrap();
+        }
+        stream.reset(ErrorCode::NO_ERROR);
+        deliver(&server, &client);
+        let mut tunnel = StreamTunnel(tunnel);
+        assert!(tunnel.0.poll_response(&Context::from_waker(std::task::Waker::noop())).is_ready());
+        tunnel
+    }
+
+    #[tokio::test]
+    async fn a_reset_after_the_end_breaks_nothing_until_all_is_read() {
+        let (mut tunnel, mut received) = (reset_by_server(true), Vec::new());
+        assert_eq!((tunnel.write(b"late").await.ok(), tunnel.flush().await.ok()), (Some(4), Some(())));
+        tunnel.read_to_end(&mut received).await.unwrap();
+        assert_eq!(received, b"bye");
+        assert_eq!((tunnel.write(b"late").await.ok(), tunnel.shutdown().await.ok()), (None, Some(())));
+        assert_eq!(reset_by_server(false).flush().await.unwrap_err().kind(), io::ErrorKind::ConnectionReset);
     }
 }

@@ -249,11 +249,12 @@ impl ManagedState {
 }
 
 impl Http2Connection {
-    /// Whether it accepts requests: it is not closed, has received no GOAWAY, and is within its cluster's limits.
+    /// Whether it accepts requests: it is not closed, has received no GOAWAY, is being read, and is within its cluster's limits.
     fn is_open(&self) -> bool {
         !self.retired.get()
             && !self.managed.as_ref().is_some_and(|managed| managed.is_exhausted())
             && self.connection.accepts_requests()
+            && !self.connection.is_backlogged()
     }
 
     fn has_capacity(&self) -> bool {
