@@ -13,8 +13,8 @@ use super::{
     Both, Change, ChangeKind, Configuration, Diff, Difference, Requests, Sample, Side, Source, Statement,
 };
 use crate::explain::{
-    AUTHORIZATION, ConnectionQuery, DENIAL, DENIAL_BY_DEFAULT, Detail, Effect, Explainer, Fact,
-    HiddenSetting, RequestQuery, ResolvedSettings, Winner, hidden_differences,
+    AUTHORIZATION, BACKEND_TLS, ConnectionQuery, DENIAL, DENIAL_BY_DEFAULT, Detail, Effect, Explainer, Fact,
+    HiddenSetting, Reference, RequestQuery, ResolvedSettings, Winner, hidden_differences,
 };
 
 /// The most samples of one comparison. Further changed rules are reported as undecided.
@@ -151,12 +151,16 @@ impl<'c> Collector<'c> {
                 .retain(|it| !other.facts.is_empty() || !matches!(it.aspect, "listener" | "TLS option"));
         }
         added.extend(self.hidden_statements(effects));
-        let is_lost =
-            |protection: &&str| new.is_allowed && (*protection != DENIAL || new.protections.is_empty());
+        let is_exposed = new.is_allowed || new.lacks_backend;
+        let is_lost = |protection: &&str| match *protection {
+            DENIAL => new.is_allowed && new.protections.is_empty(),
+            BACKEND_TLS => new.is_allowed,
+            _ => is_exposed,
+        };
         let lost: Vec<&'static str> =
             old.protections.difference(&new.protections).copied().filter(is_lost).collect();
         let is_news =
-            |kind: &&str| new.is_allowed && !(*kind == AUTHORIZATION && lost.contains(&DENIAL_BY_DEFAULT));
+            |kind: &&str| is_exposed && !(*kind == AUTHORIZATION && lost.contains(&DENIAL_BY_DEFAULT));
         let weakened: Vec<&'static str> = self.weakenings.of(effects).into_iter().filter(is_news).collect();
         let kind = match () {
             () if !lost.is_empty() || !weakened.is_empty() => ChangeKind::LostProtection,
@@ -221,7 +225,21 @@ impl<'c> Collector<'c> {
             let authors: BTreeSet<&Origin> = authors.map(|(_, author)| author).collect();
             sources.extend(authors.into_iter().map(|author| configuration.source(side, author, None)));
         }
+        sources.extend(self.edited_endpoints(effects));
         sources
+    }
+
+    /// The EndpointSlices and Backends behind a backend whose fact has changed, if they are edited.
+    fn edited_endpoints(&self, Both { old, new }: &Both<Effect>) -> BTreeSet<Source> {
+        let changed =
+            new.anonymized.iter().filter(|(fact, _)| fact.aspect == "backend" && !old.facts.contains(fact));
+        let backends = changed.flat_map(|(_, fact)| &fact.references);
+        let is_kept =
+            |backend: &&Reference| old.anonymized.values().any(|fact| fact.references.contains(backend));
+        let Both { old, new } = self.configurations;
+        let edited =
+            backends.filter(is_kept).flat_map(|backend| new.endpoints_edited_since(old, &backend.object));
+        edited.map(|object| new.source(Side::New, &object, None)).collect()
     }
 }
 

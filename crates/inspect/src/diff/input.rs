@@ -10,7 +10,7 @@ use portcullis_cluster::ConnectOptions;
 use portcullis_controller_core::{FatalError, object_key};
 use portcullis_files::rules::MISSING;
 use portcullis_model::{Endpoint, EndpointsKey, Model, Origin, Transport};
-use portcullis_store::Change;
+use portcullis_store::{Bucket, Change};
 use tempfile::TempDir;
 
 use super::{Side, Source};
@@ -228,6 +228,21 @@ impl Configuration {
             .filter(|_| self.compares_endpoints(backend))
             .find_map(|key| self.model().endpoints.get(&key));
         found.map(|found| found.endpoints.as_slice())
+    }
+
+    /// A Service's EndpointSlices, or a Backend itself, if they are new or differ from those of `old`.
+    pub(super) fn endpoints_edited_since(&self, old: &Configuration, backend: &Origin) -> Vec<Origin> {
+        let Some(key) = object_key(backend).filter(|_| self.compares_endpoints(backend)) else {
+            return Vec::new();
+        };
+        let (store, slices) = (&self.offline.store, Bucket::endpoints_of(key.clone()));
+        let keys = store.keys(&slices).chain(Some(&key).filter(|key| key.kind != Kind::Service));
+        let origin = |key: &ObjectKey| Origin {
+            kind: key.kind.as_str().into(),
+            namespace: Arc::clone(&key.namespace),
+            name: Arc::clone(&key.name),
+        };
+        keys.filter(|key| store.get(key) != old.offline.store.get(key)).map(origin).collect()
     }
 
     /// An object, unless it is a placeholder.

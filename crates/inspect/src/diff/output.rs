@@ -127,7 +127,7 @@ fn abridged_statements(difference: &Difference, first: Option<&Difference>) -> V
         return statements(difference, |_| true);
     }
     let mut lines = statements(difference, |aspect| !same.contains(aspect));
-    lines.push(format!("  (as in the first change: {})", Vec::from_iter(same).join(", ")));
+    lines.push(format!("  (as in the first Changed block: {})", Vec::from_iter(same).join(", ")));
     lines
 }
 

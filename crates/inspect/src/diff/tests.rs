@@ -122,6 +122,15 @@ fn a_protection_is_lost_with_its_policy_its_target_or_its_requests() {
 }
 
 #[test]
+fn a_protection_is_lost_even_while_its_backend_is_missing() {
+    let guarded = |backend| [route("r", &["x.test"], &[(prefix("/"), backend)]), guard("p", "r")];
+    for old in ["a", "missing"] {
+        assert_eq!(changes(&guarded(old), &guarded("missing")[..1]), ["LostProtection GET http://x.test/"]);
+    }
+    assert_eq!(changes(&guarded("a"), &guarded("missing")), ["Changed GET http://x.test/"]);
+}
+
+#[test]
 fn a_new_listener_takes_its_host_from_the_others() {
     let site = route("r", &[], &[(prefix("/"), "a")]);
     let closed = json!({"namespaces": {"from": "Selector", "selector": {"matchLabels": {"no": "one"}}}});
@@ -201,6 +210,8 @@ fn endpoints_in_files_and_the_settings_of_ingresses_are_compared() {
             .map(|it| (it.aspect, it.value.contains(value)))
             .collect();
         assert_eq!(found, [(aspect, true)].into(), "{diff:?}");
+        let mut sources = diff.changes[0].requests[0].sources.iter();
+        assert_eq!(sources.any(|it| it.object == "EndpointSlice/default/a"), aspect == "backend", "{diff:?}");
     }
 }
 

@@ -52,6 +52,8 @@ pub(crate) struct Effect {
     pub(crate) protections: BTreeSet<&'static str>,
     /// Whether it can reach a backend, or get the content of a direct response.
     pub(crate) is_allowed: bool,
+    /// Whether it fails only because its backends are missing or unusable, which a later change can mend.
+    pub(crate) lacks_backend: bool,
     pub(crate) winner: Option<Winner>,
     pub(crate) rule: Option<Arc<Rule>>,
     /// The sets of rules that must all allow it, normalized.
@@ -94,6 +96,7 @@ impl Effect {
             effect.protections.insert("HTTPS redirect");
         }
         if let (Some((listener, rule)), Some(matched)) = (&explanation.served_by, &explanation.matched) {
+            effect.lacks_backend = !effect.is_allowed && matches!(rule.action, Action::Forward(_));
             effect.add_protections(listener, rule);
             effect.add_listener_settings(listener);
             effect.add_rule_settings(rule, model);

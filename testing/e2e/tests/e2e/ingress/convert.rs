@@ -168,7 +168,7 @@ Changed
     host c.test, path prefix /a
 
 Changed
-    (as in the first change: body limit, request header, retries)
+    (as in the first Changed block: body limit, request header, retries)
     host e.test, path prefix /a
 
 Matches: 4 changed.";
