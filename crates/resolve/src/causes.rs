@@ -417,7 +417,7 @@ causes! {
         "its targets stay blocked until it is valid; deleting the policy serves them without it";
     BACKEND_ADDRESS_BLOCKED = "PC0511" Error "UnsupportedValue",
         "in a cluster, backends on loopback or link-local addresses or Unix sockets are blocked",
-        "refer to a Service, or allow the network with --allow-backend";
+        "refer to a Service, or start the controller with --allow-backend";
     POLICY_CONFLICTED = "PC0512" Error "Conflicted",
         "another policy takes precedence for the target, because it is older or first by name",
         "put the settings of both in one policy, or limit one to a port, listener or rule with sectionName";

@@ -24,7 +24,7 @@ const MAX_INPUT_BYTES: u64 = 1 << 20;
 --from-file, one on each line. The output is secret too: keep it from other users.
 
 Examples:
-  (umask 077; portcullis secret www --cert fullchain.pem --key key.pem > www.yaml)
+  (umask 077; portcullis secret www --cert fullchain.pem --key key.pem > www.secret.yaml)
   (umask 077; portcullis secret users --user ann --user bob > gateway/users.secret.yaml)
   openssl rand -hex 32 | tee billing.key | portcullis secret api-keys --api-key billing | kubectl apply -f -"
 )]
