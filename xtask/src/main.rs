@@ -40,6 +40,8 @@ enum Task {
     Bench(cluster_tasks::Arguments),
     /// Run mixed traffic for a long time, while the configuration changes and dependencies fail.
     Soak(cluster_tasks::Arguments),
+    /// Build the static binary with profile-guided optimisation, trained on the benchmarks.
+    Pgo(cluster_tasks::Arguments),
     /// Build the OCI image as an archive, without a registry or a container engine.
     Image(cluster_tasks::Arguments),
     /// Start, use and remove local Kubernetes clusters.
@@ -63,6 +65,7 @@ fn main() -> ExitCode {
         Task::Dist(options) => dist::run(&options),
         Task::Bench(arguments) => cluster_tasks::exec("bench", &arguments),
         Task::Soak(arguments) => cluster_tasks::exec("soak", &arguments),
+        Task::Pgo(arguments) => cluster_tasks::exec("pgo", &arguments),
         Task::Image(arguments) => cluster_tasks::exec("image", &arguments),
         Task::Cluster(arguments) => cluster_tasks::exec("cluster", &arguments),
         Task::Conformance(arguments) => cluster_tasks::exec("conformance", &arguments),

@@ -62,6 +62,12 @@ pub fn static_binary_path() -> PathBuf {
     target_directory().join("dist/portcullis")
 }
 
+/// Where `cargo xtask pgo` puts the binary.
+#[must_use]
+pub fn profile_guided_binary_path() -> PathBuf {
+    target_directory().join("pgo/portcullis")
+}
+
 fn run(command: &mut Command) -> io::Result<()> {
     let status = command.status()?;
     if status.success() { Ok(()) } else { Err(io::Error::other(format!("the build failed: {status}"))) }

@@ -6,7 +6,7 @@
 //! [`headlines`] (the output).
 //!
 //! `docs/internals/benchmarks.md` describes the method. [`cluster`], [`fleet`] and [`mesh`] are separate benchmarks
-//! in a cluster, and [`soak`] is a long run with the same harness.
+//! in a cluster, [`soak`] is a long run with the same harness, and [`pgo`] trains the compiler on them.
 
 mod baselines;
 mod builds;
@@ -25,6 +25,7 @@ mod outcome;
 mod page;
 mod peer_wins;
 mod peers;
+pub(crate) mod pgo;
 mod record;
 mod report;
 mod runner;

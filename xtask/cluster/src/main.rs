@@ -22,6 +22,8 @@ enum Task {
     BenchPage,
     /// Run mixed traffic for a long time, while the configuration changes and dependencies fail.
     Soak(bench::soak::Options),
+    /// Build the static binary with profile-guided optimisation, trained on the benchmarks.
+    Pgo(bench::pgo::Options),
     /// Build the OCI image as an archive, without a registry or a container engine.
     Image(image::Options),
     /// Start, use and remove local Kubernetes clusters.
@@ -35,6 +37,7 @@ fn main() -> ExitCode {
         Task::Bench(options) => bench::run(&options),
         Task::BenchPage => bench::write_page(),
         Task::Soak(options) => bench::soak::run(&options),
+        Task::Pgo(options) => bench::pgo::run(&options),
         Task::Image(options) => image::run(&options),
         Task::Cluster(options) => cluster::run(&options),
         Task::Conformance(options) => conformance::run(&options),

@@ -21,6 +21,8 @@ const OPEN_FILES: &str = "--nofile=20000:";
 pub(super) struct Harness {
     /// The build that is measured.
     pub(super) portcullis: PathBuf,
+    /// Variables that Portcullis gets.
+    pub(super) environment: Vec<(&'static str, PathBuf)>,
     /// The load generator, built from `testing/bench/load`.
     pub(super) load: PathBuf,
     folder: PathBuf,
@@ -50,15 +52,20 @@ pub(super) enum Core {
 impl Harness {
     /// Builds Portcullis and the load generator, if needed.
     pub(super) fn new(keep: bool) -> Result<Harness, Failure> {
+        Harness::for_program(portcullis_cluster_testing::controller::program().map_err(Failure::other)?, keep)
+    }
+
+    /// Builds the load generator, if needed.
+    pub(super) fn for_program(portcullis: PathBuf, keep: bool) -> Result<Harness, Failure> {
         tools::need(&[GO])?;
         let pid = std::process::id().to_string();
         process::run(&mut process::command("prlimit", &["--pid", &pid, OPEN_FILES]))?;
         let (sources, output) = (source("load"), Output::Package("."));
         let load = Program { sources, name: "load", toolchain: "auto", linker_flags: "-s -w", output };
-        let portcullis = portcullis_cluster_testing::controller::program().map_err(Failure::other)?;
         evict_from_page_cache(&portcullis)?;
         Ok(Harness {
             portcullis,
+            environment: Vec::new(),
             load: load.build().map_err(Failure::other)?,
             // On tmpfs, so that disk latency does not count towards a change.
             folder: format!("/dev/shm/portcullis-bench-{pid}").into(),

@@ -25,7 +25,8 @@ paired runs, so it can differ from the ratio of the medians in the tables below.
 intervals, or the range of the runs where none was recorded. The machines are shared two-core VMs, so small differences are within the noise.
 
 **CPU µs** is the proxy's CPU time per request. Figures are medians, and ± is half the range of the runs. Each scenario names its
-processor and its command. [Benchmarks](benchmarks.md) has the details, and [results.json](../../testing/bench/results.json) every figure.
+processor and its command. With `--pgo`, that measures the [profile-guided build](../start/binary.md#the-fastest-build).
+[Benchmarks](benchmarks.md) has the details, and [results.json](../../testing/bench/results.json) every figure.
 For clusters and fleets, see [Other measurements](measurements.md).
 
 ## Where a peer wins

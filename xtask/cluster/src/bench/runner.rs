@@ -28,6 +28,8 @@ pub(super) struct RunLength {
 }
 
 impl RunLength {
+    pub(super) const QUICK: RunLength = RunLength { quick: true, seconds: 1, runs: None };
+
     pub(super) fn time(self) -> Duration {
         Duration::from_secs(self.seconds)
     }

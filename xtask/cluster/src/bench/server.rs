@@ -80,7 +80,7 @@ impl Server {
         command.arg("run").arg(folder).args(["--bind", "127.0.0.1", "--drain-timeout", "1s"]);
         command.args(["--workers", &site.workers.to_string(), "--admin", &local(admin).to_string()]);
         command.args(site.access_log.then(|| format!("--access-log=text={}", slot.access_log().display())));
-        command.stdout(Stdio::null());
+        command.stdout(Stdio::null()).envs(harness.environment.iter().cloned());
         if matches!(under_test.workload, Workload::Scrape) {
             command.arg(format!("--limit=metric-series={}", site.requests().lines().count()));
         }

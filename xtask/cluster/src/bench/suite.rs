@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use clap::builder::PossibleValuesParser;
+use portcullis_workspace::cargo;
 use xtask::process::{self, Failure};
 use xtask::tools::{self, H2LOAD, HAPROXY, NGINX, NGINX_STREAM, WRK};
 
@@ -31,6 +32,9 @@ pub(super) struct Suite {
     /// Run only the cases whose name contains this text.
     #[arg(long, value_name = "TEXT")]
     case: Option<String>,
+    /// Measure the binary that `cargo xtask pgo` has built.
+    #[arg(long)]
+    pgo: bool,
     /// Compare with another Portcullis binary.
     #[arg(long, value_name = "PROGRAM")]
     beside: Option<PathBuf>,
@@ -64,7 +68,10 @@ impl Suite {
             tools::need(&[NGINX, NGINX_STREAM, HAPROXY, WRK, H2LOAD])?;
             self.install_mainline(&mut chosen)?;
         }
-        let harness = Harness::new(self.keep)?;
+        let harness = match self.pgo {
+            true => Harness::for_program(cargo::profile_guided_binary_path(), self.keep)?,
+            false => Harness::new(self.keep)?,
+        };
         let mut baselines = Baselines::read()?;
         let mut outcomes = Vec::new();
         for scenario in chosen {
