@@ -16,6 +16,7 @@ use tempfile::TempDir;
 use super::{Side, Source};
 use crate::explain::Mesh;
 use crate::offline::{ForCluster, Offline, ServingOptions, placeholders};
+use crate::overview::origin;
 
 /// Where a configuration is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -237,11 +238,6 @@ impl Configuration {
         };
         let (store, slices) = (&self.offline.store, Bucket::endpoints_of(key.clone()));
         let keys = store.keys(&slices).chain(Some(&key).filter(|key| key.kind != Kind::Service));
-        let origin = |key: &ObjectKey| Origin {
-            kind: key.kind.as_str().into(),
-            namespace: Arc::clone(&key.namespace),
-            name: Arc::clone(&key.name),
-        };
         keys.filter(|key| store.get(key) != old.offline.store.get(key)).map(origin).collect()
     }
 
