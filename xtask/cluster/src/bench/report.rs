@@ -26,7 +26,7 @@ intervals, or the range of the runs where none was recorded. The machines are sh
 
 **CPU µs** is the proxy's CPU time per request. Figures are medians, and ± is half the range of the runs. Each scenario names its
 processor and its command. With `--pgo`, that measures the [profile-guided build](../start/binary.md#the-fastest-build).
-*Unchecked* means that no earlier run of the peers on that processor exists to compare with.
+*Unchecked* means that the peers have no baseline on that processor.
 [Benchmarks](benchmarks.md) has the details, and [results.json](../../testing/bench/results.json) every figure.
 For clusters and fleets, see [Other measurements](measurements.md).
 
