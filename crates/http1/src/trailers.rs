@@ -125,9 +125,7 @@ impl TrailerParser {
     /// Moves the text into the fields and drops forbidden trailers.
     fn finish(&mut self) {
         self.fields.text = std::mem::take(&mut self.text);
-        let text = &self.fields.text;
-        self.fields.entries.retain(|e| !is_forbidden_trailer(e.name.slice(text)));
-        self.fields.known = self.fields.known.without(FORBIDDEN);
+        self.fields.remove_forbidden_trailers();
         if self.has_bare_lf {
             self.fields.rewrite_lines();
         }
