@@ -184,8 +184,15 @@ impl Driver {
         }
         self.timer.set(policy.limits(worker).drain_idle_timeout.max(linger::LINGER));
         let is_shut = with_timeout(&self.timer, poll_fn(|cx| self.transport.poll_shutdown(cx))).await;
-        if matches!((ending, is_shut), (Ending::Graceful, Some(Ok(())))) {
-            linger::wait_for_close(&mut self.transport.stream, worker, &self.timer).await;
+        let stream = &mut self.transport.stream;
+        match (ending, is_shut) {
+            (Ending::Graceful, Some(Ok(()))) => linger::wait_for_close(stream, worker, &self.timer).await,
+            // A client that is at fault cannot extend the wait by sending more.
+            (_, Some(Ok(()))) => {
+                self.timer.set(linger::LINGER);
+                linger::discard_input(stream, worker, &self.timer).await;
+            }
+            _ => {}
         }
     }
 

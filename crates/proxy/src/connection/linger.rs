@@ -2,7 +2,7 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::task::Poll;
+use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
 
 use portcullis_http2::Body;
@@ -26,18 +26,19 @@ pub(super) async fn close(mut stream: Stream, connection: &Connection) {
     if !matches!(shut, Some(Ok(()))) {
         return;
     }
-    let mut discarded = InBuf::new(&connection.worker.buffers);
+    discard_input(stream, &connection.worker, &connection.timer).await;
+}
+
+/// Reads until the client closes or the timer expires.
+pub(super) async fn discard_input(mut stream: impl AsyncRead + Unpin, worker: &Worker, timer: &Timer) {
+    let mut discarded = InBuf::new(&worker.buffers);
     let drained = poll_fn(|cx| {
-        loop {
+        while let Ok(1..) = ready!(discarded.poll_fill(cx, &mut stream, READ_BUFFER_BYTES)) {
             discarded.clear();
-            match discarded.poll_fill(cx, stream, READ_BUFFER_BYTES) {
-                Poll::Ready(Ok(read)) if read > 0 => {}
-                Poll::Ready(_) => return Poll::Ready(()),
-                Poll::Pending => return Poll::Pending,
-            }
         }
+        Poll::Ready(())
     });
-    with_timeout(&connection.timer, drained).await;
+    with_timeout(timer, drained).await;
 }
 
 /// Lets an HTTP/2 client end its upload after an error response. Dropping the stream resets it with NO_ERROR

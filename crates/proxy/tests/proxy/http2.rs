@@ -4,12 +4,14 @@
 //! RST_STREAM, 4 SETTINGS, 6 PING, 7 GOAWAY, 8 WINDOW_UPDATE, 9 CONTINUATION. Flags: 1 END_STREAM, 4 END_HEADERS, 5
 //! both.
 
+use std::io::{Read, Write};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, Request};
 use portcullis_proxy::Drain;
 
+use crate::bulk::slow_connection;
 use crate::support::backend::{full_backlog, header_values};
 use crate::support::http2::{
     GET, Http2, RawHttp2, frame, get, goaway, preface, read_full, run, send_raw, websocket,
@@ -18,7 +20,8 @@ use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::websocket::{accept_key, switching_protocols};
 use crate::support::{Backend, Gateway, Rules, TEST_TIMEOUT, TestProxy, eventually};
 
-/// The error code for excessive load (RFC 9113 §7).
+/// Error codes (RFC 9113 §7).
+const PROTOCOL_ERROR: u32 = 1;
 const ENHANCE_YOUR_CALM: u32 = 11;
 
 #[test]
@@ -387,6 +390,23 @@ fn floods_of_control_frames_end_the_connection() {
         }
         assert_eq!(goaway(&send_raw(running.address(), &bytes)), Some(ENHANCE_YOUR_CALM), "{name}");
     }
+}
+
+/// Closing a socket with unread input sends a reset, which discards the GOAWAY if it is still queued behind replies.
+#[test]
+fn the_goaway_reaches_a_slow_client_that_is_still_sending() {
+    let running = TestProxy::start(&Gateway::new().http("", Rules::new()));
+    let mut client = slow_connection(running.address());
+    let (ping, data_without_stream) = (frame(6, 0, 0, &[0; 8]), frame(0, 0, 0, b""));
+    client
+        .write_all(&[preface(), ping.repeat(500), data_without_stream, ping.repeat(10_000)].concat())
+        .unwrap();
+    eventually(|| {
+        running.metrics().contains("portcullis_refused_total{reason=\"http2_protocol\"} 1\n").then_some(())
+    });
+    let mut received = Vec::new();
+    client.read_to_end(&mut received).unwrap();
+    assert_eq!(goaway(&received), Some(PROTOCOL_ERROR));
 }
 
 /// A well-behaved client occasionally pings and changes its settings.
