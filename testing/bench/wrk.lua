@@ -21,6 +21,8 @@ function init(args)
   end
   -- Without `request`, wrk sends what was set last, and spares its core the calls and the copies.
   if #requests == 1 then request = nil end
+  print("ready")
+  io.stdout:flush()
 end
 
 function request()

@@ -8,7 +8,7 @@ use xtask::process::Failure;
 use super::case::{Case, ProxyUnderTest};
 use super::harness::{Core, Harness};
 use super::metric::Sample;
-use super::workload::{self, Workload};
+use super::workload::{self, Testbed, Workload};
 
 /// The fewest runs whose confidence interval leaves out the lowest and the highest.
 pub(super) const RUNS_FOR_TARGET: u32 = 9;
@@ -25,10 +25,14 @@ pub(super) struct RunLength {
     /// Runs per proxy (default: 9 or 12 if a target depends on them, otherwise 3).
     #[arg(long, alias = "turns", value_parser = clap::value_parser!(u32).range(1..))]
     runs: Option<u32>,
+    /// Alternate the proxies every 50 ms within each run, in the cases that wrk loads. Narrows the intervals on a noisy
+    /// machine. For small bodies and proxies of similar speed.
+    #[arg(long)]
+    time_slices: bool,
 }
 
 impl RunLength {
-    pub(super) const QUICK: RunLength = RunLength { quick: true, seconds: 1, runs: None };
+    pub(super) const QUICK: RunLength = RunLength { quick: true, seconds: 1, runs: None, time_slices: false };
 
     pub(super) fn time(self) -> Duration {
         Duration::from_secs(self.seconds)
@@ -41,6 +45,10 @@ impl RunLength {
     /// Whether `--runs` asks for too few to publish.
     pub(super) fn is_too_short(self) -> bool {
         self.runs.is_some_and(|runs| runs < RUNS_FOR_TARGET)
+    }
+
+    fn rounds(self, case: &Case) -> u32 {
+        case.proxies().map(|under_test| self.runs(case, under_test)).max().unwrap_or_default()
     }
 
     fn runs(self, case: &Case, under_test: &ProxyUnderTest) -> u32 {
@@ -64,6 +72,9 @@ pub(super) fn run(
     match case.subject.workload {
         // A cluster needs all cores.
         Workload::IdleCluster(_) => run_interleaved(harness, case, run_length),
+        _ if run_length.time_slices && case.proxies().all(|it| matches!(it.workload, Workload::Wrk)) => {
+            Core::Load.run(|| run_in_time_slices(harness, case, run_length))
+        }
         _ => Core::Load.run(|| run_interleaved(harness, case, run_length)),
     }
 }
@@ -73,22 +84,47 @@ fn run_interleaved(
     case: &Case,
     run_length: RunLength,
 ) -> Result<Vec<Vec<Sample>>, Failure> {
-    let with_label =
-        |under_test: &ProxyUnderTest, failure| Failure::Other(format!("{}: {failure}", under_test.label));
     let mut entries = Vec::new();
     for under_test in case.proxies() {
         let ready = workload::prepare(harness, under_test, run_length)
-            .map_err(|failure| with_label(under_test, failure))?;
+            .map_err(|failure| with_label(under_test, &failure))?;
         entries.push((under_test, ready, Vec::new()));
     }
     let slowest = entries.iter().map(|(_, ready, _)| ready.saturation).fold(f64::INFINITY, f64::min);
-    let rounds = case.proxies().map(|under_test| run_length.runs(case, under_test)).max().unwrap_or_default();
-    for round in 0..rounds {
+    for round in 0..run_length.rounds(case) {
         for (under_test, ready, samples) in
             entries.iter_mut().filter(|(under_test, ..)| round < run_length.runs(case, under_test))
         {
-            samples.push((ready.run_once)(slowest).map_err(|failure| with_label(under_test, failure))?);
+            samples.push((ready.run_once)(slowest).map_err(|failure| with_label(under_test, &failure))?);
         }
     }
     Ok(entries.into_iter().map(|(.., samples)| samples).collect())
+}
+
+/// Like [`run_interleaved`], but the proxies also alternate within each round.
+fn run_in_time_slices(
+    harness: &Harness,
+    case: &Case,
+    run_length: RunLength,
+) -> Result<Vec<Vec<Sample>>, Failure> {
+    let mut entries = Vec::new();
+    for under_test in case.proxies() {
+        let testbed =
+            Testbed::warm(harness, under_test).map_err(|failure| with_label(under_test, &failure))?;
+        entries.push((under_test, testbed, Vec::new()));
+    }
+    for round in 0..run_length.rounds(case) {
+        let due: Vec<_> =
+            entries.iter_mut().filter(|(under_test, ..)| round < run_length.runs(case, under_test)).collect();
+        let testbeds: Vec<&Testbed<'_>> = due.iter().map(|(_, testbed, _)| testbed).collect();
+        let results = workload::run_wrk_round(&testbeds, run_length.time())?;
+        for ((under_test, _, samples), result) in due.into_iter().zip(results) {
+            samples.push(result.map_err(|failure| with_label(under_test, &failure))?);
+        }
+    }
+    Ok(entries.into_iter().map(|(.., samples)| samples).collect())
+}
+
+fn with_label(under_test: &ProxyUnderTest, failure: &Failure) -> Failure {
+    Failure::Other(format!("{}: {failure}", under_test.label))
 }

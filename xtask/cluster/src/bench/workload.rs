@@ -12,6 +12,7 @@ mod rest;
 mod scrape;
 mod tenants;
 mod testbed;
+mod time_slices;
 mod transfer;
 mod udp;
 mod wrk;
@@ -22,6 +23,8 @@ pub(super) use client::Connections;
 pub(super) use datagrams::UdpPattern;
 pub(super) use destination::Destination;
 pub(super) use tenants::Tenant;
+pub(super) use testbed::Testbed;
+pub(super) use wrk::run_round as run_wrk_round;
 
 use xtask::process::Failure;
 
@@ -29,7 +32,6 @@ use super::case::ProxyUnderTest;
 use super::harness::Harness;
 use super::metric::{Metric, Sample};
 use super::runner::RunLength;
-use testbed::Testbed;
 
 #[derive(Clone, Copy)]
 pub(super) enum Workload {

@@ -19,7 +19,7 @@ use crate::measure::{self, CpuSnapshot};
 /// Enough to fill pools and caches. None of the proxies has a JIT.
 pub(super) const WARM_UP: Duration = Duration::from_millis(300);
 
-pub(super) struct Testbed<'a> {
+pub(in crate::bench) struct Testbed<'a> {
     pub(super) harness: &'a Harness,
     pub(super) site: &'a Site,
     pub(super) proxy: Server,
@@ -65,7 +65,10 @@ impl<'a> Testbed<'a> {
     }
 
     /// Starts both, and warms them up with the client that compares every byte.
-    pub(super) fn warm(harness: &'a Harness, under_test: &'a ProxyUnderTest) -> Result<Testbed<'a>, Failure> {
+    pub(in crate::bench) fn warm(
+        harness: &'a Harness,
+        under_test: &'a ProxyUnderTest,
+    ) -> Result<Testbed<'a>, Failure> {
         let mut testbed = Testbed::start(harness, under_test)?;
         let connections = if let Workload::Client(connections) = under_test.workload {
             connections
@@ -110,12 +113,16 @@ impl<'a> Testbed<'a> {
         process::output(self.harness.log_command(command))
     }
 
-    /// Like [`cost`], until the access log is written. Adds the startup time for sites with ListenerSets.
+    /// Runs `work`, and returns [its cost](Self::cost_since).
     pub(super) fn cost(&self, work: impl FnOnce() -> Result<Work, Failure>) -> Result<Sample, Failure> {
-        let mut sample = cost(&[self.proxy.pid()], || {
-            let work = work()?;
-            self.check_log(work.count).map(|()| work)
-        })?;
+        let before = CpuSnapshot::of(self.proxy.pid());
+        self.cost_since(before, work()?)
+    }
+
+    /// Like [`cost`], until the access log is written. Adds the startup time for sites with ListenerSets.
+    pub(super) fn cost_since(&self, before: CpuSnapshot, work: Work) -> Result<Sample, Failure> {
+        self.check_log(work.count)?;
+        let mut sample = cost_since(&[self.proxy.pid()], &[before], work)?;
         if matches!(self.site.routes, Routes::ListenerSets(_)) {
             sample.insert(Metric::Start, self.proxy.start.as_secs_f64());
         }
@@ -126,9 +133,13 @@ impl<'a> Testbed<'a> {
 /// Runs `work` and returns its cost per unit in the proxy's processes.
 pub(super) fn cost(pids: &[u32], work: impl FnOnce() -> Result<Work, Failure>) -> Result<Sample, Failure> {
     let before: Vec<CpuSnapshot> = pids.iter().copied().map(CpuSnapshot::of).collect();
-    let Work { count, seconds, mut figures } = work()?;
+    cost_since(pids, &before, work()?)
+}
+
+fn cost_since(pids: &[u32], before: &[CpuSnapshot], work: Work) -> Result<Sample, Failure> {
+    let Work { count, seconds, mut figures } = work;
     let (mut total, mut user) = (0.0, 0.0);
-    for (&pid, before) in pids.iter().zip(&before) {
+    for (&pid, before) in pids.iter().zip(before) {
         let used = CpuSnapshot::of(pid).since(before);
         total += used.total.as_secs_f64();
         user += used.total.as_secs_f64() * used.user_share;

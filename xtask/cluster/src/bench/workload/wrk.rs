@@ -7,15 +7,45 @@ use std::time::Duration;
 use xtask::process::Failure;
 
 use super::testbed::{Testbed, Work};
+use super::time_slices::{self, Generator};
 use crate::bench::harness::{Core, source};
 use crate::bench::metric::Sample;
+use crate::measure::CpuSnapshot;
 
 const CONNECTIONS: u64 = 64;
 
 pub(super) fn run_once(testbed: &Testbed<'_>, time: Duration) -> Result<Sample, Failure> {
+    let mut command = command_for(testbed, time);
+    testbed.cost(|| checked_work(&testbed.output(&mut command)?, testbed.response_size))
+}
+
+/// One run of each testbed, in [time slices](time_slices). The outer error concerns them all.
+pub(in crate::bench) fn run_round(
+    testbeds: &[&Testbed<'_>],
+    time: Duration,
+) -> Result<Vec<Result<Sample, Failure>>, Failure> {
+    let before: Vec<_> = testbeds.iter().map(|testbed| CpuSnapshot::of(testbed.proxy.pid())).collect();
+    // wrk's own clock includes the slices of the others. It is interrupted long before this.
+    let at_most = time * testbeds.len() as u32 * 2 + Duration::from_secs(60);
+    let start = |testbed: &&Testbed<'_>| {
+        Generator::start(testbed.harness.log_command(&mut command_for(testbed, at_most)))
+    };
+    let mut generators = testbeds.iter().map(start).collect::<Result<Vec<_>, _>>()?;
+    time_slices::rotate(&mut generators, time)?;
+    // All finish before any log is awaited, or the requests of the others would time out.
+    let outputs = generators.into_iter().map(Generator::finish).collect::<Result<Vec<_>, _>>()?;
+    let samples =
+        testbeds.iter().zip(before).zip(outputs).map(|((testbed, before), (printed, running_time))| {
+            let work = checked_work(&printed, testbed.response_size)?;
+            testbed.cost_since(before, Work { seconds: running_time.as_secs_f64(), ..work })
+        });
+    Ok(samples.collect())
+}
+
+fn command_for(testbed: &Testbed<'_>, time: Duration) -> Command {
     let mut command = command(&testbed.url(), &testbed.requests, testbed.site.upload, time);
     command.args(testbed.headers());
-    testbed.cost(|| checked_work(&testbed.output(&mut command)?, testbed.response_size))
+    command
 }
 
 /// `requests` is the file that lists them, and `upload` the size of their bodies.
