@@ -106,6 +106,11 @@ pub(crate) trait Downstream {
     /// Ready when everything has been handed to the transport.
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>>;
 
+    /// Whether [`poll_flush`](Downstream::poll_flush) would make a small write of its own, which is worth batching.
+    fn has_small_write(&self) -> bool {
+        false
+    }
+
     /// Whether the response head was sent, so that no other response is possible.
     fn response_started(&self) -> bool;
 

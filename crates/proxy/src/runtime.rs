@@ -12,6 +12,7 @@ use portcullis_model::BindAddress;
 use tokio::runtime::LocalOptions;
 use tokio::sync::{mpsc, watch};
 
+use crate::batching;
 use crate::l4::udp;
 use crate::listen::acceptor::Acceptor;
 use crate::listen::{AcceptedConnection, OpenPort};
@@ -59,7 +60,9 @@ pub(crate) struct WorkerHandle {
 impl WorkerHandle {
     pub(crate) fn start(index: usize, shared: &Arc<ProxyState>) -> io::Result<WorkerHandle> {
         let runtime = || {
-            tokio::runtime::Builder::new_current_thread().enable_all().build_local(LocalOptions::default())
+            let mut builder = tokio::runtime::Builder::new_current_thread();
+            builder.event_interval(batching::EVENT_INTERVAL).on_thread_park(batching::on_idle);
+            builder.enable_all().build_local(LocalOptions::default())
         };
         let (commands, received) = mpsc::unbounded_channel();
         let inbox = commands.downgrade(); // weak, so that it does not keep the worker running

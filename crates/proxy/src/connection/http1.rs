@@ -17,6 +17,7 @@ use self::downstream::Http1;
 use self::head::{HeadWait, Next};
 use super::rejection::Rejection;
 use super::{Connection, http2, linger};
+use crate::batching;
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Stage};
 use crate::exchange::{ConnectionContext, Downstream, ExchangeOutcome, run};
@@ -97,6 +98,8 @@ async fn serve_requests(
             Next::End => return None,
         };
         let mut record = Record::new(connection.client.address, scratch.request.version());
+        http1.input.release(); // or each request of a batch would hold a read buffer
+        batching::next_step().await;
         http1.start(&scratch.request);
         let is_last = !scratch.request.keep_alive() && scratch.request.framing() == Framing::None;
         let ended = exchange(connection, &mut http1, &mut scratch, &mut record).await;

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use portcullis_filters::RouterStep;
 use portcullis_http1::RequestHead;
+use portcullis_model::UpstreamProtocol;
 use portcullis_telemetry::RequestCapture;
 
 use super::attempts::{Attempts, Next};
@@ -20,6 +21,7 @@ use super::endpoint::{Endpoint, Http1, Http2};
 use super::operators::modify_request;
 use super::relay::{Relay, RelayOutcome};
 use super::{ConnectionContext, Downstream, Exchange, ExchangeOutcome, RequestError};
+use crate::batching;
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
@@ -135,13 +137,20 @@ impl<D: Downstream> Exchange<'_, D> {
             }
         }
         let deadlines = attempts.deadlines();
+        if let Some(policy) = attempts.picker.policy() {
+            policy.start_attempt(&target);
+        }
+        // After the request counts as active, or a whole batch would select one endpoint. Before a pooled connection is
+        // checked, so that the write follows at once.
+        if waits_for_batch(self.ctx, &target) {
+            batching::next_step().await;
+        }
         let reused = if attempts.bypass_pool || self.filters.terminates_connect {
             None
         } else {
             reuse(self.ctx, &target, attempts.requirement)
         };
-        if let Some(policy) = attempts.picker.policy() {
-            policy.start_attempt(&target);
+        if attempts.picker.policy().is_some() {
             self.ctx.worker.preconnect(&attempts.picker, &target, attempts.requirement);
         }
         let connected = match reused {
@@ -162,6 +171,12 @@ impl<D: Downstream> Exchange<'_, D> {
         let ended = attempt.run(self, connected).await;
         ended.inspect_err(|error| attempt.target.target.health.note_failure(error))
     }
+}
+
+/// An HTTP/2 backend's connection batches its writes itself. A pinned connection must be taken before another stream of
+/// the client selects it.
+fn waits_for_batch(ctx: &ConnectionContext<'_>, endpoint: &LocalTarget) -> bool {
+    endpoint.target.protocol == UpstreamProtocol::Http1 && !ctx.client.pinned.is_used()
 }
 
 /// An open connection: the client's pinned one, or else one from the pool.

@@ -18,6 +18,7 @@ use super::deadlines::{Deadlines, IdleTimeout};
 use super::endpoint::{BodyProgress, Endpoint};
 use super::response::{BodyWriter, HeadOptions};
 use super::{Downstream, Exchange, retry_triggers, websocket};
+use crate::batching;
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
@@ -86,6 +87,8 @@ enum WaitingFor {
     Endpoint,
     /// The endpoint to respond, or a filter to finish.
     Response,
+    /// The other requests of [its batch](batching). The task is already woken.
+    Batch,
 }
 
 impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
@@ -150,6 +153,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         };
         let receiving = match self.poll_response(cx) {
             Ok(None) => return Poll::Ready(Ok(())),
+            Ok(Some(WaitingFor::Batch)) => return Poll::Pending,
             Ok(Some(waiting)) => waiting,
             Err(error) => return Poll::Ready(Err(error)),
         };
@@ -258,6 +262,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             // Flush what is buffered before waiting for more.
             match waiting {
                 None => {}
+                Some(WaitingFor::Batch) => return Ok(waiting),
                 Some(_) if self.exchange.down.poll_flush(cx)?.is_pending() => {
                     return Ok(Some(WaitingFor::Client));
                 }
@@ -354,7 +359,13 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         };
         match self.endpoint.poll_body(cx, scratch, capacity, *down)? {
             Poll::Ready(BodyProgress::Data(len)) => record.sent += len as u64,
-            Poll::Ready(BodyProgress::End) => self.state = State::Flush,
+            Poll::Ready(BodyProgress::End) => {
+                self.state = State::Flush;
+                // An error in the rest of the request must not overtake a complete response.
+                if self.request_sent && down.has_small_write() && batching::requeue(cx) {
+                    return Ok(Some(WaitingFor::Batch));
+                }
+            }
             Poll::Pending => return Ok(Some(WaitingFor::Response)),
         }
         Ok(None)

@@ -22,6 +22,9 @@ use crate::worker::Worker;
 /// Backpressure: by default no more is read from the endpoint while this many bytes wait for the client.
 const HIGH_WATER: usize = 64 * 1024;
 
+/// A batch of larger writes would push their data out of the processor's cache.
+const SMALL_WRITE_BYTES: usize = 8 * 1024;
+
 /// A connection and the state of its current exchange.
 pub(super) struct Http1 {
     worker: Rc<Worker>,
@@ -286,6 +289,10 @@ impl Downstream for Http1 {
         self.out.release();
         self.ended = self.complete;
         Poll::Ready(Ok(()))
+    }
+
+    fn has_small_write(&self) -> bool {
+        (1..=SMALL_WRITE_BYTES).contains(&self.out.pending())
     }
 
     fn response_started(&self) -> bool {
