@@ -25,10 +25,11 @@ use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::tasks::Tasks;
 use crate::timer::Timer;
-use crate::window::WindowBudget;
+use crate::window::{UNMEASURED_BYTES, WindowBudget};
 
-/// The bytes of a response that are not measured: what Linux buffers for a client that does not read (`tcp_wmem`).
-const UNMEASURED_RESPONSE_BYTES: u64 = 4 << 20;
+/// The bytes of a response that are not measured, because a client that does not read takes them too: the largest
+/// send buffer of Linux (`tcp_wmem`), then the client's receive buffer and the proxy's own.
+const UNMEASURED_RESPONSE_BYTES: u64 = (4 << 20) + UNMEASURED_BYTES;
 
 /// The settings of upstream HTTP/2 connections.
 #[derive(Clone, Copy, Debug)]
