@@ -9,6 +9,8 @@ use std::sync::Mutex;
 const FIRST_PORT: u16 = 20_100;
 const BLOCKS: u16 = 200;
 const BLOCK_SIZE: u16 = 20;
+/// Between those blocks and the ephemeral ports.
+const OFFSET_PORTS: Range<u16> = FIRST_PORT + BLOCKS * BLOCK_SIZE..32_768;
 
 /// The blocks of ports that this process has reserved.
 struct Reservations {
@@ -53,11 +55,15 @@ fn ephemeral_port() -> u16 {
     socket.local_addr().expect("a bound socket has an address").port()
 }
 
-/// An offset at which all of these ports are free now. They are not reserved.
+/// An offset at which all of these ports are free now. They are not reserved, but if they fit, they lie below the
+/// ephemeral ports, one of which any `connect` may take.
 #[must_use]
 pub fn free_offset(ports: &[u16]) -> u16 {
+    let highest = ports.iter().copied().max().unwrap_or_default();
+    let room = (OFFSET_PORTS.end - OFFSET_PORTS.start).saturating_sub(highest);
+    let choices = if room < 100 { 10_000 } else { room };
     (0..200)
-        .map(|_| ephemeral_port() / 2 + 8_000)
+        .map(|_| OFFSET_PORTS.start + ephemeral_port() % choices)
         .find(|offset| ports.iter().all(|port| port.checked_add(*offset).is_some_and(is_free)))
         .expect("some offset is free")
 }
@@ -71,5 +77,12 @@ mod tests {
         let port = free();
         assert!(lock(port - (port - FIRST_PORT) % BLOCK_SIZE).is_none());
         assert!((0..3 * BLOCK_SIZE).all(|_| free() != port));
+    }
+
+    #[test]
+    fn an_offset_avoids_reserved_and_ephemeral_ports() {
+        let offsets = (0..50).map(|_| free_offset(&[80, 8443]));
+        let mut ports = offsets.flat_map(|offset| [80 + offset, 8443 + offset]);
+        assert_eq!(ports.find(|port| !(24_100..32_768).contains(port)), None);
     }
 }

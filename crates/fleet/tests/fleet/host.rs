@@ -37,7 +37,7 @@ fn fixture() -> Fixture {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("discovery.sock");
     let (server, _) = Server::new();
-    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = portcullis_testkit::ports::free();
     server.publish(Audience::Everyone, Arc::new(echo(port)));
     let listener = UnixListener::bind(&socket).unwrap();
     tokio::spawn(async move { server.serve_unix(listener).await });

@@ -104,6 +104,6 @@ fn no_descriptor_or_namespace_outlives_the_pods() {
 
     drop(pods);
     assert_eq!([(); 5].map(|()| proxy.next_event().1), [const { Event::Removed }; 5]);
-    assert_eq!(agent.descriptors(), before);
+    eventually(|| agent.descriptors() == before); // it closes its copy of a socket after sending it
     eventually(|| node.pod_interfaces() == 1);
 }

@@ -40,15 +40,17 @@ fn every_connection_during_an_upgrade_is_redirected() {
     let Some(node) = Node::start() else { return };
     let (pod, old_agent) = (node.pod(), node.agent("old"));
     let old = Proxy::serving(&node, "old", &pod, &[WEB]);
-    let is_done = AtomicBool::new(false);
+    let (has_connected, is_done) = (AtomicBool::new(false), AtomicBool::new(false));
     let connect = || {
         let pace = (0..900).inspect(|_| std::thread::sleep(Duration::from_millis(2)));
         pace.take_while(|_| !is_done.load(Ordering::SeqCst))
             .map(|_| TcpStream::connect(WEB).unwrap())
+            .inspect(|_| has_connected.store(true, Ordering::SeqCst))
             .collect()
     };
     let (_new_agent, new, clients): (_, _, Vec<TcpStream>) = std::thread::scope(|scope| {
         let clients = scope.spawn(|| pod.network.enter(connect));
+        eventually(|| has_connected.load(Ordering::SeqCst));
         let new_agent = node.agent("new");
         let new = Proxy::serving(&node, "new", &pod, &[WEB, WEB6]);
         eventually(|| pod.ruleset().contains("fd96::1"));

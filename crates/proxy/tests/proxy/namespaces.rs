@@ -143,7 +143,10 @@ fn the_scripts_of_a_namespace_share_its_memory() {
         ("/noisy/second", keeping("noisy/second/0", 20_000)),
         ("/quiet", keeping("quiet/small/0", 5_000)),
     ];
-    let running = TestProxy::with_limits(&gateway(rules, &web), |limits| limits.lua_bytes = Bytes(30 << 20));
+    let running = TestProxy::with_limits(&gateway(rules, &web), |limits| {
+        limits.lua_bytes = Bytes(30 << 20);
+        limits.lua_time = TEST_TIMEOUT; // so that only memory can fail a script
+    });
     let statuses =
         ["/noisy/large", "/noisy/second", "/quiet"].map(|path| running.send(&get(path, "")).status);
     assert_eq!(statuses, [200, 500, 200]);

@@ -11,9 +11,10 @@ use envoy_types::pb::envoy::config::core::v3::TransportSocket;
 use envoy_types::pb::envoy::config::listener::v3::Listener;
 use envoy_types::pb::envoy::config::route::v3::RouteConfiguration;
 use portcullis_ads::{Event, NackReason, ResourceType};
+use portcullis_testkit::ports;
 
 use crate::fixture::{self, Backend, Fixture};
-use crate::resources::{SnapshotBuilder, cluster, endpoints, free_port, listener, routes};
+use crate::resources::{SnapshotBuilder, cluster, endpoints, listener, routes};
 
 /// The type, name, reason and error message of each rejection.
 fn rejected(events: &[Event]) -> Vec<(ResourceType, String, NackReason, String)> {
@@ -30,7 +31,7 @@ fn rejected(events: &[Event]) -> Vec<(ResourceType, String, NackReason, String)>
 #[tokio::test]
 async fn an_invalid_listener_is_rejected_alone() {
     let backend = Backend::start("one").await;
-    let ports: Vec<u16> = std::iter::repeat_with(free_port).take(6).collect();
+    let ports: Vec<u16> = std::iter::repeat_with(ports::free).take(6).collect();
     let Some(mut fixture) = Fixture::start().await else { return };
     let mut snapshot =
         SnapshotBuilder::default().routes("routes", "app").cluster("app").endpoints("app", &[backend.port]);
@@ -60,7 +61,7 @@ async fn a_port_in_use_is_reported_and_retried() {
     let backend = Backend::start("one").await;
     let holder = TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = holder.local_addr().unwrap().port();
-    let free = free_port();
+    let free = ports::free();
     let Some(mut fixture) = Fixture::start().await else { return };
     let snapshot =
         SnapshotBuilder::default().routes("routes", "app").cluster("app").endpoints("app", &[backend.port]);
@@ -92,7 +93,7 @@ async fn a_port_in_use_is_reported_and_retried() {
 #[tokio::test]
 async fn a_nack_without_names_is_bisected() {
     let backend = Backend::start("one").await;
-    let port = free_port();
+    let port = ports::free();
     let Some(mut fixture) = Fixture::start().await else { return };
     let names: Vec<String> = (0..9).map(|n| format!("app{n}")).collect();
     let mut snapshot = SnapshotBuilder::default().listener("web", port, "routes").routes("routes", "app4");
@@ -126,7 +127,7 @@ async fn a_nack_without_names_is_bisected() {
 /// Envoy would keep the previous cluster, and send plaintext to a backend that requires TLS.
 #[tokio::test]
 async fn a_rejected_cluster_that_adds_tls_is_removed() {
-    let (backend, port) = (Backend::start("one").await, free_port());
+    let (backend, port) = (Backend::start("one").await, ports::free());
     let Some(mut fixture) = Fixture::start().await else { return };
     let snapshot = SnapshotBuilder::default().listener("web", port, "routes").routes("routes", "app");
     let snapshot = snapshot.cluster("app").endpoints("app", &[backend.port]);
@@ -145,7 +146,7 @@ async fn a_rejected_cluster_that_adds_tls_is_removed() {
 #[tokio::test]
 async fn invalid_routes_and_endpoints_keep_their_last_good_version() {
     let backend = Backend::start("one").await;
-    let ports = [free_port(), free_port()];
+    let ports = [ports::free(), ports::free()];
     let Some(mut fixture) = Fixture::start().await else { return };
     let mut snapshot = SnapshotBuilder::default().cluster("app").endpoints("app", &[backend.port]);
     for (port, name) in ports.iter().zip(["a", "b"]) {

@@ -1,7 +1,6 @@
 //! Snapshots of a few small resources.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::sync::Arc;
 
 use envoy_types::pb::envoy::config::cluster::v3::Cluster;
@@ -73,11 +72,6 @@ impl SnapshotBuilder {
     pub(crate) fn endpoints(self, name: &str, ports: &[u16]) -> SnapshotBuilder {
         self.put(ResourceType::Endpoints, name, &endpoints(name, ports))
     }
-}
-
-/// A loopback port that is free now.
-pub(crate) fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
 /// An HTTP listener that gets its routes from RDS.

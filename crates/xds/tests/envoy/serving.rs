@@ -5,11 +5,12 @@
 use std::time::{Duration, Instant};
 
 use portcullis_ads::{Audience, Event, ResourceType};
+use portcullis_testkit::ports;
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 
 use crate::fixture::{self, Backend, Fixture};
-use crate::resources::{SnapshotBuilder, cluster, free_port, health_checked};
+use crate::resources::{SnapshotBuilder, cluster, health_checked};
 
 /// Envoy's initial fetch timeout. A cluster that warms sooner did not wait for it.
 const INITIAL_FETCH: Duration = Duration::from_secs(15);
@@ -18,7 +19,7 @@ const INITIAL_FETCH: Duration = Duration::from_secs(15);
 #[tokio::test]
 async fn a_snapshot_is_served() {
     let backend = Backend::start("one").await;
-    let port = free_port();
+    let port = ports::free();
     let Some(mut fixture) = Fixture::start().await else { return };
     let snapshot =
         SnapshotBuilder::default().listener("web", port, "routes").routes("routes", "app").cluster("app");
@@ -31,7 +32,7 @@ async fn a_snapshot_is_served() {
 #[tokio::test]
 async fn an_endpoint_change_takes_effect_within_50_ms() {
     let backends = [Backend::start("one").await, Backend::start("two").await];
-    let port = free_port();
+    let port = ports::free();
     let Some(mut fixture) = Fixture::start().await else { return };
     let snapshot =
         SnapshotBuilder::default().listener("web", port, "routes").routes("routes", "app").cluster("app");
@@ -49,7 +50,7 @@ async fn an_endpoint_change_takes_effect_within_50_ms() {
 #[tokio::test]
 async fn clusters_with_known_endpoints_are_warm_at_once() {
     let backend = Backend::start("one").await;
-    let port = free_port();
+    let port = ports::free();
     let Some(mut fixture) = Fixture::start().await else { return };
     let snapshot =
         SnapshotBuilder::default().listener("web", port, "routes").routes("routes", "app").cluster("app");
@@ -73,7 +74,7 @@ async fn clusters_with_known_endpoints_are_warm_at_once() {
 #[tokio::test]
 async fn no_request_fails_while_routes_move_to_new_clusters() {
     let backend = Backend::start("one").await;
-    let port = free_port();
+    let port = ports::free();
     let Some(mut fixture) = Fixture::start().await else { return };
     let snapshot_for = |name: &str| {
         let snapshot =
@@ -106,7 +107,7 @@ async fn no_request_fails_while_routes_move_to_new_clusters() {
 async fn a_warming_cluster_blocks_no_other_update() {
     let backends = [Backend::start("one").await, Backend::start("two").await];
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let port = free_port();
+    let port = ports::free();
     let Some(mut fixture) = Fixture::start().await else { return };
     let snapshot =
         SnapshotBuilder::default().listener("web", port, "routes").routes("routes", "app").cluster("app");
@@ -138,7 +139,7 @@ async fn wait_for_body(port: u16, awaited: &str) {
 #[tokio::test]
 async fn an_envoy_outlives_its_server() {
     let backends = [Backend::start("one").await, Backend::start("two").await];
-    let port = free_port();
+    let port = ports::free();
     let Some(mut fixture) = Fixture::start().await else { return };
     let snapshot =
         SnapshotBuilder::default().listener("web", port, "routes").routes("routes", "app").cluster("app");
@@ -163,7 +164,7 @@ async fn an_envoy_outlives_its_server() {
 /// A node without a snapshot waits.
 #[tokio::test]
 async fn a_node_gets_only_its_own_snapshot() {
-    let port = free_port();
+    let port = ports::free();
     let Some(mut fixture) = Fixture::start().await else { return };
     fixture.server.publish(Audience::Node("other".into()), std::sync::Arc::default());
     match fixture.event().await {

@@ -1,9 +1,10 @@
 //! Hot restart with HTTP/3: connections stay in the process that accepted them, and their datagrams are forwarded
 //! there.
 
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, UdpSocket};
 
 use portcullis_proxy::{InheritedFds, Proxy, ProxyOptions};
+use portcullis_testkit::ports;
 use quinn::ConnectionError;
 
 use super::{connect, gateway};
@@ -14,20 +15,6 @@ use crate::support::{Backend, Gateway, Rules, TestProxy};
 
 /// RFC 9114 §8.1.
 const NO_ERROR: u64 = 0x100;
-
-/// A socket on a loopback port that is free for both TCP and UDP.
-fn free_socket() -> (UdpSocket, u16) {
-    let free = std::iter::repeat_with(|| {
-        let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let port = socket.local_addr().unwrap().port();
-        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok().then_some((socket, port))
-    });
-    free.flatten().next().unwrap()
-}
-
-fn free_port() -> u16 {
-    free_socket().1
-}
 
 /// Options that make successive processes listen on the same port.
 fn options_at(port: u16, workers: usize) -> ProxyOptions {
@@ -49,7 +36,7 @@ const ONE_CONNECTION: &str = "portcullis_connections_total 1\n";
 fn a_connection_stays_in_the_process_that_accepted_it() {
     let (backend, release) = Backend::late();
     let ca = Ca::new();
-    let (gateway, port) = (gateway(&ca, &backend), free_port());
+    let (gateway, port) = (gateway(&ca, &backend), ports::free());
     let first = TestProxy::with_options(&gateway, options_at(port, 2));
     let client = connect(&first, &ca);
     std::thread::scope(|scope| {
@@ -90,7 +77,7 @@ fn a_client_can_migrate_while_the_old_process_drains() {
         }
     });
     let ca = Ca::new();
-    let (gateway, port) = (gateway(&ca, &backend), free_port());
+    let (gateway, port) = (gateway(&ca, &backend), ports::free());
     let old = TestProxy::with_options(&gateway, options_at(port, 3));
     let client = connect(&old, &ca);
     let new = old.hand_over_to(&gateway, options_at(port, 2));
@@ -109,7 +96,7 @@ fn a_client_can_migrate_while_the_old_process_drains() {
 #[test]
 fn a_handshake_completes_in_the_process_that_started_it() {
     let (backend, ca) = (Backend::named("web"), Ca::new());
-    let (gateway, port) = (gateway(&ca, &backend), free_port());
+    let (gateway, port) = (gateway(&ca, &backend), ports::free());
     let old = TestProxy::with_options(&gateway, options_at(port, 2));
     let udp_relay = UdpRelay::to(old.quic(), 1);
     let config = ca.client(&["h3"]);
@@ -135,7 +122,7 @@ fn a_handshake_completes_in_the_process_that_started_it() {
 fn a_retry_token_is_valid_in_the_next_process() {
     for old_is_alive in [true, false] {
         let (backend, ca) = (Backend::named("web"), Ca::new());
-        let (gateway, port) = (gateway(&ca, &backend), free_port());
+        let (gateway, port) = (gateway(&ca, &backend), ports::free());
         let options = || {
             let mut options = options_at(port, 2);
             options.limits.quic_handshakes = 0;
@@ -165,7 +152,7 @@ fn a_retry_token_is_valid_in_the_next_process() {
 #[test]
 fn connections_of_a_process_that_has_died_are_reset() {
     let (backend, ca) = (Backend::named("web"), Ca::new());
-    let (gateway, port) = (gateway(&ca, &backend), free_port());
+    let (gateway, port) = (gateway(&ca, &backend), ports::free());
     let old = TestProxy::with_options(&gateway, options_at(port, 2));
     let client = connect(&old, &ca);
     assert_eq!(client.get("a.test", "/").status, 200);
@@ -182,7 +169,7 @@ fn connections_of_a_process_that_has_died_are_reset() {
 #[test]
 fn a_port_that_the_successor_does_not_serve_is_left_to_the_old_process() {
     let (backend, ca) = (Backend::named("web"), Ca::new());
-    let port = free_port();
+    let port = ports::free();
     let old = TestProxy::with_options(&gateway(&ca, &backend), options_at(port, 2));
     let client = connect(&old, &ca);
     let over_tcp = Gateway::new()
@@ -204,7 +191,8 @@ fn one_socket_serves_all_workers() {
     let gateway = Gateway::new()
         .listener("a.test", http3(ca.https(&["a.test"])), Rules::new().to("/", "web"))
         .backend("web", &[backend.address]);
-    let (given, port) = free_socket();
+    let port = ports::free();
+    let given = UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).unwrap();
     let inherited = InheritedFds::new([given.into()]).unwrap();
     let (proxy, reports) = Proxy::start(options_at(port, 3), inherited).unwrap();
     let mut running = TestProxy { proxy, reports, bound: Vec::new() };

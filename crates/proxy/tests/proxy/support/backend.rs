@@ -163,8 +163,7 @@ impl Backend {
 
 /// An address that refuses connections.
 pub(crate) fn closed_port() -> SocketAddr {
-    let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
-    listener.local_addr().unwrap()
+    SocketAddr::from(([127, 0, 0, 1], portcullis_testkit::ports::free()))
 }
 
 /// An address where connects hang while the sockets live, because its accept queue is full.
