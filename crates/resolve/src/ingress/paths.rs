@@ -100,6 +100,16 @@ impl Location {
         Location::new(matched, path.len(), PathSource::Path(Reverse(Arc::clone(path))))
     }
 
+    /// Ranks an expression that matches whatever follows the first slash, such as `/(.*)`, as the path `/`.
+    pub(super) fn with_catch_all_as_root(self) -> Location {
+        let is_catch_all = matches!(self.path, PathMatch::Regex(_))
+            && ["/0", "/~"].iter().all(|path| self.path.matches(path));
+        if !is_catch_all {
+            return self;
+        }
+        Location::new(self.path, 0, PathSource::Path(Reverse("/".into())))
+    }
+
     /// For `/a/`, the path `/a`, which nginx redirects unless it has a location of its own.
     pub(super) fn without_slash(path: &str) -> Option<Location> {
         let path = encoded(path.strip_suffix('/').filter(|rest| !rest.is_empty())?).ok()?;

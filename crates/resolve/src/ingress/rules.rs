@@ -140,13 +140,16 @@ impl<'b> HostBuilder<'b, '_> {
     fn add_path(&mut self, indexes: (usize, usize), path: &IngressPath) {
         let field = || path_field(indexes).field("path");
         let is_regex = self.settings.is_regex || self.host.shared.is_regex;
+        // With nothing to protect, it must neither take nor close the paths of the host's namespace.
+        let gives_way =
+            !self.host.is_owned && !self.settings.has_access_control() && self.forward_auth.is_none();
         let location = match Location::of(path, is_regex) {
+            Ok(location) if gives_way => location.with_catch_all_as_root(),
             Ok(location) => location,
             Err(error) => {
                 self.reader.validator.invalid::<()>(&field(), &error);
                 let mut widened = Location::widened(&path.path);
-                if !self.host.is_owned && !self.settings.has_access_control() && self.forward_auth.is_none() {
-                    // It has nothing to protect, and must not close the paths of the host's namespace.
+                if gives_way {
                     widened.rank = Location::root(PathSource::Implied).rank;
                 }
                 return self.rules.push(HostRule::new(widened, closed(error.to_string().into())));

@@ -162,6 +162,24 @@ fn another_namespace_neither_takes_an_alias_nor_closes_a_host_by_a_path() {
 }
 
 #[test]
+fn a_catch_all_expression_of_another_namespace_counts_as_the_root_path() {
+    let regex = [("use-regex", "true")];
+    let objects = [
+        ingress("a", &BASIC_AUTH, &["Prefix a.test/ app"]),
+        ingress("b", &[], &["Prefix b.test/b app"]),
+        ingress("tenant/c", &regex, &["Prefix a.test/.+ other", "Prefix b.test/(.*)(.*) other"]),
+        ingress("tenant/d", &regex, &["Prefix a.test/(api|v1)/.* other"]),
+    ];
+    let Some(engines) = start(&[], &objects) else { return };
+    engines.check(&[
+        get("the older root path wins", "a.test/secret").status(401),
+        get("a longer path wins", "b.test/b").backend("app"),
+        get("it gets the rest", "b.test/x").backend("other"),
+        get("other expressions still merge", "a.test/v1/x").backend("other"),
+    ]);
+}
+
+#[test]
 fn an_expression_that_would_miss_encoded_characters_is_an_error() {
     let objects = [
         ingress("a", &[("use-regex", "true")], &["Prefix a.test/ app"]),
