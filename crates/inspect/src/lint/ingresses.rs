@@ -1,47 +1,69 @@
-//! Protected paths of Ingresses whose requests an unprotected rule takes, as when a conversion forgets an annotation.
+//! Paths of Ingresses whose requests another rule takes: a repeated path, or a protected one that loses to an
+//! unprotected rule, as when a conversion forgets an annotation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
-use portcullis_model::{Action, HostPattern, PathMatch, PathSource, Port, Route};
+use portcullis_model::{Action, HostPattern, Listener, PathMatch, PathSource, Port, Route};
 use portcullis_routing::{Ordered, in_order};
 
-use super::rules::INGRESS_PATH_TAKEN;
+use super::rules::{INGRESS_PATH_TAKEN, SHADOWED};
 
 pub(super) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
-    let mut found = BTreeSet::new();
+    let (mut opened, mut repeated) = (BTreeSet::new(), BTreeSet::new());
     for listener in ports.iter().flat_map(|port| &port.listeners) {
-        let hosts = listener.routes.iter().filter_map(|route| route.key().1);
-        let mut by_host: BTreeMap<&HostPattern, Vec<&Arc<Route>>> =
-            hosts.map(|host| (host, Vec::new())).collect();
-        for route in &listener.routes {
-            route
-                .hostnames
-                .iter()
-                .for_each(|host| by_host.get_mut(host).into_iter().for_each(|routes| routes.push(route)));
-        }
-        for (host, routes) in by_host {
+        for (host, routes) in routes_by_host(listener) {
             let mut unprotected: Vec<Ordered<'_>> = Vec::new();
+            let mut by_path: BTreeMap<&str, Vec<Ordered<'_>>> = BTreeMap::new();
             for next in in_order(listener.route_order, routes) {
-                if !next.rule.has_access_control() {
-                    unprotected.extend(matches!(next.rule.action, Action::Forward(_)).then_some(next));
-                } else if let Some(PathSource::Path(path)) = next.rule.path_rank().map(|rank| &rank.source)
-                    && let Some(other) = unprotected.iter().find(|other| takes(other, &next, &path.0))
-                {
-                    found.insert((
-                        &next.route.origin,
-                        format!("{} takes requests of {host}{}", other.route.origin, path.0),
-                    ));
+                let is_protected = next.rule.has_access_control();
+                if let Some(PathSource::Path(path)) = next.rule.path_rank().map(|rank| &rank.source) {
+                    let loss = |to: &Ordered<'_>| {
+                        (
+                            &next.route.origin,
+                            format!("{} takes requests of {host}{}", to.route.origin, path.0),
+                        )
+                    };
+                    if is_protected {
+                        opened
+                            .extend(unprotected.iter().find(|other| takes(other, &next, &path.0)).map(loss));
+                    }
+                    let same_path = by_path.entry(&path.0).or_default();
+                    repeated.extend(same_path.iter().find(|other| repeats(&next, other)).map(loss));
+                    same_path.push(next);
+                }
+                if !is_protected && matches!(next.rule.action, Action::Forward(_)) {
+                    unprotected.push(next);
                 }
             }
         }
     }
-    let diagnostics = found.into_iter().map(|(ingress, message)| {
+    let only_repeated = repeated.difference(&opened).map(|loss| (&SHADOWED, loss));
+    let found = opened.iter().map(|loss| (&INGRESS_PATH_TAKEN, loss)).chain(only_repeated);
+    let diagnostics = found.map(|(rule, (ingress, message))| {
         let key = ObjectKey::new(Kind::Ingress, &ingress.namespace, Arc::clone(&ingress.name));
-        Diagnostic::new(&INGRESS_PATH_TAKEN, FieldPath::of("spec").field("rules"), message).about(key)
+        Diagnostic::new(rule, FieldPath::of("spec").field("rules"), message.clone()).about(key)
     });
     diagnostics.collect()
+}
+
+/// All routes of each host that an Ingress names.
+fn routes_by_host(listener: &Listener) -> BTreeMap<&HostPattern, Vec<&Arc<Route>>> {
+    let hosts = listener.routes.iter().filter_map(|route| route.key().1);
+    let mut by_host: BTreeMap<_, Vec<_>> = hosts.map(|host| (host, Vec::new())).collect();
+    for route in &listener.routes {
+        for host in &route.hostnames {
+            by_host.get_mut(host).into_iter().for_each(|routes| routes.push(route));
+        }
+    }
+    by_host
+}
+
+/// Whether another Ingress's earlier rule for the same path text leaves a rule no request.
+fn repeats(later: &Ordered<'_>, earlier: &Ordered<'_>) -> bool {
+    let is_root = earlier.matched.path == PathMatch::Prefix(Arc::default());
+    earlier.route.origin != later.route.origin && (is_root || earlier.matched.path == later.matched.path)
 }
 
 /// A longer path in another Ingress does not count: that is how a path is exempted.

@@ -1,14 +1,15 @@
 //! What `check` says about Ingresses.
 
-use portcullis_e2e::manifests::{http_gateway, ingress, ingress_class, policy, route};
+use portcullis_e2e::manifests::{gateway, http_gateway, ingress, ingress_class, policy, route};
 use portcullis_e2e::program;
 
-use super::{BASIC_AUTH, backends};
+use super::{ALL_NAMESPACES, BASIC_AUTH, backends};
 
 /// The exit code, the codes of the warnings and errors, and the last line.
 fn check(yaml: &str) -> (Option<i32>, Vec<String>, String) {
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
-    std::fs::write(&file, http_gateway(80) + &backends() + yaml).unwrap();
+    let gateway = gateway(&format!("{{name: http, protocol: HTTP, port: 80, {ALL_NAMESPACES}}}"));
+    std::fs::write(&file, gateway + &backends() + yaml).unwrap();
     let output = program::output(["check".as_ref(), file.path().as_os_str()]);
     let text = String::from_utf8(output.stdout).unwrap();
     let codes = text
@@ -59,6 +60,29 @@ fn check_reports_a_mistake_that_loses_a_protection() {
         let (_, mut codes, _) = check(&yaml);
         codes.sort();
         assert_eq!(codes.join(" "), expected, "{mistake}");
+    }
+}
+
+#[test]
+fn check_reports_a_path_that_an_older_ingress_has() {
+    let (none, regex) = (&[][..], &[("use-regex", "true")][..]);
+    for (case, older, (name, annotations, newer), expected) in [
+        ("the same path", "Prefix a.test/x app", ("b", none, "Prefix a.test/x app"), "PC0701"),
+        ("a lost protection", "Prefix a.test/x app", ("b", &BASIC_AUTH, "Prefix a.test/x app"), "PC0702"),
+        (
+            "a catch-all",
+            "Prefix a.test/ app",
+            ("tenant/b", regex, "Prefix a.test/(.*) other"),
+            "PC0701 PC0905",
+        ),
+        ("an exact path leaves the rest", "Exact a.test/ app", ("b", none, "Prefix a.test/ app"), ""),
+        ("another host", "Prefix a.test/x app", ("b", none, "Prefix b.test/x app"), ""),
+    ] {
+        let (_, mut codes, _) = check(
+            &(ingress_class(&[]) + &ingress("a", &[], &[older]) + &ingress(name, annotations, &[newer])),
+        );
+        codes.sort();
+        assert_eq!(codes.join(" "), expected, "{case}");
     }
 }
 
