@@ -182,7 +182,10 @@ pub(super) fn tls(tls: &Tls, page: &mut Page) {
 }
 
 pub(super) fn object(object: &Object) -> String {
-    format!("{} {}/{}", object.kind, object.namespace, object.name)
+    match &*object.namespace {
+        "" => format!("{} {}", object.kind, object.name),
+        namespace => format!("{} {namespace}/{}", object.kind, object.name),
+    }
 }
 
 pub(super) fn listener_text(listener: &ListenerView) -> String {
