@@ -38,7 +38,6 @@ fn unenrolling_closes_every_socket_of_a_pod_and_no_other() {
         let (running, [_, bank]) = start_with(&service.model(), options);
         let mut other = bank.connect(FRONTEND);
         assert_eq!(other.get("a", "/").status, 200);
-        copy.head(); // the response does not wait for the mirror
         let before = sockets();
 
         let pod = Pod::new(3, "shop");
