@@ -177,8 +177,8 @@ fn a_port_that_the_successor_does_not_serve_is_left_to_the_old_process() {
         .backend("web", &[backend.address]);
     let _new = old.hand_over_to(&over_tcp, options_at(port, 2));
     for _ in 0..10 {
-        assert_eq!(client.get("a.test", "/").status, 200);
         client.rebind();
+        assert_eq!(client.get("a.test", "/").status, 200);
     }
     assert_drains(old, &client);
 }
