@@ -401,9 +401,7 @@ fn the_goaway_reaches_a_slow_client_that_is_still_sending() {
     client
         .write_all(&[preface(), ping.repeat(500), data_without_stream, ping.repeat(10_000)].concat())
         .unwrap();
-    eventually(|| {
-        running.metrics().contains("portcullis_refused_total{reason=\"http2_protocol\"} 1\n").then_some(())
-    });
+    running.assert_metric("portcullis_refused_total{reason=\"http2_protocol\"} 1\n");
     let mut received = Vec::new();
     client.read_to_end(&mut received).unwrap();
     assert_eq!(goaway(&received), Some(PROTOCOL_ERROR));
