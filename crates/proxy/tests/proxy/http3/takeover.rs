@@ -75,6 +75,9 @@ fn a_client_can_migrate_while_the_old_process_drains() {
             std::thread::sleep(std::time::Duration::from_millis(100)); // a period in which only the address changes
             connection.respond(&body);
         }
+        while connection.request().is_some() {
+            connection.respond("web");
+        }
     });
     let ca = Ca::new();
     let (gateway, port) = (gateway(&ca, &backend), ports::free());
@@ -86,6 +89,7 @@ fn a_client_can_migrate_while_the_old_process_drains() {
     let (response, moves) = client.exchange_while_migrating(post, body.as_bytes());
     assert!(response.body == body.as_bytes(), "{} of {length} bytes", response.body.len());
     assert!(moves > 10, "{moves}");
+    assert_eq!(client.get("a.test", "/").text(), "web", "the proxy has the last address, for its close");
     assert_drains(old, &client);
     new.assert_metric(NO_CONNECTION);
 }
