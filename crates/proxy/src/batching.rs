@@ -1,12 +1,17 @@
 //! Lets the requests of a busy worker take each step together: all read, then all route, then all write.
 //!
 //! The code of a whole request, the kernel's included, does not fit the processor's instruction cache and branch
-//! predictor, but that of one step does. Between two steps, a task therefore goes to the back of the run queue. Unlike
-//! `yield_now`, that does not wait for the next poll for I/O, so no request waits for one that has not arrived.
+//! predictor, but that of one step does. Between two steps, a task therefore goes to the back of the run queue. Before
+//! the batch writes to its backends, one poll for I/O checks all of their connections. That poll never blocks, so no
+//! request waits for one that has not arrived.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
-use std::task::{Context, Poll};
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+
+use tokio::task::yield_now;
 
 /// How many task polls may pass between two polls for I/O. Tokio's default is 61, and a batch polls each task up to
 /// three times.
@@ -21,6 +26,38 @@ const MAX_STEPS: u32 = 128;
 thread_local! {
     /// This worker's steps, halved whenever it waits for I/O.
     static RECENT_STEPS: Cell<u32> = const { Cell::new(0) };
+    /// The tasks that wait for the next poll for I/O, in the order of their arrival.
+    static WAITING: RefCell<Vec<Waker>> = const { RefCell::new(Vec::new()) };
+    /// Counts the polls for I/O that tasks have waited for.
+    static IO_POLLS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Proves that the reactor has polled for I/O since a request was read. It then knows of the data that had arrived on
+/// other connections before that request, unless more than the 1,024 events of one poll were pending.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct IoPolled(());
+
+/// Wakes [`WAITING`] after a poll for I/O.
+struct AfterIoPoll;
+
+impl AfterIoPoll {
+    fn enqueue(waker: &Waker) {
+        let is_first = WAITING.with_borrow_mut(|waiting| {
+            waiting.push(waker.clone());
+            waiting.len() == 1
+        });
+        if is_first {
+            // Tokio wakes what has yielded after its next poll. A test of the pool fails if that changes.
+            let _ = pin!(yield_now()).poll(&mut Context::from_waker(&Waker::from(Arc::new(AfterIoPoll))));
+        }
+    }
+}
+
+impl Wake for AfterIoPoll {
+    fn wake(self: Arc<Self>) {
+        IO_POLLS.set(IO_POLLS.get() + 1);
+        WAITING.with_borrow_mut(|waiting| waiting.drain(..).for_each(Waker::wake));
+    }
 }
 
 /// Called when the worker has no task left to run, not even one that has yielded.
@@ -28,11 +65,16 @@ pub(crate) fn on_idle() {
     RECENT_STEPS.set(RECENT_STEPS.get() / 2);
 }
 
-/// Ends a step. If the worker is busy, requeues the task and returns true: the caller must then return `Pending`.
-pub(crate) fn requeue(cx: &Context<'_>) -> bool {
+/// Counts a step, and returns whether the worker is busy.
+fn count_step() -> bool {
     let steps = RECENT_STEPS.get();
     RECENT_STEPS.set((steps + 1).min(MAX_STEPS));
-    let is_busy = steps >= MIN_STEPS;
+    steps >= MIN_STEPS
+}
+
+/// Ends a step. If the worker is busy, requeues the task and returns true: the caller must then return `Pending`.
+pub(crate) fn requeue(cx: &Context<'_>) -> bool {
+    let is_busy = count_step();
     if is_busy {
         cx.waker().wake_by_ref();
     }
@@ -44,6 +86,20 @@ pub(crate) fn next_step() -> impl Future<Output = ()> {
     let mut is_resumed = false;
     poll_fn(move |cx| {
         if !std::mem::replace(&mut is_resumed, true) && requeue(cx) { Poll::Pending } else { Poll::Ready(()) }
+    })
+}
+
+/// Ends a step. If the worker is busy, waits for its next poll for I/O. `None` if it is not, or if something else, such
+/// as a timer, wakes the task first.
+pub(crate) fn next_io_poll() -> impl Future<Output = Option<IoPolled>> {
+    let mut polls_before = None;
+    poll_fn(move |cx| match polls_before.replace(IO_POLLS.get()) {
+        Some(before) => Poll::Ready((IO_POLLS.get() > before).then_some(IoPolled(()))),
+        None if count_step() => {
+            AfterIoPoll::enqueue(cx.waker());
+            Poll::Pending
+        }
+        None => Poll::Ready(None),
     })
 }
 
@@ -84,10 +140,31 @@ mod tests {
         });
     }
 
+    #[tokio::test(flavor = "current_thread")]
+    async fn a_wakeup_before_the_poll_for_io_proves_nothing() {
+        RECENT_STEPS.set(MAX_STEPS);
+        let cx = &mut Context::from_waker(Waker::noop());
+        for _ in 0..2 {
+            let mut early = pin!(next_io_poll());
+            assert_eq!([early.as_mut().poll(cx), early.poll(cx)], [Poll::Pending, Poll::Ready(None)]);
+            assert_eq!(next_io_poll().await, Some(IoPolled(())));
+        }
+    }
+
+    #[tokio::test(flavor = "current_thread")]
+    async fn tasks_continue_after_a_poll_for_io_in_the_order_of_their_arrival() {
+        RECENT_STEPS.set(MAX_STEPS);
+        let mut tasks = tokio::task::JoinSet::new();
+        for task in 0..3 {
+            tasks.spawn(async move { next_io_poll().await.map(|_| task) });
+        }
+        assert_eq!(tasks.join_all().await, [Some(0), Some(1), Some(2)]);
+    }
+
     /// A request has two steps before the worker waits for the backend, and one after.
     #[test]
     fn one_request_at_a_time_is_never_requeued() {
-        let cx = Context::from_waker(std::task::Waker::noop());
+        let cx = Context::from_waker(Waker::noop());
         for steps in [2, 1].repeat(100) {
             assert_eq!((0..steps).filter(|_| requeue(&cx)).count(), 0);
             on_idle();

@@ -200,9 +200,14 @@ impl<'r> Attempts<'r> {
         match error.replay {
             Replay::NothingSent => error.stage != Stage::Connect,
             Replay::Unprocessed => error.code.is_none() || self.rule.retry.is_none(),
-            Replay::ReusedClosed => self.idempotent && outgoing.is_bodiless(),
+            Replay::ReusedClosed => self.can_replay(outgoing),
             Replay::Never => false,
         }
+    }
+
+    /// Whether the request may be sent again even if the endpoint may have received it.
+    pub(super) fn can_replay(&self, outgoing: &Outgoing) -> bool {
+        self.idempotent && outgoing.is_bodiless()
     }
 
     /// Counts a retry, and selects an endpoint that has not been tried if there is one.

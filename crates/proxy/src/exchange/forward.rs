@@ -20,8 +20,8 @@ use super::deadlines::Deadlines;
 use super::endpoint::{Endpoint, Http1, Http2};
 use super::operators::modify_request;
 use super::relay::{Relay, RelayOutcome};
-use super::{ConnectionContext, Downstream, Exchange, ExchangeOutcome, RequestError};
-use crate::batching;
+use super::{ConnectionContext, Downstream, Exchange, ExchangeOutcome, Outgoing, RequestError};
+use crate::batching::{self, IoPolled};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
@@ -140,15 +140,21 @@ impl<D: Downstream> Exchange<'_, D> {
         if let Some(policy) = attempts.picker.policy() {
             policy.start_attempt(&target);
         }
-        // After the request counts as active, or a whole batch would select one endpoint. Before a pooled connection is
-        // checked, so that the write follows at once.
-        if waits_for_batch(self.ctx, &target) {
-            batching::next_step().await;
-        }
+        // After the request counts as active, or a whole batch would select one endpoint.
+        let polled = match waits_for_batch(self.ctx, &target) {
+            true if shares_idle_check(attempts, &self.scratch.outgoing, &target) => {
+                batching::next_io_poll().await
+            }
+            true => {
+                batching::next_step().await;
+                None
+            }
+            false => None,
+        };
         let reused = if attempts.bypass_pool || self.filters.terminates_connect {
             None
         } else {
-            reuse(self.ctx, &target, attempts.requirement)
+            reuse(self.ctx, &target, attempts.requirement, polled)
         };
         if attempts.picker.policy().is_some() {
             self.ctx.worker.preconnect(&attempts.picker, &target, attempts.requirement);
@@ -179,15 +185,22 @@ fn waits_for_batch(ctx: &ConnectionContext<'_>, endpoint: &LocalTarget) -> bool 
     endpoint.target.protocol == UpstreamProtocol::Http1 && !ctx.client.pinned.is_used()
 }
 
+/// Whether a batch's poll for I/O may replace the check of a pooled connection just before the write. That leaves the
+/// endpoint more time to close it unnoticed, so the request must be one that can be replayed. TLS has its own check.
+fn shares_idle_check(attempts: &Attempts<'_>, outgoing: &Outgoing, endpoint: &LocalTarget) -> bool {
+    attempts.can_replay(outgoing) && !endpoint.target.is_secure()
+}
+
 /// An open connection: the client's pinned one, or else one from the pool.
 fn reuse(
     ctx: &ConnectionContext<'_>,
     target: &LocalTarget,
     requirement: ProtocolRequirement,
+    polled: Option<IoPolled>,
 ) -> Option<UpstreamConnection> {
     match ctx.client.pinned.take(target.target.id) {
         Some(pinned) => Some(UpstreamConnection::Http1(pinned)),
-        None => ctx.worker.pools.reuse(target, requirement),
+        None => ctx.worker.pools.reuse(target, requirement, polled),
     }
 }
 

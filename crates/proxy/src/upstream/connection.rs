@@ -3,14 +3,16 @@
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Instant;
 
 use rustix::net::RecvFlags;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 
 use super::http2::UpstreamTunnel;
 use super::socket::{ManagedSocket, Socket};
 use super::tls::{self, TlsStream};
+use crate::batching::IoPolled;
 use crate::platform;
 use crate::tunnel::TunnelStream;
 
@@ -40,12 +42,16 @@ pub(crate) enum UpstreamStream {
 }
 
 impl UpstreamStream {
-    /// Whether it has neither data nor a close. Checks with the kernel.
-    pub(crate) fn is_idle(&mut self) -> bool {
+    /// Whether it has neither data nor a close. Checks with the kernel, unless the reactor has just done so.
+    pub(crate) fn is_idle(&mut self, polled: Option<IoPolled>) -> bool {
         match self {
             UpstreamStream::Plaintext(socket) => {
-                let received = socket.recv(&mut [0u8; 1], RecvFlags::PEEK);
-                matches!(received, Err(rustix::io::Errno::AGAIN))
+                let peek = || Ok(socket.recv(&mut [0u8; 1], RecvFlags::PEEK)?);
+                let received = match polled.and(socket.tcp()) {
+                    Some(stream) => stream.try_io(Interest::READABLE, peek),
+                    None => peek(),
+                };
+                received.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
             }
             UpstreamStream::Tls(stream) => tls::is_idle(stream),
             UpstreamStream::Tunnel(_) => false,
@@ -94,8 +100,8 @@ impl UpstreamStream {
     }
 
     /// Whether it has reached its cluster's maximum age or number of requests.
-    pub(super) fn is_exhausted(&mut self) -> bool {
-        self.managed().is_some_and(|managed| managed.is_exhausted())
+    pub(super) fn is_exhausted(&mut self, now: Instant) -> bool {
+        self.managed().is_some_and(|managed| managed.is_exhausted(now))
     }
 
     /// Whether the endpoint chose HTTP/2 (RFC 7301).

@@ -57,7 +57,7 @@ impl PinnedConnections {
         loop {
             let at = all.iter().rposition(|pinned| pinned.target == target)?;
             let mut stream = all.remove(at).stream;
-            if stream.is_idle() {
+            if stream.is_idle(None) {
                 return Some(Upstream { stream, reused: true, pinned: true });
             }
         }

@@ -30,6 +30,7 @@ use super::pod_network::PodNetwork;
 use super::policy::{ClusterPolicy, ConnectionPermit};
 use super::proxy_header::ClientAddresses;
 use super::services::UpstreamServices;
+use crate::batching::IoPolled;
 use crate::clock::Clock;
 use crate::error::ProxyError;
 use crate::limits::Limits;
@@ -176,10 +177,10 @@ impl LocalTarget {
 
     /// Closes the connections that have been idle for this long, for HTTP/1 and for HTTP/2.
     fn close_idle(&self, http1_timeout: Duration, http2_timeout: Duration) {
-        let mut idle = self.idle.borrow_mut();
-        let expired = idle.partition_point(|idle| idle.since.elapsed() >= http1_timeout);
+        let (mut idle, now) = (self.idle.borrow_mut(), Instant::now());
+        let expired = idle.partition_point(|idle| now.duration_since(idle.since) >= http1_timeout);
         idle.drain(..expired);
-        idle.retain_mut(|idle| !idle.stream.is_exhausted());
+        idle.retain_mut(|idle| !idle.stream.is_exhausted(now));
         self.h2_pool.sweep(http2_timeout);
     }
 
@@ -353,6 +354,7 @@ impl Pools {
         &self,
         endpoint: &LocalTarget,
         requirement: ProtocolRequirement,
+        polled: Option<IoPolled>,
     ) -> Option<UpstreamConnection> {
         if endpoint.needs_extended_connect(requirement) {
             return match endpoint.h2_pool.tunnel() {
@@ -365,23 +367,25 @@ impl Pools {
             (Some(slot), _) => Some(UpstreamConnection::Http2(slot)),
             // Idle connections may be those of HTTP/1 clients, to an endpoint that also has HTTP/2.
             (None, _) if requirement == ProtocolRequirement::Http2 && !endpoint.chooses_http1.get() => None,
-            (None, UpstreamProtocol::Http1) => self.reuse_idle(endpoint).map(UpstreamConnection::Http1),
+            (None, UpstreamProtocol::Http1) => {
+                self.reuse_idle(endpoint, polled).map(UpstreamConnection::Http1)
+            }
             (None, _) => None,
         }
     }
 
     /// The most recently used idle connection that is still open. A connection with unsolicited data is closed,
-    /// because the next request would take that data for its response. A busy worker polls the reactor rarely, so
-    /// this checks with the kernel, at one system call per reuse. Data sent between the check and the request
-    /// cannot be distinguished from a response.
-    fn reuse_idle(&self, endpoint: &LocalTarget) -> Option<Upstream> {
+    /// because the next request would take that data for its response. Data that arrives after the client's request
+    /// may be too late for the check, and cannot be distinguished from a response.
+    fn reuse_idle(&self, endpoint: &LocalTarget, polled: Option<IoPolled>) -> Option<Upstream> {
+        let now = Instant::now();
         let mut idle = endpoint.idle.borrow_mut();
         while let Some(Idle { mut stream, since }) = idle.pop() {
-            if since.elapsed() >= endpoint.idle_timeout(self.idle_timeout) {
+            if now.duration_since(since) >= endpoint.idle_timeout(self.idle_timeout) {
                 idle.clear(); // the others are even older
                 return None;
             }
-            if !stream.is_exhausted() && stream.is_idle() {
+            if !stream.is_exhausted(now) && stream.is_idle(polled) {
                 return Some(Upstream { stream, reused: true, pinned: false });
             }
         }
@@ -545,19 +549,20 @@ impl Pools {
 
     /// Returns a connection to the pool after a complete request and response.
     pub(crate) fn give_back(&self, endpoint: &LocalTarget, mut upstream: Upstream) {
+        let now = Instant::now();
         if let Some(managed) = upstream.stream.managed() {
             managed.count_request();
-            if managed.is_exhausted() || endpoint.is_wanted() {
+            if managed.is_exhausted(now) || endpoint.is_wanted() {
                 return;
             }
         }
-        self.keep_idle(endpoint, upstream);
+        self.keep_idle(endpoint, upstream, now);
     }
 
-    fn keep_idle(&self, endpoint: &LocalTarget, upstream: Upstream) {
+    fn keep_idle(&self, endpoint: &LocalTarget, upstream: Upstream, since: Instant) {
         let mut idle = endpoint.idle.borrow_mut();
         if idle.len() < self.max_idle {
-            idle.push(Idle { stream: upstream.stream, since: Instant::now() });
+            idle.push(Idle { stream: upstream.stream, since });
         }
     }
 
@@ -630,18 +635,45 @@ mod tests {
     #[tokio::test(flavor = "current_thread")]
     async fn a_connection_with_unsolicited_data_is_not_reused() {
         let (pools, endpoint, mut other) = pooled().await;
-        let reused = pools.reuse_idle(&endpoint).expect("it is idle");
+        let reused = pools.reuse_idle(&endpoint, None).expect("it is idle");
         pools.give_back(&endpoint, reused);
         other.write_all(b"HTTP/1.1 200 OK\r\n").unwrap();
-        assert!(pools.reuse_idle(&endpoint).is_none());
+        assert!(pools.reuse_idle(&endpoint, None).is_none());
         let _ = other.read(&mut [0; 1]); // a close or a reset: it is gone
         assert!(endpoint.idle.borrow().is_empty());
+    }
+
+    /// A busy worker leaves the check to the reactor, whether or not that has seen the connection before.
+    #[tokio::test(flavor = "current_thread")]
+    async fn one_poll_for_io_finds_unsolicited_data_and_a_close() {
+        for sent in [Some("HTTP/1.1 200 OK\r\n"), None] {
+            let (pools, endpoint, mut other) = pooled().await;
+            for _ in 0..2 {
+                let reused = pools.reuse_idle(&endpoint, Some(poll_for_io().await)).expect("it is idle");
+                pools.give_back(&endpoint, reused);
+            }
+            match sent {
+                Some(text) => other.write_all(text.as_bytes()).unwrap(),
+                None => other.shutdown(std::net::Shutdown::Write).unwrap(),
+            }
+            assert!(pools.reuse_idle(&endpoint, Some(poll_for_io().await)).is_none(), "{sent:?}");
+        }
+    }
+
+    /// Takes steps until the worker counts as busy.
+    async fn poll_for_io() -> IoPolled {
+        for _ in 0..100 {
+            if let Some(polled) = crate::batching::next_io_poll().await {
+                return polled;
+            }
+        }
+        panic!("no poll for I/O");
     }
 
     #[tokio::test(flavor = "current_thread")]
     async fn a_connection_that_the_endpoint_closed_is_not_reused() {
         let (pools, endpoint, other) = pooled().await;
         drop(other);
-        assert!(pools.reuse_idle(&endpoint).is_none());
+        assert!(pools.reuse_idle(&endpoint, None).is_none());
     }
 }

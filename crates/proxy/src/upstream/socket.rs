@@ -42,8 +42,8 @@ impl ManagedSocket {
     }
 
     /// Whether it has reached its maximum age or number of requests.
-    pub(super) fn is_exhausted(&self) -> bool {
-        is_exhausted(&self.settings.options, self.opened.elapsed(), self.requests)
+    pub(super) fn is_exhausted(&self, now: Instant) -> bool {
+        is_exhausted(&self.settings.options, now.duration_since(self.opened), self.requests)
     }
 
     /// The proxy reads on only once it has passed on what it has, so limiting a read limits what it buffers.

@@ -55,7 +55,7 @@ impl Pools {
                 self.services.connection_wanted.notify_waiters();
                 let _ = tokio::time::timeout(RECHECK_INTERVAL, counters.closed.notified()).await;
             }
-            if let Some(connected) = self.reuse(endpoint, requirement) {
+            if let Some(connected) = self.reuse(endpoint, requirement, None) {
                 return Ok(ConnectionSlot::Existing(connected));
             }
         }

@@ -4,7 +4,7 @@
 //! that come next in round robin order (`predictivePercent`). Each worker does so for its own requests.
 
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::{LocalTarget, Pools, ProtocolRequirement, UpstreamConnection};
 use crate::timer::Timer;
@@ -63,7 +63,7 @@ impl Pools {
         let (permit, endpoint) = (planned.permit.take(), &planned.endpoint);
         let connected = self.connect(endpoint, requirement, permit, timer, timeout).await;
         match connected {
-            Ok(UpstreamConnection::Http1(upstream)) => self.keep_idle(endpoint, upstream),
+            Ok(UpstreamConnection::Http1(upstream)) => self.keep_idle(endpoint, upstream, Instant::now()),
             Ok(UpstreamConnection::Http2(slot)) => slot.release_unused(),
             Err(_) => {}
         }
