@@ -84,21 +84,11 @@ fn run_interleaved(
     case: &Case,
     run_length: RunLength,
 ) -> Result<Vec<Vec<Sample>>, Failure> {
-    let mut entries = Vec::new();
-    for under_test in case.proxies() {
-        let ready = workload::prepare(harness, under_test, run_length)
-            .map_err(|failure| with_label(under_test, &failure))?;
-        entries.push((under_test, ready, Vec::new()));
-    }
-    let slowest = entries.iter().map(|(_, ready, _)| ready.saturation).fold(f64::INFINITY, f64::min);
-    for round in 0..run_length.rounds(case) {
-        for (under_test, ready, samples) in
-            entries.iter_mut().filter(|(under_test, ..)| round < run_length.runs(case, under_test))
-        {
-            samples.push((ready.run_once)(slowest).map_err(|failure| with_label(under_test, &failure))?);
-        }
-    }
-    Ok(entries.into_iter().map(|(.., samples)| samples).collect())
+    let ready = prepare_all(case, |under_test| workload::prepare(harness, under_test, run_length))?;
+    let slowest = ready.iter().map(|ready| ready.saturation).fold(f64::INFINITY, f64::min);
+    run_rounds(case, run_length, ready, |due| {
+        Ok(due.into_iter().map(move |ready| (ready.run_once)(slowest)).collect())
+    })
 }
 
 /// Like [`run_interleaved`], but the proxies also alternate within each round.
@@ -107,22 +97,41 @@ fn run_in_time_slices(
     case: &Case,
     run_length: RunLength,
 ) -> Result<Vec<Vec<Sample>>, Failure> {
-    let mut entries = Vec::new();
-    for under_test in case.proxies() {
-        let testbed =
-            Testbed::warm(harness, under_test).map_err(|failure| with_label(under_test, &failure))?;
-        entries.push((under_test, testbed, Vec::new()));
-    }
+    let testbeds = prepare_all(case, |under_test| Testbed::warm(harness, under_test))?;
+    run_rounds(case, run_length, testbeds, |due| {
+        workload::run_wrk_round(
+            &due.into_iter().map(|testbed| &*testbed).collect::<Vec<_>>(),
+            run_length.time(),
+        )
+    })
+}
+
+fn prepare_all<'c, T>(
+    case: &'c Case,
+    prepare: impl Fn(&'c ProxyUnderTest) -> Result<T, Failure>,
+) -> Result<Vec<T>, Failure> {
+    case.proxies()
+        .map(|under_test| prepare(under_test).map_err(|failure| with_label(under_test, &failure)))
+        .collect()
+}
+
+/// `run_round` takes one sample of each proxy that needs another.
+fn run_rounds<T>(
+    case: &Case,
+    run_length: RunLength,
+    mut prepared: Vec<T>,
+    run_round: impl Fn(Vec<&mut T>) -> Result<Vec<Result<Sample, Failure>>, Failure>,
+) -> Result<Vec<Vec<Sample>>, Failure> {
+    let mut samples: Vec<_> = case.proxies().map(|under_test| (under_test, Vec::new())).collect();
     for round in 0..run_length.rounds(case) {
-        let due: Vec<_> =
-            entries.iter_mut().filter(|(under_test, ..)| round < run_length.runs(case, under_test)).collect();
-        let testbeds: Vec<&Testbed<'_>> = due.iter().map(|(_, testbed, _)| testbed).collect();
-        let results = workload::run_wrk_round(&testbeds, run_length.time())?;
-        for ((under_test, _, samples), result) in due.into_iter().zip(results) {
+        let all = samples.iter_mut().zip(&mut prepared);
+        let (outputs, due): (Vec<_>, Vec<_>) =
+            all.filter(|((under_test, _), _)| round < run_length.runs(case, under_test)).unzip();
+        for ((under_test, samples), result) in outputs.into_iter().zip(run_round(due)?) {
             samples.push(result.map_err(|failure| with_label(under_test, &failure))?);
         }
     }
-    Ok(entries.into_iter().map(|(.., samples)| samples).collect())
+    Ok(samples.into_iter().map(|(_, samples)| samples).collect())
 }
 
 fn with_label(under_test: &ProxyUnderTest, failure: &Failure) -> Failure {

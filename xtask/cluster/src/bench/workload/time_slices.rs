@@ -14,6 +14,7 @@ use xtask::process::{self, Failure};
 const SLICE: Duration = Duration::from_millis(50);
 /// Lets a proxy finish the requests in progress before the next one gets load.
 const PAUSE: Duration = Duration::from_millis(5);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A load generator that runs only in its slices. It is killed on drop.
 pub(super) struct Generator {
@@ -44,6 +45,9 @@ impl Generator {
         self.signal(Signal::CONT)?;
         // Any thread may get the signal, and wrk only ends once its main thread has.
         while self.child.try_wait().map_err(Failure::other)?.is_none() {
+            if began.elapsed() > EXIT_TIMEOUT {
+                return Err(Failure::other("a load generator has ignored SIGINT"));
+            }
             self.signal(Signal::INT)?;
             std::thread::sleep(Duration::from_millis(1));
         }
