@@ -7,9 +7,6 @@ use portcullis_api::{Kind, ObjectKey};
 use portcullis_store::Store;
 use serde_json::{Value, json};
 
-/// The most subjects that the report names for one difference.
-const MAX_SUBJECTS: usize = 8;
-
 /// The result of a conversion.
 #[derive(Debug, Default)]
 pub struct Conversion {
@@ -39,11 +36,7 @@ impl Conversion {
     pub fn report(&self) -> String {
         let mut text = String::new();
         for (difference, subjects) in &self.differences {
-            let mut named: Vec<String> = subjects.iter().take(MAX_SUBJECTS).cloned().collect();
-            named.extend(
-                (subjects.len() > MAX_SUBJECTS)
-                    .then(|| format!("and {} more", subjects.len() - MAX_SUBJECTS)),
-            );
+            let named: Vec<&str> = subjects.iter().map(String::as_str).collect();
             let _ = writeln!(text, "difference: {difference}\n  {}", named.join(", "));
         }
         for (subject, reason) in &self.skipped {
