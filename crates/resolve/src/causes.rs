@@ -527,7 +527,7 @@ causes! {
         "a setting tunes nginx, and changes neither routing nor access",
         "no action needed";
     INGRESS_HOST_NOT_OWNED = "PC0905" Warning "",
-        "a canary or a setting for a whole host counts only from the namespace of the host's oldest Ingress",
+        "canaries, catch-all expressions and settings for a whole host are meant for the namespace of the host's oldest Ingress",
         "move it to that namespace, or annotate the IngressClass with portcullis.dev/shared-hosts: \"true\"";
     INGRESS_CERTIFICATE_UNUSABLE = "PC0906" Warning "",
         "the certificate of an Ingress cannot be used, so its host gets the listener's",

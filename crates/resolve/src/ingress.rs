@@ -7,6 +7,7 @@ mod access;
 mod backend_tls;
 mod backends;
 mod canary;
+mod catch_all;
 mod class;
 mod client_certificates;
 mod compression;

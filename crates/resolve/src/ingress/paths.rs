@@ -88,25 +88,13 @@ impl Location {
 
     /// What a path that cannot be compiled may have meant: all that start with its literal beginning.
     pub(super) fn widened(path: &Arc<str>) -> Location {
-        let is_literal = |c: &char| c.is_ascii_alphanumeric() || "/-_".contains(*c);
-        let mut start: String = path.chars().take_while(is_literal).take(MAX_PATH_BYTES).collect();
-        if has_alternatives(path) {
-            start.clear();
-        } else if path.get(start.len()..).is_some_and(|rest| rest.starts_with(['?', '*', '{'])) {
-            start.pop();
-        }
-        let matched = Pattern::new(&format!("(?i){start}.*"))
+        let matched = Pattern::new(&format!("(?i){}.*", literal_start(path)))
             .map_or_else(|_| PathMatch::Prefix(Arc::default()), PathMatch::Regex);
         Location::new(matched, path.len(), PathSource::Path(Reverse(Arc::clone(path))))
     }
 
-    /// Ranks an expression that matches whatever follows the first slash, such as `/(.*)`, as the path `/`.
-    pub(super) fn with_catch_all_as_root(self) -> Location {
-        let is_catch_all = matches!(self.path, PathMatch::Regex(_))
-            && ["/0", "/~"].iter().all(|path| self.path.matches(path));
-        if !is_catch_all {
-            return self;
-        }
+    /// The same paths, with the precedence of `/`.
+    pub(super) fn ranked_as_root(self) -> Location {
         Location::new(self.path, 0, PathSource::Path(Reverse("/".into())))
     }
 
@@ -135,6 +123,18 @@ impl Location {
             _ => Err(LocationError::Syntax),
         }
     }
+}
+
+/// The text that all matches of an expression start with, found without parsing it.
+pub(super) fn literal_start(expression: &str) -> String {
+    let is_literal = |c: &char| c.is_ascii_alphanumeric() || "/-_".contains(*c);
+    let mut start: String = expression.chars().take_while(is_literal).take(MAX_PATH_BYTES).collect();
+    if has_alternatives(expression) {
+        start.clear();
+    } else if expression.get(start.len()..).is_some_and(|rest| rest.starts_with(['?', '*', '{'])) {
+        start.pop();
+    }
+    start
 }
 
 /// The replacement of a whole path by a `rewrite-target`.

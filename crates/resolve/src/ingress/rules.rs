@@ -1,5 +1,6 @@
 //! Builds the rules of each host of an Ingress.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use portcullis_api::FieldPath;
@@ -12,8 +13,9 @@ use portcullis_model::{
 
 use super::backends::{BackendResolver, report_unresolved};
 use super::canary::{Canary, is_same_path};
+use super::catch_all::{is_catch_all, precedes_sibling};
 use super::hosts::{HOST_PROTECTIONS, Host, HostProtections, is_too_large};
-use super::paths::{Location, LocationError, substitution};
+use super::paths::{Location, LocationError, literal_start, substitution};
 use super::reader::{AnnotationReader, Setting, nginx_field};
 use super::responses::{fixed_response, is_url};
 use super::schemes::{HostRule, RouteBuilder};
@@ -21,7 +23,7 @@ use super::settings::IngressSettings;
 use super::snippets::{self, Snippet};
 use super::support::is_off;
 use super::{IngressRoutes, access, error_pages, forward_auth, gateway_owner, geo_ip, passthrough};
-use crate::causes::INGRESS_CLOSED;
+use crate::causes::{INGRESS_CLOSED, INGRESS_HOST_NOT_OWNED};
 use crate::origin::origin;
 
 /// Paths below it are neither redirected to HTTPS nor authenticated.
@@ -110,7 +112,14 @@ impl<'b> HostBuilder<'b, '_> {
     fn add_all(&mut self) {
         let (ingress, host) = (self.reader.ingress, self.host);
         if !is_too_large(ingress) {
-            ingress.paths_of(&host.name).for_each(|(indexes, path)| self.add_path(indexes, path));
+            let mut paths: Vec<_> = ingress.paths_of(&host.name).collect();
+            if !host.is_owned {
+                // Catch-all expressions get equal ranks there, so that their order decides.
+                paths.sort_by_key(|(_, path)| Reverse(path.path.len()));
+            }
+            for (indexes, path) in paths {
+                self.add_path(indexes, path);
+            }
         }
         for (location, snippet) in self.settings.server.locations.iter().filter(|_| host.is_owned) {
             let rule = self.location_rule(location.clone(), snippet, without_content(snippet));
@@ -140,21 +149,7 @@ impl<'b> HostBuilder<'b, '_> {
     fn add_path(&mut self, indexes: (usize, usize), path: &IngressPath) {
         let field = || path_field(indexes).field("path");
         let is_regex = self.settings.is_regex || self.host.shared.is_regex;
-        // With nothing to protect, it must neither take nor close the paths of the host's namespace.
-        let gives_way =
-            !self.host.is_owned && !self.settings.has_access_control() && self.forward_auth.is_none();
-        let location = match Location::of(path, is_regex) {
-            Ok(location) if gives_way => location.with_catch_all_as_root(),
-            Ok(location) => location,
-            Err(error) => {
-                self.reader.validator.invalid::<()>(&field(), &error);
-                let mut widened = Location::widened(&path.path);
-                if gives_way {
-                    widened.rank = Location::root(PathSource::Implied).rank;
-                }
-                return self.rules.push(HostRule::new(widened, closed(error.to_string().into())));
-            }
-        };
+        let Some(location) = self.location(path, is_regex, field) else { return };
         let mut rule = self.forwarding_rule(location, &path.path, &path.backend);
         if let Some(target) =
             self.settings.rewrite_target.as_ref().filter(|target| *target.text != *path.path)
@@ -170,6 +165,55 @@ impl<'b> HostBuilder<'b, '_> {
             }
             self.rules.extend(slash_redirect(&path.path));
         }
+    }
+
+    /// The location of a path. If it cannot be compiled, adds a rule that closes what it may have meant.
+    fn location(
+        &mut self,
+        path: &IngressPath,
+        is_regex: bool,
+        field: impl Fn() -> FieldPath,
+    ) -> Option<Location> {
+        let (is_foreign, text) = (!self.host.is_owned, &*path.path);
+        let error = match Location::of(path, is_regex) {
+            Ok(location) if is_foreign && is_regex && text != "/" && is_catch_all(text) => {
+                return Some(self.foreign_catch_all(location, text, &field()));
+            }
+            Ok(location) => return Some(location),
+            Err(error) => error,
+        };
+        self.reader.validator.invalid::<()>(&field(), &error);
+        let mut widened = Location::widened(&path.path);
+        // Another namespace may close only what it names and protects.
+        let names_no_path = literal_start(text).len() <= 1;
+        if is_foreign && (names_no_path || !self.is_protected()) && !self.guards_sibling(text) {
+            widened.rank = Location::root(PathSource::Implied).rank;
+        }
+        self.rules.push(HostRule::new(widened, closed(error.to_string().into())));
+        None
+    }
+
+    fn foreign_catch_all(&mut self, location: Location, path: &str, field: &FieldPath) -> Location {
+        let (location, effect) = match self.guards_sibling(path) {
+            true => (
+                location,
+                "it guards another Ingress of its namespace, so it precedes shorter paths although",
+            ),
+            false => (location.ranked_as_root(), "it has the precedence of /, because"),
+        };
+        let problem = format_args!("{effect} {} belongs to another namespace", self.host.pattern);
+        self.reader.validator.report(&INGRESS_HOST_NOT_OWNED, field, problem);
+        location
+    }
+
+    /// Whether a lower precedence could open another Ingress of this namespace. An error may stand for a protection.
+    fn guards_sibling(&self, path: &str) -> bool {
+        (self.is_protected() || self.error.is_some())
+            && precedes_sibling(self.reader.validator.view, self.reader.key, &self.host.name, path)
+    }
+
+    fn is_protected(&self) -> bool {
+        self.settings.has_access_control() || self.forward_auth.is_some()
     }
 
     /// The server snippet in effect. Without one of an Ingress, that is the ConfigMap's.

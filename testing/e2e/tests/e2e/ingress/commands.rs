@@ -73,7 +73,7 @@ fn check_reports_a_path_that_an_older_ingress_has() {
             "a catch-all",
             "Prefix a.test/ app",
             ("tenant/b", regex, "Prefix a.test/(.*) other"),
-            "PC0701 PC0905",
+            "PC0701 PC0905 PC0905",
         ),
         ("an exact path leaves the rest", "Exact a.test/ app", ("b", none, "Prefix a.test/ app"), ""),
         ("another host", "Prefix a.test/x app", ("b", none, "Prefix b.test/x app"), ""),

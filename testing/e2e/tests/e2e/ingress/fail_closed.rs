@@ -164,18 +164,52 @@ fn another_namespace_neither_takes_an_alias_nor_closes_a_host_by_a_path() {
 #[test]
 fn a_catch_all_expression_of_another_namespace_counts_as_the_root_path() {
     let regex = [("use-regex", "true")];
+    let protected = [regex[0], ("whitelist-source-range", "192.0.2.0/24")];
     let objects = [
         ingress("a", &BASIC_AUTH, &["Prefix a.test/ app"]),
         ingress("b", &[], &["Prefix b.test/b app"]),
         ingress("tenant/c", &regex, &["Prefix a.test/.+ other", "Prefix b.test/(.*)(.*) other"]),
         ingress("tenant/d", &regex, &["Prefix a.test/(api|v1)/.* other"]),
+        ingress("tenant/e", &regex, &["Prefix a.test/[a-z].* other"]),
+        ingress("h", &[], &["Prefix c.test/ app", "Prefix d.test/d app", "Prefix e.test/ app"]),
+        ingress("tenant/f", &protected, &["Prefix c.test/(.*) other", "Prefix d.test/(.*) other"]),
+        ingress("tenant/g", &protected, &["Prefix e.test/(?!api).* other"]),
+        ingress("tenant/f-canary", &[("canary", "true")], &["Prefix c.test/(.*) other"]),
+        ingress("i", &[], &["Prefix f.test/f app"]),
+        ingress("tenant/j", &regex, &["Prefix f.test/(.*) missing", "Prefix f.test/[0-9]+ other"]),
     ];
     let Some(engines) = start(&[], &objects) else { return };
     engines.check(&[
         get("the older root path wins", "a.test/secret").status(401),
         get("a longer path wins", "b.test/b").backend("app"),
         get("it gets the rest", "b.test/x").backend("other"),
+        get("a protection gives it no more", "c.test/x").backend("app"),
+        get("a protection gives it no more", "d.test/d").backend("app"),
+        get("and applies to the rest", "d.test/x").status(403),
+        get("an error gives it no more", "e.test/x").backend("app"),
+        get("the longer of an Ingress's own wins", "f.test/1").backend("other"),
         get("other expressions still merge", "a.test/v1/x").backend("other"),
+    ]);
+}
+
+#[test]
+fn a_protected_catch_all_still_guards_the_shorter_paths_of_its_namespace() {
+    let protected = [("use-regex", "true"), ("whitelist-source-range", "192.0.2.0/24")];
+    let broken = [protected[0], ("auth-type", "basic"), ("auth-secret", "missing")];
+    let objects = [
+        ingress("a", &[], &["Prefix a.test/owners/path app", "Prefix b.test/x app", "Prefix c.test/x app"]),
+        ingress("tenant/b", &[], &["Prefix a.test/ other", "Prefix b.test/ other", "Prefix c.test/ other"]),
+        ingress("tenant/c", &protected, &["Prefix a.test/(.+) other"]),
+        ingress("tenant/d", &protected, &["Prefix b.test/(?!x).* other"]),
+        ingress("tenant/e", &broken, &["Prefix c.test/(.+) other"]),
+    ];
+    let Some(engines) = start(&[], &objects) else { return };
+    engines.check(&[
+        get("the expression", "a.test/secret").status(403),
+        get("what it does not match", "a.test/").backend("other"),
+        get("one that cannot be compiled", "b.test/secret").status(500),
+        get("a protection that cannot be enforced", "c.test/secret").status(500),
+        get("a longer path", "a.test/owners/path").backend("app"),
     ]);
 }
 
