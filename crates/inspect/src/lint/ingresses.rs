@@ -32,7 +32,7 @@ pub(super) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
 struct Losses<'a> {
     /// From a protected path to an unprotected rule.
     opened: BTreeSet<(&'a Origin, String)>,
-    /// To the same path of another Ingress.
+    /// To the same path of another Ingress, or to an expression of another namespace.
     repeated: BTreeSet<(&'a Origin, String)>,
 }
 
@@ -40,6 +40,7 @@ impl<'a> Losses<'a> {
     fn check_host(&mut self, host: &HostPattern, matches: impl IntoIterator<Item = Ordered<'a>>) {
         let mut unprotected: Vec<Ordered<'_>> = Vec::new();
         let mut by_path: BTreeMap<&str, Vec<Ordered<'_>>> = BTreeMap::new();
+        let mut expressions: Vec<Ordered<'_>> = Vec::new();
         for next in matches {
             let is_protected = next.rule.has_access_control();
             if let Some(PathSource::Path(Reverse(path))) = next.rule.path_rank().map(|rank| &rank.source) {
@@ -50,8 +51,11 @@ impl<'a> Losses<'a> {
                     self.opened.extend(unprotected.iter().find(|other| takes(other, &next, path)).map(loss));
                 }
                 let same_path = by_path.entry(path).or_default();
-                self.repeated.extend(same_path.iter().find(|other| repeats(&next, other)).map(loss));
+                let foreign = || expressions.iter().find(|other| is_foreign_match(other, &next, path));
+                self.repeated
+                    .extend(same_path.iter().find(|other| repeats(&next, other)).or_else(foreign).map(loss));
                 same_path.push(next);
+                expressions.extend(matches!(next.matched.path, PathMatch::Regex(_)).then_some(next));
             }
             if !is_protected && matches!(next.rule.action, Action::Forward(_)) {
                 unprotected.push(next);
@@ -75,6 +79,10 @@ fn routes_by_host(listener: &Listener) -> BTreeMap<&HostPattern, Vec<&Arc<Route>
 /// Whether another Ingress's earlier rule for the same path text leaves a rule no request.
 fn repeats(later: &Ordered<'_>, earlier: &Ordered<'_>) -> bool {
     earlier.route.origin != later.route.origin && covers(earlier, later)
+}
+
+fn is_foreign_match(expression: &Ordered<'_>, later: &Ordered<'_>, path: &str) -> bool {
+    expression.route.origin.namespace != later.route.origin.namespace && expression.matched.path.matches(path)
 }
 
 fn covers(earlier: &Ordered<'_>, later: &Ordered<'_>) -> bool {

@@ -2,13 +2,15 @@
 //!
 //! nginx prefers the longest text, so such an expression would take a whole host from the namespace that owns it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portcullis_api::ObjectKey;
+use portcullis_api::ingress::{IngressPath, PathType};
+use portcullis_api::{Kind, Object, ObjectKey};
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Class, ClassBytesRange, Hir, HirKind, Literal};
 
-use super::hosts::claim_of;
+use super::hosts::{Host, claim_of};
 use crate::memo::Query;
 use crate::view::View;
 
@@ -32,13 +34,30 @@ fn requires_text(hir: &Hir) -> bool {
     }
 }
 
-/// Whether a path may precede one of another Ingress in its namespace. Its protection may then be all that guards that
-/// Ingress's backend.
-pub(super) fn precedes_sibling(view: &View<'_>, key: &ObjectKey, host: &Arc<str>, path: &str) -> bool {
+/// Whether a path may precede one of another Ingress or of a route in its namespace. Its protection may then be all
+/// that guards their backend.
+pub(super) fn precedes_sibling(view: &View<'_>, key: &ObjectKey, host: &Host, path: &str) -> bool {
     let Some(gateway) = claim_of(view, key).map(|claim| claim.gateway.clone()) else { return false };
-    let shortest =
-        view.get(&ShortestPaths { gateway, namespace: Arc::clone(&key.namespace), host: Arc::clone(host) });
+    let (namespace, is_regex) = (Arc::clone(&key.namespace), host.shared.is_regex);
+    let shortest = view.get(&ShortestPaths { gateway, namespace, host: Arc::clone(&host.name), is_regex });
     shortest.iter().any(|(length, sibling)| sibling != key && *length <= path.len())
+        || view.get(&RouteHostnames { namespace: Arc::clone(&key.namespace) }).contains(&*host.name)
+}
+
+/// Query: the hostnames of a namespace's HTTPRoutes.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct RouteHostnames {
+    namespace: Arc<str>,
+}
+
+impl Query for RouteHostnames {
+    type Value = BTreeSet<String>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        let keys = view.in_namespace(Kind::HttpRoute, &self.namespace);
+        let hostnames = keys.iter().filter_map(|key| view.object(key)).flat_map(Object::route_hostnames);
+        hostnames.map(|hostname| hostname.as_str().to_owned()).collect()
+    }
 }
 
 /// Query: the two Ingresses of a namespace that have the shortest paths on a host, with those lengths.
@@ -47,6 +66,8 @@ struct ShortestPaths {
     gateway: ObjectKey,
     namespace: Arc<str>,
     host: Arc<str>,
+    /// Whether the host is in regex mode.
+    is_regex: bool,
 }
 
 impl Query for ShortestPaths {
@@ -54,9 +75,14 @@ impl Query for ShortestPaths {
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
         let shortest = |key: ObjectKey| {
-            claim_of(view, &key).filter(|claim| claim.gateway == self.gateway && claim.canary.is_none())?;
+            let claim = claim_of(view, &key)
+                .filter(|claim| claim.gateway == self.gateway && claim.canary.is_none())?;
             let ingress = view.ingress(&key)?;
-            let paths = ingress.paths_of(&self.host).map(|(_, one)| one.path.trim_end_matches('/').len());
+            // An exact path precedes every expression.
+            let can_lose =
+                |one: &&IngressPath| one.path_type != PathType::Exact || self.is_regex || claim.is_regex;
+            let paths = ingress.paths_of(&self.host).map(|(_, one)| one).filter(can_lose);
+            let paths = paths.map(|one| one.path.trim_end_matches('/').len());
             Some((paths.chain(ingress.default_backend.as_ref().map(|_| 0)).min()?, key))
         };
         let keys = view.ingresses_of(&self.host).into_iter().filter(|key| key.namespace == self.namespace);

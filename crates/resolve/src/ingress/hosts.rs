@@ -61,7 +61,7 @@ pub(super) struct HostClaim {
     listeners: Vec<HostPattern>,
     shares_hosts: bool,
     pub(super) canary: Option<Canary>,
-    is_regex: bool,
+    pub(super) is_regex: bool,
     has_tls: bool,
     aliases: Vec<Arc<str>>,
     redirects_www: bool,

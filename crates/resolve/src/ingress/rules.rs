@@ -197,7 +197,7 @@ impl<'b> HostBuilder<'b, '_> {
         let (location, effect) = match self.guards_sibling(path) {
             true => (
                 location,
-                "it guards another Ingress of its namespace, so it precedes shorter paths although",
+                "it may guard another Ingress or a route of its namespace, so it precedes shorter paths although",
             ),
             false => (location.ranked_as_root(), "it has the precedence of /, because"),
         };
@@ -206,10 +206,10 @@ impl<'b> HostBuilder<'b, '_> {
         location
     }
 
-    /// Whether a lower precedence could open another Ingress of this namespace. An error may stand for a protection.
+    /// Whether a lower precedence could open a backend of this namespace. An error may stand for a protection.
     fn guards_sibling(&self, path: &str) -> bool {
         (self.is_protected() || self.error.is_some())
-            && precedes_sibling(self.reader.validator.view, self.reader.key, &self.host.name, path)
+            && precedes_sibling(self.reader.validator.view, self.reader.key, self.host, path)
     }
 
     fn is_protected(&self) -> bool {

@@ -87,6 +87,22 @@ fn check_reports_a_path_that_an_older_ingress_has() {
 }
 
 #[test]
+fn check_tells_the_namespace_of_a_host_which_paths_another_one_takes() {
+    let protected = [("use-regex", "true"), ("whitelist-source-range", "192.0.2.0/24")];
+    let objects = [
+        ingress_class(&[]),
+        ingress("a", &[], &["Prefix a.test/a app", "Prefix a.test/a/longer/path app"]),
+        ingress("tenant/b", &protected, &["Prefix a.test/(.*) other"]),
+    ];
+    for (sibling, expected) in [("Prefix", "PC0701 PC0905 PC0905"), ("Exact", "PC0905 PC0905")] {
+        let sibling = ingress("tenant/c", &[], &[&format!("{sibling} a.test/c other")]);
+        let (_, mut codes, _) = check(&(objects.concat() + &sibling));
+        codes.sort();
+        assert_eq!(codes.join(" "), expected);
+    }
+}
+
+#[test]
 fn check_warns_if_a_policy_of_the_gateway_may_deny_an_acme_challenge() {
     let solver = ingress("solver", &[], &["Exact a.test/.well-known/acme-challenge/t app"]);
     for (settings, expected) in

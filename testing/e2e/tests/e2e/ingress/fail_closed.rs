@@ -1,7 +1,7 @@
 //! A protection that is not enforced closes its paths, and no others.
 
 use portcullis_e2e::Engines;
-use portcullis_e2e::manifests::{ingress, ingress_class, policy};
+use portcullis_e2e::manifests::{ingress, ingress_class, policy, route_with_rules};
 
 use super::{BASIC_AUTH, SNIPPETS, get, start};
 
@@ -202,6 +202,10 @@ fn a_protected_catch_all_still_guards_the_shorter_paths_of_its_namespace() {
         ingress("tenant/c", &protected, &["Prefix a.test/(.+) other"]),
         ingress("tenant/d", &protected, &["Prefix b.test/(?!x).* other"]),
         ingress("tenant/e", &broken, &["Prefix c.test/(.+) other"]),
+        ingress("b", &[], &["Prefix d.test/x app"]),
+        ingress("tenant/f", &protected, &["Prefix d.test/(.+) other"]),
+        route_with_rules("g, namespace: tenant", "{backendRefs: [{name: other, port: 80}]}")
+            .replace("[{name: web}]", "[{name: web, namespace: default}], hostnames: [d.test]"),
     ];
     let Some(engines) = start(&[], &objects) else { return };
     engines.check(&[
@@ -209,6 +213,8 @@ fn a_protected_catch_all_still_guards_the_shorter_paths_of_its_namespace() {
         get("what it does not match", "a.test/").backend("other"),
         get("one that cannot be compiled", "b.test/secret").status(500),
         get("a protection that cannot be enforced", "c.test/secret").status(500),
+        get("a route's path", "d.test/secret").status(403),
+        get("what it leaves to the route", "d.test/").backend("other"),
         get("a longer path", "a.test/owners/path").backend("app"),
     ]);
 }
