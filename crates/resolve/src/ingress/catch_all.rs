@@ -11,6 +11,7 @@ use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Class, ClassBytesRange, Hir, HirKind, Literal};
 
 use super::hosts::{Host, claim_of};
+use super::reader::AnnotationReader;
 use crate::memo::Query;
 use crate::view::View;
 
@@ -36,8 +37,8 @@ fn requires_text(hir: &Hir) -> bool {
 
 /// Whether a path may precede one of another Ingress or of a route in its namespace. Its protection may then be all
 /// that guards their backend.
-pub(super) fn precedes_sibling(view: &View<'_>, key: &ObjectKey, host: &Host, path: &str) -> bool {
-    let Some(gateway) = claim_of(view, key).map(|claim| claim.gateway.clone()) else { return false };
+pub(super) fn precedes_sibling(reader: &AnnotationReader<'_>, host: &Host, path: &str) -> bool {
+    let (view, key, gateway) = (reader.validator.view, reader.key, reader.class.gateway.clone());
     let (namespace, is_regex) = (Arc::clone(&key.namespace), host.shared.is_regex);
     let shortest = view.get(&ShortestPaths { gateway, namespace, host: Arc::clone(&host.name), is_regex });
     shortest.iter().any(|(length, sibling)| sibling != key && *length <= path.len())

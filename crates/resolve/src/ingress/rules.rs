@@ -208,8 +208,7 @@ impl<'b> HostBuilder<'b, '_> {
 
     /// Whether a lower precedence could open a backend of this namespace. An error may stand for a protection.
     fn guards_sibling(&self, path: &str) -> bool {
-        (self.is_protected() || self.error.is_some())
-            && precedes_sibling(self.reader.validator.view, self.reader.key, self.host, path)
+        (self.is_protected() || self.error.is_some()) && precedes_sibling(self.reader, self.host, path)
     }
 
     fn is_protected(&self) -> bool {
