@@ -66,6 +66,12 @@ impl Network {
         String::from_utf8(output.stdout).unwrap()
     }
 
+    /// The kernel completes a new IPv6 address in the background, even without duplicate address detection. Until it has
+    /// a local route, it can neither be bound nor reached.
+    fn await_ipv6(&self, address: &str) {
+        eventually(|| !self.shell(&format!("ip -6 route show table local {address}")).is_empty());
+    }
+
     pub(crate) fn connect(&self, to: &str) -> TcpStream {
         let stream = self.enter(|| TcpStream::connect_timeout(&address(to), TIMEOUT).unwrap());
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -107,6 +113,7 @@ impl Node {
         setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap();
         let network = Network::new();
         network.shell("for address in 10.96.0.1 10.96.0.2 fd96::1; do ip address add $address dev lo; done");
+        network.await_ipv6("fd96::1");
         let bind = |service| network.enter(|| TcpListener::bind(service).unwrap());
         let services = Vec::from([WEB, WEB6, OTHER_PORT, OTHER_ADDRESS].map(bind));
         services.iter().for_each(|service| service.set_nonblocking(true).unwrap());
@@ -152,6 +159,8 @@ impl Node {
             "ip address add 10.1.{number}.1/24 dev pod{number}; ip address add fd01:{number}::1/64 dev pod{number}
              ip link set pod{number} up"
         ));
+        self.network.await_ipv6(&format!("fd01:{number}::1"));
+        network.await_ipv6(&format!("fd01:{number}::2"));
         Pod { uid, network, cgroup, processes: Vec::new() }
     }
 

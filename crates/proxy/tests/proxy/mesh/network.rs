@@ -45,6 +45,8 @@ fn set_up() {
     run("ip route add local 10.0.0.0/8 dev lo");
     for address in ["fd00:1::1", "fd00:1::2", "fd00:2::1", "fd00:96::1"] {
         run(&format!("ip address add {address} dev lo nodad"));
+        // The kernel adds its own local route only later, in the background.
+        run(&format!("ip route add local {address} dev lo"));
     }
     run("nft add table inet mesh");
     run("nft add chain inet mesh frontends { type nat hook output priority -100 ; }");
