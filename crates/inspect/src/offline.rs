@@ -154,7 +154,7 @@ impl Offline {
             Severity::Error => found
                 .object
                 .as_ref()
-                .is_some_and(|key| matches!(key.kind, Kind::Ingress | Kind::IngressClass)),
+                .is_some_and(|key| matches!(key.kind, Kind::Ingress | Kind::IngressClass | Kind::ConfigMap)),
             severity => severity == Severity::Warning,
         };
         // Those about ACME are in `acme_warnings`.

@@ -124,7 +124,8 @@ pub(super) fn should_log(finding: &Diagnostic) -> bool {
 }
 
 fn lacks_conditions(finding: &Diagnostic) -> bool {
-    finding.object.as_ref().is_some_and(|object| matches!(object.kind, Kind::Ingress | Kind::IngressClass))
+    let kind = finding.object.as_ref().map(|object| object.kind);
+    matches!(kind, Some(Kind::Ingress | Kind::IngressClass | Kind::ConfigMap))
 }
 
 /// A summary such as `1 added (Gateway/default/web), 2 removed (…)`, or `None` if no object defined in a file

@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use portcullis_api::field_path::Step;
 use portcullis_api::ingress::{
     ANNOTATION_PREFIX, CONFIG_MAP_ANNOTATION, CONTROLLER, DEFAULT_BACKEND_ANNOTATION, Ingress, IngressClass,
     class_config_map, class_default_backend, class_gateway, is_default_class,
 };
 use portcullis_api::spelling::nearest_within;
-use portcullis_api::{Kind, ObjectKey};
+use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
 use portcullis_model::{AuthorizationAction, AuthorizationRule, HeaderName};
 
 use super::gateway_defaults::{GatewayDefaults, requires_tls13};
 use super::paths::any_key;
-use super::reader::{CAUSES, annotation_field, parse_flag};
+use super::reader::{CAUSES, annotation_field, config_field, parse_flag};
 use super::support::{CONFIG_KEYS, Support, is_off, support_of};
 use crate::age::CreationOrder;
 use crate::causes::{INGRESS_SETTING_UNKNOWN, INGRESS_TUNING_IGNORED};
@@ -35,6 +36,7 @@ const PROTECTING_KEYS: [&str; 4] =
 pub(crate) struct ManagedIngressClass {
     pub(super) key: ObjectKey,
     pub(crate) gateway: ObjectKey,
+    config_map: Option<ObjectKey>,
     /// The entries of its ConfigMap that are not empty.
     pub(super) config: BTreeMap<String, String>,
     /// Whether any namespace may set what applies to a whole host.
@@ -49,6 +51,18 @@ pub(crate) struct ManagedIngressClass {
     pub(super) defaults: Option<Arc<GatewayDefaults>>,
     /// An error among them closes all of its Ingresses.
     pub(crate) findings: Vec<Finding>,
+}
+
+impl ManagedIngressClass {
+    /// Its findings. Those about a key of the ConfigMap are located there.
+    pub(crate) fn diagnostics(&self) -> impl Iterator<Item = Diagnostic> {
+        self.findings.iter().map(|finding| match (&self.config_map, finding.path.steps()) {
+            (Some(map), [_, Step::Key(name)]) if finding.path == config_field(name) => {
+                Diagnostic { path: FieldPath::of("data").key(name), ..finding.diagnostic(map) }
+            }
+            _ => finding.diagnostic(&self.key),
+        })
+    }
 }
 
 /// Query: a class, if it is ours. The empty name stands for the default class.
@@ -83,6 +97,7 @@ impl Query for ClassOf {
             default_backend: class_default_backend(&class),
             blocked_headers: blocked_headers(&mut validator, &config),
             defaults: configures_gateway.then(|| Arc::new(GatewayDefaults::read(&mut validator, &config))),
+            config_map: class_config_map(&class),
             config,
             shares_hosts: flag(&class, SHARED_HOSTS) == Some(true),
             publishes_status: flag(&class, PUBLISH_STATUS).unwrap_or(is_own),
@@ -186,10 +201,7 @@ fn blocked_headers(
     config: &BTreeMap<String, String>,
 ) -> Vec<AuthorizationRule> {
     let rule = |(key, header): (&str, &str)| {
-        let invalid = |error| {
-            validator
-                .invalid(&annotation_field(CONFIG_MAP_ANNOTATION), format_args!("the key {key}: {error}"))
-        };
+        let invalid = |error| validator.invalid(&config_field(key), error);
         let pattern = any_key(config.get(key)?.split(',')).map_or_else(invalid, Some)?;
         let header_pattern = Some((HeaderName::new(header)?, pattern));
         Some(AuthorizationRule {
@@ -206,11 +218,12 @@ fn blocked_headers(
 }
 
 fn report_keys(validator: &mut Validator<'_>, config: &BTreeMap<String, String>, configures_gateway: bool) {
-    let path = annotation_field(CONFIG_MAP_ANNOTATION);
     for (name, value) in config {
+        let path = config_field(name);
         match support_of(CONFIG_KEYS, name) {
             Some((Support::Gateway, _)) if !configures_gateway && !is_off(value) => {
-                let problem = format_args!("the key {name} has no effect without {CONFIGURE_GATEWAY}");
+                let problem =
+                    format_args!("it has no effect unless the IngressClass has {CONFIGURE_GATEWAY}");
                 if name != "ssl-protocols" {
                     validator.partly_ignored(&path, problem);
                 } else if requires_tls13(config) {
@@ -218,40 +231,28 @@ fn report_keys(validator: &mut Validator<'_>, config: &BTreeMap<String, String>,
                 }
             }
             Some((Support::NativeOrIgnored, _)) if validator.view.engine().is_envoy() => {
-                validator
-                    .partly_ignored(&path, format_args!("only the native engine supports the key {name}"));
+                validator.ignored(&path, "only the native engine supports it");
             }
             Some((Support::Both | Support::Native | Support::NativeOrIgnored | Support::Gateway, _)) => {}
             Some((Support::Closes, _)) if is_off(value) => {}
             Some((Support::Closes, note)) => {
-                validator.invalid::<()>(&path, format_args!("the key {name} is not supported. {note}"));
+                validator.invalid::<()>(&path, format_args!("it is not supported. {note}"));
             }
             Some((Support::Tuning, _)) => {
-                validator.report(
-                    &INGRESS_TUNING_IGNORED,
-                    &path,
-                    format_args!("the key {name} is not needed"),
-                );
+                validator.report(&INGRESS_TUNING_IGNORED, &path, "it is not needed")
             }
             Some((Support::Removed, note)) => {
-                validator.report(
-                    &INGRESS_SETTING_UNKNOWN,
-                    &path,
-                    format_args!("the key {name} has no effect. {note}"),
-                );
+                validator.report(&INGRESS_SETTING_UNKNOWN, &path, format_args!("it has no effect. {note}"));
             }
             Some((Support::AlwaysOn, _)) if !is_off(value) => {}
             Some((Support::Ignored | Support::AlwaysOn, note)) => {
-                validator.partly_ignored(&path, format_args!("the key {name} has no effect. {note}"));
+                validator.partly_ignored(&path, format_args!("it has no effect. {note}"));
             }
             None => match intended_protection(name).filter(|intended| !config.contains_key(*intended)) {
                 Some(intended) => {
-                    validator.invalid::<()>(
-                        &path,
-                        format_args!("the key {name:?} is unknown: did you mean {intended}?"),
-                    );
+                    validator.invalid::<()>(&path, format_args!("it is unknown: did you mean {intended}?"));
                 }
-                None => validator.partly_ignored(&path, format_args!("the key {name:?} has no effect")),
+                None => validator.partly_ignored(&path, "it has no effect"),
             },
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_api::ingress::{CONFIG_MAP_ANNOTATION, snippet};
+use portcullis_api::ingress::snippet;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
     AccessLog, ClientIpSource, ClientOptions, HeaderName, ProxyProtocolMode, TlsVersion, Tracing,
@@ -12,7 +12,7 @@ use portcullis_model::{
 
 use super::access::parse_network;
 use super::class::ClassOf;
-use super::reader::{annotation_field, parse_flag};
+use super::reader::{config_field, parse_flag};
 use super::{log_format, tracing};
 use crate::envoy_proxy::SettingsOf;
 use crate::listeners::DeclaredListeners;
@@ -67,9 +67,9 @@ impl Query for DefaultsOf {
 
 impl GatewayDefaults {
     pub(super) fn read(validator: &mut Validator<'_>, config: &BTreeMap<String, String>) -> GatewayDefaults {
-        let (path, is_envoy) = (annotation_field(CONFIG_MAP_ANNOTATION), validator.view.engine().is_envoy());
+        let is_envoy = validator.view.engine().is_envoy();
         let mut warn = |key: &str, problem: &str| {
-            validator.partly_ignored(&path, format_args!("the key {key} {problem}"));
+            validator.partly_ignored(&config_field(key), format_args!("it {problem}"));
         };
         let is_on = |key: &str| config.get(key).and_then(|value| parse_flag(value)) == Some(true);
         let mut number = |key: &str| {

@@ -97,7 +97,7 @@ impl<'a> AnnotationReader<'a> {
 
     /// A key of the class's ConfigMap.
     pub(super) fn config(&self, name: &str) -> Option<Setting<'a>> {
-        Some(Setting { text: self.class.config.get(name)?, path: FieldPath::of("ConfigMap").key(name) })
+        Some(Setting { text: self.class.config.get(name)?, path: config_field(name) })
             .filter(|_| self.is_supported(CONFIG_KEYS, name))
     }
 
@@ -289,4 +289,9 @@ pub(super) fn annotation_field(key: &str) -> FieldPath {
 
 pub(super) fn nginx_field(name: &str) -> FieldPath {
     annotation_field(&format!("{ANNOTATION_PREFIX}{name}"))
+}
+
+/// A key of the class's ConfigMap, as messages name it.
+pub(super) fn config_field(name: &str) -> FieldPath {
+    FieldPath::of("ConfigMap").key(name)
 }

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use portcullis_api::ingress::CONFIG_MAP_ANNOTATION;
 use portcullis_model::{RuleTracing, SamplingFraction, Tracer, Tracing, UpstreamProtocol};
 
-use super::reader::{AnnotationReader, annotation_field, parse_flag};
+use super::reader::{AnnotationReader, config_field, parse_flag};
 use crate::backends::ServiceCluster;
 use crate::validator::Validator;
 
@@ -18,7 +17,8 @@ pub(super) fn of_listeners(
     validator: &mut Validator<'_>,
     config: &BTreeMap<String, String>,
 ) -> Option<Tracing> {
-    let path = annotation_field(CONFIG_MAP_ANNOTATION);
+    let has_host = config.contains_key("otlp-collector-host");
+    let path = config_field(if has_host { "otlp-collector-host" } else { "enable-opentelemetry" });
     let value = |key: &str, default| config.get(key).map_or(default, String::as_str);
     let is_enabled = parse_flag(value("enable-opentelemetry", "")) == Some(true);
     let url = format!("http://{}:{}", value("otlp-collector-host", ""), value("otlp-collector-port", "4317"));
@@ -28,7 +28,7 @@ pub(super) fn of_listeners(
         .and_then(|_| ServiceCluster::of_url(&mut Validator::new(validator.view), &path, &url));
     let sampled = sampled_share(value("otel-sampler", "AlwaysOn"), value("otel-sampler-ratio", "0.01"));
     let Some((ServiceCluster { mut cluster, .. }, random_share)) = collector.zip(sampled) else {
-        if is_enabled || config.contains_key("otlp-collector-host") {
+        if is_enabled || has_host {
             let problem =
                 "no traces are sent: otlp-collector-host, its port or the sampler is missing or invalid";
             validator.partly_ignored(&path, problem);

@@ -47,7 +47,7 @@ fn unserved(key: &ObjectKey, class: &str) -> Outcome {
 
 pub(super) fn class_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     if let Some(class) = view.get(&ClassOf { key: key.clone() }).as_ref() {
-        return Outcome::new(key, None, &class.findings);
+        return Outcome { status: None, diagnostics: class.diagnostics().collect() };
     }
     let Some(class) = view.ingress_class(key) else { return Outcome::default() };
     let message =

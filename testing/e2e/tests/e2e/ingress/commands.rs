@@ -2,6 +2,7 @@
 
 use portcullis_e2e::manifests::{gateway, http_gateway, ingress, ingress_class, policy, route};
 use portcullis_e2e::program;
+use serde_json::Value;
 
 use super::{ALL_NAMESPACES, BASIC_AUTH, backends};
 
@@ -61,6 +62,37 @@ fn check_reports_a_mistake_that_loses_a_protection() {
         codes.sort();
         assert_eq!(codes.join(" "), expected, "{mistake}");
     }
+}
+
+#[test]
+fn a_problem_of_the_config_map_is_located_at_its_key() {
+    let keys =
+        [("block-referers", "~("), ("global-auth-uri", "x"), ("keep-alive", "soon"), ("unheard-of", "x")];
+    let class = ingress_class(&keys)
+        .replace("default/nginx}", "default/nginx, portcullis.dev/configure-gateway: 'true'}");
+    let yaml = http_gateway(80) + &class;
+    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+    std::fs::write(&file, &yaml).unwrap();
+    let output = program::output(["check".as_ref(), "--output=json".as_ref(), file.path().as_os_str()]);
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let problems = report["diagnostics"].as_array().unwrap().iter().filter(|one| one["severity"] != "info");
+    let locate = |one: &Value| {
+        let [line, column] = ["line", "column"].map(|name| one[name].as_u64().unwrap() as usize - 1);
+        let before_value = yaml.lines().nth(line).unwrap()[..column].trim_end_matches([':', ' ']);
+        let key = before_value.rsplit([' ', '{', ',']).next().unwrap();
+        format!("{} {} {}", one["code"], one["object"]["kind"], key).replace('"', "")
+    };
+    let mut found: Vec<String> = problems.map(locate).collect();
+    found.sort();
+    assert_eq!(
+        found,
+        [
+            "PC0902 ConfigMap block-referers",
+            "PC0902 ConfigMap global-auth-uri",
+            "PC0903 ConfigMap keep-alive",
+            "PC0903 ConfigMap unheard-of"
+        ]
+    );
 }
 
 #[test]
