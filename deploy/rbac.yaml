@@ -23,13 +23,17 @@ rules:
     resources: [xbackends, xbackendtrafficpolicies, xlistenersets, xtelemetrypolicies]
     verbs: [get, list, watch]
   - apiGroups: [gateway.envoyproxy.io]
-    resources: [backends, backendtrafficpolicies, clienttrafficpolicies, envoyproxies, httproutefilters]
+    resources:
+      - backends
+      - backendtrafficpolicies
+      - clienttrafficpolicies
+      - envoyextensionpolicies
+      - envoyproxies
+      - httproutefilters
+      - securitypolicies
     verbs: [get, list, watch]
   - apiGroups: [gateway.envoyproxy.io]
-    resources:
-      - envoyextensionpolicies
-      - envoypatchpolicies
-      - securitypolicies
+    resources: [envoypatchpolicies]
     verbs: [list, watch]
   - apiGroups: [networking.k8s.io]
     resources: [ingressclasses, ingresses]

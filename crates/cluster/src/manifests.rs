@@ -57,11 +57,8 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
     let mut needed = Permissions::new();
     for kind in Kind::ALL.iter().copied() {
         permit(&mut needed, kind.group(), kind.plural(), &["list", "watch"]);
-        if !matches!(
-            kind,
-            Kind::ReferenceGrant | Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy | Kind::EnvoyPatchPolicy
-        ) {
-            // The excluded kinds are never read by name, only listed per namespace.
+        // An object is read by name when it is referenced, or when one that it references is deleted. These are neither.
+        if !matches!(kind, Kind::ReferenceGrant | Kind::EnvoyPatchPolicy) {
             permit(&mut needed, kind.group(), kind.plural(), &["get"]);
         }
         let has_our_status = kind.has_rules()

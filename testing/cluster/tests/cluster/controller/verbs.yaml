@@ -131,7 +131,9 @@ spec:
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: SecurityPolicy
 metadata: {namespace: NAMESPACE, name: policy}
-spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}]}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}]
+  extAuth: {http: {backendRefs: [{name: echo, port: 80}]}}
 ---
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: ClientTrafficPolicy
@@ -146,7 +148,9 @@ spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: EnvoyExtensionPolicy
 metadata: {namespace: NAMESPACE, name: policy}
-spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}]}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}]
+  extProc: [{backendRefs: [{name: echo, port: 80}]}]
 ---
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: EnvoyPatchPolicy
