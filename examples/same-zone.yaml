@@ -4,9 +4,9 @@
 #   portcullis run examples/same-zone.yaml --zone a --port-offset 18000
 #
 #   $ curl -s localhost:9975/endpoints | grep -o '"address":"[^"]*","state":"[^"]*","used":[a-z]*'
-#   "address":"192.0.2.1:8080","state":"ready","used":true
-#   "address":"192.0.2.2:8080","state":"ready","used":false
-#   "address":"192.0.2.3:8080","state":"draining","used":false
+#   "address":"127.0.0.1:18999","state":"ready","used":true
+#   "address":"127.0.0.2:18999","state":"ready","used":false
+#   "address":"127.0.0.3:18999","state":"draining","used":false
 
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
@@ -55,13 +55,13 @@ metadata:
     kubernetes.io/service-name: cart
 addressType: IPv4
 ports:
-  - port: 8080
+  - port: 18999
 endpoints:
-  - addresses: [192.0.2.1]
+  - addresses: [127.0.0.1]
     zone: a
-  - addresses: [192.0.2.2]
+  - addresses: [127.0.0.2]
     zone: b
-  - addresses: [192.0.2.3]
+  - addresses: [127.0.0.3]
     zone: a
     conditions:
       ready: false
