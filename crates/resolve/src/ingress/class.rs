@@ -239,7 +239,7 @@ fn report_keys(validator: &mut Validator<'_>, config: &BTreeMap<String, String>,
                 validator.invalid::<()>(&path, format_args!("it is not supported. {note}"));
             }
             Some((Support::Tuning, _)) => {
-                validator.report(&INGRESS_TUNING_IGNORED, &path, "it is not needed")
+                validator.report(&INGRESS_TUNING_IGNORED, &path, "it is not needed");
             }
             Some((Support::Removed, note)) => {
                 validator.report(&INGRESS_SETTING_UNKNOWN, &path, format_args!("it has no effect. {note}"));

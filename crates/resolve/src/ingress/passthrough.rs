@@ -60,7 +60,7 @@ pub(super) fn route(
     if is_protected {
         return reader
             .validator
-            .invalid(&path, "the Ingress's access control cannot be applied to connections");
+            .invalid(&path, "access control cannot be applied to connections, and the Ingress has its own or that of the class's ConfigMap");
     }
     (!hostnames.is_empty() && !reader.validator.has_errors()).then(|| {
         Arc::new(L4Route {

@@ -171,8 +171,13 @@ impl<'a> AnnotationReader<'a> {
 
     /// Closes the Ingress if the engine is Envoy.
     pub(super) fn require_native(&mut self, value: &Setting<'_>) -> Option<()> {
+        self.require_native_for(value, "it")
+    }
+
+    /// The same for a part of a value.
+    pub(super) fn require_native_for(&mut self, value: &Setting<'_>, part: &str) -> Option<()> {
         match self.validator.view.engine().is_envoy() {
-            true => self.invalid(value, "only the native engine supports it"),
+            true => self.invalid(value, format_args!("only the native engine supports {part}")),
             false => Some(()),
         }
     }
@@ -251,7 +256,7 @@ pub(super) fn stray_protections(ingress: &Ingress) -> Vec<(FieldPath, &'static s
         [("annotations", &ingress.metadata.annotations), ("labels", &ingress.metadata.labels)]
     {
         for (key, _) in entries.iter().flatten().filter(|(_, value)| !is_off(value.trim())) {
-            let (prefix, name) = key.rsplit_once('/').unwrap_or(("ingress", key));
+            let (prefix, name) = split_key(key);
             if (prefix.contains("ingress") || prefix.contains("nginx"))
                 && let Some(intended) = intended_protection(ingress, name)
             {
@@ -262,6 +267,12 @@ pub(super) fn stray_protections(ingress: &Ingress) -> Vec<(FieldPath, &'static s
     found
 }
 
+/// The prefix and the name, also if the slash between them is missing or another character.
+fn split_key(key: &str) -> (&str, &str) {
+    let (prefix, name) = key.rsplit_once('/').or_else(|| key.split_once(".io")).unwrap_or(("ingress", key));
+    (prefix, name.trim_start_matches(|c: char| c.is_ascii_punctuation()))
+}
+
 fn intended_protection(ingress: &Ingress, name: &str) -> Option<&'static str> {
     nearest_within(2, name, PROTECTIONS.into_iter()).filter(|intended| ingress.annotation(intended).is_none())
 }
@@ -270,6 +281,9 @@ fn intended_annotation(name: &str) -> Option<&'static str> {
     // The nearest name would be `limit-whitelist`, which restricts nobody.
     if !name.starts_with("limit") && (name.contains("whitelist") || name.contains("allowlist")) {
         return Some("allowlist-source-range");
+    }
+    if matches!(name, "secure-backends" | "grpc-backend") {
+        return Some("backend-protocol"); // their successor
     }
     nearest(name, ANNOTATIONS.iter().flat_map(|(_, names, _)| names.split(' ')))
 }

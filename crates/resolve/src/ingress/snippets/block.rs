@@ -74,7 +74,7 @@ impl BlockReader<'_, '_> {
         if !self.snippet.directives.iter().all(Directive::is_basic_edit)
             || !self.snippet.error_pages.is_empty()
         {
-            self.reader.require_native(self.at);
+            self.reader.require_native_for(self.at, native_only_part(self.snippet));
         }
     }
 
@@ -301,4 +301,15 @@ fn fixed_header(edit: &ResponseEdit) -> Option<HeaderModifier> {
         (_, false) => modifier.set.push(header),
     }
     Some(modifier)
+}
+
+/// The directive that keeps a block from Envoy, for a message.
+fn native_only_part(snippet: &Snippet) -> &'static str {
+    let named = snippet.directives.iter().find_map(|directive| match directive {
+        Directive::If { .. } => Some("its `if` or nested `location`"),
+        Directive::Set(..) => Some("its `set`"),
+        Directive::Rewrite { .. } => Some("its `rewrite`"),
+        _ => None,
+    });
+    named.unwrap_or(if snippet.error_pages.is_empty() { "it" } else { "its `error_page`" })
 }
