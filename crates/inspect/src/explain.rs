@@ -50,7 +50,7 @@ pub use explanation::{
     ListenerView, LosingListener, Object, Outcome, RequestView, RetryView, RuleView, TimeoutsView, Tls,
     TopologyHint,
 };
-pub(crate) use guards::{of as guards_of, request_check_policies};
+pub(crate) use guards::{of as guards_of, of_l4_route as l4_guards, request_check_policies};
 pub use l4::ConnectionQuery;
 use listeners::PortTables;
 pub(crate) use mesh::{Mesh, listeners_for, model_of as model_of_frontend};
@@ -75,6 +75,9 @@ fn trace(
     detail: Detail,
     explanation: &mut Explanation,
 ) -> Result<(), Rejection> {
+    if let Some(listener) = reached_port.l4_listener(query) {
+        return l4::trace_request(model, listener, query, explanation);
+    }
     let connection = reached_port.connect(query, explanation)?;
     let host = query.host()?;
     explanation.request.path = query.canonical_path()?.into_owned();

@@ -6,8 +6,8 @@ use portcullis_filters::{CompiledRedirect, rewritten};
 use portcullis_model::{
     Action, AuthProtocol, Compression, Cors, DynamicRewrite, Endpoint, EndpointState, Endpoints,
     ExternalAuth, Failure, Filter, FilterChain, HeaderModifier, HostSource, ListOrWildcard, Listener,
-    Locality, Model, Origins, PathRewrite, Reason, Redirect, RedirectPortTooHigh, Retry, RewriteUrl, Rule,
-    Selection, Substitution, Target, Timeouts, WeightedBackend,
+    Locality, Mirror, Model, Origins, PathRewrite, Reason, Redirect, RedirectPortTooHigh, Retry, RewriteUrl,
+    Rule, Selection, Substitution, Target, Timeouts, WeightedBackend,
 };
 use portcullis_routing::{HeaderSource, Matched, Request};
 
@@ -221,11 +221,7 @@ impl Url<'_> {
             Filter::RequestHeaders(modifier) => FilterView::RequestHeaderModifier(headers(modifier)),
             Filter::ResponseHeaders(modifier) => FilterView::ResponseHeaderModifier(headers(modifier)),
             Filter::Rewrite(rewrite) => self.rewrite_view(rewrite),
-            Filter::Mirror(mirror) => FilterView::RequestMirror {
-                object: Object::of(&mirror.origin),
-                port: mirror.port,
-                share: f64::from(mirror.share.numerator) * 100.0 / f64::from(mirror.share.denominator.max(1)),
-            },
+            Filter::Mirror(mirror) => mirror_view(mirror),
             Filter::Auth(auth) => view_of_auth(auth, self.path),
             Filter::Cors(cors) => FilterView::Cors(cors_view(cors, query)),
             Filter::Compression(compression) => compression_view(compression),
@@ -267,7 +263,8 @@ impl Url<'_> {
             Filter::ErrorPages(filter) => ingress_filters::error_pages(filter),
             Filter::ForwardAuth(filter) => ingress_filters::forward_auth(filter),
             Filter::ProxyHeaders(filter) => ingress_filters::proxy_headers(filter),
-            Filter::Authorization(filter) | Filter::AddressFilter(filter) => {
+            Filter::AddressFilter(filter) => ingress_filters::address_filter(filter),
+            Filter::Authorization(filter) => {
                 FilterView::Authorization { summary: security_filters::authorization(filter) }
             }
             Filter::Lua(filter) => FilterView::Lua { summary: extension_filters::lua(filter) },
@@ -367,6 +364,14 @@ impl Url<'_> {
 fn origin(query: &RequestQuery) -> Option<&[u8]> {
     let origin = query.headers.iter().find(|(name, _)| name.as_str() == "origin");
     origin.map(|(_, origin)| origin.as_bytes())
+}
+
+fn mirror_view(mirror: &Mirror) -> FilterView {
+    FilterView::RequestMirror {
+        object: Object::of(&mirror.origin),
+        port: mirror.port,
+        share: f64::from(mirror.share.numerator) * 100.0 / f64::from(mirror.share.denominator.max(1)),
+    }
 }
 
 fn compression_view(compression: &Compression) -> FilterView {

@@ -76,7 +76,10 @@ impl Effect {
     /// The effect of a request that `model` has explained.
     pub(crate) fn of_request(explanation: &Explanation, model: &Model, resolved: ResolvedSettings) -> Effect {
         let mut effect = Effect { resolved, ..Effect::default() };
-        if explanation.outcome == Outcome::Reject {
+        // Without a rule it is forwarded as a connection, which `of_connection` describes.
+        if explanation.outcome == Outcome::Reject
+            || (explanation.outcome == Outcome::Forward && explanation.rule.is_none())
+        {
             return effect;
         }
         effect.add("result", result(explanation));

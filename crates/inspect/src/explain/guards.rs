@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use portcullis_api::Kind;
 use portcullis_model::{
-    Action, EffectivePolicy, ExternalAuth, Filter, JwtRequirement, Listener, ListenerFilters, Origin,
-    Protection, ProtectionKind, Rule,
+    Action, EffectivePolicy, ExternalAuth, Filter, JwtRequirement, L4Route, Listener, ListenerFilters,
+    Origin, Protection, ProtectionKind, Rule,
 };
 
 /// The guards of a rule on a listener: the policies that can deny a request access, and for each ExternalAuth filter the
@@ -23,6 +23,13 @@ pub(crate) fn of(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option
         guards.extend(filters.iter().map(auth_service));
     }
     Some(guards)
+}
+
+/// The policies that can deny a connection.
+pub(crate) fn of_l4_route(route: &L4Route) -> BTreeSet<Origin> {
+    let restricts_access = route.authorization.iter().any(|rules| rules.restricts_access());
+    let policy = route.security_policy.iter().filter(|_| restricts_access);
+    policy.flat_map(|policy| &policy.policies).cloned().collect()
 }
 
 /// The policies of a rule's rate limits and CSRF check. They protect it, but are no guards, since any client can pass them.

@@ -1,12 +1,53 @@
 //! Describes the filters that only Ingresses have.
 
 use portcullis_model::{
-    BodyLimit, ClientCertificateCheck, ClientConcurrencyLimit, ClientMode, ClientRateLimit, Directives,
-    ErrorPages, ForwardAuth, ProxyHeaders,
+    AuthorizationAction, AuthorizationRule, AuthorizationRules, BodyLimit, ClientCertificateCheck,
+    ClientConcurrencyLimit, ClientMode, ClientRateLimit, Directives, ErrorPages, ForwardAuth, ProxyHeaders,
 };
 
 use super::action::duration;
 use super::explanation::{FilterView, HeadersView, Object};
+
+/// How many networks of a rule are listed.
+const MAX_NETWORKS: usize = 8;
+
+/// Its rules in order. One without conditions ends them, as `deny all` does.
+pub(super) fn address_filter(filter: &AuthorizationRules) -> FilterView {
+    let verb = |action| if action == AuthorizationAction::Allow { "allows" } else { "denies" };
+    let (mut parts, mut otherwise) = (Vec::new(), filter.default_action);
+    for rule in &filter.rules {
+        let Some(condition) = address_condition(rule) else {
+            otherwise = rule.action;
+            break;
+        };
+        parts.push(format!("{} {condition}", verb(rule.action)));
+    }
+    parts.push(format!(
+        "{} {}",
+        verb(otherwise),
+        if parts.is_empty() { "every client" } else { "all others" }
+    ));
+    FilterView::Authorization { summary: parts.join("; ") }
+}
+
+fn address_condition(rule: &AuthorizationRule) -> Option<String> {
+    if rule.header_pattern.is_some() {
+        return Some(format!("what {} lists", rule.name));
+    }
+    let networks = rule.client_networks.as_ref().map(|networks| {
+        let all = networks.as_slice();
+        let listed: Vec<String> = all.iter().take(MAX_NETWORKS).map(ToString::to_string).collect();
+        match all.len() - listed.len() {
+            0 => listed.join(", "),
+            more => format!("{} and {more} more", listed.join(", ")),
+        }
+    });
+    let methods = (!rule.methods.is_empty()).then(|| rule.methods.join(", "));
+    match (methods, networks) {
+        (Some(methods), Some(networks)) => Some(format!("{methods} from {networks}")),
+        (methods, networks) => methods.or(networks),
+    }
+}
 
 pub(super) fn body_limit(BodyLimit { limit }: BodyLimit) -> FilterView {
     FilterView::BodyLimit { summary: format!("413 for a body of more than {limit} bytes") }

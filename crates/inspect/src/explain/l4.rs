@@ -5,6 +5,7 @@
 mod effect;
 mod explanation;
 mod query;
+mod request;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -27,6 +28,7 @@ pub(super) use explanation::Explanation;
 use explanation::{BackendView, LosingRoute, TlsMode};
 pub use query::ConnectionQuery;
 use query::Scheme;
+pub(super) use request::trace_request;
 pub(super) use text::text;
 
 /// Explains what happens to a connection or datagram.
@@ -43,6 +45,15 @@ fn trace(model: &Model, query: &ConnectionQuery, explanation: &mut Explanation) 
     let (address, port) = reached_port(model, query)?;
     explanation.address = Some(address.to_string());
     let listener = listener(port, query, explanation)?;
+    trace_listener(model, listener, query, explanation)
+}
+
+fn trace_listener(
+    model: &Model,
+    listener: &Arc<Listener>,
+    query: &ConnectionQuery,
+    explanation: &mut Explanation,
+) -> Result<(), Rejection> {
     explanation.set_listener(listener);
     if matches!(listener.protocol, ListenerProtocol::Https(_) | ListenerProtocol::Http3(_)) {
         let (name, number) = (&query.host, query.port);
@@ -108,7 +119,7 @@ fn find_listener<'p>(port: &'p Port, query: &ConnectionQuery) -> Option<&'p Arc<
 }
 
 /// Whether a listener forwards all traffic on its port.
-fn forwards_everything(listener: &Listener) -> bool {
+pub(super) fn forwards_everything(listener: &Listener) -> bool {
     matches!(listener.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_))
 }
 

@@ -5,17 +5,22 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
-use portcullis_model::{Certificate, ClientOptions, HostPattern, Listener, ListenerId, Port, Reason};
+use portcullis_model::{
+    Certificate, ClientOptions, HostPattern, Listener, ListenerId, ListenerProtocol, Port, Reason,
+};
 use portcullis_routing::{ListenerTable, PortTable, Scheme, Shadowed, shadowed};
 
 use super::explanation::{
     CertificateView, Explanation, ListenerView, LosingListener, Object, Rejection, Tls,
 };
+use super::l4::forwards_everything;
 use super::query::RequestQuery;
 
 /// The lookup tables of a port.
 pub(super) struct PortTables {
     table: PortTable<()>,
+    /// The TCP listener, which takes all connections.
+    tcp_listener: Option<Arc<Listener>>,
     /// The options of its plaintext HTTP connections.
     pub(super) plaintext_options: Option<Arc<ClientOptions>>,
     /// The shadowed matches of each listener, found at first use.
@@ -26,6 +31,7 @@ impl PortTables {
     pub(super) fn build(port: &Port) -> PortTables {
         PortTables {
             table: PortTable::build(port, |_, _, _| ()),
+            tcp_listener: port.listeners.iter().find(|listener| forwards_everything(listener)).cloned(),
             plaintext_options: port.plaintext_options().cloned(),
             shadows: port.listeners.iter().map(|listener| (listener.id.clone(), OnceLock::new())).collect(),
         }
@@ -35,6 +41,17 @@ impl PortTables {
     pub(super) fn listener_for_host(&self, query: &RequestQuery) -> Option<&Arc<Listener>> {
         let host = query.host().ok()?;
         self.table.listener_for_host(query.scheme, &host).map(|table| table.listener())
+    }
+
+    /// The TCP or TLS listener that takes the request's connection, if one does.
+    pub(super) fn l4_listener(&self, query: &RequestQuery) -> Option<&Arc<Listener>> {
+        use ListenerProtocol::{TlsPassthrough, TlsTerminate};
+        let by_server_name = || {
+            let listener = self.table.listener_for_sni(query.server_name())?.listener();
+            let is_l4 = matches!(listener.protocol, TlsPassthrough(_) | TlsTerminate(..));
+            (is_l4 && query.scheme == Scheme::Https).then_some(listener)
+        };
+        self.tcp_listener.as_ref().or_else(by_server_name)
     }
 
     /// The shadowed matches of one of the port's listeners.
@@ -53,7 +70,7 @@ impl PortTables {
         match query.scheme {
             Scheme::Http if serves_scheme(Scheme::Http) => return Ok(None),
             Scheme::Http => return handshake(format!("port {} only accepts TLS", query.port)),
-            Scheme::Https if serves_scheme(Scheme::Https) => {}
+            Scheme::Https if serves_scheme(Scheme::Https) || !serves_scheme(Scheme::Http) => {}
             Scheme::Https => return handshake(format!("port {} does not accept TLS", query.port)),
         }
         let server_name = query.server_name();

@@ -72,6 +72,8 @@ pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     {
         page.row("route", &format!("{}, {}", object(route), rule_text(rule)));
         page.row("match", &match_text(matched));
+    } else if let Some(route) = &explanation.route {
+        page.row("route", &object(route));
     }
     page.list("filters", explanation.filters.iter().map(filter));
     page.list("timeouts", timeouts(explanation));
@@ -147,6 +149,9 @@ fn outcome(explanation: &Explanation) -> String {
     let reason = explanation.reason.unwrap_or_default();
     let message = explanation.message.as_deref().unwrap_or_default();
     match (explanation.outcome, status) {
+        (Outcome::Forward, None) if explanation.rule.is_none() => {
+            format!("forwarded as a connection: {message}")
+        }
         (Outcome::Forward, None) => "forwarded to a backend".to_owned(),
         (Outcome::Bypass, _) => bypass(message),
         (Outcome::Redirect, status) => {
@@ -310,7 +315,8 @@ fn backend(backend: &BackendView) -> Vec<String> {
     for endpoint in &backend.endpoints {
         lines.push(format!("  {} {}{}", endpoint.address, endpoint.state, endpoint_note(endpoint)));
     }
-    if let (Some(status), Some(reason)) = (backend.status, backend.reason) {
+    if let Some(reason) = backend.reason {
+        let status = backend.status.map_or_else(|| "closed".to_owned(), |status| status.to_string());
         lines.push(format!("  {status} ({reason}): {}", backend.message.as_deref().unwrap_or_default()));
     }
     lines

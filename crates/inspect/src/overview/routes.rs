@@ -12,7 +12,7 @@ use super::{BackendId, BackendShare, ProtectionSummary, RouteSummary, RuleAction
 use crate::EffectivePolicies;
 use crate::effective_policies::PolicyScope;
 use crate::explain::{
-    AUTHORIZATION, DENIAL, DENIAL_BY_DEFAULT, Effect, MatchView, guards_of, request_check_policies,
+    AUTHORIZATION, DENIAL, DENIAL_BY_DEFAULT, Effect, MatchView, guards_of, l4_guards, request_check_policies,
 };
 
 /// The routes that have a status or a diagnostic, sorted. A cluster's other routes belong to other controllers.
@@ -42,6 +42,12 @@ pub(super) fn summaries(
         attach(&mut routes, listener);
         add_protections(&mut routes, listener);
     }
+    // For an Ingress with `ssl-passthrough`, this replaces the rules of HTTPS listeners, which only respond with 421.
+    for route in listeners.values().flat_map(|listener| listener.protocol.l4_routes()) {
+        if let Some(summary) = routes.get_mut(&route.origin) {
+            summary.rules = vec![l4_rule(&route.backends)];
+        }
+    }
     routes.into_values().collect()
 }
 
@@ -54,8 +60,8 @@ fn hostnames(route: &Object) -> Vec<String> {
     }
 }
 
-/// Adds a listener to its routes. The first listener of a route supplies its rules, but for an Ingress one with TLS does,
-/// since the others may only redirect.
+/// Adds a listener to its routes. The first listener of a route supplies its HTTP rules, but for an Ingress one with TLS
+/// does, since the others may only redirect.
 fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
     let mut attach = |route: &Origin, rules: &dyn Fn() -> Vec<RuleSummary>| {
         let Some(summary) = routes.get_mut(route) else { return };
@@ -84,7 +90,7 @@ fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
         hosts.first().into_iter().for_each(|route| attach(&route.origin, &rules));
     }
     for route in listener.protocol.l4_routes() {
-        attach(&route.origin, &|| vec![l4_rule(&route.backends)]);
+        attach(&route.origin, &Vec::new);
     }
 }
 
@@ -110,12 +116,9 @@ fn add_protections(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Liste
     for route in listener.protocol.l4_routes() {
         let mut effect = Effect::default();
         effect.add_client_validation(listener);
-        let policy = route
-            .security_policy
-            .as_ref()
-            .filter(|_| route.authorization.iter().any(|rules| rules.restricts_access()));
-        effect.protections.extend(policy.map(|_| AUTHORIZATION));
-        add(&route.origin, effect.protections, policy.iter().flat_map(|it| &it.policies).cloned().collect());
+        let guards = l4_guards(route);
+        effect.protections.extend((!guards.is_empty()).then_some(AUTHORIZATION));
+        add(&route.origin, effect.protections, guards);
     }
 }
 

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::{ConnectionQuery, explain, text};
 use crate::explain::query::QueryError;
+use crate::explain::{Explainer, RequestQuery};
 use crate::render::Paint;
 
 /// A TLS, a TCP, a UDP and an HTTP port.
@@ -89,6 +90,32 @@ fn outcome(url: &str) -> [String; 4] {
     let (explanation, _) = explain_url(url);
     ["/outcome", "/reason", "/listener/name", "/route/name"]
         .map(|place| explanation.pointer(place).and_then(Value::as_str).unwrap_or("-").to_owned())
+}
+
+#[test]
+fn a_request_to_a_tcp_or_tls_listener_goes_where_its_connection_goes() {
+    let explainer = Explainer::new(&model());
+    for (request, connection) in [
+        ("https://two.test/a", "tls://two.test"),
+        ("https://one.test/", "tls://one.test"),
+        ("https://x.deep.test/", "tls://x.deep.test"),
+        ("https://elsewhere.example/", "tls://elsewhere.example"),
+        ("http://db.test:5432/", "tcp://db.test:5432"),
+        ("https://db.test:5432/", "tls://db.test:5432"),
+    ] {
+        let explained = json!(explainer.explain(&RequestQuery::new("GET", request, &[]).unwrap()));
+        let (expected, _) = explain_url(connection);
+        for place in
+            ["/outcome", "/reason", "/listener", "/route", "/backends/0/endpoints", "/backends/1/reason"]
+        {
+            assert_eq!(explained.pointer(place), expected.pointer(place), "{request} {place}");
+        }
+    }
+    let explained = explainer.explain(&RequestQuery::new("GET", "https://two.test/a", &[]).unwrap());
+    assert_eq!(
+        explained.summary(),
+        "forwarded as a connection: the listener does not read requests, so no rule or filter applies"
+    );
 }
 
 #[test]

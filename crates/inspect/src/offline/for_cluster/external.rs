@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portcullis_api::field_path::Step;
-use portcullis_api::ingress::{BackendPort, Ingress};
+use portcullis_api::ingress::{BackendPort, CONFIG_MAP_ANNOTATION, Ingress};
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, admit};
 use portcullis_controller_core::FatalError;
 use portcullis_resolve::NATIVE_CONTROLLER;
@@ -97,9 +97,7 @@ impl External {
         let errors = rejections.iter().filter(|finding| finding.is_error());
         let rejected: BTreeSet<&ObjectKey> = errors.filter_map(|finding| finding.object.as_ref()).collect();
         let absent = self.0.iter().filter(|(key, _)| !rejected.contains(key));
-        absent
-            .map(|(key, uses)| finding(store, key, uses.path.clone()).about(uses.referrer.clone()))
-            .collect()
+        absent.map(|(key, uses)| finding(store, key, uses).about(uses.referrer.clone())).collect()
     }
 
     /// Valid placeholders for the missing objects. Gateways and ListenerSets get none, since their listeners cannot
@@ -215,11 +213,19 @@ pub(super) fn find_references<'a>(
 
 /// The diagnostic for a missing object: a note, or a warning if an existing name differs by one character or the
 /// kind is normally written by hand.
-fn finding(store: &Store, key: &ObjectKey, path: FieldPath) -> Diagnostic {
+fn finding(store: &Store, key: &ObjectKey, uses: &Uses) -> Diagnostic {
+    let path = uses.path.clone();
     if store.get(key).is_some() {
         return Diagnostic::new(&EXTERNAL_OBJECT, path, format!("{key} is empty in these files"));
     }
     let message = format!("{key} is not in these files");
+    if (uses.referrer.kind, key.kind) == (Kind::IngressClass, Kind::ConfigMap) {
+        let path = FieldPath::of("metadata").field("annotations").key(CONFIG_MAP_ANNOTATION);
+        let message = format!("{message}, so the Ingresses are checked without its settings");
+        return Diagnostic::new(&OBJECT_PROBABLY_MISSING, path, message).with_hint(
+            "add it to the input, or correct its name: if it does not exist, all Ingresses of the class respond with 500",
+        );
+    }
     let bucket = if key.kind.is_namespaced() {
         Bucket::in_namespace(key.kind, &*key.namespace)
     } else {

@@ -1,22 +1,32 @@
-//! What `check` says about Ingresses.
+//! What `check`, `status` and `explain` say about Ingresses.
 
 use portcullis_e2e::manifests::{gateway, http_gateway, ingress, ingress_class, policy, route};
 use portcullis_e2e::program;
+use portcullis_testkit::CertAndKey;
 use serde_json::Value;
 
 use super::{ALL_NAMESPACES, BASIC_AUTH, backends};
 
+/// The exit code and standard output of a command that reads these manifests.
+fn run(arguments: &[&str], yaml: &str) -> (Option<i32>, String) {
+    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+    std::fs::write(&file, yaml).unwrap();
+    let output = program::output([arguments, &["--from", file.path().to_str().unwrap()]].concat());
+    (output.status.code(), String::from_utf8(output.stdout).unwrap())
+}
+
 /// The exit code, the codes of the warnings and errors, and the last line.
 fn check(yaml: &str) -> (Option<i32>, Vec<String>, String) {
-    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
     let gateway = gateway(&format!("{{name: http, protocol: HTTP, port: 80, {ALL_NAMESPACES}}}"));
-    std::fs::write(&file, gateway + &backends() + yaml).unwrap();
-    let output = program::output(["check".as_ref(), file.path().as_os_str()]);
-    let text = String::from_utf8(output.stdout).unwrap();
+    check_with(&[], &(gateway + &backends() + yaml))
+}
+
+fn check_with(options: &[&str], yaml: &str) -> (Option<i32>, Vec<String>, String) {
+    let (exit, text) = run(&[&["check"], options].concat(), yaml);
     let codes = text
         .split(|c: char| !c.is_ascii_alphanumeric())
         .filter(|word| word.len() == 6 && word.starts_with("PC0"));
-    (output.status.code(), codes.map(str::to_owned).collect(), text.lines().last().unwrap().to_owned())
+    (exit, codes.map(str::to_owned).collect(), text.lines().last().unwrap().to_owned())
 }
 
 #[test]
@@ -50,11 +60,14 @@ fn an_ingress_of_another_controller_is_one_warning_even_if_it_is_invalid_or_repe
 fn check_reports_a_mistake_that_loses_a_protection() {
     let (class, guarded) = (ingress_class(&[]), ingress("a", &BASIC_AUTH, &["Prefix a.test/admin app"]));
     let regex = ingress("b", &[("use-regex", "true")], &["ImplementationSpecific a.test/(.*)(/|$) app"]);
+    let listed = ingress("a", &[("allowlist-source-range", "10.0.0.0/8")], &["Prefix a.test/ app"]);
     for (mistake, yaml, expected) in [
         ("the class's annotation", class.replace("config-map", "configmap"), "PC0902 PC0903"),
         ("no ConfigMap", class.replace("portcullis.dev/config-map", "other"), "PC0903"),
         ("a misspelt key", ingress_class(&[("global-auth-uri", "http://a.test")]), "PC0902"),
         ("an annotation as a key", ingress_class(&[("allowlist-source-range", "10.0.0.0/8")]), "PC0902"),
+        ("a dot for the slash", class.clone() + &listed.replace(".io/allowlist", ".io.allowlist"), "PC0902"),
+        ("no slash", class.clone() + &listed.replace(".io/allowlist", ".ioallowlist"), "PC0902"),
         ("a longer regex", format!("{class}{guarded}{regex}"), "PC0702"),
         ("a dash before http", class.clone() + &guarded.replace(", http:", "}, {http:"), "PC0903"),
     ] {
@@ -71,10 +84,7 @@ fn a_problem_of_the_config_map_is_located_at_its_key() {
     let class = ingress_class(&keys)
         .replace("default/nginx}", "default/nginx, portcullis.dev/configure-gateway: 'true'}");
     let yaml = http_gateway(80) + &class;
-    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
-    std::fs::write(&file, &yaml).unwrap();
-    let output = program::output(["check".as_ref(), "--output=json".as_ref(), file.path().as_os_str()]);
-    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let report: Value = serde_json::from_str(&run(&["check", "--output=json"], &yaml).1).unwrap();
     let problems = report["diagnostics"].as_array().unwrap().iter().filter(|one| one["severity"] != "info");
     let locate = |one: &Value| {
         let [line, column] = ["line", "column"].map(|name| one[name].as_u64().unwrap() as usize - 1);
@@ -148,8 +158,80 @@ fn check_warns_if_a_policy_of_the_gateway_may_deny_an_acme_challenge() {
 
 #[test]
 fn an_empty_config_map_has_no_keys_to_warn_about_in_a_cluster() {
-    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
-    std::fs::write(&file, http_gateway(80) + &ingress_class(&[])).unwrap();
-    let output = program::output(["check", "--strict", "--for=cluster", file.path().to_str().unwrap()]);
-    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stdout));
+    let (exit, text) =
+        run(&["check", "--strict", "--for=cluster"], &(http_gateway(80) + &ingress_class(&[])));
+    assert_eq!(exit, Some(0), "{text}");
+}
+
+#[test]
+fn an_ingress_is_not_counted_as_whole_without_its_class_or_config_map() {
+    let plain = ingress("a", &[], &["Prefix a.test/ app"]);
+    let renamed = ingress_class(&[("hsts", "false")]).replace("default/nginx}", "default/other-name}");
+    for (yaml, expected_codes, expected) in [
+        (
+            http_gateway(80) + &renamed + &plain,
+            "PC0725",
+            "0 served whole, 1 with warnings, 0 with errors, 0 not served",
+        ),
+        (plain, "", "1 not checked, because the input has no IngressClass"),
+    ] {
+        let (exit, codes, summary) = check_with(&["--for=cluster"], &yaml);
+        assert_eq!(
+            (exit, &*codes.join(" "), summary),
+            (Some(0), expected_codes, format!("Ingresses: {expected}"))
+        );
+    }
+}
+
+#[test]
+fn check_names_the_directive_that_envoy_lacks() {
+    let class = ingress_class(&[("allow-snippet-annotations", "true")]);
+    let snippet = [("server-snippet", "deny 192.0.2.1; rewrite ^/a /b last;")];
+    let yaml = http_gateway(80) + &backends() + &class + &ingress("a", &snippet, &["Prefix a.test/ app"]);
+    let (_, text) = run(&["check", "--envoy"], &yaml);
+    assert!(text.contains("server-snippet]: only the native engine supports its `rewrite`\n"), "{text}");
+}
+
+#[test]
+fn explain_lists_the_addresses_that_may_pass() {
+    let (allow, deny) =
+        (("allowlist-source-range", "10.0.0.0/8, ::1"), ("denylist-source-range", "10.0.0.1"));
+    let snippet = ("configuration-snippet", "limit_except POST { deny all; }");
+    for (annotations, expected) in [
+        (&[allow][..], "allows 10.0.0.0/8, ::1/128; denies all others"),
+        (&[deny], "denies 10.0.0.1/32; allows all others"),
+        (&[allow, deny], "denies 10.0.0.1/32; allows 10.0.0.0/8, ::1/128; denies all others"),
+        (&[snippet], "allows POST; denies all others"),
+    ] {
+        let class = ingress_class(&[("allow-snippet-annotations", "true")]);
+        let yaml =
+            http_gateway(80) + &backends() + &class + &ingress("a", annotations, &["Prefix a.test/ app"]);
+        let explained: Value =
+            serde_json::from_str(&run(&["explain", "-ojson", "http://a.test/"], &yaml).1).unwrap();
+        let filters = explained["filters"].as_array().unwrap();
+        assert_eq!(
+            filters.iter().find(|filter| filter["type"] == "Authorization").unwrap()["summary"],
+            expected
+        );
+    }
+}
+
+#[test]
+fn status_and_explain_follow_a_host_that_is_passed_through() {
+    let https = "{name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: certificate}]}}";
+    let tls = "{name: tls, protocol: TLS, port: 443, hostname: a.test, tls: {mode: Passthrough}, \
+               allowedRoutes: {kinds: [{group: networking.k8s.io, kind: Ingress}]}}";
+    let objects = CertAndKey::self_signed(&["other.test"]).secret("certificate")
+        + &backends()
+        + &ingress_class(&[])
+        + &ingress("a", &[("ssl-passthrough", "true")], &["Prefix a.test/ app"]);
+    for listeners in [[https, tls], [tls, https]] {
+        let yaml = gateway(&listeners.join(", ")) + "---\n" + &objects;
+        let (_, table) = run(&["status", "-otable"], &yaml);
+        assert!(table.lines().any(|row| row.contains("Ingress") && row.contains("Healthy")), "{table}");
+        let explained: Value =
+            serde_json::from_str(&run(&["explain", "-ojson", "https://a.test/"], &yaml).1).unwrap();
+        let found = ["/outcome", "/listener/name", "/route/name", "/backends/0/object/name"];
+        assert_eq!(found.map(|place| explained.pointer(place).unwrap()), ["forward", "tls", "a", "app"]);
+    }
 }
