@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
+use portcullis_api::FieldPath;
 use portcullis_model::{HostPattern, L4Route, UpstreamProtocol};
 
 use super::backends::BackendResolver;
-use super::reader::{AnnotationReader, nginx_field, parse_flag};
+use super::hosts::Host;
+use super::reader::{AnnotationReader, CAUSES, nginx_field, parse_flag};
 use crate::age::age;
 use crate::attachment::ingress_attachment;
+use crate::finding::Finding;
 use crate::listeners::DeclaredListeners;
 use crate::origin::origin;
 
@@ -41,6 +44,23 @@ pub(super) fn is_on(reader: &mut AnnotationReader<'_>) -> bool {
         }
     }
     true
+}
+
+/// Warns if another Ingress passes one of its hosts through, and so around its access control.
+pub(super) fn report_bypass(
+    reader: &mut AnnotationReader<'_>,
+    hosts: &[Host],
+    is_protected: impl Fn() -> bool,
+) {
+    for host in hosts.iter().filter(|host| host.shared.protections.is_passthrough && is_protected()) {
+        let message = format!(
+            "its access control applies only to plaintext HTTP, because another Ingress has ssl-passthrough for {}",
+            host.name
+        );
+        let finding = Finding::new(CAUSES.ignored, FieldPath::of("spec").field("rules"), message);
+        let hint = "have the backend enforce it, or replace ssl-passthrough with backend-protocol: HTTPS";
+        reader.validator.add([Finding { hint: Some(hint.into()), ..finding }]);
+    }
 }
 
 /// The route for these hosts. `is_protected`: the Ingress has a check that needs to see requests.

@@ -269,7 +269,8 @@ pub(super) fn stray_protections(ingress: &Ingress) -> Vec<(FieldPath, &'static s
 
 /// The prefix and the name, also if the slash between them is missing or another character.
 fn split_key(key: &str) -> (&str, &str) {
-    let (prefix, name) = key.rsplit_once('/').or_else(|| key.split_once(".io")).unwrap_or(("ingress", key));
+    let parts = key.rsplit_once('/').or_else(|| key.split_once(".io")).or_else(|| key.rsplit_once('.'));
+    let (prefix, name) = parts.unwrap_or(("ingress", key));
     (prefix, name.trim_start_matches(|c: char| c.is_ascii_punctuation()))
 }
 

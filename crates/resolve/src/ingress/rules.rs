@@ -40,10 +40,13 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
     if !hosts.is_empty() {
         reader.report_unread("it needs another annotation, or another takes precedence");
     }
+    let is_protected = || settings.has_access_control() || forward_auth.iter().any(Option::is_some);
+    if !settings.protections.is_passthrough {
+        passthrough::report_bypass(reader, hosts, is_protected);
+    }
     let passthrough = settings.protections.is_passthrough.then(|| {
         let open = hosts.iter().filter(|host| host.is_owned && host.shared.closed_by.is_none());
-        let is_protected = settings.has_access_control() || forward_auth.iter().any(Option::is_some);
-        passthrough::route(reader, &backends, open.map(|host| host.pattern.clone()).collect(), is_protected)
+        passthrough::route(reader, &backends, open.map(|host| host.pattern.clone()).collect(), is_protected())
     });
     let error = reader.validator.first_message(&INGRESS_CLOSED);
     let mut routes = RouteBuilder::new(reader.key, reader.ingress, &settings);
