@@ -113,6 +113,8 @@ fn sorted(mut found: Vec<Diagnostic>) -> Vec<Diagnostic> {
         let order = |found: &Diagnostic| (found.position.is_none(), found.position.clone());
         order(one).cmp(&order(other)).then_with(|| other.severity().cmp(&one.severity()))
     });
+    // IngressClasses that share a ConfigMap each report its keys.
+    found.dedup();
     found
 }
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use portcullis_api::admission::rules::INGRESS_NOT_READ;
 use portcullis_api::ingress::{class_gateway, is_default_class};
 use portcullis_api::{Diagnostic, Kind, Object, ObjectKey, Severity};
+use portcullis_model::{Action, Rule};
 use portcullis_store::Store;
 
 use crate::lint::OBJECT_PROBABLY_MISSING;
@@ -31,6 +32,11 @@ fn classes<'s>(store: &'s Store, object: &'s Object) -> impl Iterator<Item = Obj
 
 pub(crate) fn served(store: &Store) -> impl Iterator<Item = &Object> {
     store.list(Kind::Ingress).filter(|ingress| !is_foreign(store, ingress))
+}
+
+/// Whether a rule only keeps the host of an `ssl-passthrough` from an HTTPS listener. Its own connections never get there.
+pub(crate) fn is_passed_through(rule: &Rule) -> bool {
+    matches!(&rule.action, Action::Fail(failure) if failure.status == 421)
 }
 
 /// One line that counts the Ingresses by their worst diagnostic. Empty if there are none, or if each is reported as not

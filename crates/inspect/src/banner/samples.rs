@@ -14,6 +14,7 @@ use portcullis_model::{
 };
 use portcullis_routing::{PortTable, Request, Scheme, canonical_path};
 
+use crate::ingresses::is_passed_through;
 use crate::render::shell_word;
 
 /// A request that reaches a rule.
@@ -64,7 +65,7 @@ fn listener_samples(
     routes.sort_by(|one, other| one.origin.cmp(&other.origin));
     let routes = routes.into_iter().filter_map(|route| Some((route, host(listener, route)?)));
     let route_samples = routes.flat_map(move |(route, host)| {
-        route.rules.iter().filter_map(move |rule| {
+        route.rules.iter().filter(|rule| !is_passed_through(rule)).filter_map(move |rule| {
             let target = ListenerTarget { address, listener, host: &host, port };
             let mut reaching = rule.matches.iter().filter(|one| target.winner(table, one) == Some(&rule.id));
             let command = reaching.find_map(|candidate| target.command(candidate))?;

@@ -126,7 +126,7 @@ impl<'i> Source<'i> {
             let shown = all
                 .iter()
                 .filter(|found| found.severity() > Severity::Info && found.rule.code != CERTIFICATE_UNUSABLE);
-            shown.for_each(|found| conversion.differs(key, &found.message));
+            shown.for_each(|found| conversion.differs(found.object.as_ref().unwrap_or(key), &found.message));
         }
         for (key, _) in
             self.ingresses().filter(|(_, ingress)| ingress.annotation("default-backend").is_some())

@@ -102,6 +102,12 @@ impl<'c> Collector<'c> {
         };
         let explanations =
             explainers.map(|explainer| (explainer.explain_in(&query, Detail::Outcome), explainer.model()));
+        // Unless the other side has an HTTP rule, the sample of the connection shows the change.
+        if let [None, None | Some(false)] | [Some(false), None] =
+            [&explanations.old, &explanations.new].map(|(explanation, _)| explanation.has_http_rule())
+        {
+            return;
+        }
         let resolved = ResolvedSettings::of([&explanations.old.0, &explanations.new.0]);
         self.compare(
             scheme,

@@ -86,6 +86,32 @@ fn changes(old: &[Value], new: &[Value]) -> Vec<String> {
 }
 
 #[test]
+fn a_protection_is_lost_between_an_http_route_and_a_tcp_route() {
+    let spec =
+        json!({"parentRefs": [{"name": "gw"}], "rules": [{"backendRefs": [{"name": "a", "port": 80}]}]});
+    let listeners = json!([{"name": "tcp", "port": 80, "protocol": "TCP"}]);
+    let tcp = vec![gateway("gw", &listeners), object(API, "TCPRoute", "r", spec)];
+    let http = vec![route("r", &["x.test"], &[(prefix("/"), "a")])];
+    let guarded = |objects: &[Value], kind: &str| {
+        let mut policy = guard("p", "r");
+        policy["spec"]["targetRefs"][0]["kind"] = json!(kind);
+        [objects, &[policy]].concat()
+    };
+    let (guarded_tcp, guarded_http) = (guarded(&tcp, "TCPRoute"), guarded(&http, "HTTPRoute"));
+    for (case, old, new, is_lost) in [
+        ("to TCP", &guarded_http, &tcp, true),
+        ("to HTTP", &guarded_tcp, &http, true),
+        ("kept on TCP", &guarded_http, &guarded_tcp, false),
+        ("kept on HTTP", &guarded_tcp, &guarded_http, false),
+        ("never had", &http, &tcp, false),
+    ] {
+        let mut lost = changes(old, new);
+        lost.retain(|change| change.starts_with("LostProtection"));
+        assert_eq!(lost, Vec::from_iter(is_lost.then_some("LostProtection GET http://x.test/")), "{case}");
+    }
+}
+
+#[test]
 fn renaming_reordering_and_splitting_change_nothing() {
     let (one, two) = ((regex("/v[0-9]+"), "a"), (regex("/img/.*"), "b"));
     let old = [route("r", &["x.test"], &[one.clone(), two.clone()]), guard("p", "r")];

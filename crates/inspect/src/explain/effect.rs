@@ -75,11 +75,11 @@ pub(crate) const AUTHORIZATION: &str = "authorization";
 impl Effect {
     /// The effect of a request that `model` has explained.
     pub(crate) fn of_request(explanation: &Explanation, model: &Model, resolved: ResolvedSettings) -> Effect {
+        if let Some(connection) = &explanation.connection {
+            return Effect::of_unread_request(connection, model);
+        }
         let mut effect = Effect { resolved, ..Effect::default() };
-        // Without a rule it is forwarded as a connection, which `of_connection` describes.
-        if explanation.outcome == Outcome::Reject
-            || (explanation.outcome == Outcome::Forward && explanation.rule.is_none())
-        {
+        if explanation.outcome == Outcome::Reject {
             return effect;
         }
         effect.add("result", result(explanation));
@@ -295,12 +295,16 @@ impl Effect {
         self.protections.extend(is_denied.then_some(DENIAL));
         for filter in listener.filter_chain(rule, None).rule {
             self.protections.extend(protection(filter, rule));
-            if matches!(filter, Filter::Authorization(rules) | Filter::AddressFilter(rules) if authorization::default_action(rules) == AuthorizationAction::Deny)
+            if matches!(filter, Filter::Authorization(rules) | Filter::AddressFilter(rules) if denies_by_default(rules))
             {
                 self.protections.insert(DENIAL_BY_DEFAULT);
             }
         }
     }
+}
+
+pub(super) fn denies_by_default(rules: &AuthorizationRules) -> bool {
+    authorization::default_action(rules) == AuthorizationAction::Deny
 }
 
 fn named(object: &Object, port: Option<u16>) -> (String, Reference) {

@@ -93,6 +93,9 @@ pub struct Explanation {
     pub(crate) guards: Option<BTreeSet<Origin>>,
     #[serde(skip)]
     pub(super) served_by: Option<(Arc<Listener>, Arc<Rule>)>,
+    /// Set if a TCP or TLS listener takes its connection.
+    #[serde(skip)]
+    pub(super) connection: Option<Box<super::l4::Explanation>>,
 }
 
 /// What happens to a request.
@@ -531,12 +534,18 @@ impl Explanation {
             not_served: Vec::new(),
             guards: None,
             served_by: None,
+            connection: None,
         }
     }
 
     /// The endpoints of each backend, with its object and port.
     pub(super) fn endpoints(&mut self) -> impl Iterator<Item = (&Object, Option<u16>, &mut [EndpointView])> {
         self.backends.iter_mut().map(|one| (&one.object, one.port, &mut *one.endpoints))
+    }
+
+    /// Whether an HTTP rule takes the request. `None` if a TCP or TLS listener takes its connection.
+    pub(crate) fn has_http_rule(&self) -> Option<bool> {
+        self.connection.is_none().then_some(self.served_by.is_some())
     }
 
     /// Replaces the resolved states of the endpoints with those of a running proxy.

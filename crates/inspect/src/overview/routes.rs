@@ -14,6 +14,7 @@ use crate::effective_policies::PolicyScope;
 use crate::explain::{
     AUTHORIZATION, DENIAL, DENIAL_BY_DEFAULT, Effect, MatchView, guards_of, l4_guards, request_check_policies,
 };
+use crate::ingresses::is_passed_through;
 
 /// The routes that have a status or a diagnostic, sorted. A cluster's other routes belong to other controllers.
 pub(super) fn summaries(
@@ -42,11 +43,10 @@ pub(super) fn summaries(
         attach(&mut routes, listener);
         add_protections(&mut routes, listener);
     }
-    // For an Ingress with `ssl-passthrough`, this replaces the rules of HTTPS listeners, which only respond with 421.
-    for route in listeners.values().flat_map(|listener| listener.protocol.l4_routes()) {
-        if let Some(summary) = routes.get_mut(&route.origin) {
-            summary.rules = vec![l4_rule(&route.backends)];
-        }
+    // An Ingress with `ssl-passthrough` has this rule beside those for plaintext.
+    let l4_routes = listeners.values().flat_map(|listener| listener.protocol.l4_routes());
+    for (origin, route) in l4_routes.map(|route| (&route.origin, route)).collect::<BTreeMap<_, _>>() {
+        routes.get_mut(origin).into_iter().for_each(|summary| summary.rules.push(l4_rule(&route.backends)));
     }
     routes.into_values().collect()
 }
@@ -65,18 +65,22 @@ fn hostnames(route: &Object) -> Vec<String> {
 fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
     let mut attach = |route: &Origin, rules: &dyn Fn() -> Vec<RuleSummary>| {
         let Some(summary) = routes.get_mut(route) else { return };
-        if summary.listeners.is_empty()
+        if summary.rules.is_empty()
             || (*route.kind == *Kind::Ingress.as_str() && listener.protocol.tls().is_some())
         {
-            summary.rules = rules();
+            let rules = rules();
+            if !rules.is_empty() {
+                summary.rules = rules;
+            }
         }
         summary.listeners.push(listener.id.clone());
         if summary.hostnames.is_empty() && listener.hostname != HostPattern::Any {
             summary.inherited_hostnames.insert(listener.hostname.to_string());
         }
     };
-    let is_written =
-        |rule: &&Arc<Rule>| rule.path_rank().is_none_or(|rank| rank.source != PathSource::Implied);
+    let is_written = |rule: &&Arc<Rule>| {
+        rule.path_rank().is_none_or(|rank| rank.source != PathSource::Implied) && !is_passed_through(rule)
+    };
     let all: Vec<_> = listener.routes.iter().chain(&listener.grpc_routes).collect();
     for hosts in all.chunk_by(|one, next| one.origin == next.origin) {
         let rules = || {

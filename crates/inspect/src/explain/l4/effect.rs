@@ -4,13 +4,31 @@ use portcullis_model::Model;
 
 use super::explanation::{Explanation, TlsMode};
 use super::{ConnectionQuery, explain};
-use crate::explain::effect::{AUTHORIZATION, Effect, Winner};
+use crate::explain::effect::{
+    AUTHORIZATION, BACKEND_TLS, DENIAL_BY_DEFAULT, Effect, Winner, denies_by_default,
+};
 
 impl Effect {
     pub(crate) fn of_connection(query: &ConnectionQuery, model: &Model) -> Effect {
-        let (mut effect, explanation) = (Effect::default(), explain(model, query));
+        Effect::of_explained_connection(&explain(model, query), model)
+    }
+
+    /// The effect of a request's connection, with its protections named as those of an HTTP rule, to which it is compared.
+    pub(in crate::explain) fn of_unread_request(connection: &Explanation, model: &Model) -> Effect {
+        let mut effect = Effect::of_explained_connection(connection, model);
+        if effect.authorization.iter().any(denies_by_default) {
+            effect.protections.insert(DENIAL_BY_DEFAULT);
+        }
+        if effect.is_allowed && connection.tls_mode == Some(TlsMode::Passthrough) {
+            effect.protections.insert(BACKEND_TLS);
+        }
+        effect
+    }
+
+    fn of_explained_connection(explanation: &Explanation, model: &Model) -> Effect {
+        let mut effect = Effect::default();
         let Explanation { served_by: Some((listener, route)), tls_mode, tls, policies, backends, .. } =
-            &explanation
+            explanation
         else {
             return effect;
         };
@@ -31,8 +49,9 @@ impl Effect {
             effect.add_backend((&backend.object, backend.port), share, &backend.endpoints, backend.reason);
         }
         let hostnames = route.hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname));
-        let hostname =
-            hostnames.filter(|hostname| hostname.matches(&query.host)).max_by_key(|hostname| hostname.rank());
+        let hostname = hostnames
+            .filter(|hostname| hostname.matches(&explanation.connection.host))
+            .max_by_key(|hostname| hostname.rank());
         let scope = format!("host {}", hostname.unwrap_or(&listener.hostname));
         effect.winner = Some(Winner { route: route.origin.clone(), rule: 0, scope });
         effect

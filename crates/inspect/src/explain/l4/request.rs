@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Listener, Model};
+use portcullis_model::{Listener, Model, Reason};
 use portcullis_routing::Scheme as RequestScheme;
 
 use super::query::Scheme;
 use super::{ConnectionQuery, Explanation as ConnectionExplanation, trace_listener};
-use crate::explain::RequestQuery;
-use crate::explain::explanation::{BackendView, Explanation, Outcome, Rejection};
+use crate::explain::explanation::{BackendView, Explanation, Outcome, Rejection, RuleView};
+use crate::explain::{RequestQuery, l4_guards};
 
 /// Records the route and the backends of the request's connection.
 pub(in crate::explain) fn trace_request(
@@ -29,9 +29,32 @@ pub(in crate::explain) fn trace_request(
     let mut found = ConnectionExplanation::new(&connection);
     let traced = trace_listener(model, listener, &connection, &mut found);
     explanation.set_listener(listener);
-    (explanation.tls, explanation.route, explanation.policies) = (found.tls, found.route, found.policies);
+    copy_route(&found, explanation);
+    let guards = found.served_by.as_ref().map(|(_, route)| l4_guards(route));
+    explanation.connection = Some(Box::new(found));
+    traced?;
+    let is_invalid =
+        |backend: &&BackendView| backend.reason.is_some_and(|it| it != Reason::NoEndpoint.as_str());
+    let mut serving = explanation.backends.iter().filter(|backend| backend.weight > 0);
+    match serving.clone().next().filter(|_| serving.all(|backend| is_invalid(&backend))) {
+        Some(closed) => (explanation.reason, explanation.message) = (closed.reason, closed.message.clone()),
+        None => {
+            (explanation.outcome, explanation.guards) = (Outcome::Forward, guards);
+            explanation.message =
+                Some("the listener does not read requests, so no filter applies".to_owned());
+        }
+    }
+    Ok(())
+}
+
+fn copy_route(found: &ConnectionExplanation, explanation: &mut Explanation) {
+    explanation.tls.clone_from(&found.tls);
+    explanation.route.clone_from(&found.route);
+    explanation.policies.clone_from(&found.policies);
+    // Only the first rule of an L4 route is served.
+    explanation.rule = found.route.as_ref().map(|_| RuleView { index: 0, name: None });
     let request = &explanation.request;
-    let backends = found.backends.into_iter().map(|backend| BackendView {
+    let backends = found.backends.iter().cloned().map(|backend| BackendView {
         object: backend.object,
         port: backend.port,
         weight: backend.weight,
@@ -46,10 +69,4 @@ pub(in crate::explain) fn trace_request(
         message: backend.message,
     });
     explanation.backends = backends.collect();
-    traced?;
-    explanation.guards = found.served_by.map(|(_, route)| crate::explain::l4_guards(&route));
-    explanation.outcome = Outcome::Forward;
-    explanation.message =
-        Some("the listener does not read requests, so no rule or filter applies".to_owned());
-    Ok(())
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{ConnectionQuery, explain, text};
 use crate::explain::query::QueryError;
-use crate::explain::{Explainer, RequestQuery};
+use crate::explain::{Explainer, Outcome, RequestQuery};
 use crate::render::Paint;
 
 /// A TLS, a TCP, a UDP and an HTTP port.
@@ -72,7 +72,11 @@ endpoints: [{addresses: [192.0.2.1]}]
 "#;
 
 fn model() -> Model {
-    let loaded = portcullis_files::read(Path::new("all.yaml"), RESOURCES.as_bytes());
+    model_of(RESOURCES)
+}
+
+fn model_of(resources: &str) -> Model {
+    let loaded = portcullis_files::read(Path::new("all.yaml"), resources.as_bytes());
     assert!(loaded.diagnostics.iter().all(|found| !found.is_error()), "{:?}", loaded.diagnostics);
     let mut store = Store::new();
     store.apply(loaded.objects.into_iter().map(Change::Put));
@@ -114,7 +118,18 @@ fn a_request_to_a_tcp_or_tls_listener_goes_where_its_connection_goes() {
     let explained = explainer.explain(&RequestQuery::new("GET", "https://two.test/a", &[]).unwrap());
     assert_eq!(
         explained.summary(),
-        "forwarded as a connection: the listener does not read requests, so no rule or filter applies"
+        "forwarded as a connection: the listener does not read requests, so no filter applies"
+    );
+}
+
+#[test]
+fn a_request_is_rejected_if_every_backend_of_its_connection_is_invalid() {
+    let model = model_of(&RESOURCES.replace("{name: a, port: 1, weight: 3}, ", ""));
+    let query = RequestQuery::new("GET", "http://db.test:5432/", &[]).unwrap();
+    let explained = Explainer::new(&model).explain(&query);
+    assert_eq!(
+        (explained.outcome, explained.reason, explained.guards),
+        (Outcome::Reject, Some("backend_invalid"), None)
     );
 }
 

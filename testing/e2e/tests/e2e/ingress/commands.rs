@@ -68,6 +68,7 @@ fn check_reports_a_mistake_that_loses_a_protection() {
         ("an annotation as a key", ingress_class(&[("allowlist-source-range", "10.0.0.0/8")]), "PC0902"),
         ("a dot for the slash", class.clone() + &listed.replace(".io/allowlist", ".io.allowlist"), "PC0902"),
         ("no slash", class.clone() + &listed.replace(".io/allowlist", ".ioallowlist"), "PC0902"),
+        ("no .io/", class.clone() + &listed.replace(".io/allowlist", ".allowlist"), "PC0902"),
         ("a longer regex", format!("{class}{guarded}{regex}"), "PC0702"),
         ("a dash before http", class.clone() + &guarded.replace(", http:", "}, {http:"), "PC0903"),
     ] {
@@ -216,22 +217,46 @@ fn explain_lists_the_addresses_that_may_pass() {
     }
 }
 
+const HTTP: &str = "{name: http, protocol: HTTP, port: 80}";
+const HTTPS: &str =
+    "{name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: certificate}]}}";
+const PASSTHROUGH: &str = "{name: tls, protocol: TLS, port: 443, hostname: a.test, tls: {mode: Passthrough}, \
+                           allowedRoutes: {kinds: [{group: networking.k8s.io, kind: Ingress}]}}";
+
+/// A Gateway with these listeners, and the Ingress `a`, which passes `a.test` through and has these paths.
+fn passed_through(listeners: &[&str], paths: &[&str]) -> String {
+    let certificate = CertAndKey::self_signed(&["other.test"]).secret("certificate");
+    let through = ingress("a", &[("ssl-passthrough", "true")], paths);
+    gateway(&listeners.join(", ")) + "---\n" + &certificate + &backends() + &ingress_class(&[]) + &through
+}
+
 #[test]
-fn status_and_explain_follow_a_host_that_is_passed_through() {
-    let https = "{name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: certificate}]}}";
-    let tls = "{name: tls, protocol: TLS, port: 443, hostname: a.test, tls: {mode: Passthrough}, \
-               allowedRoutes: {kinds: [{group: networking.k8s.io, kind: Ingress}]}}";
-    let objects = CertAndKey::self_signed(&["other.test"]).secret("certificate")
-        + &backends()
-        + &ingress_class(&[])
-        + &ingress("a", &[("ssl-passthrough", "true")], &["Prefix a.test/ app"]);
-    for listeners in [[https, tls], [tls, https]] {
-        let yaml = gateway(&listeners.join(", ")) + "---\n" + &objects;
-        let (_, table) = run(&["status", "-otable"], &yaml);
-        assert!(table.lines().any(|row| row.contains("Ingress") && row.contains("Healthy")), "{table}");
-        let explained: Value =
-            serde_json::from_str(&run(&["explain", "-ojson", "https://a.test/"], &yaml).1).unwrap();
-        let found = ["/outcome", "/listener/name", "/route/name", "/backends/0/object/name"];
-        assert_eq!(found.map(|place| explained.pointer(place).unwrap()), ["forward", "tls", "a", "app"]);
+fn status_judges_a_host_that_is_passed_through_by_its_backends() {
+    let paths = ["Prefix a.test/ app", "Prefix a.test/x absent"];
+    for listeners in [[HTTP, HTTPS, PASSTHROUGH], [PASSTHROUGH, HTTPS, HTTP]] {
+        for (paths, expected) in [(&paths[..1], "Healthy"), (&paths[..], "Failing")] {
+            let (_, table) = run(&["status", "-otable"], &passed_through(&listeners, paths));
+            let row = table.lines().find(|row| row.contains("Ingress")).unwrap();
+            assert!(row.starts_with(expected) && !row.contains("421"), "{table}");
+        }
+    }
+}
+
+#[test]
+fn explain_follows_a_host_that_is_passed_through() {
+    let yaml = passed_through(&[HTTPS, PASSTHROUGH], &["Prefix a.test/ app"]);
+    let explained: Value =
+        serde_json::from_str(&run(&["explain", "-ojson", "https://a.test/"], &yaml).1).unwrap();
+    let found = ["/outcome", "/listener/name", "/route/name", "/backends/0/object/name"];
+    assert_eq!(found.map(|place| explained.pointer(place).unwrap()), ["forward", "tls", "a", "app"]);
+}
+
+#[test]
+fn check_warns_of_a_protection_that_passthrough_bypasses() {
+    let yaml = passed_through(&[HTTP, HTTPS, PASSTHROUGH], &["Prefix a.test/ app"]);
+    for (annotations, expected) in [(&BASIC_AUTH[..], "PC0903"), (&[], "")] {
+        let (_, codes, _) =
+            check_with(&[], &(yaml.clone() + &ingress("b", annotations, &["Prefix a.test/admin app"])));
+        assert_eq!(codes.join(" "), expected);
     }
 }
