@@ -77,6 +77,8 @@ impl Keycloak {
             .args(["--https-certificate-file=tls.crt", "--https-certificate-key-file=tls.key"])
             // It runs too briefly for the optimising compiler to pay off.
             .env("JAVA_OPTS_APPEND", "-XX:TieredStopAtLevel=1")
+            // Its database migrations would otherwise contact their vendor.
+            .env("LIQUIBASE_ANALYTICS_ENABLED", "false")
             .current_dir(home.path())
             .stdout(log.try_clone().unwrap())
             .stderr(log)
