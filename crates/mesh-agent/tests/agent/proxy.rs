@@ -158,5 +158,6 @@ pub(crate) fn connect_directly(node: &Node, pod: &Pod, to: &str) -> Connection {
 }
 
 pub(crate) fn read_error(mut stream: &TcpStream) -> io::ErrorKind {
-    stream.read(&mut [0]).unwrap_err().kind()
+    // Unlike `read`, this retries when the exit of a child process interrupts it.
+    stream.read_exact(&mut [0]).unwrap_err().kind()
 }
