@@ -103,12 +103,11 @@ impl<'c> Collector<'c> {
         let explanations =
             explainers.map(|explainer| (explainer.explain_in(&query, Detail::Outcome), explainer.model()));
         // Unless the other side has an HTTP rule, the sample of the connection shows the change.
-        if let [None, None | Some(false)] | [Some(false), None] =
-            [&explanations.old, &explanations.new].map(|(explanation, _)| explanation.has_http_rule())
-        {
+        let sides = [&explanations.old.0, &explanations.new.0];
+        if sides.iter().any(|side| side.has_l4_listener()) && !sides.iter().any(|side| side.has_http_rule()) {
             return;
         }
-        let resolved = ResolvedSettings::of([&explanations.old.0, &explanations.new.0]);
+        let resolved = ResolvedSettings::of(sides);
         self.compare(
             scheme,
             sample,

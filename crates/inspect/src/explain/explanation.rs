@@ -543,9 +543,12 @@ impl Explanation {
         self.backends.iter_mut().map(|one| (&one.object, one.port, &mut *one.endpoints))
     }
 
-    /// Whether an HTTP rule takes the request. `None` if a TCP or TLS listener takes its connection.
-    pub(crate) fn has_http_rule(&self) -> Option<bool> {
-        self.connection.is_none().then_some(self.served_by.is_some())
+    pub(crate) fn has_http_rule(&self) -> bool {
+        self.served_by.is_some()
+    }
+
+    pub(crate) fn has_l4_listener(&self) -> bool {
+        self.connection.is_some()
     }
 
     /// Replaces the resolved states of the endpoints with those of a running proxy.
@@ -600,6 +603,13 @@ impl Object {
             namespace: origin.namespace.as_ref().to_owned(),
             name: origin.name.as_ref().to_owned(),
         }
+    }
+}
+
+impl BackendView {
+    /// Whether the reference is invalid, so that its share of the requests gets an error.
+    pub(crate) fn is_invalid(&self) -> bool {
+        self.reason.is_some_and(|reason| reason != Reason::NoEndpoint.as_str())
     }
 }
 

@@ -1,19 +1,19 @@
 //! Describes the filters that only Ingresses have.
 
 use portcullis_model::{
-    AuthorizationAction, AuthorizationRule, AuthorizationRules, BodyLimit, ClientCertificateCheck,
-    ClientConcurrencyLimit, ClientMode, ClientRateLimit, Directives, ErrorPages, ForwardAuth, ProxyHeaders,
+    AuthorizationRule, AuthorizationRules, BodyLimit, ClientCertificateCheck, ClientConcurrencyLimit,
+    ClientMode, ClientRateLimit, Directives, ErrorPages, ForwardAuth, ProxyHeaders,
 };
 
 use super::action::duration;
 use super::explanation::{FilterView, HeadersView, Object};
+use super::security_filters::verb;
 
 /// How many networks of a rule are listed.
 const MAX_NETWORKS: usize = 8;
 
 /// Its rules in order. One without conditions ends them, as `deny all` does.
 pub(super) fn address_filter(filter: &AuthorizationRules) -> FilterView {
-    let verb = |action| if action == AuthorizationAction::Allow { "allows" } else { "denies" };
     let (mut parts, mut otherwise) = (Vec::new(), filter.default_action);
     for rule in &filter.rules {
         let Some(condition) = address_condition(rule) else {

@@ -43,8 +43,6 @@ pub(super) fn jwt(filter: &portcullis_model::JwtAuthentication) -> String {
 }
 
 pub(super) fn authorization(filter: &portcullis_model::AuthorizationRules) -> String {
-    let verb =
-        |action| if action == portcullis_model::AuthorizationAction::Allow { "allows" } else { "denies" };
     let rules: Vec<_> =
         filter.rules.iter().map(|rule| format!("{} {}", rule.name, verb(rule.action))).collect();
     let default = verb(filter.default_action);
@@ -52,4 +50,8 @@ pub(super) fn authorization(filter: &portcullis_model::AuthorizationRules) -> St
         return format!("{default} every client");
     }
     format!("authorizes by the first rule that matches ({}), and otherwise {default}", rules.join(", "))
+}
+
+pub(super) fn verb(action: portcullis_model::AuthorizationAction) -> &'static str {
+    if action == portcullis_model::AuthorizationAction::Allow { "allows" } else { "denies" }
 }

@@ -149,7 +149,7 @@ fn outcome(explanation: &Explanation) -> String {
     let reason = explanation.reason.unwrap_or_default();
     let message = explanation.message.as_deref().unwrap_or_default();
     match (explanation.outcome, status) {
-        (Outcome::Forward, None) if explanation.connection.is_some() => {
+        (Outcome::Forward, None) if explanation.has_l4_listener() => {
             format!("forwarded as a connection: {message}")
         }
         (Outcome::Forward, None) => "forwarded to a backend".to_owned(),

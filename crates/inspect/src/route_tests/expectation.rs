@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use portcullis_model::{Origin, Reason};
+use portcullis_model::Origin;
 
 use super::reference::Reference;
 use crate::explain::{BackendView, Explanation, Object, Outcome, RuleView};
@@ -183,14 +183,9 @@ fn serving(got: &Explanation) -> impl Iterator<Item = &BackendView> {
     got.backends.iter().filter(|backend| backend.share > 0.0)
 }
 
-/// Whether the reference is invalid, so that its share of the requests gets an error.
-fn is_invalid(backend: &BackendView) -> bool {
-    backend.reason.is_some_and(|reason| reason != Reason::NoEndpoint.as_str())
-}
-
 fn are_backends(expected: &[ExpectedBackend], got: &Explanation) -> bool {
     let is = |expected: &ExpectedBackend, backend: &BackendView| {
-        !is_invalid(backend) && expected.reference.matches(&backend.object, backend.port)
+        !backend.is_invalid() && expected.reference.matches(&backend.object, backend.port)
     };
     // A rule may list a backend more than once.
     let is_served = |expected: &ExpectedBackend| {
@@ -204,7 +199,7 @@ fn are_backends(expected: &[ExpectedBackend], got: &Explanation) -> bool {
 fn describe_backend(backend: &BackendView) -> String {
     let reference = Reference::to(&backend.object, backend.port);
     let share = (backend.share * 1000.0).round() / 1000.0;
-    match backend.message.as_ref().filter(|_| is_invalid(backend)) {
+    match backend.message.as_ref().filter(|_| backend.is_invalid()) {
         Some(message) => format!("{reference} ({share}%, invalid: {message})"),
         None => format!("{reference} ({share}%)"),
     }

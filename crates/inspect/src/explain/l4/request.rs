@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Listener, Model, Reason};
-use portcullis_routing::Scheme as RequestScheme;
+use portcullis_model::{Listener, Model};
 
 use super::query::Scheme;
-use super::{ConnectionQuery, Explanation as ConnectionExplanation, trace_listener};
+use super::{ConnectionQuery, Explanation as ConnectionExplanation, forwards_everything, trace_listener};
 use crate::explain::explanation::{BackendView, Explanation, Outcome, Rejection, RuleView};
 use crate::explain::{RequestQuery, l4_guards};
 
@@ -17,9 +16,8 @@ pub(in crate::explain) fn trace_request(
     query: &RequestQuery,
     explanation: &mut Explanation,
 ) -> Result<(), Rejection> {
-    let is_tls = query.scheme == RequestScheme::Https && !super::forwards_everything(listener);
     let connection = ConnectionQuery {
-        scheme: if is_tls { Scheme::Tls } else { Scheme::Tcp },
+        scheme: if forwards_everything(listener) { Scheme::Tcp } else { Scheme::Tls },
         host: query.server.clone(),
         port: query.port,
         port_offset: query.port_offset,
@@ -33,17 +31,15 @@ pub(in crate::explain) fn trace_request(
     let guards = found.served_by.as_ref().map(|(_, route)| l4_guards(route));
     explanation.connection = Some(Box::new(found));
     traced?;
-    let is_invalid =
-        |backend: &&BackendView| backend.reason.is_some_and(|it| it != Reason::NoEndpoint.as_str());
-    let mut serving = explanation.backends.iter().filter(|backend| backend.weight > 0);
-    match serving.clone().next().filter(|_| serving.all(|backend| is_invalid(&backend))) {
-        Some(closed) => (explanation.reason, explanation.message) = (closed.reason, closed.message.clone()),
-        None => {
-            (explanation.outcome, explanation.guards) = (Outcome::Forward, guards);
-            explanation.message =
-                Some("the listener does not read requests, so no filter applies".to_owned());
-        }
+    let serving = || explanation.backends.iter().filter(|backend| backend.weight > 0);
+    if let Some(first) = serving().next()
+        && serving().all(BackendView::is_invalid)
+    {
+        (explanation.reason, explanation.message) = (first.reason, first.message.clone());
+        return Ok(());
     }
+    (explanation.outcome, explanation.guards) = (Outcome::Forward, guards);
+    explanation.message = Some("the listener does not read requests, so no filter applies".to_owned());
     Ok(())
 }
 
