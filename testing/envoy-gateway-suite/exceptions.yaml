@@ -58,7 +58,7 @@ skipped:
   - MetricWorkqueueAndRestclientTest
   - ProxyProtocol
 
-- reason: Uses XListenerSet or `sessionName`, which Gateway API v1.7.0 no longer has.
+- reason: Uses XListenerSet or `sessionName`, which Gateway API v1.7.1 no longer has.
   tests:
   - CookieBasedSessionPersistence
   - HeaderBasedSessionPersistence

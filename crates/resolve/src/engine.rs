@@ -159,7 +159,7 @@ pub struct Capabilities {
 
 /// The Gateway API features that the native data plane supports.
 ///
-/// Source: the feature names of the Gateway API v1.7.0 (`pkg/features`). The list is the same for files and
+/// Source: the feature names of the Gateway API v1.7.1 (`pkg/features`). The list is the same for files and
 /// clusters, although infrastructure labels have nothing to apply to if a Gateway has no Service.
 const NATIVE_FEATURES: &[&str] = &[
     "BackendTLSPolicy",
@@ -193,6 +193,9 @@ const NATIVE_FEATURES: &[&str] = &[
     "HTTPRouteBackendURLRewrite",
     "HTTPRouteCORS",
     "HTTPRouteDestinationPortMatching",
+    "HTTPRouteExternalAuth",
+    "HTTPRouteExternalAuthForwardBody",
+    "HTTPRouteExternalAuthHTTP",
     "HTTPRouteHostRewrite",
     "HTTPRouteMethodMatching",
     "HTTPRouteNamedRouteRule",

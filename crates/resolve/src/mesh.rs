@@ -29,7 +29,7 @@ pub const MAX_MESH_PORTS: usize = 64;
 
 /// The Gateway API features of the mesh, for `XMesh.status.supportedFeatures`.
 ///
-/// Source: the feature names of the Gateway API v1.7.0 (`pkg/features`).
+/// Source: the feature names of the Gateway API v1.7.1 (`pkg/features`).
 pub const MESH_FEATURES: [&str; 18] = [
     "GRPCRoute",
     "HTTPRoute",

@@ -1,4 +1,4 @@
-# The examples of sigs.k8s.io/gateway-api v1.7.0 and what the specification says of each: `files` are resolved together, each of
+# The examples of sigs.k8s.io/gateway-api v1.7.1 and what the specification says of each: `files` are resolved together, each of
 # `each` alone. Secrets and Services are in none of them. `expect` is written as in cases/README.md; what it does not name has no
 # status (routes whose parents are not there, policies that no route leads to).
 each:

@@ -9,7 +9,7 @@ use crate::Error;
 /// Selects the CRDs to install.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bundle {
-    /// The release, such as `v1.7.0`.
+    /// The release, such as `v1.7.1`.
     pub version: String,
     /// The channel.
     pub channel: Channel,
@@ -31,7 +31,7 @@ pub enum Channel {
 impl Default for Bundle {
     /// The release that Portcullis implements, experimental channel.
     fn default() -> Self {
-        Self { version: "v1.7.0".to_owned(), channel: Channel::default(), safe_upgrades: true }
+        Self { version: "v1.7.1".to_owned(), channel: Channel::default(), safe_upgrades: true }
     }
 }
 

@@ -13,9 +13,9 @@ pub struct Module {
 }
 
 /// The Gateway API: CRDs and examples.
-pub const GATEWAY_API: Module = Module::new("sigs.k8s.io/gateway-api", "v1.7.0", "go1.27.3");
+pub const GATEWAY_API: Module = Module::new("sigs.k8s.io/gateway-api", "v1.7.1", "go1.27.3");
 
-/// The conformance suite: its manifests.
+/// The conformance suite: its manifests. It is a module of its own, and runs against the CRDs of [`GATEWAY_API`].
 pub const CONFORMANCE: Module = Module::new("sigs.k8s.io/gateway-api/conformance", "v1.7.0", "go1.27.3");
 
 /// Envoy Gateway: CRDs and examples.

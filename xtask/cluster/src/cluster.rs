@@ -62,7 +62,7 @@ struct Up {
     #[arg(long, value_enum, default_value_t)]
     channel: ChannelName,
     /// The Gateway API's release.
-    #[arg(long, value_name = "VERSION", default_value = "v1.7.0")]
+    #[arg(long, value_name = "VERSION", default_value = "v1.7.1")]
     gateway_api: String,
     /// The address families of pods, Services and Gateways. IPv6 is reachable only in the cluster's network namespace.
     #[arg(long, value_enum, default_value_t)]

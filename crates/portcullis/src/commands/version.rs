@@ -8,7 +8,7 @@ use crate::exit::Outcome;
 use crate::output::{self, Output};
 
 /// The Gateway API release that is implemented.
-const GATEWAY_API: &str = "v1.7.0";
+const GATEWAY_API: &str = "v1.7.1";
 
 /// Print the version
 #[derive(Args, Debug)]

@@ -37,6 +37,9 @@ expect:
       - HTTPRouteBackendURLRewrite
       - HTTPRouteCORS
       - HTTPRouteDestinationPortMatching
+      - HTTPRouteExternalAuth
+      - HTTPRouteExternalAuthForwardBody
+      - HTTPRouteExternalAuthHTTP
       - HTTPRouteHostRewrite
       - HTTPRouteMethodMatching
       - HTTPRouteNamedRouteRule

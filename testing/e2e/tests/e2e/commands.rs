@@ -174,7 +174,7 @@ fn status_as_yaml_and_text_agree() {
 #[test]
 fn version_and_completions_print_to_standard_output() {
     let version = json(&program::output(["version", "-o", "json"]));
-    assert_eq!(version["gatewayApi"], "v1.7.0");
+    assert_eq!(version["gatewayApi"], "v1.7.1");
     for shell in ["bash", "zsh", "fish"] {
         let output = program::output(["completions", shell]);
         assert!(output.status.success() && String::from_utf8_lossy(&output.stdout).contains("portcullis"));

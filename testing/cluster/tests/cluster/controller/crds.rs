@@ -20,7 +20,7 @@ const INTERMEDIATE_RELEASES: [(&str, Channel); 4] = [
     ("v1.4.1", Channel::Standard),
     ("v1.5.1", Channel::Standard),
     ("v1.6.3", Channel::Experimental),
-    ("v1.7.0", Channel::Standard),
+    ("v1.7.1", Channel::Standard),
 ];
 
 /// A release without the safe-upgrades policy, which would reject a downgrade.
@@ -28,7 +28,7 @@ fn bundle(version: &str) -> Bundle {
     Bundle { version: version.to_owned(), channel: Channel::Experimental, safe_upgrades: false }
 }
 
-/// A route that v1.4 accepts and v1.7.0 rejects: a header value that injects a second header.
+/// A route that v1.4 accepts and v1.7.1 rejects: a header value that injects a second header.
 fn header_injection_route() -> String {
     route("smuggler", "smuggler.example").replace(
         "{backendRefs:",
@@ -59,7 +59,7 @@ async fn crd_changes_are_followed_and_objects_invalid_today_are_rejected() {
         fixture.accepted(SITE, &name).await;
         wait_for_supported_version(&fixture, "True").await;
     }
-    fixture.cluster.install(&bundle("v1.7.0")).unwrap();
+    fixture.cluster.install(&bundle("v1.7.1")).unwrap();
     assert_new_kind_and_version_are_watched(&fixture).await;
     assert_unknown_release_is_reported(&fixture).await;
     // Clear the status, so that it must be written again on an object that the newer CRDs would reject.
@@ -74,7 +74,7 @@ async fn crd_changes_are_followed_and_objects_invalid_today_are_rejected() {
 
     fixture.kubectl(&["delete", "crd", "httproutes.gateway.networking.k8s.io"]);
     wait_for_response(&address, 404).await;
-    fixture.cluster.install(&bundle("v1.7.0")).unwrap();
+    fixture.cluster.install(&bundle("v1.7.1")).unwrap();
     fixture.cluster.apply(&route("bystander", BYSTANDER)).unwrap();
     fixture.accepted(SITE, "bystander").await;
     wait_for_response(&address, 200).await;
@@ -86,7 +86,7 @@ async fn assert_unknown_release_is_reported(fixture: &Fixture) {
         annotate(fixture, &version).await;
         wait_for_supported_version(fixture, "False").await;
     }
-    annotate(fixture, &json!("v1.7.0")).await;
+    annotate(fixture, &json!("v1.7.1")).await;
     wait_for_supported_version(fixture, "True").await;
 }
 

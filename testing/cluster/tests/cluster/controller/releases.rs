@@ -11,7 +11,7 @@ use crate::controller::{
 };
 
 /// The latest patch of each supported release, on the standard channel.
-const RELEASES: [&str; 4] = ["v1.4.1", "v1.5.1", "v1.6.3", "v1.7.0"];
+const RELEASES: [&str; 4] = ["v1.4.1", "v1.5.1", "v1.6.3", "v1.7.1"];
 
 /// The kinds that the controller requires.
 const REQUIRED_KINDS: [&str; 3] = ["gatewayclasses", "gateways", "httproutes"];
