@@ -201,6 +201,9 @@ impl State {
             whole["metadata"]["uid"] = object["metadata"]["uid"].clone();
             return (200, self.store(path, whole));
         }
+        if !is_custom_resource(path) {
+            take_metadata(&mut object, body);
+        }
         object["status"] = body["status"].clone();
         for field in &self.pruned {
             if let Some(fields) = object["status"].as_object_mut() {
@@ -208,5 +211,20 @@ impl State {
             }
         }
         (200, self.store(path, object))
+    }
+}
+
+fn is_custom_resource(path: &str) -> bool {
+    path.starts_with("/apis/gateway.")
+}
+
+/// The status subresource of a built-in kind protects only the spec.
+fn take_metadata(object: &mut Value, request: &Value) {
+    let metadata = object["metadata"].as_object_mut().unwrap();
+    for field in ["annotations", "finalizers", "labels", "ownerReferences"] {
+        match request["metadata"].get(field) {
+            Some(value) => metadata.insert(field.to_owned(), value.clone()),
+            None => metadata.remove(field),
+        };
     }
 }

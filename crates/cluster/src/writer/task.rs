@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::Client;
+use portcullis_api::kind::{ENVOY_GATEWAY, GATEWAY_API, GATEWAY_API_EXPERIMENTAL};
 use portcullis_api::{Kind, ObjectKey};
 use serde_json::{Value, json};
 
@@ -86,29 +87,60 @@ fn what_to_withdraw(
     withdraw(kind, observed.generation, status, managed_fields, &context)
 }
 
+/// Replaces the status, and nothing else. It is a PUT because the roles of released versions grant `update`, not `patch`.
 async fn put(
     client: &Client,
     key: &ObjectKey,
     observed: &ObservedObject,
     mut status: Value,
 ) -> Result<TaskResult, ApiError> {
-    if key.kind.former().is_some_and(|former| former.version == observed.version) {
-        add_listener_ports(&mut status, &get(client, key, observed.version).await?.0);
+    let is_former_kind = key.kind.former().is_some_and(|former| former.version == observed.version);
+    let mut object = if is_former_kind || !takes_only_status(key.kind) {
+        get_unchanged(client, key, observed).await?
+    } else {
+        identity(key, observed)
+    };
+    if is_former_kind {
+        add_listener_ports(&mut status, &object);
     }
-    let namespace = Some(&*key.namespace).filter(|_| key.kind.is_namespaced());
-    let metadata = json!({
-        "name": &*key.name, "namespace": namespace, "uid": &*observed.uid, "resourceVersion": &*observed.resource_version,
-    });
-    let names = crate::kinds::resource(key.kind, observed.version);
-    let object = json!({
-        "apiVersion": names.api_version, "kind": names.kind,
-        "metadata": metadata, "status": &status,
-    });
+    let fields = object.as_object_mut().ok_or_else(ApiError::not_an_object)?;
+    fields.insert("status".to_owned(), status.clone());
     let path = requests::path(key, observed.version);
     let response =
         requests::put(client, &format!("{path}/status?fieldManager={FIELD_MANAGER}"), &object).await?;
     let observed = observed_object(&response, observed.version).ok_or_else(ApiError::not_an_object)?;
     Ok(TaskResult::Written { status, observed })
+}
+
+/// Whether a PUT to `/status` ignores everything but the status, so that the object need not be read first.
+///
+/// Only custom resources guarantee that. A built-in kind also stores the request's labels, annotations, finalizers and
+/// owners. Source: Kubernetes documentation, "Extend the Kubernetes API with CustomResourceDefinitions", "Status subresource".
+fn takes_only_status(kind: Kind) -> bool {
+    [GATEWAY_API, GATEWAY_API_EXPERIMENTAL, ENVOY_GATEWAY].contains(&kind.group())
+}
+
+/// An object with only the fields that name it and its version.
+fn identity(key: &ObjectKey, observed: &ObservedObject) -> Value {
+    let namespace = key.kind.is_namespaced().then_some(&*key.namespace);
+    let metadata = json!({
+        "name": &*key.name, "namespace": namespace, "uid": &*observed.uid, "resourceVersion": &*observed.resource_version,
+    });
+    let names = crate::kinds::resource(key.kind, observed.version);
+    json!({"apiVersion": names.api_version, "kind": names.kind, "metadata": metadata})
+}
+
+/// Reads the whole object. Fails with [`ApiError::Conflict`] if it is no longer the version that the status was merged with.
+async fn get_unchanged(
+    client: &Client,
+    key: &ObjectKey,
+    observed: &ObservedObject,
+) -> Result<Value, ApiError> {
+    let (object, current) = get(client, key, observed.version).await?;
+    if current.resource_version != observed.resource_version {
+        return Err(ApiError::Conflict);
+    }
+    Ok(object)
 }
 
 /// The status of an XListenerSet must repeat each listener's port. That of a ListenerSet has no such field.

@@ -96,6 +96,31 @@ async fn a_status_is_written_once_and_a_restart_writes_nothing() {
     assert_eq!(cluster.requests(), [format!("PUT {}/status?fieldManager=portcullis", path(&key))]);
 }
 
+/// The second edit reaches the API server before the watch reports it.
+#[tokio::test(start_paused = true)]
+async fn writing_the_status_of_an_ingress_changes_nothing_else() {
+    let cluster = Cluster::default();
+    let key = ObjectKey::new(Kind::Ingress, "default", "shop");
+    let metadata = json!({
+        "name": "shop", "namespace": "default", "generation": 1,
+        "annotations": {"nginx.ingress.kubernetes.io/whitelist-source-range": "10.0.0.0/8"},
+        "finalizers": ["example.com/keep"], "ownerReferences": [{"uid": "owner"}],
+    });
+    cluster.put(&path(&key), json!({"metadata": metadata, "spec": {"ingressClassName": "nginx"}}));
+    let fixture = Fixture::new(&cluster, true);
+    fixture.observe(&key);
+    for address in ["192.0.2.10", "192.0.2.11"] {
+        let mut expected = cluster.object(&path(&key)).unwrap();
+        expected["status"] = json!({"loadBalancer": {"ingress": [{"ip": address}]}});
+        fixture.set_desired(&key, Some(PackedJson::new(&expected["status"])));
+        fixture.settled().await;
+        let written = cluster.object(&path(&key)).unwrap();
+        expected["metadata"]["resourceVersion"] = written["metadata"]["resourceVersion"].clone();
+        assert_eq!(written, expected);
+        cluster.change(&path(&key), |object| object["metadata"]["labels"] = json!({"team": "shop"}));
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn nothing_is_written_before_a_desired_status_is_set() {
     let (cluster, key) = (Cluster::default(), route("r"));
