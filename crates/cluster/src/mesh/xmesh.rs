@@ -80,16 +80,32 @@ fn new_status(object: &DynamicObject, mesh: &MeshDescription, now: &str) -> Opti
         None => ("True", "Accepted", "the mesh is accepted"),
         Some(_) => ("False", "InvalidParameters", "parametersRef is not supported"),
     };
-    let old = written.and_then(|written| written.pointer("/conditions/0"));
-    let since = old
+    let mut conditions = conditions_to_keep(written);
+    let position = conditions.iter().position(|condition| has_type(condition, "Accepted"));
+    let since = position
+        .and_then(|position| conditions.get(position))
         .filter(|old| old.get("status").is_some_and(|old| old == status))
         .and_then(|old| old.get("lastTransitionTime")?.as_str());
     let accepted = json!({
         "type": "Accepted", "status": status, "reason": reason, "message": message,
         "observedGeneration": object.metadata.generation.unwrap_or(1), "lastTransitionTime": since.unwrap_or(now),
     });
+    match position.and_then(|position| conditions.get_mut(position)) {
+        Some(old) => *old = accepted,
+        None => conditions.push(accepted),
+    }
     let features: Vec<Value> = mesh.features.iter().map(|name| json!({"name": name})).collect();
-    Some(json!({"conditions": [accepted], "supportedFeatures": features})).filter(|new| Some(new) != written)
+    Some(json!({"conditions": conditions, "supportedFeatures": features})).filter(|new| Some(new) != written)
+}
+
+/// The written conditions, which a merge patch must repeat. `Programmed` is only a default of the CRD, which nothing updates.
+fn conditions_to_keep(status: Option<&Value>) -> Vec<Value> {
+    let written = status.and_then(|status| status.get("conditions")?.as_array());
+    written.into_iter().flatten().filter(|condition| !has_type(condition, "Programmed")).cloned().collect()
+}
+
+fn has_type(condition: &Value, condition_type: &str) -> bool {
+    condition.get("type").is_some_and(|found| found == condition_type)
 }
 
 #[cfg(test)]
@@ -123,5 +139,16 @@ mod tests {
                 .unwrap();
         let condition = &rejected["conditions"][0];
         assert_eq!([&condition["reason"], &condition["lastTransitionTime"]], ["InvalidParameters", "now"]);
+    }
+
+    #[test]
+    fn conditions_of_other_types_are_kept() {
+        let ours = json!({"controllerName": "a.test/b"});
+        let foreign = json!({"type": "example.com/Audited", "status": "True", "lastTransitionTime": "then"});
+        let written = json!({"conditions": [foreign, {"type": "Accepted", "status": "Unknown"}]});
+        let status = status_of(&ours, Some(&written), "now").unwrap();
+        assert_eq!(status["conditions"][0], foreign);
+        assert_eq!(status["conditions"][1]["lastTransitionTime"], "now");
+        assert_eq!(status_of(&ours, Some(&status), "later"), None);
     }
 }
