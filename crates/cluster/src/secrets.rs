@@ -35,6 +35,8 @@ pub struct ManagedSecret {
     secrets: Api<Secret>,
     /// The metadata that it is created with.
     metadata: ObjectMeta,
+    /// The type that it is created with, unless that is `Opaque`.
+    secret_type: Option<&'static str>,
 }
 
 impl ManagedSecret {
@@ -46,7 +48,13 @@ impl ManagedSecret {
             namespace: Some(namespace.to_owned()),
             ..ObjectMeta::default()
         };
-        ManagedSecret { secrets: Api::namespaced(client, namespace), metadata }
+        ManagedSecret { secrets: Api::namespaced(client, namespace), metadata, secret_type: None }
+    }
+
+    /// The Secret with this name, which is created with the type `kubernetes.io/tls`.
+    #[must_use]
+    pub fn tls(client: Client, namespace: &str, name: &str) -> ManagedSecret {
+        ManagedSecret { secret_type: Some("kubernetes.io/tls"), ..Self::new(client, namespace, name) }
     }
 
     /// A Secret that another object owns, and that is garbage-collected with it.
@@ -56,7 +64,7 @@ impl ManagedSecret {
     pub fn owned(client: Client, metadata: &Value) -> Result<ManagedSecret, serde_json::Error> {
         let metadata = ObjectMeta::deserialize(metadata)?;
         let secrets = Api::namespaced(client, metadata.namespace.as_deref().unwrap_or_default());
-        Ok(ManagedSecret { secrets, metadata })
+        Ok(ManagedSecret { secrets, metadata, secret_type: None })
     }
 
     fn name(&self) -> &str {
@@ -118,7 +126,8 @@ impl ManagedSecret {
                 self.secrets.replace(self.name(), &PostParams::default(), &object).await
             }
             None => {
-                let object = Secret { metadata: self.metadata.clone(), data, ..Secret::default() };
+                let type_ = self.secret_type.map(str::to_owned);
+                let object = Secret { metadata: self.metadata.clone(), type_, data, ..Secret::default() };
                 self.secrets.create(&PostParams::default(), &object).await
             }
         };

@@ -4,6 +4,7 @@
 mod config;
 mod fleets;
 mod gateways;
+mod self_signed;
 mod statuses;
 
 use std::collections::BTreeSet;
@@ -16,6 +17,7 @@ use portcullis_cluster::{
 };
 use portcullis_controller_core::{bootstrap, connect};
 use portcullis_files::SourceMap;
+use portcullis_fleet::cluster::FleetDefaults;
 use portcullis_model::Locality;
 use portcullis_proxy::{ClusterSync, Drain, InheritedFds, ProxyHandle, ProxyOptions, Report};
 use portcullis_resolve::{Engine, Status};
@@ -34,6 +36,7 @@ pub use config::{AddressConfig, FleetConfig, NamespacedName};
 pub use fleets::FleetEngine;
 use fleets::{FleetObjects, Fleets};
 use gateways::Gateways;
+pub use self_signed::SelfSignedCertificate;
 use statuses::Statuses;
 
 /// The Kubernetes controller.
@@ -96,6 +99,19 @@ impl ClusterController {
     /// # Errors
     /// If there is no cluster to connect to, or the xDS server or admin endpoint cannot start.
     pub async fn run_fleets(&self, config: &FleetConfig, options: ProxyOptions) -> Result<(), FatalError> {
+        self.run_fleets_with_defaults(config, FleetDefaults::default(), options).await
+    }
+
+    /// Like [`run_fleets`](Self::run_fleets), with `defaults` for what the fleets' EnvoyProxies leave unset.
+    ///
+    /// # Errors
+    /// As for [`run_fleets`](Self::run_fleets).
+    pub async fn run_fleets_with_defaults(
+        &self,
+        config: &FleetConfig,
+        defaults: FleetDefaults,
+        options: ProxyOptions,
+    ) -> Result<(), FatalError> {
         let client = connect(&self.access).await?;
         let mut signals = Signals::listen()?;
         // This proxy only serves the controller's own health and metrics.
@@ -118,7 +134,7 @@ impl ClusterController {
         let (fleets, changes) = Fleets::new(config.engine.clone());
         fleets.share_nacks(config, client.clone(), self.candidate.identity.clone(), election.leading());
         let controllers = engine.controllers();
-        let objects = fleets.serve(config, controllers, client.clone(), election.leading()).await?;
+        let objects = fleets.serve(config, defaults, controllers, client.clone(), election.leading()).await?;
         let data_plane = Arc::clone(&fleets) as Arc<dyn DataPlane>;
         let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, false)?;
         let mut control_loop =

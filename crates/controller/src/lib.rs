@@ -29,7 +29,9 @@ mod standalone;
 mod systemd;
 mod takeover;
 
-pub use cluster::{AddressConfig, ClusterController, FleetConfig, FleetEngine, NamespacedName};
+pub use cluster::{
+    AddressConfig, ClusterController, FleetConfig, FleetEngine, NamespacedName, SelfSignedCertificate,
+};
 pub use dashboard::{DashboardFactory, PageRenderer};
 pub use duration::parse_duration;
 pub use envoy::log_relay::QUEUE_BYTES as ENVOY_LOG_QUEUE_BYTES;

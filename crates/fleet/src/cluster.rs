@@ -3,17 +3,20 @@
 //! A fleet serves one Gateway, or all Gateways of a class that merges them. The objects reflect everything in an
 //! EnvoyProxy's `provider.kubernetes`, and its patches are applied last.
 //!
-//! Read in this order: [`Fleet`] (the input), `pods` with `containers` and `arguments` (what runs), `workload` (the
-//! Deployment or DaemonSet), `service`, `scaling`, `patch` (Kubernetes' strategic merge, and RFC 7396).
+//! Read in this order: [`Fleet`] and [`FleetDefaults`] (the input), `pods` with `containers` and `arguments` (what
+//! runs), `workload` (the Deployment or DaemonSet), `service`, `scaling`, `patch` (Kubernetes' strategic merge, and
+//! RFC 7396).
 //!
 //! Nothing here talks to an API server.
 
 mod arguments;
 mod containers;
+mod defaults;
 mod dependencies;
 mod manifest;
 mod metadata;
 mod names;
+mod network;
 mod patch;
 mod pods;
 mod ports;
@@ -32,11 +35,13 @@ use serde_json::Value;
 
 pub use crate::deprecated::cluster::*;
 pub use arguments::{DrainConfig, envoy_log_levels, native_log_level};
+pub use defaults::{FleetDefaults, FleetDefaultsError};
 pub use manifest::{Manifest, Resource, SettingsError};
 pub use metadata::{CLASS_NAME, FLEET, GATEWAY_NAME, MANAGED_BY};
 pub use names::{digest, hashed, label_value, service_names};
 pub use ports::{Port, Transport};
 pub use program::{ADMIN_SOCKET, BOOTSTRAP_FOLDER, CERTIFICATES, Envoy, Native, Program, STATE_FOLDER};
+pub use service::SOURCE_RANGES_ANNOTATION;
 
 /// The proxies of a Gateway, or of a GatewayClass that merges its Gateways.
 #[derive(Clone, Debug, PartialEq)]
@@ -79,10 +84,24 @@ pub struct PodInputs {
 /// # Errors
 /// The settings that cannot be applied, by field. The live objects should then be left unchanged.
 pub fn objects(fleet: &Fleet, inputs: &PodInputs) -> Result<Vec<Manifest>, Vec<SettingsError>> {
+    objects_with_defaults(fleet, inputs, &FleetDefaults::default())
+}
+
+/// Like [`objects`], with `defaults` for what the fleet's settings leave unset.
+///
+/// # Errors
+/// As for [`objects`], or if the settings would leave source ranges without effect.
+pub fn objects_with_defaults(
+    fleet: &Fleet,
+    inputs: &PodInputs,
+    defaults: &FleetDefaults,
+) -> Result<Vec<Manifest>, Vec<SettingsError>> {
+    let fleet = &defaults.apply(fleet).map_err(|error| vec![error])?;
+    let network = defaults.network.after_patch(fleet);
     let mut builder = manifest::ManifestBuilder::default();
     dependencies::add(fleet, inputs, &mut builder);
     service::add(fleet, &mut builder);
-    workload::add(fleet, inputs, &mut builder);
+    workload::add(fleet, inputs, network, &mut builder);
     scaling::add(fleet, &mut builder);
     builder.finish(fleet)
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::gateway::{Gateway, GatewayAddress};
 use portcullis_api::{Kind, Object, ObjectKey};
-use portcullis_fleet::cluster::{Fleet, PodInputs, Port, Transport, objects};
+use portcullis_fleet::cluster::{Fleet, FleetDefaults, PodInputs, Port, Transport, objects_with_defaults};
 use portcullis_store::{Bucket, Store};
 
 use super::DesiredFleet;
@@ -51,6 +51,16 @@ impl FleetInputs<'_> {
         http3_ports: &dyn Fn(&ObjectKey) -> Vec<u16>,
         pod_inputs: &dyn Fn(&Fleet) -> PodInputs,
     ) -> BTreeMap<ObjectKey, DesiredFleet> {
+        self.desired_with_defaults(&FleetDefaults::default(), http3_ports, pod_inputs)
+    }
+
+    /// Like [`desired_with_http3`](Self::desired_with_http3), with `defaults` for what a fleet's settings leave unset.
+    pub fn desired_with_defaults(
+        &self,
+        defaults: &FleetDefaults,
+        http3_ports: &dyn Fn(&ObjectKey) -> Vec<u16>,
+        pod_inputs: &dyn Fn(&Fleet) -> PodInputs,
+    ) -> BTreeMap<ObjectKey, DesiredFleet> {
         let mut unchanged: BTreeMap<ObjectKey, DesiredFleet> = BTreeMap::new();
         let mut fleets: BTreeMap<ObjectKey, Fleet> = BTreeMap::new();
         for object in self.store.list(Kind::Gateway) {
@@ -82,7 +92,7 @@ impl FleetInputs<'_> {
             }
         }
         let computed = fleets.into_iter().map(|(owner, fleet)| {
-            let desired_fleet = desired_fleet(&fleet, &pod_inputs(&fleet));
+            let desired_fleet = desired_fleet(&fleet, &pod_inputs(&fleet), defaults);
             (owner, desired_fleet)
         });
         let mut desired: BTreeMap<ObjectKey, DesiredFleet> = computed.collect();
@@ -147,9 +157,9 @@ pub(crate) fn declared_ports(
     ports
 }
 
-fn desired_fleet(fleet: &Fleet, pod_inputs: &PodInputs) -> DesiredFleet {
+fn desired_fleet(fleet: &Fleet, pod_inputs: &PodInputs, defaults: &FleetDefaults) -> DesiredFleet {
     let uid = Arc::clone(&fleet.uid);
-    match objects(fleet, pod_inputs) {
+    match objects_with_defaults(fleet, pod_inputs, defaults) {
         Ok(manifests) => DesiredFleet::Objects { uid, manifests: manifests.into() },
         Err(problems) => {
             let messages: Vec<String> = problems.iter().map(ToString::to_string).collect();

@@ -8,13 +8,10 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Service;
 use portcullis_api::{Kind, Object, ObjectKey};
-use portcullis_fleet::cluster::FLEET;
+use portcullis_fleet::cluster::{FLEET, SOURCE_RANGES_ANNOTATION};
 use portcullis_store::{Bucket, Change, ChangeSet, Report, ReportKey, Store};
 
 use crate::addresses::diff_reports;
-
-/// The older form of `spec.loadBalancerSourceRanges`.
-const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
 
 /// Where a pod runs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -145,7 +142,7 @@ fn service<'a>(store: &'a Store, key: &ObjectKey) -> Option<&'a Service> {
 /// so it would let every IPv6 client in.
 fn allows_only_ipv4(service: &Service) -> bool {
     let field = service.spec.iter().flat_map(|spec| spec.load_balancer_source_ranges.iter().flatten());
-    let annotation = service.metadata.annotations.as_ref().and_then(|all| all.get(SOURCE_RANGES));
+    let annotation = service.metadata.annotations.as_ref().and_then(|all| all.get(SOURCE_RANGES_ANNOTATION));
     let ranges: Vec<&String> = field.chain(annotation).collect();
     !ranges.is_empty() && !ranges.iter().any(|range| range.contains(':'))
 }
@@ -189,6 +186,6 @@ mod tests {
         assert_eq!(served(&[], json!({})), ["0.0.0.0", "::"]);
         assert_eq!(served(&["192.0.2.0/24", "2001:db8::/32"], json!({})), ["0.0.0.0", "::"]);
         assert_eq!(served(&["192.0.2.0/24"], json!({})), ["0.0.0.0"]);
-        assert_eq!(served(&[], json!({SOURCE_RANGES: "192.0.2.0/24"})), ["0.0.0.0"]);
+        assert_eq!(served(&[], json!({SOURCE_RANGES_ANNOTATION: "192.0.2.0/24"})), ["0.0.0.0"]);
     }
 }

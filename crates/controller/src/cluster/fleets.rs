@@ -21,6 +21,7 @@ use portcullis_ads::{Audience, Event, Server};
 use portcullis_api::ObjectKey;
 use portcullis_cluster::{Client, FleetStatus, ManagedSecret, PodLocations};
 use portcullis_controller_core::object_key;
+use portcullis_fleet::cluster::FleetDefaults;
 use portcullis_fleet::identity;
 use portcullis_model::{Model, Origin, Ports};
 use portcullis_proxy::bind_dual_stack;
@@ -104,6 +105,7 @@ impl Fleets {
     pub(super) async fn serve(
         self: &Arc<Self>,
         config: &FleetConfig,
+        defaults: FleetDefaults,
         controllers: Vec<Arc<str>>,
         client: Client,
         leading: watch::Receiver<bool>,
@@ -126,7 +128,7 @@ impl Fleets {
         if config.mesh.is_some() {
             self.mesh.get_or_init(|| Mesh::start(self.server.clone(), client.clone(), leading.clone()));
         }
-        Ok(FleetObjects::start(Arc::clone(self), config, controllers, client, leading, tls_state))
+        Ok(FleetObjects::start(Arc::clone(self), config, defaults, controllers, client, leading, tls_state))
     }
 
     /// Exchanges NACKs with the other controllers.

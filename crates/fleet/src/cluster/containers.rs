@@ -8,11 +8,17 @@ use serde_json::{Value, json};
 
 use super::arguments::{self, DrainConfig, PROGRAM};
 use super::manifest::ManifestBuilder;
+use super::network::PodNetwork;
 use super::program::{BOOTSTRAP, CERTIFICATES, Program, RUN_FOLDER, STATE_FOLDER};
 use super::{Fleet, PodInputs, pods};
 
 /// The proxy container.
-pub(super) fn proxy(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Value {
+pub(super) fn proxy(
+    fleet: &Fleet,
+    inputs: &PodInputs,
+    network: PodNetwork,
+    builder: &mut ManifestBuilder,
+) -> Value {
     let settings = fleet.container_settings();
     let mut container = match &inputs.program {
         Program::Envoy(envoy) => json!({
@@ -41,7 +47,7 @@ pub(super) fn proxy(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBui
         ("readinessProbe", probe(fleet, "/readyz", 5, 2)),
         ("terminationMessagePolicy", "FallbackToLogsOnError".into()),
         ("resources", resources(fleet, &inputs.program)),
-        ("securityContext", security_context(fleet)),
+        ("securityContext", security_context(fleet, network)),
         ("volumeMounts", {
             let overrides = to_json(settings.map(|settings| &*settings.volume_mounts));
             merge_list(builder, fleet, "volumeMounts", mounts(&inputs.program), &overrides)
@@ -150,9 +156,15 @@ fn resources(fleet: &Fleet, program: &Program) -> Value {
     settings.map_or_else(default, |resources| resources.as_json().clone())
 }
 
-fn security_context(fleet: &Fleet) -> Value {
+fn security_context(fleet: &Fleet, network: PodNetwork) -> Value {
+    let mut context = pods::restricted_security_context();
+    if network == PodNetwork::Host {
+        // For ports below 1024.
+        let capabilities = json!({"capabilities": {"drop": ["ALL"], "add": ["NET_BIND_SERVICE"]}});
+        context = pods::with_overrides(context, Some(&capabilities));
+    }
     let settings = fleet.container_settings().and_then(|settings| settings.security_context.as_ref());
-    pods::with_overrides(pods::restricted_security_context(), settings.map(EmbeddedValue::as_json))
+    pods::with_overrides(context, settings.map(EmbeddedValue::as_json))
 }
 
 fn mounts(program: &Program) -> Vec<Value> {

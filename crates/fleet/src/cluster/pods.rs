@@ -6,6 +6,7 @@ use serde_json::{Map, Value, json};
 use super::arguments::DrainConfig;
 use super::containers::{self, merge_list, to_json};
 use super::manifest::ManifestBuilder;
+use super::network::PodNetwork;
 use super::program::Program;
 use super::{Fleet, PodInputs, metadata, names};
 use crate::bootstrap::Metrics;
@@ -18,6 +19,8 @@ const GROUP_READABLE: u32 = 0o440;
 const WORLD_READABLE: u32 = 0o444;
 /// The annotation that lists the local volumes which the cluster autoscaler may discard when it removes a node.
 const SAFE_TO_EVICT_VOLUMES: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
+/// The label that differs from node to node.
+const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 
 /// The pods' mTLS credentials.
 pub(super) const CERTIFICATES_VOLUME: &str = "portcullis-xds";
@@ -31,7 +34,12 @@ pub(super) const RUN_VOLUME: &str = "portcullis-run";
 pub(super) const STATE_VOLUME: &str = "portcullis-state";
 
 /// The pod template.
-pub(super) fn template(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Value {
+pub(super) fn template(
+    fleet: &Fleet,
+    inputs: &PodInputs,
+    network: PodNetwork,
+    builder: &mut ManifestBuilder,
+) -> Value {
     let settings = fleet.pod_settings();
     let labels = settings.map(|settings| super::json_map(&settings.labels)).unwrap_or_default();
     let mut annotations = scrape_annotations(fleet);
@@ -46,22 +54,35 @@ pub(super) fn template(fleet: &Fleet, inputs: &PodInputs, builder: &mut Manifest
         "labels": metadata::labels(fleet, Some(&labels)),
         "annotations": metadata::annotations(fleet, Some(&annotations)),
     });
-    json!({"metadata": metadata, "spec": spec(fleet, inputs, builder)})
+    json!({"metadata": metadata, "spec": spec(fleet, inputs, network, builder)})
 }
 
-fn spec(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Map<String, Value> {
+fn spec(
+    fleet: &Fleet,
+    inputs: &PodInputs,
+    network: PodNetwork,
+    builder: &mut ManifestBuilder,
+) -> Map<String, Value> {
     let settings = fleet.pod_settings();
     let defaults = json!({
         "serviceAccountName": fleet.service_account(),
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
         "terminationGracePeriodSeconds": DrainConfig::of(fleet.settings.as_deref()).grace_period_seconds(),
-        "containers": [containers::proxy(fleet, inputs, builder)],
+        "containers": [containers::proxy(fleet, inputs, network, builder)],
     });
     let Value::Object(mut spec) = defaults else { return Map::new() };
     let mut set = |field: &str, value: Value| drop(spec.insert(field.to_owned(), value));
+    if network == PodNetwork::Host {
+        set("hostNetwork", true.into());
+        // The node's resolver does not know the controllers' Service.
+        set("dnsPolicy", "ClusterFirstWithHostNet".into());
+    }
     let security = settings.and_then(|settings| settings.security_context.as_ref());
-    set("securityContext", with_overrides(pod_security(inputs), security.map(EmbeddedValue::as_json)));
+    set(
+        "securityContext",
+        with_overrides(pod_security(inputs, network), security.map(EmbeddedValue::as_json)),
+    );
     let init_containers = containers::init(fleet, inputs, builder);
     if !init_containers.is_empty() {
         set("initContainers", init_containers.into());
@@ -69,14 +90,17 @@ fn spec(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Map
     let volumes = to_json(settings.map(|settings| &*settings.volumes));
     set("volumes", merge_list(builder, fleet, "volumes", self::volumes(fleet, inputs), &volumes));
     let topology_spread = to_json(settings.map(|settings| &*settings.topology_spread_constraints));
+    let affinity = settings.and_then(|settings| settings.affinity.as_ref()).map(EmbeddedValue::as_json);
+    if topology_spread.is_empty() && fleet.is_replicated() {
+        set("affinity", with_overrides(anti_affinity(fleet), affinity));
+    } else if let Some(affinity) = affinity {
+        set("affinity", affinity.clone());
+    }
     set(
         "topologySpreadConstraints",
         if topology_spread.is_empty() { self::topology_spread(fleet) } else { topology_spread.into() },
     );
     let Some(settings) = settings else { return spec };
-    if let Some(affinity) = &settings.affinity {
-        set("affinity", affinity.as_json().clone());
-    }
     let lists = [
         ("tolerations", to_json(Some(&*settings.tolerations))),
         ("imagePullSecrets", to_json(Some(&*settings.image_pull_secrets))),
@@ -106,13 +130,12 @@ fn scrape_annotations(fleet: &Fleet) -> Map<String, Value> {
     annotations.into_iter().map(|(name, value)| (format!("prometheus.io/{name}"), value.into())).collect()
 }
 
-/// Runs without privileges. The sysctl lets the proxy bind ports below 1024 without a capability.
-fn pod_security(inputs: &PodInputs) -> Value {
-    let context = json!({
-        "runAsNonRoot": true,
-        "seccompProfile": {"type": "RuntimeDefault"},
-        "sysctls": [{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}],
-    });
+/// Runs without privileges. The sysctl lets the proxy bind ports below 1024 without a capability, but is not allowed
+/// on the host network.
+fn pod_security(inputs: &PodInputs, network: PodNetwork) -> Value {
+    let context = json!({"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}});
+    let sysctls = json!({"sysctls": [{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}]});
+    let context = with_overrides(context, (network == PodNetwork::Own).then_some(&sysctls));
     let ids = json!({"runAsUser": USER, "runAsGroup": USER, "fsGroup": USER});
     with_overrides(context, (!inputs.platform_uids).then_some(&ids))
 }
@@ -161,7 +184,7 @@ fn empty_dir_names(fleet: &Fleet, inputs: &PodInputs) -> String {
 
 /// Spreads the pods over nodes and zones, so that one failure leaves the rest running.
 fn topology_spread(fleet: &Fleet) -> Value {
-    let keys = ["kubernetes.io/hostname", "topology.kubernetes.io/zone"];
+    let keys = [HOSTNAME_LABEL, "topology.kubernetes.io/zone"];
     let constraint = |key| {
         json!({
             "topologyKey": key, "maxSkew": 1, "whenUnsatisfiable": "ScheduleAnyway",
@@ -169,4 +192,13 @@ fn topology_spread(fleet: &Fleet) -> Value {
         })
     };
     keys.map(constraint).to_vec().into()
+}
+
+/// Prefers nodes without a pod of the fleet. [`topology_spread`] alone does not where nodes have no zone: the
+/// scheduler gives no score to a node that lacks the key of any constraint.
+fn anti_affinity(fleet: &Fleet) -> Value {
+    let term =
+        json!({"topologyKey": HOSTNAME_LABEL, "labelSelector": {"matchLabels": metadata::selector(fleet)}});
+    let preferences = json!([{"weight": 100, "podAffinityTerm": term}]);
+    json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferences}})
 }

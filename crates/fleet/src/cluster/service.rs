@@ -7,6 +7,9 @@ use serde_json::{Map, Value, json};
 use super::manifest::{ManifestBuilder, ObjectOverrides, Resource};
 use super::{Fleet, metadata};
 
+/// The older form of a Service's `spec.loadBalancerSourceRanges`.
+pub const SOURCE_RANGES_ANNOTATION: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
+
 /// Adds the Service, unless there are no ports: the API server rejects a Service without any.
 pub(super) fn add(fleet: &Fleet, builder: &mut ManifestBuilder) {
     if fleet.ports.is_empty() {

@@ -1,19 +1,19 @@
 //! The Deployment or DaemonSet of a fleet.
 
-use portcullis_api::envoy_proxy::provider::KubernetesProvider;
-use portcullis_api::envoy_proxy::provider::ProviderType;
 use portcullis_api::envoy_proxy::provider::pods::{ContainerSettings, PodSettings};
+use portcullis_api::envoy_proxy::provider::{KubernetesProvider, Patch, ProviderType};
 use serde_json::{Map, Value, json};
 
 use super::manifest::{ManifestBuilder, ObjectOverrides, Resource};
+use super::network::PodNetwork;
 use super::{Fleet, PodInputs, metadata, pods};
 
 /// Adds the workload.
-pub(super) fn add(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) {
+pub(super) fn add(fleet: &Fleet, inputs: &PodInputs, network: PodNetwork, builder: &mut ManifestBuilder) {
     let (resource, _) = fleet.workload();
     let mut spec = Map::new();
     spec.insert("selector".to_owned(), json!({"matchLabels": metadata::selector(fleet)}));
-    spec.insert("template".to_owned(), pods::template(fleet, inputs, builder));
+    spec.insert("template".to_owned(), pods::template(fleet, inputs, network, builder));
     let overrides = match resource {
         Resource::DaemonSet => daemon_set(fleet, &mut spec),
         _ => deployment(fleet, &mut spec),
@@ -79,21 +79,45 @@ impl Fleet {
         (resource, name.map_or_else(|| self.name(), str::to_owned))
     }
 
-    /// The user's pod settings.
-    pub(super) fn pod_settings(&self) -> Option<&PodSettings> {
+    /// The user's patch of the workload.
+    pub(super) fn workload_patch(&self) -> Option<&Patch> {
         let settings = self.kubernetes()?;
         match &settings.daemon_set {
-            Some(daemon_set) => daemon_set.pod.as_ref(),
-            None => settings.deployment.as_ref()?.pod.as_ref(),
+            Some(daemon_set) => daemon_set.patch.as_ref(),
+            None => settings.deployment.as_ref()?.patch.as_ref(),
         }
+    }
+
+    /// Whether the settings give it a number of replicas or an autoscaler.
+    pub(super) fn is_replicated(&self) -> bool {
+        let Some(settings) = self.kubernetes() else { return false };
+        let replicas = settings.deployment.as_ref().and_then(|deployment| deployment.replicas);
+        replicas.is_some() || settings.scaling.is_some()
+    }
+
+    /// The user's pod settings.
+    pub(super) fn pod_settings(&self) -> Option<&PodSettings> {
+        pod_settings(self.kubernetes()?)
     }
 
     /// The user's settings for the proxy container.
     pub(super) fn container_settings(&self) -> Option<&ContainerSettings> {
-        let settings = self.kubernetes()?;
-        match &settings.daemon_set {
-            Some(daemon_set) => daemon_set.container.as_ref(),
-            None => settings.deployment.as_ref()?.container.as_ref(),
-        }
+        container_settings(self.kubernetes()?)
+    }
+}
+
+/// The pod settings of either kind of workload.
+pub(super) fn pod_settings(settings: &KubernetesProvider) -> Option<&PodSettings> {
+    match &settings.daemon_set {
+        Some(daemon_set) => daemon_set.pod.as_ref(),
+        None => settings.deployment.as_ref()?.pod.as_ref(),
+    }
+}
+
+/// The settings for the proxy container of either kind of workload.
+pub(super) fn container_settings(settings: &KubernetesProvider) -> Option<&ContainerSettings> {
+    match &settings.daemon_set {
+        Some(daemon_set) => daemon_set.container.as_ref(),
+        None => settings.deployment.as_ref()?.container.as_ref(),
     }
 }

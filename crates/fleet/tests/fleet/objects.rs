@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::{Kind, Object, ObjectKey, admit};
-use portcullis_fleet::cluster::{Envoy, Fleet, Native, PodInputs, Port, Program, Transport, objects};
+use portcullis_fleet::cluster::{
+    Envoy, Fleet, FleetDefaults, Native, PodInputs, Port, Program, Transport, objects, objects_with_defaults,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -35,6 +37,9 @@ struct Case {
     annotations: BTreeMap<String, String>,
     #[serde(default)]
     spec: Option<Value>,
+    /// The controller's `--fleet-defaults`.
+    #[serde(default)]
+    defaults: Option<Value>,
     /// The expected fields, by `Kind/name`.
     #[serde(default)]
     expect: BTreeMap<String, Value>,
@@ -64,8 +69,47 @@ fn generated_objects_match_the_cases() {
     assert!(cases > 20, "{cases}");
 }
 
+#[test]
+fn invalid_defaults_are_rejected_with_their_field() {
+    let cases = [
+        ("[]", "expected a JSON object: invalid type: sequence, expected a map at line 1 column 0"),
+        (r#"{"hostNetwork": "yes"}"#, "hostNetwork: expected true or false"),
+        (
+            r#"{"envoyService": {"name": "a"}}"#,
+            "envoyService.name: the fleets of a namespace cannot share a name",
+        ),
+        (
+            r#"{"envoyService": {"loadBalancerIP": "192.0.2.1"}}"#,
+            "envoyService.loadBalancerIP: fleets cannot share an address",
+        ),
+        (
+            r#"{"envoyDaemonSet": {"patch": {"value": {}}}}"#,
+            "envoyDaemonSet.patch: only an EnvoyProxy can have a patch",
+        ),
+        (r#"{"envoyServiceAccount": {}}"#, "envoyServiceAccount: only an EnvoyProxy can have it"),
+        (r#"{"envoyPDB": {}}"#, "envoyPDB: exactly one of minAvailable and maxUnavailable must be given"),
+        (
+            r#"{"envoyService": {"type": "NodePort", "loadBalancerSourceRanges": ["192.0.2.0/24"]}}"#,
+            "envoyService: loadBalancerSourceRanges needs type LoadBalancer",
+        ),
+        (
+            r#"{"envoyService": {"sourceRanges": []}}"#,
+            "envoyService.sourceRanges: unknown field sourceRanges",
+        ),
+    ];
+    for (text, expected) in cases {
+        assert_eq!(text.parse::<FleetDefaults>().unwrap_err().to_string(), expected);
+    }
+}
+
 fn check(case: &Case) {
-    let actual = match objects(&fleet(case), &pod_inputs(case)) {
+    let (fleet, inputs) = (fleet(case), pod_inputs(case));
+    let defaults = case.defaults.clone().unwrap_or_else(|| json!({}));
+    let generated = objects_with_defaults(&fleet, &inputs, &defaults.to_string().parse().unwrap());
+    if case.defaults.is_none() {
+        assert_eq!(generated, objects(&fleet, &inputs), "{}: empty defaults change nothing", case.name);
+    }
+    let actual = match generated {
         Ok(actual) => actual,
         Err(problems) => {
             let messages: Vec<String> = problems.iter().map(ToString::to_string).collect();

@@ -38,3 +38,83 @@ expect:
       template:
         metadata:
           annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: portcullis-state}
+---
+name: a patch for the host network needs no other field
+native: true
+spec:
+  provider:
+    type: Kubernetes
+    kubernetes: {envoyDaemonSet: {patch: {value: {spec: {template: {spec: {hostNetwork: true}}}}}}}
+also: [ServiceAccount/web-portcullis, Service/web-portcullis]
+expect:
+  DaemonSet/web-portcullis:
+    spec:
+      template:
+        spec:
+          hostNetwork: true
+          dnsPolicy: ClusterFirstWithHostNet
+          securityContext: {runAsNonRoot: true, sysctls: null}
+          containers: [{securityContext: {capabilities: {drop: [ALL], add: [NET_BIND_SERVICE]}}}]
+---
+name: the default host network outlasts a patch of other fields
+native: true
+defaults: {hostNetwork: true}
+spec:
+  provider:
+    type: Kubernetes
+    kubernetes: {envoyDaemonSet: {patch: {value: {spec: {template: {spec: {hostUsers: true}}}}}}}
+also: [ServiceAccount/web-portcullis, Service/web-portcullis]
+expect:
+  DaemonSet/web-portcullis:
+    spec:
+      template:
+        spec:
+          hostNetwork: true
+          dnsPolicy: ClusterFirstWithHostNet
+          securityContext: {runAsNonRoot: true, sysctls: null}
+          containers: [{securityContext: {capabilities: {drop: [ALL], add: [NET_BIND_SERVICE]}}}]
+---
+name: a patch can leave the default host network
+native: true
+defaults: {hostNetwork: true}
+spec:
+  provider:
+    type: Kubernetes
+    kubernetes: {envoyDaemonSet: {patch: {value: {spec: {template: {spec: {hostNetwork: false}}}}}}}
+also: [ServiceAccount/web-portcullis, Service/web-portcullis]
+expect:
+  DaemonSet/web-portcullis:
+    spec:
+      template:
+        spec:
+          hostNetwork: false
+          dnsPolicy: null
+          securityContext: {sysctls: [{name: net.ipv4.ip_unprivileged_port_start}]}
+          containers: [{securityContext: {capabilities: {add: null}}}]
+---
+name: replicas prefer different nodes, also where nodes have no zone
+native: true
+spec:
+  provider:
+    type: Kubernetes
+    kubernetes: {envoyDeployment: {replicas: 2, pod: {affinity: {nodeAffinity: {}}}}}
+also: [ServiceAccount/web-portcullis, Service/web-portcullis]
+expect:
+  Deployment/web-portcullis:
+    spec:
+      template:
+        spec:
+          affinity:
+            nodeAffinity: {}
+            podAntiAffinity:
+              preferredDuringSchedulingIgnoredDuringExecution:
+                - weight: 100
+                  podAffinityTerm:
+                    topologyKey: kubernetes.io/hostname
+                    labelSelector: {matchLabels: {portcullis.dev/fleet: gateway.web}}
+---
+name: a fleet without replicas has no affinity
+native: true
+also: [ServiceAccount/web-portcullis, Service/web-portcullis]
+expect:
+  Deployment/web-portcullis: {spec: {template: {spec: {affinity: null}}}}

@@ -6,7 +6,7 @@ use clap::Args;
 use ipnet::IpNet;
 use portcullis_cluster::Candidate;
 use portcullis_controller::{
-    AddressConfig, ClusterController, FatalError, FleetEngine, NamespacedName, runtime,
+    AddressConfig, ClusterController, FatalError, FleetEngine, NamespacedName, SelfSignedCertificate, runtime,
 };
 use portcullis_proxy::ProxyOptions;
 
@@ -47,6 +47,9 @@ pub(crate) struct Controller {
     /// Secret NAME-oidc beside it
     #[arg(long, value_name = "NAMESPACE/NAME")]
     lease: Option<NamespacedName>,
+    /// Create this TLS Secret with a self-signed certificate whenever it does not exist
+    #[arg(long, value_name = "NAMESPACE/NAME")]
+    self_signed_certificate: Option<NamespacedName>,
     /// Where traffic is served
     #[arg(long = "data-plane", value_name = "MODE", value_enum, default_value = "embedded")]
     mode: DataPlaneMode,
@@ -83,15 +86,27 @@ impl Controller {
         match self.mode {
             DataPlaneMode::Embedded => {
                 let drain = self.data_plane.overrides().drain(None);
-                runtime()?.block_on(controller.run_embedded(self.embedded_options()?, drain))?;
+                self.block_on(controller.run_embedded(self.embedded_options()?, drain))?;
             }
             DataPlaneMode::Fleet => {
                 let config =
                     self.fleets.config(self.fleet_engine()?, self.upstreams.scope(), self.proxy_args());
-                runtime()?.block_on(controller.run_fleets(&config, self.proxy()?))?;
+                let defaults = self.fleets.defaults();
+                self.block_on(controller.run_fleets_with_defaults(&config, defaults, self.proxy()?))?;
             }
         }
         Ok(Outcome::Clean)
+    }
+
+    /// Runs the controller, and meanwhile maintains the self-signed certificate, if there is one.
+    fn block_on(&self, controller: impl Future<Output = Result<(), FatalError>>) -> Result<(), FatalError> {
+        runtime()?.block_on(async {
+            let _certificate = match &self.self_signed_certificate {
+                Some(secret) => Some(SelfSignedCertificate::start(&self.access.access(), secret).await?),
+                None => None,
+            };
+            controller.await
+        })
     }
 
     /// The options of the embedded proxy.
@@ -199,7 +214,13 @@ mod tests {
 
     #[test]
     fn options_of_the_other_data_plane_are_rejected() {
-        for line in ["--xds-listen [::]:1", "--xds-certificates /x", "--image a", "--xds-ca-overlap 1s"] {
+        for line in [
+            "--xds-listen [::]:1",
+            "--xds-certificates /x",
+            "--image a",
+            "--xds-ca-overlap 1s",
+            "--fleet-defaults {}",
+        ] {
             assert!(parse(line).unwrap().embedded_options().is_err(), "{line}");
             assert!(parse(&format!("--data-plane fleet {line}")).unwrap().fleet_engine().is_ok(), "{line}");
         }

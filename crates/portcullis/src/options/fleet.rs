@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use portcullis_controller::{FleetConfig, FleetEngine, NamespacedName};
+use portcullis_fleet::cluster::FleetDefaults;
 use portcullis_model::UpstreamScope;
 
 use crate::options::{MeshFlags, values};
@@ -59,6 +60,10 @@ pub(crate) struct FleetOptions {
     /// Set no user, group or fsGroup on the proxies' pods, for platforms that assign them, such as OpenShift
     #[arg(long)]
     platform_uids: bool,
+    /// Defaults for every fleet: the fields of an EnvoyProxy's spec.provider.kubernetes, and hostNetwork. An
+    /// EnvoyProxy overrides them field by field
+    #[arg(long, value_name = "JSON")]
+    fleet_defaults: Option<FleetDefaults>,
     /// During CA rotation, how long the new CA is trusted before it signs certificates (default: 1h)
     #[arg(long, value_name = "TIME", value_parser = values::duration, conflicts_with = "xds_certificates")]
     xds_ca_overlap: Option<Duration>,
@@ -87,6 +92,7 @@ impl FleetOptions {
             ("--envoy-image", self.envoy_image.is_some()),
             ("--image", self.image.is_some()),
             ("--platform-uids", self.platform_uids),
+            ("--fleet-defaults", self.fleet_defaults.is_some()),
             ("--xds-ca-overlap", self.xds_ca_overlap.is_some()),
             ("--mesh", self.has_mesh()),
         ];
@@ -100,6 +106,11 @@ impl FleetOptions {
 
     pub(crate) fn has_mesh(&self) -> bool {
         self.mesh.options().is_some()
+    }
+
+    /// The defaults for what the fleets' EnvoyProxies leave unset.
+    pub(crate) fn defaults(&self) -> FleetDefaults {
+        self.fleet_defaults.clone().unwrap_or_default()
     }
 
     /// Whether `--envoy-image` was given.

@@ -14,7 +14,8 @@ use portcullis_cluster::{Client, EffectiveEnvoyProxy, FleetServiceTracker, Fleet
 use portcullis_controller_core::{bootstrap, metric_sinks};
 use portcullis_fleet::bootstrap::{Bootstrap, Discovery, MetricSink, Metrics, RemoteDiscovery};
 use portcullis_fleet::cluster::{
-    self, ADMIN_SOCKET, BOOTSTRAP_FOLDER, CERTIFICATES, Fleet, PodInputs, Program, STATE_FOLDER,
+    self, ADMIN_SOCKET, BOOTSTRAP_FOLDER, CERTIFICATES, Fleet, FleetDefaults, PodInputs, Program,
+    STATE_FOLDER,
 };
 use portcullis_fleet::{host, identity};
 use portcullis_store::{Change, ChangeSet, Report, ReportKey, Store};
@@ -52,6 +53,7 @@ pub(in crate::cluster) struct FleetObjects {
     controllers: Vec<Arc<str>>,
     namespace: String,
     pod_settings: PodSettings,
+    defaults: FleetDefaults,
     /// Whether any EnvoyProxy configures a metric sink.
     sends_metrics: Cell<bool>,
 }
@@ -79,6 +81,7 @@ impl FleetObjects {
     pub(super) fn start(
         fleets: Arc<Fleets>,
         config: &FleetConfig,
+        defaults: FleetDefaults,
         controllers: Vec<Arc<str>>,
         client: Client,
         leading: watch::Receiver<bool>,
@@ -100,6 +103,7 @@ impl FleetObjects {
             controllers,
             namespace,
             pod_settings,
+            defaults,
             sends_metrics,
         }
     }
@@ -148,7 +152,7 @@ impl FleetObjects {
         };
         let desired_secrets = RefCell::new(self.fixed_secrets.clone());
         let http3_ports = |owner: &ObjectKey| reconciler.http3_ports(owner);
-        let desired_fleets = fleets.desired_with_http3(&http3_ports, &|fleet| {
+        let desired_fleets = fleets.desired_with_defaults(&self.defaults, &http3_ports, &|fleet| {
             let pod_inputs = self
                 .pod_settings
                 .pod_inputs(fleet, sinks.borrow_mut().remove(&fleet.owner).unwrap_or_default());

@@ -1,0 +1,161 @@
+//! The operator's defaults for all fleets, which need no EnvoyProxy and so none of Envoy Gateway's CRDs.
+//!
+//! They fill in what a fleet's EnvoyProxy and its Gateway's `spec.infrastructure` leave unset, whatever the
+//! EnvoyProxy's `mergeType`.
+
+mod service;
+mod workload;
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use portcullis_api::envoy_proxy::EnvoyProxySpec;
+use portcullis_api::envoy_proxy::provider::{KubernetesProvider, Provider, ProviderType};
+use portcullis_api::{Diagnostic, Kind, Object, admit};
+use serde_json::{Map, Value, json};
+
+use super::network::PodNetwork;
+use super::{Fleet, SettingsError};
+
+/// The one field that an EnvoyProxy lacks: there it takes a patch.
+const HOST_NETWORK: &str = "hostNetwork";
+/// The fields of an object's settings that only an EnvoyProxy may have, each with the reason.
+const FIELDS_OF_ONE_FLEET: [(&str, &str); 3] = [
+    ("name", "the fleets of a namespace cannot share a name"),
+    ("loadBalancerIP", "fleets cannot share an address"),
+    ("patch", "only an EnvoyProxy can have a patch"),
+];
+
+const UNSET: KubernetesProvider = KubernetesProvider {
+    deployment: None,
+    daemon_set: None,
+    scaling: None,
+    disruption_budget: None,
+    service: None,
+    service_account: None,
+    use_listener_port_as_container_port: None,
+};
+
+/// Defaults for the objects of every fleet.
+///
+/// They are parsed from a JSON object with the fields of an EnvoyProxy's `spec.provider.kubernetes`, and
+/// `hostNetwork`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct FleetDefaults {
+    /// A spec that has nothing but `provider.kubernetes`.
+    spec: Option<Arc<EnvoyProxySpec>>,
+    pub(super) network: PodNetwork,
+}
+
+/// Why a text is not valid as [`FleetDefaults`].
+#[derive(Debug, thiserror::Error)]
+pub enum FleetDefaultsError {
+    /// It is not a JSON object.
+    #[error("expected a JSON object: {0}")]
+    Syntax(#[from] serde_json::Error),
+    /// These fields are unknown or invalid. Their paths start below `spec.provider.kubernetes`.
+    #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
+    Fields(Vec<SettingsError>),
+}
+
+impl FromStr for FleetDefaults {
+    type Err = FleetDefaultsError;
+
+    fn from_str(text: &str) -> Result<Self, FleetDefaultsError> {
+        let mut fields: Map<String, Value> = serde_json::from_str(text)?;
+        let network = match fields.remove(HOST_NETWORK) {
+            None | Some(Value::Bool(false)) => PodNetwork::Own,
+            Some(Value::Bool(true)) => PodNetwork::Host,
+            Some(_) => return Err(invalid(HOST_NETWORK, "expected true or false")),
+        };
+        reject_fields_without_default(&fields)?;
+        let admitted = admit(json!({
+            "apiVersion": Kind::EnvoyProxy.api_version(), "kind": Kind::EnvoyProxy.as_str(),
+            "metadata": {"name": "defaults"},
+            "spec": {"provider": {"type": "Kubernetes", "kubernetes": fields}},
+        }));
+        match admitted.object {
+            // A warning is an error here: it is about an unknown field, and no status would show it.
+            Some(Object::EnvoyProxy(proxy)) if admitted.diagnostics.is_empty() => {
+                // Admission fills in a log level, which is not that of a fleet without an EnvoyProxy.
+                let spec = EnvoyProxySpec { logging: None, ..proxy.spec.clone() };
+                Ok(Self { spec: Some(Arc::new(spec)), network })
+            }
+            _ => Err(FleetDefaultsError::Fields(admitted.diagnostics.iter().map(field_error).collect())),
+        }
+    }
+}
+
+impl FleetDefaults {
+    /// The fleet with these defaults in its settings.
+    ///
+    /// # Errors
+    /// If that would leave source ranges without effect.
+    pub(super) fn apply(&self, fleet: &Fleet) -> Result<Fleet, SettingsError> {
+        let Some(spec) = &self.spec else { return Ok(fleet.clone()) };
+        let defaults = spec.provider.as_ref().and_then(|provider| provider.kubernetes.as_ref());
+        let defaults = defaults.unwrap_or(&UNSET);
+        let mut settings = fleet.kubernetes().cloned().unwrap_or(UNSET);
+        workload::fill(&mut settings, defaults, fleet);
+        if let Some(defaults) = &defaults.service {
+            settings.service = Some(service::filled(settings.service.take(), defaults, fleet)?);
+        }
+        let provider =
+            Provider { provider_type: ProviderType::Kubernetes, host: None, kubernetes: Some(settings) };
+        let own_spec = fleet.settings.as_deref().unwrap_or(spec);
+        let filled = EnvoyProxySpec { provider: Some(provider), ..own_spec.clone() };
+        Ok(Fleet { settings: Some(Arc::new(filled)), ..fleet.clone() })
+    }
+}
+
+fn reject_fields_without_default(fields: &Map<String, Value>) -> Result<(), FleetDefaultsError> {
+    for (object, settings) in fields {
+        if matches!(object.as_str(), "envoyServiceAccount" | "useListenerPortAsContainerPort") {
+            return Err(invalid(object, "only an EnvoyProxy can have it"));
+        }
+        for (field, reason) in FIELDS_OF_ONE_FLEET {
+            if settings.get(field).is_some() {
+                return Err(invalid(&format!("{object}.{field}"), reason));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn invalid(path: &str, message: &str) -> FleetDefaultsError {
+    FleetDefaultsError::Fields(vec![SettingsError { path: path.to_owned(), message: message.to_owned() }])
+}
+
+fn field_error(diagnostic: &Diagnostic) -> SettingsError {
+    let path = diagnostic.path.to_string();
+    let relative = path.strip_prefix("spec.provider.kubernetes.").unwrap_or(&path);
+    SettingsError { path: relative.to_owned(), message: diagnostic.message.clone() }
+}
+
+/// Sets a field that is unset.
+fn fill_field<T: Clone>(field: &mut Option<T>, default: Option<&T>) {
+    if field.is_none() {
+        *field = default.cloned();
+    }
+}
+
+/// Sets a list that is empty.
+fn fill_list<T: Clone>(list: &mut Vec<T>, defaults: &[T]) {
+    if list.is_empty() {
+        list.extend_from_slice(defaults);
+    }
+}
+
+/// Adds the entries whose keys are neither in `map` nor in the Gateway's `infrastructure`.
+fn fill_map(
+    map: &mut BTreeMap<Arc<str>, Arc<str>>,
+    defaults: &BTreeMap<Arc<str>, Arc<str>>,
+    infrastructure: &BTreeMap<String, String>,
+) {
+    for (key, value) in defaults {
+        if !infrastructure.contains_key(&**key) {
+            map.entry(Arc::clone(key)).or_insert_with(|| Arc::clone(value));
+        }
+    }
+}

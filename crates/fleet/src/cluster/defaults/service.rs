@@ -1,0 +1,93 @@
+//! The defaults for a fleet's Service.
+
+use std::collections::BTreeMap;
+
+use portcullis_api::envoy_proxy::provider::service::{ServiceSettings, ServiceType};
+use serde_json::json;
+
+use super::{fill_field, fill_list, fill_map};
+use crate::cluster::{Fleet, SOURCE_RANGES_ANNOTATION, SettingsError, patch};
+
+const UNSET_SERVICE: ServiceSettings = ServiceSettings {
+    annotations: BTreeMap::new(),
+    labels: BTreeMap::new(),
+    service_type: None,
+    load_balancer_class: None,
+    allocate_load_balancer_node_ports: None,
+    load_balancer_source_ranges: Vec::new(),
+    load_balancer_ip: None,
+    external_traffic_policy: None,
+    patch: None,
+    name: None,
+};
+
+/// An EnvoyProxy's settings, with the defaults for what they leave unset.
+///
+/// # Errors
+/// If the default source ranges, or those of the Gateway's owner, would have no effect.
+pub(super) fn filled(
+    own: Option<ServiceSettings>,
+    defaults: &ServiceSettings,
+    fleet: &Fleet,
+) -> Result<ServiceSettings, SettingsError> {
+    let mut service = own.unwrap_or(UNSET_SERVICE);
+    if !chooses_type(&service) {
+        service.service_type.clone_from(&defaults.service_type);
+    }
+    if service.load_balancer_source_ranges.is_empty() && !defaults.load_balancer_source_ranges.is_empty() {
+        check_default_ranges(&service, fleet)?;
+    }
+    fill_map(&mut service.annotations, &defaults.annotations, &fleet.annotations);
+    fill_map(&mut service.labels, &defaults.labels, &fleet.labels);
+    fill_field(&mut service.external_traffic_policy, defaults.external_traffic_policy.as_ref());
+    if service.service_type == Some(ServiceType::LoadBalancer) {
+        fill_field(&mut service.load_balancer_class, defaults.load_balancer_class.as_ref());
+        fill_field(
+            &mut service.allocate_load_balancer_node_ports,
+            defaults.allocate_load_balancer_node_ports.as_ref(),
+        );
+        fill_list(&mut service.load_balancer_source_ranges, &defaults.load_balancer_source_ranges);
+    }
+    Ok(service)
+}
+
+/// The API server fills in `LoadBalancer`, so that alone must not expose a fleet whose default is another type.
+fn chooses_type(service: &ServiceSettings) -> bool {
+    match service.service_type {
+        None => false,
+        Some(ServiceType::LoadBalancer) => {
+            service.load_balancer_class.is_some()
+                || service.allocate_load_balancer_node_ports.is_some()
+                || service.load_balancer_ip.is_some()
+                || !service.load_balancer_source_ranges.is_empty()
+        }
+        Some(_) => true,
+    }
+}
+
+/// Checks that the default source ranges can restrict this Service, and that they override no other ranges.
+fn check_default_ranges(service: &ServiceSettings, fleet: &Fleet) -> Result<(), SettingsError> {
+    let error = |field: &str, message: String| {
+        Err(SettingsError { path: format!("spec.provider.kubernetes.envoyService.{field}"), message })
+    };
+    if service.service_type == Some(ServiceType::NodePort) {
+        return error("type", "the controller's default source ranges cannot restrict a NodePort".to_owned());
+    }
+    // Kubernetes ignores the annotation if the field is set.
+    if has_ranges_annotation(service, fleet) {
+        let message = format!(
+            "must be used instead of the annotation {SOURCE_RANGES_ANNOTATION}, which the controller's default \
+             source ranges would override"
+        );
+        return error("loadBalancerSourceRanges", message);
+    }
+    Ok(())
+}
+
+fn has_ranges_annotation(service: &ServiceSettings, fleet: &Fleet) -> bool {
+    let patched = service.patch.as_ref().and_then(|patch| patch::apply(patch, json!({})).ok());
+    let patched_annotations = patched.as_ref().and_then(|patched| patched.pointer("/metadata/annotations"));
+    fleet.annotations.contains_key(SOURCE_RANGES_ANNOTATION)
+        || service.annotations.contains_key(SOURCE_RANGES_ANNOTATION)
+        || patched_annotations.is_some_and(|annotations| annotations.get(SOURCE_RANGES_ANNOTATION).is_some())
+}
