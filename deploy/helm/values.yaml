@@ -2,13 +2,22 @@
 # network.
 dataPlane: fleet
 
+# The release's objects are named after the release, or RELEASE-nameOverride, or fullnameOverride. Set them at installation only.
+nameOverride: ""
+fullnameOverride: ""
+# Labels for all objects of the chart, and for the controller's and the mesh's pods.
+commonLabels: {}
+
 image:
   # No image is published: build one with deploy/image/Containerfile, and push it to your registry.
   repository: portcullis
   # Defaults to the chart's appVersion.
   tag: ""
+  # Pins the image, as sha256:HEX.
+  digest: ""
   # Defaults to Kubernetes' default.
   pullPolicy: ""
+# For the controller's and the mesh's pods. Fleets have fleet.imagePullSecrets.
 imagePullSecrets: []
 
 # Controller replicas, with leader election. Embedded mode always has one, because it binds host ports.
@@ -43,8 +52,14 @@ ingress:
   config: {}
   # More annotations of the class, such as {portcullis.dev/default-backend: NAMESPACE/NAME}.
   annotations: {}
-  # A TLS Secret in the release's namespace, for the hosts without a certificate. Defaults to a self-signed one.
+  # A TLS Secret in the release's namespace, for the hosts without a certificate. By default the controller creates a self-signed one.
   defaultCertificate: ""
+  # As in a Gateway's spec.
+  gateway:
+    addresses: []
+    infrastructure: {}
+    # Listeners besides "http" and "https".
+    extraListeners: []
 
 fleet:
   # "envoy", or "native" for Portcullis's own proxy.
@@ -55,6 +70,58 @@ fleet:
   xdsPort: 18000
   # Where proxies reach the controllers, as HOST:PORT. Defaults to the release's Service.
   xdsAddress: ""
+
+  # The values below are defaults for every fleet. An EnvoyProxy overrides them field by field.
+
+  # "Deployment" or "DaemonSet".
+  kind: Deployment
+  # Pods for each Gateway. If unset, a fleet starts with one, and can be scaled by hand.
+  replicas: null
+  # The Deployment's strategy, or the DaemonSet's updateStrategy.
+  strategy: {}
+  # A HorizontalPodAutoscaler, which takes the place of replicas.
+  autoscaling:
+    enabled: false
+    minReplicas: 2
+    maxReplicas: 10
+    # Defaults to 80 % of the requested CPU.
+    metrics: []
+    behavior: {}
+  podDisruptionBudget:
+    create: false
+    # At most one of the two, as a number or a percentage. Defaults to maxUnavailable: 1.
+    minAvailable: null
+    maxUnavailable: null
+  # Binds the listeners' ports on the nodes. A node can then run only one fleet.
+  hostNetwork: false
+  service:
+    # "LoadBalancer", "NodePort" or "ClusterIP".
+    type: LoadBalancer
+    annotations: {}
+    labels: {}
+    # "Local" preserves client addresses. "Cluster" also uses the nodes without a pod of the fleet.
+    externalTrafficPolicy: Local
+    # The CIDRs of the clients that the load balancer admits. Defaults to all.
+    loadBalancerSourceRanges: []
+    loadBalancerClass: ""
+  # These Secrets, and those of extraVolumes and extraEnv, must exist in the namespace of each Gateway.
+  imagePullSecrets: []
+  # Defaults to requests of 100m, and of 128Mi or for Envoy 512Mi.
+  resources: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  # By default replicas prefer different nodes and zones.
+  topologySpreadConstraints: []
+  priorityClassName: ""
+  podAnnotations: {}
+  podLabels: {}
+  # Merged over the defaults for the pod, and for the proxy's container.
+  podSecurityContext: {}
+  securityContext: {}
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
 
 # Routes whose parent is a Service, for the pods of namespaces with the label portcullis.dev/mesh=enabled. Experimental.
 mesh:
@@ -71,6 +138,8 @@ mesh:
   nodeSelector: {}
   tolerations: []
   priorityClassName: ""
+  # Where SELinux is enforcing, the agent needs a privileged type, such as {type: spc_t}.
+  seLinuxOptions: {}
 
 embedded:
   # CIDRs from which each Gateway gets its own address, such as [192.0.2.0/28]. Defaults to the node's addresses.
@@ -110,9 +179,34 @@ podMonitor:
   # Defaults to Prometheus' own scrape interval.
   interval: ""
 
+# The alerts, as a PrometheusRule of the Prometheus Operator. Its CRDs must be installed.
+prometheusRule:
+  create: false
+  # The labels that your Prometheus selects rules by.
+  labels: {}
+
+# The Grafana dashboard, in a ConfigMap for Grafana's sidecar.
+grafanaDashboard:
+  create: false
+  # Defaults to the release's namespace.
+  namespace: ""
+  # The labels that the sidecar selects by. Defaults to {grafana_dashboard: "1"}.
+  labels: {}
+  annotations: {}
+
+# Restricts connections to the controller's and the mesh's pods. Fleets only. The xDS port, which has mTLS, stays open.
+networkPolicy:
+  create: false
+  # The peers that may reach the admin ports, such as Prometheus. Defaults to the pods of the release's namespace.
+  metricsFrom: []
+  # Likewise for rateLimit.xdsPort.
+  rateLimitFrom: []
+
 # Additional arguments for `portcullis controller`.
 extraArgs: []
 extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
 
 serviceAccount:
   annotations: {}

@@ -1,15 +1,23 @@
+{{/* The release's name, as the overrides change it. */}}
+{{- define "portcullis.fullName" -}}
+{{- if .Values.fullnameOverride }}{{ .Values.fullnameOverride }}
+{{- else if contains (.Values.nameOverride | default "") .Release.Name }}{{ .Release.Name }}
+{{- else }}{{ .Release.Name }}-{{ .Values.nameOverride }}
+{{- end }}
+{{- end }}
+
 {{/* The name of the release's objects. */}}
 {{- define "portcullis.name" -}}
-{{ .Release.Name | trunc 40 | trimSuffix "-" }}
+{{ include "portcullis.fullName" . | trunc 40 | trimSuffix "-" }}
 {{- end }}
 
 {{/* The name of cluster-scoped objects. It differs between releases of the same name in different namespaces. */}}
 {{- define "portcullis.clusterName" -}}
-{{- if eq .Release.Name .Release.Namespace }}{{ include "portcullis.name" . }}{{ else }}{{ .Release.Namespace }}-{{ include "portcullis.name" . }}{{ end }}
+{{- if eq (include "portcullis.fullName" .) .Release.Namespace }}{{ include "portcullis.name" . }}{{ else }}{{ .Release.Namespace }}-{{ include "portcullis.name" . }}{{ end }}
 {{- end }}
 
 {{- define "portcullis.image" -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
 {{- end }}
 
 {{- define "portcullis.isFleet" -}}
@@ -36,12 +44,20 @@ app.kubernetes.io/name: {{ include "portcullis.name" . }}
 app.kubernetes.io/name: {{ include "portcullis.name" . }}-mesh
 {{- end }}
 
+{{/* A version as a label value. Flux appends "+" and a commit to the version of a chart. */}}
+{{- define "portcullis.labelValue" -}}
+{{ regexReplaceAll "[-_.]+$" (. | replace "+" "_" | trunc 63) "" }}
+{{- end }}
+
 {{/* Common labels. */}}
 {{- define "portcullis.labels" -}}
-helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+helm.sh/chart: {{ include "portcullis.labelValue" (printf "%s-%s" .Chart.Name .Chart.Version) }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 app.kubernetes.io/instance: {{ .Release.Name }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/version: {{ include "portcullis.labelValue" .Chart.AppVersion | quote }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
 {{- end }}
 
 {{/* The subject of role bindings. */}}
@@ -62,6 +78,7 @@ subjects:
 {{- $arguments = concat $arguments (list "--admin=[::]:9975" (printf "--image=%s" (include "portcullis.image" .))) }}
 {{- if (.Values.mesh).enabled }}{{ $arguments = append $arguments "--mesh" }}{{ end }}
 {{- if .Values.platformUIDs }}{{ $arguments = append $arguments "--platform-uids" }}{{ end }}
+{{- with include "portcullis.fleetDefaults" . }}{{ $arguments = append $arguments (printf "--fleet-defaults=%s" .) }}{{ end }}
 {{- with .Values.fleet.envoyImage }}{{ $arguments = append $arguments (printf "--envoy-image=%s" .) }}{{ end }}
 {{- if ne (int .Values.fleet.xdsPort) 18000 }}{{ $arguments = append $arguments (printf "--xds-listen=[::]:%d" (int .Values.fleet.xdsPort)) }}{{ end }}
 {{- if ne $name "portcullis" }}{{ $arguments = append $arguments (printf "--xds-secret=$(POD_NAMESPACE)/%s-xds" $name) }}{{ end }}
@@ -71,6 +88,7 @@ subjects:
 {{- $arguments = append $arguments (printf "--xds-address=%s-xds.$(POD_NAMESPACE).svc:%d" $name (int .Values.fleet.xdsPort)) }}
 {{- end }}
 {{- else }}
+{{- if include "portcullis.fleetDefaults" . }}{{ fail "The values for fleets' pods and Services need dataPlane=fleet." }}{{ end }}
 {{- if .Values.embedded.addressPool }}
 {{- $arguments = append $arguments (printf "--address-pool=%s" (join "," .Values.embedded.addressPool)) }}
 {{- else }}
@@ -78,6 +96,9 @@ subjects:
 {{- end }}
 {{- $arguments = append $arguments "--node=$(NODE_NAME)" }}
 {{- if (.Values.podMonitor).create }}{{ $arguments = append $arguments "--admin=[::]:9975" }}{{ end }}
+{{- end }}
+{{- if and (.Values.ingress).create (not (.Values.ingress).defaultCertificate) }}
+{{- $arguments = append $arguments (printf "--self-signed-certificate=$(POD_NAMESPACE)/%s-ingress" $name) }}
 {{- end }}
 {{- if .Values.enableEnvoyPatchPolicy }}{{ $arguments = append $arguments "--enable-envoy-patch-policy" }}{{ end }}
 {{- if .Values.disableLuaAndWasm }}{{ $arguments = append $arguments "--disable-lua-and-wasm" }}{{ end }}

@@ -23,7 +23,7 @@ spec:
     metadata:
       labels:
         {{- include "portcullis.selector" . | nindent 8 }}
-        {{- with .Values.podLabels }}
+        {{- with merge (dict) (.Values.podLabels | default dict) (.Values.commonLabels | default dict) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- with .Values.podAnnotations }}
@@ -115,3 +115,11 @@ spec:
             {{- end }}
             seccompProfile:
               type: RuntimeDefault
+          {{- with .Values.extraVolumeMounts }}
+          volumeMounts:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
+      {{- with .Values.extraVolumes }}
+      volumes:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}

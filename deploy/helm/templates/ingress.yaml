@@ -47,6 +47,14 @@ metadata:
     helm.sh/resource-policy: keep
 spec:
   gatewayClassName: {{ include "portcullis.class" . }}
+  {{- with (.Values.ingress.gateway).addresses }}
+  addresses:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- with (.Values.ingress.gateway).infrastructure }}
+  infrastructure:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
   listeners:
     - name: http
       protocol: HTTP
@@ -57,11 +65,22 @@ spec:
       port: 443
       allowedRoutes: {namespaces: {from: All}}
       tls:
+        # Argo CD reports a difference if the API server fills in defaults inside a list.
+        mode: Terminate
         certificateRefs:
-          - name: {{ .Values.ingress.defaultCertificate | default $name | quote }}
-{{- if not .Values.ingress.defaultCertificate }}
-{{- $generated := genSelfSignedCert "ingress.invalid" nil (list "ingress.invalid") 3650 }}
-{{- $data := dict "tls.crt" (b64enc $generated.Cert) "tls.key" (b64enc $generated.Key) }}
+          - group: ""
+            kind: Secret
+            name: {{ .Values.ingress.defaultCertificate | default $name | quote }}
+    {{- with (.Values.ingress.gateway).extraListeners }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+{{- /*
+The controller creates the self-signed certificate. One that chart 0.2.0 generated stays in the release as it is:
+otherwise Helm would delete it while it is in use.
+*/}}
+{{- $existing := lookup "v1" "Secret" .Release.Namespace $name }}
+{{- $isOwn := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $existing) .Release.Name }}
+{{- if and $isOwn (not .Values.ingress.defaultCertificate) }}
 ---
 apiVersion: v1
 kind: Secret
@@ -72,6 +91,6 @@ metadata:
     {{- include "portcullis.labels" . | nindent 4 }}
 type: kubernetes.io/tls
 data:
-  {{- lookup "v1" "Secret" .Release.Namespace $name | dig "data" $data | toYaml | nindent 2 }}
+  {{- toYaml $existing.data | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -4,6 +4,16 @@
 {{- end }}
 {{- $name := include "portcullis.name" . }}
 {{- $xds := .Values.fleet.xdsAddress | default (printf "%s-xds.%s.svc:%d" $name .Release.Namespace (int .Values.fleet.xdsPort)) }}
+# It has no permissions. Grant the agent's privileges to it alone, for example with an SCC of OpenShift.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}-mesh
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "portcullis.labels" . | nindent 4 }}
+automountServiceAccountToken: false
+---
 # On each node, a proxy for the routes whose parent is a Service, and an agent that redirects the pods' connections to it.
 apiVersion: apps/v1
 kind: DaemonSet
@@ -28,11 +38,17 @@ spec:
         portcullis.dev/mesh: disabled
         # `portcullis status --mesh` finds the pods by it.
         portcullis.dev/component: mesh-proxy
+        {{- with .Values.commonLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/path: /metrics
         prometheus.io/port: "19001"
     spec:
+      serviceAccountName: {{ $name }}-mesh
+      # The API server copies the name to this older field. Unless Helm owns both, a rollback would leave them set.
+      serviceAccount: {{ $name }}-mesh
       # The agent finds a pod's network namespace through the pod's processes.
       hostPID: true
       automountServiceAccountToken: false
@@ -42,6 +58,10 @@ spec:
       securityContext:
         {{- if not .Values.platformUIDs }}
         fsGroup: 65532
+        {{- end }}
+        {{- with .Values.mesh.seLinuxOptions }}
+        seLinuxOptions:
+          {{- toYaml . | nindent 10 }}
         {{- end }}
         seccompProfile:
           type: RuntimeDefault

@@ -146,7 +146,7 @@ roleRef:
   name: {{ include "portcullis.name" . }}-leader
 {{ include "portcullis.subjects" . }}
 ---
-# The Secret with the key of OIDC sessions. RBAC cannot limit `create` to one name.
+# The Secrets with the key of OIDC sessions and with a self-signed certificate. RBAC cannot limit `create` by name.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1,21 +1,38 @@
 {{- /*
-Refuses an upgrade that would stop existing Gateways or replace their fleets, since that is usually a forgotten value.
+Refuses an upgrade that would stop existing Gateways, or replace or expose their fleets, since that is usually a forgotten value.
 It renders nothing. `lookup` finds nothing in `helm template`, or before the first installation.
 */}}
 {{- $name := include "portcullis.name" . }}
 {{- $running := lookup "apps/v1" "Deployment" .Release.Namespace $name }}
+{{- if and .Release.IsUpgrade (not $running) (not .Values.allowDisruptiveUpgrade) }}
+{{- range dig "items" list (lookup "apps/v1" "Deployment" .Release.Namespace "") }}
+{{- $labels := dig "metadata" "labels" dict . }}
+{{- $isOwnChart := regexMatch (printf "^%s-[0-9]" $.Chart.Name) (get $labels "helm.sh/chart") }}
+{{- if and $isOwnChart (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) }}
+{{- fail (printf "The release's objects would be renamed from %s to %s: check nameOverride and fullnameOverride. If this is intended, set allowDisruptiveUpgrade=true." .metadata.name $name) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- if and $running (not .Values.allowDisruptiveUpgrade) }}
+{{- $runningArguments := list }}
+{{- range $running.spec.template.spec.containers }}
+{{- if eq .name "portcullis" }}{{ $runningArguments = .args }}{{ end }}
+{{- end }}
+{{- $arguments := include "portcullis.arguments" . | fromYamlArray }}
+{{- $service := include "portcullis.defaultService" $arguments | fromJson }}
+{{- range $field, $_ := pick (include "portcullis.defaultService" $runningArguments | fromJson) "type" "annotations" "loadBalancerClass" "loadBalancerSourceRanges" }}
+{{- if not (hasKey $service $field) }}
+{{- fail (printf "The fleets' Services would lose fleet.service.%s, which may expose them. If this is intended, set allowDisruptiveUpgrade=true." $field) }}
+{{- end }}
+{{- end }}
 {{- with lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-ingress" $name) }}
 {{- if or (not ($.Values.ingress).create) (and (get . "data") (not $.Values.ingress.config)) }}
 {{- fail "The release's IngressClass would be deleted or lose its settings: check ingress.create and ingress.config. If this is intended, set allowDisruptiveUpgrade=true." }}
 {{- end }}
 {{- end }}
 {{- if lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "gateways.gateway.networking.k8s.io" }}
-{{- $before := list }}
-{{- range $running.spec.template.spec.containers }}
-{{- if eq .name "portcullis" }}{{ $before = include "portcullis.controllerNames" .args | splitList " " }}{{ end }}
-{{- end }}
-{{- $after := include "portcullis.arguments" . | fromYamlArray | include "portcullis.controllerNames" | splitList " " }}
+{{- $before := include "portcullis.controllerNames" $runningArguments | splitList " " }}
+{{- $after := include "portcullis.controllerNames" $arguments | splitList " " }}
 {{- $used := dict }}
 {{- range dig "items" list (lookup "gateway.networking.k8s.io/v1" "Gateway" "" "") }}
 {{- $_ := set $used .spec.gatewayClassName true }}

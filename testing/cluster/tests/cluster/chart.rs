@@ -1,6 +1,8 @@
 //! The objects that the Helm chart renders.
 
+mod fleets;
 mod mesh;
+mod operations;
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -137,7 +139,8 @@ fn the_ingress_values_become_a_class_with_its_gateway_and_config_map() {
         let listener = &objects["\"Gateway\" \"edge-ingress\""]["spec"]["listeners"][1];
         (
             listener["tls"]["certificateRefs"][0]["name"].clone(),
-            objects.contains_key("\"Secret\" \"edge-ingress\""),
+            arguments(objects, "edge")
+                .contains(&"--self-signed-certificate=$(POD_NAMESPACE)/edge-ingress".to_owned()),
         )
     };
     assert_eq!(certificate(&objects), ("edge-ingress".into(), true));
@@ -237,6 +240,8 @@ tolerations: [{key: a}]
 affinity: {podAntiAffinity: {}}
 topologySpreadConstraints: [{maxSkew: 1}]
 priorityClassName: high
+extraVolumes: [{name: ca, configMap: {name: ca}}]
+extraVolumeMounts: [{name: ca, mountPath: /ca}]
 podDisruptionBudget: {create: true}
 gatewayClass: {parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: a, name: b}}
 ";
@@ -257,6 +262,8 @@ fn values_have_their_effect() {
         (&container["ports"][0]["containerPort"], "18100"),
         (&container["env"][2], r#"{"name":"A","value":"b"}"#),
         (&container["resources"], r#"{"limits":{"memory":"1Gi"}}"#),
+        (&container["volumeMounts"][0]["mountPath"], "\"/ca\""),
+        (&pod["volumes"][0]["configMap"], r#"{"name":"ca"}"#),
         (&pod["imagePullSecrets"], r#"[{"name":"pull"}]"#),
         (&pod["nodeSelector"], r#"{"a":"b"}"#),
         (&pod["tolerations"], r#"[{"key":"a"}]"#),
@@ -324,6 +331,21 @@ fn invalid_values_are_rejected() {
         ("{mesh: {enabled: true}, dataPlane: embedded, fleet: {engine: native}}", "set dataPlane=fleet and"),
         ("image: {tags: a}", "tags"),
         ("podMonitor: {interval: soon}", "interval"),
+        ("image: {digest: abc}", "digest"),
+        ("commonLabels: {app.kubernetes.io/name: a}", "commonLabels"),
+        (
+            "{dataPlane: embedded, networkPolicy: {create: true}}",
+            "networkPolicy.create needs dataPlane=fleet",
+        ),
+        ("{dataPlane: embedded, fleet: {replicas: 2}}", "need dataPlane=fleet"),
+        ("fleet: {kind: DaemonSet, replicas: 2}", "need fleet.kind=Deployment"),
+        ("fleet: {autoscaling: {enabled: true, maxReplicas: 1}}", "must not be below minReplicas"),
+        ("fleet: {podDisruptionBudget: {create: true, minAvailable: 1, maxUnavailable: 0}}", "not both"),
+        ("fleet: {service: {loadBalancerSourceRanges: [office]}}", "loadBalancerSourceRanges"),
+        (
+            "fleet: {service: {type: NodePort, loadBalancerSourceRanges: [10.0.0.0/8]}}",
+            "need fleet.service.type=LoadBalancer",
+        ),
     ] {
         match chart::render("portcullis", "portcullis", values) {
             Err(Error::Exit { said, .. }) => assert!(said.contains(word), "{values}: {said}"),

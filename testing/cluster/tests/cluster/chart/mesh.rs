@@ -15,7 +15,7 @@ fn pod(objects: &Objects) -> &Value {
 }
 
 #[test]
-fn the_mesh_adds_an_option_a_role_and_a_daemon_set() {
+fn the_mesh_adds_an_option_a_role_and_a_daemon_set_with_its_account() {
     if !portcullis_golang::is_usable() {
         return;
     }
@@ -26,6 +26,7 @@ fn the_mesh_adds_an_option_a_role_and_a_daemon_set() {
         "\"ClusterRoleBinding\" \"team-a-edge-mesh\"",
         "\"DaemonSet\" \"edge-mesh\"",
         "\"Deployment\" \"edge\"",
+        "\"ServiceAccount\" \"edge-mesh\"",
     ];
     assert_eq!(changed.map(|(name, _)| name).collect::<Vec<_>>(), expected);
     let mut added = arguments(&with, "edge");
@@ -42,6 +43,7 @@ fn the_mesh_adds_an_option_a_role_and_a_daemon_set() {
     assert_eq!(with[expected[2]]["spec"]["updateStrategy"], strategy);
     let labels = json!({"app.kubernetes.io/name": "edge-mesh", "portcullis.dev/mesh": "disabled", "portcullis.dev/component": "mesh-proxy"});
     assert_eq!(pod(&with)["metadata"]["labels"], labels);
+    assert_eq!(pod(&with)["spec"]["serviceAccountName"], "edge-mesh");
 }
 
 #[test]
@@ -112,6 +114,7 @@ mesh:
   nodeSelector: {a: b}
   tolerations: [{operator: Exists}]
   priorityClassName: high
+  seLinuxOptions: {type: spc_t}
 ";
 
 #[test]
@@ -130,6 +133,7 @@ fn mesh_values_have_their_effect() {
         (&proxy["securityContext"]["runAsUser"], Value::Null),
         (&agent["resources"]["limits"], json!({"memory": "64Mi"})),
         (&spec["securityContext"]["fsGroup"], Value::Null),
+        (&spec["securityContext"]["seLinuxOptions"], json!({"type": "spc_t"})),
         (&spec["volumes"][2]["secret"]["defaultMode"], json!(0o444)),
         (&spec["imagePullSecrets"], json!([{"name": "pull"}])),
         (&spec["nodeSelector"], json!({"a": "b"})),

@@ -1,0 +1,99 @@
+# Prometheus alerting rules for the native proxy and the controller. See docs/tasks/monitoring.md.
+groups:
+  - name: portcullis-traffic
+    rules:
+      - alert: PortcullisRouteErrors
+        expr: |
+          sum by (job, gateway, route, backend) (rate(portcullis_http_requests_total{class="5xx"}[5m]))
+            / sum by (job, gateway, route, backend) (rate(portcullis_http_requests_total[5m]))
+            > 0.05
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: More than 5 % of a route's requests fail.
+          description: >-
+            {{ $value | humanizePercentage }} of the requests of {{ $labels.route }} on {{ $labels.gateway }} to backend
+            {{ $labels.backend }} get a 5xx status. `portcullis tap --status 5xx` shows why.
+      - alert: PortcullisRouteSlow
+        expr: |
+          histogram_quantile(0.95,
+            sum by (job, gateway, route, backend, le) (rate(portcullis_http_request_duration_seconds_bucket[5m]))
+          ) > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: More than 5 % of a route's requests take over a second.
+          description: >-
+            The 95th percentile of {{ $labels.route }} on {{ $labels.gateway }} to backend {{ $labels.backend }} is
+            {{ $value | humanizeDuration }}. Exclude routes that stream or serve downloads from this rule.
+      - alert: PortcullisAuthErrors
+        expr: sum by (job, gateway, route) (rate(portcullis_http_auth_decisions_total{decision="error"}[5m])) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: Requests are rejected because they cannot be authenticated or authorized.
+          description: >-
+            An authorization service, identity provider or GeoIP database of {{ $labels.route }} on
+            {{ $labels.gateway }} is failing.
+      - alert: PortcullisRateLimitErrors
+        expr: sum by (job, gateway, route) (rate(portcullis_http_rate_limit_decisions_total{decision="error"}[5m])) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: Requests are rejected because the rate limit service is failing.
+          description: The global rate limit of {{ $labels.route }} on {{ $labels.gateway }} fails closed.
+      - alert: PortcullisCertificateExpiring
+        expr: min without (instance, pod) (portcullis_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A served certificate has expired, or will within 7 days.
+          description: Renew the certificate in Secret {{ $labels.secret }}.
+      - alert: PortcullisMetricSeriesOverflow
+        expr: sum by (job, instance) (rate(portcullis_http_requests_total{route="overflow"}[5m])) > 0
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: Some routes have no metrics of their own.
+          description: Raise `--limit metric-series` on {{ $labels.instance }}.
+
+  - name: portcullis-controller
+    rules:
+      - alert: PortcullisConfigurationRejected
+        expr: max by (job, kind, code) (portcullis_object_errors) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Objects are rejected in whole or in part.
+          description: >-
+            {{ $value }} objects of kind {{ $labels.kind }} have the error {{ $labels.code }}. `portcullis check` names them.
+      - alert: PortcullisConfigurationUnreadable
+        expr: portcullis_read_errors > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A file is invalid, or a part of the cluster cannot be read.
+          description: The log of {{ $labels.instance }} has the errors.
+      - alert: PortcullisWatchStale
+        expr: portcullis_cluster_staleness_seconds > 60
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: A controller does not see changes in the cluster.
+          description: >-
+            The view of {{ $labels.instance }} may be {{ $value | humanizeDuration }} old. Check its connection to the
+            API server.
+      - alert: PortcullisNoLeader
+        expr: max by (job) (portcullis_leader) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: No controller is the leader.
+          description: No controller of {{ $labels.job }} writes statuses, addresses or fleets. Check the Lease and its RBAC.
+      - alert: PortcullisStatusWritesFailing
+        expr: sum by (job) (rate(portcullis_status_writes_total{result="failed"}[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The controller cannot write statuses.
+          description: The statuses that {{ $labels.job }} manages are out of date. The leader's log has the errors.
