@@ -27,13 +27,16 @@ pub enum ProxyFeature {
     SecurityPolicies,
     /// The rules of Ingresses: their precedence, and the TLS settings of their hosts.
     Ingresses,
+    /// The peers whose PROXY header a listener trusts.
+    ProxyProtocolPeers,
 }
 
 /// Each feature and its name, which never changes. No proxy is taken to have a feature that is missing here.
-const FEATURES: [(ProxyFeature, &str); 3] = [
+const FEATURES: [(ProxyFeature, &str); 4] = [
     (ProxyFeature::TrafficPolicies, "trafficPolicies"),
     (ProxyFeature::SecurityPolicies, "securityPolicies"),
     (ProxyFeature::Ingresses, "ingresses"),
+    (ProxyFeature::ProxyProtocolPeers, "proxyProtocolPeers"),
 ];
 
 /// Proxies of the second release announce only filters. They have each of these features if they have the filter that was added
@@ -148,6 +151,7 @@ mod tests {
                 "portcullis.dev/feature/trafficPolicies",
                 "portcullis.dev/feature/securityPolicies",
                 "portcullis.dev/feature/ingresses",
+                "portcullis.dev/feature/proxyProtocolPeers",
             ]
         );
     }

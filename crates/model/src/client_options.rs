@@ -24,7 +24,7 @@ pub use http::{
 pub use paths::NormalizedPath;
 
 use crate::serial::is_default;
-use crate::{EffectivePolicy, Http2Options};
+use crate::{ClientNetworks, EffectivePolicy, Http2Options};
 
 /// A listener's settings for client connections and for requests before route matching.
 ///
@@ -36,6 +36,9 @@ pub struct ClientOptions {
     /// Settings of the listening socket.
     #[serde(skip_serializing_if = "is_default")]
     pub socket: SocketOptions,
+    /// The peers whose PROXY header is trusted, if not all: see [`Port::proxy_protocol_peers`](crate::Port::proxy_protocol_peers).
+    #[serde(skip_serializing_if = "is_default")]
+    pub proxy_protocol_peers: Option<Arc<ClientNetworks>>,
     /// Limits of connections.
     #[serde(skip_serializing_if = "is_default")]
     pub connection: ClientConnectionOptions,

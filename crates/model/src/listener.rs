@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
 use crate::{
-    AccessLog, BackendTlsDefaults, Certificate, ClientOptions, Difference, HostPattern, L4Route, L4Routes,
-    ListenerFilters, ListenerOptions, Origin, Route, SharedList, SocketOptions, TlsServer, Transport,
+    AccessLog, BackendTlsDefaults, Certificate, ClientNetworks, ClientOptions, Difference, HostPattern,
+    L4Route, L4Routes, ListenerFilters, ListenerOptions, Origin, Route, SharedList, SocketOptions, TlsServer,
+    Transport,
 };
 
 /// The ALPN protocol of the TLS-ALPN-01 challenge (RFC 8737 §6.2).
@@ -63,6 +64,14 @@ impl Port {
     #[must_use]
     pub fn socket_options(&self) -> SocketOptions {
         self.listeners.iter().next().map(|listener| listener.client.socket).unwrap_or_default()
+    }
+
+    /// The peers whose PROXY header is trusted: those of the first listener that names any. `None` trusts all.
+    ///
+    /// The native proxy serves any other peer under its own address. Envoy closes its connections.
+    #[must_use]
+    pub fn proxy_protocol_peers(&self) -> Option<&Arc<ClientNetworks>> {
+        self.listeners.iter().find_map(|listener| listener.client.proxy_protocol_peers.as_ref())
     }
 
     /// The settings of the port's plaintext HTTP connections, which may carry requests for any of its HTTP listeners: those

@@ -18,7 +18,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use portcullis_model::{Alpn, BindAddress, ProxyProtocolMode, SocketOptions};
+use portcullis_model::{Alpn, BindAddress, ClientNetworks, ProxyProtocolMode, SocketOptions};
 use portcullis_routing::Scheme;
 use tokio::net::TcpStream;
 
@@ -103,7 +103,8 @@ impl Connection {
         let socket = &served.clients.socket;
         self.configure_socket(socket, &stream);
         if let Some(mode) = socket.proxy_protocol.or(proxy_protocol.then_some(ProxyProtocolMode::Required)) {
-            self.proxy_header(mode, &mut stream, &mut input).await?;
+            let peers = served.clients.proxy_protocol_peers.as_deref();
+            self.proxy_header(mode, peers, &mut stream, &mut input).await?;
         }
         if let Some(listener) = served.l4.catch_all() {
             self.admit(served, served.clients.listener(&listener.listener.id)).await?;
@@ -218,10 +219,12 @@ impl Connection {
     }
 
     /// Reads the PROXY header and replaces the load balancer's address with the client's. If trusted proxies are
-    /// configured, only they may send it, because it sets the client's address.
+    /// configured, only they may send it, because it sets the client's address. A sender that is not among
+    /// `peers` keeps its own address, as with nginx's `set_real_ip_from`.
     async fn proxy_header(
         &mut self,
         mode: ProxyProtocolMode,
+        peers: Option<&ClientNetworks>,
         stream: &mut TcpStream,
         input: &mut InBuf,
     ) -> Result<(), Reason> {
@@ -236,7 +239,9 @@ impl Connection {
             match proxy_protocol::parse(input.filled()) {
                 Header::Complete { len, addresses } => {
                     input.consume(len);
-                    if let Some(Addresses { source, destination }) = addresses {
+                    if let Some(Addresses { source, destination }) = addresses
+                        && peers.is_none_or(|peers| peers.contains(self.client.address.ip()))
+                    {
                         let trusted = self.worker.shared.options.trusts(source.ip());
                         self.client =
                             Client { peer: self.client.peer, destination, ..Client::new(source, trusted) };

@@ -7,6 +7,7 @@
 //! policies, and so without rate limits. What they refused stays refused: a rule that needs an HTTPRouteFilter responds
 //! 500, and so does a backend that is verified for each request's host. Client validation is enforced, or handshakes fail.
 
+pub(crate) mod proxy_protocol;
 mod telemetry;
 
 use std::sync::Arc;

@@ -13,6 +13,7 @@ use portcullis_testkit::ListenerBuilder;
 
 mod backend_tls;
 mod first_release;
+mod proxy_protocol;
 
 use super::NativeTranslator;
 use crate::cbor::ENCODED;

@@ -78,12 +78,17 @@ fn tcp_listener(
     settings: &Settings,
     upstreams: &UpstreamRecorder<'_>,
 ) -> EnvoyListener {
-    let chains = chains::for_port(address, port, settings, upstreams);
+    let mut chains = chains::for_port(address, port, settings, upstreams);
     let needs_tls_inspector = chains.iter().any(is_for_tls);
     let options = port.socket_options();
     let by_default =
         settings.proxy_protocol_ports.contains(&address.port).then_some(ProxyProtocolMode::Required);
     let proxy_protocol = options.proxy_protocol.or(by_default).map(socket::proxy_protocol);
+    if proxy_protocol.is_some()
+        && let Some(peers) = port.proxy_protocol_peers()
+    {
+        socket::accept_only(peers, &mut chains);
+    }
     let inspector = needs_tls_inspector.then(|| socket::tls_inspector(port));
     let serves_http = !plaintext(port).is_empty() || !over_tls(port).is_empty();
     EnvoyListener {

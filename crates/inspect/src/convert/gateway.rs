@@ -108,6 +108,9 @@ fn client_policy(source: &Source<'_>, listener: &Listener, sections: &[&Value], 
     if *listener.client == ClientOptions::default() && !requires_tls13 {
         return;
     }
+    if listener.client.proxy_protocol_peers.is_some() {
+        conversion.differs(gateway, "proxy-real-ip-cidr ends with the IngressClass, and any peer can then claim an address by the PROXY protocol: admit only the load balancer, or give the native proxy --trusted-proxies");
+    }
     if store.list(Kind::ClientTrafficPolicy).any(|policy| policy.key().namespace == gateway.namespace) {
         return conversion.differs(gateway, "the ConfigMap's settings for clients and their addresses are left out, because a ClientTrafficPolicy exists");
     }

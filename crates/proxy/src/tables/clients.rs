@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{ClientOptions, ListenerChange, ListenerId, ListenerProtocol, Port, SocketOptions};
+use portcullis_model::{
+    ClientNetworks, ClientOptions, ListenerChange, ListenerId, ListenerProtocol, Port, SocketOptions,
+};
 use portcullis_routing::ByListener;
 
 use crate::limits::{Bytes, GrowingWindows, HEAD_SIZE_RANGE, Limits, WINDOW_SIZE_RANGE};
@@ -12,6 +14,8 @@ use crate::limits::{Bytes, GrowingWindows, HEAD_SIZE_RANGE, Limits, WINDOW_SIZE_
 pub(crate) struct PortClients {
     /// What applies to a connection before its listener is known.
     pub(crate) socket: SocketOptions,
+    /// See [`Port::proxy_protocol_peers`].
+    pub(crate) proxy_protocol_peers: Option<Arc<ClientNetworks>>,
     plaintext: Option<Arc<ClientSettings>>,
     listeners: ByListener<Arc<ClientSettings>>,
 }
@@ -53,7 +57,9 @@ impl PortClients {
             .then(|| port.listeners.iter().find(|listener| is_plaintext(&listener.protocol)))
             .flatten()
             .and_then(|first| listeners.get(&first.id).cloned());
-        PortClients { socket: port.socket_options(), plaintext, listeners }
+        let proxy_protocol_peers =
+            if listeners.is_empty() { None } else { port.proxy_protocol_peers().cloned() };
+        PortClients { socket: port.socket_options(), proxy_protocol_peers, plaintext, listeners }
     }
 
     /// Whether no listener has options.

@@ -65,6 +65,7 @@ impl Query for ClientSettingsOf {
         let v = &mut validator;
         let options = ClientOptions {
             socket: connections::socket(v, &root, spec),
+            proxy_protocol_peers: None,
             connection: connections::limits(v, &root, spec),
             timeouts: connections::timeouts(spec),
             client_ip: convert(

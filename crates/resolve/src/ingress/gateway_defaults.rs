@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ipnet::{IpNet, Ipv4Net};
 use portcullis_api::ingress::snippet;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
-    AccessLog, ClientIpSource, ClientOptions, HeaderName, ProxyProtocolMode, TlsVersion, Tracing,
+    AccessLog, ClientIpSource, ClientNetworks, ClientOptions, HeaderName, ProxyProtocolMode, TlsVersion,
+    Tracing,
 };
 
 use super::access::parse_network;
@@ -24,9 +26,12 @@ use crate::view::View;
 pub(super) const CLIENT_ADDRESS_KEYS: [&str; 3] =
     ["use-proxy-protocol", "use-forwarded-headers", "enable-real-ip"];
 
+/// The key with the networks of that load balancer.
+const TRUSTED_NETWORKS_KEY: &str = "proxy-real-ip-cidr";
+
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct GatewayDefaults {
-    /// For the listeners without a ClientTrafficPolicy.
+    /// For the listeners without a ClientTrafficPolicy. The others take only `proxy_protocol_peers`.
     pub(crate) client: Arc<ClientOptions>,
     pub(crate) min_version: TlsVersion,
     /// For a Gateway whose EnvoyProxy has none.
@@ -85,13 +90,16 @@ impl GatewayDefaults {
             client.socket.proxy_protocol = Some(ProxyProtocolMode::Required);
         } else if CLIENT_ADDRESS_KEYS.into_iter().any(is_on) {
             let source =
-                client_ip_source(config, is_envoy).map_err(|problem| warn("proxy-real-ip-cidr", problem));
+                client_ip_source(config, is_envoy).map_err(|problem| warn(TRUSTED_NETWORKS_KEY, problem));
             client.client_ip.source = source.unwrap_or_default();
         }
         let format = config.get("log-format-upstream").filter(|_| !is_on("disable-access-log"));
         let log = format.and_then(|text| {
             log_format::access_log(text, is_envoy, &mut |problem| warn("log-format-upstream", problem))
         });
+        if client.socket.proxy_protocol.is_some() {
+            client.proxy_protocol_peers = proxy_protocol_peers(validator, config).map(Arc::new);
+        }
         let min_version = if requires_tls13(config) { TlsVersion::V1_3 } else { TlsVersion::V1_0 };
         GatewayDefaults {
             client: Arc::new(client),
@@ -122,14 +130,33 @@ pub(super) fn requires_tls13(config: &BTreeMap<String, String>) -> bool {
     config.get("ssl-protocols").is_some_and(|versions| !versions.contains("TLSv1.2"))
 }
 
+/// The load balancer's networks, by default `0.0.0.0/0` as in ingress-nginx. `None` if an entry is invalid.
+fn trusted_networks(config: &BTreeMap<String, String>) -> Option<Vec<IpNet>> {
+    let entries = config.get(TRUSTED_NETWORKS_KEY).map_or("0.0.0.0/0", String::as_str).split(',');
+    entries.map(str::trim).filter(|entry| !entry.is_empty()).map(parse_network).collect()
+}
+
+/// The peers whose PROXY header is trusted. `None` for the default, which stands for all.
+///
+/// An unusable list trusts nobody, and is an error: address lists would be applied to the load balancer.
+fn proxy_protocol_peers(
+    validator: &mut Validator<'_>,
+    config: &BTreeMap<String, String>,
+) -> Option<ClientNetworks> {
+    let networks = trusted_networks(config).unwrap_or_default();
+    if networks.is_empty() {
+        let problem = "it is not a list of CIDRs, so no PROXY header is trusted";
+        validator.invalid::<()>(&config_field(TRUSTED_NETWORKS_KEY), problem);
+    }
+    let all_of_ipv4 = IpNet::V4(Ipv4Net::default());
+    (!networks.contains(&all_of_ipv4)).then(|| networks.into())
+}
+
 fn client_ip_source(
     config: &BTreeMap<String, String>,
     is_envoy: bool,
 ) -> Result<ClientIpSource, &'static str> {
-    let networks =
-        config.get("proxy-real-ip-cidr").map_or("0.0.0.0/0", String::as_str).split(',').map(str::trim);
-    let networks: Option<Vec<_>> = networks.filter(|text| !text.is_empty()).map(parse_network).collect();
-    let networks = networks.ok_or("is not a list of CIDRs, so no header is trusted")?;
+    let networks = trusted_networks(config).ok_or("is not a list of CIDRs, so no header is trusted")?;
     let header = real_ip_header(config).or_else(|| HeaderName::new(config.get("forwarded-for-header")?));
     match header.filter(|name| name.as_str() != "x-forwarded-for") {
         None => Ok(ClientIpSource::TrustedCidrs(networks)),

@@ -116,6 +116,6 @@ fn encode(name: &ListenerName, body: ListenerBody) -> Arc<Resource> {
         Arc::clone(&name.resource),
         Arc::new(body),
         vec![name.id.owner.clone()],
-        older_proxies::downgrade_listener,
+        older_proxies::proxy_protocol::downgrade_listener,
     )
 }

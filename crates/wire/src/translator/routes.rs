@@ -3,16 +3,17 @@
 //! One route object may have several variants, because policies and blocked backends depend on the listener. Most have
 //! one, which all their listeners share.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::mem;
 use std::sync::Arc;
 
 use portcullis_ads::{Resource, ResourceType, Snapshot};
-use portcullis_model::{ClusterKey, Difference, Listener, Rule, SharedList};
+use portcullis_model::{ClusterKey, Difference, Listener, ListenerId, Rule, SharedList};
 
 use super::listeners::ListenerName;
 use super::upstreams::UpstreamIndex;
 use crate::body::{Reference, RouteBody, RouteTraffic};
+use crate::older_proxies::proxy_protocol;
 use crate::references::{AnyRoute, RouteKey};
 use crate::{cbor, names, older_proxies};
 
@@ -22,6 +23,8 @@ pub(super) struct RouteIndex {
     by_key: HashMap<RouteKey, RouteObject>,
     /// The objects whose attachments have changed since the last update.
     stale: BTreeSet<RouteKey>,
+    /// The listeners that trust the PROXY header only from some peers.
+    restricting_peers: HashSet<ListenerId>,
 }
 
 #[derive(Default)]
@@ -36,6 +39,22 @@ struct RouteObject {
 struct RouteVariant {
     route: AnyRoute,
     listeners: Vec<Reference>,
+    /// Whether one of them trusts the PROXY header only from some peers.
+    restricts_peers: bool,
+}
+
+/// What a rule's resource is made from.
+#[derive(Clone, Copy, PartialEq)]
+struct RuleSource<'r> {
+    rule: &'r Arc<Rule>,
+    /// Whether it has access control, on a listener that trusts the PROXY header only from some peers.
+    needs_restricted_peers: bool,
+}
+
+impl<'r> RuleSource<'r> {
+    fn new(rule: &'r Arc<Rule>, restricts_peers: bool) -> RuleSource<'r> {
+        RuleSource { rule, needs_restricted_peers: restricts_peers && rule.has_access_control() }
+    }
 }
 
 impl RouteIndex {
@@ -53,6 +72,23 @@ impl RouteIndex {
         self.replace_routes(name, http_routes, AnyRoute::Http);
         self.replace_routes(name, grpc_routes, AnyRoute::Grpc);
         self.replace_routes(name, l4_routes, AnyRoute::L4);
+        self.track_restriction(&name.id, new);
+    }
+
+    /// Marks a listener's routes as stale if it starts or stops restricting its peers.
+    fn track_restriction(&mut self, id: &ListenerId, listener: Option<&Listener>) {
+        let has_changed =
+            if listener.is_some_and(|listener| proxy_protocol::restricts_peers(&listener.client)) {
+                self.restricting_peers.insert(id.clone())
+            } else {
+                self.restricting_peers.remove(id)
+            };
+        if has_changed {
+            let is_attached =
+                |object: &RouteObject| object.attachments.iter().any(|(name, _)| name.id == *id);
+            let attached = self.by_key.iter().filter(|(_, object)| is_attached(object));
+            self.stale.extend(attached.map(|(key, _)| key.clone()));
+        }
     }
 
     fn replace_routes<T>(
@@ -90,7 +126,8 @@ impl RouteIndex {
     pub(super) fn update(&mut self, upstreams: &mut UpstreamIndex, snapshot: &mut Snapshot) {
         for key in mem::take(&mut self.stale) {
             let Some(object) = self.by_key.get_mut(&key) else { continue };
-            let old = mem::replace(&mut object.variants, variants(&object.attachments));
+            let old =
+                mem::replace(&mut object.variants, variants(&object.attachments, &self.restricting_peers));
             let new = &object.variants;
             upstreams.replace_uses(clusters(&old), clusters(new));
             for number in 0..old.len().max(new.len()) {
@@ -122,13 +159,22 @@ fn lists<T>(versions: [Option<&Listener>; 2], list: fn(&Listener) -> SharedList<
 }
 
 /// The distinct routes among an object's attachments.
-fn variants(attachments: &[(Arc<ListenerName>, AnyRoute)]) -> Vec<RouteVariant> {
+fn variants(
+    attachments: &[(Arc<ListenerName>, AnyRoute)],
+    restricting_peers: &HashSet<ListenerId>,
+) -> Vec<RouteVariant> {
     let mut variants: Vec<RouteVariant> = Vec::with_capacity(1);
     for (listener, route) in attachments {
         let name = Arc::clone(&listener.resource);
+        let restricts_peers = restricting_peers.contains(&listener.id);
         match variants.iter_mut().find(|variant| variant.route == *route) {
-            Some(variant) => variant.listeners.push(name),
-            None => variants.push(RouteVariant { route: route.clone(), listeners: vec![name] }),
+            Some(variant) => {
+                variant.listeners.push(name);
+                variant.restricts_peers |= restricts_peers;
+            }
+            None => {
+                variants.push(RouteVariant { route: route.clone(), listeners: vec![name], restricts_peers })
+            }
         }
     }
     variants
@@ -142,26 +188,39 @@ fn clusters(variants: &[RouteVariant]) -> impl Iterator<Item = &ClusterKey> {
 fn update_rules(route: &str, versions: [Option<&RouteVariant>; 2], snapshot: &mut Snapshot) {
     let [mut old, new] = versions.map(|variant| {
         let rules = variant.into_iter().flat_map(|variant| variant.route.rules());
-        rules.map(|rule| (rule.id.index, rule)).collect::<BTreeMap<_, _>>()
+        let restricts_peers = variant.is_some_and(|variant| variant.restricts_peers);
+        let source = |rule| RuleSource::new(rule, restricts_peers);
+        rules.map(|rule| (rule.id.index, source(rule))).collect::<BTreeMap<_, _>>()
     });
-    for (index, rule) in new {
-        if old.remove(&index) != Some(rule) {
-            snapshot.insert(ResourceType::NativeRule, encode_rule(route, rule));
+    for (index, source) in new {
+        if old.remove(&index) != Some(source) {
+            snapshot.insert(ResourceType::NativeRule, encode_rule(route, source));
         }
     }
     old.into_keys().for_each(|index| snapshot.remove(ResourceType::NativeRule, &names::rule(route, index)));
 }
 
 fn update_route(name: Reference, versions: [Option<&RouteVariant>; 2], snapshot: &mut Snapshot) {
-    match versions.map(|variant| variant.map(RouteVariant::body)) {
+    match versions.map(|variant| variant.map(|variant| (variant.body(), variant.restricts_peers))) {
         [old, new] if old == new => {}
-        [_, Some(body)] => snapshot.insert(ResourceType::NativeRoute, encode_route(name, body)),
+        [_, Some((body, restricts_peers))] => {
+            snapshot.insert(ResourceType::NativeRoute, encode_route(name, body, restricts_peers));
+        }
         [_, None] => snapshot.remove(ResourceType::NativeRoute, &name),
     }
 }
 
-fn encode_route(name: Reference, body: RouteBody) -> Arc<Resource> {
+fn encode_route(name: Reference, body: RouteBody, restricts_peers: bool) -> Arc<Resource> {
     let (kind, origins) = (ResourceType::NativeRoute, vec![body.origin.clone()]);
+    if restricts_peers && body.authorized.is_some() {
+        return cbor::resource_with_filters(
+            kind,
+            name,
+            Arc::new(body),
+            origins,
+            proxy_protocol::downgrade_route,
+        );
+    }
     if matches!(&body.carries, RouteTraffic::Connections(backends) if older_proxies::has_variants(backends)) {
         return cbor::resource_with_filters(
             kind,
@@ -174,9 +233,19 @@ fn encode_route(name: Reference, body: RouteBody) -> Arc<Resource> {
     cbor::resource(kind, name, &body, origins)
 }
 
-fn encode_rule(route: &str, rule: &Arc<Rule>) -> Arc<Resource> {
+fn encode_rule(route: &str, source: RuleSource<'_>) -> Arc<Resource> {
+    let RuleSource { rule, needs_restricted_peers } = source;
     let origins = vec![rule.id.route.clone()];
     let (kind, name) = (ResourceType::NativeRule, names::rule(route, rule.id.index));
+    if needs_restricted_peers {
+        return cbor::resource_with_filters(
+            kind,
+            name,
+            Arc::clone(rule),
+            origins,
+            proxy_protocol::downgrade_rule,
+        );
+    }
     if !older_proxies::may_downgrade_rule(rule) {
         return cbor::resource(kind, name, rule, origins);
     }

@@ -1,13 +1,15 @@
 //! The settings that apply to a TCP connection before its filter chain: socket options and listener filters.
 
-use envoy_types::pb::envoy::config::listener::v3::{Listener as EnvoyListener, ListenerFilter};
+use std::net::{IpAddr, Ipv4Addr};
+
+use envoy_types::pb::envoy::config::listener::v3::{FilterChain, Listener as EnvoyListener, ListenerFilter};
 use envoy_types::pb::envoy::extensions::filters::listener::proxy_protocol::v3::ProxyProtocol;
 use envoy_types::pb::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
-use portcullis_model::{Port, ProxyProtocolMode, SocketOptions};
+use portcullis_model::{ClientNetworks, Port, ProxyProtocolMode, SocketOptions};
 
 use super::filter;
 use crate::connection_options::{socket_buffers, tcp_keepalive};
-use crate::values::{boolean, duration, number};
+use crate::values::{boolean, cidr_range, duration, number};
 
 /// A Listener with only these options.
 pub(super) fn listener(options: &SocketOptions) -> EnvoyListener {
@@ -28,6 +30,18 @@ pub(super) fn proxy_protocol(mode: ProxyProtocolMode) -> ListenerFilter {
     let allow_requests_without_proxy_protocol = mode == ProxyProtocolMode::Optional;
     let config = ProxyProtocol { allow_requests_without_proxy_protocol, ..ProxyProtocol::default() };
     filter("envoy.filters.listener.proxy_protocol", &config)
+}
+
+/// Closes the connections of all other peers, which then match no chain. Envoy trusts every PROXY header that it reads.
+pub(super) fn accept_only(peers: &ClientNetworks, chains: &mut [FilterChain]) {
+    let mut ranges: Vec<_> = peers.as_slice().iter().map(cidr_range).collect();
+    if ranges.is_empty() {
+        // An empty list would match every peer, and none has this address.
+        ranges.push(cidr_range(&IpAddr::V4(Ipv4Addr::UNSPECIFIED).into()));
+    }
+    for chain in chains {
+        chain.filter_chain_match.get_or_insert_default().direct_source_prefix_ranges.clone_from(&ranges);
+    }
 }
 
 /// Reads the ClientHello. The listener is not known yet, so it computes the fingerprints that any listener needs.

@@ -49,8 +49,10 @@ impl ResolvedSettings {
     /// Those that one of the sides does not take from a policy.
     pub(crate) fn of(sides: [&Explanation; 2]) -> ResolvedSettings {
         let served = || sides.iter().filter_map(|side| side.served_by.as_ref());
-        let is_unlisted =
-            |client: &ClientOptions| client.effective_policy.is_none() && *client != ClientOptions::default();
+        let is_unlisted = |client: &ClientOptions| {
+            client.proxy_protocol_peers.is_some()
+                || (client.effective_policy.is_none() && *client != ClientOptions::default())
+        };
         ResolvedSettings {
             listener: served().any(|(listener, _)| is_unlisted(&listener.client)),
             rule: served().any(|(_, rule)| *rule.id.route.kind == *Kind::Ingress.as_str()),
