@@ -10,7 +10,7 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 use x509_parser::public_key::PublicKey;
 
-use crate::{HostPattern, KeyType, Origin, PemError, pem};
+use crate::{HostPattern, HostRank, KeyType, Origin, PemError, pem};
 
 /// A certificate chain and the private key that matches its leaf.
 #[derive(Clone)]
@@ -148,6 +148,20 @@ impl Certificate {
     #[must_use]
     pub fn names(&self) -> &[HostPattern] {
         &self.names
+    }
+
+    /// How closely it names a host, which is in lower case. `None` if a client would reject it for that host.
+    ///
+    /// Unlike a listener's wildcard, a certificate's stands for exactly one label (RFC 9525 §6.3).
+    #[must_use]
+    pub fn rank_for(&self, host: &str) -> Option<HostRank> {
+        let parent = host.split_once('.').map(|(_, parent)| parent);
+        let matching = self.names.iter().filter(|name| match name {
+            HostPattern::Exact(name) => name.as_str() == host,
+            HostPattern::Suffix(name) => Some(name.as_str()) == parent,
+            HostPattern::Any => false,
+        });
+        matching.map(HostPattern::rank).max()
     }
 
     /// The earliest expiry in the chain, in seconds since the Unix epoch.

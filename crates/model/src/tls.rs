@@ -29,8 +29,8 @@ pub struct HostTls {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsServer {
-    /// In the order of `certificateRefs`; chosen by name, then by what the client can verify, then by order. Empty only
-    /// in a model that is not served, for an automatic certificate that was not ordered.
+    /// In the order of `certificateRefs`; chosen by [the closest name](Certificate::rank_for) that the client can verify,
+    /// then by order. Empty only in a model that is not served, for an automatic certificate that was not ordered.
     pub certificates: Vec<Arc<Certificate>>,
     /// Versions, ciphers and ALPN.
     pub options: TlsOptions,
@@ -50,6 +50,12 @@ impl TlsServer {
     /// The server names that have a certificate of their own.
     pub fn host_certificates(&self) -> impl Iterator<Item = (&HostPattern, &Arc<Certificate>)> {
         self.by_host.iter().filter_map(|(host, tls)| Some((host, tls.certificate.as_ref()?)))
+    }
+
+    /// The certificate of the most specific of those server names that covers all of `hosts`.
+    #[must_use]
+    pub fn host_certificate(&self, hosts: &HostPattern) -> Option<&Arc<Certificate>> {
+        hosts.covering().find_map(|pattern| self.by_host.get(&pattern)?.certificate.as_ref())
     }
 
     /// The server names that ask for client certificates.

@@ -1,12 +1,13 @@
 //! Selects the listener of a port for a request.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
 use portcullis_model::{
-    Certificate, ClientOptions, HostPattern, Listener, ListenerId, ListenerProtocol, Port, Reason,
+    Certificate, ClientOptions, HostPattern, Hostname, Listener, ListenerId, ListenerProtocol, Port, Reason,
 };
 use portcullis_routing::{ListenerTable, PortTable, Scheme, Shadowed, shadowed};
 
@@ -139,23 +140,21 @@ pub(super) fn binds(bound: IpAddr, target: IpAddr) -> bool {
     bound == target || (bound.is_unspecified() && (bound.is_ipv6() || target.is_ipv4()))
 }
 
-/// The certificate that matches the SNI, or else the first. A client that does not support its key type would get
+/// The first certificate with the closest name for the SNI. A client that does not support its key type would get
 /// another.
 pub(super) fn certificate(listener: &Listener, server_name: Option<&str>) -> Option<CertificateView> {
     let server = listener.protocol.tls()?;
-    let names_server = |certificate: &Certificate| {
-        server_name.is_some_and(|name| certificate.names().iter().any(|pattern| pattern.matches(name)))
-    };
-    let matching_certificate = server.certificates.iter().find(|certificate| names_server(certificate));
-    let of_host =
-        server_name.and_then(|name| HostPattern::find_in(&server.by_host, name)?.certificate.as_ref());
-    let chosen = of_host.or(matching_certificate).or_else(|| server.certificates.first())?;
+    let rank = |certificate: &Certificate| certificate.rank_for(server_name?);
+    let closest = server.certificates.iter().min_by_key(|certificate| Reverse(rank(certificate)));
+    let host = server_name.and_then(Hostname::new).map(HostPattern::Exact);
+    let of_host = host.and_then(|host| server.host_certificate(&host));
+    let chosen = of_host.or(closest)?;
     let not_after = Timestamp::from_second(chosen.not_after()).unwrap_or(Timestamp::MAX);
     Some(CertificateView {
         object: Object::of(chosen.origin()),
         names: chosen.names().iter().map(HostPattern::to_string).collect(),
         not_after: not_after.to_string(),
         expired: not_after <= Timestamp::now(),
-        names_server: names_server(chosen),
+        names_server: rank(chosen).is_some(),
     })
 }

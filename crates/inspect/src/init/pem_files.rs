@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use pem::{EncodeConfig, LineEnding, Pem};
 use portcullis_controller_core::FatalError;
 use portcullis_files::{decode_text, describe_io_error};
-use portcullis_model::{CaBundle, Certificate, CertificateError, HostPattern, Origin};
+use portcullis_model::{CaBundle, Certificate, CertificateError, Origin};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::SiteHost;
@@ -44,9 +44,7 @@ impl PemFiles {
         now: Timestamp,
     ) -> Result<PemIdentity, FatalError> {
         let (certificate, file) = (self.parse()?, self.certificate.display());
-        if let Some(host) =
-            hosts.find(|host| !certificate.names().iter().any(|name| covers(name, host.as_str())))
-        {
+        if let Some(host) = hosts.find(|host| certificate.rank_for(host.as_str()).is_none()) {
             let names: Vec<String> = certificate.names().iter().map(ToString::to_string).collect();
             let hint = match names.is_empty() {
                 true => "it has no DNS subjectAltName, and clients ignore the common name".to_owned(),
@@ -92,15 +90,6 @@ pub(super) fn read_ca_bundle(path: &Path) -> Result<String, FatalError> {
     let bundle = CaBundle::parse(unnamed(), &read(path)?);
     let bundle = bundle.map_err(|error| FatalError::new(format!("{}: {error}", path.display())))?;
     Ok(encode_certificates(bundle.certificates()))
-}
-
-/// Unlike a listener's wildcard, a certificate's stands for exactly one label (RFC 9525 §6.3).
-fn covers(name: &HostPattern, host: &str) -> bool {
-    match name {
-        HostPattern::Exact(name) => name.as_str() == host,
-        HostPattern::Suffix(suffix) => host.split_once('.').is_some_and(|(_, rest)| rest == suffix.as_str()),
-        HostPattern::Any => false,
-    }
 }
 
 /// A file's text in UTF-8. Anything else is returned as it is, for the PEM parser to say what it is.

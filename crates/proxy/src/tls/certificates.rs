@@ -1,5 +1,6 @@
 //! Choosing among the certificates of a listener.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ pub(super) struct Certificates {
 }
 
 struct Candidate {
-    names: Vec<HostPattern>,
+    certificate: Arc<Certificate>,
     key: Arc<CertifiedKey>,
 }
 
@@ -30,7 +31,7 @@ impl Certificates {
             let key = RestrictedKey { key: Arc::clone(&certified.key), schemes: Arc::clone(&schemes) };
             let mut key = CertifiedKey::new(certified.cert.clone(), Arc::new(key));
             key.ocsp.clone_from(&certified.ocsp);
-            Candidate { names: certificate.names().to_vec(), key: Arc::new(key) }
+            Candidate { certificate: Arc::clone(certificate), key: Arc::new(key) }
         };
         Certificates {
             own: server.certificates.iter().map(to_candidate).collect(),
@@ -43,18 +44,19 @@ impl Certificates {
 }
 
 impl ResolvesServerCert for Certificates {
-    /// Prefers the host's own certificate, then one that matches the host and that the client can verify, then any that it
-    /// can verify, then the first.
+    /// Prefers the host's own certificate, then of those that the client can verify the first with the closest name, then
+    /// the first.
+    ///
+    /// Source: `Listener.tls` field documentation, "the longest matching SNI out of all available certificates".
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let host = hello.server_name().unwrap_or_default();
         if let Some(key) = HostPattern::find_in(&self.by_host, host) {
             return Some(Arc::clone(key));
         }
-        let matches_host = |one: &&Candidate| one.names.iter().any(|name| name.matches(host));
         let verifiable = |one: &&Candidate| one.key.key.choose_scheme(hello.signature_schemes()).is_some();
-        let usable = || self.own.iter().filter(verifiable);
-        let chosen = usable().find(matches_host).or_else(|| usable().next()).or_else(|| self.own.first());
-        chosen.map(|one| Arc::clone(&one.key))
+        let closest =
+            self.own.iter().filter(verifiable).min_by_key(|one| Reverse(one.certificate.rank_for(host)));
+        closest.or_else(|| self.own.first()).map(|one| Arc::clone(&one.key))
     }
 }
 

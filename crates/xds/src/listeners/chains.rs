@@ -183,7 +183,7 @@ pub(super) fn host_chains(
     let Some(server) = listener.protocol.tls() else { return Vec::new() };
     let hosts = routable_hostnames(listener, server.by_host.keys(), server_names).into_iter();
     let for_host = |host: &HostPattern| {
-        let own = server.by_host.get(host)?.certificate.clone();
+        let own = server.host_certificate(host).cloned();
         let certificates = own.map_or_else(|| server.certificates.clone(), |own| vec![own]);
         let mut chain = chain(host, &TlsServer { certificates, ..TlsServer::clone(server) });
         chain.name = format!("{}/{host}", chain.name);

@@ -15,6 +15,7 @@ mod acme;
 mod admin;
 mod backend_tls_offered;
 mod cert_manager;
+mod certificate_choice;
 mod commands;
 mod dashboard;
 mod diff;
