@@ -17,6 +17,7 @@ mod tombstones;
 use crate::batch::{Batch, ProblemSubject};
 use crate::limits::MAX_DEFERRAL_AT_START;
 use crate::message::{Event, WatcherMessage};
+use crate::outages::ReadLog;
 use crate::reads::Dependency;
 use deferred::DeferredObject;
 use delivered::DeliveredObject;
@@ -84,6 +85,7 @@ pub(crate) struct WatchCache {
     /// The number of delivered EndpointSlices of each Service.
     endpoint_slice_counts: HashMap<ObjectKey, usize>,
     problems: BTreeMap<ProblemSubject, String>,
+    log: ReadLog,
     batch: Batch,
     commands: Vec<Command>,
     /// The last ID given to a watch or read, to tell it from earlier ones.
@@ -108,6 +110,7 @@ impl WatchCache {
             referrers: HashMap::new(),
             endpoint_slice_counts: HashMap::new(),
             problems: BTreeMap::new(),
+            log: ReadLog::default(),
             batch: Batch::default(),
             commands: Vec::new(),
             last_task_id: 0,
@@ -155,8 +158,8 @@ impl WatchCache {
                 self.set_problem(ProblemSubject::Discovery, None);
                 self.set_served(&served);
             }
-            WatcherMessage::DiscoveryFailed(message) => {
-                self.set_problem(ProblemSubject::Discovery, Some(message));
+            WatcherMessage::DiscoveryFailed(failure) => {
+                self.set_problem(ProblemSubject::Discovery, Some(failure));
             }
             WatcherMessage::CrdVersions(versions) => {
                 self.crds_reported = true;
@@ -189,7 +192,7 @@ impl WatchCache {
                 if failure.is_not_found() {
                     self.commands.push(Command::RefreshDiscovery);
                 } else if !failure.is_expired() {
-                    self.set_problem(ProblemSubject::Kind(kind), Some(failure.message));
+                    self.set_problem(ProblemSubject::Kind(kind), Some(failure));
                 }
                 return;
             }

@@ -49,7 +49,7 @@ async fn poll(client: Client, messages: &Sender<WatcherMessage>, refresh: &Notif
             }
             Err(failure) => {
                 failed = Some(failure.clone());
-                Some(WatcherMessage::DiscoveryFailed(failure.message))
+                Some(WatcherMessage::DiscoveryFailed(failure))
             }
         };
         has_failed = failed.is_some();

@@ -58,6 +58,11 @@ impl Freshness {
         self.watches.borrow().is_disconnected()
     }
 
+    /// Whether the last request of some watch got no response.
+    pub(crate) fn has_unreachable_watch(&self) -> bool {
+        self.watches.borrow().states.values().any(|state| state.phase == Phase::Unreachable)
+    }
+
     /// Waits until every watch is known to have a working connection. Those that were quiet reconnect to prove it.
     pub(crate) async fn confirm(&self) {
         let asked_at = Instant::now();

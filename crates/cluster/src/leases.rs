@@ -172,9 +172,11 @@ impl Elector {
         }
     }
 
-    /// Logs a warning, unless it would repeat the previous one.
+    /// Logs a warning, unless it would repeat the previous one, or the watcher's report of an outage.
     fn warn_once(&mut self, error: ApiError) {
-        if self.last_warning.as_ref() != Some(&error) {
+        if self.freshness.has_unreachable_watch() {
+            debug!(lease = %self.lock, refusal = %error, "cannot acquire or renew the lease, retrying");
+        } else if self.last_warning.as_ref() != Some(&error) {
             warn!(lease = %self.lock, refusal = %error, "cannot acquire or renew the lease, retrying");
             self.last_warning = Some(error);
         }

@@ -5,7 +5,7 @@
 //!
 //! Reading, in this order: [`connect()`] (the client), [`ClusterWatcher`] and [`Batch`] (a consistent, ordered stream of
 //! changes), `cache` (when a change is delivered), `watch`, `discovery` and `reads` (the API requests),
-//! [`Freshness`] (whether the watches are up to date).
+//! [`Freshness`] (whether the watches are up to date), `outages` (which failures are logged).
 //!
 //! Writing: `statuses` (merging our status with other controllers'), [`StatusWriter`] (when to write),
 //! [`addresses`] (Gateway addresses), [`ServiceWriter`] (a Service per Gateway), [`XBackendServiceWriter`] (one per
@@ -38,6 +38,7 @@ mod message;
 #[cfg(test)]
 mod mock;
 mod node;
+mod outages;
 mod packed;
 mod raw;
 mod reads;

@@ -41,6 +41,11 @@ pub(crate) const SUSPECT_AFTER: Duration = Duration::from_secs(4);
 pub(crate) const RECENT_RESPONSE: Duration = Duration::from_secs(2);
 /// How long acquiring the Lease waits for the watches to reconnect, before it is tried again.
 pub(crate) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often an outage that lasts is logged again.
+pub(crate) const OUTAGE_REMINDER_INTERVAL: Duration = Duration::from_secs(300);
+/// How long after an outage other errors still count as part of it. A starting API server denies every request until
+/// it has loaded its RBAC roles.
+pub(crate) const OUTAGE_SETTLING_TIME: Duration = Duration::from_secs(30);
 /// How often a token file is read again, as in client-go. The kubelet replaces a token minutes before it expires.
 pub(crate) const TOKEN_FILE_INTERVAL: Duration = Duration::from_secs(60);
 /// How long before its expiry a credential is refreshed, to allow for clock skew and requests in flight.

@@ -2,8 +2,11 @@
 
 use crate::raw::RawObject;
 use crate::reads::Dependency;
+use kube::runtime::watcher;
 use portcullis_api::Kind;
 use std::collections::BTreeMap;
+use std::error::Error;
+use std::io;
 use std::sync::Arc;
 
 /// The served kinds, each with the version to read.
@@ -18,7 +21,7 @@ pub(crate) enum WatcherMessage {
     /// These kinds are served.
     Served(ServedKinds),
     /// Discovery failed.
-    DiscoveryFailed(String),
+    DiscoveryFailed(ReadError),
     /// The installed Gateway API CRDs. Empty if listing CRDs is forbidden.
     CrdVersions(BundleVersions),
     /// A watch event. `task_id` distinguishes it from earlier watches of the kind.
@@ -80,6 +83,11 @@ impl ReadError {
         matches!(self.code, Some(401 | 403))
     }
 
+    /// Whether the API server gave no response, or it or a load balancer said that it cannot serve now.
+    pub(crate) fn is_outage(&self) -> bool {
+        matches!(self.code, None | Some(429 | 502..=504))
+    }
+
     /// Whether the resource version has expired (410 Gone). A new list follows.
     pub(crate) fn is_expired(&self) -> bool {
         self.code == Some(410)
@@ -95,22 +103,62 @@ impl From<&kube::Error> for ReadError {
     fn from(error: &kube::Error) -> Self {
         match error {
             kube::Error::Api(status) => Self { message: status.message.clone(), code: Some(status.code) },
+            other if causes(other).any(<dyn Error>::is::<io::Error>) => Self {
+                message: format!("no connection to the API server: {}", error_chain(other)),
+                code: None,
+            },
             other => Self { message: error_chain(other), code: None },
         }
     }
 }
 
-/// An error and its causes in one line.
-fn error_chain(error: &dyn std::error::Error) -> String {
-    let mut line = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let text = error.to_string();
-        if !line.contains(&text) {
-            line.push_str(": ");
-            line.push_str(&text);
+impl From<&watcher::Error> for ReadError {
+    fn from(error: &watcher::Error) -> Self {
+        use watcher::Error::{
+            InitialListFailed, NoResourceVersion, WatchError, WatchFailed, WatchStartFailed,
+        };
+        match error {
+            InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error) => error.into(),
+            WatchError(status) => Self { message: status.message.clone(), code: Some(status.code) },
+            NoResourceVersion => Self { message: error.to_string(), code: None },
         }
-        cause = error.source();
     }
-    line
+}
+
+/// An error and its causes, outermost first.
+fn causes(error: &kube::Error) -> impl Iterator<Item = &(dyn Error + 'static)> {
+    std::iter::successors(Some::<&(dyn Error + 'static)>(error), |error| (*error).source())
+}
+
+/// An error and its causes in one line, without the layers of the HTTP client that only name themselves.
+pub(crate) fn error_chain(error: &kube::Error) -> String {
+    let mut parts: Vec<String> = Vec::new();
+    for cause in causes(error) {
+        let text = cause.to_string();
+        let is_layer = ["ServiceError", "HyperError", "client error (", "Error reading events stream"]
+            .iter()
+            .any(|prefix| text.starts_with(prefix));
+        let is_repeated = parts.iter().any(|part| part.contains(&text));
+        if !is_repeated && (!is_layer || cause.source().is_none()) {
+            parts.push(text);
+        }
+    }
+    parts.join(": ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_names_the_cause_and_no_layer_of_the_client() {
+        let wrapped = |cause: tower::BoxError| kube::Error::Service(Box::new(kube::Error::Service(cause)));
+        let refused = io::Error::from(io::ErrorKind::ConnectionRefused);
+        for (error, expected) in [
+            (wrapped(refused.into()), "no connection to the API server: connection refused"),
+            (wrapped("the plugin failed".into()), "the plugin failed"),
+        ] {
+            assert_eq!(ReadError::from(&error).message, expected);
+        }
+    }
 }

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::kinds::resource;
+use crate::message::error_chain;
 use crate::raw::RawObject;
 
 /// Why an API request failed.
@@ -64,7 +65,7 @@ impl From<kube::Error> for ApiError {
             kube::Error::Api(status) => {
                 ApiError::Status { code: status.code, message: status.message.clone() }
             }
-            other => ApiError::NoResponse(other.to_string()),
+            other => ApiError::NoResponse(error_chain(&other)),
         }
     }
 }

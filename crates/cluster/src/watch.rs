@@ -3,7 +3,8 @@
 mod reflector;
 
 use crate::freshness::{Freshness, WatchTracker};
-use crate::message::Event;
+use crate::message::{Event, ReadError};
+use crate::outages::FailureFilter;
 use futures::StreamExt;
 use kube::core::Resource;
 use kube::runtime::{WatchStreamExt, watcher};
@@ -14,6 +15,7 @@ use serde::de::DeserializeOwned;
 use std::fmt::Debug;
 use tokio::sync::mpsc::Sender;
 use tokio::sync::watch::{self, Receiver};
+use tokio::time::Instant;
 
 /// Which objects of a resource are watched. The default is all.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,7 +30,7 @@ pub(crate) struct Selector<'a> {
 /// receiver is dropped. `O` is the type that objects are converted to.
 ///
 /// Failures are retried with backoff. An interrupted watch resumes where it stopped, and lists again only if its
-/// resource version has expired (410).
+/// resource version has expired (410). Only the failures that pass a [`FailureFilter`] are sent.
 pub(crate) async fn run<K, O, T>(
     api: Api<K>,
     selector: Selector<'_>,
@@ -37,9 +39,19 @@ pub(crate) async fn run<K, O, T>(
 ) where
     K: Resource + Clone + DeserializeOwned + Debug + Send + Into<O> + 'static,
 {
-    let wrap = move |update: Update<K>| match update {
-        Update::Event(event) => Some(wrap(event.convert())),
-        Update::Resumed => None,
+    let mut failures = FailureFilter::default();
+    let wrap = move |update: Update<K>| {
+        match &update {
+            Update::Event(Event::Failed(failure)) if !failures.passes(Instant::now(), failure) => {
+                return None;
+            }
+            Update::Event(Event::Complete) | Update::Resumed => failures = FailureFilter::default(),
+            Update::Event(_) => {}
+        }
+        match update {
+            Update::Event(event) => Some(wrap(event.convert())),
+            Update::Resumed => None,
+        }
     };
     Reflector::new(api, selector.labels, events, wrap, Freshness::default().register())
         .with_fields(selector.fields)
@@ -75,14 +87,23 @@ where
     let (sender, receiver) = watch::channel(None);
     let mut events = watcher::watch_object(api, name).default_backoff().boxed();
     let task = async move {
+        let mut failures = FailureFilter::default();
         loop {
             let event = tokio::select! {
                 event = events.next() => event,
                 () = sender.closed() => return,
             };
             match event {
-                Some(Ok(object)) => drop(sender.send_replace(Some(read(object)))),
-                Some(Err(error)) => tracing::warn!(%error, "cannot watch {subject}, retrying"),
+                Some(Ok(object)) => {
+                    failures = FailureFilter::default();
+                    sender.send_replace(Some(read(object)));
+                }
+                Some(Err(error)) => {
+                    let failure = ReadError::from(&error);
+                    if failures.passes(Instant::now(), &failure) {
+                        tracing::warn!(error = %failure.message, "cannot watch {subject}, retrying");
+                    }
+                }
                 None => return,
             }
         }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use portcullis_cluster::{
     Batch, Candidate, ClassFinalizer, Client, ClusterWatcher, ConnectOptions, EventWriter, FleetStatus,
-    LeaderElection, ProblemSubject, ReadProblem, WriteCounts, XBackendServiceWriter,
+    LeaderElection, ProblemSubject, WriteCounts, XBackendServiceWriter,
 };
 use portcullis_controller_core::{bootstrap, connect};
 use portcullis_files::SourceMap;
@@ -343,7 +343,6 @@ impl ControlLoop {
 
     async fn apply_batch(&mut self, batch: Batch) -> Result<(), FatalError> {
         for problem in batch.problems {
-            log(&problem);
             match problem.message {
                 Some(_) => self.unreadable.insert(problem.subject),
                 None => self.unreadable.remove(&problem.subject),
@@ -425,13 +424,5 @@ async fn next_fleet_status(objects: &mut Option<FleetObjects>) -> FleetStatus {
     match objects {
         Some(objects) => objects.status().await,
         None => std::future::pending().await,
-    }
-}
-
-fn log(problem: &ReadProblem) {
-    let subject = &problem.subject;
-    match &problem.message {
-        Some(message) => tracing::warn!(%subject, "cannot read the cluster: {message}"),
-        None => tracing::info!(%subject, "cluster reads have recovered"),
     }
 }

@@ -130,8 +130,7 @@ fn implied(filter: &str) -> impl Iterator<Item = String> {
 /// Silences library warnings that are redundant, or that a peer can trigger at will to flood the log. `notify`
 /// warns about deleted directories, `kube_runtime` and `kube_client` about each failed request that we report once, and
 /// the others about invalid input, which is counted by reason.
-const QUIET_LIBRARIES: &str =
-    "notify=error,kube_runtime=error,kube_client::client::builder=off,h2=error,rustls=error";
+const QUIET_LIBRARIES: &str = "notify=error,kube_runtime=error,kube_client::client=off,kube_client::client::tls=warn,h2=error,rustls=error";
 
 #[cfg(test)]
 mod tests {

@@ -169,7 +169,7 @@ impl WatchCache {
                 ProblemSubject::Kind(dependency.kind())
             }
         };
-        self.set_problem(subject, Some(failure.message));
+        self.set_problem(subject, Some(failure));
         self.release(dependency, waiters);
         if !self.is_referenced(dependency) {
             self.cancel_read(dependency);

@@ -2,10 +2,18 @@
 
 use super::WatchCache;
 use crate::batch::{ProblemSubject, ReadProblem};
+use crate::message::ReadError;
+use crate::outages::LogLine;
 
 impl WatchCache {
     /// Sets or clears a subject's error, and reports it if it changed.
-    pub(super) fn set_problem(&mut self, subject: ProblemSubject, message: Option<String>) {
+    pub(super) fn set_problem(&mut self, subject: ProblemSubject, failure: Option<ReadError>) {
+        let lines = match &failure {
+            Some(failure) => self.log.failed(self.now, &subject, failure),
+            None => self.log.succeeded(self.now, &subject),
+        };
+        lines.into_iter().for_each(LogLine::write);
+        let message = failure.map(|failure| failure.message);
         let previous = match &message {
             Some(message) => self.problems.insert(subject.clone(), message.clone()),
             None => self.problems.remove(&subject),

@@ -40,11 +40,14 @@ impl Executor {
     ) {
         for action in &actions {
             let mut delays = retry::delays();
+            let mut logged = None;
             loop {
                 let Some(outcome) = self.attempt(action, &mut cancellation).await else { return };
                 let Err(error) = outcome else { break };
                 let reason: Arc<str> = message(action, &error).into();
-                tracing::warn!(owner = &*owner, "cannot reconcile a fleet, retrying: {reason}");
+                if logged.replace(error.clone()).as_ref() != Some(&error) {
+                    tracing::warn!(owner = &*owner, "cannot reconcile a fleet, retrying: {reason}");
+                }
                 let _ = self.sender.send(Message::Failed(Arc::clone(&owner), reason)).await;
                 cancellation.wait(sleep(delays.next().unwrap_or(MAX_BACKOFF))).await;
             }

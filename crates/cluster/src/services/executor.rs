@@ -95,6 +95,7 @@ async fn execute(
 ) {
     let work = async {
         let mut delays = retry::delays();
+        let mut logged = None;
         loop {
             let Some(Ok(permit)) = cancellation.wait(permits.acquire()).await else { return };
             let result = tokio::time::timeout(REQUEST_TIMEOUT, attempt(&client, &action)).await;
@@ -107,7 +108,9 @@ async fn execute(
                     return;
                 }
                 Err(error) => {
-                    warn!(object = %action.key(), refusal = %error, "cannot write a Service, retrying");
+                    if logged.replace(error.clone()).as_ref() != Some(&error) {
+                        warn!(object = %action.key(), refusal = %error, "cannot write a Service, retrying");
+                    }
                 }
             }
             cancellation.wait(tokio::time::sleep(delays.next().unwrap_or(REQUEST_TIMEOUT))).await;

@@ -65,7 +65,7 @@ fn failed(message: &str) -> Interruption {
 impl<K, T, W> Reflector<K, T, W>
 where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
-    W: Fn(Update<K>) -> Option<T>,
+    W: FnMut(Update<K>) -> Option<T>,
 {
     pub(super) fn new(
         api: Api<K>,
@@ -99,6 +99,7 @@ where
             if failure.is_expired() {
                 self.resource_version = None;
             }
+            tracing::debug!(path = self.api.resource_url(), cause = failure.message, "a watch failed");
             self.has_failed = true;
             self.tracker.failed(&failure);
             if self.send(Update::Event(Event::Failed(failure.clone()))).await.is_err() {
