@@ -54,6 +54,8 @@ pub(super) struct Pods {
     waiting: BTreeMap<PodUid, Retry>,
     next_scan: Instant,
     next_liveness_check: Instant,
+    /// Whether an unreadable process has been logged. Every scan would find it again.
+    has_logged_unreadable: bool,
 }
 
 impl Pods {
@@ -67,6 +69,7 @@ impl Pods {
             waiting: BTreeMap::new(),
             next_scan: Instant::now(),
             next_liveness_check: Instant::now(),
+            has_logged_unreadable: false,
         }
     }
 
@@ -183,7 +186,14 @@ impl Pods {
             pod::scan().inspect_err(|error| tracing::warn!(%error, "cannot list the node's processes"));
         let pause = if result.is_ok() { start.elapsed() * SCAN_PAUSE_FACTOR } else { LIVENESS_INTERVAL };
         self.next_scan = Instant::now() + pause.min(LIVENESS_INTERVAL);
-        result.ok()
+        let scan = result.ok()?;
+        if let Some((pid, error)) = scan.unreadable.first_key_value()
+            && !std::mem::replace(&mut self.has_logged_unreadable, true)
+        {
+            let processes = scan.unreadable.len();
+            tracing::warn!(processes, pid, %error, "skipping unreadable processes; a pod that has no others stays pending");
+        }
+        Some(scan.pods)
     }
 
     fn enrol_waiting(&mut self) {

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use rustix::io::Errno;
 
+const PROC: &str = "/proc";
 /// The unit of times in `/proc`, which is part of the kernel's ABI (`USER_HZ`).
 const TICK: Duration = Duration::from_millis(10);
 /// A static pod's UID has 32 hexadecimal digits, and any other also has dashes.
@@ -21,34 +23,56 @@ pub(crate) struct Process {
 impl Process {
     /// `None` if the process has ended.
     pub(super) fn open_namespace(&self) -> io::Result<Option<File>> {
-        let file = File::open(format!("/proc/{}/ns/net", self.pid));
+        let file = File::open(format!("{PROC}/{}/ns/net", self.pid));
         // Checked afterwards, because the PID may have been reused since the scan.
-        if start_ticks(self.pid)? != Some(self.start_ticks) {
+        if start_ticks(Path::new(PROC), self.pid)? != Some(self.start_ticks) {
             return Ok(None);
         }
         unless_ended(file)
     }
 }
 
-/// The processes of each pod on the node, oldest first.
-pub(crate) fn scan() -> io::Result<BTreeMap<String, Vec<Process>>> {
-    let uptime = uptime()?;
-    let mut pods = BTreeMap::<_, Vec<_>>::new();
-    for entry in fs::read_dir("/proc")? {
-        let Some(pid) = entry?.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
-        let Some(uid) = read(pid, "cgroup")?.as_deref().and_then(pod_uid) else { continue };
-        let Some(start_ticks) = start_ticks(pid)? else { continue };
-        let age = uptime.saturating_sub(TICK.mul_f64(start_ticks as f64));
-        pods.entry(uid).or_default().push(Process { pid, age, start_ticks });
-    }
-    for processes in pods.values_mut() {
-        processes.sort_by_key(|process| (process.start_ticks, process.pid));
-    }
-    Ok(pods)
+/// The processes on the node.
+#[derive(Default)]
+pub(crate) struct Scan {
+    /// The processes of each pod, oldest first.
+    pub(crate) pods: BTreeMap<String, Vec<Process>>,
+    /// The processes that could not be read, as when a security module hides them. They may belong to no pod.
+    pub(crate) unreadable: BTreeMap<u32, io::Error>,
 }
 
-fn uptime() -> io::Result<Duration> {
-    let text = fs::read_to_string("/proc/uptime")?;
+/// Fails only if `/proc` itself cannot be read.
+pub(crate) fn scan() -> io::Result<Scan> {
+    scan_in(Path::new(PROC))
+}
+
+fn scan_in(proc: &Path) -> io::Result<Scan> {
+    let uptime = uptime(proc)?;
+    let mut scan = Scan::default();
+    for entry in fs::read_dir(proc)? {
+        let Some(pid) = entry?.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
+        match pod_process(proc, pid, uptime) {
+            Ok(Some((uid, process))) => scan.pods.entry(uid).or_default().push(process),
+            Ok(None) => {}
+            Err(error) => drop(scan.unreadable.insert(pid, error)),
+        }
+    }
+    for processes in scan.pods.values_mut() {
+        processes.sort_by_key(|process| (process.start_ticks, process.pid));
+    }
+    Ok(scan)
+}
+
+/// A process with the UID of its pod. `None` if it has ended or belongs to no pod.
+fn pod_process(proc: &Path, pid: u32, uptime: Duration) -> io::Result<Option<(String, Process)>> {
+    let Some(uid) = read(proc, pid, "cgroup")?.as_deref().and_then(pod_uid) else { return Ok(None) };
+    let Some(start_ticks) = start_ticks(proc, pid)? else { return Ok(None) };
+    let age = uptime.saturating_sub(TICK.mul_f64(start_ticks as f64));
+    Ok(Some((uid, Process { pid, age, start_ticks })))
+}
+
+fn uptime(proc: &Path) -> io::Result<Duration> {
+    let text = fs::read_to_string(proc.join("uptime"))?;
     let seconds = text.split(' ').next().and_then(|seconds| seconds.parse().ok());
     seconds
         .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
@@ -56,12 +80,12 @@ fn uptime() -> io::Result<Duration> {
 }
 
 /// Field 22 of proc_pid_stat(5). Field 2 is the command in parentheses, which may contain anything.
-fn start_ticks(pid: u32) -> io::Result<Option<u64>> {
-    Ok(read(pid, "stat")?.and_then(|stat| stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()))
+fn start_ticks(proc: &Path, pid: u32) -> io::Result<Option<u64>> {
+    Ok(read(proc, pid, "stat")?.and_then(|stat| stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()))
 }
 
-fn read(pid: u32, file: &str) -> io::Result<Option<String>> {
-    let bytes = unless_ended(fs::read(format!("/proc/{pid}/{file}")))?;
+fn read(proc: &Path, pid: u32, file: &str) -> io::Result<Option<String>> {
+    let bytes = unless_ended(fs::read(proc.join(format!("{pid}/{file}"))))?;
     Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
 }
 
@@ -106,6 +130,29 @@ mod tests {
         ] {
             assert_eq!(pod_uid(&cgroups).as_deref(), Some(UID), "{cgroups}");
         }
+    }
+
+    /// Root may read any file, so a directory stands for an unreadable one.
+    #[test]
+    fn an_unreadable_process_hides_no_other() {
+        let proc = tempfile::tempdir().unwrap();
+        fs::write(proc.path().join("uptime"), "100.00 50.00\n").unwrap();
+        let cgroup = format!("0::/kubepods/pod{UID}/1234\n");
+        let stat = format!("1 (a) {}500 0", "0 ".repeat(19));
+        for (pid, unreadable) in [(1, "cgroup"), (2, ""), (3, "stat"), (4, "")] {
+            let folder = proc.path().join(pid.to_string());
+            fs::create_dir_all(folder.join(unreadable)).unwrap();
+            for (file, text) in [("cgroup", &cgroup), ("stat", &stat)] {
+                if file != unreadable {
+                    fs::write(folder.join(file), text).unwrap();
+                }
+            }
+        }
+        let scan = scan_in(proc.path()).unwrap();
+        let found: Vec<_> =
+            scan.pods[UID].iter().map(|process| (process.pid, process.age.as_secs())).collect();
+        assert_eq!(found, [(2, 95), (4, 95)]);
+        assert_eq!(Vec::from_iter(scan.unreadable.into_keys()), [1, 3]);
     }
 
     #[test]
