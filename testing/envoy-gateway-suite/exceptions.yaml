@@ -76,7 +76,7 @@ skipped:
   - HTTPRouteDualStack
   - ZoneAwareRouting
 
-- reason: Reaches its processor on a Unix socket in a `hostPath` volume of the proxy's pod. Pods of the test node share no directories.
+- reason: Reaches its processor on a Unix socket in a `hostPath` volume of the proxy's pod. The processor's substitute listens only on TCP.
   tests:
   - ExtProc/http_route_with_uds_ext_proc
 

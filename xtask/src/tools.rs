@@ -30,9 +30,17 @@ pub const PROMETHEUS: Tool = Tool { program: "promtool", package: "prometheus" }
 pub const DIG: Tool = Tool { program: "dig", package: "bind9-dnsutils" };
 /// For datagrams in examples.
 pub const NC: Tool = Tool { program: "nc", package: "netcat-openbsd" };
-/// For the containers of Portcullis and Envoy in test clusters.
-pub const RUNC: Tool = Tool { program: "runc", package: "runc" };
-/// For building the Containerfile. It also brings the seccomp profile that test clusters use.
+/// What every test cluster needs.
+pub const CLUSTER_TOOLS: [Tool; 7] = [
+    CURL,
+    GO,
+    IP,
+    NFT,
+    Tool { program: "containerd", package: "containerd" },
+    Tool { program: "runc", package: "runc" },
+    Tool { program: "../lib/cni/bridge", package: "containernetworking-plugins" },
+];
+/// For building the Containerfile.
 pub const BUILDAH: Tool = Tool { program: "buildah", package: "buildah" };
 /// For the file capability that the Containerfile sets.
 pub const SETCAP: Tool = Tool { program: "setcap", package: "libcap2-bin" };
@@ -103,14 +111,21 @@ pub fn try_install(tools: &[Tool]) -> Result<bool, Failure> {
 /// if `micromamba` is missing or fails.
 #[must_use]
 pub fn conda_package(name: &str, version: &str) -> Option<PathBuf> {
-    let home = home(name, version);
-    let is_installed = || home.join("bin").join(name).exists();
+    conda_packages(name, &[name], version)
+}
+
+/// Like [`conda_package`], for packages of one version that share a folder. `program` is one of their programs.
+#[must_use]
+pub fn conda_packages(program: &str, packages: &[&str], version: &str) -> Option<PathBuf> {
+    let home = home(program, version);
+    let is_installed = || home.join("bin").join(program).exists();
     if !is_installed() && find("micromamba").is_some() {
-        println!("downloading {name} {version}");
+        println!("downloading {program} {version}");
         let create =
             ["create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix"];
         let mut create = process::command("micromamba", &create);
-        if let Err(failure) = process::run(create.arg(&home).arg(format!("{name}={version}"))) {
+        create.arg(&home).args(packages.iter().map(|package| format!("{package}={version}")));
+        if let Err(failure) = process::run(&mut create) {
             println!("{failure}");
         }
     }

@@ -1,13 +1,14 @@
-// Command control-plane is a Kubernetes control plane in one program: its first argument says which
-// part of it to be, the rest is that part's own command line.
+// Command control-plane is etcd and all components of Kubernetes in one program. Its first argument
+// selects a component, and the rest is that component's own command line.
 //
-//	control-plane etcd|kube-apiserver|kube-controller-manager|kubectl ARGUMENTS…
+//	control-plane COMPONENT ARGUMENTS…
 //
-// The parts are the upstream ones, linked as they are. The Rust package beside this folder builds
-// and runs it.
+// The components are the upstream code, unchanged. The Rust package beside this folder builds and
+// runs it.
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	_ "time/tzdata" // for the time zones of CronJobs
@@ -24,26 +25,35 @@ import (
 	kubectlutil "k8s.io/kubectl/pkg/cmd/util"
 	apiserver "k8s.io/kubernetes/cmd/kube-apiserver/app"
 	controllermanager "k8s.io/kubernetes/cmd/kube-controller-manager/app"
+	proxy "k8s.io/kubernetes/cmd/kube-proxy/app"
+	scheduler "k8s.io/kubernetes/cmd/kube-scheduler/app"
+	kubelet "k8s.io/kubernetes/cmd/kubelet/app"
 )
 
 func main() {
 	if len(os.Args) < 2 {
-		refuse()
+		usage()
 	}
-	// The parts read os.Args themselves, and expect to be the program.
-	part := os.Args[1]
+	// The components read os.Args themselves, and expect to be the program.
+	component := os.Args[1]
 	os.Args = os.Args[1:]
-	switch part {
+	switch component {
 	case "etcd":
 		etcdmain.Main(os.Args)
 	case "kube-apiserver":
 		serve(apiserver.NewAPIServerCommand())
 	case "kube-controller-manager":
 		serve(controllermanager.NewControllerManagerCommand())
+	case "kube-scheduler":
+		serve(scheduler.NewSchedulerCommand())
+	case "kubelet":
+		serve(kubelet.NewKubeletCommand(context.Background()))
+	case "kube-proxy":
+		serve(proxy.NewProxyCommand())
 	case "kubectl":
 		runKubectl()
 	default:
-		refuse()
+		usage()
 	}
 }
 
@@ -62,7 +72,7 @@ func runKubectl() {
 	}
 }
 
-func refuse() {
-	fmt.Fprintln(os.Stderr, "usage: control-plane etcd|kube-apiserver|kube-controller-manager|kubectl ARGUMENTS…")
+func usage() {
+	fmt.Fprintln(os.Stderr, "usage: control-plane etcd|kube-apiserver|kube-controller-manager|kube-scheduler|kubelet|kube-proxy|kubectl ARGUMENTS…")
 	os.Exit(2)
 }

@@ -6,12 +6,11 @@ use std::{
     path::Path,
 };
 
-use portcullis_testkit::{CertAndKey, TestCa};
+use portcullis_testkit::{CertAndKey, CertificateBuilder, TestCa};
 
 use crate::{Error, network::Network};
 
-/// Writes `ca.crt`, `apiserver.crt`, `apiserver.key`, `service-accounts.key` and `service-accounts.crt`
-/// into a folder.
+/// Writes `ca.crt` into a folder, and a `.crt` and a `.key` for each of `apiserver`, `kubelet-client` and `service-accounts`.
 pub(crate) fn write(folder: &Path, network: Network) -> Result<(), Error> {
     let ca = TestCa::default();
     save(folder, "ca.crt", &ca.pem())?;
@@ -33,6 +32,10 @@ pub(crate) fn write(folder: &Path, network: Network) -> Result<(), Error> {
     let server = ca.issue(&names);
     save(folder, "apiserver.crt", &server.certificate)?;
     save(folder, "apiserver.key", &server.key)?;
+
+    let client = CertificateBuilder::new(&[]).common_name("kube-apiserver").client_auth().signed_by(&ca);
+    save(folder, "kubelet-client.crt", &client.certificate)?;
+    save(folder, "kubelet-client.key", &client.key)?;
 
     // The API server takes the public key for tokens from the certificate.
     let accounts = CertAndKey::self_signed(&[]);

@@ -1,9 +1,10 @@
 //! The handle to a running test cluster: its clients, kubectl, and the processes in its network namespace.
 
-mod addons;
 mod cert_manager;
+mod dns;
 mod faults;
 mod node;
+mod pods;
 mod reset;
 pub(crate) mod start;
 
@@ -19,9 +20,10 @@ use kube::{
     config::{KubeConfigOptions, Kubeconfig},
 };
 
-pub use self::reset::Baseline;
+pub use self::{reset::Baseline, start::Additions};
 use crate::{
-    Bundle, Cgroup, Error, control_plane,
+    Bundle, Cgroup, Error,
+    control_plane::{self, Kubernetes},
     network::Network,
     processes::{Component, ProcessId},
     programs, state,
@@ -56,10 +58,11 @@ pub struct Cluster {
     name: String,
     folder: PathBuf,
     network: Network,
-    /// The parent of its pods' cgroups.
-    cgroup: Cgroup,
-    /// The control plane binary.
+    /// The parents of its nodes' cgroups.
+    cgroups: Vec<Cgroup>,
+    /// The binary with etcd and kubectl.
     program: PathBuf,
+    kubernetes: Kubernetes,
     components: Vec<Component>,
     remove_on_drop: bool,
 }
@@ -74,12 +77,13 @@ impl Cluster {
         let folder = state::folder(name);
         let attach = |(name, id): (String, _)| Component::attach(name.clone(), id, log_file(&folder, &name));
         let network = record.network();
-        let cgroup = record.cgroup.ok_or_else(|| Error::Absent(name.to_owned()))?;
+        let program = control_plane::program()?;
         Ok(Self {
             name: name.to_owned(),
             network,
-            cgroup,
-            program: control_plane::program()?,
+            cgroups: record.cgroups,
+            kubernetes: Kubernetes::Built(program.clone()),
+            program,
             components: record.processes.into_iter().map(attach).collect(),
             remove_on_drop: false,
             folder,
@@ -232,8 +236,9 @@ impl Cluster {
         &self.folder
     }
 
-    /// The log file of `etcd`, `kube-apiserver`, `kube-controller-manager`, `kube-proxy`, `node`, or a process started
-    /// by [`Self::run`]. The name `audit` gives the audit log of ServiceAccounts' requests, as JSON lines.
+    /// The log file of `etcd`, `kube-apiserver`, `kube-controller-manager`, `kube-scheduler`, `registry`, `load-balancer`,
+    /// `node` (the kubelet and containerd), `node-kube-proxy`, or a process started by [`Self::run`].
+    /// The name `audit` gives the audit log of ServiceAccounts' requests, as JSON lines.
     #[must_use]
     pub fn log(&self, name: &str) -> Option<PathBuf> {
         let log = log_file(&self.folder, name);
@@ -245,7 +250,7 @@ impl Cluster {
         let record = state::Record {
             number: self.network.number(),
             networking: self.network.options(),
-            cgroup: Some(self.cgroup.clone()),
+            cgroups: self.cgroups.clone(),
             owner,
             processes: ids.collect(),
         };

@@ -18,9 +18,8 @@ use serde::Deserialize;
 use portcullis_testkit::workspace;
 
 use crate::{
-    Cluster, Error,
-    cluster::start::{NODE, wait_for_object},
-    control_plane, kubeconfig, programs, static_binary,
+    Cluster, Error, cluster::start::wait_for_object, control_plane, kubeconfig, network::FIRST_NODE,
+    programs, static_binary,
 };
 
 /// The class of `deploy/gateway-class.yaml`.
@@ -68,7 +67,7 @@ impl Cluster {
         let mut command = self.command_with_dns(program);
         command.arg("controller").arg("--kubeconfig").arg(kubeconfig);
         command.args(["--address-pool", &self.network().cidrs(|ranges| ranges.gateways)]);
-        command.args(["--node", NODE]);
+        command.args(["--node", FIRST_NODE]);
         // Normally set through the downward API. Leader election uses these names.
         command.env("POD_NAMESPACE", ACCOUNT).env("POD_NAME", name);
         command

@@ -20,6 +20,12 @@ pub enum Error {
     /// All address ranges are in use.
     #[error("{0} clusters are already running, which is the maximum")]
     Full(u8),
+    /// Something that nodes need is not installed.
+    #[error("cannot find {0}")]
+    Missing(&'static str),
+    /// A pod or one of its containers has no process.
+    #[error("pod {0} is not running")]
+    NotRunning(String),
     /// A program could not be started.
     #[error("cannot start `{program}`: {cause}")]
     Start {

@@ -12,6 +12,7 @@ use std::{
     process::Command,
 };
 
+use bytes::Bytes;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tar::{Builder, EntryType, Header};
@@ -34,11 +35,23 @@ const FILE_CAPABILITIES: [u8; 20] = [0, 0, 0, 2, 0, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0
 /// # Errors
 /// If a file cannot be read or written, or the binary is not an executable for amd64 or arm64.
 pub fn write(binary: &Path, ca_bundle: &Path, name: &str, archive: &Path) -> Result<String, Error> {
+    write_archive(build(binary, ca_bundle, None)?, name, archive).map_err(Error::file(archive))
+}
+
+/// The image of a binary and a CA bundle, with an optional layer on top.
+pub(crate) fn build(binary: &Path, ca_bundle: &Path, second_layer: Option<Blob>) -> Result<Built, Error> {
     let program = fs::read(binary).map_err(Error::file(binary))?;
     let certificates = fs::read(ca_bundle).map_err(Error::file(ca_bundle))?;
     let architecture = architecture(&program).map_err(Error::file(binary))?;
-    let layer = layer(&program, &certificates).map_err(Error::file(archive))?;
-    write_archive(Blob::new("layer.v1.tar", layer), architecture, name, archive).map_err(Error::file(archive))
+    let mut layers = vec![Blob::layer(layer(&program, &certificates).map_err(Error::file(binary))?)];
+    layers.extend(second_layer);
+    let config = Config {
+        user: "65532:65532".to_owned(),
+        env: vec![format!("PATH={PATH}")],
+        entrypoint: vec!["/portcullis".to_owned()],
+        cmd: Vec::new(),
+    };
+    Ok(Built::new(layers, architecture, &config))
 }
 
 /// The shared libraries that a binary needs, including the loader. A static binary has none.
@@ -54,7 +67,7 @@ pub fn shared_libraries(binary: &Path) -> Result<Vec<PathBuf>, Error> {
 }
 
 /// The OCI name of an ELF file's `e_machine`.
-fn architecture(program: &[u8]) -> io::Result<&'static str> {
+pub(crate) fn architecture(program: &[u8]) -> io::Result<&'static str> {
     // `e_machine` is at offset 18, little-endian: 62 is EM_X86_64 and 183 is EM_AARCH64.
     match program.strip_prefix(b"\x7fELF").and_then(|header| header.get(14..16)) {
         Some([62, 0]) => Ok("amd64"),
@@ -74,36 +87,23 @@ fn layer(program: &[u8], certificates: &[u8]) -> io::Result<Vec<u8>> {
     layer.into_inner()
 }
 
-fn write_archive(layer: Blob, architecture: &str, name: &str, path: &Path) -> io::Result<String> {
-    let config = json!({
-        "created": "1970-01-01T00:00:00Z",
-        "architecture": architecture,
-        "os": "linux",
-        "config": {"User": "65532:65532", "Env": [format!("PATH={PATH}")], "Entrypoint": ["/portcullis"]},
-        "rootfs": {"type": "layers", "diff_ids": [layer.digest()]},
-    });
-    let config = Blob::new("config.v1+json", config.to_string().into_bytes());
-    let manifest = json!({
-        "schemaVersion": 2,
-        "mediaType": "application/vnd.oci.image.manifest.v1+json",
-        "config": config.descriptor(&json!({})),
-        "layers": [layer.descriptor(&json!({}))],
-    });
-    let manifest = Blob::new("manifest.v1+json", manifest.to_string().into_bytes());
+fn write_archive(image: Built, name: &str, path: &Path) -> io::Result<String> {
+    let Built { manifest, config, layers } = &image;
+    let layers: Vec<String> = layers.iter().map(Blob::path).collect();
     let names =
         json!({"org.opencontainers.image.ref.name": name, "io.containerd.image.name": qualified(name)});
     let files = [
         ("oci-layout", json!({"imageLayoutVersion": "1.0.0"})),
         ("index.json", json!({"schemaVersion": 2, "manifests": [manifest.descriptor(&names)]})),
         // What `docker load` reads.
-        ("manifest.json", json!([{"Config": config.path(), "RepoTags": [name], "Layers": [layer.path()]}])),
+        ("manifest.json", json!([{"Config": config.path(), "RepoTags": [name], "Layers": layers}])),
     ];
     let mut archive = Builder::new(fs::File::create(path)?);
     for (name, content) in files {
         append(&mut archive, name, 0o644, content.to_string().as_bytes())?;
     }
     let digest = manifest.digest();
-    for blob in [manifest, config, layer] {
+    for blob in image.into_blobs() {
         append(&mut archive, &blob.path(), 0o644, &blob.content)?;
     }
     archive.finish()?;
@@ -120,7 +120,12 @@ fn qualified(name: &str) -> String {
 }
 
 /// Appends a file, or a directory if the path ends in a slash. It belongs to root and has no timestamp.
-fn append(archive: &mut Builder<impl io::Write>, path: &str, mode: u32, content: &[u8]) -> io::Result<()> {
+pub(crate) fn append(
+    archive: &mut Builder<impl io::Write>,
+    path: &str,
+    mode: u32,
+    content: &[u8],
+) -> io::Result<()> {
     let mut header = Header::new_ustar();
     header.set_entry_type(if path.ends_with('/') { EntryType::Directory } else { EntryType::Regular });
     header.set_mode(mode);
@@ -131,23 +136,67 @@ fn append(archive: &mut Builder<impl io::Write>, path: &str, mode: u32, content:
     archive.append_data(&mut header, path, content)
 }
 
+/// The contents of an image.
+pub(crate) struct Built {
+    pub(crate) manifest: Blob,
+    config: Blob,
+    layers: Vec<Blob>,
+}
+
+impl Built {
+    pub(crate) fn new(layers: Vec<Blob>, architecture: &str, config: &Config) -> Self {
+        let config = json!({
+            "created": "1970-01-01T00:00:00Z",
+            "architecture": architecture,
+            "os": "linux",
+            "config": config,
+            "rootfs": {"type": "layers", "diff_ids": layers.iter().map(Blob::digest).collect::<Vec<_>>()},
+        });
+        let config = Blob::new("config.v1+json", config.to_string().into_bytes());
+        let manifest = json!({
+            "schemaVersion": 2,
+            "mediaType": "application/vnd.oci.image.manifest.v1+json",
+            "config": config.descriptor(&json!({})),
+            "layers": layers.iter().map(|layer| layer.descriptor(&json!({}))).collect::<Vec<_>>(),
+        });
+        Self { manifest: Blob::new("manifest.v1+json", manifest.to_string().into_bytes()), config, layers }
+    }
+
+    pub(crate) fn into_blobs(self) -> impl Iterator<Item = Blob> {
+        [self.manifest, self.config].into_iter().chain(self.layers)
+    }
+}
+
 /// Content that is addressed by its hash.
-struct Blob {
+pub(crate) struct Blob {
     /// The media type, after `application/vnd.oci.image.`.
     kind: &'static str,
     /// The SHA-256, in hexadecimal.
     hash: String,
-    content: Vec<u8>,
+    content: Bytes,
 }
 
 impl Blob {
     fn new(kind: &'static str, content: Vec<u8>) -> Self {
         let hash = Sha256::digest(&content).iter().map(|byte| format!("{byte:02x}")).collect();
-        Self { kind, hash, content }
+        Self { kind, hash, content: content.into() }
     }
 
-    fn digest(&self) -> String {
+    /// A layer, from an uncompressed tar archive.
+    pub(crate) fn layer(archive: Vec<u8>) -> Self {
+        Self::new("layer.v1.tar", archive)
+    }
+
+    pub(crate) fn digest(&self) -> String {
         format!("sha256:{}", self.hash)
+    }
+
+    pub(crate) fn media_type(&self) -> String {
+        format!("application/vnd.oci.image.{}", self.kind)
+    }
+
+    pub(crate) fn content(&self) -> Bytes {
+        self.content.clone()
     }
 
     fn path(&self) -> String {
@@ -156,7 +205,7 @@ impl Blob {
 
     fn descriptor(&self, annotations: &Value) -> Value {
         json!({
-            "mediaType": format!("application/vnd.oci.image.{}", self.kind),
+            "mediaType": self.media_type(),
             "digest": self.digest(),
             "size": self.content.len(),
             "annotations": annotations,

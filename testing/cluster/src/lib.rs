@@ -1,12 +1,13 @@
-//! A single-machine Kubernetes cluster for tests and experiments: a real control plane, and a kubelet substitute
-//! that runs pods as processes. Needs Linux, root, cgroup v2, iproute2 and Go. [`Networking`] adds IPv6, ClusterIPs
+//! A Kubernetes cluster on one machine, for tests and experiments: the real control plane, kubelet, containerd and
+//! kube-proxy. Needs Linux, root, Go, iproute2, nftables, containerd, runc and the CNI plugins. [`Networking`] adds IPv6
 //! and DNS.
 //!
 //! Each cluster has its own network namespace and directory ([`network`], [`state`]), so several can run at once.
 //! Starting a cluster removes any whose owning process has exited, so a crash leaves nothing behind for long.
 //!
 //! Read in this order: [`cluster`] (starting one, clients and fault injection), [`control_plane`] (the upstream
-//! components and their arguments), [`node`] (runs pods as processes), [`bundle`] (the Gateway API CRDs),
+//! components and their arguments), [`node`] (the kubelet and containerd), [`registry`] (the images),
+//! [`load_balancer`] (addresses for Services), [`bundle`] (the Gateway API CRDs),
 //! [`network`], [`controller`] (Portcullis in a cluster), [`image`], [`chart`] (its Helm chart), [`mesh`] (a release with
 //! the mesh), [`audit`] and [`rights`] (its API requests and RBAC permissions), [`conformance`] (the official suite and
 //! Envoy Gateway's), [`mod@bench`] (benchmarks).
@@ -25,6 +26,7 @@ pub mod controller;
 mod error;
 pub mod image;
 mod kubeconfig;
+pub mod load_balancer;
 pub mod mesh;
 pub mod network;
 pub mod node;
@@ -32,13 +34,14 @@ mod node_program;
 mod privileges;
 mod processes;
 mod programs;
+pub mod registry;
 pub mod rights;
 pub mod state;
 pub mod static_binary;
 
 pub use bundle::{Bundle, Channel};
 pub use cgroup::Cgroup;
-pub use cluster::{Cluster, Options};
+pub use cluster::{Additions, Cluster, Options};
 pub use error::Error;
 pub use network::{IpFamilies, Networking};
 pub use privileges::is_possible;

@@ -1,7 +1,7 @@
-//! A cluster with the mesh: kube-proxy, CoreDNS, the chart's release, the mesh tests' echo image, and pods
+//! A cluster with the mesh: DNS, the chart's release, the mesh tests' echo image, and pods
 //! to call from.
 
-use std::{collections::BTreeMap, fs, io, time::Duration};
+use std::{fs, time::Duration};
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::{
-    Cgroup, Cluster, Error, IpFamilies, Networking, Options, chart, cluster::start::Additions, controller,
-    programs,
+    Additions, Cluster, Error, IpFamilies, Networking, Options, chart, controller, programs,
+    registry::{PAUSE_IMAGE, Programs},
 };
 
 /// The name of the release, of its namespace, of the controller's Deployment and of the XMesh.
@@ -47,13 +47,17 @@ metadata: {name: portcullis, labels: {pod-security.kubernetes.io/enforce: privil
 ";
 
 impl Cluster {
-    /// Starts a cluster with add-ons that can run [`ECHO_IMAGE`]. Call [`Self::install_mesh`] next.
+    /// Starts a cluster with DNS that can run [`ECHO_IMAGE`]. Call [`Self::install_mesh`] next.
     ///
     /// # Errors
     /// As [`Self::start_with`], or if Istio's programs do not build.
-    pub async fn start_for_mesh(options: Options, families: IpFamilies) -> Result<Self, Error> {
-        let additions = Additions { images: vec![(ECHO_IMAGE, echo_image()?)], ..Additions::default() };
-        Self::start_with_additions(options, Networking { families, addons: true }, additions).await
+    pub async fn start_for_mesh(
+        options: Options,
+        families: IpFamilies,
+        mut additions: Additions,
+    ) -> Result<Self, Error> {
+        additions.images.insert("echo-advanced".to_owned(), echo_image()?.into());
+        Self::start_with_additions(options, Networking { families, dns: true }, additions).await
     }
 
     /// Installs the chart with `mesh.enabled`, and waits until the DaemonSet is ready and the XMesh is accepted.
@@ -61,11 +65,12 @@ impl Cluster {
     /// # Errors
     /// If the API server rejects an object, or a wait times out.
     pub fn install_mesh(&self) -> Result<(), Error> {
-        controller::program()?; // the node makes the image from it
+        controller::program()?; // the registry makes the image from it
         self.apply(NAMESPACE)?;
         self.apply(&chart::render(NAME, NAME, VALUES)?)?;
         self.wait(&["--namespace", NAME, "deployment", NAME], "condition=Available")?;
-        self.wait(&["--namespace", NAME, "daemonset", DAEMON_SET], "jsonpath={.status.numberReady}=1")?;
+        let rollout = ["rollout", "status", "--namespace", NAME, "daemonset", DAEMON_SET, "--timeout=60s"];
+        programs::output(self.kubectl().args(rollout))?;
         self.wait(&["xmesh", NAME], "create")?;
         self.wait(&["xmesh", NAME], r#"jsonpath={.status.conditions[?(@.type=="Accepted")].status}=True"#)
     }
@@ -119,7 +124,7 @@ pub async fn create_pod(pods: &Api<Pod>, name: &str, labels: Value, container: V
 /// # Errors
 /// If it does not start in time.
 pub async fn start_idle_pod(pods: &Api<Pod>, name: &str, labels: Value) -> Result<Pod, Error> {
-    let idle = json!({"name": "idle", "image": ECHO_IMAGE, "command": ["sleep", "infinity"]});
+    let idle = json!({"name": "idle", "image": PAUSE_IMAGE});
     create_pod(pods, name, labels, idle).await;
     match timeout(POD_TIMEOUT, await_condition(pods.clone(), name, is_pod_running())).await {
         Ok(Ok(Some(pod))) => Ok(pod),
@@ -141,18 +146,6 @@ pub async fn daemon_pod(client: Client) -> Result<Pod, Error> {
     Ok(pod)
 }
 
-/// The Portcullis process in the cgroup of a container, which also holds runc.
-///
-/// # Errors
-/// If it is not running.
-pub fn process(container: &Cgroup) -> Result<i32, Error> {
-    let is_ours = |pid: &i32| {
-        fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.starts_with(b"/portcullis\0"))
-    };
-    let ours = |pids: Vec<i32>| pids.into_iter().find(is_ours).ok_or(io::ErrorKind::NotFound.into());
-    container.processes().and_then(ours).map_err(Error::file(container.path()))
-}
-
 /// Istio at the version that runs in place of [`ECHO_IMAGE`].
 pub(crate) fn istio() -> Result<Module, Error> {
     let go_mod = workspace::root().join(ECHO_SOURCES).join("go.mod");
@@ -160,8 +153,8 @@ pub(crate) fn istio() -> Result<Module, Error> {
     Ok(Module::new("istio.io/istio", "latest", TOOLCHAIN).as_required_by(&go_mod))
 }
 
-/// The entry for the node's table of images. Source: Istio's `pkg/test/echo/docker/Dockerfile.app`.
-fn echo_image() -> Result<Value, Error> {
+/// The substitute for [`ECHO_IMAGE`]. Source: Istio's `pkg/test/echo/docker/Dockerfile.app`.
+fn echo_image() -> Result<Programs, Error> {
     let build = |name, package| {
         let sources = workspace::root().join(ECHO_SOURCES);
         Program {
@@ -174,11 +167,10 @@ fn echo_image() -> Result<Value, Error> {
         .build()
     };
     let certificates = istio()?.folder()?.join("tests/testdata/certs/dns");
-    let files = BTreeMap::from([
-        ("/usr/local/bin/client", build("istio-echo-client", "istio.io/istio/pkg/test/echo/cmd/client")?),
-        ("/usr/local/bin/server", build("istio-echo-server", "istio.io/istio/pkg/test/echo/cmd/server")?),
-        ("/cert.crt", certificates.join("cert-chain.pem")),
-        ("/cert.key", certificates.join("key.pem")),
-    ]);
-    Ok(json!({"command": ["/usr/local/bin/server"], "files": files}))
+    let server = build("istio-echo-server", "istio.io/istio/pkg/test/echo/cmd/server")?;
+    let client = build("istio-echo-client", "istio.io/istio/pkg/test/echo/cmd/client")?;
+    Ok(Programs::run("/usr/local/bin/server", &server)
+        .file("/usr/local/bin/client", &client)
+        .file("/cert.crt", &certificates.join("cert-chain.pem"))
+        .file("/cert.key", &certificates.join("key.pem")))
 }

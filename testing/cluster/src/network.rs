@@ -3,13 +3,14 @@
 //! | IPv4 (cluster number N, 0 to 15) | IPv6 | use |
 //! |---|---|---|
 //! | 10.97.0.(4N)/30 | | the veth pair: .1 is the host, .2 the cluster, where the API server listens |
-//! | 10.244.(16N).0/20 | fd00:244::/64 | pods, behind the bridge [`BRIDGE`]; the first address is the node's |
+//! | 10.244.(16N).0/20 | fd00:244::/64 | pods, behind the bridge [`BRIDGE`]; each node has half, and the first address of it |
 //! | 10.98.(16N).0/20 | fd00:98::/116 | Gateway addresses, all bindable (a local route); load balancers use the upper half |
-//! | 10.96.0.0/16 | fd00:96::/112 | ClusterIPs, which work only with [`Networking::addons`] |
+//! | 10.96.0.0/16 | fd00:96::/112 | ClusterIPs |
 //!
 //! The host reaches the IPv4 addresses of pods and Gateways. IPv6 addresses and ClusterIPs exist only in the
 //! namespace, so run their clients with [`Network::command`]. There is no route to other networks.
 
+mod nodes;
 mod ranges;
 
 use std::{net::Ipv4Addr, process::Command};
@@ -17,6 +18,8 @@ use std::{net::Ipv4Addr, process::Command};
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 
+pub use self::nodes::{FIRST_NODE, SECOND_NODE};
+pub(crate) use self::nodes::{NodeAddress, NodeNetwork};
 pub use self::ranges::{IpFamilies, Ranges};
 use crate::{Error, programs};
 
@@ -26,13 +29,13 @@ pub const BRIDGE: &str = "pods";
 /// The maximum number of clusters.
 const CLUSTERS: u8 = 16;
 
-/// Options for a cluster's network. The default is IPv4 without add-ons.
+/// Options for a cluster's network. The default is IPv4 without DNS.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Networking {
     /// The address families of the node, pods, Services and Gateways.
     pub families: IpFamilies,
-    /// Runs kube-proxy and CoreDNS, for ClusterIPs and cluster DNS. Needs `nft` and another Go build.
-    pub addons: bool,
+    /// Runs CoreDNS, for names under `cluster.local`. It needs another Go build.
+    pub dns: bool,
 }
 
 /// A cluster's network namespace.
@@ -52,7 +55,9 @@ impl Network {
         let free = (0..CLUSTERS).map(Self::numbered).find(|network| !taken.contains(&network.name()));
         let network = free.ok_or(Error::Full(CLUSTERS))?.with(options);
         ip(&["netns", "add", &network.name()])?;
-        if let Err(error) = network.link().and_then(|()| network.add_ipv6()) {
+        if let Err(error) =
+            network.link().and_then(|()| network.add_ipv6()).and_then(|()| network.route_services())
+        {
             // Report the original error, not one from cleaning up.
             let _ = network.remove();
             return Err(error);
@@ -130,10 +135,23 @@ impl Network {
         command
     }
 
-    /// The processes in the namespace.
+    /// The processes in its namespaces.
     pub(crate) fn processes(self) -> Result<Vec<i32>, Error> {
-        let output = ip(&["netns", "pids", &self.name()])?;
-        Ok(output.lines().filter_map(|line| line.trim().parse().ok()).collect())
+        let mut processes = Vec::new();
+        for namespace in self.namespaces()? {
+            let output = ip(&["netns", "pids", &namespace])?;
+            processes.extend(output.lines().filter_map(|line| line.trim().parse::<i32>().ok()));
+        }
+        Ok(processes)
+    }
+
+    /// Its namespaces that exist. The one that reserves its number is last.
+    fn namespaces(self) -> Result<Vec<String>, Error> {
+        let existing = names()?;
+        Ok([self.second_namespace(), self.name()]
+            .into_iter()
+            .filter(|name| existing.contains(name))
+            .collect())
     }
 
     /// Whether the namespace is there.
@@ -141,19 +159,20 @@ impl Network {
         Ok(names()?.contains(&self.name()))
     }
 
-    /// Removes the veth pair, its routes and the namespace, which must have no processes left.
+    /// Removes the veth pair, its routes and the namespaces, which must have no processes left.
     pub(crate) fn remove(self) -> Result<(), Error> {
         // Deleting the namespace also deletes the link, but asynchronously.
         let _ = ip(&["link", "delete", &self.link_name()]);
-        ip(&["netns", "delete", &self.name()]).map(drop)
+        self.namespaces()?.iter().try_for_each(|namespace| ip(&["netns", "delete", namespace]).map(drop))
     }
 
     fn link(self) -> Result<(), Error> {
         let (name, link) = (self.name(), self.link_name());
         let (machine, inside) = (self.machine_address(), self.address());
         let (pods, gateways) = (self.pods(), self.gateway_addresses());
-        let bridge = Ipv4Addr::from_bits(pods.network().to_bits() + 1);
-        let prefix = pods.prefix_len();
+        let (node_pods, _) = self.pod_halves();
+        let bridge = nodes::bridge_address(node_pods);
+        let prefix = node_pods.prefix_len();
         // Without a fixed MAC address the bridge takes that of one of its ports and changes it as pods come and go.
         // Packets are then lost until the neighbours' ARP caches are updated.
         let mac = format!("02:00:00:00:00:{:02x}", self.number);
@@ -200,7 +219,7 @@ impl Network {
     }
 
     /// Routes ClusterIPs, so that processes in the namespace can connect to them. kube-proxy then translates them.
-    pub(crate) fn route_services(self) -> Result<(), Error> {
+    fn route_services(self) -> Result<(), Error> {
         let route = |ranges: Ranges| format!("route add {} dev {BRIDGE}\n", ranges.services);
         batch(&["-netns", &self.name()], &self.ranges().map(route).collect::<String>())
     }

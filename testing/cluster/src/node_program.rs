@@ -1,4 +1,4 @@
-//! Locates or builds the node binary.
+//! Locates or builds the binary `portcullis-test-node`.
 
 use std::{env, path::PathBuf};
 

@@ -24,10 +24,9 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct Record {
     /// The cluster's number.
     pub(crate) number: u8,
-    #[serde(default)]
     pub(crate) networking: Networking,
-    /// The parent of its pods' cgroups.
-    pub(crate) cgroup: Option<Cgroup>,
+    /// The parents of its nodes' cgroups.
+    pub(crate) cgroups: Vec<Cgroup>,
     /// The process responsible for removing the cluster; `None` if it was left running.
     pub(crate) owner: Option<ProcessId>,
     /// The control plane and the node, by name.
@@ -69,12 +68,12 @@ pub(crate) fn folder(name: &str) -> PathBuf {
     clusters_folder().join(name)
 }
 
-/// Creates a cluster's directory, network, cgroup and record, after a [`sweep`].
+/// Creates a cluster's directory, network and record, after a [`sweep`]. Also returns its cgroups, which do not exist yet.
 pub(crate) fn claim(
     name: &str,
     owner: ProcessId,
     networking: Networking,
-) -> Result<(Network, Cgroup), Error> {
+) -> Result<(Network, Vec<Cgroup>), Error> {
     let _lock = lock()?;
     sweep_locked()?;
     if read(name).is_some() {
@@ -83,17 +82,17 @@ pub(crate) fn claim(
     let folder = folder(name);
     fs::create_dir(&folder).map_err(Error::file(&folder))?;
     let network = Network::create(networking)?;
-    let cgroup = Cgroup::current().map_err(Error::file("/proc/self/cgroup"))?.child(&network.name());
+    let parents = Cgroup::parents().map_err(Error::file("/proc/self/cgroup"))?;
+    let cgroups: Vec<Cgroup> = parents.iter().map(|parent| parent.child(&network.name())).collect();
     let record = Record {
         number: network.number(),
         networking,
-        cgroup: Some(cgroup.clone()),
+        cgroups: cgroups.clone(),
         owner: Some(owner),
         processes: BTreeMap::new(),
     };
     write(name, &record)?;
-    cgroup.create().map_err(Error::file(cgroup.path()))?;
-    Ok((network, cgroup))
+    Ok((network, cgroups))
 }
 
 /// Cleans up after crashes. Removes clusters whose owner has exited, detached clusters with no running process (as
@@ -135,8 +134,8 @@ pub(crate) fn write(name: &str, record: &Record) -> Result<(), Error> {
     fs::rename(&temporary, &path).map_err(Error::file(&path))
 }
 
-/// Kills a cluster's processes and removes its network, cgroup and directory, if they exist. Mounts are private to
-/// the pods and disappear with them.
+/// Kills a cluster's processes and removes its network, cgroups and directory, if they exist. Mounts are private to
+/// the nodes and disappear with them.
 ///
 /// # Errors
 /// When something cannot be removed.
@@ -153,7 +152,7 @@ fn remove_locked(name: &str) -> Result<(), Error> {
             kill_processes(record.network())?;
             record.network().remove()?;
         }
-        if let Some(cgroup) = &record.cgroup {
+        for cgroup in &record.cgroups {
             cgroup.remove().map_err(Error::file(cgroup.path()))?;
         }
     }

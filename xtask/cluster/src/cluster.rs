@@ -6,7 +6,7 @@ use portcullis_cluster_testing::{
     Bundle, Channel, Cluster, IpFamilies, Networking, Options as ClusterOptions, state,
 };
 use xtask::process::Failure;
-use xtask::tools::{self, CURL, GO, IP, NFT};
+use xtask::tools::{self, CLUSTER_TOOLS};
 
 /// The cluster subcommand.
 #[derive(clap::Args)]
@@ -35,7 +35,7 @@ enum Action {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Show the log of a component (etcd, kube-apiserver, kube-controller-manager, kube-proxy, node) or a pod.
+    /// Show the log of a component (etcd, kube-apiserver, kube-controller-manager, kube-scheduler, registry, node, node-kube-proxy) or a pod.
     Logs {
         #[command(flatten)]
         which: ClusterName,
@@ -67,9 +67,9 @@ struct Up {
     /// The address families of pods, Services and Gateways. IPv6 is reachable only in the cluster's network namespace.
     #[arg(long, value_enum, default_value_t)]
     ip_families: IpFamilies,
-    /// Run kube-proxy and CoreDNS, for ClusterIPs and cluster DNS.
-    #[arg(long)]
-    addons: bool,
+    /// Run CoreDNS, for names under `cluster.local`.
+    #[arg(long, alias = "addons")]
+    dns: bool,
 }
 
 #[derive(Clone, Copy, Default, clap::ValueEnum)]
@@ -93,17 +93,14 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
 }
 
 fn start(up: &Up) -> Result<(), Failure> {
-    tools::need(&[CURL, GO, IP, tools::RUNC, tools::BUILDAH])?;
-    if up.addons {
-        tools::need(&[NFT])?;
-    }
+    tools::need(&CLUSTER_TOOLS)?;
     let channel = match up.channel {
         ChannelName::Standard => Channel::Standard,
         ChannelName::Experimental => Channel::Experimental,
     };
     let bundle = Bundle { version: up.gateway_api.clone(), channel, ..Bundle::default() };
     let options = ClusterOptions { name: up.which.name.clone(), bundle: Some(bundle) };
-    let networking = Networking { families: up.ip_families, addons: up.addons };
+    let networking = Networking { families: up.ip_families, dns: up.dns };
     let cluster = block_on(Cluster::start_with(options, networking))?.map_err(Failure::other)?;
     let (kubeconfig, network) = (cluster.kubeconfig(), cluster.network());
     cluster.leave_running().map_err(Failure::other)?;

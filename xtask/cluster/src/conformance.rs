@@ -2,7 +2,7 @@
 
 use portcullis_cluster_testing::conformance::{self, envoy_gateway, mesh};
 use xtask::process::Failure;
-use xtask::tools::{self, CURL, GO, IP};
+use xtask::tools::{self, CLUSTER_TOOLS};
 
 use crate::cluster::block_on;
 
@@ -78,15 +78,12 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     if portcullis_workspace::skip::is_allowed() && !portcullis_cluster_testing::is_possible() {
         return Ok(());
     }
-    tools::need(&[CURL, GO, IP])?;
+    tools::need(&CLUSTER_TOOLS)?;
     let is_mesh = options.profile == Profile::Mesh;
     if is_mesh && !matches!((options.suite, options.engine), (Suite::GatewayApi, EngineName::Native)) {
         return Err(Failure::Other(
             "--profile mesh needs the official suite and the native engine".to_owned(),
         ));
-    }
-    if is_mesh || options.engine() != conformance::Engine::Native {
-        tools::need(&[tools::RUNC, tools::BUILDAH])?;
     }
     match options.suite {
         Suite::GatewayApi => run_official_suite(options),
@@ -95,7 +92,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
 }
 
 fn run_envoy_gateway_suite(options: &Options) -> Result<(), Failure> {
-    tools::need(&[tools::NFT, tools::REDIS])?;
+    tools::need(&[tools::REDIS])?;
     let report = block_on(envoy_gateway::run(&options.run, options.engine()))?.map_err(Failure::other)?;
     println!("suite log: {}", report.log.display());
     println!("controller log: {}", report.controller_log.display());
@@ -113,7 +110,7 @@ fn run_official_suite(options: &Options) -> Result<(), Failure> {
     let test = options.run.first().map(String::as_str);
     let outcome = match options.profile {
         Profile::Gateway => block_on(conformance::run(test, options.engine())),
-        Profile::Mesh => tools::need(&[tools::NFT]).and_then(|()| block_on(mesh::run(test))),
+        Profile::Mesh => block_on(mesh::run(test)),
     };
     let outcome = outcome?.map_err(Failure::other)?;
     println!("suite log: {}", outcome.log.display());

@@ -81,7 +81,7 @@ mod tests {
             ("testing/h2spec", Some(false)),
             ("testing/envoy-gateway-suite", Some(true)),
             ("testing/envoy-gateway-suite/backends", Some(false)),
-            ("testing/cluster/exec-server", Some(true)),
+            ("testing/cluster/coredns", Some(true)),
             ("testing/ratelimit", None),
         ] {
             let found = modules.iter().find(|module| module.folder.ends_with(folder));

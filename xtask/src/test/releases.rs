@@ -10,12 +10,12 @@ use xtask::process::{self, Failure};
 const OPTIMISED_PACKAGES: [&str; 7] =
     ["aws-lc-sys", "granit-parser", "memchr", "quinn-proto", "regex-automata", "regex-syntax", "sha2"];
 
-/// Returns the directory with the binaries, which is in the cache.
-pub(super) fn build() -> Result<PathBuf, Failure> {
+/// Returns the directory with the binaries of these commits, which is in the cache.
+pub(super) fn build(commits: &[&str]) -> Result<PathBuf, Failure> {
     let directory = portcullis_golang::cache_folder().join("releases");
     let _lock = portcullis_golang::lock_directory(&directory).map_err(Failure::other)?;
     let (source, target) = (directory.join("source"), directory.join("target"));
-    for commit in releases::ALL {
+    for commit in commits {
         let binary = releases::binary(&directory, commit);
         if !binary.exists() {
             extract(commit, &source)?;

@@ -13,8 +13,9 @@ use super::steps::{CLUSTER, E2E, REFEREE};
 const CARGO_DENY: &str = "0.19.0";
 
 /// The integration tests that only `--all` builds and runs, as crate, test binary and step.
-const TESTS_OF_ALL: [(&str, &str, &str); 4] = [
+const TESTS_OF_ALL: [(&str, &str, &str); 5] = [
     (CLUSTER, "cluster", "cluster"),
+    (CLUSTER, "manual", "manual"),
     (E2E, "extended", "extended"),
     (REFEREE, "referee", "extended"),
     (E2E, "portable", "portable"),
@@ -130,6 +131,7 @@ mod tests {
         for (step, expected) in [
             (None, "--test=e2e"),
             (Some("cluster"), "--test=cluster"),
+            (Some("manual"), "--test=manual"),
             (Some("extended"), "--test=extended --test=referee"),
             (Some("portable"), "--test=portable"),
         ] {

@@ -202,6 +202,14 @@ pub(super) const STEPS: &[Step] = &[
         run: |_| passed(portability::check_macos()),
     },
     Step {
+        name: "manual",
+        about: "The manual's commands on two nodes, under traffic: install, migrate, upgrade, roll back, uninstall",
+        level: Level::All,
+        lane: Lane::Exclusive,
+        applies: |scope| !scope.tested_among(&[CLUSTER]).is_empty(),
+        run: |scope| suites::manual(&scope.tested_among(&[CLUSTER]), &scope.names),
+    },
+    Step {
         name: "extended",
         about: "Long or timing-sensitive tests, third-party clients, and admission against the API server",
         level: Level::All,

@@ -5,13 +5,15 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use portcullis_workspace::releases::DIRECTORY_VARIABLE;
+use portcullis_workspace::releases::{
+    ALL, DIRECTORY_VARIABLE, HELM_VARIABLE, OLDEST_KUBERNETES_VARIABLE, THIRD,
+};
 use portcullis_workspace::{cargo, skip};
 use tempfile::NamedTempFile;
 use xtask::process::{self, Failure};
 use xtask::tools::{
-    self, BUILDAH, CHROMIUM, CURL, DIG, FCGIWRAP, GO, GUNICORN, H2LOAD, IP, LITMUS, MAVEN, NC, NFT, NGINX,
-    NGINX_DAV, NPM, OPENSSL, PROMETHEUS, REDIS, RUNC, SETCAP, Tool,
+    self, BUILDAH, CHROMIUM, CLUSTER_TOOLS, CURL, DIG, FCGIWRAP, GO, GUNICORN, H2LOAD, IP, LITMUS, MAVEN, NC,
+    NFT, NGINX, NGINX_DAV, NPM, OPENSSL, PROMETHEUS, REDIS, SETCAP, Tool,
 };
 
 use super::packages::Package;
@@ -21,6 +23,9 @@ use super::{libtest, portability, releases, rust};
 use crate::cluster_tasks;
 
 const CARGO_NEXTEST: &str = "0.9.132";
+const HELM: &str = "4.2.0";
+/// A patch of the oldest release that the chart accepts.
+const OLDEST_KUBERNETES: &str = "1.31.4";
 
 /// What the tests of a built binary need.
 const END_TO_END_TOOLS: [Tool; 9] = [CHROMIUM, CURL, GO, IP, NFT, NPM, OPENSSL, H2LOAD, NC];
@@ -55,6 +60,7 @@ impl Build {
 
     /// As [`Self::prepare`], for tests that start a cluster.
     fn prepare_with_node(self, tests: &mut Command) -> Result<(), Failure> {
+        tools::try_install(&CLUSTER_TOOLS)?;
         let node = cargo::debug_binary(CLUSTER, "portcullis-test-node").map_err(Failure::other)?;
         self.prepare(tests.env("PORTCULLIS_TEST_NODE", node))
     }
@@ -83,15 +89,32 @@ pub(super) fn upgrade(packages: &[Package], names: &[String]) -> Result<Outcome,
     let arguments =
         [&rust::integration_tests(packages, None), names, &["--run-ignored=only".to_owned()]].concat();
     let mut run = nextest_command("upgrade", Build::Debug, packages, &arguments)?;
-    run_nextest("upgrade", run.env(DIRECTORY_VARIABLE, releases::build()?))
+    run_nextest("upgrade", run.env(DIRECTORY_VARIABLE, releases::build(&ALL)?))
 }
 
 /// Not with nextest: the cluster tests share a control plane, so they must run in one process.
 pub(super) fn cluster(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
-    tools::try_install(&[DIG, RUNC, BUILDAH, SETCAP])?;
+    tools::try_install(&[DIG, BUILDAH, SETCAP])?;
     let mut test = process::cargo(&["test", "--locked"]);
     test.args(rust::select(packages)).args(rust::integration_tests(packages, Some("cluster")));
     Build::Dist.prepare_with_node(test.arg("--").args(names))?;
+    count_tests(&mut test, libtest::run)
+}
+
+/// One test at a time, because each has a cluster with two nodes.
+pub(super) fn manual(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
+    let helm = tools::conda_packages("helm", &["kubernetes-helm"], HELM);
+    let components = ["kubernetes-client", "kubernetes-node", "kubernetes-server"];
+    let kubernetes = tools::conda_packages("kubelet", &components, OLDEST_KUBERNETES);
+    let (Some(helm), Some(kubernetes)) = (helm, kubernetes) else {
+        return Ok(Outcome::Skipped("Helm and an older Kubernetes need micromamba".to_owned()));
+    };
+    let mut test = process::cargo(&["test", "--locked"]);
+    test.args(rust::select(packages)).args(rust::integration_tests(packages, Some("manual")));
+    test.env(HELM_VARIABLE, helm.join("bin/helm"));
+    test.env(OLDEST_KUBERNETES_VARIABLE, kubernetes.join("bin"));
+    test.env(DIRECTORY_VARIABLE, releases::build(&[THIRD])?);
+    Build::Dist.prepare_with_node(test.args(["--", "--test-threads=1"]).args(names))?;
     count_tests(&mut test, libtest::run)
 }
 

@@ -11,7 +11,7 @@ use kube::{
 use serde_json::json;
 
 use super::CONCURRENCY;
-use crate::{Cluster, Error, IpFamilies, Options, mesh};
+use crate::{Additions, Cluster, Error, IpFamilies, Options, mesh};
 
 /// The namespace of [`MeshStage::start_pods`].
 const IDLE: &str = "idle";
@@ -45,7 +45,7 @@ impl MeshStage {
     /// If the cluster or the mesh does not start.
     pub async fn start() -> Result<Self, Error> {
         let options = Options { name: "bench-mesh".to_owned(), ..Options::default() };
-        let cluster = Cluster::start_for_mesh(options, IpFamilies::Ipv4).await?;
+        let cluster = Cluster::start_for_mesh(options, IpFamilies::Ipv4, Additions::default()).await?;
         cluster.install_mesh()?;
         let api = cluster.client().await?;
         enrol(&api, "default").await?;
@@ -70,7 +70,7 @@ impl MeshStage {
     /// # Errors
     /// If it is not running.
     pub fn process(&self, container: &str) -> Result<u32, Error> {
-        mesh::process(&self.cluster.pod_cgroup(&self.daemon).child(container)).map(i32::unsigned_abs)
+        self.cluster.container_process(&self.daemon, container).map(i32::unsigned_abs)
     }
 
     /// Creates the Services and the route for a port of the backend pod. They take a moment to work.

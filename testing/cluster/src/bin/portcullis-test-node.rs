@@ -1,27 +1,48 @@
-//! A kubelet substitute for test clusters that runs pods as local processes.
+//! The processes of a test cluster that are not upstream programs.
 #![forbid(unsafe_code)]
 
-use std::process::ExitCode;
+use std::{net::SocketAddr, path::PathBuf, process::ExitCode};
 
 use clap::Parser;
-use portcullis_cluster_testing::node::{self, Options};
-use tracing_subscriber::EnvFilter;
+use ipnet::IpNet;
+use portcullis_cluster_testing::{Error, load_balancer, node, registry};
 
-fn main() -> ExitCode {
-    let options = Options::parse();
-    let filter = EnvFilter::try_from_env("PORTCULLIS_LOG").unwrap_or_else(|_| EnvFilter::new("info"));
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
-    // Single-threaded, because the parent-death signal is sent when the spawning thread exits.
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let result = match runtime {
-        Ok(runtime) => runtime.block_on(node::run(options)).map_err(|error| error.to_string()),
-        Err(error) => Err(error.to_string()),
-    };
-    match result {
+/// The processes of a test cluster that are not upstream programs.
+#[derive(Parser)]
+enum Role {
+    /// Be the first process of a node: isolate it from the machine, and run containerd and the kubelet.
+    Init(node::Options),
+    /// Serve images that are made from local programs.
+    Registry {
+        /// The address to listen on.
+        address: SocketAddr,
+        /// The JSON file that lists the images.
+        images: PathBuf,
+    },
+    /// Assign addresses to Services of type LoadBalancer.
+    LoadBalancer {
+        /// One range for each family.
+        #[arg(value_delimiter = ',')]
+        ranges: Vec<IpNet>,
+    },
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> ExitCode {
+    tracing_subscriber::fmt().with_ansi(false).with_writer(std::io::stderr).init();
+    match run(Role::parse()).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("portcullis-test-node: {error}");
             ExitCode::FAILURE
         }
+    }
+}
+
+async fn run(role: Role) -> Result<(), Error> {
+    match role {
+        Role::Init(options) => node::run(&options),
+        Role::Registry { address, images } => registry::run(address, &images).await,
+        Role::LoadBalancer { ranges } => load_balancer::run(&ranges).await,
     }
 }

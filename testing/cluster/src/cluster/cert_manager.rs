@@ -11,19 +11,19 @@ use portcullis_golang::{Module, Output, Program};
 use portcullis_testkit::CertAndKey;
 use serde_json::json;
 
-use super::Cluster;
+use super::{Cluster, start::PROGRAMS};
 use crate::{Error, programs};
 
 /// `go.mod` has the version.
 const MODULE: Module = Module::new("github.com/cert-manager/cert-manager", "", "auto");
-/// The node's image table runs it from `programs/cert-manager`.
+/// The registry makes it from `programs/cert-manager`.
 const SOLVER_IMAGE: &str = "quay.io/jetstack/cert-manager-acmesolver:test";
 const PEBBLE_API: &str = "localhost:14000";
 const PEBBLE_MANAGEMENT: &str = "localhost:15000";
 
 impl Cluster {
     /// Starts both, and creates the Issuer `pebble`, which solves HTTP-01 through an IngressClass. Returns the file with the
-    /// root of the certificates that it issues. The cluster needs its add-ons.
+    /// root of the certificates that it issues. The cluster needs DNS.
     ///
     /// # Errors
     /// If a program cannot be built or started.
@@ -37,7 +37,7 @@ impl Cluster {
         let output = Output::Package(".");
         let program =
             Program { sources, name: "cert-manager", toolchain: "auto", linker_flags: "-s -w", output };
-        let link = self.folder.join("programs/cert-manager");
+        let link = self.folder.join(PROGRAMS).join("cert-manager");
         symlink(program.build()?, &link).map_err(Error::file(&link))?;
         let mut controller = self.command(link);
         self.run("cert-manager", controller.args(["controller", SOLVER_IMAGE]).env("NO_PROXY", "*"))?;

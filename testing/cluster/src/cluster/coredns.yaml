@@ -50,7 +50,7 @@ spec:
       dnsPolicy: Default
       containers:
       - name: coredns
-        image: registry.k8s.io/coredns/coredns:v1.14.6
+        image: cluster-dns:1
         args: [-conf, /etc/coredns/Corefile]
         volumeMounts: [{name: config, mountPath: /etc/coredns}]
         readinessProbe:

@@ -1,112 +1,110 @@
-//! Starting the node, and reaching into its pods.
+//! Starting the nodes.
 
 use std::{
-    fs::File,
-    io,
-    os::fd::AsFd,
+    net::SocketAddr,
     path::{Path, PathBuf},
     process::Command,
-    thread,
 };
 
-use k8s_openapi::api::core::v1::Pod;
-use portcullis_golang::{Output, Program};
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use k8s_openapi::api::core::v1::Node;
+use kube::Api;
 
 use super::{
     Cluster, make_folder,
-    start::{NODE, NODE_KUBECONFIG},
+    start::{NODE_KUBECONFIG, wait_for_object},
 };
-use crate::{Cgroup, Error, network::BRIDGE, node::SANDBOX_CGROUP};
+use crate::{
+    Cgroup, Error,
+    cgroup::{self, Hierarchy},
+    network::NodeNetwork,
+    node::settings::{KUBELET_CONFIG, Settings},
+    registry,
+};
 
-/// The binary built from `testing/cluster/exec-server`.
-fn exec_server() -> Result<PathBuf, Error> {
-    let program = Program {
-        sources: Path::new(env!("CARGO_MANIFEST_DIR")).join("exec-server"),
-        name: "exec-server",
-        toolchain: "auto",
-        linker_flags: "-s -w",
-        output: Output::Package("."),
-    };
-    Ok(program.build()?)
-}
+/// Present if the kernel has `br_netfilter`. It is on by default in a new network namespace.
+const BRIDGE_NETFILTER: &str = "/proc/sys/net/bridge/bridge-nf-call-iptables";
+
+/// Moves the shell into each cgroup before `--`, and then runs the remaining arguments.
+const JOIN_CGROUPS: &str = r#"until [ "$1" = -- ]; do echo 0 > "$1"; shift; done; shift; exec "$@""#;
 
 impl Cluster {
-    /// Starts the node from this binary, as the process `node`. A test that has killed it can start it again.
-    ///
-    /// # Errors
-    /// When it cannot be started.
-    pub fn start_node(&mut self, program: &Path) -> Result<(), Error> {
-        let cgroup = make_folder(&self.folder, "cgroup")?;
-        let mut command = self.node_namespaces(&cgroup);
-        command.arg(program).arg("--kubeconfig").arg(self.folder.join(NODE_KUBECONFIG));
-        command.args(["--name", NODE, "--bridge", BRIDGE]);
-        command.args(["--pod-cidr", &self.network.cidrs(|ranges| ranges.pods)]);
-        command.args(["--load-balancer-cidr", &self.network.cidrs(|ranges| ranges.load_balancers)]);
-        if self.network.options().addons {
-            command.args(["--kube-proxy", "--cluster-dns", &self.network.primary().dns_service.to_string()]);
-        }
-        command.arg("--state").arg(make_folder(&self.folder, NODE)?);
-        command.arg("--images").arg(self.folder.join("images.yaml"));
-        command.arg("--cgroup").arg(cgroup).arg("--exec-server").arg(exec_server()?);
-        self.run(NODE, &mut command)
-    }
+    /// Starts a node as the process of its name. `init` is the binary `portcullis-test-node`.
+    pub(super) fn start_node(&mut self, node: &NodeNetwork, init: &Path) -> Result<(), Error> {
+        let folder = make_folder(&self.folder, node.name)?;
+        let settings = Settings {
+            folder: folder.clone(),
+            addresses: node.addresses.clone(),
+            registry: self.registry_address(),
+            cluster_dns: self.network.options().dns.then(|| self.network.primary().dns_service),
+            client_ca: self.folder.join("ca.crt"),
+        };
+        settings.write()?;
 
-    /// A command that runs its arguments in the cluster's network and in a new PID namespace, with the cluster's
-    /// cgroup at `mount_point`.
-    ///
-    /// A `hostPID` pod thus sees no process from outside the node, finds the node's network at PID 1, and cannot outlive
-    /// the node.
-    fn node_namespaces(&self, mount_point: &Path) -> Command {
-        let mut command = Command::new("unshare");
-        // `ip netns exec` hides the cgroups, because it mounts a new /sys.
-        command.args(["--mount", "--propagation", "slave"]);
-        command.args(["sh", "-e", "-c", r#"mount --bind "$0" "$1"; shift; exec "$@""#]);
-        command.arg(self.cgroup.path()).arg(mount_point);
-        command.args(["ip", "netns", "exec", &self.network.name()]);
+        let mut command = Command::new("nsenter");
+        command.arg(format!("--net={}", node.namespace_file().display()));
         command.args([
             "unshare",
+            "--mount",
             "--pid",
+            "--uts",
+            "--ipc",
             "--fork",
             "--kill-child",
             "--mount-proc",
-            "--propagation",
-            "slave",
         ]);
-        // The shell remains as PID 1, and reaps orphans.
-        command.args(["sh", "-c", r#""$@"; exit"#, "init"]);
-        command
+        command.args(["sh", "-e", "-c", JOIN_CGROUPS, "sh"]).args(self.create_cgroups(node.name)?);
+        command.args(["--", "unshare", "--cgroup"]).arg(init);
+        command.args(["init", "--name", node.name, "--folder"]).arg(&folder);
+        command.args(self.kubernetes.command_line("kubelet"));
+        command.arg("--config").arg(folder.join(KUBELET_CONFIG));
+        command.arg("--kubeconfig").arg(self.folder.join(NODE_KUBECONFIG));
+        command.args(["--node-ip", &node.address_list()]);
+        self.run(node.name, &mut command)
     }
 
-    /// The parent of the pods' cgroups, which is removed with the cluster.
-    #[must_use]
-    pub const fn cgroup(&self) -> &Cgroup {
-        &self.cgroup
+    /// Waits until a node is ready, and starts its kube-proxy, which reads the node's addresses only once.
+    pub(super) async fn await_node(&mut self, node: &NodeNetwork) -> Result<(), Error> {
+        let nodes = Api::all(self.client().await?);
+        self.wait_until_ready(node.name, wait_for_object(nodes, node.name, is_ready)).await?;
+
+        let mut command = Command::new("ip");
+        command.args(["netns", "exec", &node.namespace]).args(self.kubernetes.command_line("kube-proxy"));
+        command.args(["--proxy-mode=nftables", "--hostname-override", node.name]);
+        command.arg("--kubeconfig").arg(self.kubeconfig());
+        command.args(["--cluster-cidr", &self.network.cidrs(|ranges| ranges.pods)]);
+        // Tests change endpoints and expect traffic at once. The option applies to nftables too.
+        command.arg("--iptables-min-sync-period=50ms");
+        // These are settings of the whole machine, which must not change.
+        command.args(["--conntrack-max-per-core=0", "--oom-score-adj=0"]);
+        if !Path::new(BRIDGE_NETFILTER).exists() {
+            // Responses between pods would cross the bridge without being translated back.
+            command.arg("--masquerade-all");
+        }
+        self.run(&format!("{}-kube-proxy", node.name), &mut command)
     }
 
-    /// The cgroup of a pod, which exists while the pod runs.
-    #[must_use]
-    pub fn pod_cgroup(&self, pod: &Pod) -> Cgroup {
-        self.cgroup.pod(pod.metadata.uid.as_deref().unwrap_or_default())
+    /// Where the nodes pull their images.
+    pub(super) fn registry_address(&self) -> SocketAddr {
+        (self.network.address(), registry::PORT).into()
     }
 
-    /// Calls a function on a new thread in the network namespace of a running pod. The sockets that it opens and the
-    /// threads that it starts remain there.
-    ///
-    /// # Errors
-    /// If the pod is not running.
-    pub fn in_pod_network<T: Send>(
-        &self,
-        pod: &Pod,
-        function: impl FnOnce() -> T + Send,
-    ) -> Result<T, Error> {
-        let sandbox = self.pod_cgroup(pod).child(SANDBOX_CGROUP);
-        let enter = || {
-            let process = sandbox.processes()?.first().copied().ok_or(io::ErrorKind::NotFound)?;
-            let namespace = File::open(format!("/proc/{process}/ns/net"))?;
-            Ok(move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?)
+    /// Creates a node's cgroup in each hierarchy, and returns the files with which a process joins them.
+    fn create_cgroups(&self, node: &str) -> Result<Vec<PathBuf>, Error> {
+        let hierarchies = cgroup::hierarchies().map_err(Error::file("/proc/self/cgroup"))?;
+        let create = |cluster: &Cgroup| {
+            cluster.create()?;
+            if hierarchies == [Hierarchy::Unified] {
+                cluster.child("..").enable_controllers()?;
+                cluster.enable_controllers()?;
+            }
+            let cgroup = cluster.child(node);
+            cgroup.create().map(|()| cgroup.procs_file())
         };
-        let joined = thread::scope(|scope| scope.spawn(|| enter().map(|()| function())).join());
-        joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic)).map_err(Error::file(sandbox.path()))
+        self.cgroups.iter().map(|cluster| create(cluster).map_err(Error::file(cluster.path()))).collect()
     }
+}
+
+fn is_ready(node: Option<&Node>) -> bool {
+    let conditions = node.and_then(|node| node.status.as_ref()?.conditions.as_ref());
+    conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }

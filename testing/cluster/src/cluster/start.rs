@@ -1,34 +1,32 @@
 //! Starting a cluster, one component after the other.
 
-use std::{
-    fmt::Debug,
-    fs,
-    net::SocketAddr,
-    os::unix::fs::symlink,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{fmt::Debug, fs, net::SocketAddr, path::Path, time::Duration};
 
-use k8s_openapi::api::core::v1::{Node, ServiceAccount};
+use k8s_openapi::api::core::v1::ServiceAccount;
 use kube::{Api, Client, Resource, runtime::wait::await_condition};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 
-use super::{Cluster, Options, addons, make_folder};
+use super::{Cluster, Options, make_folder};
 use crate::{
-    Error, certificates, conformance, control_plane, controller, kubeconfig, network::Networking,
-    node_program, privileges, processes::ProcessId, state,
+    Error, certificates,
+    control_plane::{self, Kubernetes},
+    kubeconfig,
+    network::Networking,
+    node_program, privileges,
+    processes::ProcessId,
+    registry::{Images, standard_images},
+    state,
 };
 
-const ETCD: &str = "etcd";
 pub(super) const API_SERVER: &str = "kube-apiserver";
 const CONTROLLER_MANAGER: &str = "kube-controller-manager";
-/// The node's name.
-pub(crate) const NODE: &str = "node";
-/// The node's kubeconfig. The node passes its server address on to pods.
+/// The kubelets' kubeconfig.
 pub(super) const NODE_KUBECONFIG: &str = "node.kubeconfig";
+/// The directory of programs that the registry's images refer to.
+pub(super) const PROGRAMS: &str = "programs";
 
-/// How long a component may take to be ready; on an idle machine none takes more than 5 s.
+/// How long a component may take to be ready; on an idle machine none takes more than 10 s.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The interval between readiness checks.
@@ -46,11 +44,15 @@ rules:
 
 /// What a test suite needs beyond the standard cluster.
 #[derive(Debug, Default)]
-pub(crate) struct Additions {
-    /// More entries for the node's table of images: a pattern and its program.
-    pub(crate) images: Vec<(&'static str, serde_json::Value)>,
+pub struct Additions {
+    /// More images for the registry.
+    pub images: Images,
     /// More arguments for kube-apiserver, until it is restarted.
-    pub(crate) apiserver_arguments: &'static [&'static str],
+    pub apiserver_arguments: &'static [&'static str],
+    /// Another release of Kubernetes than the pinned one.
+    pub kubernetes: Option<Kubernetes>,
+    /// Whether it has a second node. That needs an IPv4 cluster.
+    pub second_node: bool,
 }
 
 impl Cluster {
@@ -62,50 +64,60 @@ impl Cluster {
         Self::start_with(options, Networking::default()).await
     }
 
-    /// Like [`Self::start`], with other address families or with add-ons, which it also waits for.
+    /// Like [`Self::start`], with other address families or with DNS, which it also waits for.
     ///
     /// # Errors
-    /// As [`Self::start`], or if the kernel lacks IPv6 or nftables when they are needed.
+    /// As [`Self::start`], or if the kernel lacks IPv6 when that is needed.
     pub async fn start_with(options: Options, networking: Networking) -> Result<Self, Error> {
         Self::start_with_additions(options, networking, Additions::default()).await
     }
 
-    pub(crate) async fn start_with_additions(
+    /// Like [`Self::start_with`], with what a suite needs beyond that.
+    ///
+    /// # Errors
+    /// As [`Self::start_with`].
+    pub async fn start_with_additions(
         options: Options,
         networking: Networking,
         additions: Additions,
     ) -> Result<Self, Error> {
         privileges::require()?;
         let program = control_plane::program()?;
-        let node = node_program::build()?;
-        let echo_basic = conformance::echo_basic()?;
-        let addons = networking.addons.then(addons::program).transpose()?;
-        let (network, cgroup) = state::claim(&options.name, ProcessId::current(), networking)?;
+        let node_program = node_program::build()?;
+        let (network, cgroups) = state::claim(&options.name, ProcessId::current(), networking)?;
         let mut cluster = Self {
             folder: state::folder(&options.name),
             network,
-            cgroup,
+            cgroups,
             name: options.name,
+            kubernetes: additions.kubernetes.unwrap_or_else(|| Kubernetes::Built(program.clone())),
             program,
             components: Vec::new(),
             remove_on_drop: true,
         };
-        cluster.write_files(&images(&echo_basic, &programs(&cluster.folder)?, additions.images))?;
-        cluster.start_component(ETCD, control_plane::etcd(&cluster.folder))?;
-        cluster.start_apiserver(additions.apiserver_arguments).await?;
+        cluster.write_files()?;
+        cluster.start_registry(&node_program, additions.images)?;
+        cluster.start_control_plane(additions.apiserver_arguments).await?;
+        cluster.start_load_balancer(&node_program)?;
+        let mut nodes = vec![network.first_node()];
+        if additions.second_node {
+            nodes.push(network.add_second_node()?);
+        }
+        nodes.iter().try_for_each(|node| cluster.start_node(node, &node_program))?;
         if let Some(bundle) = &options.bundle {
             cluster.install(bundle)?;
         }
-        cluster.start_component(CONTROLLER_MANAGER, control_plane::controller_manager(&cluster.folder))?;
-        cluster.start_node(&node)?;
-        cluster.await_pods().await?;
-        if let Some(program) = addons {
-            cluster.start_addons(&program).await?;
+        for node in &nodes {
+            cluster.await_node(node).await?;
+        }
+        cluster.await_default_account().await?;
+        if networking.dns {
+            cluster.start_dns().await?;
         }
         Ok(cluster)
     }
 
-    fn write_files(&self, images: &str) -> Result<(), Error> {
+    fn write_files(&self) -> Result<(), Error> {
         make_folder(&self.folder, "logs")?;
         certificates::write(&self.folder, self.network)?;
         let token = certificates::token()?;
@@ -115,13 +127,35 @@ impl Cluster {
         };
         save("tokens.csv", &format!("{token},admin,admin,system:masters\n"))?;
         save("audit.yaml", AUDIT_POLICY)?;
-        save("images.yaml", images)?;
         let kubeconfig = |path: &Path, address| {
             let server = SocketAddr::new(address, control_plane::API_PORT);
             kubeconfig::write(path, server, &self.folder.join("ca.crt"), &token)
         };
         kubeconfig(&self.kubeconfig(), self.network.address().into())?;
         kubeconfig(&self.folder.join(NODE_KUBECONFIG), self.network.address_for_pods())
+    }
+
+    fn start_registry(&mut self, program: &Path, more_images: Images) -> Result<(), Error> {
+        let mut images = standard_images(&make_folder(&self.folder, PROGRAMS)?)?;
+        images.extend(more_images);
+        let file = self.folder.join("images.json");
+        fs::write(&file, serde_json::json!(images).to_string()).map_err(Error::file(&file))?;
+        let mut command = self.network.command(program);
+        self.run("registry", command.arg("registry").arg(self.registry_address().to_string()).arg(file))
+    }
+
+    async fn start_control_plane(&mut self, apiserver_arguments: &[&str]) -> Result<(), Error> {
+        let mut etcd = self.network.command(&self.program);
+        self.run("etcd", etcd.arg("etcd").args(control_plane::etcd(&self.folder)))?;
+        self.start_apiserver(apiserver_arguments).await?;
+        self.start_component(CONTROLLER_MANAGER, control_plane::controller_manager(&self.folder))?;
+        self.start_component("kube-scheduler", control_plane::scheduler(&self.folder))
+    }
+
+    fn start_load_balancer(&mut self, program: &Path) -> Result<(), Error> {
+        let mut command = self.network.command(program);
+        command.args(["load-balancer", &self.network.cidrs(|ranges| ranges.load_balancers)]);
+        self.run("load-balancer", command.env("KUBECONFIG", self.kubeconfig()))
     }
 
     /// Starts kube-apiserver with additional arguments and waits until it is ready.
@@ -138,22 +172,17 @@ impl Cluster {
         .await
     }
 
-    /// Waits until pods can be created and run.
-    async fn await_pods(&self) -> Result<(), Error> {
-        let client = self.client().await?;
-        let accounts: Api<ServiceAccount> = Api::default_namespaced(client.clone());
-        self.wait_until_ready(
-            CONTROLLER_MANAGER,
-            wait_for_object(accounts, "default", |account| account.is_some()),
-        )
-        .await?;
-        self.wait_until_ready(NODE, wait_for_object(Api::all(client), NODE, is_node_ready)).await
+    /// Waits until pods can be created.
+    async fn await_default_account(&self) -> Result<(), Error> {
+        let accounts: Api<ServiceAccount> = Api::default_namespaced(self.client().await?);
+        let exists = wait_for_object(accounts, "default", |account| account.is_some());
+        self.wait_until_ready(CONTROLLER_MANAGER, exists).await
     }
 
-    /// Starts a control plane component.
+    /// Starts a component of the control plane.
     fn start_component(&mut self, name: &str, arguments: Vec<String>) -> Result<(), Error> {
-        let mut command = self.network.command(&self.program);
-        self.run(name, command.args(arguments))
+        let mut command = self.network.command("env");
+        self.run(name, command.args(self.kubernetes.command_line(name)).args(arguments))
     }
 
     /// Waits for `readiness`, which signals that a component is ready. Fails if the component exits first.
@@ -196,35 +225,4 @@ where
 async fn is_ready(client: &Client) -> bool {
     let Ok(request) = http::Request::get("/readyz").body(Vec::new()) else { return false };
     client.request_text(request).await.is_ok()
-}
-
-fn is_node_ready(node: Option<&Node>) -> bool {
-    let conditions = node.and_then(|node| node.status.as_ref()?.conditions.as_ref());
-    conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True")
-}
-
-/// The table that maps images to local programs. The `portcullis` binary need not be built yet. `envoy` is looked
-/// up in the `programs` directory, and may be missing unless a pod uses its image.
-fn images(echo_basic: &Path, programs: &Path, additions: Vec<(&str, serde_json::Value)>) -> String {
-    let mut table = serde_json::json!({
-        "*/echo-basic:*": {"command": [echo_basic]},
-        "*/cert-manager-acmesolver:*": {"command": [programs.join("cert-manager"), "acmesolver"]},
-        "*/coredns:*": {"command": [programs.join("addons"), "coredns"]},
-        "*portcullis:*": {"runc": {"portcullis": controller::path()}},
-        "*/envoy:*": {"runc": {"envoy": programs.join("envoy")}},
-    });
-    if let Some(table) = table.as_object_mut() {
-        table.extend(additions.into_iter().map(|(pattern, program)| (pattern.to_owned(), program)));
-    }
-    table.to_string()
-}
-
-/// Creates the directory of programs that the table of images refers to.
-fn programs(cluster: &Path) -> Result<PathBuf, Error> {
-    let folder = make_folder(cluster, "programs")?;
-    match portcullis_envoy::program() {
-        Ok(envoy) => symlink(envoy, folder.join("envoy")).map_err(Error::file(&folder))?,
-        Err(error) => tracing::warn!(%error, "there is no Envoy for pods"),
-    }
-    Ok(folder)
 }

@@ -21,7 +21,7 @@ use portcullis_golang::{ENVOY_GATEWAY, ENVOY_GATEWAY_TAGS, Output, Program};
 use portcullis_testkit::workspace;
 use tokio::signal::unix::{SignalKind, signal};
 
-use self::{environment::Environment, exceptions::Exceptions, results::Results};
+use self::{exceptions::Exceptions, results::Results};
 pub use self::{
     exceptions::SelectionError,
     summary::{Mismatch, Summary},
@@ -62,9 +62,9 @@ pub async fn run(names: &[String], engine: Engine) -> Result<Report, Error> {
     let selected = exceptions.select(&all_tests, names)?;
     // Ignore SIGINT here, so that it stops the suite and the cluster is then removed normally.
     let _interrupts = signal(SignalKind::interrupt()).map_err(Error::file("SIGINT"))?;
-    let environment = Environment::start(engine).await?;
+    let cluster = environment::start(engine).await?;
 
-    let mut command = environment.cluster.command(driver);
+    let mut command = cluster.command(driver);
     // The tests read their expected responses from `testdata/expect`.
     let tests = suite_folder()?.join("test/e2e");
     configure_driver(command.current_dir(tests), &selected, &exceptions);
@@ -76,7 +76,7 @@ pub async fn run(names: &[String], engine: Engine) -> Result<Report, Error> {
         }
     })?;
     let controller_log = folder.join(engine.file("envoy-gateway-controller.log"));
-    copy_log(&environment.cluster, CONTROLLER, &controller_log)?;
+    copy_log(&cluster, CONTROLLER, &controller_log)?;
 
     let mut summary = Summary::new(&selected, &results, &exceptions.failing_on(engine));
     if names.is_empty() {

@@ -6,7 +6,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::{Judgement, builds, output, report_flags};
 use crate::{
-    Cluster, Error, IpFamilies, Options,
+    Additions, Cluster, Error, IpFamilies, Options,
     mesh::{self, ECHO_IMAGE, ENROLMENT_LABEL},
 };
 
@@ -27,7 +27,7 @@ pub async fn run(test: Option<&str>) -> Result<Judgement, Error> {
     // Ignore SIGINT here, so that it stops the suite and the cluster is then removed normally.
     let _interrupts = signal(SignalKind::interrupt()).map_err(Error::file("SIGINT"))?;
     let options = Options { name: format!("conformance-mesh-{}", std::process::id()), ..Options::default() };
-    let cluster = Cluster::start_for_mesh(options, IpFamilies::Ipv4).await?;
+    let cluster = Cluster::start_for_mesh(options, IpFamilies::Ipv4, Additions::default()).await?;
     let mut command = cluster.command(suite);
     command.current_dir(&folder).args(flags()).args(test.map(|test| format!("-run-test={test}")));
     command.args(report.iter().flat_map(|report| report_flags(report)));

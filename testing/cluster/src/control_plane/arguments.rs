@@ -32,7 +32,6 @@ const CONTROLLERS: [&str; 14] = [
 pub(crate) fn etcd(folder: &Path) -> Vec<String> {
     let peers = "http://127.0.0.1:2380";
     vec![
-        "etcd".to_owned(),
         format!("--data-dir={}", folder.join("etcd").display()),
         "--unsafe-no-fsync".to_owned(),
         format!("--listen-client-urls={ETCD}"),
@@ -48,7 +47,6 @@ pub(crate) fn etcd(folder: &Path) -> Vec<String> {
 pub(crate) fn apiserver(folder: &Path, network: Network) -> Vec<String> {
     let file = |name: &str| folder.join(name).display().to_string();
     vec![
-        "kube-apiserver".to_owned(),
         format!("--etcd-servers={ETCD}"),
         format!("--advertise-address={}", network.address_for_pods()),
         format!("--secure-port={API_PORT}"),
@@ -67,6 +65,12 @@ pub(crate) fn apiserver(folder: &Path, network: Network) -> Vec<String> {
         "--audit-log-mode=batch".to_owned(),
         // The node's name does not resolve.
         "--kubelet-preferred-address-types=InternalIP".to_owned(),
+        format!("--kubelet-client-certificate={}", file("kubelet-client.crt")),
+        format!("--kubelet-client-key={}", file("kubelet-client.key")),
+        // As OpenShift has it. It checks who may set or remove an owner reference.
+        "--enable-admission-plugins=OwnerReferencesPermissionEnforcement".to_owned(),
+        // No controller runs that would remove the taint, or evict pods while a test keeps the API server down.
+        "--disable-admission-plugins=TaintNodesByCondition".to_owned(),
     ]
 }
 
@@ -74,7 +78,6 @@ pub(crate) fn apiserver(folder: &Path, network: Network) -> Vec<String> {
 pub(crate) fn controller_manager(folder: &Path) -> Vec<String> {
     let file = |name: &str| folder.join(name).display().to_string();
     vec![
-        "kube-controller-manager".to_owned(),
         format!("--kubeconfig={}", file("kubeconfig")),
         "--leader-elect=false".to_owned(),
         format!("--controllers={}", CONTROLLERS.join(",")),
@@ -85,5 +88,14 @@ pub(crate) fn controller_manager(folder: &Path) -> Vec<String> {
         "--concurrent-gc-syncs=20".to_owned(),
         "--kube-api-qps=500".to_owned(),
         "--kube-api-burst=1000".to_owned(),
+    ]
+}
+
+/// The arguments of kube-scheduler.
+pub(crate) fn scheduler(folder: &Path) -> Vec<String> {
+    vec![
+        format!("--kubeconfig={}", folder.join("kubeconfig").display()),
+        "--leader-elect=false".to_owned(),
+        "--secure-port=0".to_owned(),
     ]
 }

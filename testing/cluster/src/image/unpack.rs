@@ -6,12 +6,12 @@ use std::{
     process::Command,
 };
 
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{Error, programs};
 
 /// How an image is run. Source: OCI Image Format Specification v1.1, "Image Configuration".
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Config {
     /// `UID:GID`.
@@ -21,6 +21,7 @@ pub struct Config {
     /// The program and its first arguments.
     pub entrypoint: Vec<String>,
     /// The default arguments.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cmd: Vec<String>,
 }
 

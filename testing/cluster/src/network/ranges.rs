@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use serde::{Deserialize, Serialize};
 
-use super::Network;
+use super::{Network, nodes::bridge_address};
 
 /// The address families of a cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
@@ -22,7 +22,7 @@ pub enum IpFamilies {
 /// A cluster's addresses of one family.
 #[derive(Clone, Copy, Debug)]
 pub struct Ranges {
-    /// The node's address.
+    /// The first node's address.
     pub node: IpAddr,
     /// The pods' addresses.
     pub pods: IpNet,
@@ -71,7 +71,7 @@ impl Network {
     fn ipv4(self) -> Ranges {
         let service = |last| Ipv4Addr::new(10, 96, 0, last);
         Ranges {
-            node: Ipv4Addr::from_bits(self.pods().network().to_bits() + 1).into(),
+            node: bridge_address(self.pods()).into(),
             pods: self.pods().into(),
             gateways: self.gateway_addresses().into(),
             load_balancers: self.balanced_addresses().into(),

@@ -17,6 +17,7 @@ mod fleet_rights;
 mod fleets;
 mod fleets_under_load;
 mod flood;
+mod foreign_fields;
 mod grants;
 mod http3;
 mod ingresses;

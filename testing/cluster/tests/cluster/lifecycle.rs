@@ -15,7 +15,7 @@ fn options(name: &str, bundle: Option<Bundle>) -> Options {
     Options { name: format!("{name}-{}", std::process::id()), bundle }
 }
 
-/// Two clusters share nothing, and dropping one removes its network, cgroup and directory.
+/// Two clusters share nothing, and dropping one removes its network, cgroups and directory.
 #[tokio::test]
 async fn clusters_run_side_by_side_and_leave_nothing_behind() {
     if !is_possible() {
@@ -44,10 +44,14 @@ async fn clusters_run_side_by_side_and_leave_nothing_behind() {
     assert!(!kinds(&other).contains("gateway.networking.k8s.io"));
 
     let (folder, network) = (one.folder().to_owned(), one.network().name());
-    let cgroup = one.cgroup().path().to_owned();
-    assert!(folder.exists() && network_exists(&network) && cgroup.exists());
+    let cgroups = one.cgroups().to_vec();
+    assert!(
+        folder.exists() && network_exists(&network) && cgroups.iter().all(|cgroup| cgroup.path().exists())
+    );
     drop(one);
-    assert!(!folder.exists() && !network_exists(&network) && !cgroup.exists());
+    assert!(
+        !folder.exists() && !network_exists(&network) && !cgroups.iter().any(|cgroup| cgroup.path().exists())
+    );
     assert!(others.get("default").await.is_ok(), "the other cluster keeps running");
 }
 

@@ -1,71 +1,50 @@
-//! The test node behaves like a kubelet. All cases share one cluster, with a namespace each.
+//! A node runs pods, and changes nothing on the machine.
 
-mod balancing;
-mod containers;
-mod exec;
-mod host;
-mod many;
-mod namespace;
-mod outages;
-mod probes;
-mod termination;
-mod volumes;
+use std::{fs, path::Path};
 
-use namespace::TestNamespace;
-use portcullis_cluster_testing::{Cluster, Options, is_possible};
+use portcullis_cluster_testing::{Networking, is_possible};
+
+use crate::{
+    services::{POD, deploy_shop},
+    shared::ClusterGuard,
+};
+
+/// What the kubelet, containerd and kube-proxy would change.
+fn machine_state() -> (Vec<Option<String>>, Vec<bool>) {
+    let sysctls = [
+        "kernel/hostname",
+        "kernel/keys/root_maxbytes",
+        "kernel/keys/root_maxkeys",
+        "kernel/panic",
+        "kernel/panic_on_oops",
+        "net/netfilter/nf_conntrack_max",
+        "vm/overcommit_memory",
+        "vm/panic_on_oom",
+    ];
+    let paths = [
+        "/etc/cni/net.d/pods.conflist",
+        "/opt/containerd",
+        "/run/containerd",
+        "/sys/fs/cgroup/kubepods",
+        "/sys/fs/cgroup/cpu/kubepods",
+        "/usr/libexec/kubernetes",
+        "/var/lib/cni",
+        "/var/lib/kubelet",
+        "/var/log/pods",
+    ];
+    let values = sysctls.map(|name| fs::read_to_string(Path::new("/proc/sys").join(name)).ok());
+    (values.into(), paths.map(|path| Path::new(path).exists()).into())
+}
 
 #[tokio::test]
-async fn pods_are_run_as_a_kubelet_runs_them() {
+async fn a_node_with_pods_leaves_the_machine_as_it_was() {
     if !is_possible() {
         return;
     }
-    let _exclusive = crate::shared::exclusive().await;
-    let options = Options { name: format!("node-{}", std::process::id()), bundle: None };
-    let mut cluster = Cluster::start(options).await.unwrap();
-    // First and alone, because it measures time.
-    many::forty_pods_start_and_stop_in_time(&TestNamespace::new(&cluster, "many").await).await;
-    tokio::join!(
-        async {
-            balancing::services_are_reached_from_outside_at_every_endpoint(
-                &TestNamespace::new(&cluster, "balanced").await,
-            )
-            .await;
-        },
-        async {
-            volumes::a_missing_secret_blocks_only_its_pod_and_updates_propagate(
-                &TestNamespace::new(&cluster, "late").await,
-            )
-            .await;
-        },
-        async {
-            volumes::every_kind_of_volume_is_mounted(&TestNamespace::new(&cluster, "volumes").await).await;
-        },
-        async {
-            probes::probes_decide_readiness_and_restarts(&TestNamespace::new(&cluster, "probes").await).await;
-        },
-        async {
-            containers::environment_and_arguments(&TestNamespace::new(&cluster, "environment").await).await;
-        },
-        async { containers::init_containers_come_first(&TestNamespace::new(&cluster, "init").await).await },
-        async {
-            containers::the_restart_policy_is_honoured(&TestNamespace::new(&cluster, "restarts").await).await;
-        },
-        async {
-            termination::a_pod_stops_on_sigterm_or_after_its_grace_period(
-                &TestNamespace::new(&cluster, "ending").await,
-            )
-            .await;
-        },
-    );
-    Box::pin(exec_and_host_access(&cluster)).await;
-    outages::pods_survive_an_api_server_restart(&mut cluster).await;
-    outages::pods_die_with_a_crashed_node_and_are_restarted(&mut cluster).await;
-}
-
-/// A separate future, because the test's own would otherwise overflow the stack.
-async fn exec_and_host_access(cluster: &Cluster) {
-    exec::commands_run_in_the_container(&TestNamespace::new(cluster, "exec").await).await;
-    host::a_pod_has_a_cgroup_named_after_its_uid(&TestNamespace::new(cluster, "cgroup").await).await;
-    host::a_host_pid_pod_sees_the_node_and_its_pods(&TestNamespace::new(cluster, "pids").await).await;
-    host::pods_share_a_created_host_path(&TestNamespace::new(cluster, "paths").await).await;
+    let before = machine_state();
+    let cluster = ClusterGuard::with_networking("node", None, Networking::default()).await;
+    deploy_shop(&cluster);
+    assert_eq!(machine_state(), before);
+    let mounts = fs::read_to_string("/proc/self/mounts").unwrap();
+    assert!(!mounts.contains("/kubelet/pods/") && !mounts.contains(POD), "{mounts}");
 }

@@ -15,28 +15,18 @@ use crate::shared::ClusterGuard;
 pub(crate) const POD: &str = "cart-0";
 
 #[tokio::test]
-async fn the_nodes_load_balancer_forwards_both_families() {
-    let Some(cluster) =
-        start("balancer", Networking { families: IpFamilies::DualStack, addons: false }).await
-    else {
-        return;
-    };
-    assert_load_balancers_and_node_ports_forward(&cluster);
-}
-
-#[tokio::test]
 async fn services_and_dns_work_in_a_dual_stack_cluster() {
-    assert_addons_work("dual-stack", IpFamilies::DualStack).await;
+    assert_services_and_dns_work("dual-stack", IpFamilies::DualStack).await;
 }
 
 #[tokio::test]
 async fn services_and_dns_work_in_an_ipv6_only_cluster() {
-    assert_addons_work("ipv6-only", IpFamilies::Ipv6).await;
+    assert_services_and_dns_work("ipv6-only", IpFamilies::Ipv6).await;
 }
 
-async fn assert_addons_work(name: &str, families: IpFamilies) {
+async fn assert_services_and_dns_work(name: &str, families: IpFamilies) {
     let host_resolver = std::fs::read("/etc/resolv.conf").unwrap();
-    let Some(cluster) = start(name, Networking { families, addons: true }).await else { return };
+    let Some(cluster) = start(name, Networking { families, dns: true }).await else { return };
     assert_load_balancers_and_node_ports_forward(&cluster);
     assert_records(&cluster);
     assert_a_pod_reaches_services(&cluster);
@@ -137,7 +127,7 @@ fn udp(address: IpAddr, port: u16) -> String {
 
 /// Runs a bash script in a new pod and returns its log.
 fn run_pod(cluster: &Cluster, script: &str) -> String {
-    let container = json!({"name": "client", "image": "x/echo-basic:1", "command": ["bash", "-c", script]});
+    let container = json!({"name": "client", "image": "curl:1", "command": ["bash", "-c", script]});
     let pod = json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "client", "namespace": "shop"},
         "spec": {"restartPolicy": "Never", "containers": [container]},

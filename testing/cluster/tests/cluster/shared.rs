@@ -9,7 +9,9 @@ use std::{
     time::Instant,
 };
 
-use portcullis_cluster_testing::{Bundle, Cluster, IpFamilies, Networking, Options, cluster::Baseline};
+use portcullis_cluster_testing::{
+    Additions, Bundle, Cluster, IpFamilies, Networking, Options, cluster::Baseline,
+};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 type Slot = Option<(Cluster, Baseline)>;
@@ -56,17 +58,17 @@ impl ClusterGuard {
         Self::with_networking(name, bundle, Networking::default()).await
     }
 
-    /// A new cluster, for a test that needs IPv6, ClusterIPs or cluster DNS.
+    /// A new cluster, for a test that needs IPv6 or cluster DNS.
     pub(crate) async fn with_networking(name: &str, bundle: Option<Bundle>, networking: Networking) -> Self {
         let lock = exclusive().await;
         Self { dedicated: Some(start_cluster(name, bundle, networking).await), lock }
     }
 
     /// A new cluster, for a test that installs the mesh.
-    pub(crate) async fn for_mesh(name: &str, families: IpFamilies) -> Self {
+    pub(crate) async fn for_mesh(name: &str, families: IpFamilies, additions: Additions) -> Self {
         let lock = exclusive().await;
         let options = Options { name: format!("{name}-{}", std::process::id()), ..Options::default() };
-        Self { dedicated: Some(Cluster::start_for_mesh(options, families).await.unwrap()), lock }
+        Self { dedicated: Some(Cluster::start_for_mesh(options, families, additions).await.unwrap()), lock }
     }
 }
 

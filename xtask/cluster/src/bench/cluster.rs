@@ -10,7 +10,7 @@ use portcullis_cluster_testing::bench::{
 };
 use portcullis_cluster_testing::conformance::Engine;
 use xtask::process::Failure;
-use xtask::tools::{self, CURL, GO, IP};
+use xtask::tools::{self, CLUSTER_TOOLS};
 
 use crate::cluster::block_on;
 
@@ -68,7 +68,7 @@ struct Program {
 
 /// Measures the time from the API server's acknowledgement to the first correct response.
 pub(crate) fn propagation(options: &Propagation) -> Result<(), Failure> {
-    tools::need(&[CURL, GO, IP])?;
+    tools::need(&CLUSTER_TOOLS)?;
     block_on(async {
         let stage = Stage::set("propagation", options.program.path.clone(), Engine::Native, options.routes)
             .await
@@ -108,7 +108,7 @@ pub(super) fn print_row(what: &str, figures: &Figures) {
 
 /// Measures from the first of many changes to the last status.
 pub(crate) fn settling(options: &StatusOptions) -> Result<(), Failure> {
-    tools::need(&[CURL, GO, IP])?;
+    tools::need(&CLUSTER_TOOLS)?;
     block_on(async {
         let stage = Stage::set("settling", options.program.path.clone(), Engine::Native, options.routes)
             .await
@@ -125,7 +125,7 @@ pub(crate) fn settling(options: &StatusOptions) -> Result<(), Failure> {
 
 /// Measures the memory cost of unreferenced Secrets.
 pub(crate) fn secrets(options: &Secrets) -> Result<(), Failure> {
-    tools::need(&[CURL, GO, IP])?;
+    tools::need(&CLUSTER_TOOLS)?;
     block_on(async {
         let mut stage = Stage::set("secrets", options.program.path.clone(), Engine::Native, 10)
             .await

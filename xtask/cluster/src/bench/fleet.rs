@@ -5,7 +5,7 @@ use std::time::Duration;
 use portcullis_cluster_testing::bench::{Stage, load, propagation};
 use portcullis_cluster_testing::conformance::Engine;
 use xtask::process::Failure;
-use xtask::tools::{self, CURL, GO, IP};
+use xtask::tools::{self, CLUSTER_TOOLS};
 
 use super::cluster::{SUBJECTS, TABLE_HEADER, print_row, require_limit};
 use crate::cluster::block_on;
@@ -49,7 +49,7 @@ impl Options {
 
 /// Measures propagation time, bytes sent, and errors that clients see during changes.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
-    tools::need(&[CURL, GO, IP, tools::RUNC, tools::BUILDAH])?;
+    tools::need(&CLUSTER_TOOLS)?;
     block_on(async {
         // Pods run the same build as the controller: PORTCULLIS_PROGRAM names another for both.
         let mut stage =

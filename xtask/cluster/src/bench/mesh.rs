@@ -7,7 +7,7 @@ use std::{fs, io};
 use portcullis_cluster_testing::bench::mesh::{MeshStage, Services};
 use portcullis_testkit::wait_for;
 use xtask::process::Failure;
-use xtask::tools::{self, BUILDAH, GO, IP, NFT, NGINX, RUNC, WRK};
+use xtask::tools::{self, CLUSTER_TOOLS, NGINX, WRK};
 
 use super::case::{Case, ENVOY};
 use super::cluster::require_limit;
@@ -69,7 +69,8 @@ struct Mesh<'a> {
 }
 
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
-    tools::need(&[GO, IP, NFT, RUNC, BUILDAH, NGINX, WRK])?;
+    tools::need(&CLUSTER_TOOLS)?;
+    tools::need(&[NGINX, WRK])?;
     let harness = Harness::new(false)?;
     block_on(async {
         let stage = MeshStage::start().await.map_err(Failure::other)?;

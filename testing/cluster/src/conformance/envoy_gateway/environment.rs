@@ -2,22 +2,19 @@
 //! a rate limit service, and the controller.
 
 use std::{
-    env, fs,
     net::SocketAddr,
     path::{Path, PathBuf},
 };
 
 use portcullis_golang::{Module, Output, Program, rate_limit_service};
 use portcullis_testkit::workspace;
-use serde_json::json;
-use tempfile::TempDir;
 
 use super::{DRIVER, suite_folder};
 use crate::{
-    Cluster, Error, Networking, Options,
-    cluster::start::Additions,
+    Additions, Cluster, Error, Networking, Options,
     conformance::{CONTROLLER, Engine, NATIVE_CONTROLLER_NAME, echo_basic},
     controller, programs,
+    registry::{Images, Programs},
 };
 
 /// The plural names of Envoy Gateway's CRDs.
@@ -48,61 +45,52 @@ const RATE_LIMIT_XDS_PORT: u16 = 18_001;
 const SERVE_BETA_TRUST_BUNDLES: &str =
     "--runtime-config=certificates.k8s.io/v1beta1/clustertrustbundles=true";
 
-/// Shell functions in place of the programs with which a Job creates a user and a client. The stand-in has both already.
-const KEYCLOAK_TOOLS: &str = "/opt/keycloak/bin/kcadm.sh() { :; }\n/opt/keycloak/bin/kcreg.sh() { :; }\n";
-
-/// A cluster in which the controller has accepted the suite's GatewayClass.
-pub(super) struct Environment {
-    pub(super) cluster: Cluster,
-    /// Holds a copy of the `backends` binary. The DNS pods mount a volume at `/root`, which hides the build cache.
-    _programs: TempDir,
+/// Starts a cluster, and waits until the controller has accepted the suite's GatewayClass.
+pub(super) async fn start(engine: Engine) -> Result<Cluster, Error> {
+    let controller = controller::program()?;
+    let additions = Additions {
+        images: images()?,
+        apiserver_arguments: &[SERVE_BETA_TRUST_BUNDLES],
+        ..Additions::default()
+    };
+    let options = Options { name: format!("envoy-gateway-{}", std::process::id()), ..Options::default() };
+    let networking = Networking { dns: true, ..Networking::default() };
+    let mut cluster = Cluster::start_with_additions(options, networking, additions).await?;
+    install_crds(&cluster)?;
+    let controller_name = engine.fleets().map_or(NATIVE_CONTROLLER_NAME, |(name, _)| name);
+    cluster.apply(&PREREQUISITES.replace("$CONTROLLER_NAME", controller_name))?;
+    start_controller(&mut cluster, engine, &controller).await?;
+    start_rate_limit_service(&cluster)?;
+    Ok(cluster)
 }
 
-impl Environment {
-    pub(super) async fn start(engine: Engine) -> Result<Self, Error> {
-        let controller = controller::program()?;
-        let programs = TempDir::new().map_err(Error::file(env::temp_dir()))?;
-        let additions =
-            Additions { images: images(programs.path())?, apiserver_arguments: &[SERVE_BETA_TRUST_BUNDLES] };
-        let options = Options { name: format!("envoy-gateway-{}", std::process::id()), ..Options::default() };
-        let networking = Networking { addons: true, ..Networking::default() };
-        let mut cluster = Cluster::start_with_additions(options, networking, additions).await?;
-        install_crds(&cluster)?;
-        let controller_name = engine.fleets().map_or(NATIVE_CONTROLLER_NAME, |(name, _)| name);
-        cluster.apply(&PREREQUISITES.replace("$CONTROLLER_NAME", controller_name))?;
-        start_controller(&mut cluster, engine, &controller).await?;
-        start_rate_limit_service(&cluster)?;
-        Ok(Self { cluster, _programs: programs })
-    }
-}
-
-/// The programs that run in place of images, by image name.
-fn images(folder: &Path) -> Result<Vec<(&'static str, serde_json::Value)>, Error> {
-    let backends = folder.join("backends");
-    fs::copy(build_backends()?, &backends).map_err(Error::file(&backends))?;
-    // The tests pin the static file server's module by its digest, which is that of the module for the OCI test.
-    let module = suite_folder()?.join("test/e2e/testdata/wasm/plugin.wasm");
-    fs::copy(&module, folder.join("plugin.wasm")).map_err(Error::file(&module))?;
-    // The tests' tokens are signed for the key set of Envoy Gateway's example.
-    let jwks = suite_folder()?.join("examples/kubernetes/jwt/jwks.json");
-    fs::copy(&jwks, folder.join("jwks.json")).map_err(Error::file(&jwks))?;
-    let keycloak_tools = folder.join("keycloak-tools.sh");
-    fs::write(&keycloak_tools, KEYCLOAK_TOOLS).map_err(Error::file(&keycloak_tools))?;
-    Ok(vec![
-        ("*/echoserver:*", json!({"command": [echo_basic()?]})),
-        ("coredns/coredns", json!({"command": [backends, "dns"]})),
-        ("envoyproxy/gateway-grpc-ext-proc*", json!({"command": [backends, "ext-proc"]})),
-        ("envoyproxy/gateway-envoy-ext-auth*", json!({"files": {"/envoy-ext-auth": backends}})),
-        ("envoyproxy/gateway-preserve-case-backend", json!({"command": [backends, "preserve-case"]})),
-        ("envoyproxy/gateway-static-file-server", json!({"command": [backends, "static-files"]})),
-        (
-            "quay.io/keycloak/keycloak:*",
-            json!({"command": [backends, "keycloak"], "env": {"BASH_ENV": keycloak_tools}}),
-        ),
-        ("curlimages/curl:*", json!({"command": ["curl"]})),
-        ("envoyproxy/ratelimit", json!({"command": [rate_limit_service()?]})),
-        ("redis", json!({"command": ["redis-server"]})),
-    ])
+/// The substitutes for the tests' images.
+fn images() -> Result<Images, Error> {
+    let backends = build_backends()?;
+    let backend = |server| Programs::run("/backends", &backends).argument(server);
+    let suite = suite_folder()?;
+    let static_files = backend("static-files")
+        // The tests pin this module by its digest, which is that of the module for the OCI test.
+        .file("/plugin.wasm", &suite.join("test/e2e/testdata/wasm/plugin.wasm"))
+        // The tests' tokens are signed for the key set of Envoy Gateway's example.
+        .file("/jwks.json", &suite.join("examples/kubernetes/jwt/jwks.json"));
+    // A Job creates a user and a client with these two programs. The substitute has both already.
+    let keycloak = backend("keycloak")
+        .tools(&["bash"])
+        .file("/opt/keycloak/bin/kcadm.sh", Path::new("/usr/bin/true"))
+        .file("/opt/keycloak/bin/kcreg.sh", Path::new("/usr/bin/true"));
+    let images = [
+        ("coredns", backend("dns")),
+        ("echoserver", Programs::run("/echo-basic", &echo_basic()?)),
+        ("gateway-envoy-ext-auth", Programs::run("/envoy-ext-auth", &backends)),
+        ("gateway-grpc-ext-proc", backend("ext-proc")),
+        ("gateway-preserve-case-backend", backend("preserve-case")),
+        ("gateway-static-file-server", static_files),
+        ("keycloak", keycloak),
+        ("ratelimit", Programs::run("/ratelimit", &rate_limit_service()?)),
+        ("redis", Programs::run("/redis-server", Path::new("/usr/bin/redis-server"))),
+    ];
+    Ok(images.into_iter().map(|(name, image)| (name.to_owned(), image.into())).collect())
 }
 
 fn build_backends() -> Result<PathBuf, Error> {

@@ -49,7 +49,7 @@ async fn backends_are_reached_by_cluster_name_and_cluster_ip_without_ipv4() {
 }
 
 async fn start(name: &str, families: IpFamilies) -> Option<Fixture> {
-    let fixture = Fixture::with_networking(name, Networking { families, addons: true }).await?;
+    let fixture = Fixture::with_networking(name, Networking { families, dns: true }).await?;
     fixture.install_crds(&["backends", "envoyproxies"]);
     deploy_shop(&fixture.cluster);
     Some(fixture)

@@ -49,7 +49,7 @@ impl Fixture {
         Self::prepare(ClusterGuard::dedicated(name, Some(bundle))).await
     }
 
-    /// Like [`Self::shared`], in a cluster of the test's own with IPv6, ClusterIPs or cluster DNS.
+    /// Like [`Self::shared`], in a cluster of the test's own with IPv6 or cluster DNS.
     pub(crate) async fn with_networking(name: &str, networking: Networking) -> Option<Self> {
         Self::prepare(ClusterGuard::with_networking(name, Some(Bundle::default()), networking)).await
     }

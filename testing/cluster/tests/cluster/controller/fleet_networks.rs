@@ -147,7 +147,7 @@ fn with_service(service: &Value) -> Value {
 /// The kubelet probes controllers and proxies at IPv6 addresses, and proxies find their controller by its AAAA record.
 #[tokio::test(flavor = "multi_thread")]
 async fn default_releases_serve_in_an_ipv6_only_cluster() {
-    let networking = Networking { families: IpFamilies::Ipv6, addons: true };
+    let networking = Networking { families: IpFamilies::Ipv6, dns: true };
     let Some(mut fixture) = Fixture::with_networking("ipv6-fleets", networking).await else { return };
     fixture.install_crds(&["envoyproxies"]);
     let node = fixture.cluster.network().primary().node;
@@ -169,7 +169,7 @@ async fn default_releases_serve_in_an_ipv6_only_cluster() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn gateways_list_what_serves_them_in_a_dual_stack_cluster() {
-    let networking = Networking { families: IpFamilies::DualStack, addons: false };
+    let networking = Networking { families: IpFamilies::DualStack, dns: false };
     let Some(fixture) = Fixture::with_networking("dual-stack-fleets", networking).await else { return };
     let mut fixture = fixture.with_fleets("native");
     fixture.apply_echo(fixture.cluster.network().address().into());

@@ -177,7 +177,7 @@ spec:
 
 /// A cluster in which proxies find their controllers by the name of a Service.
 async fn with_cluster_dns(name: &str) -> Option<Fixture> {
-    Fixture::with_networking(name, Networking { addons: true, ..Networking::default() }).await
+    Fixture::with_networking(name, Networking { dns: true, ..Networking::default() }).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

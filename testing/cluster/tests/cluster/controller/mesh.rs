@@ -1,4 +1,4 @@
-//! Routes whose parent is a Service, with the chart's DaemonSet under runc and the real kube-proxy.
+//! Routes whose parent is a Service, with the chart's DaemonSet.
 
 mod client;
 mod failures;

@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::controller::{
     client::get,
     fixture::{CONTROLLER, Fixture, condition_status},
+    foreign_fields::{Object, foreign_conditions},
     site::{LISTENER_SET, SITE, route},
 };
 
@@ -64,11 +65,15 @@ async fn xlistenersets_are_read_where_they_are_permitted() {
     let address = fixture.serve_site().await;
     let set = LISTENER_SET.replace("k8s.io/v1\nkind: ListenerSet", "x-k8s.io/v1alpha1\nkind: XListenerSet");
     fixture.cluster.apply(&set.replace("port: 8080", "port: 80, hostname: set.example")).unwrap();
+    let set = Object { namespace: SITE, name: "xlistenerset/more".to_owned() };
+    set.add_foreign_fields(&fixture, &foreign_conditions());
+    let foreign_part = set.foreign_part(&fixture);
     let parent = "{group: gateway.networking.x-k8s.io, kind: XListenerSet, name: more";
     fixture.cluster.apply(&route("of-set", "set.example").replace("{name: web", parent)).unwrap();
     fixture.accepted(SITE, "of-set").await;
     let attached = "--for=jsonpath={.status.listeners[0].attachedRoutes}=1";
     fixture.kubectl(&["wait", "--namespace", SITE, "xlistenerset/more", attached]);
+    assert_eq!(set.foreign_part(&fixture), foreign_part);
     let is_served =
         async || get(&address, "set.example", "/").await.ok().filter(|(status, _)| *status == 200);
     wait_for_async("the set is served", is_served).await;

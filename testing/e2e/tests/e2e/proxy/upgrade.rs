@@ -4,7 +4,7 @@ use std::fs;
 use std::net::Ipv4Addr;
 
 use portcullis_ads::ResourceCache;
-use portcullis_e2e::{Backend, http, manifests, ports, program};
+use portcullis_e2e::{Backend, echo, http, manifests, ports, program};
 use portcullis_testkit::wait_for;
 use portcullis_workspace::releases;
 
@@ -46,7 +46,9 @@ fn a_released_proxy_follows_the_controller_and_its_successor_starts_from_its_sta
 #[ignore = "needs the binaries of earlier releases"]
 fn a_protection_that_a_released_proxy_lacks_gives_500() {
     let binaries = releases::ALL.map(program::released).into_iter().chain([program::binary().to_owned()]);
-    for (program, expected) in binaries.zip([[200, 500, 500], [200, 403, 500], [200, 403, 403]]) {
+    for (program, expected) in
+        binaries.zip([[200, 500, 500], [200, 403, 500], [200, 403, 403], [200, 403, 403]])
+    {
         let (ca, port, backend) = (new_ca(), ports::free(), Backend::named("app"));
         let (files, mut controller) = (ProxyFiles::of(&ca, FLEET), Controller::start(&ca));
         let open = manifests::http_gateway(port)
@@ -77,5 +79,33 @@ fn a_protection_that_a_released_proxy_lacks_gives_500() {
         controller.publish(FLEET, &protected);
         wait_for("the protections apply", || statuses().iter().skip(1).all(|status| *status != 200));
         assert_eq!(statuses(), expected, "{program:?}");
+    }
+}
+
+/// A released proxy would copy every header of the service's response. The path is open at first, so that keeping its rule would show.
+#[test]
+#[ignore = "needs the binaries of earlier releases"]
+fn an_empty_list_of_response_headers_gives_500_on_a_released_proxy() {
+    let released = releases::ALL.map(|commit| (program::released(commit), 500));
+    for (program, expected) in released.into_iter().chain([(program::binary().to_owned(), 401)]) {
+        let (ca, port, backend) = (new_ca(), ports::free(), Backend::named("app"));
+        let (files, mut controller) = (ProxyFiles::of(&ca, FLEET), Controller::start(&ca));
+        let others = manifests::http_gateway(port)
+            + &manifests::service("app", backend.address.port())
+            + &manifests::service("auth", echo::spawn(|_| echo::response(401, "", "")));
+        let filtered = |http: &str| {
+            let auth = format!("{{protocol: HTTP, backendRef: {{name: auth, port: 80}}, http: {{{http}}}}}");
+            format!("filters: [{{type: ExternalAuth, externalAuth: {auth}}}]")
+        };
+        let listed = manifests::route("listed", &filtered("allowedResponseHeaders: [x-user]"));
+        let status = |path| http::get((Ipv4Addr::LOCALHOST, port).into(), "a.test", path).unwrap().status;
+        controller.publish(FLEET, &format!("{others}{listed}{}", manifests::route("empty", "")));
+        let mut proxy = files.start_binary(&program, controller.address);
+        proxy.wait_until_ready();
+        assert_eq!(["/listed", "/empty"].map(status), [401, 200], "{program:?}");
+
+        controller.publish(FLEET, &format!("{others}{listed}{}", manifests::route("empty", &filtered(""))));
+        wait_for("the filter applies", || status("/empty") != 200);
+        assert_eq!(["/listed", "/empty"].map(status), [401, expected], "{program:?}");
     }
 }

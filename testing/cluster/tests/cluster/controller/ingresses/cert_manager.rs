@@ -54,7 +54,7 @@ spec:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cert_manager_obtains_the_certificate_of_a_protected_ingress() {
-    let networking = Networking { addons: true, ..Networking::default() };
+    let networking = Networking { dns: true, ..Networking::default() };
     let Some(mut fixture) = Fixture::with_networking("cert-manager", networking).await else { return };
     fixture.start_controller();
     fixture.cluster.await_class(CONTROLLER, CLASS).await.unwrap();

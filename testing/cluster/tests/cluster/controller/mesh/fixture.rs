@@ -1,6 +1,7 @@
 //! A cluster with the mesh and the objects of `site.yaml`, and functions to add clients and to reach the DaemonSet.
 
 use std::{
+    fs,
     net::{IpAddr, SocketAddr},
     process::Command,
 };
@@ -8,7 +9,7 @@ use std::{
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::Api;
 use portcullis_cluster_testing::{
-    Cgroup, IpFamilies, controller, is_possible,
+    Additions, IpFamilies, controller, is_possible,
     mesh::{self, ECHO_IMAGE, ENROLMENT_LABEL},
 };
 use portcullis_testkit::wait_for;
@@ -34,15 +35,25 @@ pub(super) struct Mesh {
 }
 
 /// A container of the DaemonSet's pod.
-pub(super) struct Container(Cgroup);
+pub(super) struct Container {
+    /// The Portcullis process.
+    pub(super) process: i32,
+    /// Its parent, which reports its exit to containerd.
+    shim: i32,
+}
 
 impl Mesh {
     /// `None` if this machine cannot run clusters.
     pub(super) async fn start(name: &str, families: IpFamilies) -> Option<Self> {
+        Self::start_with(name, families, Additions::default()).await
+    }
+
+    /// Like [`Self::start`], in a cluster with these additions.
+    pub(super) async fn start_with(name: &str, families: IpFamilies, additions: Additions) -> Option<Self> {
         if !is_possible() {
             return None;
         }
-        let cluster = ClusterGuard::for_mesh(name, families).await;
+        let cluster = ClusterGuard::for_mesh(name, families, additions).await;
         let (client, kubeconfig) = (cluster.client().await.unwrap(), cluster.kubeconfig());
         let fixture = Fixture { cluster, client, program: controller::program().unwrap(), kubeconfig };
         fixture.kubectl(&["create", "namespace", SHOP]);
@@ -128,7 +139,10 @@ impl Mesh {
 
     /// Its container `agent` or `proxy`.
     pub(super) async fn container(&self, name: &str) -> Container {
-        Container(self.fixture.cluster.pod_cgroup(&self.daemon_pod().await).child(name))
+        let process = self.fixture.cluster.container_process(&self.daemon_pod().await, name).unwrap();
+        let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+        let parent = status.lines().find_map(|line| line.strip_prefix("PPid:")).unwrap();
+        Container { process, shim: parent.trim().parse().unwrap() }
     }
 }
 
@@ -141,24 +155,23 @@ impl Drop for Mesh {
 }
 
 impl Container {
-    /// The Portcullis process.
-    pub(super) fn process(&self) -> i32 {
-        mesh::process(&self.0).unwrap()
-    }
-
     pub(super) fn kill(&self) {
-        kill_process(Pid::from_raw(self.process()).unwrap(), Signal::KILL).unwrap();
+        signal(self.process, Signal::KILL);
     }
 
-    /// Kills it, and keeps it from restarting until [`Self::restart`]: the node cannot see the exit while runc is frozen.
+    /// Kills it, and keeps it from restarting until [`Self::restart`]: the kubelet cannot see the exit while the shim is stopped.
     pub(super) fn kill_and_hold(&self) {
-        self.0.set_frozen(true).unwrap();
+        signal(self.shim, Signal::STOP);
         self.kill();
     }
 
     pub(super) fn restart(&self) {
-        self.0.set_frozen(false).unwrap();
+        signal(self.shim, Signal::CONT);
     }
+}
+
+fn signal(process: i32, signal: Signal) {
+    kill_process(Pid::from_raw(process).unwrap(), signal).unwrap();
 }
 
 /// The ClusterIPs of a Service in [`SHOP`], the primary one first.

@@ -6,7 +6,8 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
-use portcullis_cluster_testing::IpFamilies;
+use k8s_openapi::api::core::v1::Pod;
+use portcullis_cluster_testing::{Additions, IpFamilies};
 use serde_json::json;
 
 use super::{
@@ -33,6 +34,19 @@ async fn the_backend_sees_the_address_of_the_client_in_both_families() {
             );
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_routed_call_crosses_nodes_with_the_address_of_the_client() {
+    let additions = Additions { second_node: true, ..Additions::default() };
+    let Some(mesh) = Mesh::start_with("mesh-nodes", IpFamilies::Ipv4, additions).await else { return };
+    let node = |pod: &Pod| pod.spec.as_ref().unwrap().node_name.clone().unwrap();
+    let backend = mesh.pods(SHOP).get(CANARY).await.unwrap();
+    mesh.fixture.kubectl(&["cordon", &node(&backend)]);
+    let client = mesh.client("client").await;
+    assert_ne!(node(&client), node(&backend));
+    mesh.await_server(&client, mesh.web, CANARY);
+    assert_eq!(mesh.get(&client, mesh.web).source(), addresses(&client)[0]);
 }
 
 /// The rule stands in for a NetworkPolicy. The denied pod's failures must not eject the backend for the allowed one.

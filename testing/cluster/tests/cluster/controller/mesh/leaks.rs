@@ -31,7 +31,7 @@ fn links(mesh: &Mesh) -> BTreeSet<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn two_hundred_deleted_pods_leave_no_socket_or_namespace() {
     let Some(mesh) = Mesh::start("mesh-leaks", IpFamilies::Ipv4).await else { return };
-    let processes = [mesh.container("agent").await.process(), mesh.container("proxy").await.process()];
+    let processes = [mesh.container("agent").await.process, mesh.container("proxy").await.process];
     let resources =
         || processes.into_iter().flat_map(descriptors).chain(links(&mesh)).collect::<BTreeSet<_>>();
     let before = resources();

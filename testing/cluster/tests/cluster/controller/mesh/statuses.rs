@@ -1,10 +1,14 @@
 //! The statuses of routes with a Service parent, and of the XMesh.
 
 use portcullis_cluster_testing::{IpFamilies, mesh::NAME};
+use portcullis_testkit::wait_for;
 use serde_json::{Value, json};
 
 use super::fixture::{Mesh, SHOP};
-use crate::controller::fixture::{condition, our_parent, status};
+use crate::controller::{
+    fixture::{condition, our_parent, status},
+    foreign_fields::{Object, foreign_conditions},
+};
 
 const HEADLESS: &str = "apiVersion: v1
 kind: Service
@@ -86,4 +90,16 @@ async fn the_xmesh_is_accepted_and_lists_the_features_that_the_class_does_not() 
     let class =
         mesh.fixture.wait_for_status("GatewayClass", "", NAME, "listing features", has_features).await;
     assert_eq!(mesh_features(status(&class)), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writing_the_status_of_the_xmesh_changes_only_our_own_fields() {
+    let Some(mesh) = Mesh::start("mesh-foreign", IpFamilies::Ipv4).await else { return };
+    let xmesh = Object { namespace: NAME, name: format!("xmesh/{NAME}") };
+    // That replaces the conditions, so the controller writes its own again.
+    xmesh.add_foreign_fields(&mesh.fixture, &foreign_conditions());
+    let before = xmesh.foreign_part(&mesh.fixture);
+    wait_for("it is accepted", || condition(&xmesh.get(&mesh.fixture)["status"], "Accepted").is_some());
+    assert_eq!(xmesh.foreign_part(&mesh.fixture), before);
+    assert_eq!(before["status"], foreign_conditions()["conditions"]);
 }

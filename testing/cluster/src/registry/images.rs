@@ -1,0 +1,160 @@
+//! What the registry's images are made from.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    env, fs, io,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use serde::{Deserialize, Serialize};
+use tar::Builder;
+
+use crate::{
+    Error, conformance, control_plane, controller,
+    image::{self, Blob, Built, CA_BUNDLE, Config, PATH},
+    programs,
+};
+
+/// Images by their names.
+pub type Images = BTreeMap<String, Image>;
+
+/// The source of an image.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Image {
+    /// The project's own image with this binary, as `cargo xtask image` makes it. A debug build gets its shared
+    /// libraries in a second layer.
+    Portcullis(PathBuf),
+    /// A substitute for another project's image.
+    Programs(Programs),
+}
+
+/// Files of this machine, with the shared libraries that they need, and how to run them.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Programs {
+    /// The files, by their paths in the image. They need not exist before the image is pulled.
+    files: BTreeMap<PathBuf, PathBuf>,
+    config: Config,
+}
+
+impl Programs {
+    /// An image that runs a program as root, from this path.
+    pub(crate) fn run(path: &str, program: &Path) -> Self {
+        let config = Config { entrypoint: vec![path.to_owned()], ..Config::default() };
+        Self { config, ..Self::default() }.file(path, program)
+    }
+
+    /// Adds an argument that precedes those of a container.
+    pub(crate) fn argument(mut self, argument: &str) -> Self {
+        self.config.entrypoint.push(argument.to_owned());
+        self
+    }
+
+    /// Adds a file at this path.
+    pub(crate) fn file(mut self, path: impl Into<PathBuf>, source: &Path) -> Self {
+        self.files.insert(path.into(), source.to_owned());
+        self
+    }
+
+    /// Adds programs from `/usr/bin`.
+    pub(crate) fn tools(self, names: &[&str]) -> Self {
+        let paths = names.iter().map(|name| Path::new("/usr/bin").join(name));
+        paths.fold(self, |image, path| image.file(&path, &path))
+    }
+
+    fn build(&self) -> Result<Built, Error> {
+        let mut files = self.files.clone();
+        for source in self.files.values() {
+            files.extend(libraries(source)?);
+        }
+        let mut config = self.config.clone();
+        config.env.push(format!("PATH={PATH}"));
+        let this_program = env::current_exe().and_then(fs::read).map_err(Error::file("this program"))?;
+        let architecture = image::architecture(&this_program).map_err(Error::file("this program"))?;
+        Ok(Built::new(vec![layer(&files)?], architecture, &config))
+    }
+}
+
+impl From<Programs> for Image {
+    fn from(programs: Programs) -> Self {
+        Self::Programs(programs)
+    }
+}
+
+impl Image {
+    pub(super) fn build(&self) -> Result<Built, Error> {
+        match self {
+            Self::Programs(programs) => programs.build(),
+            Self::Portcullis(binary) => {
+                let libraries = libraries(binary)?;
+                let second_layer = if libraries.is_empty() { None } else { Some(layer(&libraries)?) };
+                image::build(binary, Path::new(CA_BUNDLE), second_layer)
+            }
+        }
+    }
+}
+
+/// The images of every cluster. Programs that a cluster builds or links later are in the directory `programs`.
+pub(crate) fn standard_images(programs: &Path) -> Result<Images, Error> {
+    let shell_tools = ["bash", "cat", "curl", "dd", "grep", "sh", "sleep", "timeout"];
+    let solver = Programs::run("/cert-manager", &programs.join("cert-manager")).argument("acmesolver");
+    let mut images = Images::from([
+        ("cert-manager-acmesolver".to_owned(), solver.into()),
+        ("cluster-dns".to_owned(), Programs::run("/coredns", &programs.join("coredns")).into()),
+        (
+            "curl".to_owned(),
+            Programs::run("/usr/bin/curl", Path::new("/usr/bin/curl")).tools(&shell_tools).into(),
+        ),
+        ("echo-basic".to_owned(), Programs::run("/echo-basic", &conformance::echo_basic()?).into()),
+        ("pause".to_owned(), Programs::run("/pause", &build_pause(programs)?).into()),
+        ("portcullis".to_owned(), Image::Portcullis(controller::path())),
+    ]);
+    match portcullis_envoy::program() {
+        Ok(program) => drop(images.insert("envoy".to_owned(), envoy(&program)?.into())),
+        Err(error) => tracing::warn!(%error, "there is no Envoy for pods"),
+    }
+    Ok(images)
+}
+
+/// A substitute for Envoy's distroless image.
+fn envoy(program: &Path) -> Result<Programs, Error> {
+    let mut envoy = Programs::run("/usr/local/bin/envoy", program).file(CA_BUNDLE, Path::new(CA_BUNDLE));
+    "65532:65532".clone_into(&mut envoy.config.user);
+    // The preStop hook runs Portcullis in this image. A debug build of it needs the same libraries as this program.
+    envoy.files.extend(libraries(&env::current_exe().map_err(Error::file("this program"))?)?);
+    Ok(envoy)
+}
+
+/// Compiles the program of Kubernetes' own pause image into a directory.
+fn build_pause(folder: &Path) -> Result<PathBuf, Error> {
+    let source = control_plane::sources()?.join("build/pause/linux/pause.c");
+    let pause = folder.join("pause");
+    programs::output(Command::new("cc").arg("-o").arg(&pause).arg(source))?;
+    Ok(pause)
+}
+
+/// The shared libraries of a program, each at its own path. Other files have none.
+fn libraries(program: &Path) -> Result<BTreeMap<PathBuf, PathBuf>, Error> {
+    let libraries = image::shared_libraries(program)?;
+    Ok(libraries.into_iter().map(|library| (library.clone(), library)).collect())
+}
+
+/// A layer with these files, which everyone can read and execute.
+fn layer(files: &BTreeMap<PathBuf, PathBuf>) -> Result<Blob, Error> {
+    let relative = |path: &Path| path.to_string_lossy().trim_start_matches('/').to_owned();
+    let parents = files.keys().flat_map(|path| path.ancestors().skip(1));
+    let folders: BTreeSet<String> = parents.map(relative).filter(|folder| !folder.is_empty()).collect();
+    let mut layer = Builder::new(Vec::new());
+    let mut append = |path: &str, content: io::Result<Vec<u8>>| {
+        content
+            .and_then(|content| image::append(&mut layer, path, 0o755, &content))
+            .map_err(Error::file(path))
+    };
+    for folder in folders {
+        append(&format!("{folder}/"), Ok(Vec::new()))?;
+    }
+    for (path, source) in files {
+        append(&relative(path), fs::read(source))?;
+    }
+    layer.into_inner().map(Blob::layer).map_err(Error::file("a layer"))
+}

@@ -1,0 +1,266 @@
+//! A cluster with two nodes and a user's objects, and a shell in which the manual's commands run.
+//!
+//! The commands are changed only where a user would change them, and for the download of the CRDs.
+
+use std::{
+    env, fs,
+    os::unix::fs::{PermissionsExt, symlink},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use portcullis_cluster_testing::{
+    Additions, Cluster, Networking, Options,
+    control_plane::{self, Kubernetes},
+    controller, is_possible,
+    registry::Image,
+};
+use portcullis_golang::GATEWAY_API;
+use portcullis_testkit::{CertAndKey, wait_for, wait_within, workspace};
+use portcullis_workspace::releases;
+use serde_json::{Value, json};
+
+use crate::{
+    manual::{INSTALL, Page},
+    traffic::{Request, Traffic},
+};
+
+/// The repository in the manual's commands.
+const REPOSITORY: &str = "registry.example/portcullis";
+
+/// The image of the previous release. It has another name because the current version may still be the same.
+const PREVIOUS_IMAGE: &str = "portcullis-previous";
+
+/// For the controllers and then the fleets to be replaced, one pod at a time.
+const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(300);
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Engine {
+    Native,
+    Envoy,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum KubernetesRelease {
+    Newest,
+    Oldest,
+}
+
+/// A release of Portcullis.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Release {
+    Current,
+    Previous,
+}
+
+pub(crate) struct Installation {
+    cluster: Cluster,
+    engine: Engine,
+    /// The shell's working directory.
+    folder: PathBuf,
+    /// The user's objects as they were created.
+    users_objects: Value,
+}
+
+impl Installation {
+    /// `None` if this machine cannot run clusters.
+    pub(crate) async fn start(engine: Engine, release: KubernetesRelease) -> Option<Self> {
+        if !is_possible() {
+            return None;
+        }
+        let kubernetes = match release {
+            KubernetesRelease::Newest => Kubernetes::Built(control_plane::program().unwrap()),
+            KubernetesRelease::Oldest => {
+                Kubernetes::Installed(provided(releases::OLDEST_KUBERNETES_VARIABLE))
+            }
+        };
+        let previous = releases::binary(&provided(releases::DIRECTORY_VARIABLE), releases::THIRD);
+        let additions = Additions {
+            images: [(PREVIOUS_IMAGE.to_owned(), Image::Portcullis(previous))].into(),
+            kubernetes: Some(kubernetes.clone()),
+            second_node: true,
+            ..Additions::default()
+        };
+        let options = Options { name: format!("manual-{}", std::process::id()), bundle: None };
+        let networking = Networking { dns: true, ..Networking::default() };
+        let cluster = Cluster::start_with_additions(options, networking, additions).await.unwrap();
+        let folder = cluster.folder().join("shell");
+        prepare_folder(&folder, &kubernetes);
+        let mut installation = Self { cluster, engine, folder, users_objects: Value::Null };
+        installation.create_users_objects();
+        installation.users_objects = installation.read_users_objects();
+        Some(installation)
+    }
+
+    /// ingress-nginx itself does not run. The Ingresses have the status that it would write.
+    fn create_users_objects(&self) {
+        self.save("users.yaml", include_str!("users.yaml"));
+        self.run("kubectl apply -f users.yaml");
+        let certificate = CertAndKey::self_signed(&["default.example"]);
+        self.save("tls.crt", &certificate.certificate);
+        self.save("tls.key", &certificate.key);
+        self.run("kubectl create secret tls default-certificate --namespace ingress-nginx --cert tls.crt --key tls.key");
+        let status =
+            json!({"status": {"loadBalancer": {"ingress": [{"hostname": "ingress-nginx.example"}]}}});
+        self.run(&format!(
+            "kubectl patch ingress shop internal admin --subresource status --type merge --patch '{status}'"
+        ));
+        self.run("kubectl rollout status deployment/shop --timeout 120s");
+    }
+
+    /// Runs steps 2 and 3 of that release's install page, with its chart.
+    pub(crate) fn install(&self, release: Release) {
+        let crds = INSTALL.block("standard-install.yaml");
+        let (command, url) = crds.trim().rsplit_once(' ').unwrap();
+        let module = GATEWAY_API.at(url.rsplit('/').nth(1).unwrap()).folder().unwrap();
+        self.run(&format!("{command} {}/config/crd/standard", module.display()));
+        if release == Release::Current {
+            self.run(&INSTALL.block("helm install"));
+            return;
+        }
+        let root = workspace::root();
+        let archive = format!("git -C {} archive {} deploy docs", root.display(), releases::THIRD);
+        let page =
+            self.run(&format!("mkdir previous; cd previous; {archive} | tar -x; cat docs/start/install.md"));
+        let install = Page(&page).block("helm install");
+        self.run(&format!("cd previous; {}", install.replace(REPOSITORY, &repository(release))));
+    }
+
+    /// Runs commands in the cluster's network, asserts that they succeed, and returns their output.
+    pub(crate) fn run(&self, commands: &str) -> String {
+        let mut shell = self.cluster.command("bash");
+        shell.args(["-e", "-o", "pipefail", "-c", &self.for_engine(commands)]).current_dir(&self.folder);
+        shell.env("PATH", format!("{}/bin:{}", self.folder.display(), env::var("PATH").unwrap()));
+        let output = shell.env("HOME", &self.folder).output().unwrap();
+        let stdout = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success(), "{commands}\n{stdout}{}", String::from_utf8_lossy(&output.stderr));
+        stdout
+    }
+
+    /// Saves a file in the shell's working directory.
+    pub(crate) fn save(&self, name: &str, text: &str) {
+        fs::write(self.folder.join(name), self.for_engine(text)).unwrap();
+    }
+
+    /// The manual shows native fleets, and says what to change for Envoy.
+    fn for_engine(&self, text: &str) -> String {
+        if self.engine == Engine::Native {
+            return text.to_owned();
+        }
+        text.replace(" --set fleet.engine=native", "")
+            .replace("gatewayclass portcullis", "gatewayclass portcullis-envoy")
+            .replace("gatewayClassName: portcullis", "gatewayClassName: portcullis-envoy")
+            .replace("portcullis check", "portcullis check --envoy")
+    }
+
+    fn list(&self, arguments: &str) -> Vec<Value> {
+        let list: Value =
+            serde_json::from_str(&self.run(&format!("kubectl get {arguments} --output json"))).unwrap();
+        list["items"].as_array().unwrap().clone()
+    }
+
+    /// Waits until both Gateways have their fleets, and every pod of Portcullis is ready and has this release's image.
+    pub(crate) fn await_fleets(&self, release: Release) {
+        let image = format!("{}:", repository(release));
+        wait_within(ROLLOUT_TIMEOUT, "the controllers and the fleets are rolled out", || {
+            let mut deployments = self.list("deployments --all-namespaces");
+            deployments.retain(|deployment| deployment["spec"].to_string().contains(REPOSITORY));
+            let mut pods = self.list("pods --all-namespaces");
+            pods.retain(|pod| pod["spec"].to_string().contains(REPOSITORY));
+            let is_current = |pod: &Value| {
+                pod["spec"].to_string().contains(&image) && pod["metadata"]["deletionTimestamp"].is_null()
+            };
+            let is_ready =
+                |deployment: &Value| deployment["status"]["readyReplicas"] == deployment["spec"]["replicas"];
+            if deployments.len() == 3 && deployments.iter().all(is_ready) && pods.iter().all(is_current) {
+                return Ok(());
+            }
+            // Each poll starts kubectl twice, which takes processor time from the rollout.
+            std::thread::sleep(Duration::from_secs(1));
+            Err(self.run("kubectl get pods --all-namespaces --output wide"))
+        });
+    }
+
+    /// The nodes of the fleet's pods in a namespace, sorted.
+    pub(crate) fn nodes_of_fleet(&self, namespace: &str) -> Vec<String> {
+        let pods = self.list(&format!("pods --namespace {namespace} --selector portcullis.dev/fleet"));
+        let mut nodes: Vec<String> = pods.iter().map(|pod| text(&pod["spec"]["nodeName"])).collect();
+        nodes.sort();
+        nodes
+    }
+
+    /// Waits until the Gateway `web` is programmed, and returns its address.
+    pub(crate) fn gateway_address(&self, namespace: &str) -> String {
+        let gateway = format!("gateway/web --namespace {namespace}");
+        self.run(&format!("kubectl wait {gateway} --for condition=Programmed --timeout 120s"));
+        self.run(&format!("kubectl get {gateway} --output 'jsonpath={{.status.addresses[0].value}}'"))
+    }
+
+    /// The address in the status of each of the user's Ingresses.
+    pub(crate) fn ingress_addresses(&self) -> Vec<String> {
+        let address = |ingress: &Value| {
+            let entry = &ingress["status"]["loadBalancer"]["ingress"][0];
+            text(entry.get("ip").unwrap_or(&entry["hostname"]))
+        };
+        self.list("ingresses").iter().map(address).collect()
+    }
+
+    pub(crate) fn await_response(&self, request: &Request) {
+        self.cluster.in_node_network(|| wait_for("the response", || request.check())).unwrap();
+    }
+
+    /// The clients run on the first node. Its kube-proxy sends them to the ready proxies of both nodes, as a load balancer does.
+    pub(crate) fn start_traffic(&self, requests: Vec<Request>) -> Traffic {
+        self.cluster.in_node_network(|| Traffic::start(requests)).unwrap()
+    }
+
+    /// Asserts that every request so far had its expected response, and that the user's objects are unchanged.
+    pub(crate) fn assert_unharmed(&self, traffic: &Traffic, step: &str) {
+        traffic.assert_no_failure(step);
+        self.assert_users_objects_are_unchanged(step);
+    }
+
+    pub(crate) fn assert_users_objects_are_unchanged(&self, step: &str) {
+        assert_eq!(self.read_users_objects(), self.users_objects, "after {step}");
+    }
+
+    /// The objects with the label of `users.yaml`, without their statuses.
+    fn read_users_objects(&self) -> Value {
+        let mut objects = self
+            .list("ingresses,deployments,services,secrets,configmaps --all-namespaces --selector owner=user");
+        assert_eq!(objects.len(), 7, "an object has lost its label");
+        for object in &mut objects {
+            object["status"].take();
+            object["metadata"]["resourceVersion"].take();
+        }
+        objects.into()
+    }
+}
+
+/// Creates a directory that has `deploy`, as a clone does, and the programs that the manual needs in `bin`.
+fn prepare_folder(folder: &Path, kubernetes: &Kubernetes) {
+    let bin = folder.join("bin");
+    fs::create_dir_all(&bin).unwrap();
+    symlink(workspace::root().join("deploy"), folder.join("deploy")).unwrap();
+    symlink(provided(releases::HELM_VARIABLE), bin.join("helm")).unwrap();
+    symlink(controller::program().unwrap(), bin.join("portcullis")).unwrap();
+    let words: Vec<String> =
+        kubernetes.command_line("kubectl").iter().map(|word| format!("'{}'", word.display())).collect();
+    fs::write(bin.join("kubectl"), format!("#!/bin/sh\nexec {} \"$@\"\n", words.join(" "))).unwrap();
+    fs::set_permissions(bin.join("kubectl"), fs::Permissions::from_mode(0o755)).unwrap();
+}
+
+fn repository(release: Release) -> String {
+    match release {
+        Release::Current => REPOSITORY.to_owned(),
+        Release::Previous => format!("registry.example/{PREVIOUS_IMAGE}"),
+    }
+}
+
+fn provided(variable: &str) -> PathBuf {
+    env::var_os(variable).expect("run `cargo xtask test --only manual`").into()
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap().to_owned()
+}
