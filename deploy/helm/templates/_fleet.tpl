@@ -92,11 +92,11 @@ After `helm upgrade --reuse-values` from an older chart any of these values may 
 {{- toJson $service }}
 {{- end }}
 
-{{/* The envoyService in the --fleet-defaults of a controller with these arguments. */}}
-{{- define "portcullis.defaultService" -}}
-{{- $service := dict }}
+{{/* The --fleet-defaults of a controller with these arguments. */}}
+{{- define "portcullis.defaultsIn" -}}
+{{- $defaults := "{}" }}
 {{- range . }}
-{{- if hasPrefix "--fleet-defaults=" . }}{{ $service = trimPrefix "--fleet-defaults=" . | fromJson | dig "envoyService" dict }}{{ end }}
+{{- if hasPrefix "--fleet-defaults=" . }}{{ $defaults = trimPrefix "--fleet-defaults=" . }}{{ end }}
 {{- end }}
-{{- toJson $service }}
+{{- $defaults }}
 {{- end }}

@@ -19,8 +19,15 @@ It renders nothing. `lookup` finds nothing in `helm template`, or before the fir
 {{- if eq .name "portcullis" }}{{ $runningArguments = .args }}{{ end }}
 {{- end }}
 {{- $arguments := include "portcullis.arguments" . | fromYamlArray }}
-{{- $service := include "portcullis.defaultService" $arguments | fromJson }}
-{{- range $field, $_ := pick (include "portcullis.defaultService" $runningArguments | fromJson) "type" "annotations" "loadBalancerClass" "loadBalancerSourceRanges" }}
+{{- $runningDefaults := include "portcullis.defaultsIn" $runningArguments | fromJson }}
+{{- $defaults := include "portcullis.defaultsIn" $arguments | fromJson }}
+{{- range $field, $_ := pick $runningDefaults "envoyDaemonSet" "hostNetwork" }}
+{{- if not (hasKey $defaults $field) }}
+{{- fail "The fleets would be replaced: check fleet.kind and fleet.hostNetwork. If this is intended, set allowDisruptiveUpgrade=true." }}
+{{- end }}
+{{- end }}
+{{- $service := dig "envoyService" dict $defaults }}
+{{- range $field, $_ := pick (dig "envoyService" dict $runningDefaults) "type" "annotations" "loadBalancerClass" "loadBalancerSourceRanges" }}
 {{- if not (hasKey $service $field) }}
 {{- fail (printf "The fleets' Services would lose fleet.service.%s, which may expose them. If this is intended, set allowDisruptiveUpgrade=true." $field) }}
 {{- end }}

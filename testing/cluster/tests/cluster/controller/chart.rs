@@ -1,5 +1,7 @@
 //! The Helm chart in a cluster.
 
+mod defaults;
+
 use kube::Api;
 use portcullis_cluster_testing::chart;
 use portcullis_testkit::wait_for_async;
