@@ -29,14 +29,17 @@ pub enum ProxyFeature {
     Ingresses,
     /// The peers whose PROXY header a listener trusts.
     ProxyProtocolPeers,
+    /// An ExternalAuth filter that lists no response headers copies none. Proxies without it copy all.
+    EmptyAuthHeaderList,
 }
 
 /// Each feature and its name, which never changes. No proxy is taken to have a feature that is missing here.
-const FEATURES: [(ProxyFeature, &str); 4] = [
+const FEATURES: [(ProxyFeature, &str); 5] = [
     (ProxyFeature::TrafficPolicies, "trafficPolicies"),
     (ProxyFeature::SecurityPolicies, "securityPolicies"),
     (ProxyFeature::Ingresses, "ingresses"),
     (ProxyFeature::ProxyProtocolPeers, "proxyProtocolPeers"),
+    (ProxyFeature::EmptyAuthHeaderList, "emptyAuthHeaderList"),
 ];
 
 /// Proxies of the second release announce only filters. They have each of these features if they have the filter that was added
@@ -152,6 +155,7 @@ mod tests {
                 "portcullis.dev/feature/securityPolicies",
                 "portcullis.dev/feature/ingresses",
                 "portcullis.dev/feature/proxyProtocolPeers",
+                "portcullis.dev/feature/emptyAuthHeaderList",
             ]
         );
     }

@@ -60,7 +60,7 @@ object! {
         pub path: Option<UrlPath>,
         /// Additional request headers to include in the check request.
         pub allowed_headers as "allowedHeaders": Vec<Arc<str>> [.max_items(64).unique_items()],
-        /// The response headers to forward to the backend. If empty, all are forwarded.
+        /// The response headers to forward to the backend. If empty, none is forwarded.
         pub allowed_response_headers as "allowedResponseHeaders": Vec<Arc<str>>
             [.max_items(64).unique_items()],
     }

@@ -15,6 +15,7 @@ use portcullis_model::{
     AuthProtocol, ExtAuthOptions, ExternalAuth, HeaderName, HeaderValue, Reason, canonical_path,
 };
 
+use self::http::ReturnedHeaders;
 use self::query::QueryChanges;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
@@ -36,7 +37,7 @@ pub(crate) struct ExternalAuthFilter {
     request_headers: Vec<HeaderName>,
     /// In bytes; 0 if the body is not sent to the service.
     body_limit: usize,
-    copies_all_headers: bool,
+    removes_returned_headers: bool,
     options: Option<Arc<ExtAuthOptions>>,
 }
 
@@ -91,7 +92,7 @@ impl HttpFilter for ExternalAuthFilter {
             protocol,
             request_headers: config.request_headers.clone(),
             body_limit: config.body_limit as usize,
-            copies_all_headers: config.copies_all_headers(),
+            removes_returned_headers: config.removes_returned_headers(),
             options: config.options.clone(),
         })
     }
@@ -184,10 +185,14 @@ impl ExternalAuthFilter {
         let decision = match &self.protocol {
             // As in Envoy. The ExternalAuth filter passes such a response to the client instead.
             AuthProtocol::Http { .. } if self.options.is_some() && response.head.status() >= 500 => None,
-            AuthProtocol::Http { response_headers, .. } => Some(http::decision(
-                response,
-                (!self.copies_all_headers).then_some(response_headers.as_slice()),
-            )),
+            AuthProtocol::Http { response_headers, .. } => {
+                let returned = if self.removes_returned_headers {
+                    ReturnedHeaders::Remove
+                } else {
+                    ReturnedHeaders::Copy(response_headers)
+                };
+                Some(http::decision(response, returned))
+            }
             AuthProtocol::Grpc => grpc::decision(&response),
         };
         decision.ok_or(Stop::Error { status: STATUS_ON_ERROR, reason: Reason::AuthFailed })

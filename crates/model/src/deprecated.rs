@@ -1,8 +1,8 @@
 //! The names of the first release, for code that still uses them.
 
 use crate::{
-    CaSet, CallMatch, Endpoint, HeaderName, ListenerOptions, Locality, MirrorShare, Port, SamplingFraction,
-    Selection, ValueMatch,
+    CaSet, CallMatch, Endpoint, ExternalAuth, HeaderName, ListenerOptions, Locality, MirrorShare, Port,
+    SamplingFraction, Selection, ValueMatch,
 };
 
 #[doc(hidden)]
@@ -34,6 +34,14 @@ impl CallMatch {
     #[deprecated(note = "renamed to `matches`")]
     pub fn takes(&self, path: &str) -> bool {
         self.matches(path)
+    }
+}
+
+impl ExternalAuth {
+    #[doc(hidden)]
+    #[deprecated(note = "only listed headers are copied; see `removes_returned_headers`")]
+    pub fn copies_all_headers(&self) -> bool {
+        false
     }
 }
 

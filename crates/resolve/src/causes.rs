@@ -269,6 +269,9 @@ causes! {
     HEADER_OPERATOR_NOT_EXPANDED = "PC0424" Warning "",
         "a header modifier's value has a command operator that is not expanded",
         "use a ClientTrafficPolicy's earlyRequestHeaders or lateResponseHeaders; header modifiers expand only operators about the request, and only in a class with Envoy Gateway's controllerName";
+    AUTH_COPIES_NO_HEADERS = "PC0425" Warning "",
+        "an ExternalAuth filter lists no allowedResponseHeaders, so no header of the service's response reaches the backend",
+        "list every header that rules or backends trust to come from the service; before Gateway API v1.7.1, an empty list copied all";
     // Envoy Gateway's policies.
     POLICY_NO_EFFECT = "PC0450" Warning "NotEnforced",
         "an EnvoyPatchPolicy has no effect, because the native proxy has no xDS resources to patch",

@@ -12,11 +12,11 @@ mod telemetry;
 
 use std::sync::Arc;
 
-use portcullis_ads::ProxyFeature::{Ingresses, SecurityPolicies, TrafficPolicies};
+use portcullis_ads::ProxyFeature::{EmptyAuthHeaderList, Ingresses, SecurityPolicies, TrafficPolicies};
 use portcullis_ads::ProxySupport;
 use portcullis_model::{
-    Action, ClientIpSource, ClientMode, ClusterKey, Filter, FilterKind, FilterKinds, ListenerFilters, Rule,
-    Target, UpstreamName, WeightedBackend,
+    Action, ClientIpSource, ClientMode, ClusterKey, ExternalAuth, Filter, FilterKind, FilterKinds,
+    ListenerFilters, Rule, Target, UpstreamName, WeightedBackend,
 };
 
 use crate::body::{ClusterBody, ListenerBody, ProtocolBody, RouteBody, RouteTraffic, TrustBody};
@@ -34,6 +34,12 @@ fn lacks_settings(rule: &Rule, proxy: ProxySupport) -> bool {
         matches!(filter, Filter::Auth(_) | Filter::Cors(_)) && filter.policy_field().is_some()
     };
     !proxy.has(SecurityPolicies) && rule.filters.iter().any(is_from_policy)
+}
+
+/// Whether a proxy would copy all headers of the service's response instead of none. Sending it a list that matches nothing
+/// is no remedy: it would then forward a client's forged identity headers.
+fn would_copy_all_headers(auth: &ExternalAuth, proxy: ProxySupport) -> bool {
+    !proxy.has(EmptyAuthHeaderList) && auth.removes_returned_headers()
 }
 
 fn is_of_ingress(rule: &Rule) -> bool {
@@ -63,6 +69,7 @@ pub(crate) fn downgrade_rule(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     let missing: FilterKinds =
         rule.filter_kinds().iter().filter(|kind| !proxy.filters.contains(*kind)).collect();
     let lacks_feature = lacks_settings(rule, proxy)
+        || rule.auths().any(|auth| would_copy_all_headers(auth, proxy))
         || (!proxy.has(Ingresses) && is_of_ingress(rule))
         || (!proxy.has(TrafficPolicies) && uses_route_filter_features(rule));
     if missing.is_empty() && proxy.has(TrafficPolicies) && !lacks_feature {
@@ -121,7 +128,11 @@ pub(crate) fn downgrade_route(route: &RouteBody, proxy: ProxySupport) -> Option<
 /// The listener to send to a proxy. `None` if the listener needs no change.
 pub(crate) fn downgrade_listener(listener: &ListenerBody, proxy: ProxySupport) -> Option<ListenerBody> {
     // `Ask` holds the listener's ExternalAuth filters.
-    let lacks_filter = matches!(&listener.filters, ListenerFilters::Ask(auths) if !auths.is_empty() && !proxy.filters.contains(FilterKind::Auth));
+    let is_unsupported = |auth: &ExternalAuth| {
+        !proxy.filters.contains(FilterKind::Auth) || would_copy_all_headers(auth, proxy)
+    };
+    let lacks_filter =
+        matches!(&listener.filters, ListenerFilters::Ask(auths) if auths.iter().any(is_unsupported));
     if !lacks_filter && proxy.has(TrafficPolicies) && proxy.has(Ingresses) {
         return None;
     }

@@ -12,6 +12,7 @@ use portcullis_model::{
 use portcullis_testkit::ListenerBuilder;
 
 mod backend_tls;
+mod external_auth;
 mod first_release;
 mod proxy_protocol;
 

@@ -7,23 +7,28 @@ use super::{Decision, HeaderChange, Mutations};
 use crate::header_edits::HeaderAction;
 use crate::host::Subresponse;
 
-/// Headers that describe the service's response or its connection, plus Host. They are not copied by default.
-const RESPONSE_METADATA: KnownSet = KnownSet::of(&[
-    Known::Connection,
+/// Headers that say nothing about the client if a service returns them: those that describe its own response, and those that
+/// the proxy sets and a service may echo.
+const NOT_IDENTITY: KnownSet = KnownSet::of(&[
     Known::ContentEncoding,
-    Known::ContentLength,
     Known::ContentType,
     Known::Date,
-    Known::Host,
-    Known::KeepAlive,
     Known::Server,
     Known::SetCookie,
-    Known::Te,
     Known::Trailer,
-    Known::TransferEncoding,
-    Known::Upgrade,
     Known::Via,
+    Known::XForwardedProto,
+    Known::XRequestId,
 ]);
+
+/// What the headers of the service's response do to an allowed request.
+#[derive(Clone, Copy)]
+pub(super) enum ReturnedHeaders<'a> {
+    /// These replace the request's.
+    Copy(&'a [HeaderName]),
+    /// None is copied, and the request's headers with the same names are removed.
+    Remove,
+}
 
 /// The head of the check request: the client's method, host and allowed headers, with this path and query.
 ///
@@ -59,18 +64,18 @@ pub(super) fn check_request(
 /// Headers that decide a request's destination and length.
 const PROTECTED: KnownSet = KnownSet::of(&[Known::Host, Known::ContentLength]);
 
-/// The service's decision. The listed response headers, or all if there is no list, are copied to the request.
-/// Its cookies go to the client, so that it can renew a session.
+/// The service's decision. Its cookies go to the client, so that it can renew a session. The headers that its `Connection`
+/// names are not in a [`Subresponse`], and so are never copied.
 ///
 /// Source: HTTPAuthConfig.allowedResponseHeaders.
 pub(super) fn decision(
     Subresponse { head, body, .. }: Subresponse,
-    listed: Option<&[HeaderName]>,
+    returned: ReturnedHeaders<'_>,
 ) -> Decision {
     if head.status() != 200 {
         return Decision::deny(head.status(), head.fields, body);
     }
-    let (mut copied, mut response_headers) = (Vec::new(), Vec::new());
+    let mut mutations = Mutations::default();
     for (name, value, known) in head.fields.iter() {
         let (Some(name), Some(value)) =
             (std::str::from_utf8(name).ok().and_then(HeaderName::new), HeaderValue::new(value))
@@ -78,32 +83,27 @@ pub(super) fn decision(
             continue;
         };
         if known == Some(Known::SetCookie) {
-            response_headers.push(HeaderChange {
+            mutations.response_headers.push(HeaderChange {
                 name: name.clone(),
                 value: value.clone(),
                 action: HeaderAction::Append,
             });
         }
-        if is_copied(&name, known, listed) {
-            copied.push(HeaderChange { name, value, action: HeaderAction::Append });
+        match returned {
+            ReturnedHeaders::Copy(listed) if is_listable(&name) && listed.contains(&name) => {
+                mutations.removed_headers.push(name.clone());
+                mutations.request_headers.push(HeaderChange { name, value, action: HeaderAction::Append });
+            }
+            ReturnedHeaders::Remove if may_be_identity(&name, known) => mutations.removed_headers.push(name),
+            ReturnedHeaders::Copy(_) | ReturnedHeaders::Remove => {}
         }
     }
-    let removed_headers = copied.iter().map(|change| change.name.clone()).collect();
-    Decision::Allow(Mutations {
-        removed_headers,
-        request_headers: copied,
-        response_headers,
-        ..Mutations::default()
-    })
+    Decision::Allow(mutations)
 }
 
-/// Whether a header of the service's response is copied to the request.
-fn is_copied(name: &HeaderName, known: Option<Known>, listed: Option<&[HeaderName]>) -> bool {
-    let is_in = |set: KnownSet| known.is_some_and(|known| set.contains(known));
-    match listed {
-        None => !is_in(RESPONSE_METADATA) && !is_in(KnownSet::NOT_FORWARDED),
-        Some(listed) => is_listable(name) && listed.contains(name),
-    }
+/// Whether a backend may take a header with this name for the service's word.
+fn may_be_identity(name: &HeaderName, known: Option<Known>) -> bool {
+    is_listable(name) && !known.is_some_and(|known| NOT_IDENTITY.contains(known))
 }
 
 /// Whether listing a header has an effect. Hop-by-hop headers, Host and Content-Length are never copied.

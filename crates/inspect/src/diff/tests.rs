@@ -462,12 +462,20 @@ fn a_change_of_a_redacted_field_is_named_without_its_value() {
             json!({"extAuth": {"grpc": {"backendRefs": [service]}, "contextExtensions": [extension]}}),
         )
     };
+    let copied = |name: &str| {
+        let http = json!({"allowedResponseHeaders": [name]});
+        let auth = json!({"protocol": "HTTP", "backendRef": {"name": "b", "port": 80}, "http": http});
+        let mut route = route("r", &[], &[(prefix("/"), "a")]);
+        route["spec"]["rules"][0]["filters"] = json!([{"type": "ExternalAuth", "externalAuth": auth}]);
+        vec![route]
+    };
     let script = |value: &str| extended(json!({"lua": [lua(value)]}));
     let second_script = |value: &str| extended(json!({"lua": [lua("first"), lua(value)]}));
     for ([old, new], expected) in [
         (["one", "two"].map(header), "the headers or expressions of authorization rules"),
         (["one", "two"].map(keys), "the keys of a JWT provider, or their URL"),
         (["one", "two"].map(context), "the context extensions of external authorization"),
+        (["one", "two"].map(copied), "the allowedResponseHeaders of ExternalAuth"),
         (["one", "two"].map(script), "the Lua script"),
         (["one", "two"].map(second_script), "the Lua script"),
     ] {

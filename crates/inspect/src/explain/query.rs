@@ -130,19 +130,19 @@ impl RequestQuery {
     }
 
     /// The request after the listener's filters: headers that an authorization service controls are removed, and
-    /// the granted ones added. The host is kept.
+    /// the granted ones added if a filter copies them. The host is kept.
     #[must_use]
     pub(super) fn filtered(&self, filters: &[ExternalAuth]) -> RequestQuery {
-        let controlled_headers = filters.iter().flat_map(|filter| match &filter.protocol {
-            AuthProtocol::Http { response_headers, .. } => response_headers.as_slice(),
-            AuthProtocol::Grpc => &[],
-        });
-        let replaced: Vec<&HeaderName> =
-            controlled_headers.chain(self.granted.iter().map(|(name, _)| name)).collect();
+        let is_listed =
+            |name: &HeaderName| filters.iter().any(|filter| filter.listed_response_headers().contains(name));
+        let has_grpc = filters.iter().any(|filter| filter.protocol == AuthProtocol::Grpc);
+        let removes_granted = has_grpc || filters.iter().any(ExternalAuth::removes_returned_headers);
+        let is_granted = |name: &HeaderName| self.granted.iter().any(|(granted, _)| granted == name);
+        let is_removed = |name: &HeaderName| is_listed(name) || (removes_granted && is_granted(name));
         let is_host = |name: &HeaderName| name.as_str() == "host";
-        let kept = self.headers.iter().filter(|(name, _)| is_host(name) || !replaced.contains(&name));
-        let granted = self.granted.iter().filter(|(name, _)| !is_host(name));
-        RequestQuery { headers: kept.chain(granted).cloned().collect(), ..self.clone() }
+        let kept = self.headers.iter().filter(|(name, _)| is_host(name) || !is_removed(name));
+        let copied = self.granted.iter().filter(|(name, _)| !is_host(name) && (has_grpc || is_listed(name)));
+        RequestQuery { headers: kept.chain(copied).cloned().collect(), ..self.clone() }
     }
 
     /// The listener port that the client reaches, after removing the offset.

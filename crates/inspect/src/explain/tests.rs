@@ -612,7 +612,7 @@ fn rules_match_the_request_after_listener_filters() {
         options: None,
     };
     let listed = AuthProtocol::Http {
-        path_prefix: "".into(),
+        path_prefix: "/check".into(),
         response_headers: vec![HeaderName::new("x-tenant").unwrap()],
     };
     let listing = ExternalAuth { protocol: listed, ..auth.clone() };
@@ -622,11 +622,12 @@ fn rules_match_the_request_after_listener_filters() {
     };
     // `Ask` lists the external authorization filters that run before route matching.
     let protected = filtered(ListenerFilters::Ask(vec![auth]));
+    let listing = filtered(ListenerFilters::Ask(vec![listing]));
     let lines = |lines: &[&str]| lines.iter().map(|line| (*line).to_owned()).collect::<Vec<_>>();
     let query = RequestQuery::new("GET", "http://h/p", &lines(&["x-tenant: lead"])).unwrap();
-    let explain_with = |granted: &[&str]| {
+    let explain_with = |model, granted: &[&str]| {
         let query = query.clone().granted(&lines(granted)).unwrap();
-        serde_json::to_value(explain(&protected, &query)).unwrap()
+        serde_json::to_value(explain(model, &query)).unwrap()
     };
     let first = json!([{
         "type": "ExternalAuth",
@@ -634,17 +635,24 @@ fn rules_match_the_request_after_listener_filters() {
         "port": 80,
         "path": "/check/p"
     }]);
-    for (granted, rule) in [(&[][..], 1), (&["x-tenant: gold", "host: other"], 0)] {
-        let explanation = explain_with(granted);
+    for (model, granted, rule) in [
+        (&listing, &[][..], 1),
+        (&listing, &["x-tenant: gold", "host: other"], 0),
+        (&protected, &["x-tenant: gold"], 1),
+    ] {
+        let explanation = explain_with(model, granted);
         assert_eq!((&explanation["listenerFilters"], &explanation["rule"]["index"]), (&first, &json!(rule)));
         assert_eq!(explanation["backends"][0]["host"], "h");
     }
+    let forged = RequestQuery::new("GET", "http://h/p", &lines(&["x-tenant: gold"])).unwrap();
+    let forged = forged.granted(&lines(&["x-tenant: lead"])).unwrap();
+    let explanation = serde_json::to_value(explain(&protected, &forged)).unwrap();
+    assert_eq!(explanation["rule"]["index"], 1, "an empty list removes the headers that the service returns");
     let page = text(&explain(&protected, &query), Paint::PLAIN);
     assert!(
         page.contains("pre-route  external auth: Service default/auth:80 must return 200 for /check/p\n"),
         "{page}"
     );
-    let listing = filtered(ListenerFilters::Ask(vec![listing]));
     let rule_in = |model| explain_json(model, "http://h/p", &["x-tenant: gold"])["rule"]["index"].clone();
     assert_eq!(rule_in(&protected), 0, "a header that the authorization service does not control is kept");
     assert_eq!(rule_in(&listing), 1, "a header that the authorization service controls is removed");

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeStruct;
+use serde::{Deserialize, Serialize, Serializer};
 
-use crate::serial::is_default;
 use crate::{ClusterKey, HeaderName, Origin, Retry, SecretText};
 
 /// A service that authorizes every request. No request passes unless the service allows it.
 ///
 /// Source: HTTPExternalAuthFilter, GEP-1494.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ExternalAuth {
     /// The object that the reference names.
@@ -30,23 +30,64 @@ pub struct ExternalAuth {
     /// sent and any size passes.
     pub body_limit: u32,
     /// Further settings, if it comes from a SecurityPolicy.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(default)]
     pub options: Option<Arc<ExtAuthOptions>>,
 }
 
 impl ExternalAuth {
-    /// Whether all headers of an HTTP service's response are copied to the request. An ExternalAuth filter does so if it lists
-    /// none; a policy copies only those that it lists.
+    /// The headers that are copied from an HTTP service's response to the request. Empty for a gRPC service.
     #[must_use]
-    pub fn copies_all_headers(&self) -> bool {
-        let lists_none = matches!(&self.protocol, AuthProtocol::Http { response_headers, .. } if response_headers.is_empty());
-        lists_none && self.options.is_none()
+    pub fn listed_response_headers(&self) -> &[HeaderName] {
+        match &self.protocol {
+            AuthProtocol::Http { response_headers, .. } => response_headers,
+            AuthProtocol::Grpc => &[],
+        }
+    }
+
+    /// Whether the request loses the headers whose names are in an HTTP service's response. That holds for an ExternalAuth
+    /// filter that lists none. Before Gateway API v1.7.1 such a filter copied all, so backends may still trust them.
+    #[must_use]
+    pub fn removes_returned_headers(&self) -> bool {
+        let is_http = matches!(self.protocol, AuthProtocol::Http { .. });
+        is_http && self.options.is_none() && self.listed_response_headers().is_empty()
     }
 
     /// Whether rules are matched again after the service has modified the request.
     #[must_use]
     pub fn recomputes_route(&self) -> bool {
         self.options.as_ref().is_some_and(|options| options.recompute_route)
+    }
+}
+
+/// The wire form of a protocol that [removes the returned headers](ExternalAuth::removes_returned_headers). Proxies up to
+/// 0.2.0 read `http` with an empty list as "copy all". They cannot decode this name, and so fail closed.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+enum WireProtocol<'a> {
+    HttpCopyingNone { path_prefix: &'a str, response_headers: &'a [HeaderName] },
+}
+
+impl Serialize for ExternalAuth {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let ExternalAuth { origin, port, cluster, protocol, request_headers, body_limit, options } = self;
+        let has_wire_form = self.removes_returned_headers() && !to.is_human_readable();
+        let mut fields = to.serialize_struct("ExternalAuth", 6 + usize::from(options.is_some()))?;
+        fields.serialize_field("origin", origin)?;
+        fields.serialize_field("port", port)?;
+        fields.serialize_field("cluster", cluster)?;
+        match protocol {
+            AuthProtocol::Http { path_prefix, response_headers } if has_wire_form => {
+                let protocol = WireProtocol::HttpCopyingNone { path_prefix, response_headers };
+                fields.serialize_field("protocol", &protocol)?;
+            }
+            _ => fields.serialize_field("protocol", protocol)?,
+        }
+        fields.serialize_field("requestHeaders", request_headers)?;
+        fields.serialize_field("bodyLimit", body_limit)?;
+        if let Some(options) = options {
+            fields.serialize_field("options", options)?;
+        }
+        fields.end()
     }
 }
 
@@ -126,11 +167,12 @@ impl RouteMetadata {
 #[serde(rename_all = "camelCase")]
 pub enum AuthProtocol {
     /// The check request resembles the client's. Status 200 allows the request.
+    #[serde(alias = "httpCopyingNone")]
     Http {
         /// Prepended to the request's path: empty, or a path without a trailing slash.
         path_prefix: Arc<str>,
         /// The headers of the service's response that are copied to the request. For an empty list, see
-        /// [`ExternalAuth::copies_all_headers`].
+        /// [`ExternalAuth::removes_returned_headers`].
         response_headers: Vec<HeaderName>,
     },
     /// `envoy.service.auth.v3.Authorization/Check`.

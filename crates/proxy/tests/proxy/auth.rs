@@ -102,7 +102,8 @@ fn the_check_request_has_only_the_allowed_headers() {
 fn the_backend_sees_what_the_service_adds() {
     let service = responding(ALLOW);
     let request = "GET / HTTP/1.1\r\nHost: x.test\r\nX-User: root\r\nX-Role: root\r\n\r\n";
-    let (_web, running) = start(auth(), &service);
+    let listed = ExternalAuth { protocol: http_protocol("", &["x-user", "x-role", "x-hop"]), ..auth() };
+    let (_web, running) = start(listed, &service);
     let head = running.send(request).body;
     assert_eq!(
         (header_values(&head, "x-user"), header_values(&head, "x-role")),
@@ -129,6 +130,24 @@ fn the_backend_sees_what_the_service_adds() {
         (vec![], vec!["root".to_owned()])
     );
     assert_eq!(header_values(&head, "host"), ["x.test"]);
+}
+
+/// HTTPAuthConfig.allowedResponseHeaders: an empty list copies nothing, and the client cannot supply what the service returns.
+#[test]
+fn an_empty_list_copies_nothing_and_removes_the_returned_names() {
+    let service = responding(ALLOW);
+    let (_web, running) = start(auth(), &service);
+    let request = "GET / HTTP/1.1\r\nHost: x.test\r\nX-User: root\r\nX-Other: 1\r\nContent-Type: a/b\r\n\r\n";
+    let head = running.send(request).body;
+    for (name, values) in [
+        ("x-user", &[][..]),
+        ("x-role", &[]),
+        ("x-other", &["1"]),
+        ("content-type", &["a/b"]),
+        ("host", &["x.test"]),
+    ] {
+        assert_eq!(header_values(&head, name), values, "{name}");
+    }
 }
 
 /// Any status but 200 is a denial and is returned to the client, except that another 2xx is not passed on.

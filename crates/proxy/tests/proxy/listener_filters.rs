@@ -14,9 +14,10 @@ use crate::support::model::{cluster_key, forward, prefix, protocol_of};
 use crate::support::tls::{Ca, http3};
 use crate::support::{Backend, Gateway, Rules, TestProxy, eventually, header_values};
 
-/// An ExternalAuth filter for the service with this name.
+/// An ExternalAuth filter for the service with this name, which may set `x-tenant`.
 fn auth_filter(service: &str) -> ExternalAuth {
-    ExternalAuth { cluster: cluster_key(service, protocol_of(service)), ..auth() }
+    let protocol = http_protocol("", &["x-tenant"]);
+    ExternalAuth { cluster: cluster_key(service, protocol_of(service)), protocol, ..auth() }
 }
 
 /// Matches every request with this header.
@@ -68,9 +69,8 @@ fn rules_match_the_filtered_request() {
 fn a_client_cannot_spoof_the_services_headers() {
     let (gold, web, silent) =
         (echo_backend(), echo_backend(), responding("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"));
-    let listed = ExternalAuth { protocol: http_protocol("", &["x-tenant"]), ..auth_filter("auth") };
     let backends = [("gold", &gold), ("web", &web), ("auth", &silent)];
-    let running = TestProxy::start(&gateway(by_tenant(), vec![listed], &backends));
+    let running = TestProxy::start(&gateway(by_tenant(), vec![auth_filter("auth")], &backends));
     assert_eq!(running.send("GET / HTTP/1.1\r\nHost: a\r\nX-Tenant: gold\r\n\r\n").status, 200);
     assert!(header_values(&web.head(), "x-tenant").is_empty() && gold.no_more_heads());
 }

@@ -153,11 +153,12 @@ impl Reader<'_> {
     fn external_auth(&mut self, source: &ExternalAuth, index: usize, path: &FieldPath) -> Option<Finding> {
         let changes_host = source.http.iter().flat_map(|http| &http.allowed_response_headers);
         if changes_host.into_iter().any(|name| name.eq_ignore_ascii_case("host")) {
-            let path = path.fields("externalAuth.http.allowedResponseHeaders");
+            let path = path.fields(external_auth::RESPONSE_HEADERS_PATH);
             self.outcome.notes.push(Finding::from_cause(&LISTENER_FILTER_CANNOT_SET_HOST, path));
         }
         match external_auth::resolve(self.view, self.owner, source) {
             Ok(auth) => {
+                self.outcome.notes.extend(external_auth::empty_list_warning(&auth, path));
                 self.auths.push(auth);
                 None
             }

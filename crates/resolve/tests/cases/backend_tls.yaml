@@ -229,7 +229,7 @@ given:
   - Gateway: gw
     listeners:
       - {name: web, port: 80, protocol: HTTP}
-      - {name: asking, port: 81, protocol: HTTP, filters: {requests: [{type: ExternalAuth, externalAuth: {protocol: HTTP, http: {}, backendRef: {name: app, port: 80}}}]}}
+      - {name: asking, port: 81, protocol: HTTP, filters: {requests: [{type: ExternalAuth, externalAuth: {protocol: HTTP, http: {allowedResponseHeaders: [x-user]}, backendRef: {name: app, port: 80}}}]}}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
   - {Service: open, ports: [80], endpoints: ["10.1.0.2:80"]}
   - {BackendTLSPolicy: p, targetRefs: [{group: "", kind: Service, name: app}], validation: {wellKnownCACertificates: System, hostname: app.test}}
@@ -246,7 +246,7 @@ then:
     expect:
       BackendTLSPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted}]}
       Gateway/gw: {portcullis.dev/PolicyNotApplied: absent, findings: []}
-      model: {rules: {r: ["app:80 1, open:80 1"], m: ["open:80 1"]}, listener filters: {gw/asking: ['auth by app, sees [] and 0 bytes, at "", adds []']}}
+      model: {rules: {r: ["app:80 1, open:80 1"], m: ["open:80 1"]}, listener filters: {gw/asking: ['auth by app, sees [] and 0 bytes, at "", adds [x-user]']}}
 ---
 name: if only one of two Gateways fits into the status, the one already listed keeps its entry (PolicyStatus.ancestors)
 engine: [cluster]

@@ -26,8 +26,8 @@ expect:
     listeners:
       web: {Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs, Programmed: True/Programmed}
       open: {Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}
-    findings: []
-  ListenerSet/set: {Accepted: True/Accepted, listeners: {web: {Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs, Programmed: True/Programmed}}, findings: []}
+    findings: [PC0425]
+  ListenerSet/set: {Accepted: True/Accepted, listeners: {web: {Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs, Programmed: True/Programmed}}, findings: [PC0425]}
   model:
     listener filters:
       gw/web:
@@ -51,8 +51,8 @@ given:
         protocol: HTTP
         filters:
           requests:
-            - {type: ExternalAuth, externalAuth: {protocol: HTTP, http: {}, backendRef: {name: there, port: 80}}}
-            - {type: ExternalAuth, externalAuth: {protocol: HTTP, http: {}, backendRef: {name: absent, port: 80}}}
+            - {type: ExternalAuth, externalAuth: {protocol: HTTP, http: {allowedResponseHeaders: [x-user]}, backendRef: {name: there, port: 80}}}
+            - {type: ExternalAuth, externalAuth: {protocol: HTTP, http: {allowedResponseHeaders: [x-user]}, backendRef: {name: absent, port: 80}}}
   - {Service: there, ports: [80], endpoints: ["10.1.0.1:80"]}
 expect:
   Gateway/gw:
@@ -70,7 +70,7 @@ then:
     expect:
       Gateway/gw: {ResolvedRefs: True/ResolvedRefs, listeners: {web: {ResolvedRefs: True/ResolvedRefs}}, findings: []}
       model:
-        listener filters: {gw/web: ['auth by there, sees [] and 0 bytes, at "", adds []', 'auth by absent, sees [] and 0 bytes, at "", adds []']}
+        listener filters: {gw/web: ['auth by there, sees [] and 0 bytes, at "", adds [x-user]', 'auth by absent, sees [] and 0 bytes, at "", adds [x-user]']}
         endpoints: {"there:80": ["10.1.0.1:80"], "absent:80": ["10.1.0.2:80"]}
 ---
 name: unknown backend and extension kinds, and unusable backends, are InvalidListenerFilterRef too
@@ -154,7 +154,7 @@ given:
         hostname: guarded.test
         filters:
           requests:
-            - {type: ExternalAuth, externalAuth: {protocol: HTTP, http: {}, backendRef: {name: auth, port: 80}}}
+            - {type: ExternalAuth, externalAuth: {protocol: HTTP, http: {allowedResponseHeaders: [x-user]}, backendRef: {name: auth, port: 80}}}
             - {type: ExternalAuth, externalAuth: {protocol: HTTP, http: {allowedHeaders: ["x user"]}, backendRef: {name: auth, port: 80}}}
   - {Service: auth, ports: [80], endpoints: ["10.1.0.1:80"]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.2:80"]}
@@ -169,13 +169,14 @@ expect:
     findings: [PC0312, PC0337]
   model: {ports: {"10.0.0.1:80": [gw/all, gw/guarded]}, listener filters: {gw/guarded: 500 filter_unresolved}}
 ---
-name: a filter that would change Host gets a warning
+name: a filter that lists a control header, such as Host, is invalid
 given:
   - Gateway: gw
-    listeners: [{name: web, port: 80, protocol: HTTP, filters: {requests: [{type: ExternalAuth, externalAuth: {protocol: HTTP, http: {allowedResponseHeaders: [Host, x-user]}, backendRef: {name: auth, port: 80}}}]}}]
+    listeners: [{name: other, port: 81, protocol: HTTP}, {name: web, port: 80, protocol: HTTP, filters: {requests: [{type: ExternalAuth, externalAuth: {protocol: HTTP, http: {allowedResponseHeaders: [Host, x-user]}, backendRef: {name: auth, port: 80}}}]}}]
   - {Service: auth, ports: [80], endpoints: ["10.1.0.1:80"]}
 expect:
-  Gateway/gw: {listeners: {web: {Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}}, findings: [PC0339]}
+  Gateway/gw: {listeners: {web: {Accepted: "False/InvalidListenerFilter ~ filters.requests[0] ~ control header ~ Host", ResolvedRefs: True/ResolvedRefs}}, findings: [PC0312, PC0337, PC0339]}
+  model: {listener filters: {gw/web: 500 filter_unresolved}}
 ---
 name: a BackendTLSPolicy applies to the backends of listener filters, and their Gateways are its ancestors
 given:

@@ -335,7 +335,7 @@ given:
         filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: auth, port: 81}, http: {path: /check/, allowedHeaders: [Cookie, X-A], allowedResponseHeaders: [x-user]}, forwardBody: {maxSize: 1024}}}]
         backendRefs: [{name: app, port: 80}]
 expect:
-  HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
+  HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}], findings: [PC0425]}
   model:
     rules: {r: ["app:80 1", "app:80 1"]}
     filters:
@@ -343,6 +343,33 @@ expect:
         - ['auth by auth, sees [] and 0 bytes, at "", adds []']
         - ['auth by auth, sees [cookie x-a] and 1024 bytes, at "/check", adds [x-user]']
     endpoints: {"app:80": ["10.1.0.1:80"], "auth:81": ["10.1.0.2:80"]}
+---
+name: allowedResponseHeaders has no control header, in any case, and no name above 256 bytes
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - HTTPRoute: control
+    parentRefs: [{name: gw}]
+    rules:
+      - matches: [{path: {value: /control}}]
+        filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: app, port: 80}, http: {allowedResponseHeaders: [x-user, pRoXy-Authorization]}}}]
+        backendRefs: [{name: app, port: 80}]
+  - HTTPRoute: long
+    parentRefs: [{name: gw}]
+    rules:
+      - matches: [{path: {value: /long}}]
+        filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: app, port: 80}, http: {allowedResponseHeaders: [xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx]}}}]
+        backendRefs: [{name: app, port: 80}]
+  - HTTPRoute: longest
+    parentRefs: [{name: gw}]
+    rules:
+      - matches: [{path: {value: /longest}}]
+        filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: app, port: 80}, http: {allowedResponseHeaders: [xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx]}}}]
+        backendRefs: [{name: app, port: 80}]
+expect:
+  HTTPRoute/control: {parents: [{ref: gw, Accepted: False/UnsupportedValue ~ control header ~ pRoXy-Authorization}], findings: [PC0410]}
+  HTTPRoute/long: {parents: [{ref: gw, Accepted: False/UnsupportedValue ~ longer than 256 bytes}], findings: [PC0410]}
+  HTTPRoute/longest: {parents: [{ref: gw, Accepted: True/Accepted}], findings: []}
 ---
 name: an authorization service that is missing or not permitted fails every request
 given:

@@ -51,7 +51,7 @@ fn served(model: &Model, supported: FilterKinds) -> Arc<Listener> {
     served_by(model, ProxySupport::with_filters(supported))
 }
 
-fn served_by(model: &Model, proxy: ProxySupport) -> Arc<Listener> {
+pub(super) fn served_by(model: &Model, proxy: ProxySupport) -> Arc<Listener> {
     let mut assembler = ModelAssembler::new();
     for kind in ResourceType::NATIVE {
         assert_eq!(assembler.apply(kind, sent(model, kind, proxy), &[]), []);
@@ -60,7 +60,7 @@ fn served_by(model: &Model, proxy: ProxySupport) -> Arc<Listener> {
     model.ports.values().flat_map(|port| &port.listeners).next().cloned().expect("a listener")
 }
 
-fn with_listener(change: impl FnOnce(&mut Listener)) -> Model {
+pub(super) fn with_listener(change: impl FnOnce(&mut Listener)) -> Model {
     let (mut model, mut listener) = (model(Vec::new()), listener(vec![route(0)]));
     change(Arc::make_mut(&mut listener));
     let port = Arc::new(Port { listeners: vec![listener].into() });

@@ -3,6 +3,7 @@
 mod check;
 mod claims;
 mod context;
+mod returned_headers;
 mod single_use;
 
 use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::ExtAuthzPerRoute;
@@ -69,7 +70,9 @@ fn filters(auth: &ExternalAuth, index: usize, owner: Owner, context: &RuleContex
     let parts = detection
         .into_iter()
         .chain(claims::before_check(auth))
+        .chain(returned_headers::before_check(auth))
         .chain(checks)
+        .chain(returned_headers::after_check(auth, owner))
         .chain(claims::after_check(auth));
     let owner = if owner == Owner::Listener { "listener" } else { "rule" };
     let named = |(part, config)| EnvoyFilter {

@@ -2,6 +2,7 @@
 
 mod api_key_auth;
 mod attachment;
+mod auth_response_headers;
 mod authorization;
 mod basic_auth;
 mod cors;

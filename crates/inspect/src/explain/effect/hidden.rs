@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use portcullis_model::{Action, ContextValue, ExternalAuth, Filter, JwksSource, JwtProvider, Rule};
+use portcullis_model::{
+    Action, ContextValue, ExternalAuth, Filter, HeaderName, JwksSource, JwtProvider, Rule,
+};
 
 /// A setting that can be named, but not shown.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,12 +69,24 @@ fn difference(old: &Filter, new: &Filter, has_real_secrets: bool) -> Option<&'st
                 .any(differs)
                 .then_some("the keys of a JWT provider, or their URL")
         }
+        (Filter::Auth(old), Filter::Auth(new)) if filters_copy_other_headers(old, new) => {
+            Some("the allowedResponseHeaders of ExternalAuth")
+        }
         (Filter::Auth(old), Filter::Auth(new)) if has_real_secrets => context_texts(old)
             .ne(context_texts(new))
             .then_some("the context extensions of external authorization"),
         (Filter::Directives(old), Filter::Directives(new)) => (old != new).then_some("the directives"),
         _ => None,
     }
+}
+
+/// A policy's list is among its fields, which explanations show.
+fn filters_copy_other_headers(old: &ExternalAuth, new: &ExternalAuth) -> bool {
+    old.options.is_none() && new.options.is_none() && copied_headers(old) != copied_headers(new)
+}
+
+fn copied_headers(auth: &ExternalAuth) -> BTreeSet<&str> {
+    auth.listed_response_headers().iter().map(HeaderName::as_str).collect()
 }
 
 /// Without the values from Secrets, which carry the Secret's name and so would differ after a renaming.

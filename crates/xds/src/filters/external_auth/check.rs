@@ -11,14 +11,13 @@ use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::{
     AuthorizationRequest, AuthorizationResponse, BufferSettings, ExtAuthz, HttpService,
 };
 use envoy_types::pb::envoy::r#type::matcher::v3::ListStringMatcher;
-use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::envoy::r#type::v3::HttpStatus;
 use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName, RouteMetadata};
 
-use super::{Owner, claims};
+use super::{Owner, claims, returned_headers};
 use crate::listeners::upgrades::ORIGINAL_UPGRADE_HEADER;
 use crate::routes::{LISTENER_HEADER, service_retries};
-use crate::values::{boolean, duration, exact, matcher, regex};
+use crate::values::{boolean, duration, exact, regex};
 
 /// How long the service of an ExternalAuth filter may take to respond.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,17 +36,6 @@ pub(super) const IMMUTABLE_HEADERS: [&str; 10] = [
     "transfer-encoding",
     "upgrade",
     ORIGINAL_UPGRADE_HEADER,
-];
-/// Headers that describe the service's own response. They reach the backend only if listed explicitly.
-const RESPONSE_METADATA: [&str; 8] = [
-    "content-encoding",
-    "content-type",
-    "date",
-    "server",
-    "set-cookie",
-    "trailer",
-    "via",
-    "x-envoy-upstream-service-time",
 ];
 
 /// The `ext_authz` filter for a service in this cluster.
@@ -80,18 +68,16 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
         }),
         // Otherwise client input that a service echoes could contain a line break, and inject a header or request.
         validate_mutations: true,
-        decoder_header_mutation_rules: Some(mutation_rules(auth)),
+        decoder_header_mutation_rules: Some(mutation_rules()),
         ..ExtAuthz::default()
     }
 }
 
-fn mutation_rules(auth: &ExternalAuth) -> HeaderMutationRules {
-    let unlisted: &[&str] = if auth.copies_all_headers() { &RESPONSE_METADATA } else { &[] };
-    let names = [&IMMUTABLE_HEADERS[..], unlisted].concat();
+fn mutation_rules() -> HeaderMutationRules {
     HeaderMutationRules {
         allow_envoy: Some(boolean(true)),
         disallow_system: Some(boolean(true)),
-        disallow_expression: Some(regex(names.join("|"))),
+        disallow_expression: Some(regex(IMMUTABLE_HEADERS.join("|"))),
         ..HeaderMutationRules::default()
     }
 }
@@ -126,7 +112,8 @@ fn service(auth: &ExternalAuth, cluster: String) -> Services {
                 ..AuthorizationRequest::default()
             }),
             authorization_response: Some(AuthorizationResponse {
-                allowed_upstream_headers: Some(allowed_upstream_headers(auth, response_headers)),
+                allowed_upstream_headers: Some(allowed_upstream_headers(response_headers)),
+                dynamic_metadata_from_headers: returned_headers::recorded(auth),
                 allowed_client_headers_on_success: Some(ListStringMatcher {
                     patterns: vec![exact("set-cookie")],
                 }),
@@ -136,14 +123,11 @@ fn service(auth: &ExternalAuth, cluster: String) -> Services {
     }
 }
 
-/// The response headers that may be copied to the request: the listed ones, or all.
+/// The response headers that may be copied to the request.
 ///
 /// `:status` is always included, though never copied. Envoy matches the route again only if the response offers
 /// some header, and would otherwise keep the route that it chose from the client's values.
-fn allowed_upstream_headers(auth: &ExternalAuth, listed: &[HeaderName]) -> ListStringMatcher {
-    let patterns = match listed {
-        _ if auth.copies_all_headers() => vec![matcher(MatchPattern::SafeRegex(regex(".+")))],
-        listed => listed.iter().map(HeaderName::as_str).chain([":status"]).map(exact).collect(),
-    };
-    ListStringMatcher { patterns }
+fn allowed_upstream_headers(listed: &[HeaderName]) -> ListStringMatcher {
+    let names = listed.iter().map(HeaderName::as_str).chain([":status"]);
+    ListStringMatcher { patterns: names.map(exact).collect() }
 }

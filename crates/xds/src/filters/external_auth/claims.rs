@@ -7,7 +7,7 @@
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use envoy_types::pb::envoy::config::core::v3::HeaderValue;
-use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName};
+use portcullis_model::{ExternalAuth, HeaderName};
 
 use super::check::IMMUTABLE_HEADERS;
 use crate::filters::authentication::{remove_trusted_header, request_mutations};
@@ -38,11 +38,8 @@ pub(super) fn after_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
 }
 
 /// The headers that only the service may set.
-fn service_headers(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
-    let listed = match &auth.protocol {
-        AuthProtocol::Http { response_headers, .. } => &response_headers[..],
-        AuthProtocol::Grpc => &[],
-    };
+pub(super) fn service_headers(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
+    let listed = auth.listed_response_headers();
     listed.iter().map(HeaderName::as_str).filter(|name| !IMMUTABLE_HEADERS.contains(name))
 }
 

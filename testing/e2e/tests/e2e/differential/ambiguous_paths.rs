@@ -62,7 +62,8 @@ const CASES: [(&str, u16); 33] = [
 
 fn auth(path: &str, service: &str) -> Value {
     let backend = json!({ "name": service, "port": 80 });
-    json!({ "type": "ExternalAuth", "externalAuth": { "protocol": "HTTP", "backendRef": backend, "http": { "path": path } } })
+    let http = json!({ "path": path, "allowedResponseHeaders": ["x-want"] });
+    json!({ "type": "ExternalAuth", "externalAuth": { "protocol": "HTTP", "backendRef": backend, "http": http } })
 }
 
 fn rule(prefix: &str, filters: &[Value]) -> Value {

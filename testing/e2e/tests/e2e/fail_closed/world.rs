@@ -200,7 +200,8 @@ impl Scenario {
     /// Adds the protection that `self.guard` names.
     fn add_guard(&mut self, rng: &mut Rng) {
         let ca = json!([{"group": "", "kind": "ConfigMap", "name": "ca"}]);
-        let auth = json!({"protocol": "HTTP", "backendRef": backend("auth"), "http": {"allowedHeaders": ["x-user"]}});
+        let http = json!({"allowedHeaders": ["x-user"], "allowedResponseHeaders": ["x-role"]});
+        let auth = json!({"protocol": "HTTP", "backendRef": backend("auth"), "http": http});
         let auth = json!([{"type": "ExternalAuth", "externalAuth": auth}]);
         match self.guard {
             Guard::ExternalAuth => self.set(ADMIN, "/spec/rules/0", "filters", auth, &[AUTH]),

@@ -46,7 +46,8 @@ fn by(user: &str, name: &str, path: &str) -> Case {
 
 #[test]
 fn the_service_sees_and_sets_only_what_the_policy_lists() {
-    let own_filter = "filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: second, port: 80}, http: {}}}]";
+    let own_filter = "filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: second, port: 80}, \
+                      http: {allowedResponseHeaders: [x-second]}}}]";
     let second = echo::spawn(|check| {
         echo::response(if check.target == "/both/no" { 401 } else { 200 }, "x-second: 1\r\n", "")
     });
@@ -85,6 +86,7 @@ fn the_service_sees_and_sets_only_what_the_policy_lists() {
             .backend_body("hello"),
         post("a larger body is rejected despite failOpen", "123456789").status(413),
         by("ann", "without a list nothing is copied", "/unlisted").no_backend_header("x-user"),
+        by("ann", "or removed", "/unlisted").header("x-user", "own").backend_header("x-user", "own"),
         by("ann", "the route's filter runs too", "/both")
             .backend_header("x-user", "ann")
             .backend_header("x-second", "1"),

@@ -138,7 +138,12 @@ fn routes() -> String {
     );
     let annotated = "{name: context, annotations: {gateway.envoyproxy.io/tier: gold, other: x}}";
     let only_ann = r#"authorization: {rules: [{action: Allow, cel: "metadata.filter_metadata['envoy.filters.http.ext_authz'].user == 'ann'"}]}"#;
+    let grpc_then_http = "filters: [\
+        {type: ExternalAuth, externalAuth: {protocol: GRPC, grpc: {}, backendRef: {name: auth, port: 80}}}, \
+        {type: ExternalAuth, externalAuth: {protocol: HTTP, http: {}, backendRef: {name: second, port: 80}}}]";
     [
+        route("mixed", grpc_then_http) + &policy("SecurityPolicy", "HTTPRoute", "mixed", only_ann),
+        manifests::service("second", echo::spawn(|_| echo::response(200, "user: eve\r\n", ""))),
         secured_route("a", &ext_auth("bodyToExtAuth: {maxRequestBytes: 8}, statusOnError: 503")),
         secured_route("listed", &ext_auth("headersToExtAuth: [authorization], failOpen: true")),
         secured_route("metadata", &format!("{}, {only_ann}", ext_auth(""))),
@@ -182,6 +187,7 @@ fn a_grpc_service_gets_the_context_and_returns_metadata() {
         described("gold"),
         by("ann", "later filters read the dynamic metadata", "/metadata").backend("app"),
         by("bob", "and decide by it", "/metadata").status(403),
+        by("ann", "an HTTP service's headers do not replace it", "/mixed").backend("app"),
     ]);
     assert_not_disclosed(&engines, &["hunter2", "aHVudGVyMg=="]);
 
