@@ -4,7 +4,7 @@ use std::{
     fs::{self, File},
     io,
     os::fd::AsFd,
-    path::{Path, PathBuf},
+    path::PathBuf,
     thread,
 };
 
@@ -50,15 +50,12 @@ impl Cluster {
         };
         let (pause, _) =
             self.pod_processes(pod).into_iter().find(is_pause).ok_or_else(|| not_running(pod))?;
-        in_namespace(Path::new(&format!("/proc/{pause}/ns/net")), function)
-    }
-
-    /// Like [`Self::in_pod_network`], in the network of the first node.
-    ///
-    /// # Errors
-    /// If the namespace cannot be entered.
-    pub fn in_node_network<T: Send>(&self, function: impl FnOnce() -> T + Send) -> Result<T, Error> {
-        in_namespace(&self.network.first_node().namespace_file(), function)
+        let namespace = format!("/proc/{pause}/ns/net");
+        let enter = || -> io::Result<()> {
+            Ok(move_into_link_name_space(File::open(&namespace)?.as_fd(), Some(LinkNameSpaceType::Network))?)
+        };
+        let joined = thread::scope(|scope| scope.spawn(|| enter().map(|()| function())).join());
+        joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic)).map_err(Error::file(namespace))
     }
 
     /// A pod's processes with their cgroups. The kubelet names the cgroup of a pod after its UID.
@@ -68,14 +65,6 @@ impl Cluster {
         processes.retain(|(_, cgroup)| cgroup.parent().is_some_and(|parent| parent.ends_with(&name)));
         processes
     }
-}
-
-fn in_namespace<T: Send>(namespace: &Path, function: impl FnOnce() -> T + Send) -> Result<T, Error> {
-    let enter = || -> io::Result<()> {
-        Ok(move_into_link_name_space(File::open(namespace)?.as_fd(), Some(LinkNameSpaceType::Network))?)
-    };
-    let joined = thread::scope(|scope| scope.spawn(|| enter().map(|()| function())).join());
-    joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic)).map_err(Error::file(namespace))
 }
 
 fn not_running(pod: &Pod) -> Error {

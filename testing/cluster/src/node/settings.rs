@@ -39,7 +39,10 @@ impl Settings {
     pub(crate) fn write(&self) -> Result<(), Error> {
         let files = [
             (CONTAINERD_CONFIG, self.containerd()?),
-            ("registries/_default/hosts.toml", format!("server = \"http://{0}\"\n[host.\"http://{0}\"]\n", self.registry)),
+            (
+                "registries/_default/hosts.toml",
+                format!("server = \"http://{0}\"\n[host.\"http://{0}\"]\n", self.registry),
+            ),
             ("cni/pods.conflist", self.cni().to_string()),
             (KUBELET_CONFIG, self.kubelet().to_string()),
         ];

@@ -16,13 +16,14 @@ use portcullis_cluster_testing::{
     registry::Image,
 };
 use portcullis_golang::GATEWAY_API;
-use portcullis_testkit::{CertAndKey, wait_for, wait_within, workspace};
+use portcullis_testkit::{CertAndKey, wait_within, workspace};
 use portcullis_workspace::releases;
 use serde_json::{Value, json};
 
 use crate::{
+    load_balancer::LoadBalancer,
     manual::{INSTALL, Page},
-    traffic::{Request, Traffic},
+    traffic::Traffic,
 };
 
 /// The repository in the manual's commands.
@@ -205,13 +206,16 @@ impl Installation {
         self.list("ingresses").iter().map(address).collect()
     }
 
-    pub(crate) fn await_response(&self, request: &Request) {
-        self.cluster.in_node_network(|| wait_for("the response", || request.check())).unwrap();
-    }
-
-    /// The clients run on the first node. Its kube-proxy sends them to the ready proxies of both nodes, as a load balancer does.
-    pub(crate) fn start_traffic(&self, requests: Vec<Request>) -> Traffic {
-        self.cluster.in_node_network(|| Traffic::start(requests)).unwrap()
+    /// The load balancer of the fleet in a namespace, for its port 80.
+    pub(crate) fn load_balancer(&self, namespace: &str) -> LoadBalancer {
+        let address = |node: &Value| text(&node["status"]["addresses"][0]["address"]).parse().unwrap();
+        let nodes = self.list("nodes").iter().map(address).collect();
+        let services =
+            self.list(&format!("services --namespace {namespace} --selector portcullis.dev/fleet"));
+        let spec = &services[0]["spec"];
+        let http = spec["ports"].as_array().unwrap().iter().find(|port| port["port"] == 80).unwrap();
+        let port = |number: &Value| u16::try_from(number.as_u64().unwrap()).unwrap();
+        LoadBalancer::new(nodes, port(&http["nodePort"]), port(&spec["healthCheckNodePort"]))
     }
 
     /// Asserts that every request so far had its expected response, and that the user's objects are unchanged.

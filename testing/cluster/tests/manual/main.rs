@@ -1,7 +1,8 @@
 //! Runs the commands of the manual with the real Helm and kubectl, on real nodes, while clients send requests.
 //!
 //! `cargo xtask test --only manual` provides Helm, the oldest supported Kubernetes and the binary of 0.2.0.
-//! Read in this order: [`manual`] (finding the commands), [`installation`] (running them), [`traffic`] (the clients).
+//! Read in this order: [`manual`] (finding the commands), [`installation`] (running them), [`traffic`] (the clients),
+//! [`load_balancer`] (how they reach the nodes).
 #![forbid(unsafe_code)]
 #![allow(
     clippy::unwrap_used,
@@ -12,6 +13,7 @@
 )]
 
 mod installation;
+mod load_balancer;
 mod manual;
 mod traffic;
 
@@ -65,8 +67,8 @@ async fn upgrade_roll_back_and_recover_with_envoy_fleets_on_the_oldest_kubernete
 
 async fn install_migrate_drain_and_uninstall(engine: Engine, kubernetes: KubernetesRelease) {
     let Some(installation) = Installation::start(engine, kubernetes).await else { return };
-    let (traffic, ingress_address) = install_and_serve(&installation, Release::Current);
-    publish_statuses(&installation, &traffic, &ingress_address);
+    let traffic = install_and_serve(&installation, Release::Current);
+    publish_statuses(&installation, &traffic);
 
     for namespace in ["default", "ingress-nginx"] {
         assert_eq!(installation.nodes_of_fleet(namespace), [FIRST_NODE, SECOND_NODE], "{namespace}");
@@ -91,31 +93,32 @@ async fn install_migrate_drain_and_uninstall(engine: Engine, kubernetes: Kuberne
 
 async fn upgrade_roll_back_and_recover(engine: Engine, kubernetes: KubernetesRelease) {
     let Some(installation) = Installation::start(engine, kubernetes).await else { return };
-    let (traffic, ingress_address) = install_and_serve(&installation, Release::Previous);
+    let traffic = install_and_serve(&installation, Release::Previous);
     upgrade(&installation, &traffic);
-    publish_statuses(&installation, &traffic, &ingress_address);
+    publish_statuses(&installation, &traffic);
 
     installation.run(&UPGRADING.block("helm rollback"));
     installation.await_fleets(Release::Previous);
     installation.assert_unharmed(&traffic, "the rollback");
 
     // Against the manual's advice, 0.2.0 writes a status. That also shows that this test would notice the damage.
-    let late = |status| Request::new(&ingress_address, "late.example", "/", status);
+    let load_balancer = installation.load_balancer("ingress-nginx");
+    let await_late = |status| Request::new(&load_balancer, "late.example", "/", status).await_status();
     installation.save("late.yaml", LATE_INGRESS);
     installation.run("kubectl apply -f late.yaml");
-    installation.await_response(&late(403));
+    await_late(403);
     installation.run("kubectl annotate ingressclass nginx portcullis.dev/publish-status=true --overwrite");
-    installation.await_response(&late(200));
+    await_late(200);
 
     upgrade(&installation, &traffic);
     let listed = installation.run(&UPGRADING.block("--show-managed-fields"));
     assert!(listed.lines().any(|line| line.split_whitespace().nth(1) == Some("late")), "{listed}");
     installation.run("kubectl apply -f late.yaml");
-    installation.await_response(&late(403));
+    await_late(403);
 }
 
-/// Follows the install page, and the migration until both controllers serve. Returns the clients and the Ingresses' address.
-fn install_and_serve(installation: &Installation, release: Release) -> (Traffic, String) {
+/// Follows the install page, and the migration until both controllers serve. Returns the clients.
+fn install_and_serve(installation: &Installation, release: Release) -> Traffic {
     installation.save("gateway.yaml", &MIGRATION.block("kind: Gateway\n"));
     installation.run(&MIGRATION.block("portcullis check"));
     installation.install(release);
@@ -124,21 +127,24 @@ fn install_and_serve(installation: &Installation, release: Release) -> (Traffic,
     installation.run(&MIGRATION.block("kubectl apply -f gateway.yaml"));
     installation.await_fleets(release);
 
-    let ingress_address = installation.gateway_address("ingress-nginx");
-    let mut requests = vec![Request::new(&installation.gateway_address("default"), "any.example", "/", 200)];
+    let mut requests = vec![Request::new(&installation.load_balancer("default"), "any.example", "/", 200)];
+    let of_ingresses = installation.load_balancer("ingress-nginx");
     for (path, status) in INGRESS_REQUESTS {
-        requests.push(Request::new(&ingress_address, "shop.example", path, status));
+        requests.push(Request::new(&of_ingresses, "shop.example", path, status));
     }
-    requests.iter().for_each(|request| installation.await_response(request));
-    let traffic = installation.start_traffic(requests);
+    requests.iter_mut().for_each(Request::await_status);
+    let traffic = Traffic::start(requests);
     installation.assert_unharmed(&traffic, "the installation");
     assert_eq!(installation.ingress_addresses(), ["ingress-nginx.example"; 3]);
-    (traffic, ingress_address)
+    traffic
 }
 
-fn publish_statuses(installation: &Installation, traffic: &Traffic, address: &str) {
+fn publish_statuses(installation: &Installation, traffic: &Traffic) {
+    let address = installation.gateway_address("ingress-nginx");
     installation.run(&MIGRATION.block("publish-status=true"));
-    wait_for("the Ingresses have the Gateway's address", || installation.ingress_addresses() == [address; 3]);
+    wait_for("the Ingresses have the Gateway's address", || {
+        installation.ingress_addresses() == [address.as_str(); 3]
+    });
     installation.assert_unharmed(traffic, "publishing the statuses");
 }
 

@@ -1,8 +1,6 @@
 //! Clients that repeat requests and note every unexpected response.
 
 use std::{
-    io::{self, Read, Write},
-    net::{SocketAddr, TcpStream},
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering},
@@ -13,7 +11,7 @@ use std::{
 
 use portcullis_testkit::wait_for;
 
-const TIMEOUT: Duration = Duration::from_secs(10);
+use crate::load_balancer::LoadBalancer;
 
 /// The pause between a client's requests, which leaves processor time for the cluster.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -21,36 +19,36 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// How many more requests each client makes before a step counts as passed.
 const REQUESTS_AFTER_STEP: usize = 50;
 
-/// A request to port 80, and the status that it must get.
-#[derive(Clone, Debug)]
+/// A request, and the status that it must get.
+#[derive(Debug)]
 pub(crate) struct Request {
-    address: SocketAddr,
+    load_balancer: LoadBalancer,
     host: &'static str,
     path: &'static str,
     status: u16,
 }
 
 impl Request {
-    pub(crate) fn new(address: &str, host: &'static str, path: &'static str, status: u16) -> Self {
-        Self { address: SocketAddr::new(address.parse().unwrap(), 80), host, path, status }
+    pub(crate) fn new(
+        load_balancer: &LoadBalancer,
+        host: &'static str,
+        path: &'static str,
+        status: u16,
+    ) -> Self {
+        Self { load_balancer: load_balancer.clone(), host, path, status }
+    }
+
+    /// Repeats it until it gets its status from each node.
+    pub(crate) fn await_status(&mut self) {
+        wait_for("the expected status", || self.check().and_then(|()| self.check()));
     }
 
     /// Sends it on a new connection. The error describes what happened instead of the expected status.
-    pub(crate) fn check(&self) -> Result<(), String> {
-        match self.send() {
+    fn check(&mut self) -> Result<(), String> {
+        match self.load_balancer.get(self.host, self.path) {
             Ok(response) if response.starts_with(&format!("HTTP/1.1 {} ", self.status)) => Ok(()),
             other => Err(format!("{self:?}: {other:?}")),
         }
-    }
-
-    fn send(&self) -> io::Result<String> {
-        let mut stream = TcpStream::connect_timeout(&self.address, TIMEOUT)?;
-        stream.set_read_timeout(Some(TIMEOUT))?;
-        let head = format!("GET {} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", self.path, self.host);
-        stream.write_all(head.as_bytes())?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response)?;
-        Ok(response)
     }
 }
 
@@ -68,13 +66,12 @@ pub(crate) struct Traffic {
 }
 
 impl Traffic {
-    /// Starts the clients in the calling thread's network namespace.
     pub(crate) fn start(requests: Vec<Request>) -> Self {
         let should_stop = Arc::new(AtomicBool::new(false));
         let start = |request: Request| {
             let outcomes = Arc::new(Mutex::new(Outcomes::default()));
             let shared = (Arc::clone(&outcomes), Arc::clone(&should_stop));
-            (thread::spawn(move || repeat(&request, &shared.0, &shared.1)), outcomes)
+            (thread::spawn(move || repeat(request, &shared.0, &shared.1)), outcomes)
         };
         let clients = requests.into_iter().map(start).collect();
         Self { should_stop, clients }
@@ -103,7 +100,7 @@ impl Drop for Traffic {
     }
 }
 
-fn repeat(request: &Request, outcomes: &Mutex<Outcomes>, should_stop: &AtomicBool) {
+fn repeat(mut request: Request, outcomes: &Mutex<Outcomes>, should_stop: &AtomicBool) {
     while !should_stop.load(Ordering::Relaxed) {
         let result = request.check();
         let mut outcomes = outcomes.lock().unwrap();
