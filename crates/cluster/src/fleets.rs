@@ -69,12 +69,20 @@ pub struct FleetStatus {
     pub awaits: Option<Arc<str>>,
     /// The errors that the load balancer reports for its Service, if any.
     pub load_balancer_error: Option<Arc<str>>,
+    /// Why its objects are not the desired ones, if so: its settings are invalid, or a write failed.
+    pub update_error: Option<Arc<str>>,
 }
 
 impl FleetStatus {
     /// The status of a fleet without objects.
     fn empty(fleet: &ObjectKey) -> FleetStatus {
-        FleetStatus { fleet: fleet.clone(), addresses: None, awaits: None, load_balancer_error: None }
+        FleetStatus {
+            fleet: fleet.clone(),
+            addresses: None,
+            awaits: None,
+            load_balancer_error: None,
+            update_error: None,
+        }
     }
 }
 

@@ -51,18 +51,22 @@ pub(crate) enum LogLine {
 impl LogLine {
     pub(crate) fn write(self) {
         match self {
-            LogLine::Failed { subject, cause } => {
-                tracing::warn!(%subject, "cannot read the cluster: {cause}")
-            }
+            LogLine::Failed { subject, cause } => log_failure(&subject, &cause),
             LogLine::Recovered { subject } => tracing::info!(%subject, "cluster reads have recovered"),
-            LogLine::OutageLasts { subject, cause, duration } => {
-                tracing::warn!(%subject, outage_seconds = duration.as_secs(), "still cannot read the cluster: {cause}");
-            }
+            LogLine::OutageLasts { subject, cause, duration } => log_reminder(&subject, &cause, duration),
             LogLine::OutageEnded { duration } => {
                 tracing::info!(outage_seconds = duration.as_secs(), "cluster reads have recovered");
             }
         }
     }
+}
+
+fn log_failure(subject: &ProblemSubject, cause: &str) {
+    tracing::warn!(%subject, "cannot read the cluster: {cause}");
+}
+
+fn log_reminder(subject: &ProblemSubject, cause: &str, outage: Duration) {
+    tracing::warn!(%subject, outage_seconds = outage.as_secs(), "still cannot read the cluster: {cause}");
 }
 
 /// Turns the failures and successes of all subjects into lines of the log.

@@ -25,6 +25,7 @@ pub fn is_healthy(kind: &str, status: &str) -> bool {
             | "PartiallyInvalid"
             | "InsecureFrontendValidationMode"
             | "portcullis.dev/PolicyNotApplied"
+            | "portcullis.dev/FleetNotUpdated"
             | "portcullis.dev/LoadBalancerError"
             | "portcullis.dev/Refused"
     );

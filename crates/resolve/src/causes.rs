@@ -208,6 +208,9 @@ causes! {
     LOAD_BALANCER_FAILED = "PC0370" Warning "LoadBalancerFailed",
         "the load balancer reports an error for the Gateway's Service",
         "the message is the load balancer's own; if it refuses TCP and UDP on one Service, give the UDP ports a Service of their own";
+    FLEET_UPDATE_FAILED = "PC0371" Warning "UpdateFailed",
+        "the Gateway's fleet cannot be created or updated",
+        "correct the setting, quota or permission that the message names; a running fleet keeps serving as it is";
     // Routes.
     ROUTE_NO_MATCHING_PARENT = "PC0401" Error "NoMatchingParent",
         "no listener of the parent matches the parentRef's sectionName and port",

@@ -156,6 +156,8 @@ pub(crate) mod condition {
     pub(crate) const REFUSED: &str = "portcullis.dev/Refused";
     /// Our own type, for errors of the load balancer in front of a fleet.
     pub(crate) const LOAD_BALANCER_ERROR: &str = "portcullis.dev/LoadBalancerError";
+    /// Our own type, for a fleet whose objects are not what its settings say.
+    pub(crate) const FLEET_NOT_UPDATED: &str = "portcullis.dev/FleetNotUpdated";
     pub(crate) const INSECURE_FRONTEND: &str = "InsecureFrontendValidationMode";
 }
 

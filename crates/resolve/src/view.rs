@@ -264,6 +264,12 @@ impl<'a> View<'a> {
         self.store.fleet_wildcards(fleet)
     }
 
+    /// Why a fleet's objects cannot be brought up to date, if so.
+    pub(crate) fn fleet_update_error(&self, fleet: &ObjectKey) -> Option<&'a Arc<str>> {
+        self.memo.record_input(Input::Report(ReportKey::FleetUpdateError(fleet.clone())));
+        self.store.fleet_update_error(fleet)
+    }
+
     /// The errors of a fleet's load balancer, if it reports any.
     pub(crate) fn load_balancer_error(&self, fleet: &ObjectKey) -> Option<&'a Arc<str>> {
         self.memo.record_input(Input::Report(ReportKey::LoadBalancerError(fleet.clone())));

@@ -28,6 +28,8 @@ pub enum Report {
     FleetWildcards(ObjectKey, Arc<[IpAddr]>),
     /// The errors that a load balancer reports for a fleet's Service, in one line.
     LoadBalancerError(ObjectKey, Arc<str>),
+    /// Why a fleet's Kubernetes objects cannot be brought up to date.
+    FleetUpdateError(ObjectKey, Arc<str>),
     /// An engine rejected the configuration generated from an object, with these distinct messages. It keeps
     /// serving the previous configuration.
     EngineRefused(ObjectKey, Arc<[Arc<str>]>),
@@ -112,6 +114,8 @@ pub enum ReportKey {
     FleetWildcards(ObjectKey),
     /// The errors of a fleet's load balancer.
     LoadBalancerError(ObjectKey),
+    /// The error of a fleet's update.
+    FleetUpdateError(ObjectKey),
     /// An engine's rejection of an object's configuration.
     EngineRefused(ObjectKey),
     /// The missing resource of an EnvoyPatchPolicy.
@@ -242,6 +246,7 @@ impl Report {
             Self::FleetAddresses(fleet, _) => ReportKey::FleetAddresses(fleet.clone()),
             Self::FleetWildcards(fleet, _) => ReportKey::FleetWildcards(fleet.clone()),
             Self::LoadBalancerError(fleet, _) => ReportKey::LoadBalancerError(fleet.clone()),
+            Self::FleetUpdateError(fleet, _) => ReportKey::FleetUpdateError(fleet.clone()),
             Self::EngineRefused(object, _) => ReportKey::EngineRefused(object.clone()),
             Self::PatchResourceMissing(policy, _) => ReportKey::PatchResourceMissing(policy.clone()),
             Self::DefaultAddresses(_) => ReportKey::DefaultAddresses,

@@ -128,6 +128,14 @@ impl Store {
         }
     }
 
+    /// Why a fleet's objects cannot be brought up to date, if so.
+    pub fn fleet_update_error(&self, fleet: &ObjectKey) -> Option<&Arc<str>> {
+        match self.report(&ReportKey::FleetUpdateError(fleet.clone())) {
+            Some(Report::FleetUpdateError(_, message)) => Some(message),
+            _ => None,
+        }
+    }
+
     /// The errors of a fleet's load balancer, if it reports any.
     pub fn load_balancer_error(&self, fleet: &ObjectKey) -> Option<&Arc<str>> {
         match self.report(&ReportKey::LoadBalancerError(fleet.clone())) {

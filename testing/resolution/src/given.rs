@@ -191,6 +191,7 @@ fn fleet_report(fleet: &str, what: &str, outcome: &Value) -> Result<Report, Stri
         "reached" => Report::FleetAddresses(fleet, texts.map(published).collect()),
         "binds" => Report::FleetWildcards(fleet, texts.filter_map(|ip| ip.parse().ok()).collect()),
         "load balancer" => Report::LoadBalancerError(fleet, outcome.as_str().unwrap_or_default().into()),
+        "update" => Report::FleetUpdateError(fleet, outcome.as_str().unwrap_or_default().into()),
         "misses" => Report::PatchResourceMissing(fleet, outcome.as_str().unwrap_or_default().into()),
         "refused" => Report::EngineRefused(fleet, texts.map(Arc::from).collect()),
         point => {

@@ -66,6 +66,14 @@ pub(super) fn orphaned(
     stale.collect()
 }
 
+/// The live objects that were created for the owner with this uid.
+pub(super) fn owned_by<'a>(
+    observed: &'a ObservedState,
+    uid: &'a str,
+) -> impl Iterator<Item = (&'a ObjectId, &'a RawObject)> {
+    observed.objects().filter(move |(_, object)| is_managed(object) && owner(object) == Some(uid))
+}
+
 pub(super) fn id(manifest: &Manifest) -> ObjectId {
     let namespace = manifest.body.pointer("/metadata/namespace").and_then(Value::as_str).unwrap_or_default();
     ObjectId { resource: manifest.resource, namespace: namespace.to_owned(), name: manifest.name.clone() }

@@ -15,7 +15,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use super::diff::{Action, actions, orphaned};
+use super::diff::{Action, actions, orphaned, owned_by};
 use super::executor::Executor;
 use super::observed::{ObservedState, WatchTarget, start_watch};
 use super::status::fleet_status;
@@ -153,12 +153,15 @@ impl Reconciler {
 
     /// Starts watching nodes, and which of them have pods, the first time that their addresses are needed.
     fn watch_nodes_if_needed(&mut self, desired: &DesiredFleets) {
+        let is_node_port =
+            |object: &Value| object.pointer("/spec/type").is_some_and(|found| found == "NodePort");
         let uses_node_ports = |desired_fleet: &DesiredFleet| match desired_fleet {
-            DesiredFleet::Objects { manifests, .. } => manifests.iter().any(|manifest| {
-                manifest.resource == Resource::Service
-                    && manifest.body.pointer("/spec/type").and_then(Value::as_str) == Some("NodePort")
-            }),
-            DesiredFleet::Stay { .. } => false,
+            DesiredFleet::Objects { manifests, .. } => {
+                manifests.iter().any(|manifest| is_node_port(&manifest.body))
+            }
+            DesiredFleet::Stay { uid, .. } => {
+                owned_by(&self.observed, uid).any(|(_, object)| is_node_port(&object.content))
+            }
         };
         if !self.watches_nodes && desired.values().any(uses_node_ports) {
             self.watches_nodes = true;

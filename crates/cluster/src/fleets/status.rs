@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Service;
 use portcullis_api::ObjectKey;
-use portcullis_fleet::cluster::{Manifest, Resource};
+use portcullis_fleet::cluster::Resource;
 use portcullis_store::PublishedAddress;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::diff::id;
+use super::diff::{id, owned_by};
 use super::json::text;
 use super::load_balancer;
-use super::observed::ObservedState;
+use super::observed::{ObjectId, ObservedState};
 use super::{DesiredFleet, FleetStatus};
 use crate::addresses::external_addresses;
 use crate::raw::RawObject;
@@ -27,25 +27,31 @@ pub(super) fn fleet_status(
     desired: &DesiredFleet,
     failure: Option<&Arc<str>>,
 ) -> FleetStatus {
-    let empty = FleetStatus::empty(fleet);
-    match desired {
-        DesiredFleet::Stay { why, .. } => FleetStatus { awaits: Some(Arc::clone(why)), ..empty },
-        DesiredFleet::Objects { manifests, .. } => {
-            let service = manifests.iter().find(|manifest| manifest.resource == Resource::Service);
-            let addresses = service.and_then(|service| addresses(observed, service));
-            let not_ready = failure.cloned().or_else(|| not_ready_reason(observed, manifests));
-            let load_balancer_error = service.and_then(|service| load_balancer_error(observed, service));
-            FleetStatus { addresses, awaits: not_ready, load_balancer_error, ..empty }
+    let (ids, update_error): (Vec<ObjectId>, _) = match desired {
+        DesiredFleet::Objects { manifests, .. } => (manifests.iter().map(id).collect(), failure),
+        // The live objects keep serving, so they still give the addresses and the readiness.
+        DesiredFleet::Stay { uid, why } => {
+            (owned_by(observed, uid).map(|(id, _)| id.clone()).collect(), Some(why))
         }
+    };
+    let service = ids.iter().find(|id| id.resource == Resource::Service);
+    let workload = ids.iter().find(|id| matches!(id.resource, Resource::Deployment | Resource::DaemonSet));
+    let not_ready = workload.and_then(|workload| not_ready_reason(observed, workload));
+    let is_ready = workload.is_some() && not_ready.is_none();
+    FleetStatus {
+        fleet: fleet.clone(),
+        addresses: service.and_then(|service| addresses(observed, service)),
+        awaits: if is_ready { None } else { update_error.cloned().or(not_ready) },
+        load_balancer_error: service.and_then(|service| load_balancer_error(observed, service)),
+        update_error: update_error.cloned(),
     }
 }
 
-fn addresses(observed: &ObservedState, service: &Manifest) -> Option<Arc<[PublishedAddress]>> {
-    let id = id(service);
-    let object = observed.get(&id)?;
+fn addresses(observed: &ObservedState, id: &ObjectId) -> Option<Arc<[PublishedAddress]>> {
+    let object = observed.get(id)?;
     let is_local = text(&object.content, "/spec/externalTrafficPolicy") == "Local";
     let nodes = match text(&object.content, "/spec/type") {
-        "NodePort" => observed.node_addresses(&id, is_local)?,
+        "NodePort" => observed.node_addresses(id, is_local)?,
         _ => Vec::new(),
     };
     let mut with_status = object.content.clone();
@@ -75,22 +81,17 @@ fn truncated(mut addresses: Vec<PublishedAddress>) -> Arc<[PublishedAddress]> {
     addresses.into()
 }
 
-fn load_balancer_error(observed: &ObservedState, service: &Manifest) -> Option<Arc<str>> {
-    let id = id(service);
-    let object = observed.get(&id).filter(|object| text(&object.content, "/spec/type") == "LoadBalancer")?;
+fn load_balancer_error(observed: &ObservedState, id: &ObjectId) -> Option<Arc<str>> {
+    let object = observed.get(id).filter(|object| text(&object.content, "/spec/type") == "LoadBalancer")?;
     let status = object.status.as_ref().unwrap_or(&Value::Null);
     let errors = load_balancer::errors(status, observed.attempts(&id.namespace, object.uid()))?;
     Some(format!("the load balancer of Service {}/{} reports: {errors}", id.namespace, id.name).into())
 }
 
 /// Why the workload has no ready pod, or `None` if it has one.
-fn not_ready_reason(observed: &ObservedState, manifests: &[Manifest]) -> Option<Arc<str>> {
-    let is_workload =
-        |manifest: &&Manifest| matches!(manifest.resource, Resource::Deployment | Resource::DaemonSet);
-    let manifest = manifests.iter().find(is_workload)?;
-    let id = id(manifest);
+fn not_ready_reason(observed: &ObservedState, id: &ObjectId) -> Option<Arc<str>> {
     let name = format!("{} {}/{}", id.resource.kind(), id.namespace, id.name);
-    let Some(object) = observed.get(&id) else { return Some(format!("{name} is being created").into()) };
+    let Some(object) = observed.get(id) else { return Some(format!("{name} is being created").into()) };
     let count = |field: &str| {
         object.status.as_ref().and_then(|status| status.get(field)?.as_i64()).unwrap_or_default()
     };

@@ -139,7 +139,31 @@ fn a_fleet_with_unusable_settings_is_left_unchanged() {
     let observed = observed(&[object]);
     assert_eq!(actions(&observed, OUR_CONTROLLER, &stay), []);
     assert_eq!(orphaned(&observed, OUR_CONTROLLER, &BTreeSet::from(["u"])), []);
-    assert_eq!(status_of(&observed, &stay, None), (None, Some("no such EnvoyProxy".to_owned())));
+    assert_eq!(status_of(&observed, &stay, None).1.unwrap(), "no such EnvoyProxy");
+}
+
+#[test]
+fn a_running_fleet_that_cannot_be_updated_keeps_its_addresses_and_reports_why() {
+    let desired = desired_fleet(vec![
+        manifest(Resource::Service, &json!({"type": "LoadBalancer"})),
+        manifest(Resource::Deployment, &json!({})),
+    ]);
+    let status =
+        json!({"status": {"loadBalancer": {"ingress": [{"ip": "198.51.100.1"}]}, "readyReplicas": 1}});
+    let creations = actions(&observed(&[]), OUR_CONTROLLER, &desired);
+    let observed = observed(&creations.iter().map(|creation| applied(creation, &status)).collect::<Vec<_>>());
+    let gateway = ObjectKey::new(Kind::Gateway, "n", "web");
+    let why: Arc<str> = "invalid".into();
+    let expected = FleetStatus {
+        update_error: Some(Arc::clone(&why)),
+        ..fleet_status(&observed, &gateway, &desired, None)
+    };
+    assert_eq!((expected.addresses.as_ref().unwrap().len(), &expected.awaits), (1, &None));
+    assert_eq!(fleet_status(&observed, &gateway, &desired, Some(&why)), expected);
+    assert_eq!(
+        fleet_status(&observed, &gateway, &DesiredFleet::Stay { uid: "u".into(), why }, None),
+        expected
+    );
 }
 
 /// A fleet whose Service exists with this spec and status.
@@ -209,5 +233,5 @@ fn a_fleet_without_a_ready_pod_reports_why() {
         "no pod of Deployment n/web is ready: pods are forbidden: exceeded quota"
     );
     assert_eq!(not_ready_reason(json!({"readyReplicas": 1}), None), None);
-    assert_eq!(not_ready_reason(json!({"readyReplicas": 1}), Some("denied")).unwrap(), "denied");
+    assert_eq!(not_ready_reason(json!({}), Some("denied")).unwrap(), "denied");
 }

@@ -31,6 +31,7 @@ impl Level {
                 "AddressesAssigned",
                 "InsecureFrontendValidationMode",
                 "DefaultGateway",
+                "portcullis.dev/FleetNotUpdated",
                 "portcullis.dev/LoadBalancerError",
                 "portcullis.dev/PolicyNotApplied",
                 "portcullis.dev/Refused",

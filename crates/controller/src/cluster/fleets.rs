@@ -162,7 +162,7 @@ impl Fleets {
         let reports =
             state.acks.observe(&identity::name(&status.fleet), status.awaits.as_ref(), Instant::now());
         self.deadline_changed.notify_one();
-        objects::service_changes(status).into_iter().chain(reports).collect()
+        objects::status_changes(status).into_iter().chain(reports).collect()
     }
 
     /// Records where the pods of all fleets run, and updates the proxies of the fleets in which that changed.

@@ -17,9 +17,9 @@ use crate::aggregate::AggregateOf;
 use crate::attachment::is_default_gateway;
 use crate::causes::{
     ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_USABLE, ADDRESSES_NOT_ASSIGNED, ADDRESSES_PARTLY_ASSIGNED,
-    CLASS_MISSING, CLIENT_VALIDATION_INSECURE, Cause, DEFAULT_GATEWAY, GATEWAY_CLASS_INVALID,
-    GATEWAY_INVALID, GATEWAY_LISTENERS_NOT_RESOLVED, GATEWAY_LISTENERS_NOT_VALID, INVALID_NAMESPACE_SELECTOR,
-    LOAD_BALANCER_FAILED, POLICY_ANCESTORS_FULL,
+    CLASS_MISSING, CLIENT_VALIDATION_INSECURE, Cause, DEFAULT_GATEWAY, FLEET_UPDATE_FAILED,
+    GATEWAY_CLASS_INVALID, GATEWAY_INVALID, GATEWAY_LISTENERS_NOT_RESOLVED, GATEWAY_LISTENERS_NOT_VALID,
+    INVALID_NAMESPACE_SELECTOR, LOAD_BALANCER_FAILED, POLICY_ANCESTORS_FULL,
 };
 use crate::client_validation::is_insecure;
 use crate::engine_rejections;
@@ -175,7 +175,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     builder.set_insecure_frontend(&gateway);
     builder.set_policy_not_applied();
     builder.set_engine_rejections();
-    builder.set_load_balancer_error();
+    builder.set_fleet_errors();
     builder.add_notes(&gateway);
     let StatusBuilder { conditions, mut findings, .. } = builder;
     findings.extend(listener::findings(view, key));
@@ -386,14 +386,18 @@ impl StatusBuilder<'_> {
         self.findings.extend(engine_errors);
     }
 
-    /// Written only while True. A load balancer that refuses a change keeps serving its earlier ports, so this
-    /// does not affect Programmed.
-    fn set_load_balancer_error(&mut self) {
+    /// Written only while True. A fleet or a load balancer that cannot be changed keeps serving as it was, so these
+    /// do not affect Programmed.
+    fn set_fleet_errors(&mut self) {
         let fleet = self.view.get(&FleetOf { gateway: self.key.clone() });
-        if let Some(message) = fleet.as_ref().as_ref().and_then(|fleet| self.view.load_balancer_error(fleet))
-        {
-            let cause = &LOAD_BALANCER_FAILED;
-            self.conditions.set_true(condition::LOAD_BALANCER_ERROR, cause.reason, Arc::clone(message));
+        let Some(fleet) = fleet.as_ref() else { return };
+        let errors = [
+            (condition::LOAD_BALANCER_ERROR, &LOAD_BALANCER_FAILED, self.view.load_balancer_error(fleet)),
+            (condition::FLEET_NOT_UPDATED, &FLEET_UPDATE_FAILED, self.view.fleet_update_error(fleet)),
+        ];
+        for (condition_type, cause, message) in errors {
+            let Some(message) = message else { continue };
+            self.conditions.set_true(condition_type, cause.reason, Arc::clone(message));
             self.findings.push(Finding::new(cause, FieldPath::of("spec"), Arc::clone(message)));
         }
     }

@@ -17,3 +17,9 @@ then:
         Programmed: True/Programmed
         portcullis.dev/LoadBalancerError: True/LoadBalancerFailed = mixed protocols
         findings: [PC0370]
+  - reports: {Gateway/b update: exceeded quota}
+    expect:
+      Gateway/b:
+        Programmed: True/Programmed
+        portcullis.dev/FleetNotUpdated: True/UpdateFailed = exceeded quota
+        findings: [PC0371]

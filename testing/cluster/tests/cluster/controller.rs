@@ -14,6 +14,7 @@ mod fleet_files;
 mod fleet_networks;
 mod fleet_replicas;
 mod fleet_rights;
+mod fleet_updates;
 mod fleets;
 mod fleets_under_load;
 mod flood;

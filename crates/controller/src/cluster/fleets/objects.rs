@@ -183,18 +183,22 @@ fn sends_metrics(settings: &EnvoyProxySpec) -> bool {
     metrics.is_some_and(|metrics| !metrics.sinks.is_empty())
 }
 
-/// A fleet's addresses and the errors of its load balancer, as store changes.
-pub(super) fn service_changes(status: &FleetStatus) -> [Change; 2] {
+/// A fleet's addresses and errors, as store changes.
+pub(super) fn status_changes(status: &FleetStatus) -> [Change; 3] {
     let fleet = || status.fleet.clone();
     let addresses = match &status.addresses {
         Some(addresses) => Change::Report(Report::FleetAddresses(fleet(), Arc::clone(addresses))),
         None => Change::Retract(ReportKey::FleetAddresses(fleet())),
     };
-    let error = match &status.load_balancer_error {
+    let load_balancer_error = match &status.load_balancer_error {
         Some(message) => Change::Report(Report::LoadBalancerError(fleet(), Arc::clone(message))),
         None => Change::Retract(ReportKey::LoadBalancerError(fleet())),
     };
-    [addresses, error]
+    let update_error = match &status.update_error {
+        Some(message) => Change::Report(Report::FleetUpdateError(fleet(), Arc::clone(message))),
+        None => Change::Retract(ReportKey::FleetUpdateError(fleet())),
+    };
+    [addresses, load_balancer_error, update_error]
 }
 
 /// Whether this process has a routable IPv6 address. In a pod, that means that the pod network has IPv6.
