@@ -67,7 +67,7 @@ pub fn shared_libraries(binary: &Path) -> Result<Vec<PathBuf>, Error> {
 }
 
 /// The OCI name of an ELF file's `e_machine`.
-pub(crate) fn architecture(program: &[u8]) -> io::Result<&'static str> {
+fn architecture(program: &[u8]) -> io::Result<&'static str> {
     // `e_machine` is at offset 18, little-endian: 62 is EM_X86_64 and 183 is EM_AARCH64.
     match program.strip_prefix(b"\x7fELF").and_then(|header| header.get(14..16)) {
         Some([62, 0]) => Ok("amd64"),

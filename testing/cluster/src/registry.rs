@@ -1,6 +1,6 @@
 //! The registry from which nodes pull every image, whatever host its name has. It makes images from local programs.
 //!
-//! Only the last part of a name counts, without the tag: `docker.io/envoyproxy/envoy:v1` is the image `envoy`.
+//! Only the last part of a name counts: `docker.io/envoyproxy/envoy:v1` is the image `envoy:v1`, or else `envoy`.
 //!
 //! Source: OCI Distribution Specification v1.1, "Pull".
 
@@ -87,7 +87,10 @@ impl Registry {
         let segments: Vec<&str> = path.split('/').collect();
         let digest = match segments.as_slice() {
             [.., digest] if digest.starts_with("sha256:") => Some((*digest).to_owned()),
-            [.., name, "manifests", _tag] => self.manifest(name)?,
+            [.., name, "manifests", tag] => match self.manifest(&format!("{name}:{tag}"))? {
+                None => self.manifest(name)?,
+                tagged => tagged,
+            },
             _ => None,
         };
         Ok(digest.and_then(|digest| self.blobs.get(&digest)))

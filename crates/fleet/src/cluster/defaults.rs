@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::provider::{KubernetesProvider, Provider, ProviderType};
 use portcullis_api::{Diagnostic, Kind, Object, admit};
@@ -70,6 +71,7 @@ impl FromStr for FleetDefaults {
             Some(_) => return Err(invalid(HOST_NETWORK, "expected true or false")),
         };
         reject_fields_without_default(&fields)?;
+        check_source_ranges(&fields)?;
         let admitted = admit(json!({
             "apiVersion": Kind::EnvoyProxy.api_version(), "kind": Kind::EnvoyProxy.as_str(),
             "metadata": {"name": "defaults"},
@@ -118,6 +120,21 @@ fn reject_fields_without_default(fields: &Map<String, Value>) -> Result<(), Flee
             if settings.get(field).is_some() {
                 return Err(invalid(&format!("{object}.{field}"), reason));
             }
+        }
+    }
+    Ok(())
+}
+
+/// An EnvoyProxy's schema takes any text, and the API server would then reject the Service of every fleet.
+fn check_source_ranges(fields: &Map<String, Value>) -> Result<(), FleetDefaultsError> {
+    let ranges =
+        fields.get("envoyService").and_then(|service| service.get("loadBalancerSourceRanges")?.as_array());
+    for range in ranges.into_iter().flatten().filter_map(Value::as_str) {
+        if range.trim().parse::<IpNet>().is_err() {
+            return Err(invalid(
+                "envoyService.loadBalancerSourceRanges",
+                &format!("{range:?} is not a CIDR"),
+            ));
         }
     }
     Ok(())

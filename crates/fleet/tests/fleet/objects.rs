@@ -93,6 +93,10 @@ fn invalid_defaults_are_rejected_with_their_field() {
             "envoyService: loadBalancerSourceRanges needs type LoadBalancer",
         ),
         (
+            r#"{"envoyService": {"loadBalancerSourceRanges": ["10.0.0.0/88"]}}"#,
+            r#"envoyService.loadBalancerSourceRanges: "10.0.0.0/88" is not a CIDR"#,
+        ),
+        (
             r#"{"envoyService": {"sourceRanges": []}}"#,
             "envoyService.sourceRanges: unknown field sourceRanges",
         ),

@@ -595,34 +595,34 @@ not chosen = HTTPRoute default/r, rule 0: matches too, but its path is shorter
     );
 }
 
-/// Listener filters are listed, and rules are matched on their result. The host is kept.
-#[test]
-fn rules_match_the_request_after_listener_filters() {
+/// A listener with these filters, whose first rule matches `x-tenant: gold` and whose second matches everything.
+fn filtered(filters: ListenerFilters) -> Model {
     let header =
         HeaderMatch { name: HeaderName::new("x-tenant").unwrap(), value: ValueMatch::Exact("gold".into()) };
     let gold = rule(Match { headers: vec![header], ..prefix("/") }, forward_to(&[("a", 1)]));
     let routes = vec![route("r", &[], vec![gold, rule(prefix("/"), forward_to(&[("drained", 1)]))])];
-    let auth = ExternalAuth {
+    let open = listener("web", 80, "", ListenerProtocol::Http, routes);
+    model(vec![Arc::new(Listener { filters, ..Arc::unwrap_or_clone(open) })])
+}
+
+/// An external authorization filter that runs before route matching, and copies these response headers.
+fn listener_auth(response_headers: Vec<HeaderName>) -> ListenerFilters {
+    ListenerFilters::Ask(vec![ExternalAuth {
         origin: origin("Service", "auth"),
         port: Some(80),
         cluster: cluster("a"),
-        protocol: AuthProtocol::Http { path_prefix: "/check".into(), response_headers: vec![] },
+        protocol: AuthProtocol::Http { path_prefix: "/check".into(), response_headers },
         request_headers: vec![],
         body_limit: 0,
         options: None,
-    };
-    let listed = AuthProtocol::Http {
-        path_prefix: "/check".into(),
-        response_headers: vec![HeaderName::new("x-tenant").unwrap()],
-    };
-    let listing = ExternalAuth { protocol: listed, ..auth.clone() };
-    let filtered = |filters| {
-        let open = listener("web", 80, "", ListenerProtocol::Http, routes.clone());
-        model(vec![Arc::new(Listener { filters, ..Arc::unwrap_or_clone(open) })])
-    };
-    // `Ask` lists the external authorization filters that run before route matching.
-    let protected = filtered(ListenerFilters::Ask(vec![auth]));
-    let listing = filtered(ListenerFilters::Ask(vec![listing]));
+    }])
+}
+
+/// Listener filters are listed, and rules are matched on their result. The host is kept.
+#[test]
+fn rules_match_the_request_after_listener_filters() {
+    let protected = filtered(listener_auth(vec![]));
+    let listing = filtered(listener_auth(vec![HeaderName::new("x-tenant").unwrap()]));
     let lines = |lines: &[&str]| lines.iter().map(|line| (*line).to_owned()).collect::<Vec<_>>();
     let query = RequestQuery::new("GET", "http://h/p", &lines(&["x-tenant: lead"])).unwrap();
     let explain_with = |model, granted: &[&str]| {

@@ -173,7 +173,7 @@ fn variants(
                 variant.restricts_peers |= restricts_peers;
             }
             None => {
-                variants.push(RouteVariant { route: route.clone(), listeners: vec![name], restricts_peers })
+                variants.push(RouteVariant { route: route.clone(), listeners: vec![name], restricts_peers });
             }
         }
     }

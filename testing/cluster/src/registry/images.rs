@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    env, fs, io,
+    fs, io,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -16,7 +16,7 @@ use crate::{
     programs,
 };
 
-/// Images by their names.
+/// Images by `NAME`, or by `NAME:TAG` for one tag only.
 pub type Images = BTreeMap<String, Image>;
 
 /// The source of an image.
@@ -34,6 +34,8 @@ pub enum Image {
 pub struct Programs {
     /// The files, by their paths in the image. They need not exist before the image is pulled.
     files: BTreeMap<PathBuf, PathBuf>,
+    /// Programs that are mounted into its containers, and so need only their libraries.
+    mounted_programs: Vec<PathBuf>,
     config: Config,
 }
 
@@ -64,13 +66,12 @@ impl Programs {
 
     fn build(&self) -> Result<Built, Error> {
         let mut files = self.files.clone();
-        for source in self.files.values() {
+        for source in self.files.values().chain(&self.mounted_programs) {
             files.extend(libraries(source)?);
         }
         let mut config = self.config.clone();
         config.env.push(format!("PATH={PATH}"));
-        let this_program = env::current_exe().and_then(fs::read).map_err(Error::file("this program"))?;
-        let architecture = image::architecture(&this_program).map_err(Error::file("this program"))?;
+        let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
         Ok(Built::new(vec![layer(&files)?], architecture, &config))
     }
 }
@@ -110,19 +111,19 @@ pub(crate) fn standard_images(programs: &Path) -> Result<Images, Error> {
         ("portcullis".to_owned(), Image::Portcullis(controller::path())),
     ]);
     match portcullis_envoy::program() {
-        Ok(program) => drop(images.insert("envoy".to_owned(), envoy(&program)?.into())),
+        Ok(program) => drop(images.insert("envoy".to_owned(), envoy(&program).into())),
         Err(error) => tracing::warn!(%error, "there is no Envoy for pods"),
     }
     Ok(images)
 }
 
 /// A substitute for Envoy's distroless image.
-fn envoy(program: &Path) -> Result<Programs, Error> {
+fn envoy(program: &Path) -> Programs {
     let mut envoy = Programs::run("/usr/local/bin/envoy", program).file(CA_BUNDLE, Path::new(CA_BUNDLE));
     "65532:65532".clone_into(&mut envoy.config.user);
-    // The preStop hook runs Portcullis in this image. A debug build of it needs the same libraries as this program.
-    envoy.files.extend(libraries(&env::current_exe().map_err(Error::file("this program"))?)?);
-    Ok(envoy)
+    // The preStop hook.
+    envoy.mounted_programs.push(controller::path());
+    envoy
 }
 
 /// Compiles the program of Kubernetes' own pause image into a directory.

@@ -12,7 +12,7 @@ use std::{
 use portcullis_cluster_testing::{
     Additions, Cluster, Networking, Options,
     control_plane::{self, Kubernetes},
-    controller, is_possible,
+    controller, image, is_possible,
     registry::Image,
 };
 use portcullis_golang::GATEWAY_API;
@@ -29,8 +29,8 @@ use crate::{
 /// The repository in the manual's commands.
 const REPOSITORY: &str = "registry.example/portcullis";
 
-/// The image of the previous release. It has another name because the current version may still be the same.
-const PREVIOUS_IMAGE: &str = "portcullis-previous";
+/// The image of the previous release, as its chart names it.
+const PREVIOUS_IMAGE: &str = "portcullis:0.2.0";
 
 /// For the controllers and then the fleets to be replaced, one pod at a time.
 const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -123,8 +123,7 @@ impl Installation {
         let archive = format!("git -C {} archive {} deploy docs", root.display(), releases::THIRD);
         let page =
             self.run(&format!("mkdir previous; cd previous; {archive} | tar -x; cat docs/start/install.md"));
-        let install = Page(&page).block("helm install");
-        self.run(&format!("cd previous; {}", install.replace(REPOSITORY, &repository(release))));
+        self.run(&format!("cd previous; {}", Page(&page).block("helm install")));
     }
 
     /// Runs commands in the cluster's network, asserts that they succeed, and returns their output.
@@ -162,7 +161,10 @@ impl Installation {
 
     /// Waits until both Gateways have their fleets, and every pod of Portcullis is ready and has this release's image.
     pub(crate) fn await_fleets(&self, release: Release) {
-        let image = format!("{}:", repository(release));
+        let image = match release {
+            Release::Current => format!("/{}\"", image::NAME),
+            Release::Previous => format!("/{PREVIOUS_IMAGE}\""),
+        };
         wait_within(ROLLOUT_TIMEOUT, "the controllers and the fleets are rolled out", || {
             let mut deployments = self.list("deployments --all-namespaces");
             deployments.retain(|deployment| deployment["spec"].to_string().contains(REPOSITORY));
@@ -252,13 +254,6 @@ fn prepare_folder(folder: &Path, kubernetes: &Kubernetes) {
         kubernetes.command_line("kubectl").iter().map(|word| format!("'{}'", word.display())).collect();
     fs::write(bin.join("kubectl"), format!("#!/bin/sh\nexec {} \"$@\"\n", words.join(" "))).unwrap();
     fs::set_permissions(bin.join("kubectl"), fs::Permissions::from_mode(0o755)).unwrap();
-}
-
-fn repository(release: Release) -> String {
-    match release {
-        Release::Current => REPOSITORY.to_owned(),
-        Release::Previous => format!("registry.example/{PREVIOUS_IMAGE}"),
-    }
 }
 
 fn provided(variable: &str) -> PathBuf {

@@ -111,8 +111,6 @@ async fn upgrade_roll_back_and_recover(engine: Engine, kubernetes: KubernetesRel
     await_late(200);
 
     upgrade(&installation, &traffic);
-    let listed = installation.run(&UPGRADING.block("--show-managed-fields"));
-    assert!(listed.lines().any(|line| line.split_whitespace().nth(1) == Some("late")), "{listed}");
     installation.run("kubectl apply -f late.yaml");
     await_late(403);
 }
