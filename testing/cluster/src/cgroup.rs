@@ -117,8 +117,13 @@ pub(crate) fn hierarchies() -> io::Result<Vec<Hierarchy>> {
 }
 
 /// The hierarchy and the relative path in each line of a process's file `cgroup`.
+///
+/// A machine counts as having version 2 alone if its memory controller is there, because some programs mount a stray
+/// hierarchy of version 1.
 fn memberships(cgroups: &str) -> impl Iterator<Item = (Hierarchy, &str)> {
-    cgroups.lines().filter_map(|line| {
+    let has_version_1 = cgroups.contains(":memory:");
+    let lines = cgroups.lines().filter(move |line| has_version_1 || line.starts_with("0::"));
+    lines.filter_map(|line| {
         let (_, line) = line.split_once(':')?;
         match line.split_once(":/")? {
             ("", path) => Some((Hierarchy::Unified, path)),
@@ -130,7 +135,7 @@ fn memberships(cgroups: &str) -> impl Iterator<Item = (Hierarchy, &str)> {
 /// With version 1 these are the process's own cgroups, so that its limits apply to a node too. With version 2 alone it is the
 /// root, because no other cgroup that has processes can pass controllers on.
 fn parents(mounts: &str, cgroups: &str) -> Vec<Cgroup> {
-    let is_unified_alone = cgroups.lines().count() == 1;
+    let is_unified_alone = memberships(cgroups).count() == 1;
     let parent = |(hierarchy, path): (Hierarchy, &str)| {
         let root = Path::new(mounts.lines().find_map(|line| mount_point(line, &hierarchy))?);
         Some(Cgroup(if is_unified_alone { root.to_owned() } else { root.join(path) }))
@@ -162,7 +167,9 @@ mod tests {
     #[test]
     fn with_version_2_alone_the_parent_is_the_root() {
         let mounts = "cgroup2 /sys/fs/cgroup cgroup2 rw 0 0\n";
-        assert_eq!(parents(mounts, "0::/a.slice/b\n"), [cgroup("/sys/fs/cgroup")]);
+        for cgroups in ["0::/a.slice/b\n", "1:net_cls:/\n0::/a.slice/b\n"] {
+            assert_eq!(parents(mounts, cgroups), [cgroup("/sys/fs/cgroup")], "{cgroups}");
+        }
     }
 
     #[test]
