@@ -46,6 +46,8 @@ spec:
     metadata:
       labels: {k8s-app: kube-dns}
     spec:
+      # There is only one replica, so draining the second node would otherwise be an outage of DNS.
+      nodeSelector: {kubernetes.io/hostname: node}
       serviceAccountName: coredns
       dnsPolicy: Default
       containers:

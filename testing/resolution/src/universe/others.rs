@@ -270,6 +270,9 @@ pub(super) fn fleet(_: &'static str, picks: &mut Picks<'_>) -> Value {
         report[format!("{fleet} 0.0.0.0:{port}")] = json!(outcome);
     }
     report[format!("{fleet} load balancer")] = json!(picks.of(&["mixed protocols", "no quota"]));
+    if outcome == "in use" {
+        report[format!("{fleet} update")] = json!("exceeded quota");
+    }
     if picks.chance(2) {
         report[format!("{fleet} binds")] = picks.value(json!([["0.0.0.0"], ["::"], ["0.0.0.0", "::"]]));
     }

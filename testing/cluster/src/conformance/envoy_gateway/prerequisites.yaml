@@ -71,3 +71,16 @@ spec:
   clusterIP: None
   selector: {app: redis}
   ports: [{port: 6379}]
+---
+# The external processor must be scheduled beside a pod with the labels of Envoy Gateway's own proxies.
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: affinity-target, namespace: kube-system}
+spec:
+  selector:
+    matchLabels: {gateway.envoyproxy.io/owning-gateway-name: same-namespace}
+  template:
+    metadata:
+      labels: {gateway.envoyproxy.io/owning-gateway-name: same-namespace, app.kubernetes.io/component: proxy}
+    spec:
+      containers: [{name: pause, image: "pause:1"}]
