@@ -173,7 +173,7 @@ spec:
     ))
 }
 
-/// The EnvoyProxy that the class refers to.
+/// The EnvoyProxy that the class refers to. With the default requests, a small node has no room for all of the suite's fleets.
 const FAST_SHUTDOWN_ENVOY_PROXY: &str = "
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: EnvoyProxy
@@ -181,6 +181,9 @@ metadata: {namespace: portcullis, name: brief}
 spec:
   concurrency: 1
   shutdown: {drainTimeout: 1s, minDrainDuration: 0s}
+  provider:
+    type: Kubernetes
+    kubernetes: {envoyDeployment: {container: {resources: {requests: {cpu: 10m, memory: 64Mi}}}}}
 ";
 
 /// Whether the suite may leave a permission unused. `tests/cluster/controller/verbs.rs` uses them all.
