@@ -24,9 +24,10 @@ pub struct Config {
     pub send_buffer: usize,
     /// The most 1xx responses to one request.
     pub max_interim_responses: usize,
-    /// The most streams in ten seconds that the peer resets before they are complete, or causes to be reset.
+    /// The most streams in ten seconds that the peer starts for nothing: see [`ResetLimit`](crate::ResetLimit).
     pub max_resets: usize,
-    /// The most frames in ten seconds that advance no request.
+    /// The most frames in ten seconds that advance no request. One more is free for each DATA or HEADERS frame that
+    /// this end has sent.
     pub max_control_frames: usize,
     /// A malformed message closes the connection, and not only its stream.
     pub closes_on_malformed_message: bool,

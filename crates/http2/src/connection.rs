@@ -2,12 +2,12 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Instant;
 
 use crate::Field;
 use crate::config::{Config, Role};
-use crate::error::{ConnectionError, StreamError};
+use crate::error::{ConnectionError, ExceededLimit, StreamError};
 use crate::header_block::{HeaderBlock, RequestLine};
 use crate::state::{Phase, State};
 use crate::stream::Stream;
@@ -52,8 +52,8 @@ impl Connection {
         self.0.borrow().wants_input()
     }
 
-    /// Handles all of the input, which may be split anywhere. If the peer is at fault, a GOAWAY is queued, all streams
-    /// fail, and [`error`](Self::error) says why.
+    /// Handles all of the input, which may be split anywhere. If the peer is at fault, a GOAWAY is queued, and
+    /// [`error`](Self::error) says why.
     pub fn receive(&self, input: &[u8], now: Instant) {
         self.0.borrow_mut().receive(input, now);
     }
@@ -69,10 +69,19 @@ impl Connection {
     ) -> Poll<Result<(), E>> {
         let mut state = self.0.borrow_mut();
         while let pending @ [_, ..] = state.output.pending() {
-            let written = ready!(write(pending))?;
-            state.advance_output(written);
+            let Poll::Ready(written) = write(pending) else {
+                state.output.is_blocked = true;
+                return Poll::Pending;
+            };
+            state.advance_output(written?);
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// Changes whenever a full transport takes output again, which shows that the peer reads.
+    #[must_use]
+    pub fn resumed_writes(&self) -> u32 {
+        self.0.borrow().output.resumed_writes
     }
 
     /// The next request that a server has received.
@@ -98,6 +107,13 @@ impl Connection {
     #[must_use]
     pub fn accepts_requests(&self) -> bool {
         self.0.borrow().accepts_requests()
+    }
+
+    /// Whether a server has sent a GOAWAY that leaves it some requests to process, as it does when a connection has
+    /// reached its maximum age or number of requests.
+    #[must_use]
+    pub fn has_goaway_after_requests(&self) -> bool {
+        self.0.borrow().peer.goaway_stream.is_some_and(|last| last > 0)
     }
 
     /// Whether the peer has left too much unread. A client should then open no more streams: the head of a request stays
@@ -165,10 +181,35 @@ impl Connection {
         self.0.borrow_mut().grow_windows(stream, connection);
     }
 
+    /// The bytes that the connection's receive window needs beyond its size, so that streams which are not read leave
+    /// room for the others. It includes what the window is extended by now, and is usually 0.
+    #[must_use]
+    pub fn wanted_window_extension(&self) -> usize {
+        self.0.borrow().wanted_window_extension()
+    }
+
+    /// Extends the connection's receive window to this many bytes beyond its size. The extension shrinks again with
+    /// each byte that is read or dropped, which wakes the driving task.
+    pub fn extend_window(&self, bytes: usize) {
+        self.0.borrow_mut().extend_window(bytes);
+    }
+
+    /// Whether unread data leaves too little of the connection's receive window for another stream.
+    #[must_use]
+    pub fn is_window_full(&self) -> bool {
+        self.0.borrow().is_window_full()
+    }
+
+    /// When the peer last added to the connection's send window, if that is used up.
+    #[must_use]
+    pub fn without_credit_since(&self) -> Option<Instant> {
+        self.0.borrow().without_credit_since()
+    }
+
     /// Counts a stream that the application resets through the peer's fault against [`Config::max_resets`].
     pub fn count_reset(&self, now: Instant) {
         let mut state = self.0.borrow_mut();
-        if let Err(error) = state.count_reset(now) {
+        if let Err(error) = state.count_violation(now) {
             state.fail(error);
         }
     }
@@ -188,10 +229,24 @@ impl Connection {
         self.0.borrow_mut().close(StreamError::Closed);
     }
 
-    /// The error for which a GOAWAY was queued.
+    /// The error for which a GOAWAY was queued. After too many resets or control frames the open streams continue,
+    /// until the connection [has failed](Self::has_failed) or [is finished](Self::is_finished).
     #[must_use]
     pub fn error(&self) -> Option<ConnectionError> {
         self.0.borrow().error
+    }
+
+    /// The limit that caused that error, if one did.
+    #[must_use]
+    pub fn exceeded_limit(&self) -> Option<ExceededLimit> {
+        self.0.borrow().exceeded_limit
+    }
+
+    /// Whether an error has ended the connection and all its streams.
+    #[must_use]
+    pub fn has_failed(&self) -> bool {
+        let state = self.0.borrow();
+        state.phase == Phase::Closed && state.error.is_some()
     }
 
     /// Whether the transport can be closed once the output is written.

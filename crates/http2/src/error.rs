@@ -52,6 +52,17 @@ pub enum ConnectionError {
     ExcessiveLoad,
 }
 
+/// The limit for which a connection is ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExceededLimit {
+    /// [`Config::max_resets`](crate::Config::max_resets).
+    Resets,
+    /// [`Config::max_control_frames`](crate::Config::max_control_frames), or too many replies to them are unread.
+    ControlFrames,
+    /// A header block is far larger than [`Config::max_header_list`](crate::Config::max_header_list).
+    HeaderBlock,
+}
+
 impl ConnectionError {
     pub(crate) const PROTOCOL: ConnectionError = ConnectionError::Protocol(ErrorCode::PROTOCOL_ERROR);
     pub(crate) const FRAME_SIZE: ConnectionError = ConnectionError::Protocol(ErrorCode::FRAME_SIZE_ERROR);

@@ -6,6 +6,17 @@ use std::time::{Duration, Instant};
 /// The period in which events are counted.
 const PERIOD: Duration = Duration::from_secs(10);
 
+/// How long a request must have been open to be cancelled for free. A client that waits this long is held to a modest
+/// rate by its limit on streams.
+const EARLY_CANCEL_TIME: Duration = Duration::from_millis(250);
+/// The early cancellations that each forwarded request excuses. A browser that aborts its fetches also starts and
+/// cancels those that it had queued.
+const EXCUSED_PER_REQUEST: usize = 10;
+/// The most cancellations that a client can save up of each kind, as a multiple of the limit.
+const MAX_SAVED_FACTOR: usize = 10;
+/// The most excused cancellations in a period, as a multiple of the limit.
+const MAX_EXCUSED_FACTOR: usize = 50;
+
 /// Counts events in periods of ten seconds, each of which starts with an event.
 #[derive(Debug)]
 pub struct FloodCounter {
@@ -33,6 +44,83 @@ impl FloodCounter {
     #[must_use]
     pub fn is_exceeded(&self) -> bool {
         self.count > self.limit
+    }
+
+    /// Whether it has half as many again, so that the peer has not stopped at the limit.
+    #[must_use]
+    pub fn is_far_exceeded(&self) -> bool {
+        self.count > self.limit.saturating_add(self.limit / 2)
+    }
+}
+
+/// Limits the streams that a client starts for nothing.
+///
+/// Browsers and gRPC clients cancel many requests in normal use. An attack differs in that it cancels nearly all of
+/// them, at once, and at a rate that no limit on concurrent streams would allow.
+#[derive(Debug)]
+pub struct ResetLimit {
+    unexcused: FloodCounter,
+    excused: FloodCounter,
+    /// The early cancellations that responses have made free.
+    free_left: usize,
+    /// Those that forwarded requests excuse.
+    excused_left: usize,
+    max_saved: usize,
+}
+
+impl ResetLimit {
+    /// Allows `limit` resets in ten seconds to a client that does nothing else.
+    #[must_use]
+    pub fn new(limit: usize) -> ResetLimit {
+        ResetLimit {
+            unexcused: FloodCounter::new(limit),
+            excused: FloodCounter::new(limit.saturating_mul(MAX_EXCUSED_FACTOR)),
+            free_left: 0,
+            excused_left: 0,
+            max_saved: limit.saturating_mul(MAX_SAVED_FACTOR),
+        }
+    }
+
+    /// Notes that a request is being sent to a backend.
+    #[inline]
+    pub fn note_forwarded(&mut self) {
+        if self.excused_left < self.max_saved {
+            self.excused_left += EXCUSED_PER_REQUEST;
+        }
+    }
+
+    /// Notes a response head. A successful one makes one cancellation free: its own, or that of a hedged call.
+    #[inline]
+    pub fn note_response(&mut self, status: u16) {
+        if self.free_left < self.max_saved && (200..400).contains(&status) {
+            self.free_left += 1;
+        }
+    }
+
+    /// Counts a stream that was `opened` at that time, and that the client cancels before its response has ended.
+    pub fn count_cancel(&mut self, opened: Instant, now: Instant) {
+        if now.saturating_duration_since(opened) >= EARLY_CANCEL_TIME {
+            return;
+        }
+        if self.free_left > 0 {
+            self.free_left -= 1;
+        } else if self.excused_left > 0 {
+            self.excused_left -= 1;
+            self.excused.count(now);
+        } else {
+            self.unexcused.count(now);
+        }
+    }
+
+    /// Counts a stream that is reset for the client's violation of the protocol. Nothing excuses that.
+    pub fn count_violation(&mut self, now: Instant) {
+        self.unexcused.count(now);
+    }
+
+    /// Whether the client has exceeded the limit.
+    #[must_use]
+    pub fn is_exceeded(&self) -> bool {
+        self.unexcused.is_exceeded() || self.excused.is_exceeded()
     }
 }
 

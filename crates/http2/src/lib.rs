@@ -29,10 +29,11 @@ mod window;
 
 pub use config::{Config, Role};
 pub use connection::{Connection, IncomingRequest};
-pub use error::{ConnectionError, ErrorCode, StreamError};
-pub use flood::FloodCounter;
+pub use error::{ConnectionError, ErrorCode, ExceededLimit, StreamError};
+pub use flood::{FloodCounter, ResetLimit};
 pub use frame::PREFACE;
 pub use header_block::{HeaderBlock, RequestLine};
+pub use pool::trim_pools;
 pub use stream::{Body, Stream};
 
 /// A field to send: its name in any case, its value, and which known name it has. Both must be valid (RFC 9110 §5.5),

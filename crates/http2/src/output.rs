@@ -18,6 +18,13 @@ pub(crate) struct Output {
     last_data: Option<(StreamId, usize)>,
     /// The acknowledgements and WINDOW_UPDATE frames since the peer last kept up with the output.
     pub(crate) replies: usize,
+    /// The control frames that the peer may send without being counted: one for each DATA and HEADERS frame. gRPC
+    /// clients answer DATA with a PING to measure the path, and browsers reprioritize their requests.
+    pub(crate) free_control_frames: u64,
+    /// The last write found the transport full.
+    pub(crate) is_blocked: bool,
+    /// Counts the writes that succeeded after that.
+    pub(crate) resumed_writes: u32,
     /// The task that writes.
     waker: Option<Waker>,
     /// That task is running or about to.
@@ -33,6 +40,10 @@ impl Output {
     pub(crate) fn advance(&mut self, bytes: usize) {
         self.written = self.buffer.len().min(self.written + bytes);
         self.last_data = None;
+        if self.is_blocked {
+            self.is_blocked = false;
+            self.resumed_writes = self.resumed_writes.wrapping_add(1);
+        }
         if self.written == self.buffer.len() {
             pool::give_back_buffer(std::mem::take(&mut self.buffer));
             self.written = 0;
@@ -76,6 +87,7 @@ impl Output {
     pub(crate) fn data(&mut self, stream: StreamId, data: &[u8]) {
         for payload in data.chunks(MAX_PAYLOAD) {
             self.last_data = Some((stream, self.buffer.len()));
+            self.free_control_frames += 1;
             self.frame(kind::DATA, 0, stream, payload);
         }
     }
@@ -85,12 +97,16 @@ impl Output {
         let last = self.last_data.take_if(|(id, _)| *id == stream);
         match last.and_then(|(_, start)| self.buffer.get_mut(start + FLAGS_OFFSET)) {
             Some(flags) => *flags |= flag::END_STREAM,
-            None => self.frame(kind::DATA, flag::END_STREAM, stream, &[]),
+            None => {
+                self.free_control_frames += 1;
+                self.frame(kind::DATA, flag::END_STREAM, stream, &[]);
+            }
         }
     }
 
     /// Adds the header block that `encode` appends.
     pub(crate) fn headers(&mut self, stream: StreamId, ends_stream: bool, encode: impl FnOnce(&mut Vec<u8>)) {
+        self.free_control_frames += 1;
         let buffer = self.tail();
         let start = buffer.len();
         buffer.extend_from_slice(&[0; HEADER_BYTES]);

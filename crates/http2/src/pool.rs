@@ -39,6 +39,12 @@ pub(crate) fn give_back_header_block(mut fields: Fields, mut text: Vec<u8>) {
     let _ = HEADER_BLOCKS.try_with(|spare| keep(spare, (fields, text), MAX_HEADER_BLOCKS));
 }
 
+/// Frees this thread's spare buffers, except for as many as `kept` returns for their number.
+pub fn trim_pools(kept: impl Fn(usize) -> usize) {
+    BUFFERS.with_borrow_mut(|spare| spare.truncate(kept(spare.len())));
+    HEADER_BLOCKS.with_borrow_mut(|spare| spare.truncate(kept(spare.len())));
+}
+
 fn keep<T>(spare: &RefCell<Vec<T>>, item: T, limit: usize) {
     let mut spare = spare.borrow_mut();
     if spare.len() < limit {

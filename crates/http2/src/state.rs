@@ -2,6 +2,7 @@
 
 mod control;
 mod headers;
+mod limits;
 mod receive;
 mod send;
 mod stream;
@@ -14,8 +15,8 @@ use hashbrown::HashMap;
 use self::headers::UnfinishedBlock;
 pub(crate) use self::stream::StreamState;
 use crate::config::{Config, Role};
-use crate::error::{ConnectionError, ErrorCode, StreamError};
-use crate::flood::FloodCounter;
+use crate::error::{ConnectionError, ErrorCode, ExceededLimit, StreamError};
+use crate::flood::{FloodCounter, ResetLimit};
 use crate::frame::{FrameReader, MAX_U31, PREFACE, StreamId, kind, saturating_u31, setting};
 use crate::header_block::HeaderBlock;
 use crate::hpack::{Decoder, Encoder};
@@ -44,6 +45,8 @@ pub(crate) struct PeerSettings {
     pub(crate) has_arrived: bool,
     pub(crate) max_streams: usize,
     pub(crate) allows_extended_connect: bool,
+    /// The last stream that a server processes, according to its GOAWAY.
+    pub(crate) goaway_stream: Option<StreamId>,
     stream_window: u32,
 }
 
@@ -52,6 +55,7 @@ pub(crate) struct State {
     config: Config,
     pub(crate) phase: Phase,
     pub(crate) error: Option<ConnectionError>,
+    pub(crate) exceeded_limit: Option<ExceededLimit>,
     pub(crate) peer: PeerSettings,
     /// Until then the peer may use the default stream window.
     are_settings_acknowledged: bool,
@@ -66,12 +70,14 @@ pub(crate) struct State {
     stream_window_size: u32,
     window_size: u32,
     window: ReceiveWindow,
-    resets: FloodCounter,
+    pub(crate) resets: ResetLimit,
     control_frames: FloodCounter,
 
     pub(crate) output: Output,
     encoder: Encoder,
     send_window: i64,
+    /// When the peer last added to `send_window`.
+    last_credit: Instant,
     /// The streams that wait to send, longest first.
     blocked: VecDeque<StreamId>,
     /// Counts how often the output has become short. Each stream may send a frame in each round.
@@ -99,10 +105,12 @@ impl State {
             config: Config { send_buffer: config.send_buffer.max(1), ..*config },
             phase: Phase::Open,
             error: None,
+            exceeded_limit: None,
             peer: PeerSettings {
                 has_arrived: false,
                 max_streams: config.max_streams,
                 allows_extended_connect: false,
+                goaway_stream: None,
                 stream_window: DEFAULT_WINDOW,
             },
             are_settings_acknowledged: false,
@@ -115,11 +123,12 @@ impl State {
             stream_window_size: saturating_u31(config.stream_window),
             window_size: DEFAULT_WINDOW,
             window: ReceiveWindow::default(),
-            resets: FloodCounter::new(config.max_resets),
+            resets: ResetLimit::new(config.max_resets),
             control_frames: FloodCounter::new(config.max_control_frames),
             output: Output::default(),
             encoder: Encoder::new(role),
             send_window: DEFAULT_WINDOW.into(),
+            last_credit: now,
             blocked: VecDeque::new(),
             round: 0,
             streams: HashMap::new(),
@@ -164,6 +173,28 @@ impl State {
         if saturating_u31(connection) > self.window_size {
             self.resize_window(saturating_u31(connection));
         }
+    }
+
+    pub(crate) fn wanted_window_extension(&self) -> usize {
+        let headroom = self.config.connection_window / 2;
+        self.window.wanted_extension(self.window_size, saturating_u31(headroom).into())
+    }
+
+    pub(crate) fn extend_window(&mut self, bytes: usize) {
+        if self.phase != Phase::Closed
+            && let Some(credit) = self.window.extend(bytes)
+        {
+            self.output.window_update(0, credit);
+        }
+    }
+
+    pub(crate) fn is_window_full(&self) -> bool {
+        let needed = self.stream_window_size.min(self.window_size / 2);
+        self.window.unread() > i64::from(self.window_size - needed)
+    }
+
+    pub(crate) fn without_credit_since(&self) -> Option<Instant> {
+        (self.send_window <= 0).then_some(self.last_credit)
     }
 
     pub(crate) fn ping(&mut self) {
@@ -211,16 +242,6 @@ impl State {
         self.streams.values_mut().for_each(|stream| stream.fail(error, &mut self.open_streams));
     }
 
-    pub(crate) fn count_reset(&mut self, now: Instant) -> Result<(), ConnectionError> {
-        self.resets.count(now);
-        if self.resets.is_exceeded() { Err(ConnectionError::TooManyResets) } else { Ok(()) }
-    }
-
-    fn count_control_frame(&mut self) -> Result<(), ConnectionError> {
-        self.control_frames.count(self.last_received);
-        if self.control_frames.is_exceeded() { Err(ConnectionError::ExcessiveLoad) } else { Ok(()) }
-    }
-
     /// The next request, and whether it has no body. One that the client has already cancelled is skipped.
     pub(crate) fn accept(&mut self) -> Option<(StreamId, HeaderBlock, bool)> {
         loop {
@@ -265,6 +286,12 @@ impl State {
         if self.streams.is_empty() {
             (self.streams, self.incoming, self.blocked) = Default::default(); // frees their memory
             self.output.wake();
+            // Not after a complete response: on an error, Node.js drops what the application has yet to read.
+            if let Some(error) = self.error
+                && !stream.has_sent_end
+            {
+                self.fail(error);
+            }
         }
     }
 }

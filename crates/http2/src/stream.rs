@@ -86,6 +86,12 @@ impl Stream {
             .map_or(Poll::Ready(StreamError::Closed), |stream| stream.poll_error(cx))
     }
 
+    /// Notes that the request is being sent to a backend: see [`ResetLimit`](crate::ResetLimit).
+    #[inline]
+    pub fn note_forwarded(&self) {
+        self.connection.borrow_mut().resets.note_forwarded();
+    }
+
     /// Sends a server's response head, with a status from 100 to 999.
     ///
     /// # Errors

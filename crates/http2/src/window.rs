@@ -11,7 +11,7 @@ const MAX_WITHHELD: i64 = 128 << 10;
 pub(crate) struct ReceiveWindow {
     /// The bytes that were received, and for which the peer has no new credit yet.
     used: i64,
-    /// The part of them that was read.
+    /// The part of them that was read. Negative while the peer has credit in advance, which reading pays back.
     consumed: i64,
 }
 
@@ -31,6 +31,34 @@ impl ReceiveWindow {
         let growth = i64::from(to) - i64::from(from);
         self.used += growth;
         self.consumed += growth;
+    }
+
+    /// The bytes that were received and not read.
+    pub(crate) fn unread(&self) -> i64 {
+        self.used - self.consumed
+    }
+
+    /// The bytes by which the unread data and the peer's credit together exceed the size.
+    pub(crate) fn extension(&self) -> usize {
+        usize::try_from(-self.consumed).unwrap_or(0)
+    }
+
+    /// The extension that lets the peer send `headroom` bytes beside the unread data. It grows only once half of that
+    /// is used, and is never less than the current one.
+    pub(crate) fn wanted_extension(&self, size: u32, headroom: i64) -> usize {
+        let left = i64::from(size) - self.used;
+        if left >= headroom / 2 {
+            return self.extension();
+        }
+        usize::try_from(self.unread() + headroom - i64::from(size)).unwrap_or(0)
+    }
+
+    /// Raises the extension to `bytes`, and returns the increment of a WINDOW_UPDATE if that takes one.
+    pub(crate) fn extend(&mut self, bytes: usize) -> Option<u32> {
+        let credit = u32::try_from(self.consumed + bytes as i64).ok().filter(|credit| *credit > 0)?;
+        self.used -= i64::from(credit);
+        self.consumed -= i64::from(credit);
+        Some(credit)
     }
 
     /// The increment of a WINDOW_UPDATE, once it would add half to what the peer may still send.

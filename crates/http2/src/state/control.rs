@@ -84,6 +84,7 @@ impl State {
             }
         };
         if id == 0 {
+            self.last_credit = self.last_received;
             return grow(&mut self.send_window).map_err(ConnectionError::Protocol);
         }
         self.check_started(id)?;
@@ -100,7 +101,11 @@ impl State {
         let Some(stream) = self.streams.get_mut(&header.stream) else { return Ok(()) };
         let was_unfinished = stream.is_open && !stream.has_sent_end;
         stream.fail(StreamError::Reset(code), &mut self.open_streams);
-        if was_unfinished { self.count_reset(self.last_received) } else { Ok(()) }
+        if !was_unfinished {
+            return Ok(());
+        }
+        self.resets.count_cancel(stream.opened, self.last_received);
+        self.check_resets()
     }
 
     pub(super) fn on_priority(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), ConnectionError> {
@@ -135,7 +140,8 @@ impl State {
             return Ok(());
         }
         self.phase = Phase::Draining;
-        for (_, stream) in self.streams.iter_mut().filter(|(id, _)| **id > read_u31([a, b, c, d])) {
+        let last_stream = *self.peer.goaway_stream.insert(read_u31([a, b, c, d]));
+        for (_, stream) in self.streams.iter_mut().filter(|(id, _)| **id > last_stream) {
             stream.fail(StreamError::Unprocessed, &mut self.open_streams);
         }
         Ok(())

@@ -9,6 +9,9 @@ use crate::error::{ConnectionError, ErrorCode};
 use crate::frame::{FrameHeader, StreamId, flag, kind, read_u31};
 use crate::header_block::HeaderBlock;
 
+/// The least payload of a CONTINUATION frame that advances its block, in bytes. Only the last may have less.
+const MIN_CONTINUATION_BYTES: usize = 1024;
+
 /// What a HEADERS frame says besides its block.
 #[derive(Clone, Copy)]
 struct BlockStart {
@@ -58,9 +61,11 @@ impl State {
         };
         let mut block =
             self.unfinished_block.take_if(|block| continues(block)).ok_or(ConnectionError::PROTOCOL)?;
-        self.count_control_frame()?;
+        if payload.len() < MIN_CONTINUATION_BYTES && !header.has(flag::END_HEADERS) {
+            self.count_control_frame()?;
+        }
         if block.bytes.len() + payload.len() > self.config.max_header_block() {
-            return Err(ConnectionError::ExcessiveLoad);
+            return Err(self.on_block_error(ConnectionError::ExcessiveLoad));
         }
         block.bytes.extend_from_slice(payload);
         if header.has(flag::END_HEADERS) {
@@ -75,7 +80,8 @@ impl State {
         self.head_since = None;
         // Even the block of a stream that is ignored changes the dynamic table.
         let mut block = HeaderBlock::new(self.config.max_header_list);
-        self.decoder.decode(bytes, &mut block, self.config.max_header_block())?;
+        let decoded = self.decoder.decode(bytes, &mut block, self.config.max_header_block());
+        decoded.map_err(|error| self.on_block_error(error))?;
         if self.role == Role::Server && id > self.last_stream {
             self.last_stream = id;
             return self.on_request(start, block);
@@ -126,7 +132,7 @@ impl State {
             self.send_reset(id, ErrorCode::REFUSED_STREAM);
             return self.count_control_frame();
         }
-        self.streams.insert(id, StreamState::new(receive_state, self.peer.stream_window));
+        self.streams.insert(id, StreamState::new(receive_state, self.peer.stream_window, self.last_received));
         self.open_streams += 1;
         self.last_accepted = id;
         self.incoming.push_back((id, head));

@@ -11,9 +11,6 @@ use crate::frame::{FrameHeader, Payload, StreamId, flag, kind};
 use crate::stream::Body;
 use crate::window::DEFAULT_WINDOW;
 
-/// The most replies that wait for a peer that does not read them (CVE-2019-9512, CVE-2019-9515).
-const MAX_UNSENT_REPLIES: usize = 10_000;
-
 impl State {
     pub(crate) fn receive(&mut self, input: &[u8], now: Instant) {
         if self.phase == Phase::Closed {
@@ -53,7 +50,7 @@ impl State {
                 _ => self.count_control_frame()?, // unknown types are ignored (§4.1)
             }
         }
-        if self.output.replies > MAX_UNSENT_REPLIES { Err(ConnectionError::ExcessiveLoad) } else { Ok(()) }
+        self.check_unsent_replies()
     }
 
     /// Rejects stream 0 and idle streams. Without server push, those with an even identifier are always idle.
@@ -78,7 +75,7 @@ impl State {
             self.consume(unread);
         }
         self.send_reset(id, code);
-        self.count_reset(self.last_received)
+        self.count_violation(self.last_received)
     }
 
     fn on_data(&mut self, header: FrameHeader, payload: Payload<'_>) -> Result<(), ConnectionError> {
@@ -128,6 +125,9 @@ impl State {
 
     /// Returns bytes to the connection's window.
     pub(super) fn consume(&mut self, bytes: usize) {
+        if self.window.extension() > 0 {
+            self.output.wake(); // this pays some of it back, and the driving task decides whether to renew it
+        }
         self.window.consume(bytes);
         if self.phase != Phase::Closed
             && let Some(credit) = self.window.take_due_credit(self.window_size)

@@ -67,7 +67,7 @@ impl State {
         }
         let id = (self.last_stream + 1) | 1;
         let receive_state = ReceiveState::Head { interim: 0, method: Method::from_bytes(line.method) };
-        let mut stream = StreamState::new(receive_state, self.peer.stream_window);
+        let mut stream = StreamState::new(receive_state, self.peer.stream_window, self.last_received);
         stream.has_sent_end = ends_stream;
         self.streams.insert(id, stream);
         (self.last_stream, self.open_streams) = (id, self.open_streams + 1);
@@ -91,6 +91,9 @@ impl State {
         stream.check_sendable()?;
         stream.has_sent_end = ends_stream;
         stream.close_if_complete(&mut self.open_streams);
+        if let Some(status) = status {
+            self.resets.note_response(status);
+        }
         self.output.headers(id, ends_stream, |out| {
             self.encoder.start(out);
             status.into_iter().for_each(|status| Encoder::status(out, status));

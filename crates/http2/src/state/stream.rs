@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::task::{Context, Poll, Waker};
+use std::time::Instant;
 
 use bytes::BytesMut;
 use portcullis_http1::Method;
@@ -34,6 +35,8 @@ enum Event {
 }
 
 pub(crate) struct StreamState {
+    /// When a server received its request.
+    pub(super) opened: Instant,
     pub(super) receive_state: ReceiveState,
     /// The head of the peer's message had END_STREAM.
     pub(crate) has_ended_with_head: bool,
@@ -53,8 +56,9 @@ pub(crate) struct StreamState {
 }
 
 impl StreamState {
-    pub(super) fn new(receive_state: ReceiveState, send_window: u32) -> StreamState {
+    pub(super) fn new(receive_state: ReceiveState, send_window: u32, opened: Instant) -> StreamState {
         StreamState {
+            opened,
             receive_state,
             has_ended_with_head: receive_state == ReceiveState::Ended,
             events: VecDeque::new(),

@@ -157,3 +157,34 @@ fn the_end_of_a_body_shares_its_last_frame_unless_that_is_written() {
     second.send_end().unwrap();
     assert_eq!(peer.read(), [Data(3, 0, true)]);
 }
+
+/// The peer's credit and the unread data together never exceed the window and its extension.
+#[test]
+fn an_extension_leaves_half_a_window_beside_unread_data_and_ends_with_it() {
+    let peer = with_windows(32_768, 65_536);
+    let stall = |id| {
+        let stream = peer.accepted(id, 0);
+        peer.send(&[data(id, 0, &[0; 16_384]).repeat(2)]);
+        let wanted = peer.0.wanted_window_extension();
+        peer.0.extend_window(wanted);
+        (stream, wanted, peer.read())
+    };
+    let stalled = [1, 3, 5].map(stall);
+    assert_eq!(stalled.each_ref().map(|(_, wanted, _)| *wanted), [0, 32_768, 65_536]);
+    let credit = [WindowUpdate(0, 32_768)];
+    assert_eq!(stalled.each_ref().map(|(.., sent)| &sent[..]), [&[][..], &credit, &credit]);
+    drop(stalled);
+    assert_eq!(peer.read(), [Reset(1, 8), Reset(3, 8), Reset(5, 8), WindowUpdate(0, 32_768)]);
+    assert_eq!(peer.0.wanted_window_extension(), 0);
+}
+
+#[test]
+fn a_write_that_resumes_shows_that_the_peer_reads() {
+    let peer = Peer::of_server();
+    let mut stream = responding(&peer, 1);
+    stream.send_data(b"a").unwrap();
+    assert!(peer.0.poll_write(|_| Poll::<Result<usize, ()>>::Pending).is_pending());
+    assert_eq!(peer.0.resumed_writes(), 0);
+    peer.output();
+    assert_eq!(peer.0.resumed_writes(), 1);
+}

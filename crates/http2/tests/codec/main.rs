@@ -12,5 +12,6 @@ mod compression;
 mod differential;
 mod flow_control;
 mod interop;
+mod limits;
 mod peer;
 mod server;
