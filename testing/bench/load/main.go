@@ -7,7 +7,10 @@
 //	load transfer FLAGS  times one upload or download at a -round-trip time
 //	load serve FLAGS     serves uploads and WebSockets, gRPC calls, HTML pages (-encoding) or uneven -endpoints
 //	load noisy FLAGS     is a noisy tenant: its backends, and clients that accept any response
-//	load soak FLAGS      sends the mixed traffic of a -plan, for `cargo xtask soak`
+//	load overload FLAGS  is the clients of a tenant that overloads the proxy, until standard input ends
+//	load overload-backend  is that tenant's backends
+//	load quiet FLAGS     is the tenant beside it, and probes -admin
+//	load soak FLAGS      sends the mixed traffic of a -plan until standard input ends, for `cargo xtask soak`
 //	load soak-backend    serves that traffic
 //
 // The results are printed as JSON.
@@ -43,10 +46,13 @@ var (
 	patience    = flag.Duration("patience", time.Minute, "how long after the end of a run a response may still arrive")
 	announce    = flag.Bool("announce", false, "print a line when the measurement starts")
 	planFile    = flag.String("plan", "", "file with the probes of a soak test, in JSON")
-	prefix      = flag.String("prefix", "", "what precedes a noisy client's number in its path")
+	prefix      = flag.String("prefix", "", "a noisy client's path, before its number if it has one")
 	cookie      = flag.Int("cookie", 1, "bytes of a noisy client's cookie")
 	pause       = flag.Bool("pause", false, "a noisy client never sends the last byte of its upload")
 	unread      = flag.Bool("unread", false, "a noisy client never reads its response's body")
+	behaviour   = flag.String("behaviour", waits, "of overloading clients: wait, leave, read-slowly, write-slowly or unfinished-head")
+	source      = flag.String("source", "", "the IP address of overloading clients")
+	admin       = flag.String("admin", "", "where the proxy's admin endpoint is")
 )
 
 func main() {
@@ -55,10 +61,10 @@ func main() {
 	debug.SetGCPercent(800)
 	commands := map[string]func(){
 		"ask": ask, "follow": follow, "hold": hold, "transfer": transfer, "serve": serve, "noisy": noisy,
-		"soak": soak, "soak-backend": soakBackend,
+		"overload": overload, "overload-backend": overloadBackend, "quiet": quiet, "soak": soak, "soak-backend": soakBackend,
 	}
 	if len(os.Args) < 2 || commands[os.Args[1]] == nil {
-		log.Fatal("usage: load ask|follow|hold|transfer|serve|noisy|soak|soak-backend FLAGS")
+		log.Fatal("usage: load ask|follow|hold|transfer|serve|noisy|overload|overload-backend|quiet|soak|soak-backend FLAGS")
 	}
 	check(flag.CommandLine.Parse(os.Args[2:]))
 	commands[os.Args[1]]()

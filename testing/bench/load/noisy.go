@@ -16,10 +16,12 @@ var events = struct {
 	counts map[string]int
 }{counts: map[string]int{}}
 
-func count(event string) {
+func count(event string) { add(event, 1) }
+
+func add(event string, amount int) {
 	events.Lock()
 	defer events.Unlock()
-	events.counts[event]++
+	events.counts[event] += amount
 }
 
 // noisy serves a noisy tenant's backends. GET /start/PORT starts its clients, which send to that loopback port until

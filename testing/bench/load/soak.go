@@ -1,9 +1,11 @@
 package main
 
 import (
+	"context"
 	"crypto/x509"
 	"encoding/json"
 	"errors"
+	"io"
 	"log"
 	"math/rand/v2"
 	"os"
@@ -66,13 +68,16 @@ func soak() {
 	}
 	period := time.Duration(float64(perTurn) / *rate * float64(time.Second))
 	events := newJournal()
+	ended, end := context.WithCancel(context.Background())
 	var group sync.WaitGroup
 	for _, probe := range p.Probes {
 		for _, lifetime := range []int{0, shortLifetime} {
 			client := &soakClient{plan: &p, probe: probe, lifetime: lifetime, events: events}
-			group.Go(func() { client.run(period, time.Now().Add(*duration)) })
+			group.Go(func() { client.run(ended, period) })
 		}
 	}
+	must(io.Copy(io.Discard, os.Stdin))
+	end()
 	group.Wait()
 	events.flush()
 }
@@ -94,9 +99,9 @@ type soakClient struct {
 	watched         string
 }
 
-func (c *soakClient) run(period time.Duration, end time.Time) {
+func (c *soakClient) run(ended context.Context, period time.Duration) {
 	time.Sleep(rand.N(period))
-	for ticks := time.Tick(period); time.Now().Before(end); <-ticks {
+	for ticks := time.Tick(period); ended.Err() == nil; <-ticks {
 		c.turns++
 		if keep := c.turn(); c.session != nil && (!keep || c.turns == c.lifetime) {
 			c.session.close()

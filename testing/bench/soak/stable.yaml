@@ -10,7 +10,7 @@ metadata: {name: soak}
 spec:
   gatewayClassName: soak
   listeners:
-  - {name: http, port: 80, protocol: HTTP}
+  - {name: http, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}
   - {name: https, port: 443, protocol: microgateway.airlock.com/http3, tls: {certificateRefs: [{name: stable}]}}
   - {name: renewed, port: 444, protocol: microgateway.airlock.com/http3, tls: {certificateRefs: [{name: renewed}]}}
   - {name: tcp, port: 81, protocol: TCP}

@@ -6,7 +6,8 @@
 //! [`headlines`] (the output).
 //!
 //! `docs/internals/benchmarks.md` describes the method. [`cluster`], [`fleet`] and [`mesh`] are separate benchmarks
-//! in a cluster, [`soak`] is a long run with the same harness, and [`pgo`] trains the compiler on them.
+//! in a cluster, and [`overload`] is one in a cgroup. [`soak`] is a long run with the same harness, and [`pgo`] trains
+//! the compiler on the scenarios.
 
 mod baselines;
 mod builds;
@@ -22,6 +23,7 @@ mod manifests;
 mod mesh;
 mod metric;
 mod outcome;
+mod overload;
 mod page;
 mod peer_wins;
 mod peers;
@@ -48,13 +50,15 @@ use xtask::process::Failure;
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(crate) struct Options {
     #[command(subcommand)]
-    in_cluster: Option<InCluster>,
+    separate: Option<Separate>,
     #[command(flatten)]
     suite: suite::Suite,
 }
 
 #[derive(clap::Subcommand)]
-enum InCluster {
+enum Separate {
+    /// Check that a quiet tenant is served while another overloads a proxy with little memory and few descriptors.
+    Overload(overload::Options),
     /// Measure how long a change takes to reach traffic in a cluster.
     Propagation(cluster::Propagation),
     /// Measure how long it takes to write the statuses of many changed routes.
@@ -69,12 +73,13 @@ enum InCluster {
 
 /// Runs the selected benchmark.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
-    match &options.in_cluster {
+    match &options.separate {
         None => options.suite.run(),
-        Some(InCluster::Propagation(options)) => cluster::propagation(options),
-        Some(InCluster::Settling(options)) => cluster::settling(options),
-        Some(InCluster::Fleet(options)) => fleet::run(options),
-        Some(InCluster::Mesh(options)) => mesh::run(options),
-        Some(InCluster::Secrets(options)) => cluster::secrets(options),
+        Some(Separate::Overload(options)) => overload::run(options),
+        Some(Separate::Propagation(options)) => cluster::propagation(options),
+        Some(Separate::Settling(options)) => cluster::settling(options),
+        Some(Separate::Fleet(options)) => fleet::run(options),
+        Some(Separate::Mesh(options)) => mesh::run(options),
+        Some(Separate::Secrets(options)) => cluster::secrets(options),
     }
 }

@@ -57,16 +57,13 @@ impl Harness {
 
     /// Builds the load generator, if needed.
     pub(super) fn for_program(portcullis: PathBuf, keep: bool) -> Result<Harness, Failure> {
-        tools::need(&[GO])?;
         let pid = std::process::id().to_string();
         process::run(&mut process::command("prlimit", &["--pid", &pid, OPEN_FILES]))?;
-        let (sources, output) = (source("load"), Output::Package("."));
-        let load = Program { sources, name: "load", toolchain: "auto", linker_flags: "-s -w", output };
         evict_from_page_cache(&portcullis)?;
         Ok(Harness {
             portcullis,
             environment: Vec::new(),
-            load: load.build().map_err(Failure::other)?,
+            load: load_generator()?,
             // On tmpfs, so that disk latency does not count towards a change.
             folder: format!("/dev/shm/portcullis-bench-{pid}").into(),
             next_port: AtomicU16::new(PORTS.start),
@@ -113,6 +110,17 @@ impl Harness {
     }
 }
 
+/// The program in `PORTCULLIS_LOAD`, or else `testing/bench/load`, which is built if needed.
+fn load_generator() -> Result<PathBuf, Failure> {
+    if let Some(program) = std::env::var_os("PORTCULLIS_LOAD") {
+        return Ok(program.into());
+    }
+    tools::need(&[GO])?;
+    let (sources, output) = (source("load"), Output::Package("."));
+    let load = Program { sources, name: "load", toolchain: "auto", linker_flags: "-s -w", output };
+    load.build().map_err(Failure::other)
+}
+
 /// Makes the kernel read a program on demand, as after a boot. A file that was just written or read whole is cached in
 /// large folios, which are mapped whole. That adds up to 10 MB to RSS, depending on which tool last touched the file.
 fn evict_from_page_cache(program: &Path) -> Result<(), Failure> {
@@ -130,6 +138,12 @@ impl Drop for Harness {
 impl ServerSlot {
     pub(super) fn address(&self) -> SocketAddr {
         (self.ip, self.port).into()
+    }
+
+    /// Makes the server write its log to a file that outlasts the slot's folder.
+    pub(super) fn keep_log_in(&self, file: &Path) -> Result<(), Failure> {
+        let target = std::path::absolute(file).map_err(Failure::file(file))?;
+        std::os::unix::fs::symlink(target, self.folder.join("log")).map_err(Failure::file(file))
     }
 
     pub(super) fn access_log(&self) -> PathBuf {

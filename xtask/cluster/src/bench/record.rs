@@ -7,9 +7,11 @@ use xtask::process::{self, Failure};
 
 use super::harness::{source, write};
 use super::outcome::{CaseOutcome, Outcome};
+use super::overload::report::{self as overload, Results};
 use super::{chart, headlines, report, scenarios};
 
 const RESULTS: &str = "results.json";
+const OVERLOAD_RESULTS: &str = "overload.json";
 const PAGE: &str = "docs/internals/performance.md";
 const CHART: &str = "docs/internals/performance.svg";
 const README: &str = "README.md";
@@ -20,6 +22,13 @@ const BLOCK_END: &str = "<!-- End of the generated table. -->";
 pub(super) fn replace(outcome: &Outcome) -> Result<(), Failure> {
     let recorded: Vec<Outcome> = read_json(&source(RESULTS))?;
     write_json(&source(RESULTS), &merged(&recorded, outcome))?;
+    write_page()
+}
+
+/// Records a run of the overload benchmark, replacing the previous one.
+pub(super) fn replace_overload(results: &Results) -> Result<(), Failure> {
+    let json = serde_json::to_string_pretty(results).map_err(Failure::other)?;
+    write(source(OVERLOAD_RESULTS), json + "\n")?;
     write_page()
 }
 
@@ -35,7 +44,9 @@ fn generated() -> Result<[(&'static str, String); 3], Failure> {
     let readme = std::fs::read_to_string(process::root().join(README)).map_err(Failure::file(README))?;
     let readme = with_block(&readme, &headlines::render(&headlines, PAGE))
         .ok_or_else(|| Failure::Other(format!("{README} lacks `{BLOCK_START}` or `{BLOCK_END}`")))?;
-    Ok([(PAGE, report::render(&recorded)), (CHART, chart::render(&headlines)), (README, readme)])
+    let overload: Option<Results> = read_json(&source(OVERLOAD_RESULTS))?;
+    let page = [report::render(&recorded), overload::section(overload.as_ref())].join("\n");
+    Ok([(PAGE, page), (CHART, chart::render(&headlines)), (README, readme)])
 }
 
 fn with_block(readme: &str, block: &str) -> Option<String> {

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use xtask::process::{self, Failure};
@@ -138,6 +138,11 @@ impl Server {
     /// Ends the server without draining.
     pub(super) fn kill(mut self) {
         let _ = self.child.kill();
+    }
+
+    /// How the server ended, if it has.
+    pub(super) fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.child.try_wait().ok().flatten()
     }
 
     pub(super) fn pid(&self) -> u32 {

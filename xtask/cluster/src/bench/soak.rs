@@ -1,7 +1,7 @@
 //! `cargo xtask soak`: mixed traffic for a long time, while the configuration changes and dependencies fail.
 //!
 //! Read in this order: [`probes`] (the traffic), [`changes`] and [`outages`] (what happens meanwhile), [`mod@run`] (the
-//! processes), [`verdict`] and [`trend`] (what must hold), [`plot`].
+//! processes), [`verdict`] and [`trend`] (what must hold), [`plot`]. The loads of [`super::overload`] come last.
 
 mod changes;
 mod isolation;
@@ -21,6 +21,9 @@ use clap::value_parser;
 use xtask::process::{self, Failure};
 
 use super::harness::{Harness, write};
+use super::overload::cgroup::OwnedCgroup;
+use super::overload::loads::{self, Load};
+use super::overload::tenants::Timing;
 
 /// What to run, and for how long.
 #[derive(clap::Args)]
@@ -28,7 +31,7 @@ pub(crate) struct Options {
     /// The data plane.
     #[arg(long, default_value = "native")]
     engine: Engine,
-    /// The length of the run. Its first quarter is the warm-up.
+    /// The length of the run before the overloads. Its first quarter is the warm-up.
     #[arg(long, default_value_t = 60, value_parser = value_parser!(u32).range(1..))]
     minutes: u32,
     /// Requests per second, over all protocols.
@@ -38,6 +41,14 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = 5, default_value_if("engine", "envoy", "1"))]
     #[arg(value_parser = value_parser!(u32).range(1..=100))]
     changes: u32,
+    /// How often each case of `bench overload` runs at the end (with Envoy, the default is 0). They need a cgroup.
+    #[arg(long, value_name = "ROUNDS", default_value_t = 1, default_value_if("engine", "envoy", "0"))]
+    overloads: usize,
+    /// Run only the overloads whose name contains this text (repeatable).
+    #[arg(long, value_name = "TEXT")]
+    case: Vec<String>,
+    #[command(flatten)]
+    timing: Timing,
     /// The folder for the plot, the report and the logs (default: target/soak/ENGINE).
     #[arg(long, value_name = "FOLDER")]
     output: Option<PathBuf>,
@@ -62,6 +73,10 @@ impl Options {
     fn duration(&self) -> Duration {
         Duration::from_secs(60) * self.minutes
     }
+
+    fn loads(&self) -> Result<Vec<&'static Load>, Failure> {
+        Ok(loads::select(&self.case)?.repeat(self.overloads))
+    }
 }
 
 /// Runs the soak test, and fails unless its verdict is a pass.
@@ -71,7 +86,9 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     let envoy = (options.engine == Engine::Envoy).then(portcullis_envoy::program);
     let envoy = envoy.transpose().map_err(Failure::other)?;
     if !isolation::is_inside() {
-        return isolation::rerun(&harness.portcullis);
+        // Created outside, because the namespaces may end without cleaning up.
+        let cgroup = if options.loads()?.is_empty() { None } else { Some(OwnedCgroup::create()?) };
+        return isolation::rerun(&harness.portcullis, cgroup.as_deref());
     }
     let default = || process::target_directory().join("soak").join(options.engine.name());
     let output = options.output.clone().unwrap_or_else(default);

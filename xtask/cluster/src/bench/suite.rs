@@ -153,9 +153,9 @@ impl Suite {
         let start = Instant::now();
         let mut outcome = Outcome {
             scenario: scenario.name.to_owned(),
-            date: process::output(&mut process::command("date", &["-u", "+%F"]))?.trim().to_owned(),
+            date: today()?,
             machine: baselines::machine(),
-            command: format!("cargo xtask {}", std::env::args().skip(1).collect::<Vec<_>>().join(" ")),
+            command: command_line(),
             cases: Vec::new(),
         };
         println!("{}", page::heading(&outcome));
@@ -180,6 +180,14 @@ impl Suite {
         println!("{} took {} s.\n", scenario.name, start.elapsed().as_secs());
         Ok(outcome)
     }
+}
+
+pub(super) fn today() -> Result<String, Failure> {
+    Ok(process::output(&mut process::command("date", &["-u", "+%F"]))?.trim().to_owned())
+}
+
+pub(super) fn command_line() -> String {
+    format!("cargo xtask {}", std::env::args().skip(1).collect::<Vec<_>>().join(" "))
 }
 
 fn measure_case(harness: &Harness, case: &Case, run_length: RunLength) -> CaseOutcome {

@@ -28,7 +28,7 @@ pub(super) fn number(value: f64) -> String {
     }
 }
 
-fn thousands(whole: i64) -> String {
+pub(super) fn thousands(whole: i64) -> String {
     match whole / 1000 {
         0 => whole.to_string(),
         leading => format!("{},{:03}", thousands(leading), whole.abs() % 1000),

@@ -11,11 +11,19 @@ use super::changes::Changes;
 use super::journal::{self, Interval, Journal};
 use super::outages::{Dependencies, OutageRecord, PAGE_SIZE};
 use super::trend::{self, Series};
-use super::{Options, probes};
+use super::{Options, isolation, probes};
 use crate::bench::guards::{self, AUDIENCE, ISSUER};
-use crate::bench::harness::{Harness, ServerSlot, local, write};
+use crate::bench::harness::{Core, Harness, ServerSlot, local, write};
+use crate::bench::overload::cgroup::Cgroup;
+use crate::bench::overload::outcome::Outcome;
+use crate::bench::overload::report;
+use crate::bench::overload::tenants::{Target, Tenants};
 use crate::bench::server::{self, Server};
 use crate::measure;
+
+// As in `testing/bench/soak`.
+const GATEWAY: &str = "soak";
+const HTTP_PORT: u16 = 80;
 
 const ADMIN_PORT: u16 = 9975;
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
@@ -23,16 +31,20 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 const SAMPLES_PER_PROGRESS_LINE: usize = 12;
 const RELOADS: &str = "portcullis_reconcile_duration_seconds_count ";
 const TOKENS: usize = 200;
+/// A year, which is longer than any run.
+const TOKEN_SECONDS: i64 = 365 * 24 * 3600;
 
 /// Everything that was observed.
 #[derive(Default)]
 pub(super) struct Recording {
     /// In Unix seconds.
     pub(super) started: f64,
+    /// Before the overloads.
     pub(super) seconds: f64,
     pub(super) journal: Journal,
     pub(super) outages: OutageRecord,
     pub(super) series: Vec<Series>,
+    pub(super) overloads: Vec<Outcome>,
 }
 
 /// Of Portcullis together with its Envoy.
@@ -61,14 +73,22 @@ pub(super) fn record(
     let mut changes = Changes::start(slot.folder.join("manifests"), values)?;
     let journal = output.join("traffic.jsonl");
     let mut command = client(harness, options, &changes)?;
-    command.stdout(File::create(&journal).map_err(Failure::file(&journal))?);
-    let proxy = proxy(harness, slot, &changes.folder, envoy, &output.join("proxy.log"))?;
+    command.stdin(Stdio::piped()).stdout(File::create(&journal).map_err(Failure::file(&journal))?);
+    let mut tenants = Tenants::start(harness, &changes.folder, GATEWAY)?;
+    let cgroup = isolation::cgroup();
+    // The slot's own folder ends with the namespaces.
+    slot.keep_log_in(&output.join("proxy.log"))?;
+    let mut proxy = proxy(harness, slot, &changes.folder, envoy, cgroup.as_ref())?;
 
     let (mut client, started, clock) = (process::spawn(&mut command)?, journal::now(), Instant::now());
-    let mut samples = Vec::new();
-    while clock.elapsed() < options.duration() && matches!(client.try_wait(), Ok(None)) {
+    let mut advance = || {
         changes.advance(clock.elapsed())?;
         dependencies.advance(clock.elapsed())?;
+        std::thread::sleep(Duration::from_secs(1) / options.changes);
+        Ok(())
+    };
+    let mut samples = Vec::new();
+    while clock.elapsed() < options.duration() && matches!(client.try_wait(), Ok(None)) {
         if clock.elapsed() >= SAMPLE_INTERVAL * samples.len() as u32 {
             let sample = Sample::of(&proxy, clock.elapsed())?;
             if samples.len() % SAMPLES_PER_PROGRESS_LINE == 0 {
@@ -76,13 +96,54 @@ pub(super) fn record(
             }
             samples.push(sample);
         }
-        std::thread::sleep(Duration::from_secs(1) / options.changes);
+        advance()?;
+    }
+    let mut overloads = Vec::new();
+    if let Some(cgroup) = &cgroup {
+        let mut target =
+            Target { proxy: &mut proxy, cgroup, listener: local(HTTP_PORT), admin: local(ADMIN_PORT) };
+        overloads = while_repeating(advance, || overload(options, &mut tenants, &mut target))?;
     }
     let outages = dependencies.finish()?;
+    // That closes the client's input, which ends it.
     process::wait(client, &command)?;
     let journal = Journal::read(&journal)?;
-    let series = series(&samples, &journal, started);
-    Ok(Recording { started, seconds: options.duration().as_secs_f64(), journal, outages, series })
+    let seconds = options.duration().as_secs_f64();
+    let series = series(&samples, &journal, started, seconds);
+    Ok(Recording { started, seconds, journal, outages, series, overloads })
+}
+
+/// Runs the loads in turn, until the proxy ends.
+fn overload(
+    options: &Options,
+    tenants: &mut Tenants<'_>,
+    target: &mut Target<'_>,
+) -> Result<Vec<Outcome>, Failure> {
+    let mut outcomes = Vec::new();
+    for load in options.loads()? {
+        let outcome = tenants.overload(target, load, options.timing)?;
+        println!("{}", report::details(&outcome));
+        let has_ended = outcome.exit.is_some();
+        outcomes.push(outcome);
+        if has_ended {
+            break;
+        }
+    }
+    Ok(outcomes)
+}
+
+/// Runs `work` in a thread, and repeats `step` until that has ended.
+fn while_repeating<T: Send>(
+    mut step: impl FnMut() -> Result<(), Failure>,
+    work: impl FnOnce() -> Result<T, Failure> + Send,
+) -> Result<T, Failure> {
+    std::thread::scope(|scope| {
+        let thread = scope.spawn(work);
+        while !thread.is_finished() {
+            step()?;
+        }
+        thread.join().map_err(|_| Failure::other("a thread panicked"))?
+    })
 }
 
 fn proxy(
@@ -90,12 +151,12 @@ fn proxy(
     slot: ServerSlot,
     manifests: &Path,
     envoy: Option<&Path>,
-    log: &Path,
+    cgroup: Option<&Cgroup>,
 ) -> Result<Server, Failure> {
-    // The slot's own folder ends with the namespaces.
-    let target = std::path::absolute(log).map_err(Failure::file(log))?;
-    std::os::unix::fs::symlink(target, slot.folder.join("log")).map_err(Failure::file(log))?;
-    let mut command = Command::new(&harness.portcullis);
+    let mut command = match cgroup {
+        Some(cgroup) => cgroup.confine(Core::Both, &harness.portcullis),
+        None => Command::new(&harness.portcullis),
+    };
     command.arg("run").arg(manifests).args(["--bind=127.0.0.1", "--workers=2", "--drain-timeout=1s"]);
     command.arg(format!("--admin={}", local(ADMIN_PORT))).stdin(Stdio::null()).stdout(Stdio::null());
     match envoy {
@@ -106,17 +167,11 @@ fn proxy(
 }
 
 fn client(harness: &Harness, options: &Options, changes: &Changes) -> Result<Command, Failure> {
-    let lifetime = 2 * options.duration().as_secs().cast_signed();
-    let tokens: Vec<String> = (0..TOKENS).map(|user| guards::valid_token(user, lifetime)).collect();
+    let tokens: Vec<String> = (0..TOKENS).map(|user| guards::valid_token(user, TOKEN_SECONDS)).collect();
     let plan =
         serde_json::json!({"ca": changes.ca.pem(), "tokens": tokens, "probes": probes::all(options.engine)});
     let mut command = Command::new(&harness.load);
-    command.args([
-        "soak",
-        PAGE_SIZE,
-        &format!("-rate={}", options.rate),
-        &format!("-duration={}m", options.minutes),
-    ]);
+    command.args(["soak", PAGE_SIZE, &format!("-rate={}", options.rate)]);
     command.arg("-plan").arg(write(changes.folder.with_file_name("plan.json"), plan.to_string())?);
     Ok(command)
 }
@@ -141,10 +196,12 @@ impl Sample {
     }
 }
 
-fn series(samples: &[Sample], journal: &Journal, started: f64) -> Vec<Series> {
+/// The figures of the first `seconds`, before the overloads.
+fn series(samples: &[Sample], journal: &Journal, started: f64, seconds: f64) -> Vec<Series> {
     let sampled = |value: fn(&Sample) -> f64| samples.iter().map(|it| (it.second, value(it))).collect();
     let reported = |value: fn(&Interval) -> Option<f64>| {
-        journal.intervals.iter().filter_map(|it| Some((it.ended - started, value(it)?))).collect()
+        let intervals = journal.intervals.iter().filter(|it| it.ended - started <= seconds);
+        intervals.filter_map(|it| Some((it.ended - started, value(it)?))).collect()
     };
     let reloads = samples.iter().filter_map(|it| Some((it.second, it.reloads?))).collect();
     let all = [

@@ -6,6 +6,7 @@ use super::journal::{FailedRequest, Interval};
 use super::outages::Dependency;
 use super::probes::Probe;
 use super::run::Recording;
+use crate::bench::overload::report;
 use crate::bench::table::{number, table};
 
 /// How long after an outage its failures are still excused, for DNS and JWKS retries.
@@ -34,6 +35,9 @@ impl<'a> Verdict<'a> {
         let mut problems: Vec<String> =
             tallies.iter().filter_map(|tally| tally.problem(recording.started)).collect();
         problems.extend(recording.series.iter().filter_map(|series| series.problem(recording.seconds)));
+        for outcome in &recording.overloads {
+            problems.extend(outcome.problems().iter().map(|problem| format!("{}: {problem}", outcome.name)));
+        }
         // An outage that the proxy never met tests nothing.
         let on_backend = tallies.iter().filter(|it| it.probe.dependency == Some(Dependency::Backend));
         let effects = [
@@ -52,7 +56,7 @@ impl<'a> Verdict<'a> {
     }
 
     pub(super) fn report(&self) -> String {
-        let Recording { outages, series, seconds, .. } = self.recording;
+        let Recording { outages, series, seconds, overloads, .. } = self.recording;
         let mut requests =
             vec![["requests", "correct", "excused", "failed", "changes seen"].map(String::from).to_vec()];
         requests.extend(self.tallies.iter().map(|it| {
@@ -66,12 +70,13 @@ impl<'a> Verdict<'a> {
             let cells = it.levels(*seconds).map(|level| level.map(number).unwrap_or_default());
             std::iter::once(it.title.to_owned()).chain(cells).collect()
         }));
+        let overloads = if overloads.is_empty() { String::new() } else { report::summary(overloads) + "\n" };
         let verdict = match self.problems.as_slice() {
             [] => "**Passed.**".to_owned(),
             problems => format!("**Failed.**\n\n- {}", problems.join("\n- ")),
         };
         format!(
-            "{}\n{}\nOutages: {}, with {} failed JWKS fetches and {} failed DNS queries.\n\n{verdict}\n",
+            "{}\n{}\n{overloads}Outages: {}, with {} failed JWKS fetches and {} failed DNS queries.\n\n{verdict}\n",
             table(&requests, 1),
             table(&levels, 1),
             outages.windows.len(),

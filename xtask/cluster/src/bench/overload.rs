@@ -1,0 +1,122 @@
+//! `cargo xtask bench overload`: one tenant sends ten times what fits into a small proxy, and another must not notice.
+//!
+//! Read in this order: [`loads`] (what the noisy tenant does), [`cgroup`] (the proxy's limits), [`tenants`] (one load
+//! from start to recovery), [`outcome`] (what must hold), [`report`]. The soak test runs the same loads.
+
+pub(super) mod cgroup;
+pub(super) mod loads;
+pub(super) mod outcome;
+pub(super) mod report;
+pub(super) mod tenants;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use xtask::process::{self, Failure};
+
+use super::harness::{Core, Harness, local, write};
+use super::server::Server;
+use super::{baselines, record, suite};
+use cgroup::OwnedCgroup;
+use loads::Load;
+use outcome::Outcome;
+use report::Results;
+use tenants::{Target, Tenants, Timing};
+
+const GATEWAY: &str = "overload";
+
+/// Options of the overload benchmark.
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// Run only the cases whose name contains this text (repeatable).
+    #[arg(long, value_name = "TEXT")]
+    case: Vec<String>,
+    /// Print the names of the cases, and run none.
+    #[arg(long)]
+    list: bool,
+    #[command(flatten)]
+    timing: Timing,
+    /// Also run each case with `portcullis run --envoy`. Its verdicts do not affect the exit code.
+    #[arg(long)]
+    envoy: bool,
+    /// The folder for the proxy's logs (default: target/overload).
+    #[arg(long, value_name = "FOLDER")]
+    output: Option<PathBuf>,
+    /// Replace testing/bench/overload.json, and write the performance page.
+    #[arg(long, conflicts_with_all = ["case", "list", "recovery"])]
+    record: bool,
+    /// Print every command and keep the configurations, to repeat a case by hand.
+    #[arg(long)]
+    keep: bool,
+}
+
+/// Runs every selected case, then fails if the native proxy did not pass one.
+pub(super) fn run(options: &Options) -> Result<(), Failure> {
+    let loads = loads::select(&options.case)?;
+    if options.list {
+        loads.iter().for_each(|load| println!("{}", load.name));
+        return Ok(());
+    }
+    let harness = Harness::new(options.keep)?;
+    let envoy = options.envoy.then(portcullis_envoy::program).transpose().map_err(Failure::other)?;
+    let output = options.output.clone().unwrap_or_else(|| process::target_directory().join("overload"));
+    fs::create_dir_all(&output).map_err(Failure::file(&output))?;
+    let mut results = Results {
+        date: suite::today()?,
+        machine: baselines::machine(),
+        command: suite::command_line(),
+        ..Results::default()
+    };
+    let run = Run { harness: &harness, timing: options.timing, output: &output };
+    for load in loads {
+        results.native.push(run.measure(load, None)?);
+        if let Some(envoy) = &envoy {
+            results.envoy.push(run.measure(load, Some(envoy))?);
+        }
+    }
+    println!("{}\nThe proxy's logs are in {}.", results.tables(), output.display());
+    if options.record {
+        record::replace_overload(&results)?;
+    }
+    match results.native.iter().filter(|outcome| !outcome.problems().is_empty()).count() {
+        0 => Ok(()),
+        cases => Err(Failure::Other(format!("cases that failed: {cases}"))),
+    }
+}
+
+struct Run<'a> {
+    harness: &'a Harness,
+    timing: Timing,
+    output: &'a Path,
+}
+
+impl Run<'_> {
+    /// Each case has a new proxy in a new cgroup.
+    fn measure(&self, load: &Load, envoy: Option<&Path>) -> Result<Outcome, Failure> {
+        let cgroup = OwnedCgroup::create()?;
+        let slot = self.harness.slot()?;
+        let admin = self.harness.port()?;
+        let manifests = slot.folder.join("manifests");
+        fs::create_dir(&manifests).map_err(Failure::file(&manifests))?;
+        let gateway = tenants::manifest("gateway.yaml", &[("PORT", slot.port.to_string())])?;
+        write(manifests.join("gateway.yaml"), gateway)?;
+        let mut tenants = Tenants::start(self.harness, &manifests, GATEWAY)?;
+
+        let engine = if envoy.is_some() { "envoy" } else { "native" };
+        slot.keep_log_in(&self.output.join(format!("{}.{engine}.log", load.file_name())))?;
+        let mut command = cgroup.confine(Core::Both, &self.harness.portcullis);
+        command.arg("run").arg(&manifests).args(["--bind=127.0.0.1", "--workers=2", "--drain-timeout=1s"]);
+        command.arg(format!("--admin={}", local(admin))).stdout(Stdio::null());
+        if let Some(envoy) = envoy {
+            command.arg("--envoy").arg(envoy);
+        }
+        let listener = slot.address();
+        let mut proxy = Server::start(self.harness.log_command(&mut command), slot, Some(admin))?;
+
+        let mut target = Target { proxy: &mut proxy, cgroup: &cgroup, listener, admin: local(admin) };
+        let outcome = tenants.overload(&mut target, load, self.timing)?;
+        println!("{engine}: {}", report::details(&outcome));
+        Ok(outcome)
+    }
+}

@@ -1,0 +1,152 @@
+//! Outcomes as Markdown, for the terminal, the soak test's report and the performance page.
+
+use serde::{Deserialize, Serialize};
+
+use super::outcome::{Counts, Outcome, SENT, Usage, total};
+use crate::bench::table::{number, table, thousands};
+
+const INTRODUCTION: &str = "## overload
+
+A quiet tenant sends 200 requests per second, while a [noisy one](benchmarks.md#overload) sends ten times what fits into
+256 MiB and 1,024 file descriptors. Memory and descriptors are given at the start, at their peak and after the recovery.
+[overload.json](../../testing/bench/overload.json) has every figure.
+";
+
+/// A run of the benchmark.
+#[derive(Default, Deserialize, Serialize)]
+pub(in crate::bench) struct Results {
+    pub(super) date: String,
+    pub(super) machine: String,
+    pub(super) command: String,
+    pub(super) native: Vec<Outcome>,
+    pub(super) envoy: Vec<Outcome>,
+}
+
+impl Results {
+    pub(super) fn tables(&self) -> String {
+        let mut text = summary(&self.native);
+        if !self.envoy.is_empty() {
+            text +=
+                &format!("\nWith Envoy, which has no budgets for namespaces:\n\n{}", summary(&self.envoy));
+        }
+        text
+    }
+}
+
+/// The section of the performance page.
+pub(in crate::bench) fn section(recorded: Option<&Results>) -> String {
+    let Some(results) = recorded else { return format!("{INTRODUCTION}\nNo result is recorded.\n") };
+    let Results { date, machine, command, .. } = results;
+    format!("{INTRODUCTION}\n{date}, {machine}, `{command}`\n\n{}", results.tables())
+}
+
+/// A row for each case.
+pub(in crate::bench) fn summary(outcomes: &[Outcome]) -> String {
+    let header = [
+        "case",
+        "verdict",
+        "noisy requests at once",
+        "quiet failures",
+        "quiet p99, ms",
+        "probe failures",
+        "edit, ms",
+        "RSS, MB",
+        "cgroup, MB",
+        "descriptors",
+        "recovery, s",
+    ];
+    let mut rows = vec![header.map(String::from).to_vec()];
+    rows.extend(outcomes.iter().map(row));
+    table(&rows, 2)
+}
+
+fn row(outcome: &Outcome) -> Vec<String> {
+    let quiet = &outcome.quiet;
+    let verdict = if outcome.problems().is_empty() {
+        "passed"
+    } else if outcome.exit.is_some() || outcome.oom_kills > 0 {
+        "**ended**"
+    } else {
+        "**failed**"
+    };
+    let has_recovered = outcome.exit.is_none() && outcome.end.excess(&outcome.start).is_empty();
+    vec![
+        outcome.name.clone(),
+        verdict.to_owned(),
+        thousands(outcome.requests as i64),
+        failed_of(&quiet.failures, quiet.requests),
+        number(quiet.p99),
+        failed_of(&quiet.probe_failures, quiet.probes),
+        quiet.edit_delay.map_or_else(|| "–".to_owned(), number),
+        course(outcome, |usage| usage.resident),
+        course(outcome, |usage| usage.cgroup),
+        course(outcome, |usage| usage.descriptors as f64),
+        if has_recovered { format!("{:.1}", outcome.recovery_seconds) } else { "–".to_owned() },
+    ]
+}
+
+/// Every figure of a case.
+pub(in crate::bench) fn details(outcome: &Outcome) -> String {
+    let quiet = &outcome.quiet;
+    let problems = outcome.problems();
+    let verdict =
+        if problems.is_empty() { "passed".to_owned() } else { format!("FAILED: {}", problems.join("; ")) };
+    let mut noisy = outcome.noisy.clone();
+    let sent = noisy.remove(SENT).unwrap_or_default();
+    let lines = [
+        format!("{}: {verdict}", outcome.name),
+        format!(
+            "process: {}, {} OOM kills",
+            outcome.exit.as_deref().unwrap_or("running"),
+            outcome.oom_kills
+        ),
+        format!(
+            "quiet: {} failed{}, p99 {} ms, {} reconnects",
+            failed_of(&quiet.failures, quiet.requests),
+            kinds(&quiet.failures),
+            number(quiet.p99),
+            quiet.reconnects
+        ),
+        format!(
+            "probes: {} failed{}",
+            failed_of(&quiet.probe_failures, quiet.probes),
+            kinds(&quiet.probe_failures)
+        ),
+        match quiet.edit_delay {
+            Some(delay) => format!("edit: served after {} ms", number(delay)),
+            None => "edit: not served during the load".to_owned(),
+        },
+        format!(
+            "noisy: {} at once, {sent} sent, {} forwarded{}",
+            outcome.requests,
+            outcome.forwarded.unwrap_or_default(),
+            kinds(&noisy)
+        ),
+        format!(
+            "start / peak / {:.1} s after the load: RSS {} MB, cgroup {} MB with sockets {} MB, descriptors {}",
+            outcome.recovery_seconds,
+            course(outcome, |usage| usage.resident),
+            course(outcome, |usage| usage.cgroup),
+            course(outcome, |usage| usage.sockets),
+            course(outcome, |usage| usage.descriptors as f64)
+        ),
+    ];
+    lines.join("\n- ") + "\n"
+}
+
+fn failed_of(failures: &Counts, all: u64) -> String {
+    format!("{} of {}", thousands(total(failures).cast_signed()), thousands(all.cast_signed()))
+}
+
+/// The counts in brackets, or nothing.
+fn kinds(counts: &Counts) -> String {
+    let occurred = counts.iter().filter(|(_, count)| **count > 0);
+    let parts: Vec<String> = occurred.map(|(kind, count)| format!("{kind}: {count}")).collect();
+    if parts.is_empty() { String::new() } else { format!(" ({})", parts.join("; ")) }
+}
+
+/// A figure at the start, at its peak and at the end.
+fn course(outcome: &Outcome, figure: fn(&Usage) -> f64) -> String {
+    let usages = [&outcome.start, &outcome.peak, &outcome.end];
+    usages.map(|usage| thousands(figure(usage).round() as i64)).join(" / ")
+}

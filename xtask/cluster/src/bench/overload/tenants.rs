@@ -1,0 +1,215 @@
+//! The quiet and the noisy tenant, and one load from its start until the proxy has recovered.
+
+use std::fs;
+use std::io::Write;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Stdio};
+use std::time::{Duration, Instant};
+
+use clap::value_parser;
+use serde::de::DeserializeOwned;
+use xtask::process::{self, Failure};
+
+use super::cgroup::Cgroup;
+use super::loads::Load;
+use super::outcome::{Outcome, Usage};
+use crate::bench::harness::{Core, Harness, source, write};
+use crate::bench::server::{self, Server};
+use crate::bench::template;
+use crate::measure;
+
+/// Of the quiet tenant alone, before the start is measured.
+const WARM_UP: Duration = Duration::from_secs(2);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+/// A quiet request fails if it takes longer.
+const QUIET_TIMEOUT: &str = "-patience=5s";
+/// Longer than `body-timeout` and `upstream-h2-idle-timeout`.
+const RECOVERY_SECONDS: u64 = 70;
+
+/// The phases of a case.
+#[derive(Clone, Copy, clap::Args)]
+pub(in crate::bench) struct Timing {
+    /// The length of each overload.
+    #[arg(long, default_value_t = 10, value_parser = value_parser!(u64).range(4..))]
+    seconds: u64,
+    /// The longest wait for memory and descriptors to return after an overload.
+    #[arg(long, value_name = "SECONDS", default_value_t = RECOVERY_SECONDS)]
+    recovery: u64,
+}
+
+/// The proxy under load.
+pub(in crate::bench) struct Target<'a> {
+    pub(in crate::bench) proxy: &'a mut Server,
+    pub(in crate::bench) cgroup: &'a Cgroup,
+    pub(in crate::bench) listener: SocketAddr,
+    pub(in crate::bench) admin: SocketAddr,
+}
+
+/// Both tenants' backends and manifests, for one proxy.
+pub(in crate::bench) struct Tenants<'a> {
+    harness: &'a Harness,
+    _quiet_backend: Server,
+    noisy_backend: Server,
+    manifests: PathBuf,
+    /// Read once, so that editing the sources does not affect a run.
+    quiet_template: String,
+    version: usize,
+    /// Before the first load. Later loads are compared with it too, so that small leaks add up.
+    start: Option<Usage>,
+}
+
+/// A verb of `testing/bench/load` that runs until its input ends, and then prints a report.
+struct Client(Child);
+
+impl<'a> Tenants<'a> {
+    /// Starts the backends, and adds routes for the listener `http` of a Gateway to a folder of manifests.
+    pub(in crate::bench) fn start(
+        harness: &'a Harness,
+        manifests: &Path,
+        gateway: &str,
+    ) -> Result<Tenants<'a>, Failure> {
+        let quiet_backend = backend(harness, "serve")?;
+        let noisy_backend = backend(harness, "overload-backend")?;
+        let values = [
+            ("GATEWAY", gateway.to_owned()),
+            ("QUIET_PORT", quiet_backend.slot.port.to_string()),
+            ("NOISY_PORT", noisy_backend.slot.port.to_string()),
+        ];
+        write(manifests.join("noisy.yaml"), manifest("noisy.yaml", &values)?)?;
+        let mut tenants = Tenants {
+            harness,
+            _quiet_backend: quiet_backend,
+            noisy_backend,
+            manifests: manifests.to_owned(),
+            quiet_template: manifest("quiet.yaml", &values)?,
+            version: 0,
+            start: None,
+        };
+        tenants.edit()?;
+        Ok(tenants)
+    }
+
+    /// Runs a load, edits the quiet tenant's route halfway through, and waits for the proxy to recover.
+    pub(in crate::bench) fn overload(
+        &mut self,
+        target: &mut Target<'_>,
+        load: &Load,
+        timing: Timing,
+    ) -> Result<Outcome, Failure> {
+        let oom_kills_before = target.cgroup.oom_kills()?;
+        let forwarded_before = self.forwarded()?;
+        let quiet_flags = [format!("-admin={}", target.admin), QUIET_TIMEOUT.to_owned()];
+        let mut quiet = self.client("quiet", target, &quiet_flags)?;
+        std::thread::sleep(WARM_UP);
+        let start = *self.start.get_or_insert(target.usage()?);
+
+        let mut peak = start;
+        let half = Duration::from_secs(timing.seconds) / 2;
+        quiet.announce("load")?;
+        let noisy = self.client("overload", target, &load.flags())?;
+        target.watch(half, &mut peak, |_| false)?;
+        quiet.announce(&format!("edit {}", self.version + 1))?;
+        self.edit()?;
+        target.watch(half, &mut peak, |_| false)?;
+        quiet.announce("recovery")?;
+        let noisy = noisy.finish()?;
+
+        let clock = Instant::now();
+        let has_returned = |usage: &Usage| usage.excess(&start).is_empty();
+        let end = target.watch(Duration::from_secs(timing.recovery), &mut peak, has_returned)?;
+        let recovery_seconds = clock.elapsed().as_secs_f64();
+        Ok(Outcome {
+            name: load.name.to_owned(),
+            requests: load.requests(),
+            quiet: quiet.finish()?,
+            exit: target.proxy.exit_status().map(|status| status.to_string()),
+            oom_kills: target.cgroup.oom_kills()? - oom_kills_before,
+            noisy,
+            forwarded: if load.reaches_backend() { Some(self.forwarded()? - forwarded_before) } else { None },
+            start,
+            peak,
+            end,
+            recovery_seconds,
+        })
+    }
+
+    /// Writes the next version of the quiet tenant's route.
+    fn edit(&mut self) -> Result<(), Failure> {
+        self.version += 1;
+        let text = template::fill(&self.quiet_template, &[], &[("VERSION", self.version.to_string())]);
+        let next = write(self.manifests.with_file_name("quiet.next"), text)?;
+        let path = self.manifests.join("quiet.yaml");
+        fs::rename(next, &path).map_err(Failure::file(&path))
+    }
+
+    /// How many requests the noisy tenant's backends and authorizers have got.
+    fn forwarded(&self) -> Result<u64, Failure> {
+        let count = server::get(self.noisy_backend.slot.port, "localhost", "/requests");
+        count.map_err(Failure::other)?.parse().map_err(Failure::other)
+    }
+
+    fn client(&self, verb: &str, target: &Target<'_>, flags: &[String]) -> Result<Client, Failure> {
+        let mut command = Core::Both.command(&self.harness.load);
+        command.arg(verb).arg(format!("-address={}", target.listener)).args(flags);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        process::spawn(self.harness.log_command(&mut command)).map(Client)
+    }
+}
+
+impl Target<'_> {
+    /// Samples until the time is over, the proxy has ended or a sample `is_final`. Returns the last sample.
+    fn watch(
+        &mut self,
+        time: Duration,
+        peak: &mut Usage,
+        is_final: impl Fn(&Usage) -> bool,
+    ) -> Result<Usage, Failure> {
+        let clock = Instant::now();
+        loop {
+            let usage = self.usage()?;
+            *peak = peak.highest(&usage);
+            if clock.elapsed() >= time || self.proxy.exit_status().is_some() || is_final(&usage) {
+                return Ok(usage);
+            }
+            std::thread::sleep(SAMPLE_INTERVAL);
+        }
+    }
+
+    fn usage(&self) -> Result<Usage, Failure> {
+        let memory = self.cgroup.memory()?;
+        Ok(Usage {
+            resident: measure::anonymous_resident(self.proxy.pid()),
+            cgroup: memory.total as f64 / 1e6,
+            sockets: memory.sockets as f64 / 1e6,
+            descriptors: measure::open_files(self.proxy.pid()),
+        })
+    }
+}
+
+impl Client {
+    fn announce(&mut self, phase: &str) -> Result<(), Failure> {
+        let input = self.0.stdin.as_mut().ok_or_else(|| Failure::other("the client has no input"))?;
+        writeln!(input, "{phase}").map_err(|cause| Failure::Other(format!("the client has ended: {cause}")))
+    }
+
+    fn finish<Report: DeserializeOwned>(self) -> Result<Report, Failure> {
+        let output = self.0.wait_with_output().map_err(Failure::other)?;
+        serde_json::from_slice(&output.stdout)
+            .map_err(|cause| Failure::Other(format!("a client gave no report ({}): {cause}", output.status)))
+    }
+}
+
+fn backend(harness: &Harness, verb: &str) -> Result<Server, Failure> {
+    let slot = harness.slot()?;
+    let mut command = Core::Both.command(&harness.load);
+    command.arg(verb).arg(format!("-address={}", slot.address()));
+    Server::start(harness.log_command(&mut command), slot, None)
+}
+
+/// A file of `testing/bench/overload`, with these values.
+pub(super) fn manifest(name: &str, values: &[(&str, String)]) -> Result<String, Failure> {
+    let path = source("overload").join(name);
+    let text = fs::read_to_string(&path).map_err(Failure::file(&path))?;
+    Ok(template::fill(&text, &[], values))
+}
