@@ -15,6 +15,10 @@ use crate::values::{boolean, duration, extension, number, percent, positive_dura
 /// The time allowed for the reply to a PING, unless a policy or the base settings have one.
 pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The window of an HTTP/2 connection, in bytes: the largest there is. What a stalled stream has received counts against it,
+/// so a smaller one would let a few streams block all others. The streams' own windows bound the memory.
+const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
+
 /// The HTTP/1 settings of a listener that apply towards its backends too.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Http1Format {
@@ -47,8 +51,10 @@ impl Http1Format {
 pub(crate) fn http2(base: Http2ProtocolOptions, options: &Http2Options) -> Http2ProtocolOptions {
     let resets_stream = options.close_on_invalid_message.map(|closes| boolean(!closes));
     Http2ProtocolOptions {
-        initial_stream_window_size: options.stream_window.map(number),
-        initial_connection_window_size: options.connection_window.map(number),
+        initial_stream_window_size: options.stream_window.map(number).or(base.initial_stream_window_size),
+        initial_connection_window_size: Some(number(
+            options.connection_window.unwrap_or(CONNECTION_WINDOW_BYTES),
+        )),
         max_concurrent_streams: options.max_streams.map(number).or(base.max_concurrent_streams),
         override_stream_error_on_invalid_http_message: resets_stream
             .or(base.override_stream_error_on_invalid_http_message),

@@ -395,10 +395,15 @@ impl RuleContext<'_> {
 
     /// Whether the load reports of any of a rule's backends are removed from responses.
     fn hides_load_reports(&self, rule: &Rule) -> bool {
+        self.has_backend(rule, hides_load_reports)
+    }
+
+    /// Whether any backend that gets a rule's requests meets a condition.
+    fn has_backend(&self, rule: &Rule, condition: fn(&Cluster) -> bool) -> bool {
         let keys =
             rule.backends().iter().filter(|backend| backend.weight > 0).filter_map(WeightedBackend::cluster);
         keys.filter_map(|key| self.upstreams.backends.model.clusters.get(key))
-            .any(|cluster| hides_load_reports(cluster))
+            .any(|cluster| condition(cluster))
     }
 
     /// The name of the cluster variant for a rule's requests.

@@ -30,6 +30,11 @@ const HTTP1_IDLE: Duration = Duration::from_secs(4);
 const HTTP2_IDLE: Duration = Duration::from_secs(60);
 /// The interval of keepalive pings to HTTP/2 endpoints. gRPC servers treat less than five minutes as abuse.
 const PING_INTERVAL: Duration = Duration::from_secs(360);
+/// The window of an HTTP/2 stream, in bytes: how much of a response waits for a slow client. Backends are usually near.
+const STREAM_WINDOW_BYTES: u32 = 1 << 20;
+/// The concurrent streams of an HTTP/2 connection, as in the native proxy. Envoy opens this many before it has the
+/// endpoint's own limit, which RFC 9113 §6.5.2 recommends to be no lower.
+const MAX_STREAMS: u32 = 100;
 
 /// The options of a cluster with these TLS settings. `None` for L4. `address_filter` rejects blocked addresses, and
 /// is the first upstream filter.
@@ -44,7 +49,7 @@ pub(super) fn options(
         common_http_protocol_options: Some(common(used)),
         upstream_http_protocol_options: tls.and_then(names_from_request),
         hash_policy: load_balancing::http_hash_policy(&used.cluster.policy.load_balancer),
-        retry_policy: (used.variant == ClusterVariant::Retries).then(default_retries),
+        retry_policy: (used.variant == ClusterVariant::Retries).then(|| default_retries(&used.cluster)),
         http_filters: upstream_filters(used, address_filter),
         ..HttpProtocolOptions::default()
     })
@@ -90,6 +95,8 @@ fn default_http2(has_keepalive: bool) -> Http2ProtocolOptions {
         ..KeepaliveSettings::default()
     };
     Http2ProtocolOptions {
+        max_concurrent_streams: Some(number(MAX_STREAMS)),
+        initial_stream_window_size: Some(number(STREAM_WINDOW_BYTES)),
         allow_connect: true,
         connection_keepalive: has_keepalive.then_some(keepalive),
         ..Http2ProtocolOptions::default()

@@ -30,6 +30,9 @@ const NO_HOST: &str = "0.0.0.0";
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval of keepalive pings to HTTP/2 clients, as in the native proxy.
 const PING_INTERVAL: Duration = Duration::from_secs(60);
+/// The window of a client's HTTP/2 stream, in bytes: about 300 Mbit/s at a round trip of 100 ms. Envoy also buffers this
+/// much of a response that the client does not read.
+const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// The largest limit on a request's head that Envoy accepts, in KiB.
 const MAX_HEAD_KIBIBYTES: u32 = 8192;
 
@@ -131,6 +134,7 @@ fn default_http2(settings: &Settings) -> Http2ProtocolOptions {
     };
     Http2ProtocolOptions {
         max_concurrent_streams: Some(number(settings.streams)),
+        initial_stream_window_size: Some(number(STREAM_WINDOW_BYTES)),
         allow_connect: true,
         connection_keepalive: Some(keepalive),
         // A malformed request resets only its own stream.

@@ -14,8 +14,11 @@ use envoy_types::pb::envoy::config::route::v3::retry_policy::{
 use envoy_types::pb::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::google::protobuf::UInt64Value;
-use portcullis_model::{Filter, Listener, Retry, RetryTrigger, Rule, Timeouts};
+use portcullis_model::{
+    Alpn, Cluster, Filter, Listener, Retry, RetryTrigger, Rule, Timeouts, UpstreamProtocol,
+};
 
+use super::RuleContext;
 use super::matching::{header, with_header_match};
 use super::proto::{Action, Route};
 use crate::values::{any, duration, matcher, number, regex};
@@ -29,6 +32,10 @@ const IDEMPOTENT: &str = "GET|HEAD|PUT|DELETE|OPTIONS|TRACE";
 /// How often Envoy reselects to find an untried endpoint. The one that just failed has the fewest requests, so it
 /// is selected most often: three times in four if there are two.
 const HOST_SELECTION_ATTEMPTS: i64 = 50;
+
+/// The retries of the default policy if the backend may speak HTTP/2. It refuses streams beyond its limit and after its
+/// GOAWAY, and a retry can meet the same on its next connection. Envoy has one count for these and for connection failures.
+const HTTP2_ATTEMPTS: u32 = 10;
 
 /// Envoy's defaults, which are left out of the configuration.
 const DEFAULT_ATTEMPTS: u32 = 1;
@@ -63,14 +70,32 @@ pub(super) fn is_default(rule: &Rule) -> bool {
     rule.retry.is_none() && rule.timeouts.backend_request.is_none()
 }
 
-/// The default policy: one retry on another endpoint after a connection failure.
-pub(crate) fn default_policy() -> RetryPolicy {
-    policy(None, &Timeouts::default())
+/// The default policy: a request that was not processed is retried on another endpoint.
+pub(crate) fn default_policy(cluster: &Cluster) -> RetryPolicy {
+    let policy = policy(None, &Timeouts::default());
+    if may_speak_http2(cluster) { with_http2_attempts(policy) } else { policy }
 }
 
 /// The policy to set on a rule's routes. `None` for the default policy, which is set on the clusters.
-pub(super) fn route_policy(rule: &Rule) -> Option<RetryPolicy> {
-    (!is_default(rule)).then(|| policy(rule.retry.as_deref(), &rule.timeouts))
+pub(super) fn route_policy(rule: &Rule, context: &RuleContext<'_>) -> Option<RetryPolicy> {
+    if is_default(rule) {
+        return None;
+    }
+    let policy = policy(rule.retry.as_deref(), &rule.timeouts);
+    if rule.retry.is_none() && context.has_backend(rule, may_speak_http2) {
+        return Some(with_http2_attempts(policy));
+    }
+    Some(policy)
+}
+
+fn may_speak_http2(cluster: &Cluster) -> bool {
+    let offers_http2 = |protocols: &[Alpn]| protocols.contains(&Alpn::H2);
+    let may_negotiate = cluster.tls.as_ref().is_some_and(|tls| tls.alpn.as_deref().is_none_or(offers_http2));
+    cluster.key.protocol == UpstreamProtocol::Http2 || cluster.policy.use_client_protocol || may_negotiate
+}
+
+fn with_http2_attempts(policy: RetryPolicy) -> RetryPolicy {
+    RetryPolicy { num_retries: Some(number(HTTP2_ATTEMPTS)), ..policy }
 }
 
 /// The policy for the requests that a filter sends to a service. It has no list of statuses.

@@ -212,7 +212,7 @@ fn action(
             max_stream_duration: Some(duration(limit)),
             ..Default::default()
         }),
-        retry_policy: retry::route_policy(rule),
+        retry_policy: retry::route_policy(rule, context),
         request_mirror_policies: router.mirrors,
         regex_rewrite: router.path_rewrite,
         host_rewrite_specifier: router.host_rewrite,
