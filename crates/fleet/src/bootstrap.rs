@@ -5,6 +5,7 @@ mod discovery;
 mod metric_sinks;
 mod metrics;
 mod metrics_listener;
+mod overload;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ use serde_json::{Map, Value, json};
 
 pub(crate) use dashboard::forward_dashboard;
 pub(crate) use metrics_listener::{LISTENER as METRICS_LISTENER, set_listener_address};
+pub(crate) use overload::{ResourceLimits, apply_limits};
 
 pub use crate::deprecated::bootstrap::*;
 pub use dashboard::PEER_HEADER;
@@ -85,7 +87,7 @@ impl Bootstrap {
             },
             "static_resources": metrics_listener::resources(self, &self.discovery.cluster()),
             "layered_runtime": { "layers": [{ "name": "portcullis", "static_layer": runtime }] },
-            "overload_manager": overload(self.max_connections),
+            "overload_manager": overload::manager(self.max_connections),
             // Create stats only on first use, since there may be ten thousand clusters.
             "deferred_stat_options": { "enable_deferred_creation_stats": true },
         });
@@ -103,16 +105,6 @@ impl Bootstrap {
 /// An ADS config source without a fetch timeout: Envoy is not ready until it has its first configuration.
 fn ads_source() -> Value {
     json!({ "ads": {}, "resource_api_version": "V3", "initial_fetch_timeout": "0s" })
-}
-
-fn overload(max_connections: u64) -> Value {
-    json!({ "resource_monitors": [{
-        "name": "envoy.resource_monitors.global_downstream_max_connections",
-        "typed_config": {
-            "@type": "type.googleapis.com/envoy.extensions.resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig",
-            "max_active_downstream_connections": max_connections,
-        },
-    }] })
 }
 
 /// The address of a Unix socket.

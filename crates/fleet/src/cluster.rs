@@ -14,6 +14,7 @@ mod containers;
 mod defaults;
 mod dependencies;
 mod manifest;
+mod memory_limit;
 mod metadata;
 mod names;
 mod network;
@@ -97,6 +98,19 @@ pub fn objects_with_defaults(
     defaults: &FleetDefaults,
 ) -> Result<Vec<Manifest>, Vec<SettingsError>> {
     let fleet = &defaults.apply(fleet).map_err(|error| vec![error])?;
+    let manifests = build_manifests(fleet, inputs, defaults)?;
+    match memory_limit::fitted_inputs(inputs, &manifests) {
+        Some(inputs) => build_manifests(fleet, &inputs, defaults),
+        None => Ok(manifests),
+    }
+}
+
+/// The objects of a fleet whose settings already have the defaults.
+fn build_manifests(
+    fleet: &Fleet,
+    inputs: &PodInputs,
+    defaults: &FleetDefaults,
+) -> Result<Vec<Manifest>, Vec<SettingsError>> {
     let network = defaults.network.after_patch(fleet);
     let mut builder = manifest::ManifestBuilder::default();
     dependencies::add(fleet, inputs, &mut builder);

@@ -6,6 +6,7 @@ mod error;
 mod launch;
 mod logs;
 mod options;
+mod resource_limits;
 mod supervisor;
 mod version;
 

@@ -19,6 +19,9 @@ const REQUIRED_STATS: [&str; 5] = [
     ".downstream_cx_active",
 ];
 
+/// The prefix of the overload manager's stats, which are always kept too: an alert relies on them.
+const OVERLOAD_STATS: &str = "overload.";
+
 /// The smallest response that is compressed, in bytes. Envoy accepts no lower limit.
 const MIN_COMPRESSED_BYTES: u64 = 30;
 
@@ -58,7 +61,8 @@ impl Metrics {
             return None;
         }
         let needed = REQUIRED_STATS.map(|end| json!({ "suffix": end }));
-        let patterns: Vec<Value> = self.kept.iter().filter_map(pattern).chain(needed).collect();
+        let mut patterns: Vec<Value> = self.kept.iter().filter_map(pattern).chain(needed).collect();
+        patterns.push(json!({ "prefix": OVERLOAD_STATS }));
         Some(json!({ "stats_matcher": { "inclusion_list": { "patterns": patterns } } }))
     }
 

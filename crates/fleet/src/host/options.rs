@@ -9,7 +9,8 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 
 use crate::bootstrap::{
-    Bootstrap, Discovery, IGNORE_UNKNOWN_FIELDS, Metrics, forward_dashboard, set_listener_address,
+    Bootstrap, Discovery, IGNORE_UNKNOWN_FIELDS, Metrics, ResourceLimits, apply_limits, forward_dashboard,
+    set_listener_address,
 };
 
 /// The placeholder for Envoy's directory in the canonical bootstrap.
@@ -40,7 +41,8 @@ pub struct Options {
     pub log_level: String,
     /// Per-component log levels, such as `upstream:debug,connection:trace`. May be empty.
     pub component_log_level: String,
-    /// The maximum number of downstream connections, across all listeners.
+    /// The maximum number of downstream connections, across all listeners. It is lowered to fit the limit on file
+    /// descriptors.
     pub max_connections: u64,
     /// The address of an unauthenticated listener that exposes only metrics and health (`/metrics`, `/readyz`,
     /// `/livez`), and nothing else of the admin endpoint. `None` disables it.
@@ -116,8 +118,9 @@ impl Options {
     }
 
     /// The final bootstrap that Envoy reads.
-    pub(crate) fn final_bootstrap(&self, paths: &Paths) -> Value {
+    pub(crate) fn final_bootstrap(&self, paths: &Paths, limits: ResourceLimits) -> Value {
         let mut bootstrap = self.bootstrap_with_changes(paths);
+        apply_limits(&mut bootstrap, self.max_connections, limits);
         if let Some(address) = self.dashboard_at {
             forward_dashboard(&mut bootstrap, address);
         }

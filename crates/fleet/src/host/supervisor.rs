@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use super::admin::Admin;
 use super::error::HostError;
 use super::options::{Options, Paths};
-use super::{ShutdownTimeouts, State, logs};
+use super::{ShutdownTimeouts, State, logs, resource_limits};
 use crate::limits;
 
 pub(crate) struct Supervisor {
@@ -60,7 +60,7 @@ impl Supervisor {
         let folder = folder.prefix("portcullis-envoy-").permissions(Permissions::from_mode(0o700)).tempdir();
         let folder = folder.map_err(file_error(&std::env::temp_dir()))?;
         let paths = Paths::new(folder.path());
-        let text = format!("{:#}\n", options.final_bootstrap(&paths));
+        let text = format!("{:#}\n", options.final_bootstrap(&paths, resource_limits::for_child()));
         fs::write(paths.bootstrap(), text).map_err(file_error(&paths.bootstrap()))?;
         Ok(Supervisor { program: program.to_owned(), options, paths, _folder: folder, state })
     }

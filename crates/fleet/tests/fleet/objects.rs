@@ -12,6 +12,7 @@ use portcullis_api::{Kind, Object, ObjectKey, admit};
 use portcullis_fleet::cluster::{
     Envoy, Fleet, FleetDefaults, Native, PodInputs, Port, Program, Transport, objects, objects_with_defaults,
 };
+use portcullis_fleet::host::Options;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -103,6 +104,30 @@ fn invalid_defaults_are_rejected_with_their_field() {
     ];
     for (text, expected) in cases {
         assert_eq!(text.parse::<FleetDefaults>().unwrap_err().to_string(), expected);
+    }
+}
+
+#[test]
+fn envoys_heap_follows_the_memory_limit_of_its_container() {
+    let limits = |memory: &str| json!({"limits": {"memory": memory}});
+    let containers = json!([{"name": "envoy", "resources": limits("2G")}]);
+    let patch = json!({"value": {"spec": {"template": {"spec": {"containers": containers}}}}});
+    let cases = [
+        (json!({}), None),
+        (json!({"container": {"resources": limits("0.5G")}}), Some(400_000_000)),
+        (json!({"container": {"resources": limits("1G")}, "patch": patch}), Some(1_600_000_000)),
+    ];
+    for (deployment, expected) in cases {
+        let spec = json!({"provider": {"type": "Kubernetes", "kubernetes": {"envoyDeployment": deployment}}});
+        let case: Case = serde_json::from_value(json!({"name": "memory", "spec": spec})).unwrap();
+        let mut inputs = pod_inputs(&case);
+        let Program::Envoy(envoy) = &mut inputs.program else { panic!("the default is Envoy") };
+        envoy.bootstrap = Options::new("pod", "edge/web", "").canonical_bootstrap().to_string();
+        let manifests = objects(&fleet(&case), &inputs).unwrap();
+        let text = manifests.iter().find_map(|manifest| manifest.body["data"]["bootstrap.json"].as_str());
+        let bootstrap: Value = serde_json::from_str(text.unwrap()).unwrap();
+        let monitor = &bootstrap["overload_manager"]["resource_monitors"][1];
+        assert_eq!(monitor["typed_config"]["max_heap_size_bytes"].as_u64(), expected, "{spec}");
     }
 }
 
