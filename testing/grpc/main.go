@@ -1,5 +1,5 @@
-// Command grpc serves gRPC's interoperability test service, with reflection. Its module also pins two clients: the
-// interoperability client and grpcurl.
+// Command grpc serves gRPC's interoperability test service, with reflection, and the service of peer.go. With -call it is
+// a client of the latter. Its module also pins two clients: the interoperability client and grpcurl.
 package main
 
 import (
@@ -18,12 +18,22 @@ import (
 func main() {
 	certificate := flag.String("certificate", "", "file of the certificate; without one it serves in clear")
 	key := flag.String("key", "", "file of its key")
+	maxStreams := flag.Uint("max-streams", 0, "the server's limit on concurrent streams; 0 means none")
+	address := flag.String("call", "", "be a client of this address")
+	scenario := flag.String("scenario", "", "sequence, burst, stream or cancel")
+	count := flag.Int("count", 1, "the scenario's number of calls or messages")
 	flag.Parse()
+	if *address != "" {
+		if err := runScenario(*address, *scenario, *count); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		log.Fatal(err)
 	}
-	var options []grpc.ServerOption
+	options := []grpc.ServerOption{grpc.MaxConcurrentStreams(uint32(*maxStreams))}
 	if *certificate != "" {
 		pair, err := credentials.NewServerTLSFromFile(*certificate, *key)
 		if err != nil {
@@ -33,6 +43,7 @@ func main() {
 	}
 	server := grpc.NewServer(options...)
 	grpc_testing.RegisterTestServiceServer(server, interop.NewTestServer())
+	server.RegisterService(&peerService, nil)
 	reflection.Register(server)
 	fmt.Println(listener.Addr())
 	log.Fatal(server.Serve(listener))

@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use portcullis_e2e::{Portcullis, TestCa, manifests, ports, program};
@@ -30,7 +30,7 @@ const CASES: [&str; 15] = [
 ];
 
 /// Builds a program of the Go module; `None` if Go is not installed.
-fn build_go_program(name: &'static str, package: &'static str) -> Option<PathBuf> {
+pub(crate) fn build_go_program(name: &'static str, package: &'static str) -> Option<PathBuf> {
     if !portcullis_golang::is_usable() {
         return None;
     }
@@ -40,20 +40,15 @@ fn build_go_program(name: &'static str, package: &'static str) -> Option<PathBuf
     Some(program.build().expect("it builds"))
 }
 
-/// An interoperability test server, killed when dropped.
-struct Server {
+/// A server that prints its address when it listens. It is killed when dropped.
+pub(crate) struct Server {
     child: Child,
-    port: u16,
+    pub(crate) port: u16,
 }
 
 impl Server {
-    fn start(program: &Path, arguments: &[&Path]) -> Server {
-        let mut child = Command::new(program)
-            .args(arguments)
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+    pub(crate) fn spawn(command: &mut Command) -> Server {
+        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
         let mut address = String::new();
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut address).unwrap();
         let port = address.trim().rsplit(':').next().unwrap().parse().unwrap();
@@ -89,8 +84,8 @@ impl Fixture {
         fs::write(file("inside.key"), &inside.key).unwrap();
         let (certificate, key) = (file("inside.crt"), file("inside.key"));
         let servers = [
-            Server::start(&server, &[]),
-            Server::start(&server, &["-certificate".as_ref(), &certificate, "-key".as_ref(), &key]),
+            Server::spawn(&mut Command::new(&server)),
+            Server::spawn(Command::new(&server).arg("-certificate").arg(certificate).arg("-key").arg(key)),
         ];
         let (plaintext, tls) = (ports::free(), ports::free());
         let listeners = format!(

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use portcullis_e2e::{Portcullis, TestCa, manifests, ports, program};
-use portcullis_golang::{Output, Program, cache_folder};
+use portcullis_golang::{Output, Program};
 use tungstenite::handshake::derive_accept_key;
 
 mod guarded;
@@ -210,26 +210,9 @@ fn quic_go_is_served_by_envoy() {
     assert_eq!(passed_checks(client.arg("--stays")), QUIC_GO[..6]);
 }
 
-/// A cached Python environment with the client's requirements; `None` if it cannot be created.
-fn python() -> Option<PathBuf> {
-    let requirements = program::root().join("testing/http3/requirements.txt");
-    let pinned = fs::read_to_string(&requirements).unwrap();
-    let folder = cache_folder().join("tools").join(pinned.trim().replace("==", "-"));
-    let python = folder.join("bin/python");
-    if !folder.join("complete").exists() {
-        let made = Command::new("python3").args(["-m", "venv"]).arg(&folder).status();
-        made.ok().filter(std::process::ExitStatus::success)?;
-        let pip = ["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r"];
-        let installed = Command::new(&python).args(pip).arg(&requirements).status();
-        installed.ok().filter(std::process::ExitStatus::success)?;
-        fs::write(folder.join("complete"), "").unwrap();
-    }
-    Some(python)
-}
-
 /// The aioquic client, if it can be installed.
 fn aioquic(fixture: &Fixture) -> Option<Command> {
-    let mut command = Command::new(python()?);
+    let mut command = Command::new(crate::python::with_requirements("testing/http3/requirements.txt")?);
     command.arg(Path::new("testing/http3/client.py")).current_dir(program::root());
     command.args(["--port", &fixture.port.to_string(), "--host", "edge.test", "--ca"]).arg(fixture.ca_file());
     Some(command)

@@ -1,9 +1,11 @@
-//! Real clients and servers on either side of both engines: git, WebDAV, oauth2-proxy, and Node.js and Python application servers.
+//! Real clients and servers on either side of both engines: git, WebDAV, oauth2-proxy, Node.js and Python application servers,
+//! and peers of HTTP/2 and gRPC.
 //!
 //! `cargo xtask test --all` installs the programs.
 
 mod app_servers;
 mod git;
+mod http2_peers;
 mod nginx_locations;
 mod oauth2_proxy;
 mod webdav;
