@@ -8,6 +8,7 @@ pub(crate) mod client_filters;
 mod client_ip;
 pub(crate) mod connection_auth;
 mod connection_limit;
+mod grpc_deadline;
 pub(crate) mod header_mutations;
 mod http;
 mod http_filters;

@@ -12,9 +12,10 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
     LocalReplyConfig, ResponseMapper,
 };
 
+use super::grpc_deadline;
 use crate::access_log::expression;
-use crate::routes::is_grpc_call;
 use crate::routes::matching::header;
+use crate::routes::{header_with_operators, is_grpc_call};
 use crate::values::{exact, number, text};
 
 /// A CEL condition: all addresses of a dynamic resolver's host are blocked.
@@ -28,6 +29,7 @@ pub(super) fn config() -> LocalReplyConfig {
     let mappers = vec![
         // gRPC calls must fail with UNAVAILABLE, which Envoy derives from 503 but not from 421 or 500.
         mapper([either([status(Op::Eq, 421), status(Op::Eq, 500)]), request(is_grpc_call())], 503),
+        deadline_exceeded(),
         // The backend closed the connection, or reset the stream, without a response.
         mapper([status(Op::Eq, 503), any_flag(&["UC", "UR"])], 502),
         // An ExternalAuth denial must not look like success.
@@ -41,6 +43,16 @@ pub(super) fn config() -> LocalReplyConfig {
     LocalReplyConfig { mappers, body_format: None }
 }
 
+/// The reply to a gRPC call that its backend has reset at the deadline.
+fn deadline_exceeded() -> ResponseMapper {
+    const DEADLINE_EXCEEDED: &str = "4";
+    ResponseMapper {
+        // From the status 504 Envoy would derive UNAVAILABLE.
+        headers_to_add: vec![header_with_operators("grpc-status", DEADLINE_EXCEEDED)],
+        ..mapper([any_flag(&["UR"]), grpc_deadline::reset_at_deadline()], 504)
+    }
+}
+
 /// Replaces the status of replies that meet a CEL condition.
 fn by_details(condition: &str, status: u32) -> ResponseMapper {
     ResponseMapper {
@@ -52,15 +64,18 @@ fn by_details(condition: &str, status: u32) -> ResponseMapper {
 
 /// Replaces the status of replies that meet both conditions.
 fn mapper(conditions: [FilterSpecifier; 2], status: u32) -> ResponseMapper {
-    let both = FilterSpecifier::AndFilter(AndFilter { filters: conditions.map(filter).into() });
     ResponseMapper {
-        filter: Some(filter(both)),
+        filter: Some(filter(both(conditions))),
         status_code: Some(number(status)),
         ..ResponseMapper::default()
     }
 }
 
-fn either(conditions: [FilterSpecifier; 2]) -> FilterSpecifier {
+pub(super) fn both(conditions: [FilterSpecifier; 2]) -> FilterSpecifier {
+    FilterSpecifier::AndFilter(AndFilter { filters: conditions.map(filter).into() })
+}
+
+pub(super) fn either<const N: usize>(conditions: [FilterSpecifier; N]) -> FilterSpecifier {
     FilterSpecifier::OrFilter(OrFilter { filters: conditions.map(filter).into() })
 }
 
@@ -69,12 +84,15 @@ fn filter(condition: FilterSpecifier) -> AccessLogFilter {
 }
 
 fn status(op: Op, status: u32) -> FilterSpecifier {
-    let value = RuntimeUInt32 { default_value: status, ..RuntimeUInt32::default() };
-    let comparison = Some(ComparisonFilter { op: op.into(), value: Some(value) });
-    FilterSpecifier::StatusCodeFilter(StatusCodeFilter { comparison })
+    FilterSpecifier::StatusCodeFilter(StatusCodeFilter { comparison: Some(comparison(op, status)) })
 }
 
-fn request(header: HeaderMatcher) -> FilterSpecifier {
+pub(super) fn comparison(op: Op, constant: u32) -> ComparisonFilter {
+    let value = RuntimeUInt32 { default_value: constant, ..RuntimeUInt32::default() };
+    ComparisonFilter { op: op.into(), value: Some(value) }
+}
+
+pub(super) fn request(header: HeaderMatcher) -> FilterSpecifier {
     FilterSpecifier::HeaderFilter(HeaderFilter { header: Some(header) })
 }
 
