@@ -95,11 +95,7 @@ pub(in crate::bench) fn details(outcome: &Outcome) -> String {
     let sent = noisy.remove(SENT).unwrap_or_default();
     let lines = [
         format!("{}: {verdict}", outcome.name),
-        format!(
-            "process: {}, {} OOM kills",
-            outcome.exit.as_deref().unwrap_or("running"),
-            outcome.oom_kills
-        ),
+        format!("process: {}, {} OOM kills", outcome.exit.as_deref().unwrap_or("running"), outcome.oom_kills),
         format!(
             "quiet: {} failed{}, p99 {} ms, {} reconnects",
             failed_of(&quiet.failures, quiet.requests),
