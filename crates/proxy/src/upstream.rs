@@ -33,10 +33,11 @@ pub(crate) use cluster::{Cluster, ClusterTargets, Target, TargetTemplate, Target
 pub(crate) use connect::{Alternatives, DatagramSocket};
 pub(crate) use connection::{Upstream, UpstreamStream};
 pub(crate) use cookies::cookie_values;
+pub(crate) use failures::FailureLog;
 pub(crate) use happy_eyeballs::ATTEMPT_DELAY;
 pub(crate) use hash::BalancerInput;
 pub(crate) use health::{EndpointSet, EndpointSets, EndpointStatus};
-pub(crate) use http2::{StreamSlot, UpstreamTunnel, stream_error};
+pub(crate) use http2::{StreamSlot, UpstreamTunnel};
 pub use load_report::orca_weight;
 pub(crate) use monitor::Monitors;
 pub(crate) use picker::EndpointPicker;

@@ -2,9 +2,11 @@
 //!
 //! [`estimator`] says how large a window should be, and [`GrowingWindow`] reserves the growth. The protocols measure
 //! and apply it: `http2::WindowTuner` for received HTTP/2 bodies, and HTTP/3's `send_window` for responses.
+//! A [`WindowExtension`] comes from the same budget.
 
 mod estimator;
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +28,8 @@ pub(crate) struct WindowBudget {
     held_back: usize,
     max_window: usize,
     pub(crate) idle_timeout: Duration,
+    /// No window grows meanwhile.
+    pub(crate) is_short_of_memory: Cell<bool>,
     metrics: Arc<WorkerMetrics>,
 }
 
@@ -36,6 +40,7 @@ impl WindowBudget {
             held_back: limits.window_growth_bytes.0 / 2,
             max_window: limits.max_window_bytes.0,
             idle_timeout: limits.window_idle_timeout,
+            is_short_of_memory: Cell::new(false),
             metrics: Arc::clone(metrics),
         })
     }
@@ -108,7 +113,7 @@ impl GrowingWindow {
         let (buffers, reserved) = (buffers.max(1), self.reservation.reserved());
         let affordable = (reserved + available).min(self.max_reservation) / buffers;
         let size = wanted.min(self.budget.max_window).min(self.initial.saturating_add(affordable));
-        if size <= self.size {
+        if size <= self.size || self.budget.is_short_of_memory.get() {
             return;
         }
         let more = ((size - self.initial) * buffers).saturating_sub(reserved);
@@ -122,6 +127,46 @@ impl GrowingWindow {
 impl Drop for GrowingWindow {
     fn drop(&mut self) {
         self.budget.metrics.window_bytes_returned.add(self.reservation.reserved() as u64);
+    }
+}
+
+/// What a connection's receive window is extended by, so that request bodies which are not read leave room for the
+/// others. It returns to the budget on drop.
+pub(crate) struct WindowExtension {
+    budget: Rc<WindowBudget>,
+    reservation: Reservation,
+}
+
+impl WindowExtension {
+    pub(crate) fn new(budget: &Rc<WindowBudget>) -> WindowExtension {
+        WindowExtension { budget: Rc::clone(budget), reservation: Reservation::new(&budget.bytes) }
+    }
+
+    /// In bytes.
+    pub(crate) fn size(&self) -> usize {
+        self.reservation.reserved()
+    }
+
+    /// Shrinks to `wanted` bytes, or grows towards that. It takes at most three quarters of what the other connections
+    /// leave of the budget, so that the next one finds some.
+    pub(crate) fn resize(&mut self, wanted: usize) {
+        let size = self.size();
+        if wanted < size {
+            self.reservation.shrink(size - wanted);
+            self.budget.metrics.window_bytes_returned.add((size - wanted) as u64);
+            return;
+        }
+        let share = size.saturating_add(self.reservation.available()) / 4 * 3;
+        let more = wanted.min(share).saturating_sub(size);
+        if !self.budget.is_short_of_memory.get() && self.reservation.grow(more) {
+            self.budget.metrics.window_bytes_reserved.add(more as u64);
+        }
+    }
+}
+
+impl Drop for WindowExtension {
+    fn drop(&mut self) {
+        self.resize(0);
     }
 }
 
@@ -197,6 +242,18 @@ mod tests {
         );
         transfers[2].round_trip(INITIAL, RTT, 1, true);
         assert_eq!(transfers[2].window.size, 3 * INITIAL);
+    }
+
+    #[test]
+    fn an_extension_leaves_a_quarter_of_what_it_finds() {
+        let budget = budget(64, INITIAL);
+        let mut extensions = [(); 3].map(|()| WindowExtension::new(&budget));
+        extensions.iter_mut().for_each(|extension| extension.resize(usize::MAX));
+        assert_eq!(extensions.each_ref().map(WindowExtension::size), [48, 12, 3]);
+        extensions[0].resize(1);
+        assert_eq!(budget.metrics.window_growth(), 16);
+        drop(extensions);
+        assert_eq!(budget.metrics.window_growth(), 0);
     }
 
     proptest! {

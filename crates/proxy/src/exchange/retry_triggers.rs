@@ -32,7 +32,8 @@ pub(super) fn covers_response(policy: &Retry, response: &ResponseHead) -> bool {
 /// Whether an attempt that got no response is to be retried. Without triggers, that is if the backend cannot have
 /// processed the request, or an idempotent request timed out.
 pub(super) fn covers_failure(policy: &Retry, error: &ProxyError, is_idempotent: bool) -> bool {
-    let (is_connect, is_refused) = (error.stage == Stage::Connect, error.replay == Replay::Unprocessed);
+    let is_connect = error.stage == Stage::Connect;
+    let is_refused = matches!(error.replay, Replay::Unprocessed | Replay::ConnectionLimit);
     let Some(triggers) = &policy.options.triggers else {
         return is_connect || is_refused || (error.reason == Reason::BackendTimeout && is_idempotent);
     };

@@ -15,6 +15,8 @@ pub(crate) struct Keepalive {
     timer: Timer,
     /// A PING is unacknowledged.
     ping_pending: bool,
+    /// [`Connection::resumed_writes`] when it was last read.
+    resumed_writes: u32,
 }
 
 impl Keepalive {
@@ -24,13 +26,14 @@ impl Keepalive {
             return None;
         }
         timer.set(interval);
-        Some(Keepalive { interval, timeout, timer, ping_pending: false })
+        Some(Keepalive { interval, timeout, timer, ping_pending: false, resumed_writes: 0 })
     }
 
     /// Sends a PING without waiting for the interval, unless one is unacknowledged.
     pub(crate) fn ping_now(&mut self, connection: &Connection) {
         if !std::mem::replace(&mut self.ping_pending, true) {
             connection.ping();
+            self.resumed_writes = connection.resumed_writes();
             self.timer.set(self.timeout);
         }
     }
@@ -48,6 +51,12 @@ impl Keepalive {
                 self.timer.set(self.interval);
             }
             ready!(self.timer.poll_expired(cx));
+            // A peer that reads a large body slowly is alive, and would find a PING only behind megabytes of it.
+            let resumed_writes = connection.resumed_writes();
+            if std::mem::replace(&mut self.resumed_writes, resumed_writes) != resumed_writes {
+                self.timer.set(self.interval.max(self.timeout));
+                continue;
+            }
             if self.ping_pending {
                 return Poll::Ready(());
             }

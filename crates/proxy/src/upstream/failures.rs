@@ -12,7 +12,7 @@ const WORD_BITS: usize = u64::BITS as usize;
 /// The rate limiter of one backend, shared by all workers. A race at the end of an interval costs at most an extra
 /// line.
 #[derive(Default)]
-pub(super) struct FailureLog {
+pub(crate) struct FailureLog {
     /// When the interval ends, in the clock's milliseconds.
     until: AtomicU64,
     /// A bit for each reason that was logged in the interval.
@@ -23,7 +23,7 @@ pub(super) struct FailureLog {
 
 impl FailureLog {
     /// Whether to log a failure, and if so how many were suppressed since the last line. Times are in milliseconds.
-    fn admit(&self, reason: Reason, now: u64, interval: u64) -> Option<u64> {
+    pub(crate) fn admit(&self, reason: Reason, now: u64, interval: u64) -> Option<u64> {
         let renew = |until| (now >= until).then(|| now.saturating_add(interval));
         if self.until.fetch_update(Ordering::Relaxed, Ordering::Relaxed, renew).is_ok() {
             self.logged.iter().for_each(|word| word.store(0, Ordering::Relaxed));

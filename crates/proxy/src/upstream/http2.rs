@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use portcullis_http2::{Config, Connection, ErrorCode, Field, RequestLine, Role, Stream, StreamError};
 
+use self::opening::AwaitedSettings;
 pub(super) use self::opening::{OpenDecision, Opener, PendingConnection};
 pub(crate) use self::tunnel::UpstreamTunnel;
 use super::balancer::Random;
@@ -31,12 +32,20 @@ use crate::window::{UNMEASURED_BYTES, WindowBudget};
 /// send buffer of Linux (`tcp_wmem`), then the client's receive buffer and the proxy's own.
 const UNMEASURED_RESPONSE_BYTES: u64 = (4 << 20) + UNMEASURED_BYTES;
 
+/// How long an endpoint may leave a connection's send window used up before further requests take another connection.
+/// Many servers return credit only for what is read, so a few uploads that they do not read block all other bodies.
+const MAX_CREDIT_WAIT: Duration = Duration::from_millis(100);
+
 /// The settings of upstream HTTP/2 connections.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Settings {
     config: Config,
+    /// The user has set a window.
+    has_fixed_windows: bool,
     /// The stream window may grow.
     grows_window: bool,
+    /// What the stream windows of a connection may grow by together, in bytes.
+    max_growth: usize,
     pub(super) idle_timeout: Duration,
     /// The keepalive interval.
     ping: Duration,
@@ -50,11 +59,15 @@ pub(super) struct Settings {
 pub(super) struct Http2Pool {
     connections: RefCell<Vec<Rc<Http2Connection>>>,
     opening: opening::Slot,
+    /// The endpoint's limit on concurrent streams, as a former connection announced it.
+    former_max_streams: Cell<Option<usize>>,
 }
 
 /// One HTTP/2 connection.
 pub(crate) struct Http2Connection {
     connection: Connection,
+    /// Ends when the endpoint's SETTINGS arrive, or the connection closes.
+    settings_arrival: Rc<PendingConnection>,
     /// Our limit on concurrent streams. The endpoint may set a lower one, and so does a grown window.
     limit: Cell<usize>,
     /// The slots that are held.
@@ -83,7 +96,7 @@ struct ManagedState {
 pub(crate) struct StreamSlot {
     conn: Rc<Http2Connection>,
     /// The connection has served a request before.
-    pub(crate) reused: bool,
+    reused: bool,
 }
 
 /// Whether an existing connection can take an extended CONNECT.
@@ -108,7 +121,9 @@ impl Settings {
                 max_interim_responses: limits.interim_responses,
                 ..Config::default()
             },
+            has_fixed_windows: !limits.growing_windows.upstream_h2,
             grows_window: limits.growing_windows.upstream_h2,
+            max_growth: limits.upstream_h2_connection_window_bytes.0 / 2,
             idle_timeout: limits.upstream_h2_idle_timeout,
             ping: limits.upstream_h2_ping,
             ping_timeout: limits.upstream_h2_ping_timeout,
@@ -131,6 +146,7 @@ impl Settings {
                 send_buffer: settings.buffer_bytes().unwrap_or(self.config.send_buffer),
                 ..self.config
             },
+            has_fixed_windows: self.has_fixed_windows || sets_window,
             // Growth moves requests to further connections, which a circuit breaker may not allow.
             grows_window: self.grows_window && !sets_window && settings.counters.is_none(),
             ping: keepalive.interval.unwrap_or(self.ping).mul_f64(1.0 + jitter),
@@ -139,20 +155,65 @@ impl Settings {
             ..self
         }
     }
+
+    /// The configuration of a new connection to an endpoint whose limit on streams may be known.
+    fn codec_config(&self, endpoint_max_streams: Option<usize>) -> Config {
+        let mut config = self.config;
+        if !self.has_fixed_windows {
+            // Room for all stream windows, so that slow clients cannot block the others. Those bound the memory.
+            let all_streams = config.max_streams.saturating_mul(config.stream_window);
+            config.connection_window =
+                config.connection_window.max(all_streams.saturating_add(self.max_growth));
+        }
+        // What is assumed until SETTINGS arrive. A refused request cannot be sent again if its body is large.
+        config.max_streams = config.max_streams.min(endpoint_max_streams.unwrap_or(1)).max(1);
+        config
+    }
 }
 
 impl Http2Pool {
     /// Reserves a stream on the oldest connection with capacity, so that newer ones can become idle and close.
     pub(super) fn slot(&self) -> Option<StreamSlot> {
-        let mut connections = self.connections.borrow_mut();
-        connections.retain(|conn| conn.is_open());
-        connections.iter().find(|conn| conn.has_capacity()).map(Http2Connection::slot)
+        self.retain(Http2Connection::is_open);
+        self.connections.borrow().iter().find(|conn| conn.has_capacity()).map(Http2Connection::slot)
+    }
+
+    /// Like [`Self::slot`], but also on a stalled connection, for a request that may not open another.
+    pub(super) fn stalled_slot(&self) -> Option<StreamSlot> {
+        let connections = self.connections.borrow();
+        connections.iter().find(|conn| conn.is_open() && conn.free_streams() > 0).map(Http2Connection::slot)
+    }
+
+    /// Drops all other connections, and remembers the limit that they announced.
+    fn retain(&self, is_kept: impl Fn(&Http2Connection) -> bool) {
+        self.connections.borrow_mut().retain(|conn| {
+            let is_kept = is_kept(conn);
+            if !is_kept && let Some(max_streams) = conn.announced_max_streams() {
+                self.former_max_streams.set(Some(max_streams));
+            }
+            is_kept
+        });
+    }
+
+    /// The endpoint's limit on concurrent streams, if any connection has announced it.
+    fn endpoint_max_streams(&self) -> Option<usize> {
+        let announced = self.connections.borrow().iter().rev().find_map(|conn| conn.announced_max_streams());
+        announced.or(self.former_max_streams.get())
+    }
+
+    /// The first SETTINGS of the endpoint, while a connection waits for them.
+    fn first_settings(&self) -> Option<Rc<PendingConnection>> {
+        if self.endpoint_max_streams().is_some() {
+            return None;
+        }
+        let connections = self.connections.borrow();
+        connections.iter().find(|conn| conn.is_open()).map(|conn| Rc::clone(&conn.settings_arrival))
     }
 
     /// Reserves a stream for extended CONNECT, which the endpoint must have enabled (RFC 8441 §3).
     pub(super) fn tunnel(&self) -> TunnelSlot {
-        let mut connections = self.connections.borrow_mut();
-        connections.retain(|conn| conn.is_open());
+        self.retain(Http2Connection::is_open);
+        let connections = self.connections.borrow();
         let usable = connections.iter().find(|conn| conn.supports_extended_connect() && conn.has_capacity());
         match usable {
             Some(conn) => TunnelSlot::StreamSlot(conn.slot()),
@@ -166,14 +227,20 @@ impl Http2Pool {
         }
     }
 
-    /// One request opens the next connection, and the others wait for it.
+    /// One request opens the next connection, and as many others as it will take wait for it.
     pub(super) fn open_or_wait(&self) -> OpenDecision<'_> {
-        PendingConnection::open_or_wait(&self.opening)
+        match self.first_settings() {
+            Some(settings) => OpenDecision::Wait(settings),
+            None => PendingConnection::open_or_wait(
+                &self.opening,
+                self.endpoint_max_streams().unwrap_or(usize::MAX),
+            ),
+        }
     }
 
     /// The connection that is being opened, if any.
     pub(super) fn pending(&self) -> Option<Rc<PendingConnection>> {
-        self.opening.borrow().clone()
+        self.opening.borrow().clone().or_else(|| self.first_settings())
     }
 
     /// How many more streams the open connections can take.
@@ -192,13 +259,15 @@ impl Http2Pool {
         wait_for_settings: bool,
     ) -> Result<StreamSlot, ProxyError> {
         let settings = cluster.map_or(*defaults, |cluster| defaults.with(cluster));
-        let connection = Connection::new(Role::Client, &settings.config, Instant::now());
+        let config = settings.codec_config(self.endpoint_max_streams());
+        let connection = Connection::new(Role::Client, &config, Instant::now());
         let mut transport = Transport::new(connection.clone(), stream);
         if wait_for_settings {
             driver::await_settings(&mut transport).await?;
         }
         let conn = Rc::new(Http2Connection {
             connection,
+            settings_arrival: Rc::default(),
             limit: Cell::new(settings.config.max_streams),
             streams: Cell::new(0),
             retired: Cell::new(false),
@@ -210,6 +279,7 @@ impl Http2Pool {
         tasks.spawn(driver::drive(
             transport,
             Rc::downgrade(&conn),
+            AwaitedSettings(Rc::clone(&conn.settings_arrival)),
             settings,
             Rc::clone(window_budget),
             timer,
@@ -221,7 +291,7 @@ impl Http2Pool {
 
     /// Closes connections that have been idle for too long.
     pub(super) fn sweep(&self, idle_timeout: Duration) {
-        self.connections.borrow_mut().retain(|conn| conn.is_open() && !conn.is_idle_for(idle_timeout));
+        self.retain(|conn| conn.is_open() && !conn.is_idle_for(idle_timeout));
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -259,7 +329,23 @@ impl Http2Connection {
     }
 
     fn has_capacity(&self) -> bool {
-        self.free_streams() > 0
+        self.free_streams() > 0 && !self.is_stalled()
+    }
+
+    /// Whether bodies that are not read have used up a window of the connection, in either direction.
+    fn is_stalled(&self) -> bool {
+        self.connection.is_window_full()
+            || self.connection.without_credit_since().is_some_and(|since| since.elapsed() > MAX_CREDIT_WAIT)
+    }
+
+    fn announced_max_streams(&self) -> Option<usize> {
+        self.connection.has_settings().then(|| self.connection.max_streams())
+    }
+
+    /// Whether the endpoint serves other requests on it and allows no more, either at once or in total.
+    fn is_at_endpoint_limit(&self) -> bool {
+        let is_full = (1..=self.streams.get()).contains(&self.connection.max_streams());
+        (is_full && self.connection.has_settings()) || self.connection.has_goaway_after_requests()
     }
 
     fn free_streams(&self) -> usize {
@@ -302,8 +388,42 @@ impl StreamSlot {
         fields: impl Iterator<Item = Field<'f>>,
         ended: bool,
     ) -> Result<Stream, ProxyError> {
-        let unsent = ProxyError::upstream(Stage::SendRequest, Replay::NothingSent, Reason::UpstreamReset);
-        self.conn.connection.send_request(line, fields, ended).ok_or(unsent)
+        self.conn.connection.send_request(line, fields, ended).ok_or_else(|| {
+            let replay =
+                if self.conn.is_at_endpoint_limit() { Replay::ConnectionLimit } else { Replay::NothingSent };
+            ProxyError::upstream(Stage::SendRequest, replay, Reason::UpstreamReset)
+        })
+    }
+
+    /// Converts an error of its stream. `response_started` means that part of a response has arrived.
+    pub(crate) fn stream_error(
+        &self,
+        error: StreamError,
+        stage: Stage,
+        response_started: bool,
+    ) -> ProxyError {
+        let (replay, reason) = match error {
+            // RFC 9113 §8.7: the endpoint has not processed these.
+            StreamError::Unprocessed | StreamError::Reset(ErrorCode::REFUSED_STREAM) if !response_started => {
+                let replay = if self.conn.is_at_endpoint_limit() {
+                    Replay::ConnectionLimit
+                } else {
+                    Replay::Unprocessed
+                };
+                (replay, Reason::UpstreamRefused)
+            }
+            StreamError::Closed if self.reused && !response_started => {
+                (Replay::ReusedClosed, Reason::UpstreamReset)
+            }
+            StreamError::Unprocessed | StreamError::Reset(_) | StreamError::Closed => {
+                (Replay::Never, Reason::UpstreamReset)
+            }
+            StreamError::Malformed | StreamError::ConnectionFailed => {
+                (Replay::Never, Reason::UpstreamProtocol)
+            }
+        };
+        let code = if let StreamError::Reset(code) = error { Some(code) } else { None };
+        ProxyError { code, ..ProxyError::upstream(stage, replay, reason) }
     }
 
     /// Gives back a reservation on which no request was sent.
@@ -341,27 +461,4 @@ impl Drop for StreamSlot {
             self.conn.last_stream_end.set(Instant::now());
         }
     }
-}
-
-/// Converts a stream error. `response_started` means that part of a response has arrived; `reused` that the connection
-/// served an earlier request.
-pub(crate) fn stream_error(
-    error: StreamError,
-    stage: Stage,
-    response_started: bool,
-    reused: bool,
-) -> ProxyError {
-    let (replay, reason) = match error {
-        // RFC 9113 §8.7: the endpoint has not processed these.
-        StreamError::Unprocessed | StreamError::Reset(ErrorCode::REFUSED_STREAM) if !response_started => {
-            (Replay::Unprocessed, Reason::UpstreamRefused)
-        }
-        StreamError::Closed if reused && !response_started => (Replay::ReusedClosed, Reason::UpstreamReset),
-        StreamError::Unprocessed | StreamError::Reset(_) | StreamError::Closed => {
-            (Replay::Never, Reason::UpstreamReset)
-        }
-        StreamError::Malformed | StreamError::ConnectionFailed => (Replay::Never, Reason::UpstreamProtocol),
-    };
-    let code = if let StreamError::Reset(code) = error { Some(code) } else { None };
-    ProxyError { code, ..ProxyError::upstream(stage, replay, reason) }
 }

@@ -221,6 +221,46 @@ fn local_errors_have_a_grpc_status() {
     assert_eq!((response.status, response.header("grpc-status")), (500, None));
 }
 
+/// gRPC servers reset a call at its deadline. That is the client's choice, and no failure of the backend.
+#[test]
+fn a_reset_at_the_deadline_is_deadline_exceeded() {
+    let backend = Http2Backend::handling(&Builder::new(), |mut incoming: IncomingRequest| async move {
+        if incoming.request.uri().path() == "/a.B/Watch" {
+            let mut reply = incoming.respond.send_response(Response::new(()), false).unwrap();
+            reply.send_data(Bytes::from_static(b"\0\0\0\0\0"), false).unwrap();
+            incoming.body().await; // until the client has the response head
+            return reply.send_reset(h2::Reason::CANCEL);
+        }
+        incoming.respond.send_reset(h2::Reason::CANCEL);
+    });
+    let rules = Rules::new().grpc_rule("", "", forward(&[("web-h2c", 1)]));
+    let running = TestProxy::start(
+        &Gateway::new().grpc("", Rules::new(), rules).backend("web-h2c", &[backend.address]),
+    );
+    let timed = |path, timeout: &str| {
+        let mut request = call(path);
+        request.headers_mut().insert("grpc-timeout", timeout.parse().unwrap());
+        request
+    };
+    run(async {
+        let mut client = Http2::connect(running.address()).await;
+        for (timeout, status, reason) in [("1u", "4", "deadline_exceeded"), ("1H", "14", "upstream_reset")] {
+            let response = client.send(timed("/a.B/Get", timeout)).await.unwrap();
+            let header = |name: &str| response.head.headers()[name].to_str().unwrap();
+            assert_eq!((header("grpc-status"), header("grpc-message")), (status, reason));
+        }
+        for (timeout, expected) in [("1u", Ok("4".to_owned())), ("1H", Err(Some(h2::Reason::CANCEL)))] {
+            let (response, mut body) = client.send_head(timed("/a.B/Watch", timeout), false).await;
+            let response = response.await.unwrap();
+            body.send_data(Bytes::new(), true).unwrap();
+            let status =
+                |ended: TestResponse| ended.trailers.unwrap()["grpc-status"].to_str().unwrap().to_owned();
+            assert_eq!(read_full(response).await.map(status).map_err(|error| error.reason()), expected);
+        }
+    });
+    running.assert_metric("portcullis_requests_total{reason=\"deadline_exceeded\"} 1\n");
+}
+
 /// A gRPC stream may be idle indefinitely, unlike a body with outstanding bytes.
 #[test]
 fn an_idle_stream_stays_open() {

@@ -45,7 +45,7 @@ pub(super) async fn serve(shared: Rc<SharedConnectionState>, request: IncomingRe
         }
         Err(error) => {
             // The codec has counted a stream that the client has reset, or that was malformed.
-            if http2.abort(error.code) && error.is_client_fault() {
+            if http2.abort(error.code) && error.is_client_violation() {
                 shared.connection.count_reset(Instant::now());
             }
         }

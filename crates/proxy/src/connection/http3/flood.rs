@@ -1,23 +1,39 @@
 //! The limit on frames and streams that carry no request.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::time::Instant;
 
 use portcullis_http2::FloodCounter;
 
+/// The frames that each response makes free. Browsers send a PRIORITY_UPDATE or a reserved frame with a request.
+const FREE_PER_RESPONSE: u64 = 2;
+
 /// Counts a connection's frames and streams that carry no request.
-pub(super) struct FloodLimit(RefCell<FloodCounter>);
+pub(super) struct FloodLimit {
+    counted: RefCell<FloodCounter>,
+    free: Cell<u64>,
+}
 
 impl FloodLimit {
     /// `limit` is the number allowed in ten seconds.
     pub(super) fn new(limit: usize) -> FloodLimit {
-        FloodLimit(RefCell::new(FloodCounter::new(limit)))
+        FloodLimit { counted: RefCell::new(FloodCounter::new(limit)), free: Cell::new(0) }
+    }
+
+    pub(super) fn note_response(&self) {
+        self.free.set(self.free.get() + FREE_PER_RESPONSE);
     }
 
     /// Counts one frame or stream. Returns false if the limit is exceeded.
     pub(super) fn count(&self) -> bool {
-        let mut counted = self.0.borrow_mut();
-        counted.count(Instant::now());
-        !counted.is_exceeded()
+        match self.free.get().checked_sub(1) {
+            Some(left) => self.free.set(left),
+            None => self.counted.borrow_mut().count(Instant::now()),
+        }
+        !self.is_exceeded()
+    }
+
+    pub(super) fn is_exceeded(&self) -> bool {
+        self.counted.borrow().is_exceeded()
     }
 }

@@ -1,6 +1,6 @@
 //! Grows the send window of an HTTP/3 connection that carries large responses.
 //!
-//! Receive windows do not grow, because quinn cannot change those of streams on an open connection.
+//! The receive windows of streams do not grow, because quinn cannot change them on an open connection.
 
 use std::cell::RefCell;
 

@@ -3,9 +3,7 @@
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
-use std::time::Duration;
-
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use portcullis_http1::{Method, RequestHead, Version};
 use quinn::{RecvStream, SendStream};
@@ -14,6 +12,7 @@ use super::SharedConnectionState;
 use super::downstream::{Http3, Tunnel};
 use super::frame::Code;
 use super::receive::{Part, ReceiveError, RequestReceiver};
+use super::receive_window::WindowClaim;
 use super::section::{self, SectionError};
 use crate::buffers::InBuf;
 use crate::connection::rejection::Rejection;
@@ -52,6 +51,7 @@ pub(super) fn start(shared: &Rc<SharedConnectionState>, send: SendStream, receiv
 async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: RecvStream) {
     let worker = &shared.worker;
     let limits = shared.limits();
+    let opened = Instant::now();
     let timer = worker.timer();
     timer.set(limits.head_timeout);
     let mut scratch = worker.scratches.take();
@@ -63,6 +63,7 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
     let mut http3 = Http3::new(send, receiver, &scratch.request, shared);
     match head {
         Some(Ok(())) => {
+            let _claim = WindowClaim::new(shared, &scratch.request);
             let config = worker.config();
             let served = config.port(&shared.address);
             let ctx = ConnectionContext { worker, timer: &timer, client: &client, served };
@@ -75,7 +76,7 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
                         Box::pin(run_tunnel(shared, &mut http3, endpoint, received, &mut record)).await;
                     }
                 }
-                Err(error) => fail(shared, &mut http3, &error),
+                Err(error) => fail(shared, &mut http3, &error, opened),
             }
         }
         Some(Err(HeadFailure::Rejected(Rejection { status, reason }))) => {
@@ -84,9 +85,13 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
             http3.reject(status);
             record.count(&worker.metrics);
         }
-        Some(Err(HeadFailure::Reset(code))) => {
-            shared.resets.borrow_mut().count(Instant::now());
-            return http3.reset(code);
+        Some(Err(HeadFailure::Cancelled)) => {
+            shared.resets.borrow_mut().count_cancel(opened, Instant::now());
+            return http3.reset(Code::RequestCancelled);
+        }
+        Some(Err(HeadFailure::Incomplete)) => {
+            shared.resets.borrow_mut().count_violation(Instant::now());
+            return http3.reset(Code::RequestIncomplete);
         }
         Some(Err(HeadFailure::Connection(code))) => return shared.fail(code),
         // The head timeout expired.
@@ -136,9 +141,11 @@ async fn run_tunnel(
     }
 }
 
-fn fail(shared: &SharedConnectionState, http3: &mut Http3<'_>, error: &ProxyError) {
-    if error.is_client_fault() && !http3.ended() {
-        shared.resets.borrow_mut().count(Instant::now());
+fn fail(shared: &SharedConnectionState, http3: &mut Http3<'_>, error: &ProxyError, opened: Instant) {
+    if !http3.ended() && error.reason == Reason::ClientClosed {
+        shared.resets.borrow_mut().count_cancel(opened, Instant::now());
+    } else if !http3.ended() && error.is_client_violation() {
+        shared.resets.borrow_mut().count_violation(Instant::now());
     }
     match http3.connection_error() {
         Some(code) => shared.fail(code),
@@ -150,8 +157,10 @@ fn fail(shared: &SharedConnectionState, http3: &mut Http3<'_>, error: &ProxyErro
 enum HeadFailure {
     /// The client gets an error response.
     Rejected(Rejection),
-    /// The stream is reset.
-    Reset(Code),
+    /// The client has reset the stream.
+    Cancelled,
+    /// The stream has ended without a head.
+    Incomplete,
     /// The whole connection is closed.
     Connection(Code),
 }
@@ -159,7 +168,7 @@ enum HeadFailure {
 impl From<ReceiveError> for HeadFailure {
     fn from(error: ReceiveError) -> HeadFailure {
         match error {
-            ReceiveError::Gone => HeadFailure::Reset(Code::RequestCancelled),
+            ReceiveError::Gone => HeadFailure::Cancelled,
             ReceiveError::TooLarge => HeadFailure::Rejected(Rejection::TOO_LARGE),
             ReceiveError::Protocol(code) => HeadFailure::Connection(code),
         }
@@ -185,7 +194,7 @@ async fn read(
     let section = match poll_fn(|cx| receiver.poll_part(cx)).await? {
         Some(Part::Fields(section)) => section,
         Some(Part::Data(_)) => return Err(HeadFailure::Connection(Code::FrameUnexpected)),
-        None => return Err(HeadFailure::Reset(Code::RequestIncomplete)),
+        None => return Err(HeadFailure::Incomplete),
     };
     section::read(&mut scratch.request, &section, limits)?;
     let ended = has_no_body(receiver, &scratch.request).await?;

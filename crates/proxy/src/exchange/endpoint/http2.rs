@@ -8,19 +8,23 @@ mod request;
 
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
+use std::time::Instant;
 
-use portcullis_http1::{Fields, Framing, HeadLimits, KnownSet};
+use portcullis_http1::{Fields, Framing, HeadLimits, Known, KnownSet, RequestHead};
 use portcullis_http2::{Body, HeaderBlock, Stream, StreamError};
 
 use super::{BodyProgress, BodySink, Endpoint, Wire};
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::outgoing::Outgoing;
-use crate::exchange::websocket;
+use crate::exchange::{grpc_timeout, websocket};
 use crate::http2;
 use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::scratch::Scratch;
-use crate::upstream::{self, LocalTarget, PolicyRequest, StreamSlot, UpstreamStream, UpstreamTunnel};
+use crate::upstream::{LocalTarget, PolicyRequest, StreamSlot, UpstreamStream, UpstreamTunnel};
+
+/// The gRPC status DEADLINE_EXCEEDED.
+const GRPC_DEADLINE_EXCEEDED: &[u8] = b"4";
 
 /// A stream on a shared connection. Dropping it cancels the stream, unless that has ended.
 pub(in crate::exchange) struct Http2 {
@@ -37,6 +41,8 @@ pub(in crate::exchange) struct Http2 {
     sent: bool,
     /// Increases whenever something is received.
     received: u64,
+    /// When the request arrived.
+    started: Instant,
 }
 
 impl Http2 {
@@ -45,9 +51,10 @@ impl Http2 {
         target: Rc<LocalTarget>,
         policy: Option<Rc<PolicyRequest>>,
         limits: &Limits,
+        started: Instant,
     ) -> Http2 {
         let limits = HeadLimits { block: limits.upstream_head_bytes.0, fields: limits.head_fields };
-        Http2 { stream: None, slot, target, policy, limits, sent: false, received: 0 }
+        Http2 { stream: None, slot, target, policy, limits, sent: false, received: 0, started }
     }
 
     /// The stream, which has become a tunnel.
@@ -57,8 +64,14 @@ impl Http2 {
 
     /// Converts a stream error, and reports it to the connection.
     #[cold]
-    fn failed(&self, error: StreamError, stage: Stage) -> ProxyError {
-        let error = upstream::stream_error(error, stage, self.received > 0, self.slot.reused);
+    fn failed(&self, error: StreamError, stage: Stage, request: &RequestHead) -> ProxyError {
+        // gRPC servers reset a call at its deadline. The client chose that, so the endpoint has not failed.
+        if matches!(error, StreamError::Reset(_))
+            && grpc_timeout::has_expired(request, self.started.elapsed())
+        {
+            return ProxyError::downstream(stage, Reason::DeadlineExceeded);
+        }
+        let error = self.slot.stream_error(error, stage, self.received > 0);
         self.slot.on_error(&error);
         error
     }
@@ -86,6 +99,20 @@ impl Http2 {
 fn is_too_large(fields: &Fields, limits: HeadLimits) -> bool {
     let lines = fields.iter().map(|(name, value, _)| name.len() + value.len() + ": \r\n".len());
     fields.len() > limits.fields || lines.sum::<usize>() > limits.block
+}
+
+/// Ends a gRPC call whose deadline has passed with its status, since clients take a reset for a cancellation. Returns
+/// any other error.
+#[cold]
+fn end_after_error(error: ProxyError, sink: &mut impl BodySink) -> Result<BodyProgress, ProxyError> {
+    if error.reason != Reason::DeadlineExceeded {
+        return Err(error);
+    }
+    let mut trailers = Fields::new();
+    trailers.push_known(Known::GrpcStatus, GRPC_DEADLINE_EXCEEDED);
+    trailers.push(b"grpc-message", error.reason.as_str().as_bytes());
+    sink.finish(Some(&trailers))?;
+    Ok(BodyProgress::End)
 }
 
 /// Sends the pending part of the body, and its end if the client has sent that.
@@ -140,7 +167,7 @@ impl Endpoint for Http2 {
         let Some(stream) = &mut self.stream else { return Poll::Pending };
         let head = ready!(stream.poll_response(cx));
         let ended = stream.has_ended_with_head();
-        let head = head.map_err(|error| self.failed(error, Stage::ReceiveResponse))?;
+        let head = head.map_err(|error| self.failed(error, Stage::ReceiveResponse, &scratch.request))?;
         self.received += 1;
         Poll::Ready(self.read(head, ended, scratch).inspect_err(|error| self.slot.on_error(error)))
     }
@@ -148,13 +175,19 @@ impl Endpoint for Http2 {
     fn poll_body<S: BodySink>(
         &mut self,
         cx: &mut Context<'_>,
-        _: &mut Scratch,
+        scratch: &mut Scratch,
         capacity: usize,
         sink: &mut S,
     ) -> Poll<Result<BodyProgress, ProxyError>> {
         let Some(stream) = &mut self.stream else { return Poll::Pending };
-        let body = ready!(stream.poll_body(cx, capacity));
-        match body.map_err(|error| self.failed(error, Stage::RelayResponse))? {
+        let body = match ready!(stream.poll_body(cx, capacity)) {
+            Ok(body) => body,
+            Err(error) => {
+                let error = self.failed(error, Stage::RelayResponse, &scratch.request);
+                return Poll::Ready(end_after_error(error, sink));
+            }
+        };
+        match body {
             Body::Data(data) => {
                 let len = data.len();
                 self.received += len as u64;

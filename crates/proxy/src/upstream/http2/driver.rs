@@ -5,6 +5,7 @@ use std::rc::{Rc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use super::opening::AwaitedSettings;
 use super::{Http2Connection, Settings};
 use crate::error::ProxyError;
 use crate::http2::{Keepalive, Transport, WindowTuner};
@@ -31,16 +32,19 @@ pub(super) async fn await_settings(transport: &mut Transport<UpstreamStream>) ->
 pub(super) async fn drive(
     mut transport: Transport<UpstreamStream>,
     conn: Weak<Http2Connection>,
+    awaited_settings: AwaitedSettings,
     settings: Settings,
     budget: Rc<WindowBudget>,
     timer: Timer,
 ) {
     let mut keepalive = Keepalive::new(settings.ping, settings.ping_timeout, timer.new_timer());
     let mut tuner = None;
+    let mut awaited_settings = Some(awaited_settings);
     let is_finished = poll_fn(|cx| {
         if transport.poll_receive(cx).is_ready() {
             return Poll::Ready(false);
         }
+        awaited_settings.take_if(|_| transport.connection.has_settings());
         let conn = conn.upgrade();
         if let Some(keepalive) = &mut keepalive {
             // The new stream that asks for it has woken this task.
@@ -70,8 +74,7 @@ pub(super) async fn drive(
     }
 }
 
-/// The connection window stays as it is. Growth takes at most half of it, so that slow clients cannot use it up and
-/// block the others.
+/// The connection window stays as it is, because it has room for the growth.
 fn new_tuner(
     conn: &Http2Connection,
     settings: &Settings,
@@ -80,7 +83,7 @@ fn new_tuner(
 ) -> Box<WindowTuner> {
     let window =
         GrowingWindow::new(budget, settings.config.stream_window, Progress::now(conn.downloads.total()))
-            .reserving_at_most(settings.config.connection_window / 2);
+            .reserving_at_most(settings.max_growth);
     Box::new(WindowTuner::new(window, budget.idle_timeout, timer.new_timer()))
 }
 

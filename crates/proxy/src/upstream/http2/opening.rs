@@ -1,5 +1,5 @@
-//! Opens one HTTP/2 connection to an endpoint at a time. Requests that arrive meanwhile wait for it and share it, so
-//! that a burst does not open a connection for each.
+//! Opens HTTP/2 connections to an endpoint. Requests that arrive meanwhile wait for one and share it, as many as the
+//! endpoint allows streams, so that a burst does not open a connection for each.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -11,12 +11,14 @@ use crate::error::ProxyError;
 /// A connection that is being opened.
 #[derive(Default)]
 pub(in crate::upstream) struct PendingConnection {
+    /// The requests that have waited for it.
+    waiters: Cell<usize>,
     failed: Cell<Option<ProxyError>>,
     ended: Cell<bool>,
     done: Notify,
 }
 
-/// The connection that is being opened now, if any.
+/// The newest connection that is being opened, if any.
 pub(super) type Slot = RefCell<Option<Rc<PendingConnection>>>;
 
 /// What a request does when no connection has capacity.
@@ -32,16 +34,34 @@ pub(in crate::upstream) struct Opener<'l> {
     pending: Option<(&'l Slot, Rc<PendingConnection>)>,
 }
 
+/// Held while a connection lacks the endpoint's SETTINGS. Dropping it wakes the requests that wait for them.
+pub(super) struct AwaitedSettings(pub(super) Rc<PendingConnection>);
+
+impl Drop for AwaitedSettings {
+    fn drop(&mut self) {
+        self.0.end();
+    }
+}
+
 impl PendingConnection {
-    pub(super) fn open_or_wait(slot: &Slot) -> OpenDecision<'_> {
+    /// `max_streams` is the endpoint's limit for one connection.
+    pub(super) fn open_or_wait(slot: &Slot, max_streams: usize) -> OpenDecision<'_> {
         let mut current = slot.borrow_mut();
         match &*current {
-            Some(opening) => OpenDecision::Wait(Rc::clone(opening)),
-            None => {
+            Some(opening) if opening.waiters.get() + 1 < max_streams => {
+                opening.waiters.set(opening.waiters.get() + 1);
+                OpenDecision::Wait(Rc::clone(opening))
+            }
+            _ => {
                 let opening = Rc::clone(current.insert(Rc::default()));
                 OpenDecision::Open(Opener { pending: Some((slot, opening)) })
             }
         }
+    }
+
+    fn end(&self) {
+        self.ended.set(true);
+        self.done.notify_waiters();
     }
 
     /// Waits for the outcome. A failure fails all waiting requests, because retrying one after the other would use
@@ -71,9 +91,8 @@ impl Opener<'_> {
 impl Drop for Opener<'_> {
     fn drop(&mut self) {
         if let Some((slot, opening)) = self.pending.take() {
-            slot.take();
-            opening.ended.set(true);
-            opening.done.notify_waiters();
+            slot.borrow_mut().take_if(|newest| Rc::ptr_eq(newest, &opening));
+            opening.end();
         }
     }
 }

@@ -48,6 +48,12 @@ impl Pools {
                 if let Some(permit) = counters.try_connect(&limits, &endpoint.target.health) {
                     return Ok(ConnectionSlot::New(Some(permit)));
                 }
+                if is_shared
+                    && !endpoint.needs_extended_connect(requirement)
+                    && let Some(slot) = endpoint.h2_pool.stalled_slot()
+                {
+                    return Ok(ConnectionSlot::Existing(UpstreamConnection::Http2(slot)));
+                }
                 if pending.is_none() {
                     pending =
                         Some(counters.try_wait(&limits).ok_or(connect::failed(Reason::UpstreamOverflow))?);

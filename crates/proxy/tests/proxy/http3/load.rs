@@ -9,13 +9,14 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use h2::server::Builder;
 use http::Response;
-use portcullis_proxy::Bytes;
+use portcullis_proxy::{Bytes, Limits};
 use quinn::VarInt;
 
 use super::protocol::{EXCESSIVE_LOAD, GET, HEADERS, REQUEST_CANCELLED, STREAM_CREATION_ERROR};
 use super::{connect, gateway};
+use crate::http2_limits::hanging_backend;
 use crate::support::http2_backend::{Http2Backend, IncomingRequest};
-use crate::support::http3::{Http3, STREAM_WINDOW, Settings, frame, section};
+use crate::support::http3::{Bare, Http3, RawStream, STREAM_WINDOW, Settings, frame, section};
 use crate::support::tls::{Ca, http3};
 use crate::support::{Backend, Gateway, Rules, TestProxy, eventually};
 
@@ -38,6 +39,77 @@ fn a_client_that_cancels_all_its_requests_gets_goaway() {
     });
     assert_eq!(client.closed_with(), EXCESSIVE_LOAD);
     eventually(|| running.metrics().contains("reason=\"stream_resets\"} 1").then_some(()));
+}
+
+/// A proxy in front of an HTTP/2 backend, and a client.
+fn start_with(backend: &Http2Backend, limit: impl FnOnce(&mut Limits)) -> (TestProxy, Bare) {
+    let ca = Ca::new();
+    let gateway = Gateway::new()
+        .listener("a.test", http3(ca.https(&["a.test"])), Rules::new().to("/", "web-h2c"))
+        .backend("web-h2c", &[backend.address]);
+    let running = TestProxy::with_limits(&gateway, limit);
+    let client = Http3::bare(running.quic(), "a.test", ca.client(&["h3"]));
+    (running, client)
+}
+
+fn post(path: &str) -> Vec<u8> {
+    frame(HEADERS, &section(&[(":method", "POST"), GET[1], (":authority", "a.test"), (":path", path)]))
+}
+
+/// Ends a request to a backend that echoes it, and checks the response.
+fn assert_echoed(mut stream: RawStream<'_>, body: &str) {
+    stream.write(&frame(0, body.as_bytes()));
+    stream.send.finish().unwrap();
+    assert_eq!(stream.head().0, 200);
+    assert!(stream.data(body.len()) == body);
+}
+
+#[test]
+fn a_client_that_aborts_all_its_fetches_again_and_again_keeps_its_connection() {
+    let (backend, hanging) = hanging_backend(&Builder::new());
+    let (_running, client) = start_with(&backend, |_| {});
+    for _ in 0..5 {
+        let fetches: Vec<_> = (0..100).map(|_| client.unread(&post("/hang"))).collect();
+        client.run(hanging.acquire_many(100)).unwrap().forget();
+        drop(fetches);
+    }
+    assert_echoed(client.open_stream(&post("/")), "kept");
+}
+
+#[test]
+fn a_pending_request_is_answered_after_too_many_resets() {
+    let (backend, _) = hanging_backend(&Builder::new());
+    let (running, client) = start_with(&backend, |limits| limits.h3_resets = 1);
+    let pending = client.open_stream(&post("/"));
+    for _ in 0..2 {
+        assert!(client.send_raw(b"").is_err(), "a stream without a head is reset");
+    }
+    running.assert_metric("portcullis_refused_total{reason=\"stream_resets\"} 1\n");
+    assert_echoed(pending, "kept");
+    assert_eq!(client.closed_with(), EXCESSIVE_LOAD);
+}
+
+#[test]
+fn a_reserved_frame_in_each_request_is_free() {
+    let (backend, _) = hanging_backend(&Builder::new());
+    let (_running, client) = start_with(&backend, |limits| limits.h3_control_frames = 5);
+    for _ in 0..20 {
+        assert_echoed(client.open_stream(&[post("/"), frame(0x21, b"")].concat()), "body");
+    }
+}
+
+#[test]
+fn uploads_that_the_backend_does_not_read_stall_only_themselves() {
+    let (backend, _) = hanging_backend(Builder::new().initial_connection_window_size(1 << 30));
+    let (running, client) = start_with(&backend, |limits| {
+        limits.window_idle_timeout = std::time::Duration::from_millis(100);
+    });
+    let upload = [post("/hang"), frame(0, &vec![0; 250 << 10])].concat();
+    let stalled: Vec<_> = (0..20).map(|_| client.unread(&upload)).collect();
+    assert_echoed(client.open_stream(&post("/")), &"x".repeat(1 << 20));
+    drop(stalled);
+    assert_eq!(client.closed_with(), 0x100, "an idle connection returns its extension");
+    running.assert_metric("portcullis_window_growth_bytes 0\n");
 }
 
 #[test]

@@ -1,0 +1,60 @@
+//! The deadline of a gRPC call. The proxy does not enforce it, but it explains why an endpoint resets the call.
+
+use std::time::Duration;
+
+use portcullis_http1::{Known, RequestHead};
+use portcullis_routing::is_grpc;
+
+/// An endpoint's timer may expire early by this fraction of the timeout, since it rounds and has another clock.
+const TOLERANCE_DIVISOR: u32 = 100;
+/// The most digits of a timeout.
+const MAX_DIGITS: usize = 8;
+
+/// Whether the request is a gRPC call whose `grpc-timeout` has expired after this time.
+pub(super) fn has_expired(request: &RequestHead, elapsed: Duration) -> bool {
+    let is_call = request.fields.known_value(Known::ContentType).is_some_and(is_grpc);
+    let timeout = request.fields.get(b"grpc-timeout").and_then(parse);
+    is_call && timeout.is_some_and(|timeout| elapsed >= timeout.saturating_sub(timeout / TOLERANCE_DIVISOR))
+}
+
+/// Source: "gRPC over HTTP2", `Timeout`.
+fn parse(value: &[u8]) -> Option<Duration> {
+    let (unit, digits) = value.split_last()?;
+    if digits.len() > MAX_DIGITS || !digits.iter().all(u8::is_ascii_digit) {
+        return None;
+    }
+    let count: u64 = std::str::from_utf8(digits).ok()?.parse().ok()?;
+    Some(match unit {
+        b'H' => Duration::from_hours(count),
+        b'M' => Duration::from_mins(count),
+        b'S' => Duration::from_secs(count),
+        b'm' => Duration::from_millis(count),
+        b'u' => Duration::from_micros(count),
+        b'n' => Duration::from_nanos(count),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_timeout_is_up_to_eight_digits_and_a_unit() {
+        for (value, expected) in [
+            ("99999999H", Some(Duration::from_hours(99_999_999))),
+            ("2M", Some(Duration::from_secs(120))),
+            ("5S", Some(Duration::from_secs(5))),
+            ("250m", Some(Duration::from_millis(250))),
+            ("199873u", Some(Duration::from_micros(199_873))),
+            ("0n", Some(Duration::ZERO)),
+            ("100000000n", None),
+            ("+5S", None),
+            ("5s", None),
+            ("S", None),
+            ("", None),
+        ] {
+            assert_eq!(parse(value.as_bytes()), expected, "{value}");
+        }
+    }
+}
