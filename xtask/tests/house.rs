@@ -16,32 +16,41 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-http2", &["portcullis-http1"]),
     ("portcullis-cel", &[]),
     ("portcullis-http-server", &[]),
-    ("portcullis-mesh-agent", &[]),
+    ("portcullis-io", &[]),
+    ("portcullis-mesh-agent", &["portcullis-io"]),
     ("portcullis-lua", &["portcullis-model"]),
     ("portcullis-store", &["portcullis-api"]),
-    ("portcullis-files", &["portcullis-api", "portcullis-store"]),
+    ("portcullis-files", &["portcullis-io", "portcullis-api", "portcullis-store"]),
     ("portcullis-fleet", &["portcullis-api"]),
     // `fleet` only builds a fleet's objects as values; `cluster` writes them, like every other object.
-    ("portcullis-cluster", &["portcullis-api", "portcullis-store", "portcullis-fleet"]),
+    ("portcullis-cluster", &["portcullis-io", "portcullis-api", "portcullis-store", "portcullis-fleet"]),
     (
         "portcullis-resolve",
         &["portcullis-cel", "portcullis-lua", "portcullis-api", "portcullis-store", "portcullis-model"],
     ),
-    ("portcullis-downloads", &["portcullis-store", "portcullis-model"]),
-    ("portcullis-acme", &["portcullis-downloads", "portcullis-store", "portcullis-model"]),
+    ("portcullis-downloads", &["portcullis-io", "portcullis-store", "portcullis-model"]),
+    ("portcullis-acme", &["portcullis-io", "portcullis-downloads", "portcullis-store", "portcullis-model"]),
     ("portcullis-routing", &["portcullis-model"]),
     // `routing` only so that a tap parses hosts as the router does.
     (
         "portcullis-telemetry",
-        &["portcullis-cel", "portcullis-model", "portcullis-routing", "portcullis-http1"],
+        &["portcullis-io", "portcullis-cel", "portcullis-model", "portcullis-routing", "portcullis-http1"],
     ),
     (
         "portcullis-filters",
-        &["portcullis-cel", "portcullis-lua", "portcullis-model", "portcullis-routing", "portcullis-http1"],
+        &[
+            "portcullis-io",
+            "portcullis-cel",
+            "portcullis-lua",
+            "portcullis-model",
+            "portcullis-routing",
+            "portcullis-http1",
+        ],
     ),
     (
         "portcullis-proxy",
         &[
+            "portcullis-io",
             "portcullis-filters",
             "portcullis-model",
             "portcullis-routing",
@@ -83,6 +92,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "portcullis-controller",
         &[
+            "portcullis-io",
             "portcullis-ads",
             "portcullis-acme",
             "portcullis-api",

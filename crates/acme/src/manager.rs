@@ -155,9 +155,10 @@ impl CertificateManager {
         let reporter = Reporter { key: Arc::clone(key), sender: self.sender.clone() };
         let renewer = Renewer::new(Arc::clone(key), state_dir, transport, reporter);
         entry.state.certificate = renewer.certificate();
-        if let Some(challenge) = key.challenge {
-            entry.task.spawn(renewer.run(challenge, Arc::clone(&self.orders)));
-        }
+        match key.challenge {
+            Some(challenge) => entry.task.spawn(renewer.run(challenge, Arc::clone(&self.orders))),
+            None => entry.task.spawn(renewer.run_without_orders()),
+        };
         entry
     }
 
@@ -177,6 +178,14 @@ pub(crate) mod tests {
     use tokio::time::Instant;
 
     use super::*;
+    use crate::storage::StateFile;
+
+    /// The labels of the operations that fail for a path.
+    pub(crate) fn failing(path: &Path) -> Vec<&'static str> {
+        let failures =
+            portcullis_io::failures().into_iter().filter(|failure| Path::new(&failure.subject) == path);
+        failures.map(|failure| failure.operation.label()).collect()
+    }
 
     /// A request for which nothing is ordered.
     pub(crate) fn request() -> AcmeRequest {
@@ -248,5 +257,20 @@ pub(crate) mod tests {
         }
         manager.stop();
         assert!(tokio::time::timeout(Duration::from_secs(100_000), manager.next()).await.is_err());
+    }
+
+    /// A directory in the file's place makes the read fail, for root too.
+    #[tokio::test]
+    async fn a_stored_certificate_is_served_once_it_can_be_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = StateFile::certificate(folder.path(), &request()).path();
+        std::fs::create_dir_all(&path).unwrap();
+        let (mut manager, first) = start(Some(folder.path().to_owned()), request());
+        assert_eq!((first, failing(&path)), (AcmeState::default(), vec!["read_acme_certificate"]));
+
+        std::fs::remove_dir(&path).unwrap();
+        std::fs::copy(StateFile::certificate(&golden_state(), &request()).path(), &path).unwrap();
+        let (_, expected) = start(Some(golden_state()), request());
+        assert_eq!((state(&manager.next().await), failing(&path)), (expected, vec![]));
     }
 }

@@ -1,5 +1,6 @@
 //! The task that obtains one certificate and keeps it renewed.
 
+use std::io::ErrorKind;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -7,8 +8,10 @@ use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
 use jiff::Timestamp;
+use portcullis_io::{Operation, Retry};
 use portcullis_store::{AcmeChallenge, AcmeKey, KeyedChain};
 use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep_until};
 
 use crate::certificate::IssuedCertificate;
 use crate::error::AcmeError;
@@ -19,7 +22,7 @@ use crate::limits::{
 use crate::manager::Reporter;
 use crate::order::ValidatedOrder;
 use crate::schedule::{after, max_retry_delay, timestamp, until};
-use crate::storage::StateFile;
+use crate::storage::{LockedFile, StateFile};
 use crate::transport::Transport;
 use crate::{account, order};
 
@@ -33,6 +36,10 @@ pub(crate) struct Renewer {
     current: Option<CurrentCertificate>,
     /// The order that the next attempt continues.
     unfinished: Option<ValidatedOrder>,
+    /// When to read the stored certificate again.
+    reading: Retry,
+    /// When to store the current one again.
+    storing: Retry,
 }
 
 /// The certificate that is served, and what the CA has said about its renewal.
@@ -67,6 +74,8 @@ impl Renewer {
         let account_file = StateFile::account(state_dir, &request);
         let certificate_file = Arc::new(StateFile::certificate(state_dir, &request));
         let mut renewer = Renewer {
+            reading: Retry::new(Operation::ReadAcmeCertificate, certificate_file.path().display()),
+            storing: Retry::new(Operation::StoreAcmeCertificate, certificate_file.path().display()),
             request,
             account_file,
             certificate_file,
@@ -95,7 +104,7 @@ impl Renewer {
         let mut delays = backoff.build();
         loop {
             if let Some(wait) = self.time_until_due().await {
-                tokio::time::sleep(wait.min(MAX_SLEEP)).await;
+                self.pause(wait.min(MAX_SLEEP)).await;
                 continue;
             }
             let result = self.renew(challenge, &orders).await;
@@ -116,7 +125,57 @@ impl Renewer {
             if let Some(error) = error {
                 self.log_failure(&error, pause);
             }
-            tokio::time::sleep(pause).await;
+            self.pause(pause).await;
+        }
+    }
+
+    /// Runs until the stored certificate has been read, if there is one.
+    pub(crate) async fn run_without_orders(mut self) {
+        while self.reading.due().is_some() {
+            self.reading.wait().await;
+            self.retry_reading();
+        }
+    }
+
+    /// Waits, and meanwhile retries the file. That involves no CA, so it need not back off as orders do.
+    async fn pause(&mut self, duration: Duration) {
+        let end = Instant::now() + duration;
+        loop {
+            tokio::select! {
+                () = sleep_until(end) => return,
+                // The new certificate has a schedule of its own.
+                () = self.reading.wait() => if self.retry_reading() { return },
+                () = self.storing.wait() => self.retry_storing().await,
+            }
+        }
+    }
+
+    /// Returns whether the stored certificate is served now.
+    fn retry_reading(&mut self) -> bool {
+        let is_adopted = self.adopt_stored();
+        if is_adopted {
+            self.unfinished = None;
+            self.reporter.report(self.certificate(), None);
+        }
+        is_adopted
+    }
+
+    async fn retry_storing(&mut self) {
+        let file = Arc::clone(&self.certificate_file);
+        match file.lock().await {
+            // Another process may have stored a newer one.
+            Ok(_) if self.retry_reading() => {}
+            Ok(locked) => self.store(&locked),
+            Err(error) => self.storing.failed(error),
+        }
+    }
+
+    /// Until this succeeds, a restart orders another certificate.
+    fn store(&mut self, locked: &LockedFile<'_>) {
+        let Some(current) = &self.current else { return };
+        match locked.write(&current.issued.pem.0) {
+            Ok(()) => self.storing.succeeded(),
+            Err(error) => self.storing.failed(error),
         }
     }
 
@@ -180,11 +239,9 @@ impl Renewer {
         let issued = self.order(challenge).await?;
         let (hostname, validity) = (&self.request.hostname, issued.validity);
         tracing::info!(%hostname, expires = %validity.not_after, "obtained a certificate");
-        // It is served all the same, since another order would not help.
-        if let Err(error) = locked.write(&issued.pem.0) {
-            tracing::error!(%hostname, %error, "cannot store the certificate, so a restart will order another");
-        }
+        // It is served even if it cannot be stored, since another order would not help.
         self.current = Some(CurrentCertificate::new(issued));
+        self.store(&locked);
         Ok(validity.reorder_delay())
     }
 
@@ -205,7 +262,14 @@ impl Renewer {
     /// Takes the stored certificate if it is newer than the current one, and returns whether it did.
     fn adopt_stored(&mut self) -> bool {
         let (hostname, path) = (&self.request.hostname, self.certificate_file.path());
-        let stored = self.certificate_file.read();
+        let stored = match self.certificate_file.read() {
+            Err(AcmeError::Storage { cause, .. }) if cause.kind() != ErrorKind::InvalidData => {
+                self.reading.failed_with(&cause);
+                return false;
+            }
+            stored => stored,
+        };
+        self.reading.succeeded();
         let stored =
             stored.and_then(|pem| pem.map(|pem| IssuedCertificate::parse(&pem, hostname)).transpose());
         let stored = stored.unwrap_or_else(|error| {
@@ -218,6 +282,34 @@ impl Renewer {
         };
         tracing::info!(%hostname, expires = %stored.validity.not_after, "using the stored certificate");
         self.current = Some(CurrentCertificate::new(stored));
+        self.storing.cancel();
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portcullis_model::UpstreamScope;
+
+    use super::*;
+    use crate::manager::tests::{failing, golden_state, reporter, request};
+
+    #[tokio::test]
+    async fn a_certificate_that_could_not_be_stored_is_stored_later() {
+        let (folder, key) = (tempfile::tempdir().unwrap(), Arc::new(request()));
+        let transport = Transport::new(Arc::clone(&key), UpstreamScope::Anywhere);
+        let mut renewer = Renewer::new(key, folder.path(), transport, reporter());
+        let pem = StateFile::certificate(&golden_state(), &request()).read().unwrap().unwrap();
+        renewer.current = Some(CurrentCertificate::new(IssuedCertificate::parse(&pem, "app.test").unwrap()));
+        let file = StateFile::certificate(folder.path(), &request());
+        std::fs::create_dir_all(file.path()).unwrap();
+        renewer.store(&file.lock().await.unwrap());
+        assert_eq!(failing(&file.path()), ["store_acme_certificate"]);
+
+        std::fs::remove_dir(file.path()).unwrap();
+        while !failing(&file.path()).is_empty() {
+            renewer.pause(Duration::from_millis(50)).await;
+        }
+        assert_eq!(file.read().unwrap().as_deref(), Some(&*renewer.certificate().unwrap().0));
     }
 }

@@ -9,7 +9,7 @@
 //! its key. The file `lock` beside it is held while the CA is asked for a new one.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
@@ -51,7 +51,7 @@ impl StateFile {
     /// Its content, or `None` if it does not exist.
     pub(crate) fn read(&self) -> Result<Option<String>, AcmeError> {
         match fs::read_to_string(self.path()) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) if portcullis_io::is_absent(&error) => Ok(None),
             read => read.map(Some).map_err(AcmeError::storage(self.path())),
         }
     }

@@ -9,6 +9,10 @@ pub(crate) const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay before a listener that could not bind its port is sent again.
 pub(crate) const BIND_RETRY: Duration = Duration::from_secs(5);
 
+/// The first and the longest delay before a listener is sent again with an access log that Envoy could not open. It doubles,
+/// because Envoy logs each rejection.
+pub(crate) const LOG_FILE_RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+
 /// Unacknowledged responses that are tracked per type. Only endpoints, which wait for nothing, reach more than a
 /// few. Beyond this, a NACK of the oldest is not attributed to any resource.
 pub(crate) const MAX_UNACKED: usize = 1024;

@@ -2,8 +2,8 @@
 //! loop or on the proxy.
 //!
 //! Start with [`Snapshot`] and [`ProcessReader`] (what a view reads of a process). Then [`conditions`] and
-//! [`condition_tracker`] (statuses as a cluster stores them), [`bootstrap`] and [`metric_sinks`] (how Envoy is started), and
-//! [`FatalError`] (how a command fails).
+//! [`condition_tracker`] (statuses as a cluster stores them), [`bootstrap`] and [`metric_sinks`] (how Envoy is started),
+//! [`expiry`] (when to warn of a certificate), and [`FatalError`] (how a command fails).
 #![forbid(unsafe_code)]
 
 mod address;
@@ -11,6 +11,7 @@ pub mod bootstrap;
 pub mod condition_tracker;
 pub mod conditions;
 mod error;
+pub mod expiry;
 pub mod metric_sinks;
 mod origin;
 mod process;

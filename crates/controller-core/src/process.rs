@@ -32,7 +32,7 @@ pub struct Snapshot {
     pub store: Store,
     /// The positions of objects in their files.
     pub sources: SourceMap,
-    /// The parse and admission diagnostics of the files.
+    /// The parse and admission diagnostics of the files, and the reads and writes that the process is retrying.
     pub admission: Arc<[Diagnostic]>,
     /// What is served, with statuses and diagnostics.
     pub resolved: Resolved,

@@ -84,6 +84,14 @@ impl LocalEnvoy {
         self.relays.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Waits until it is time to start the relays that have failed, and tries that. Cancel safe.
+    pub(crate) async fn retry_relays(&self) {
+        let next_retry = self.relays().next_retry();
+        let Some((due, model)) = next_retry else { return std::future::pending().await };
+        tokio::time::sleep_until(due.into()).await;
+        self.apply(&model);
+    }
+
     /// Writes the remaining log lines of an Envoy that has exited.
     pub(crate) async fn flush_logs(&self) {
         let relays = std::mem::take(&mut *self.relays());

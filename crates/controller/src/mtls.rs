@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_fleet::ca::IssuedCertificate;
+use portcullis_io::{Operation, Retry};
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -52,33 +53,28 @@ pub(crate) fn follow<T: Send + Sync + 'static>(
 ) {
     let directory = directory.to_owned();
     tokio::spawn(async move {
-        let mut last_error = None;
+        let mut retry = Retry::new(Operation::LoadXdsCertificates, directory.display());
         loop {
             let found = read(&directory).and_then(|new| match credentials.as_ref() == Some(&new) {
                 true => Ok(None),
                 false => build(&new).map(|built| Some((new, built))),
             });
             match found {
-                Ok(None) => last_error = None,
+                Ok(None) => retry.succeeded(),
                 Ok(Some((new, built))) => {
                     if credentials.replace(new).is_some() {
                         tracing::info!("reloaded the xDS certificates");
                     }
                     sender.send_replace(Some(Arc::new(built)));
-                    last_error = None;
+                    retry.succeeded();
                 }
                 // The files may be in the middle of an update.
-                Err(problem) => {
-                    if last_error.as_ref() != Some(&problem) {
-                        let directory = directory.display();
-                        tracing::warn!(%directory, "cannot load the xDS certificates: {problem}");
-                    }
-                    last_error = Some(problem);
-                }
+                Err(problem) => retry.failed(problem),
             }
             tokio::select! {
                 () = sender.closed() => return,
                 () = sleep(INTERVAL) => {}
+                () = retry.wait() => {}
             }
         }
     });

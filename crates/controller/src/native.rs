@@ -36,9 +36,8 @@ pub(crate) fn reload(proxy: &ProxyHandle) {
     match proxy.reopen_access_log() {
         Ok(true) => tracing::info!("reopened the access log; resources are watched and need no reload"),
         Ok(false) => tracing::info!("nothing to reload: resources are watched, and no access log is a file"),
-        Err(error) => {
-            tracing::warn!(%error, "cannot reopen the access log; still writing to the old file");
-        }
+        // The log's writer has reported it, and retries.
+        Err(_) => {}
     }
 }
 

@@ -4,14 +4,13 @@
 mod file;
 mod secret;
 
-use std::path::PathBuf;
-
 use aws_lc_rs::rand;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use portcullis_api::{Kind, Object};
 use portcullis_store::{Change, ChangeSet, OidcKey, Report, Store};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use file::KeyFile;
 pub(crate) use secret::{KeySecret, KeyUpdates};
 
 /// The name of the file, and of the entry in the Secret.
@@ -22,8 +21,8 @@ const VERSION: u32 = 1;
 
 /// Where the key is kept.
 pub(crate) enum KeySource {
-    /// In this state directory, if there is one.
-    Directory(Option<PathBuf>),
+    /// In the state directory, if there is one.
+    Directory(Option<KeyFile>),
     /// In a Secret.
     Secret(Box<KeySecret>),
 }
@@ -37,10 +36,22 @@ impl KeySource {
         let policies = changes.objects.iter().filter(|key| key.kind == Kind::SecurityPolicy);
         policies.filter_map(|key| store.get(key)).find(|policy| uses_oidc(policy))?;
         Some(report(match self {
-            KeySource::Directory(Some(directory)) => file::read_or_create(directory),
+            KeySource::Directory(Some(file)) => file.load(),
             KeySource::Directory(None) => Err("there is no state directory".to_owned()),
             KeySource::Secret(secret) => secret.start().await?,
         }))
+    }
+
+    /// The report of the next attempt at a file that could not be loaded, while a policy needs it. Cancel safe.
+    pub(crate) async fn retry(&mut self, store: &Store) -> Change {
+        if let KeySource::Directory(Some(file)) = self {
+            file.retry.wait().await;
+            if store.list(Kind::SecurityPolicy).any(uses_oidc) {
+                return report(file.load());
+            }
+            file.retry.cancel();
+        }
+        std::future::pending().await
     }
 }
 

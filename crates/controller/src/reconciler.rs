@@ -3,7 +3,7 @@
 mod bind_errors;
 mod change_log;
 mod deferred_edits;
-mod expired_secrets;
+mod expiry_log;
 mod metrics;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,12 +12,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use portcullis_acme::CertificateManager;
-use portcullis_api::{Diagnostic, ObjectKey};
+use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
 use portcullis_controller_core::Snapshot;
 use portcullis_controller_core::condition_tracker::{self, ConditionTracker};
 use portcullis_downloads::Downloader;
 use portcullis_downloads::limits::STARTUP_WAIT;
+use portcullis_files::rules::IO_FAILING;
 use portcullis_files::{SourceMap, Update};
+use portcullis_io::{Failure, FailureChanges};
 use portcullis_model::{BindAddress, Model};
 use portcullis_resolve::{Engine, FleetSettings, Resolver, Status};
 use portcullis_store::{
@@ -32,7 +34,7 @@ use crate::snapshot::{SnapshotReader, SnapshotRequests};
 pub(crate) use bind_errors::{cause, message as bind_message};
 use change_log::{ChangeLog, should_log};
 use deferred_edits::DeferredEdits;
-use expired_secrets::ExpiredSecrets;
+pub(crate) use expiry_log::ExpiryLog;
 use metrics::MetricsRecorder;
 
 /// An engine that serves the model.
@@ -73,7 +75,8 @@ pub(crate) struct Reconciler {
     bind_errors: BTreeMap<BindAddress, String>,
     /// The diagnostics that were logged, to avoid repeating them.
     logged: BTreeMap<ObjectKey, Vec<Diagnostic>>,
-    expired_secrets: ExpiredSecrets,
+    expiry_log: ExpiryLog,
+    io_failures: FailureChanges,
     metrics: MetricsRecorder,
 }
 
@@ -119,7 +122,8 @@ impl Reconciler {
             served: BTreeSet::new(),
             bind_errors: BTreeMap::new(),
             logged: BTreeMap::new(),
-            expired_secrets: ExpiredSecrets::default(),
+            expiry_log: ExpiryLog::default(),
+            io_failures: FailureChanges::subscribe(),
             metrics: MetricsRecorder::default(),
         }
     }
@@ -150,6 +154,7 @@ impl Reconciler {
         }
         let mut result = ApplyResult::default();
         let mut is_unpublished = !self.started;
+        let mut has_new_model = false;
         let startup_deadline = (!self.started).then(|| Instant::now() + STARTUP_WAIT);
         // Resolving can produce reports, which change the store again. Repeat until nothing changes.
         while !set.is_empty() || is_unpublished {
@@ -159,6 +164,7 @@ impl Reconciler {
             let mut reports = self.resolver.last_good_parameters(&self.store, &set);
             result.changes.merge(set);
             is_unpublished |= changed.model;
+            has_new_model |= changed.model;
             let mut follow_up = self.deferred_edits.defer(&self.store, &self.resolver, &self.downloader);
             if follow_up.is_empty() {
                 follow_up = self.sync_downloads(startup_deadline).await;
@@ -172,7 +178,9 @@ impl Reconciler {
             set = self.store.apply(reports);
         }
         self.log_changes(&result.changed_objects);
-        self.expired_secrets.log_new(&self.resolver.resolved().model, &result.changes);
+        if has_new_model && may_change_certificates(&result.changes) {
+            self.expiry_log.update(&self.resolver.resolved().model);
+        }
         if !result.changes.is_empty() {
             self.metrics.reconciled(began.elapsed());
         }
@@ -194,13 +202,15 @@ impl Reconciler {
         changes
     }
 
-    /// Waits for the reports of downloads and ACME orders, which the caller must apply. Meanwhile it replies to requests for
-    /// snapshots. Safe to cancel.
+    /// Waits for the reports of downloads, ACME orders and the OIDC key, which the caller must apply. Meanwhile it replies to
+    /// requests for snapshots. Safe to cancel.
     pub(crate) async fn next_reports(&mut self) -> Vec<Change> {
         loop {
             tokio::select! {
                 changes = self.downloader.next() => return changes,
                 changes = self.certificates.next() => return changes,
+                change = self.oidc_key.retry(&self.store) => return vec![change],
+                () = self.io_failures.next(), if self.started => self.snapshots.invalidate(),
                 // The reader may have stopped waiting.
                 Some(reply) = self.snapshots.next() => drop(reply.send(self.snapshot())),
             }
@@ -217,7 +227,7 @@ impl Reconciler {
         Snapshot {
             store: self.store.clone(),
             sources: self.sources.clone(),
-            admission: Arc::clone(&self.admission),
+            admission: self.admission.iter().cloned().chain(io_problems()).collect(),
             resolved: self.resolver.resolved().clone(),
             acme_requests: self.resolver.acme_requests(),
             engine: self.resolver.engine().clone(),
@@ -372,6 +382,26 @@ impl Reconciler {
         }
         change_log.end();
     }
+}
+
+/// The frequent changes load no certificate, and must not cost a visit to every listener.
+fn may_change_certificates(changes: &ChangeSet) -> bool {
+    let is_frequent = |key: &ObjectKey| key.kind.is_route() || key.kind == Kind::EndpointSlice;
+    !changes.reports.is_empty() || !changes.objects.iter().all(is_frequent)
+}
+
+/// What the process fails to read or write, besides its manifests.
+fn io_problems() -> impl Iterator<Item = Diagnostic> {
+    let failures = portcullis_io::failures().into_iter();
+    failures.filter(|failure| !failure.operation.has_own_diagnostics()).map(|failure| {
+        let Failure { operation, subject, cause, .. } = failure;
+        let subject = if subject.is_empty() { subject } else { format!(" ({subject})") };
+        Diagnostic::new(
+            &IO_FAILING,
+            FieldPath::ROOT,
+            format!("cannot {}{subject}: {cause}", operation.action()),
+        )
+    })
 }
 
 /// Converts an address of the model to its key in the store.

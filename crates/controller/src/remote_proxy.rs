@@ -11,6 +11,7 @@ mod session_key;
 mod state_file;
 mod updates;
 
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
@@ -67,7 +68,7 @@ impl RemoteProxy {
         let has_session_key = options.session_key.is_some();
         let (proxy, reports) = native::start(options, InheritedFds::default())?;
         let _session_key = (!has_session_key).then(|| session_key::follow(&self.certificates, &proxy));
-        let state_file = StateFile::open(&self.state_dir, &self.cluster)?;
+        let mut state_file = StateFile::open(&self.state_dir, &self.cluster)?;
         let bindings = Bindings::follow(reports);
         let interception = agent_socket.map(|socket| Interception::start(socket, &self.node_id, &proxy));
         let agent = interception.as_ref().map(Interception::agent);
@@ -82,7 +83,7 @@ impl RemoteProxy {
             tls: client_tls::follow(&self.certificates),
         };
         {
-            let mut xds_client = pin!(client.run(&mut updates));
+            let mut xds_client = pin!(receive_updates(&client, &mut updates, &mut state_file));
             tokio::select! {
                 never = &mut xds_client => match never {},
                 () = wait_for_shutdown(&mut signals, &proxy) => systemd::stopping(),
@@ -109,6 +110,22 @@ impl RemoteProxy {
             version: env!("CARGO_PKG_VERSION").into(),
         }
     }
+}
+
+/// Follows the controllers. A saved configuration that becomes readable before any of them has sent something is served too.
+async fn receive_updates(
+    client: &Client,
+    updates: &mut UpdateApplier,
+    state_file: &mut StateFile,
+) -> Infallible {
+    let saved = tokio::select! {
+        never = client.run(updates) => match never {},
+        saved = state_file.retry_read() => saved,
+    };
+    if updates.is_empty() {
+        updates.restore(&saved);
+    }
+    client.run(updates).await
 }
 
 /// Waits for a shutdown signal, reopening the access log on each reload signal.

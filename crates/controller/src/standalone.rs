@@ -23,7 +23,7 @@ use crate::address::default_addresses;
 use crate::dashboard::{DashboardFactory, PageHandler, native_reader};
 use crate::echo::EchoBackends;
 use crate::native;
-use crate::oidc_key::KeySource;
+use crate::oidc_key::{KeyFile, KeySource};
 use crate::reconciler::{DataPlane, Reconciler};
 use crate::signals::{SignalAction, Signals};
 use crate::systemd;
@@ -160,7 +160,7 @@ impl Standalone {
         let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, self.takeover.is_some())?;
         let echo_backends = self.echo.map(EchoBackends::new);
         let objects = loaded.take_changes();
-        let oidc_key = KeySource::Directory(self.state_dir.clone());
+        let oidc_key = KeySource::Directory(self.state_dir.clone().map(KeyFile::new));
         let mut reconciler = Reconciler::new(
             engine,
             data_plane,

@@ -1,6 +1,6 @@
 //! The TLS client configuration of a download.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use portcullis_store::ServerTrust;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -23,10 +23,8 @@ pub(crate) fn config(trust: &ServerTrust) -> Result<Arc<ClientConfig>, Error> {
 }
 
 fn roots(trust: &ServerTrust) -> Option<Arc<RootCertStore>> {
-    static SYSTEM: OnceLock<Arc<RootCertStore>> = OnceLock::new();
-    let system = || root_store(rustls_native_certs::load_native_certs().certs);
     match trust {
-        ServerTrust::System => Some(Arc::clone(SYSTEM.get_or_init(system))),
+        ServerTrust::System => Some(portcullis_io::system_roots()),
         ServerTrust::Given(given) => Some(root_store(given.iter().map(|der| der.as_slice().into()))),
         ServerTrust::Unchecked => None,
     }

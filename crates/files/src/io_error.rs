@@ -1,6 +1,16 @@
-//! Formats I/O errors without Rust's `(os error 13)` suffix.
+//! Describes I/O errors, without Rust's `(os error 13)` suffix.
 
+use portcullis_api::Diagnostic;
 use std::io::Error;
+
+/// Corrects the hint of a diagnostic about an unreadable path, if its permissions are not the cause.
+pub(crate) fn with_hint_for(error: &Error, diagnostic: Diagnostic) -> Diagnostic {
+    if portcullis_io::is_exhaustion(error) {
+        diagnostic.with_hint("raise the limit of open files or of memory; while serving, the path is read again until that succeeds")
+    } else {
+        diagnostic
+    }
+}
 
 /// An I/O error as part of a sentence, such as `permission denied`.
 pub fn describe_io_error(error: &Error) -> String {

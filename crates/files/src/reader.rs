@@ -4,7 +4,7 @@ use crate::cap::cap_diagnostics;
 use crate::catalog::{Catalog, FileId, PendingChange};
 use crate::checkout::Checkout;
 use crate::contents::{self, Contents};
-use crate::io_error::describe_io_error;
+use crate::io_error::{describe_io_error, with_hint_for};
 use crate::kustomize::{FolderNamespaces, Patches};
 use crate::limits::MAX_FILE_BYTES;
 use crate::progress::{self, LoadStage};
@@ -107,12 +107,16 @@ impl Reader {
         for path in &result.deleted {
             self.remove(path);
         }
+        let mut files_changed = !result.deleted.is_empty();
         for (done, path) in result.changed.iter().enumerate() {
             progress::report(LoadStage::Reading { done, total: result.changed.len() });
-            self.put_file(path, read(path));
+            let bytes = read(path);
+            // Failed retries must not keep the other files from settling.
+            files_changed |= bytes.as_ref().err().is_none_or(|error| error.kind() == ErrorKind::NotFound);
+            self.put_file(path, bytes);
         }
         RescanResult {
-            files_changed: !result.changed.is_empty() || !result.deleted.is_empty(),
+            files_changed,
             still_being_written: result.still_being_written,
             structure_changed: result.structure_changed,
         }
@@ -142,7 +146,8 @@ impl Reader {
                 let position = Position { file, line: 1, column: 1 };
                 let diagnostic =
                     Diagnostic::new(&UNREADABLE, FieldPath::ROOT, describe_io_error(&error)).at(position);
-                self.catalog.put(path, None, Err(diagnostic.into()));
+                self.catalog.put(path, None, Err(with_hint_for(&error, diagnostic).into()));
+                self.tree.mark_unread(path, error);
             }
         }
     }
@@ -167,6 +172,16 @@ impl Reader {
 
     pub(crate) fn pending_changes(&self) -> Vec<PendingChange> {
         self.catalog.pending_changes()
+    }
+
+    /// The objects whose changes were not passed on yet.
+    pub(crate) fn pending_keys(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.catalog.pending_keys()
+    }
+
+    /// Those of them that no file defines any more.
+    pub(crate) fn pending_deletions(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.catalog.pending_deletions()
     }
 
     /// The changes since the last call. Those to `deferred` objects stay pending.

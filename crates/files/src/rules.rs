@@ -99,6 +99,12 @@ rules! {
     /// The same, where a mistake could leave traffic unprotected.
     PROTECTION_NOT_CHECKED = "PC0126" Warning: "something that may protect traffic cannot be checked before it is rendered (check --for cluster)",
         "pipe the rendered manifests into: portcullis check --for cluster -";
+    /// It may have moved to the file that cannot be read.
+    REMOVAL_DEFERRED = "PC0127" Warning: "a removed object that is still served, because a file or directory cannot be read",
+        "make that path readable, or remove it";
+    /// Any other I/O of a running process.
+    IO_FAILING = "PC0128" Error: "a read or write of the running process fails, and is being retried",
+        "remove the cause that the message names; no restart is needed";
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use scan::Scan;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::Metadata;
+use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -76,6 +77,10 @@ pub(crate) struct Tree {
     files: BTreeMap<PathBuf, KnownFile>,
     /// Paths that cannot be scanned.
     errors: BTreeMap<PathBuf, Diagnostic>,
+    /// Those among them that may hold manifests, with the reason.
+    unscanned: BTreeMap<PathBuf, io::Error>,
+    /// The files whose current version could not be read, with the reason.
+    unread: BTreeMap<PathBuf, io::Error>,
     /// Entries that are skipped although a user might expect them to be read.
     skipped: BTreeMap<PathBuf, Diagnostic>,
     /// Paths to a directory that was already visited by another path.
@@ -130,9 +135,27 @@ impl Tree {
         Diagnostic::new(rule, FieldPath::ROOT, message).at(position)
     }
 
-    /// Forgets a file that turned out to be gone.
-    pub(crate) fn forget_file(&mut self, path: &Path) {
-        self.files.remove(path);
+    /// Forgets a file that is gone. Returns whether it was known.
+    pub(crate) fn forget_file(&mut self, path: &Path) -> bool {
+        self.unread.remove(path);
+        self.files.remove(path).is_some()
+    }
+
+    /// Records that a changed file could not be read, so that the next scan lists it again.
+    pub(crate) fn mark_unread(&mut self, path: &Path, error: io::Error) {
+        if self.files.contains_key(path) {
+            self.unread.insert(path.to_owned(), error);
+        }
+    }
+
+    /// The paths whose contents are unknown because of an error. No event may ever say that it has ended.
+    pub(crate) fn unreadable(&self) -> impl Iterator<Item = (&PathBuf, &io::Error)> {
+        self.unscanned.iter().chain(&self.unread)
+    }
+
+    /// Those of them that could not even be scanned, and so are not watched.
+    pub(crate) fn unscanned(&self) -> impl Iterator<Item = &PathBuf> {
+        self.unscanned.keys()
     }
 
     /// Rescans a path recursively. `busy` files, which are being written, are left as they are.
@@ -210,7 +233,7 @@ impl Tree {
         result.structure_changed = had_structure || paths.iter().any(has_structure);
         for old in previous_files {
             let is_deleted = !present.contains(&old) && !kept.iter().any(|kept| old.starts_with(kept));
-            if is_deleted && self.files.remove(&old).is_some() {
+            if is_deleted && self.forget_file(&old) {
                 result.deleted.push(old);
             }
         }
@@ -228,6 +251,7 @@ impl Tree {
             !obsolete.is_empty()
         }
         remove_under(&mut self.errors, path);
+        remove_under(&mut self.unscanned, path);
         remove_under(&mut self.skipped, path);
         remove_under(&mut self.duplicate_paths, path);
         remove_under(&mut self.folders, path) | remove_under(&mut self.links, path)

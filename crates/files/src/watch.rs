@@ -1,13 +1,15 @@
 //! Reloads files when they change.
 //!
 //! [`notifier`] subscribes to file system events, [`events`] classifies them, [`index`] maps them to our paths,
-//! [`reloader`] debounces them and reads the files, and [`deferral`] delays the removal of protections.
+//! [`reloader`] debounces them and reads the files, [`deferral`] delays the removal of protections, and [`unreadable`] says
+//! what waits for a path that cannot be read.
 
 mod deferral;
 mod events;
 mod index;
 mod notifier;
 mod reloader;
+mod unreadable;
 
 use crate::load::LoadResult;
 use notifier::Notifier;
@@ -36,7 +38,7 @@ pub struct Watcher {
     stop: std::sync::mpsc::Sender<Message>,
 }
 
-/// Loads paths like [`load`](crate::load()), and watches them from then on.
+/// Loads paths like [`load`](crate::load()), and watches them from then on. A read or watch that fails is retried.
 ///
 /// # Errors
 ///
@@ -45,7 +47,7 @@ pub struct Watcher {
 pub fn watch(paths: &[PathBuf]) -> std::io::Result<(LoadResult, Watcher)> {
     let (stop, messages) = std::sync::mpsc::channel();
     let (updates, receiver) = mpsc::channel(UPDATE_QUEUE_CAPACITY);
-    let (loaded, reloader) = Reloader::start(paths, Notifier::sending_to(stop.clone()), messages, updates);
+    let (loaded, reloader) = Reloader::start(paths, Notifier::new(Some(stop.clone())), messages, updates);
     std::thread::Builder::new().name("files".into()).spawn(move || reloader.run())?;
     Ok((loaded, Watcher { updates: receiver, stop }))
 }

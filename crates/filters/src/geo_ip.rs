@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
 use maxminddb::{MaxMindDbError, PathElement};
+use portcullis_io::{Operation, Retry};
 use portcullis_model::Reason;
 use serde::Deserialize;
 
@@ -47,6 +48,8 @@ struct DatabaseFile {
     cached: Mutex<CachedDatabase>,
     /// The version of the file that was last read. It is locked while the file is being read.
     version: Mutex<Option<FileVersion>>,
+    /// Only reports: the next check is the retry.
+    reading: Mutex<Option<Retry>>,
 }
 
 #[derive(Default)]
@@ -112,9 +115,11 @@ impl DatabaseFile {
     /// Reads the file if it has changed.
     fn check(&self, path: &str) {
         let mut version = lock(&self.version);
-        let reader = read_if_changed(path, &mut version).unwrap_or_else(|error| {
-            tracing::warn!(path, %error, "cannot read a GeoIP database");
-            None
+        let content = read_if_changed(path, &mut version);
+        lock(&self.reading).get_or_insert_with(|| Retry::new(Operation::ReadGeoIp, path)).record(&content);
+        let reader = content.ok().flatten().and_then(|content| {
+            let log = |error: &MaxMindDbError| tracing::warn!(path, %error, "cannot read a GeoIP database");
+            Reader::from_source(content).inspect_err(log).ok()
         });
         let mut cached = lock(&self.cached);
         cached.reader = reader.map(Arc::new).or(cached.reader.take());
@@ -122,7 +127,7 @@ impl DatabaseFile {
     }
 }
 
-fn read_if_changed(path: &str, last_read: &mut Option<FileVersion>) -> io::Result<Option<Reader>> {
+fn read_if_changed(path: &str, last_read: &mut Option<FileVersion>) -> io::Result<Option<Vec<u8>>> {
     let metadata = std::fs::metadata(path)?;
     if !metadata.is_file() || metadata.len() > MAX_GEO_IP_BYTES {
         return Err(io::Error::other(format!(
@@ -136,7 +141,7 @@ fn read_if_changed(path: &str, last_read: &mut Option<FileVersion>) -> io::Resul
     let mut content = Vec::with_capacity(metadata.len().try_into().unwrap_or_default());
     File::open(path)?.take(metadata.len()).read_to_end(&mut content)?;
     *last_read = version;
-    Reader::from_source(content).map(Some).map_err(io::Error::other)
+    Ok(Some(content))
 }
 
 #[cfg(test)]
@@ -160,9 +165,13 @@ mod tests {
         assert!(!file.claim_check() && !file.is_checked());
         assert_eq!(isp_after_check(), None);
         assert!(file.is_checked());
+        let is_failing =
+            || portcullis_io::failures().iter().any(|failure| path.to_str() == Some(&failure.subject));
+        assert!(is_failing());
         for isp in ["first", "second"] {
             std::fs::write(&path, database(&[("192.0.2.1", json!({"isp": isp}))])).unwrap();
             assert_eq!(isp_after_check().as_deref(), Some(isp));
+            assert!(!is_failing());
         }
         std::fs::write(&path, "not a database").unwrap();
         assert_eq!(isp_after_check().as_deref(), Some("second"));

@@ -15,9 +15,10 @@ use portcullis_model::Port;
 use portcullis_resolve::{Resolved, mesh_fleet};
 use portcullis_store::Store;
 
-pub(crate) use certificates::{EXPIRY_WARNING_SECONDS, is_automatic, listeners_without_valid_certificate};
+pub(crate) use certificates::listeners_without_valid_certificate;
 pub(crate) use client_ip::peer_address_on_envoy;
 pub(crate) use namespace_budgets::unlimited_on_envoy;
+pub(crate) use portcullis_controller_core::expiry::{EXPIRY_WARNING_SECONDS, is_automatic};
 pub(crate) use rules::{
     BACKEND_DEGRADED, BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, EXTERNAL_OBJECT,
     NO_ENDPOINTS, OBJECT_PROBABLY_MISSING, RULES,

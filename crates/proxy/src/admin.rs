@@ -16,6 +16,7 @@ use http::{HeaderValue, Method};
 use portcullis_http_server::{
     Body, Config, Request, Response, StreamingHandler, StreamingResponse, response,
 };
+use portcullis_io::Operation;
 use portcullis_model::Exposition;
 
 use tokio::net::TcpListener;
@@ -116,10 +117,29 @@ impl AdminHandler {
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// `exclude` skips a check, as it does for the API server's own `/readyz`.
+fn is_excluded(head: &Parts, check: &str) -> bool {
+    let mut parameters = head.uri.query().unwrap_or_default().split('&');
+    parameters.any(|parameter| parameter.strip_prefix("exclude=") == Some(check))
+}
+
 fn fails_cluster_check(head: &Parts, shared: &ProxyState) -> bool {
-    let is_excluded =
-        head.uri.query().is_some_and(|query| query.split('&').any(|one| one == "exclude=cluster"));
-    !is_excluded && shared.cluster_sync.get().is_some_and(|read| read().is_disconnected)
+    !is_excluded(head, "cluster") && shared.cluster_sync.get().is_some_and(|read| read().is_disconnected)
+}
+
+/// The readiness of a proxy that serves, by whether it can read its manifests.
+///
+/// Only a lack of descriptors or memory fails, since such a process cannot take new connections either. Wrong permissions or a
+/// broken network file system reach all replicas at once, and each of them still serves.
+fn files_check(head: &Parts) -> (u16, &'static str, String) {
+    let failures = portcullis_io::failures();
+    let unreadable = failures.iter().find(|failure| failure.operation == Operation::ReadManifests);
+    match unreadable.filter(|_| !is_excluded(head, "files")) {
+        None => (200, TEXT, "ok\n".into()),
+        Some(failure) if failure.is_exhaustion => {
+            (503, TEXT, format!("cannot read the manifests: {}\n", failure.cause))
+        }
+        Some(failure) => (200, TEXT, format!("ok, but cannot read the manifests: {}\n", failure.cause)),
+    }
 }
 
 fn json(serialized: serde_json::Result<String>) -> (u16, &'static str, String) {
@@ -144,7 +164,7 @@ fn route(head: &Parts, shared: &ProxyState) -> (u16, &'static str, String) {
             Phase::Serving if shared.all_ports_taken.load(Ordering::Acquire) => {
                 (503, TEXT, "no port can be bound\n".into())
             }
-            Phase::Serving => (200, TEXT, "ok\n".into()),
+            Phase::Serving => files_check(head),
             Phase::NotReady | Phase::Draining => (503, TEXT, "draining\n".into()),
         },
         "/metrics" if shared.config().sinks.exposition == Some(Exposition::Hidden) => {

@@ -106,9 +106,14 @@ impl LogWriter {
     }
 
     /// Reopens the file after rotation. Returns false for a standard stream. On error the previous file stays in
-    /// use.
+    /// use, until a retry succeeds.
     pub fn reopen(&self) -> io::Result<bool> {
-        self.shared.output.reopen()
+        self.shared.output.reopen().inspect_err(|_| self.shared.queue.wake())
+    }
+
+    /// Opens the file, for a caller that gives up if that fails.
+    pub(crate) fn open_once(&self) -> io::Result<bool> {
+        self.shared.output.try_open()
     }
 }
 
@@ -127,7 +132,10 @@ pub(crate) fn process_log_lost() -> u64 {
 impl WriterState {
     /// Writes what is queued, until the writer is dropped.
     fn write_queued(&self, delay: Duration) {
-        while let Some(work) = self.queue.take(delay) {
+        while let Some(work) = self.queue.take(delay, self.output.retry_due()) {
+            if self.output.retry_due().is_some_and(|due| due <= Instant::now()) {
+                let _ = self.output.reopen(); // it reports its own failure
+            }
             for batch in work.batches {
                 self.write_batch(&batch);
                 self.queue.release(batch);

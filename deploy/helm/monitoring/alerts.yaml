@@ -74,6 +74,13 @@ groups:
         annotations:
           summary: A file is invalid, or a part of the cluster cannot be read.
           description: The log of {{ $labels.instance }} has the errors.
+      - alert: PortcullisIoFailing
+        expr: portcullis_io_failures > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A process keeps failing to read, write or watch a file.
+          description: The operation {{ $labels.operation }} of {{ $labels.instance }} is being retried. Its log has the cause.
       - alert: PortcullisWatchStale
         expr: portcullis_cluster_staleness_seconds > 60
         for: 2m

@@ -54,7 +54,8 @@ pub enum NackReason {
     Invalid,
     /// A listener's address cannot be bound now. It is retried every few seconds.
     CannotBind,
-    /// A listener's access log is invalid or cannot be opened. The listener serves without it until it changes.
+    /// A listener's access log is invalid or cannot be opened. The listener serves without it until it changes, or the
+    /// file can be opened.
     AccessLog,
 }
 

@@ -30,6 +30,11 @@ impl Nack {
         };
         Nack { resource, reason, message: message.into() }
     }
+
+    /// Whether Envoy could not open the file of an access log.
+    pub(crate) fn is_about_log_file(&self) -> bool {
+        self.message.contains("unable to open file")
+    }
 }
 
 /// Whether the NACK rejects only the resources that it names, and accepts the rest of the response.

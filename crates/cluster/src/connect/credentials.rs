@@ -5,6 +5,7 @@ use std::sync::Arc;
 use http::HeaderValue;
 use jiff::Timestamp;
 use kube::config::{AuthInfo, ExecConfig};
+use portcullis_io::{Operation, Retry};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -45,6 +46,8 @@ struct CachedCredential {
     fetched: Instant,
     /// Whether the API server responded 401 to it.
     is_rejected: bool,
+    /// Only reports: the next refresh of a token file is the retry.
+    reading: Retry,
 }
 
 impl Credentials {
@@ -57,9 +60,15 @@ impl Credentials {
             _ => Source::Static,
         };
         let result = Ok(Arc::new(source.fetch().await?));
+        let reading = Retry::new(Operation::ReadToken, "");
         Ok(Credentials {
             source,
-            cached: Mutex::new(CachedCredential { result, fetched: Instant::now(), is_rejected: false }),
+            cached: Mutex::new(CachedCredential {
+                result,
+                fetched: Instant::now(),
+                is_rejected: false,
+                reading,
+            }),
         })
     }
 
@@ -71,9 +80,12 @@ impl Credentials {
             match self.source.fetch().await {
                 // As in client-go, a token file may be removed once it has been read.
                 Err(cause) if is_file => {
-                    tracing::warn!(cause, "using the previous token");
+                    cached.reading.failed(format_args!("{cause}; using the previous token"))
                 }
-                result => cached.result = result.map(Arc::new),
+                result => {
+                    cached.reading.succeeded();
+                    cached.result = result.map(Arc::new);
+                }
             }
             (cached.fetched, cached.is_rejected) = (Instant::now(), false);
         }

@@ -198,4 +198,10 @@ async fn a_token_file_is_read_again_after_a_401_and_every_minute() {
     fs::remove_file(setup.files.path().join("token")).unwrap();
     a_minute_passes().await;
     assert_eq!(identity(&client).await, "three");
+    let is_failing =
+        || portcullis_io::failures().iter().any(|failure| failure.operation.label() == "read_token");
+    assert!(is_failing());
+    setup.write("token", "four");
+    a_minute_passes().await;
+    assert_eq!((&*identity(&client).await, is_failing()), ("four", false));
 }

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Instant;
 
+use portcullis_io::{Operation, Retry};
 use portcullis_model::{AccessLog, Listener, ListenerId, Model, Port};
 use portcullis_telemetry::{Destination, LogWriter};
 use tempfile::TempDir;
@@ -20,7 +21,7 @@ use tempfile::TempDir;
 /// The most bytes of Envoy's logs that are queued for one destination.
 pub const QUEUE_BYTES: usize = 16 << 20;
 
-/// The destination of a log that cannot be relayed.
+/// The destination of a log while it cannot be relayed.
 const DEV_NULL: &str = "/dev/null";
 
 /// The relays of one Envoy. They all run until it exits, because Envoy never closes a log.
@@ -31,6 +32,10 @@ pub(crate) struct LogRelays {
     /// The listeners of the last model, each with its replacement. Reusing the same allocation avoids translating
     /// it again.
     listeners: HashMap<ListenerId, (Arc<Listener>, Arc<Listener>)>,
+    /// The destinations whose relay could not be started.
+    failed: HashMap<Arc<str>, Retry>,
+    /// The last model, while there are any.
+    incomplete: Option<Arc<Model>>,
 }
 
 struct Relay {
@@ -47,6 +52,13 @@ impl LogRelays {
     pub(crate) fn model(&mut self, model: &Arc<Model>) -> Arc<Model> {
         let all_listeners = || model.ports.values().flat_map(|port| &port.listeners);
         let mut previous = std::mem::take(&mut self.listeners);
+        if !self.failed.is_empty() {
+            previous.clear();
+            let logs = || all_listeners().flat_map(|listener| &*listener.access_logs);
+            self.failed.retain(|path, _| {
+                logs().any(|log| log.files.contains(path)) && may_block(Path::new(&**path))
+            });
+        }
         for listener in all_listeners().filter(|listener| !listener.access_logs.is_empty()) {
             if !self.listeners.contains_key(&listener.id) {
                 let cached =
@@ -55,6 +67,7 @@ impl LogRelays {
                 self.listeners.insert(listener.id.clone(), pair);
             }
         }
+        self.incomplete = (!self.failed.is_empty()).then(|| Arc::clone(model));
         if self.by_path.is_empty()
             && self.listeners.values().all(|(original, relayed)| Arc::ptr_eq(original, relayed))
         {
@@ -66,6 +79,11 @@ impl LogRelays {
         let port = |port: &Port| Arc::new(Port { listeners: port.listeners.iter().map(replaced).collect() });
         let ports = model.ports.iter().map(|(address, one)| (*address, port(one))).collect();
         Arc::new(Model { ports, ..Model::clone(model) })
+    }
+
+    /// If a relay could not be started: when to pass which model to [`model`](Self::model) again.
+    pub(crate) fn next_retry(&self) -> Option<(Instant, Arc<Model>)> {
+        self.failed.values().filter_map(Retry::due).min().zip(self.incomplete.clone())
     }
 
     /// The listener with its log files redirected, or the same allocation if none needs a relay.
@@ -112,10 +130,13 @@ impl LogRelays {
         if let Some(relay) = self.by_path.get(path) {
             return Arc::clone(&relay.fifo);
         }
-        match Relay::start(Path::new(&**path)) {
+        let relay = Relay::start(Path::new(&**path));
+        let mut retry = self.failed.remove(path).unwrap_or_else(|| Retry::new(Operation::OpenLog, path));
+        retry.record(&relay);
+        match relay {
             Ok(relay) => Arc::clone(&self.by_path.entry(Arc::clone(path)).or_insert(relay).fifo),
-            Err(error) => {
-                tracing::error!(%path, %error, "cannot relay this log; Envoy serves without it");
+            Err(_) => {
+                self.failed.insert(Arc::clone(path), retry);
                 DEV_NULL.into()
             }
         }

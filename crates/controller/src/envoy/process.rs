@@ -12,6 +12,7 @@ use portcullis_controller_core::bootstrap;
 use portcullis_fleet::bootstrap::{MetricSink, Metrics};
 use portcullis_fleet::cluster::{DrainConfig, envoy_log_levels};
 use portcullis_fleet::host::{Envoy, Options, ShutdownTimeouts};
+use portcullis_io::{Operation, Retry};
 use tempfile::TempDir;
 use tokio::net::UnixListener;
 use tokio::sync::watch;
@@ -129,20 +130,41 @@ impl EnvoyProcess {
     /// Fails Envoy's readiness while all ports are taken, which Envoy itself ignores. A repeated `true` is applied again,
     /// since a restarted Envoy has forgotten it. Runs until the sender is dropped.
     pub(crate) async fn report_taken_ports(&self, mut all_taken: watch::Receiver<bool>) {
-        // The supervisor must see it ready first.
-        while all_taken.changed().await.is_ok() && self.envoy.ready().await.is_ok() {
+        let mut retry = Retry::new(Operation::ControlEnvoy, "/healthcheck");
+        loop {
+            tokio::select! {
+                changed = all_taken.changed() => if changed.is_err() { return },
+                () = retry.wait() => {}
+            }
+            // The supervisor must see it ready first.
+            if self.envoy.ready().await.is_err() {
+                return;
+            }
             let path = if *all_taken.borrow_and_update() { "/healthcheck/fail" } else { "/healthcheck/ok" };
-            if let Err(error) = self.envoy.admin().post(path).await {
-                tracing::warn!(%error, "cannot set Envoy's readiness");
+            self.post(path, &mut retry).await;
+        }
+    }
+
+    /// Makes Envoy reopen its access logs, for log rotation, whenever that is requested. Runs until the sender is dropped.
+    pub(crate) async fn reopen_logs(&self, mut requests: watch::Receiver<()>) {
+        const PATH: &str = "/reopen_logs";
+        let mut retry = Retry::new(Operation::ControlEnvoy, PATH);
+        loop {
+            tokio::select! {
+                changed = requests.changed() => if changed.is_err() { return },
+                () = retry.wait() => {}
+            }
+            self.post(PATH, &mut retry).await;
+            if retry.due().is_none() {
+                tracing::info!("reopened the access logs; resources are watched and need no reload");
             }
         }
     }
 
-    /// Makes Envoy reopen its access logs, for log rotation.
-    pub(crate) async fn reopen_logs(&self) {
-        match self.envoy.admin().post("/reopen_logs").await {
-            Ok(_) => tracing::info!("reopened the access logs; resources are watched and need no reload"),
-            Err(error) => tracing::warn!(%error, "cannot reopen the access logs"),
+    async fn post(&self, path: &str, retry: &mut Retry) {
+        match self.envoy.admin().post(path).await {
+            Ok(_) => retry.succeeded(),
+            Err(error) => retry.failed(error),
         }
     }
 

@@ -3,15 +3,39 @@
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use portcullis_io::{Operation, Retry};
 use portcullis_store::OidcKey;
 use tempfile::NamedTempFile;
 
 use super::{NAME, generate, parse};
 
+/// The key's file in a state directory.
+pub(crate) struct KeyFile {
+    directory: PathBuf,
+    /// When to load it again.
+    pub(super) retry: Retry,
+}
+
+impl KeyFile {
+    /// Touches nothing yet.
+    pub(crate) fn new(directory: PathBuf) -> KeyFile {
+        KeyFile { directory, retry: Retry::new(Operation::LoadOidcKey, "") }
+    }
+
+    pub(super) fn load(&mut self) -> Result<OidcKey, String> {
+        let key = read_or_create(&self.directory);
+        match &key {
+            Ok(_) => self.retry.succeeded(),
+            Err(error) => self.retry.failed(error),
+        }
+        key
+    }
+}
+
 /// The key in this directory. A file that is invalid is never replaced, because a later release may have written it.
-pub(super) fn read_or_create(directory: &Path) -> Result<OidcKey, String> {
+fn read_or_create(directory: &Path) -> Result<OidcKey, String> {
     let path = directory.join(NAME);
     let content = match fs::read(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -26,7 +50,8 @@ pub(super) fn read_or_create(directory: &Path) -> Result<OidcKey, String> {
 /// Creates the file, readable by its owner only. It appears whole, and if processes race, the first one's key stays.
 fn create(directory: &Path, path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    let mut file = NamedTempFile::new_in(directory)?;
+    // The error would name the temporary file, and so change the policy's status at every retry.
+    let mut file = NamedTempFile::new_in(directory).map_err(|error| io::Error::from(error.kind()))?;
     writeln!(file, "{}", generate().map_err(io::Error::other)?)?;
     file.as_file().sync_all()?;
     match file.persist_noclobber(path) {

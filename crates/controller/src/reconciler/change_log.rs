@@ -6,7 +6,9 @@ use jiff::Timestamp;
 use portcullis_api::{CERTIFICATE_EXPIRED_CODE, Diagnostic, Kind, ObjectKey, Severity};
 use portcullis_controller_core::condition_tracker::Transition;
 use portcullis_controller_core::conditions::{is_healthy, is_problem};
+use portcullis_controller_core::expiry::CERTIFICATE_EXPIRES_SOON_CODE;
 use portcullis_files::SourceMap;
+use portcullis_model::Origin;
 use portcullis_store::{Change, Store};
 
 /// The most lines of one category that a change may log.
@@ -71,8 +73,16 @@ impl ChangeLog {
         }
     }
 
-    /// Logs that a Secret's certificate has expired.
-    pub(super) fn expiry(&mut self, object: &ObjectKey, not_after: Timestamp) {
+    /// Logs that a served certificate expires soon.
+    pub(super) fn expires_soon(&mut self, object: &Origin, not_after: Timestamp) {
+        let code = CERTIFICATE_EXPIRES_SOON_CODE;
+        if count_line(&mut self.problems, code) {
+            tracing::warn!(%object, code, "the certificate expires at {not_after}; renew it");
+        }
+    }
+
+    /// Logs that a served certificate has expired.
+    pub(super) fn expired(&mut self, object: &Origin, not_after: Timestamp) {
         let code = CERTIFICATE_EXPIRED_CODE;
         if count_line(&mut self.problems, code) {
             tracing::warn!(%object, code, "the certificate expired at {not_after}, so clients reject it");

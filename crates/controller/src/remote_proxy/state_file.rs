@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_ads::ResourceCache;
+use portcullis_io::{Operation, Retry};
 use tempfile::NamedTempFile;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -26,6 +27,8 @@ pub(super) struct StateFile {
     fleet: Arc<str>,
     sender: watch::Sender<Option<ResourceCache>>,
     write_task: JoinHandle<()>,
+    /// When to read the file again.
+    reading: Retry,
 }
 
 /// A handle through which the configuration to save is sent.
@@ -43,25 +46,37 @@ impl StateFile {
         let (file, fleet) = (directory.join(FILE), Arc::from(fleet));
         let (sender, latest) = watch::channel(None);
         let write_task = tokio::spawn(write_all(file.clone(), Arc::clone(&fleet), latest));
-        Ok(StateFile { file, fleet, sender, write_task })
+        let reading = Retry::new(Operation::ReadSavedConfiguration, file.display());
+        Ok(StateFile { file, fleet, sender, write_task, reading })
     }
 
     /// The saved configuration, if the file is intact and belongs to this fleet.
-    pub(super) fn read(&self) -> Option<ResourceCache> {
-        let file = self.file.display();
+    pub(super) fn read(&mut self) -> Option<ResourceCache> {
         let bytes = match std::fs::read(&self.file) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
-            Err(error) => {
-                tracing::error!(%file, "cannot read the saved configuration: {error}; waiting for a controller");
-                return None;
-            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => read.map(Some),
         };
+        self.reading.record(&bytes);
+        let bytes = bytes.ok().flatten()?;
+        let file = self.file.display();
         match ResourceCache::from_file(&bytes, &self.fleet) {
             Ok(cache) => Some(cache),
             Err(error) => {
                 tracing::error!(%file, "the saved configuration is unusable: {error}; waiting for a controller");
                 None
+            }
+        }
+    }
+
+    /// If [`read`](Self::read) failed for an I/O error, retries it until a controller has sent a configuration. Completes only with
+    /// a result.
+    pub(super) async fn retry_read(&mut self) -> ResourceCache {
+        loop {
+            self.reading.wait().await;
+            if self.sender.borrow().is_some() {
+                self.reading.cancel();
+            } else if let Some(saved) = self.read() {
+                return saved;
             }
         }
     }
@@ -80,20 +95,25 @@ impl StateFile {
     }
 }
 
-/// Writes the latest configuration until all senders are dropped.
+/// Writes the latest configuration until all senders are dropped. While that fails, a restart needs a controller.
 async fn write_all(file: PathBuf, fleet: Arc<str>, mut latest: watch::Receiver<Option<ResourceCache>>) {
-    let mut last_error = None;
-    while latest.changed().await.is_ok() {
+    let mut retry = Retry::new(Operation::SaveConfiguration, file.display());
+    loop {
+        let is_closed = tokio::select! {
+            biased;
+            changed = latest.changed() => changed.is_err(),
+            () = retry.wait() => false,
+        };
+        if is_closed && retry.due().is_none() {
+            return;
+        }
         let Some(cache) = latest.borrow_and_update().clone() else { continue };
         let (to, fleet) = (file.clone(), Arc::clone(&fleet));
         let written = tokio::task::spawn_blocking(move || write(&to, &cache.to_file(&fleet))).await;
-        let problem = written.unwrap_or_else(|error| Err(io::Error::other(error))).err();
-        let problem = problem.map(|error| error.to_string());
-        if let Some(error) = problem.as_ref().filter(|error| last_error.as_ref() != Some(*error)) {
-            let file = file.display();
-            tracing::warn!(%file, "cannot save the configuration, so a restart will need a controller: {error}");
+        retry.record(&written.unwrap_or_else(|error| Err(io::Error::other(error))));
+        if is_closed {
+            return;
         }
-        last_error = problem;
         tokio::select! {
             () = sleep(WRITE_INTERVAL) => {}
             () = closed(&latest) => {}
@@ -110,6 +130,7 @@ async fn closed(latest: &watch::Receiver<Option<ResourceCache>>) {
 /// Replaces the file atomically. Only its owner can read it.
 fn write(file: &Path, bytes: &[u8]) -> io::Result<()> {
     let directory = file.parent().unwrap_or(Path::new("."));
+    std::fs::create_dir_all(directory)?;
     let mut new = NamedTempFile::new_in(directory)?;
     new.write_all(bytes)?;
     new.as_file().sync_all()?;
@@ -126,7 +147,7 @@ mod tests {
     #[tokio::test]
     async fn the_latest_configuration_is_saved_at_shutdown() {
         let directory = tempfile::tempdir().unwrap();
-        let state_file = StateFile::open(&directory.path().join("state"), "site/web").unwrap();
+        let mut state_file = StateFile::open(&directory.path().join("state"), "site/web").unwrap();
         assert_eq!(state_file.read(), None);
         let writer = state_file.writer();
         let mut cache = ResourceCache::default();
@@ -141,9 +162,9 @@ mod tests {
         state_file.end().await;
         let file = directory.path().join("state").join(FILE);
         assert_eq!(std::fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
-        let reopened = StateFile::open(&directory.path().join("state"), "site/web").unwrap();
+        let mut reopened = StateFile::open(&directory.path().join("state"), "site/web").unwrap();
         assert_eq!(reopened.read(), Some(cache));
-        let other_fleet = StateFile::open(&directory.path().join("state"), "site/other").unwrap();
+        let mut other_fleet = StateFile::open(&directory.path().join("state"), "site/other").unwrap();
         assert_eq!(other_fleet.read(), None);
     }
 }

@@ -14,6 +14,7 @@ use portcullis_wire::{EnrolledPod, ModelAssembler};
 use super::bindings::{self, Bindings};
 use super::mesh::Interception;
 use super::state_file::StateFileWriter;
+use crate::reconciler::ExpiryLog;
 
 /// Assembles received resources into a model and serves it.
 pub(super) struct UpdateApplier {
@@ -28,6 +29,9 @@ pub(super) struct UpdateApplier {
     state_file: StateFileWriter,
     /// Only in the mesh, whose ports are not bound.
     interception: Option<Interception>,
+    expiry_log: ExpiryLog,
+    /// Whether the next model may have other certificates than the current one.
+    may_have_new_certificates: bool,
 }
 
 impl UpdateApplier {
@@ -39,7 +43,22 @@ impl UpdateApplier {
         interception: Option<Interception>,
     ) -> Self {
         let (assembler, cache) = (ModelAssembler::new(), ResourceCache::default());
-        Self { assembler, cache, current_model: None, proxy, bindings, state_file, interception }
+        Self {
+            assembler,
+            cache,
+            current_model: None,
+            proxy,
+            bindings,
+            state_file,
+            interception,
+            expiry_log: ExpiryLog::default(),
+            may_have_new_certificates: false,
+        }
+    }
+
+    /// Whether it has no resources.
+    pub(super) fn is_empty(&self) -> bool {
+        self.cache == ResourceCache::default()
     }
 
     /// Loads a saved configuration. Resources that cannot be decoded, for example from another release, are
@@ -68,6 +87,10 @@ impl UpdateApplier {
         mut changed: Vec<ReceivedResource>,
         mut removed: Vec<String>,
     ) -> Vec<RejectedResource> {
+        self.may_have_new_certificates |= matches!(
+            kind,
+            ResourceType::NativeSecret | ResourceType::NativeListener | ResourceType::NativePort
+        );
         removed.iter().for_each(|name| self.cache.remove(kind, name));
         let mut accepted = ResourceCache::default();
         changed.iter().for_each(|resource| accepted.put(kind, resource));
@@ -95,8 +118,12 @@ impl UpdateApplier {
         if let Some(interception) = &mut self.interception {
             interception.announce(&model);
         }
-        self.current_model = Some(model);
         let is_complete = self.assembler.awaits().is_none();
+        if self.may_have_new_certificates {
+            self.expiry_log.update(&model);
+            self.may_have_new_certificates = !is_complete;
+        }
+        self.current_model = Some(model);
         if is_complete {
             self.state_file.send_replace(Some(self.cache.clone()));
         }

@@ -70,7 +70,8 @@ impl Standalone {
             () = signals.shutdown() => return Ok(()),
         }
         systemd::serving();
-        self.follow(&mut reconciler, &mut reports_rx, &mut files, &mut signals, &running).await?;
+        self.follow(&mut reconciler, &mut reports_rx, &mut files, &mut signals, &running, &local_envoy)
+            .await?;
         systemd::stopping();
         reconciler.cancel_orders();
         // The EnvoyProxy's delay passes before the drain starts. Whatever the effective delay adds to it is the drain's
@@ -91,20 +92,23 @@ impl Standalone {
         files: &mut Files,
         signals: &mut Signals,
         running: &EnvoyProcess,
+        local_envoy: &LocalEnvoy,
     ) -> Result<(), FatalError> {
         let (all_taken, receiver) = watch::channel(false);
-        let mut readiness = pin!(async {
-            running.report_taken_ports(receiver).await;
+        let (reopen_logs, reopen_requests) = watch::channel(());
+        let mut commands = pin!(async {
+            tokio::join!(running.report_taken_ports(receiver), running.reopen_logs(reopen_requests));
             std::future::pending::<()>().await;
         });
         loop {
             let is_taken = reconciler.are_all_ports_taken();
             all_taken.send_if_modified(|was_taken| std::mem::replace(was_taken, is_taken) || is_taken);
             tokio::select! {
-                () = &mut readiness => {}
+                () = &mut commands => {}
+                () = local_envoy.retry_relays() => {}
                 action = signals.next() => match action {
                     SignalAction::Shutdown => return Ok(()),
-                    SignalAction::Reload => running.reopen_logs().await,
+                    SignalAction::Reload => reopen_logs.send_replace(()),
                 },
                 Some(report) = reports_rx.reports.recv() => drop(reconciler.apply_bind_reports(vec![report]).await?),
                 Some(changes) = reports_rx.nacks.recv() => drop(reconciler.apply(changes).await?),

@@ -62,6 +62,16 @@ impl Catalog {
         pending.collect()
     }
 
+    /// The objects whose changes were not passed on yet.
+    pub(crate) fn pending_keys(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.dirty.iter()
+    }
+
+    /// Those of them that were passed on before, and that no file defines any more.
+    pub(crate) fn pending_deletions(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.dirty.iter().filter(|key| self.origins.contains_key(*key) && !self.defined_in.contains_key(*key))
+    }
+
     pub(super) fn may_defer(&self) -> bool {
         self.has_protections() || !self.duplicates.is_empty()
     }

@@ -3,10 +3,11 @@
 use super::{
     Fingerprint, KnownFile, ScanCause, ScanResult, Tree, Watch, is_hidden, is_manifest, is_template, links,
 };
-use crate::io_error::describe_io_error;
+use crate::io_error::{describe_io_error, with_hint_for};
 use crate::limits::{MAX_FOLDERS, RACY_WINDOW};
 use crate::rules::{FOLDER_TOO_DEEP, MISSING, NOT_A_FILE, TEMPLATE_FILE, UNREADABLE};
 use portcullis_api::Rule;
+use portcullis_io::is_absent;
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::fs::{self, DirEntry, Metadata};
 use std::io::{self, ErrorKind};
@@ -91,10 +92,10 @@ impl<'a> Scan<'a> {
                     self.skip(path, &NOT_A_FILE, "a dangling symlink");
                 }
             }
-            Err(error) if is_link && error.kind() != ErrorKind::PermissionDenied => {
+            Err(error) if is_link && is_absent(&error) => {
                 self.broken_link(path, &describe_io_error(&error)); // a symlink loop
             }
-            Err(error) => self.path_error(path, &UNREADABLE, describe_io_error(&error)),
+            Err(error) => self.unreadable(path, error),
         }
     }
 
@@ -117,7 +118,7 @@ impl<'a> Scan<'a> {
         }
         let canonical = match fs::canonicalize(path) {
             Ok(canonical) => canonical,
-            Err(error) => return self.path_error(path, &UNREADABLE, describe_io_error(&error)),
+            Err(error) => return self.unreadable(path, error),
         };
         if self.visited().contains(&canonical) {
             self.tree.duplicate_paths.insert(path.to_owned(), ());
@@ -134,7 +135,7 @@ impl<'a> Scan<'a> {
         let mut entries = match fs::read_dir(path).and_then(Iterator::collect::<io::Result<Vec<_>>>) {
             Ok(entries) => entries,
             Err(error) if error.kind() == ErrorKind::NotFound => return,
-            Err(error) => return self.path_error(path, &UNREADABLE, describe_io_error(&error)),
+            Err(error) => return self.unreadable(path, error),
         };
         self.visited().insert(canonical.clone());
         self.tree.folders.insert(path.to_owned(), canonical);
@@ -159,6 +160,7 @@ impl<'a> Scan<'a> {
         }
         let known = self.tree.files.get(path).copied();
         let fingerprint = Fingerprint::of(metadata);
+        let is_unread = self.tree.unread.remove(path).is_some();
         if known.is_some() && !metadata.is_file() {
             return; // a pipe can be read only once
         }
@@ -169,11 +171,21 @@ impl<'a> Scan<'a> {
         }
         // `racy`: it had just been modified when last seen, so a further write may have left the same fingerprint.
         let is_unchanged = known.is_some_and(|known| known.fingerprint == fingerprint && !known.racy);
-        if is_unchanged && self.cause != ScanCause::EventsLost {
+        if is_unchanged && !is_unread && self.cause != ScanCause::EventsLost {
             return;
         }
         self.tree.files.insert(path.to_owned(), KnownFile { fingerprint, racy: is_recent });
         self.result.changed.push(path.to_owned());
+    }
+
+    /// Records a path that an I/O error keeps from being scanned.
+    fn unreadable(&mut self, path: &Path, error: io::Error) {
+        let diagnostic = self.tree.path_error(path, &UNREADABLE, describe_io_error(&error));
+        self.tree.errors.insert(path.to_owned(), with_hint_for(&error, diagnostic));
+        self.kept.push(path.to_owned());
+        if !is_absent(&error) {
+            self.tree.unscanned.insert(path.to_owned(), error);
+        }
     }
 
     /// Records a path that cannot be scanned. What was read from it is kept.

@@ -3,7 +3,9 @@
 use super::events::Effect;
 use super::reloader::Message;
 use notify::{ErrorKind, RecommendedWatcher, RecursiveMode, Watcher as _};
-use std::collections::HashSet;
+use portcullis_io::{Operation, Retry};
+use std::collections::{BTreeMap, HashSet};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
 
@@ -16,20 +18,32 @@ const ALWAYS_POLL: bool = cfg!(any(not(target_os = "linux"), feature = "portable
 pub(super) struct Notifier {
     /// `None` if notifications are unavailable.
     watcher: Option<RecommendedWatcher>,
+    /// Where a watcher sends its events. `None` if there is never to be one.
+    messages: Option<Sender<Message>>,
     watched: HashSet<PathBuf>,
-    incomplete: bool,
+    /// The directories that could not be watched, with the reason.
+    unwatched: BTreeMap<PathBuf, notify::Error>,
+    /// Only reports: every poll is a retry.
+    retry: Retry,
 }
 
 impl Notifier {
-    pub(super) fn new(watcher: Option<RecommendedWatcher>) -> Self {
-        Self { incomplete: watcher.is_none(), watcher, watched: HashSet::new() }
+    /// Creates a notifier that sends events to the reloader. Without `messages`, everything is polled.
+    pub(super) fn new(messages: Option<Sender<Message>>) -> Self {
+        let mut notifier = Self {
+            watcher: None,
+            messages: messages.filter(|_| !ALWAYS_POLL),
+            watched: HashSet::new(),
+            unwatched: BTreeMap::new(),
+            retry: Retry::new(Operation::WatchManifests, ""),
+        };
+        notifier.ensure_started();
+        notifier
     }
 
-    /// Creates a notifier that sends events to the reloader.
-    pub(super) fn sending_to(messages: Sender<Message>) -> Self {
-        if ALWAYS_POLL {
-            return Self::new(None);
-        }
+    /// Creates the watcher, unless there is one. Only a full scan adds its watches.
+    pub(super) fn ensure_started(&mut self) {
+        let Some(messages) = self.messages.clone().filter(|_| self.watcher.is_none()) else { return };
         let watcher = notify::recommended_watcher(move |event: notify::Result<notify::Event>| {
             // Every `open` causes an event. Drop those before they wake the reloader.
             let is_relevant =
@@ -39,19 +53,44 @@ impl Notifier {
                 let _ = messages.send(Message::Event(event));
             }
         });
-        Self::new(
-            watcher.inspect_err(|error| tracing::warn!(%error, "cannot watch files; polling instead")).ok(),
-        )
+        match watcher {
+            Ok(watcher) => self.watcher = Some(watcher),
+            Err(error) => {
+                if self.retry.due().is_none() {
+                    tracing::warn!(%error, "cannot watch files; polling instead");
+                }
+                self.retry.failed(error);
+            }
+        }
     }
 
-    /// Whether some readable directory is not watched.
+    /// Whether some directory is not watched.
     pub(super) fn incomplete(&self) -> bool {
-        self.incomplete
+        self.watcher.is_none() || !self.unwatched.is_empty()
     }
 
     /// Whether polling is due to a failure, which the user may be able to fix.
     pub(super) fn has_failed(&self) -> bool {
-        self.incomplete && !ALWAYS_POLL
+        !ALWAYS_POLL && (self.watcher.is_none() || self.failed_watch().is_some())
+    }
+
+    /// A denied watch does not count. It is normal for a directory above the files, and the scan reports any other.
+    fn failed_watch(&self) -> Option<(&PathBuf, &notify::Error)> {
+        let is_denied = |error: &notify::Error| matches!(&error.kind, ErrorKind::Io(error) if error.kind() == io::ErrorKind::PermissionDenied);
+        self.unwatched.iter().find(|(_, error)| !is_denied(error))
+    }
+
+    /// After a scan, reports whether watches have failed.
+    pub(super) fn report(&mut self) {
+        if let Some((folder, error)) = self.failed_watch() {
+            if self.retry.due().is_none() {
+                tracing::warn!(folder = %folder.display(), %error, "cannot watch this directory; polling instead");
+            }
+            let cause = error.to_string();
+            self.retry.failed(cause);
+        } else if self.watcher.is_some() {
+            self.retry.succeeded();
+        }
     }
 
     pub(super) fn is_watched(&self, folder: &Path) -> bool {
@@ -64,16 +103,12 @@ impl Notifier {
         if self.watched.contains(folder) {
             return;
         }
+        self.unwatched.remove(folder);
         match watcher.watch(folder, RecursiveMode::NonRecursive) {
             Ok(()) => drop(self.watched.insert(folder.to_owned())),
-            // The scan reports a directory that is unreadable or was just deleted.
-            Err(error) if matches!(error.kind, ErrorKind::PathNotFound | ErrorKind::Io(_)) => {}
-            Err(error) => {
-                if !self.incomplete {
-                    tracing::warn!(folder = %folder.display(), %error, "cannot watch this directory; polling instead");
-                }
-                self.incomplete = true;
-            }
+            // The watch of its parent reports a directory that was just deleted.
+            Err(error) if is_gone(&error) => {}
+            Err(error) => drop(self.unwatched.insert(folder.to_owned(), error)),
         }
     }
 
@@ -86,8 +121,14 @@ impl Notifier {
         }
     }
 
+    /// Drops every watch. After events were lost, any of them may belong to a directory that has been replaced.
+    pub(super) fn forget_all(&mut self) {
+        self.forget(Path::new("/"));
+    }
+
     /// Stops all watches except these.
     pub(super) fn retain(&mut self, needed: &HashSet<PathBuf>) {
+        self.unwatched.retain(|folder, _| needed.contains(folder));
         let obsolete: Vec<PathBuf> = self.watched.difference(needed).cloned().collect();
         for path in obsolete {
             self.stop_watching(&path);
@@ -100,5 +141,12 @@ impl Notifier {
             // A deleted directory's watch has ended already.
             let _ = watcher.unwatch(folder);
         }
+    }
+}
+
+fn is_gone(error: &notify::Error) -> bool {
+    match &error.kind {
+        ErrorKind::Io(error) => portcullis_io::is_absent(error),
+        kind => matches!(kind, ErrorKind::PathNotFound),
     }
 }

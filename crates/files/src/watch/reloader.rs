@@ -5,6 +5,7 @@ use super::deferral::Deferral;
 use super::events::Effect;
 use super::index::WatchIndex;
 use super::notifier::Notifier;
+use super::unreadable;
 use crate::limits::{COALESCE_WINDOW, DEBOUNCE, POLL_INTERVAL, RENAME_TIMEOUT, WRITE_IDLE_TIMEOUT};
 use crate::load::LoadResult;
 use crate::reader::Reader;
@@ -13,6 +14,7 @@ use crate::tree::{ScanCause, is_manifest};
 use notify::EventKind;
 use notify::event::{ModifyKind, RenameMode};
 use portcullis_api::{Diagnostic, FieldPath};
+use portcullis_io::{Operation, Retry};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -40,6 +42,8 @@ pub(super) struct Reloader {
     pending_scans: BTreeMap<PathBuf, ScanCause>,
     batch: Option<Batch>,
     deferral: Deferral,
+    /// When to scan the unreadable paths again.
+    retry: Retry,
     /// The tracker IDs of renames whose second event has not arrived yet.
     pending_renames: HashSet<usize>,
     last_scan: Instant,
@@ -91,10 +95,13 @@ impl Reloader {
             pending_scans: BTreeMap::new(),
             batch: None,
             deferral: Deferral::default(),
+            retry: Retry::new(Operation::ReadManifests, ""),
             pending_renames: HashSet::new(),
             last_scan: Instant::now(),
             last_diagnostics: Vec::new(),
         };
+        reloader.notifier.report();
+        reloader.record_reads();
         loaded.diagnostics = reloader.diagnostics();
         reloader.last_diagnostics.clone_from(&loaded.diagnostics);
         (loaded, reloader)
@@ -131,10 +138,11 @@ impl Reloader {
         [reload, idle_deadline, poll].into_iter().flatten().min()
     }
 
-    /// When the batch ends or, without one, deferred changes are due. Without notifications only the next poll can
+    /// When the batch ends or, without one, deferred changes or a retry are due. Without notifications only the next poll can
     /// show that the files have settled.
     fn next_reload(&self) -> Option<Instant> {
-        self.batch_end().or_else(|| self.deferral.deadline().filter(|_| !self.notifier.incomplete()))
+        let settled = self.deferral.deadline().filter(|_| !self.notifier.incomplete());
+        self.batch_end().or_else(|| settled.into_iter().chain(self.retry.due()).min())
     }
 
     fn batch_end(&self) -> Option<Instant> {
@@ -146,6 +154,7 @@ impl Reloader {
             Ok(event) if !event.need_rescan() => event,
             _ => {
                 self.deferral.retain_open(|_| false);
+                self.notifier.forget_all();
                 return self.schedule_full_scan(ScanCause::EventsLost);
             }
         };
@@ -244,15 +253,37 @@ impl Reloader {
             self.schedule_scan(path, ScanCause::Changed);
         }
         if self.notifier.incomplete() && self.last_scan + POLL_INTERVAL <= now {
+            self.notifier.ensure_started();
             self.schedule_full_scan(ScanCause::Changed);
+        }
+    }
+
+    fn schedule_retries(&mut self) {
+        // A directory that cannot be listed is not watched, so its files may have been closed unnoticed.
+        self.reader.tree.unscanned().for_each(|path| self.deferral.closed(path));
+        let paths: Vec<PathBuf> = self.reader.tree.unreadable().map(|(path, _)| path.clone()).collect();
+        for path in paths {
+            self.schedule_scan(path, ScanCause::Changed);
+        }
+    }
+
+    /// After a scan, records whether every path has been read.
+    fn record_reads(&mut self) {
+        match unreadable::worst_error(&self.reader) {
+            Some(error) => self.retry.failed_with(error),
+            None => self.retry.succeeded(),
         }
     }
 
     /// Rescans the due paths and sends the update. Returns false if the receiver was dropped.
     fn reload(&mut self) -> bool {
+        // Every reload is a retry, so that an edit is read as a whole if it can be.
+        self.schedule_retries();
         self.batch = None;
         self.pending_renames.clear();
-        self.last_scan = Instant::now();
+        if self.is_full_scan_pending() {
+            self.last_scan = Instant::now();
+        }
         let Self { reader, notifier, busy, deferral, .. } = self;
         let mut structure_changed = false;
         let mut still_being_written = Vec::new();
@@ -271,13 +302,23 @@ impl Reloader {
             self.watch_index = WatchIndex::new(&self.reader.tree);
             self.notifier.retain(&self.watch_index.watched());
         }
+        self.notifier.report();
+        self.record_reads();
         self.send_update()
+    }
+
+    /// Only such a scan counts as a poll. Frequent events or retries must not put the next one off.
+    fn is_full_scan_pending(&self) -> bool {
+        self.reader.tree.roots().iter().all(|root| self.pending_scans.contains_key(&root.path))
     }
 
     /// Sends an update if objects or diagnostics changed. Returns false if the receiver was dropped.
     fn send_update(&mut self) -> bool {
-        self.deferral.retain_open(Path::exists);
-        let deferred = self.deferral.defer(self.reader.pending_changes(), Instant::now());
+        self.deferral.retain_open(|path| path.try_exists().unwrap_or(true));
+        let mut deferred = unreadable::waiting_objects(&self.reader);
+        let mut pending = self.reader.pending_changes();
+        pending.retain(|change| !deferred.contains(&change.key));
+        deferred.extend(self.deferral.defer(pending, Instant::now()));
         let changes = self.reader.take_changes(&deferred);
         let diagnostics = self.diagnostics();
         // The diagnostics of files that are settling are reported with their changes.
@@ -295,6 +336,7 @@ impl Reloader {
             let message = format!("still open for writing; {key} stays as it was until the file is closed");
             self.reader.tree.path_error(path, &STILL_OPEN, message)
         }));
+        diagnostics.extend(unreadable::deferred_deletions(&self.reader));
         if self.notifier.has_failed() {
             let message = "file system notifications are unavailable for some paths";
             diagnostics.push(Diagnostic::new(&NOT_WATCHED, FieldPath::ROOT, message));
@@ -387,5 +429,31 @@ mod tests {
 
         sender.send(Message::Stop).expect("the reloader is running");
         thread.join().expect("the reloader does not panic");
+    }
+
+    /// The lost events were those of the directory's replacement, so its watch is that of the old one.
+    #[test]
+    fn lost_events_renew_every_watch() {
+        let folder = tempfile::tempdir().expect("a temporary folder can be made");
+        let inner = folder.path().join("inner");
+        fs::create_dir(&inner).expect("it can be made");
+        let (sender, messages) = std::sync::mpsc::channel();
+        let (updates, _receiver) = mpsc::channel(16);
+        let (_, mut reloader) =
+            Reloader::start(&[folder.path().to_owned()], Notifier::new(Some(sender)), messages, updates);
+        fs::remove_dir(&inner).expect("it can be removed");
+        fs::create_dir(&inner).expect("it can be made");
+        reloader.handle_event(Ok(Event::new(EventKind::Other).set_flag(Flag::Rescan)));
+        assert!(reloader.reload());
+
+        fs::write(inner.join("a.yaml"), "").expect("it can be written");
+        loop {
+            let message =
+                reloader.messages.recv_timeout(Duration::from_secs(10)).expect("the file is noticed");
+            if matches!(message, Message::Event(Ok(event)) if event.paths.iter().any(|path| path.ends_with("a.yaml")))
+            {
+                break;
+            }
+        }
     }
 }

@@ -62,6 +62,24 @@ async fn an_object_that_moves_to_another_file_is_never_missed() {
     watched.until_checking(&["a=1", "b=1"], |state| assert_eq!(state.maps(), ["a=1"])).await;
 }
 
+/// Reading the start of a process's memory fails with EIO, for root too.
+#[tokio::test]
+async fn an_object_is_not_removed_while_it_may_be_in_a_file_that_cannot_be_read() {
+    let mut watched = watch_one_file();
+    watched.folder.link("/proc/self/mem", "z.yaml");
+    watched.folder.remove("a.yaml");
+    watched.folder.write("b.yaml", &config_map_yaml("b", "1"));
+    watched.until(&["a=1", "b=1"]).await;
+    let expected = [
+        "z.yaml:1:1 PC0101 input/output error",
+        "z.yaml:1:1 PC0127 ConfigMap/default/a may have moved here from another file: still served",
+    ];
+    assert_eq!(watched.diagnostic_lines(), expected);
+    watched.folder.replace("z.yaml", &config_map_yaml("z", "1"));
+    watched.until(&["b=1", "z=1"]).await;
+    assert_eq!(watched.diagnostic_lines(), [""; 0]);
+}
+
 #[tokio::test]
 async fn saving_as_vim_does() {
     let mut watched = watch_one_file();

@@ -5,16 +5,13 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey, Rule};
+use portcullis_controller_core::expiry::{EXPIRY_WARNING_SECONDS, is_automatic};
 use portcullis_controller_core::object_key;
-use portcullis_model::{Certificate, HostPattern, Listener, Model, Origin, Port};
+use portcullis_model::{Certificate, HostPattern, Listener, Model, Port};
 
 use super::rules::{
     CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, CERTIFICATE_HOSTNAME_MISMATCH, NO_VALID_CERTIFICATE,
 };
-
-/// How long before expiry to warn, in seconds: 14 days. ACME clients renew 30 days before, so by then renewal has
-/// failed.
-pub(crate) const EXPIRY_WARNING_SECONDS: i64 = 14 * 24 * 60 * 60;
 
 pub(super) fn lint(ports: &[&Arc<Port>], now: i64) -> Vec<Diagnostic> {
     // A listener appears once for each of its addresses.
@@ -64,11 +61,6 @@ fn check_expiry(certificate: &Certificate, now: i64) -> Option<Diagnostic> {
     let when =
         Timestamp::from_second(not_after_seconds).map(|timestamp| timestamp.to_string()).unwrap_or_default();
     Some(about(certificate, Diagnostic::new(rule, certificate_field(), format!("{verb} at {when}"))))
-}
-
-/// Whether a certificate was obtained by ACME.
-pub(crate) fn is_automatic(certificate: &Origin) -> bool {
-    *certificate.kind != *Kind::Secret.as_str()
 }
 
 /// An ACME certificate has no Secret, so its expiry is reported on the listener's owner. It gets no early warning: it may

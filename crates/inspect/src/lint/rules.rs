@@ -1,6 +1,7 @@
 //! The lint rules.
 
 use portcullis_api::{CERTIFICATE_EXPIRED_CODE, Rule, Severity};
+use portcullis_controller_core::expiry::CERTIFICATE_EXPIRES_SOON_CODE;
 
 /// Declares each rule as a static, and lists them in `RULES`. An entry is `NAME = "code" Severity: "summary",
 /// "hint";`.
@@ -24,7 +25,7 @@ rules! {
         "protect the one that the message names too, or remove its path";
     CERTIFICATE_EXPIRED = CERTIFICATE_EXPIRED_CODE Warning: "a certificate that has expired",
         "renew it: it is still served, and clients will reject it";
-    CERTIFICATE_EXPIRES_SOON = "PC0711" Warning: "a certificate that expires soon",
+    CERTIFICATE_EXPIRES_SOON = CERTIFICATE_EXPIRES_SOON_CODE Warning: "a certificate that expires soon",
         "renew it";
     CERTIFICATE_HOSTNAME_MISMATCH = "PC0712" Warning: "a certificate without the listener's hostname",
         "clients will reject it: add the hostname to its subject alternative names";

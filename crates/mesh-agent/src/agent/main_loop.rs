@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+use portcullis_io::{Operation, Retry};
+
 use super::handover::{self, Takeover};
 use super::pods::Pods;
 use super::session::{Notifier, Session};
@@ -48,6 +50,8 @@ pub(super) struct MainLoop {
     proxy: ProxyState,
     proxies: Listener,
     handover_socket: PathBuf,
+    /// When to bind that socket again. Without it, an upgrade resets connections.
+    listening: Retry,
     signals: Arc<Signals>,
     drain_deadline: Option<Instant>,
 }
@@ -69,6 +73,7 @@ impl MainLoop {
             proxy: ProxyState::Absent { since: Instant::now() },
             proxies: Listener::bind(socket, 0o666).map_err(|cause| create(socket, cause))?,
             handover_socket: handover.join(HANDOVER_SOCKET),
+            listening: Retry::new(Operation::ListenForHandover, handover.join(HANDOVER_SOCKET).display()),
             signals,
             drain_deadline: None,
         })
@@ -83,7 +88,8 @@ impl MainLoop {
             self.accept_proxy();
             self.update_role();
             let next_check = self.pods.remove_ended();
-            let deadline = self.reconcile().map_or(next_check, |due| due.min(next_check));
+            let deadline =
+                self.reconcile().into_iter().chain(self.listening.due()).fold(next_check, Instant::min);
             if is_release_requested && let Some(session) = &self.session {
                 session.notifier().send(&Response::Released, &[]);
             }
@@ -164,6 +170,20 @@ impl MainLoop {
         if matches!(self.role, Role::Standby) && self.is_serving() {
             self.take_over();
         }
+        if self.drain_deadline.is_some() {
+            // The path may be a successor's by now.
+            self.listening.cancel();
+        } else if self.listening.is_due() {
+            self.listen_for_successors();
+        }
+    }
+
+    fn listen_for_successors(&mut self) {
+        if let Role::Active { successors, .. } = &mut self.role {
+            let listener = Listener::bind(&self.handover_socket, 0o600);
+            self.listening.record(&listener);
+            *successors = listener.ok();
+        }
     }
 
     fn hand_over(&mut self, successor: Channel) {
@@ -189,11 +209,9 @@ impl MainLoop {
                 (Vec::new(), None)
             }
         };
-        let successors = Listener::bind(&self.handover_socket, 0o600)
-            .inspect_err(|error| tracing::warn!(%error, "cannot listen for a handover; an upgrade will reset connections"))
-            .ok();
+        self.role = Role::Active { successors: None, _predecessor: predecessor };
+        self.listen_for_successors();
         self.pods.inherit(pods);
-        self.role = Role::Active { successors, _predecessor: predecessor };
     }
 
     /// Returns when it must be called again, if ever.

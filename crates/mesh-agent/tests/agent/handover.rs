@@ -36,6 +36,21 @@ fn a_successor_takes_over_once_its_proxy_has_a_desired_state() {
 }
 
 #[test]
+fn an_agent_listens_for_its_successor_once_that_is_possible() {
+    let Some(node) = Node::start() else { return };
+    let path = node.socket("handover").join("handover.sock");
+    std::fs::create_dir_all(&path).unwrap();
+    let (pod, _old_agent) = (node.pod(), node.agent("old"));
+    let mut old = Proxy::serving(&node, "old", &pod, &[WEB]);
+    std::fs::remove_dir(&path).unwrap();
+    eventually(|| path.exists());
+
+    let (_new_agent, mut new) = (node.agent("new"), Proxy::start(&node, "new"));
+    new.set(&[&pod], &[WEB]);
+    assert_eq!([new.event(&pod.uid), old.event(&pod.uid)], [Event::Enrolled, Event::HandedOver]);
+}
+
+#[test]
 fn every_connection_during_an_upgrade_is_redirected() {
     let Some(node) = Node::start() else { return };
     let (pod, old_agent) = (node.pod(), node.agent("old"));

@@ -12,11 +12,12 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
+use portcullis_io::{Operation, RetriedLoad};
 use tokio::sync::watch;
 
 use entry::Entry;
 pub(crate) use resolver::LookupError;
-use resolver::Resolver;
+use resolver::{Resolver, SharedResolver};
 
 use super::settings::ConnectionSettings;
 
@@ -64,7 +65,7 @@ impl LookupOptions {
 /// The names of endpoints, and their addresses.
 #[derive(Default)]
 pub(crate) struct Dns {
-    resolver: OnceLock<Result<Arc<Resolver>, LookupError>>,
+    resolver: OnceLock<RetriedLoad<SharedResolver>>,
     names: Mutex<Map<NameKey, CachedName>>,
 }
 
@@ -131,9 +132,10 @@ impl Dns {
         if !cached.entry.send_if_modified(|entry| entry.start_lookup(now)) {
             return;
         }
-        match self.resolver.get_or_init(|| Ok(Arc::new(Resolver::system()?))) {
-            Ok(resolver) => drop(tokio::spawn(cached.clone().refresh(Arc::clone(resolver)))),
-            Err(error) => cached.entry.send_modify(|entry| _ = entry.finish_lookup(Err(error.clone()), now)),
+        let load = || RetriedLoad::start(Operation::ReadDnsConfiguration, Resolver::system);
+        match self.resolver.get_or_init(load).get() {
+            Ok(resolver) => drop(tokio::spawn(cached.clone().refresh(resolver))),
+            Err(error) => cached.entry.send_modify(|entry| _ = entry.finish_lookup(Err(error), now)),
         }
     }
 }

@@ -14,8 +14,9 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use hashbrown::HashMap;
+use portcullis_io::{Operation, Retry};
 use portcullis_model::{BackendUtilization, ClusterKey, HealthCheck, LoadBalancer, TrafficPolicy};
-use tokio::runtime::LocalOptions;
+use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 use tokio::sync::{mpsc, oneshot};
 
 use self::check::EndpointCheck;
@@ -132,12 +133,26 @@ fn start_thread(services: &UpstreamServices) -> mpsc::UnboundedSender<Job> {
     let log_error = |error: std::io::Error| tracing::error!(%error, "cannot start the health checker");
     let body = move || {
         let client = ProbeClient { dns, addresses, checks: Throttle::new(TaskLimit::HEALTH_CHECKS) };
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_all().build_local(LocalOptions::default());
-        runtime.map_or_else(log_error, |runtime| runtime.block_on(run_jobs(Rc::new(client), received)));
+        if let Some(runtime) = build_runtime(&received) {
+            runtime.block_on(run_jobs(Rc::new(client), received));
+        }
     };
     std::thread::Builder::new().name("health-checks".into()).spawn(body).map_or_else(log_error, drop);
     jobs
+}
+
+/// A runtime needs descriptors, so this retries. `None` if the proxy has ended meanwhile.
+fn build_runtime(jobs: &mpsc::UnboundedReceiver<Job>) -> Option<LocalRuntime> {
+    let mut retry = Retry::new(Operation::StartHealthChecks, "");
+    while !jobs.is_closed() {
+        let runtime = Builder::new_current_thread().enable_all().build_local(LocalOptions::default());
+        retry.record(&runtime);
+        if runtime.is_ok() {
+            return runtime.ok();
+        }
+        retry.sleep();
+    }
+    None
 }
 
 async fn run_jobs(client: Rc<ProbeClient>, mut jobs: mpsc::UnboundedReceiver<Job>) {

@@ -3,7 +3,6 @@
 
 mod gateway;
 mod names;
-mod system;
 mod verifier;
 
 use std::io;

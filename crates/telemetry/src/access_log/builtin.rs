@@ -54,7 +54,7 @@ impl BuiltinLog {
     pub fn open(options: &AccessLogOptions, logs: &ConfiguredLogs) -> Result<BuiltinLog, OpenLogError> {
         let path = options.path.as_deref();
         let writer = logs.writer(path).map_err(OpenLogError::Thread)?;
-        writer.reopen().map_err(|error| {
+        writer.open_once().map_err(|error| {
             OpenLogError::File(path.unwrap_or(Path::new("standard output")).to_owned(), error)
         })?;
         Ok(BuiltinLog { format: options.format, writer })
@@ -63,7 +63,7 @@ impl BuiltinLog {
     /// Reopens the file after rotation. Returns false if the log goes to a standard stream.
     ///
     /// # Errors
-    /// If the file cannot be opened. The previous one stays in use.
+    /// If the file cannot be opened. The previous one stays in use, until a retry succeeds.
     pub fn reopen(&self) -> io::Result<bool> {
         self.writer.reopen()
     }

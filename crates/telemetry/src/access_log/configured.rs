@@ -65,7 +65,7 @@ impl ConfiguredLogs {
     fn start(&self, path: &str) -> Option<Arc<LogWriter>> {
         let log = |error: &io::Error| tracing::error!(%path, %error, "cannot open an access log");
         let writer = self.writer(Some(Path::new(path))).inspect_err(log).ok()?;
-        let _ = writer.reopen().inspect_err(log);
+        let _ = writer.reopen(); // it reports its own failure
         Some(Arc::new(writer))
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_http1::Version;
+use portcullis_io::Operation;
 use portcullis_model::{EndpointsKey, Origin, Reason};
 
 use super::route::STATUS_CLASSES;
@@ -70,6 +71,7 @@ impl MetricSources<'_> {
         all.requests();
         all.endpoints();
         all.certificates();
+        all.io_failures();
         for (name, help, count) in self.xds.counters() {
             all.count(&format!("configuration_{name}"), help, count);
         }
@@ -192,6 +194,16 @@ impl Catalog<'_> {
         });
         let help = "Currently ejected endpoints, for backends that have any.";
         self.add("upstream_ejected_endpoints", help, MetricValue::Gauge(ejected.collect()));
+    }
+
+    fn io_failures(&mut self) {
+        let failures = portcullis_io::failures();
+        let counts = Operation::ALL.iter().map(|operation| {
+            let count = failures.iter().filter(|failure| failure.operation == *operation).count();
+            series(&[("operation", operation.label())], count as u64)
+        });
+        let help = "Reads, writes and watches of this process that have failed and are being retried.";
+        self.add("io_failures", help, MetricValue::Gauge(counts.collect()));
     }
 
     fn certificates(&mut self) {

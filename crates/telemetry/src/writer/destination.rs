@@ -6,10 +6,12 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use arc_swap::ArcSwapOption;
+use portcullis_io::{Operation, Retry};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, OFlags};
 use rustix::io::Errno;
@@ -64,6 +66,9 @@ pub(super) struct Output {
     is_mid_line: AtomicBool,
     /// The output stalled after its writer was dropped: nothing more is written.
     is_abandoned: AtomicBool,
+    opening: Mutex<Retry>,
+    /// Only reports: the next line is the retry.
+    writing: Mutex<Retry>,
 }
 
 /// A write that failed.
@@ -76,12 +81,34 @@ pub(super) struct WriteError {
 impl Output {
     pub(super) fn new(destination: Destination) -> Output {
         let (is_regular, is_mid_line, is_abandoned) = Default::default();
-        Output { destination, file: ArcSwapOption::empty(), is_regular, is_mid_line, is_abandoned }
+        let opening = Mutex::new(Retry::new(Operation::OpenLog, &destination));
+        let writing = Mutex::new(Retry::new(Operation::WriteLog, &destination));
+        Output {
+            destination,
+            file: ArcSwapOption::empty(),
+            is_regular,
+            is_mid_line,
+            is_abandoned,
+            opening,
+            writing,
+        }
     }
 
-    /// Reopens the file. Returns false if there is none. A FIFO without a reader is not an error: it is opened once
-    /// it has one.
+    /// Like [`Output::try_open`], and a failure is to be retried.
     pub(super) fn reopen(&self) -> io::Result<bool> {
+        let result = self.try_open();
+        lock(&self.opening).record(&result);
+        result
+    }
+
+    /// When to call [`Output::reopen`] again, if it has failed.
+    pub(super) fn retry_due(&self) -> Option<Instant> {
+        lock(&self.opening).due()
+    }
+
+    /// Opens the file anew. Returns false if there is none. A FIFO without a reader is not an error: it is opened once
+    /// it has one.
+    pub(super) fn try_open(&self) -> io::Result<bool> {
         let Destination::File(path) = &self.destination else { return Ok(false) };
         match self.open(path) {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => self.file.store(None),
@@ -129,9 +156,11 @@ impl Output {
             Destination::Stderr => return self.write_to(io::stderr().lock().as_fd(), lines, closed),
             Destination::File(path) => path,
         };
-        let file = self.file.load_full().map_or_else(|| self.open(path), Ok);
+        let file =
+            self.file.load_full().map_or_else(|| record(&self.opening, self.open(path), |error| error), Ok);
         let file = file.map_err(|error| WriteError { written: 0, error })?;
-        self.write_to(file.as_fd(), lines, closed).inspect_err(|failure| {
+        let written = self.write_to(file.as_fd(), lines, closed);
+        record(&self.writing, written, |failure| &failure.error).inspect_err(|failure| {
             if failure.error.kind() == io::ErrorKind::BrokenPipe {
                 // The next reader may recreate the FIFO, and has not seen the partial line.
                 self.file.store(None);
@@ -153,6 +182,20 @@ impl Output {
         self.is_mid_line.store(is_mid_line, Ordering::Relaxed);
         result
     }
+}
+
+fn lock(retry: &Mutex<Retry>) -> MutexGuard<'_, Retry> {
+    retry.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Records an attempt and returns its result. A reader that is absent or has stalled is no failure of ours.
+fn record<T, E>(retry: &Mutex<Retry>, result: Result<T, E>, cause: fn(&E) -> &io::Error) -> Result<T, E> {
+    match result.as_ref().map_err(cause) {
+        Ok(_) => lock(retry).succeeded(),
+        Err(error) if matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::TimedOut) => {}
+        Err(error) => lock(retry).failed_with(error),
+    }
+    result
 }
 
 fn write_all(

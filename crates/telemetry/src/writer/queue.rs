@@ -3,9 +3,9 @@
 //! Lines are copied into batches, so that a line costs no allocation. The lock is held only for that copy, never
 //! during I/O. A busy log wakes its thread once per batch instead of once per line.
 
-use std::sync::mpsc::Sender;
+use std::sync::mpsc::{Sender, channel};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The size of a batch in bytes, unless it is one longer line.
 const BATCH_BYTES: usize = 128 * 1024;
@@ -98,26 +98,42 @@ impl LineQueue {
         self.changed.notify_one();
     }
 
+    /// Makes [`LineQueue::take`] return, so that its caller can choose another deadline.
+    pub(super) fn wake(&self) {
+        let (done, _) = channel();
+        self.request_flush(done);
+    }
+
     /// Makes [`LineQueue::take`] end once the queue is empty.
     pub(super) fn close(&self) {
         self.lock().is_closed = true;
         self.changed.notify_one();
     }
 
-    /// Collects lines for up to `delay`, or if none came, waits for the first. `None` once the queue is closed and
-    /// empty.
-    pub(super) fn take(&self, delay: Duration) -> Option<QueuedWork> {
+    /// Collects lines for up to `delay`, or if none came, waits for the first or for the `deadline`. `None` once the
+    /// queue is closed and empty.
+    pub(super) fn take(&self, delay: Duration, deadline: Option<Instant>) -> Option<QueuedWork> {
         let can_wait = |state: &mut QueueState| !state.is_urgent(self.capacity);
         let collected = self.changed.wait_timeout_while(self.lock(), delay, can_wait);
         let (state, _) = collected.unwrap_or_else(PoisonError::into_inner);
-        let woken = self.changed.wait_while(state, |state| {
+        let is_idle = |state: &mut QueueState| {
             state.is_idle = state.filling.ends.is_empty() && can_wait(state);
             state.is_idle
-        });
-        let mut state = woken.unwrap_or_else(PoisonError::into_inner);
+        };
+        let mut state = match deadline {
+            Some(deadline) => {
+                let timeout = deadline.saturating_duration_since(Instant::now());
+                self.changed
+                    .wait_timeout_while(state, timeout, is_idle)
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .0
+            }
+            None => self.changed.wait_while(state, is_idle).unwrap_or_else(PoisonError::into_inner),
+        };
         state.finish_batch();
         let (batches, flushes) = (std::mem::take(&mut state.full), std::mem::take(&mut state.flushes));
-        (!batches.is_empty() || !flushes.is_empty()).then_some(QueuedWork { batches, flushes })
+        (!batches.is_empty() || !flushes.is_empty() || !state.is_closed)
+            .then_some(QueuedWork { batches, flushes })
     }
 
     /// Frees the capacity that a batch took.

@@ -111,6 +111,50 @@ fn a_file_that_cannot_be_opened_is_tried_again_for_later_lines() {
     assert_eq!((fs::read_to_string(path).unwrap().as_str(), lost.load(Ordering::Relaxed)), ("kept\n", 1));
 }
 
+/// The labels of the operations that fail for a path.
+fn failing(path: &Path) -> Vec<&'static str> {
+    let failures =
+        portcullis_io::failures().into_iter().filter(|failure| Path::new(&failure.subject) == path);
+    failures.map(|failure| failure.operation.label()).collect()
+}
+
+#[test]
+fn a_failed_reopen_is_retried_without_a_line_or_another_signal() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, rotated) = (folder.path().join("log"), folder.path().join("log.1"));
+    let (writer, _) = writer(&path);
+    writer.reopen().unwrap();
+    fs::rename(&path, &rotated).unwrap();
+    fs::create_dir(&path).unwrap();
+    assert_eq!(writer.reopen().unwrap_err().kind(), io::ErrorKind::IsADirectory);
+    writer.write(b"old\n".to_vec());
+    flush(&writer);
+    assert_eq!(failing(&path), ["open_log"]);
+
+    fs::remove_dir(&path).unwrap();
+    portcullis_testkit::wait_for("the file is opened", || failing(&path).is_empty());
+    writer.write(b"new\n".to_vec());
+    flush(&writer);
+    assert_eq!([rotated, path].map(|file| fs::read_to_string(file).unwrap()), ["old\n", "new\n"]);
+}
+
+#[test]
+fn a_full_disk_is_a_failure_until_a_line_is_written() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("log");
+    std::os::unix::fs::symlink("/dev/full", &path).unwrap();
+    let (writer, _) = writer(&path);
+    writer.write(b"lost\n".to_vec());
+    flush(&writer);
+    assert_eq!(failing(&path), ["write_log"]);
+
+    fs::remove_file(&path).unwrap();
+    writer.reopen().unwrap();
+    writer.write(b"kept\n".to_vec());
+    flush(&writer);
+    assert_eq!(failing(&path), [""; 0]);
+}
+
 #[test]
 fn lines_of_several_threads_arrive_whole_and_in_order_without_a_flush() {
     const LINES: usize = 5000;
@@ -143,13 +187,13 @@ fn collecting_ends_when_a_batch_is_full_the_queue_is_half_full_or_a_flush_waits(
     for (capacity, lines, flushes) in [(16 << 20, 140, 0), (4000, 2, 0), (16 << 20, 1, 1)] {
         let queue = LineQueue::new(capacity);
         let work = std::thread::scope(|scope| {
-            let taking = scope.spawn(|| queue.take(hour).unwrap());
+            let taking = scope.spawn(|| queue.take(hour, None).unwrap());
             (0..lines).for_each(|_| assert!(queue.push(&[b'x'; 1000])));
             (0..flushes).for_each(|_| queue.request_flush(channel().0));
             taking.join().unwrap()
         });
         queue.close();
-        let batches = work.batches.into_iter().chain(queue.take(hour).into_iter().flat_map(|it| it.batches));
+        let batches = work.batches.into_iter().chain(queue.take(hour, None).into_iter().flat_map(|it| it.batches));
         assert_eq!(
             (batches.map(|batch| batch.ends.len()).sum::<usize>(), work.flushes.len()),
             (lines, flushes)

@@ -2,6 +2,7 @@
 
 mod controller;
 mod home;
+mod retries;
 mod upgrade;
 
 use std::fs;

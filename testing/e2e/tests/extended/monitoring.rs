@@ -40,7 +40,8 @@ const FIRING: [&str; 11] = [
 const LABELS: [&str; 6] = ["alertname", "job", "route", "backend", "secret", "kind"];
 
 /// The alerts that `monitoring/cluster_alerts.yaml` fires, each with the series that it reads.
-const UNIT_TESTED: [(&str, &str); 2] = [
+const UNIT_TESTED: [(&str, &str); 3] = [
+    ("PortcullisIoFailing", r#"portcullis_io_failures{job="proxy",operation="read_manifests"}"#),
     ("PortcullisStatusWritesFailing", r#"portcullis_status_writes_total{result="failed"}"#),
     ("PortcullisWatchStale", "portcullis_cluster_staleness_seconds"),
 ];

@@ -1,11 +1,11 @@
 //! Handles ACKs and NACKs.
 //!
-//! A rejected version is quarantined: a fallback takes its place, and only a failed bind or a missing module is retried. If a NACK names no
-//! resource, the response is bisected to find the one at fault.
+//! A rejected version is quarantined: a fallback takes its place, and only a failed bind, a missing module or a log file is
+//! retried. If a NACK names no resource, the response is bisected to find the one at fault.
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::{Nonce, Subscription};
 use crate::limits;
@@ -27,6 +27,30 @@ pub(crate) struct Quarantine {
     pub(super) fallback: Fallback,
     /// When to retry, if the error may be temporary.
     retry: Option<Instant>,
+    /// The last delay, if the fallback lacks a log file that Envoy could not open. Such a version stays in quarantine during a
+    /// retry, so that the same failure is not reported again.
+    log_file_delay: Option<Duration>,
+}
+
+impl Quarantine {
+    /// Whether the rejected version is to be sent, to see if its log file can be opened now.
+    pub(super) fn is_retrying(&self) -> bool {
+        self.log_file_delay.is_some() && self.retry.is_none()
+    }
+
+    fn schedule_log_file_retry(&mut self, now: Instant) {
+        let (first, longest) = limits::LOG_FILE_RETRY;
+        let delay = self.log_file_delay.map_or(first, |last| longest.min(last * 2));
+        self.log_file_delay = Some(delay);
+        self.retry = Some(now + delay);
+    }
+
+    /// Whether a retry has failed as the first attempt did.
+    fn is_repeated_by(&self, nack: &Nack) -> bool {
+        self.is_retrying()
+            && self.rejected.version == nack.resource.version
+            && matches!(&self.fallback, Fallback::WithoutLogs(_, message) if message.starts_with(&*nack.message))
+    }
 }
 
 impl Subscription {
@@ -159,6 +183,12 @@ impl Subscription {
     /// or was already reported.
     fn fall_back(&mut self, mut nack: Nack, now: Instant) -> Option<Nack> {
         let sent = Arc::clone(&nack.resource);
+        if let Some(quarantine) =
+            self.quarantined.get_mut(&sent.name).filter(|entry| entry.is_repeated_by(&nack))
+        {
+            quarantine.schedule_log_file_retry(now);
+            return None;
+        }
         // If `sent` was itself a fallback, the NACK is attributed to the version that it stood in for.
         let previous_fallback = self
             .quarantine_for_fallback(&sent)
@@ -181,6 +211,9 @@ impl Subscription {
         }
         if let Some(fallback) = fallback::without_logs(&sent, &nack, previous_fallback.as_ref()) {
             quarantine.fallback = fallback;
+            if nack.is_about_log_file() {
+                quarantine.schedule_log_file_retry(now);
+            }
             self.resend.insert(Arc::clone(name)); // an ACK is needed even if Envoy already has it
             return None;
         }
@@ -241,7 +274,8 @@ impl Subscription {
         let last_good = last_accepted.or(previous.filter(|last_good| !is_rejected(last_good)));
         let retry = (nack.reason == NackReason::CannotBind).then(|| now + limits::BIND_RETRY);
         let (rejected, fallback) = (Arc::clone(&nack.resource), Fallback::LastGood);
-        self.quarantined.insert(Arc::clone(name), Quarantine { rejected, last_good, fallback, retry });
+        let quarantine = Quarantine { rejected, last_good, fallback, retry, log_file_delay: None };
+        self.quarantined.insert(Arc::clone(name), quarantine);
     }
 
     /// Releases the resources whose retry is due.
@@ -256,11 +290,11 @@ impl Subscription {
         }
         let pending = &mut self.pending;
         self.quarantined.retain(|name, quarantine| {
-            let is_still_quarantined = quarantine.retry.is_none_or(|at| at > now);
-            if !is_still_quarantined {
+            let is_due = quarantine.retry.take_if(|at| *at <= now).is_some();
+            if is_due {
                 pending.insert(Arc::clone(name));
             }
-            is_still_quarantined
+            !is_due || quarantine.is_retrying()
         });
     }
 

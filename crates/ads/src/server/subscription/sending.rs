@@ -148,7 +148,9 @@ impl Subscription {
             Lookup::Absent if latest.is_none() => return absent,
             Lookup::Absent | Lookup::NextRound => return PendingUpdate::Remove,
             Lookup::Found(resource) => match self.quarantined.get(name) {
-                Some(quarantine) if quarantine.rejected.version == resource.version => {
+                Some(quarantine)
+                    if quarantine.rejected.version == resource.version && !quarantine.is_retrying() =>
+                {
                     match &quarantine.fallback {
                         Fallback::Removed => {
                             return if latest.is_some() { PendingUpdate::Remove } else { absent };

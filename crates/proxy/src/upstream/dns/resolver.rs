@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::{Either, select};
@@ -12,6 +13,7 @@ use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::op::Query;
 use hickory_resolver::proto::rr::{Name, RecordType};
 use hickory_resolver::{Hosts, TokioResolver, system_conf};
+use portcullis_io::{LoadAttempt, is_absent};
 use tokio::time::timeout;
 
 /// How long the addresses of one family wait for those of the other (RFC 8305 §3, "Resolution Delay").
@@ -24,6 +26,9 @@ pub(super) struct Resolver {
     search: Vec<Name>,
     ndots: usize,
 }
+
+/// The resolver that all lookups share, or why there is none.
+pub(super) type SharedResolver = Result<Arc<Resolver>, LookupError>;
 
 /// The addresses of a name.
 #[derive(Clone, Debug)]
@@ -60,12 +65,21 @@ impl From<NetError> for LookupError {
 impl Resolver {
     /// Reads `/etc/resolv.conf` and `/etc/hosts`. Without a usable `resolv.conf`, only the hosts file and `localhost`
     /// resolve.
-    pub(super) fn system() -> Result<Resolver, NetError> {
+    pub(super) fn system() -> LoadAttempt<SharedResolver> {
+        let mut failure = None;
+        let hosts = Hosts::from_system().unwrap_or_else(|error| {
+            if !is_absent(&error) {
+                failure = Some(format!("/etc/hosts: {error}"));
+            }
+            Hosts::default()
+        });
         let (config, options) = system_conf::read_system_conf().unwrap_or_else(|error| {
-            tracing::error!(%error, "cannot read the system's DNS configuration");
+            failure = Some(format!("/etc/resolv.conf: {error}"));
             (ResolverConfig::from_parts(None, Vec::new(), Vec::new()), ResolverOpts::default())
         });
-        Resolver::new(config, options, Hosts::from_system().unwrap_or_default())
+        let value = Resolver::new(config, options, hosts).map(Arc::new).map_err(LookupError::from);
+        let error = failure.or_else(|| value.as_ref().err().map(ToString::to_string));
+        LoadAttempt { value, error }
     }
 
     pub(super) fn new(

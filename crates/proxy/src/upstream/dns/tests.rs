@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use hickory_resolver::Hosts;
 use hickory_resolver::config::{NameServerConfig, ResolverConfig, ResolverOpts};
 use hickory_resolver::proto::rr::Name;
+use portcullis_io::LoadAttempt;
 use portcullis_testkit::dns::{DnsServer, Fault};
 use portcullis_testkit::wait_for_async;
 use tokio::time::{sleep, timeout};
@@ -23,7 +24,9 @@ fn start(ttl: u32, ndots: usize) -> (DnsServer, Dns) {
     let (mut options, mut hosts) = (ResolverOpts::default(), Hosts::default());
     options.ndots = ndots;
     hosts.read_hosts_conf(&b"127.0.0.9 db\n"[..]).unwrap();
-    let resolver = Ok(Arc::new(Resolver::new(config, options, hosts).unwrap()));
+    let resolver = Arc::new(Resolver::new(config, options, hosts).unwrap());
+    let load = move || LoadAttempt { value: Ok(Arc::clone(&resolver)), error: None };
+    let resolver = RetriedLoad::start(Operation::ReadDnsConfiguration, load);
     (server, Dns { resolver: OnceLock::from(resolver), ..Dns::default() })
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use portcullis_io::system_roots;
 use portcullis_model::{Trust, UpstreamTls};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -9,7 +10,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
-use super::{names, system};
+use super::names;
 use crate::tls::schemes::Schemes;
 use crate::tls::unsupported::{UnsupportedCertificate, clarify};
 use crate::tls::x509_v1::V1Certificate;
@@ -22,21 +23,23 @@ use crate::tls::x509_v1::V1Certificate;
 #[derive(Debug)]
 pub(super) struct Verifier {
     tls: Arc<UpstreamTls>,
-    /// `None` if verification is disabled.
-    roots: Option<Arc<RootCertStore>>,
     schemes: Schemes,
 }
 
 impl Verifier {
     pub(super) fn new(tls: &Arc<UpstreamTls>) -> Verifier {
-        Verifier {
-            tls: Arc::clone(tls),
-            roots: match &tls.trust {
-                Trust::System => Some(system::roots()),
-                Trust::Given(given) => Some(Arc::clone(given.roots())),
-                Trust::Unchecked => None,
-            },
-            schemes: Schemes::new(&tls.options),
+        if matches!(tls.trust, Trust::System) {
+            drop(system_roots()); // read now, so that no handshake waits for it
+        }
+        Verifier { tls: Arc::clone(tls), schemes: Schemes::new(&tls.options) }
+    }
+
+    /// `None` if verification is disabled.
+    fn roots(&self) -> Option<Arc<RootCertStore>> {
+        match &self.tls.trust {
+            Trust::System => Some(system_roots()),
+            Trust::Given(given) => Some(Arc::clone(given.roots())),
+            Trust::Unchecked => None,
         }
     }
 
@@ -55,7 +58,7 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let Some(roots) = &self.roots else { return Ok(ServerCertVerified::assertion()) };
+        let Some(roots) = &self.roots() else { return Ok(ServerCertVerified::assertion()) };
         let parsed = ParsedCertificate::try_from(leaf).map_err(|error| match V1Certificate::parse(leaf) {
             Some(_) => UnsupportedCertificate::NoNames.into(),
             None => error,

@@ -14,3 +14,12 @@ tests:
         exp_samples:
           - {labels: '{alertname="PortcullisStatusWritesFailing", job="failing"}', value: 1}
           - {labels: '{alertname="PortcullisWatchStale", job="cut-off"}', value: 1}
+  - interval: 1m
+    input_series:
+      - {series: 'portcullis_io_failures{job="failing", operation="read_manifests"}', values: 1+0x20}
+      - {series: 'portcullis_io_failures{job="brief", operation="read_manifests"}', values: 0+0x12 1 1 1 1 0}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="PortcullisIoFailing", job="failing"}', value: 1}

@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::mock_provider::MockProvider;
 use super::{CLIENT_SECRET, PLAIN, common_manifests, plain_settings, protected_hosts};
+use crate::io_retries::wait_for_failures;
 
 fn protected(provider: &MockProvider) -> String {
     common_manifests(provider)
@@ -45,6 +46,19 @@ fn a_key_of_a_later_version_is_kept_and_the_policy_fails_closed() {
     let message = format!("{}: version 2 is not supported", file.display());
     portcullis_testkit::wait_for("the cause is logged", || engines.log(Engine::Native).contains(&message));
     assert_eq!(fs::read_to_string(file).unwrap(), content);
+}
+
+#[test]
+fn a_key_that_cannot_be_created_is_tried_again_without_an_edit() {
+    let (provider, folder) = (MockProvider::start(), tempfile::tempdir().unwrap());
+    let state = folder.path().join("state");
+    fs::write(&state, "").unwrap();
+    let engines = start_native(&state, &protected(&provider));
+    engines.check(&[Case::get("no key", "/").header("host", PLAIN).status(500)]);
+    wait_for_failures(engines.process(Engine::Native), &["load_oidc_key"]);
+    fs::remove_file(&state).unwrap();
+    engines.eventually(&Case::get("a login", "/").header("host", PLAIN).status(302));
+    wait_for_failures(engines.process(Engine::Native), &[]);
 }
 
 #[test]

@@ -1,0 +1,17 @@
+//! When a served certificate's expiry is a problem. `check`, the dashboard and the log agree on it.
+
+use portcullis_api::Kind;
+use portcullis_model::Origin;
+
+/// The code of the warning about a certificate that expires soon.
+pub const CERTIFICATE_EXPIRES_SOON_CODE: &str = "PC0711";
+
+/// How long before expiry to warn, in seconds: 14 days. ACME clients renew 30 days before, so by then renewal has
+/// failed.
+pub const EXPIRY_WARNING_SECONDS: i64 = 14 * 24 * 60 * 60;
+
+/// Whether a certificate was obtained by ACME. It gets no early warning: it may be short-lived, and a failed renewal is reported.
+#[must_use]
+pub fn is_automatic(certificate: &Origin) -> bool {
+    *certificate.kind != *Kind::Secret.as_str()
+}

@@ -1,0 +1,131 @@
+//! The warnings about served certificates that expire soon or have expired. Resolution has no clock, so it cannot give them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use portcullis_controller_core::expiry::{EXPIRY_WARNING_SECONDS, is_automatic};
+use portcullis_model::{Model, Origin};
+use tokio::task::JoinSet;
+
+use super::change_log::ChangeLog;
+
+/// How often the warning about a certificate that expires soon is repeated, in seconds.
+const EXPIRING_INTERVAL: i64 = 24 * 60 * 60;
+/// The same for one that has expired.
+const EXPIRED_INTERVAL: i64 = 60 * 60;
+/// The longest sleep, in seconds. Timers stand still while the machine is suspended, and the clock may be set.
+const MAX_SLEEP: i64 = 60;
+
+/// Logs each warning when it is due, until this is dropped.
+#[derive(Debug, Default)]
+pub(crate) struct ExpiryLog {
+    schedule: Arc<Mutex<Schedule>>,
+    timer: JoinSet<()>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ServedCertificate {
+    origin: Origin,
+    /// In seconds since the Unix epoch, like all times here.
+    not_after: i64,
+}
+
+/// When each certificate's next warning is due.
+#[derive(Debug, Default)]
+struct Schedule(BTreeMap<ServedCertificate, i64>);
+
+impl ExpiryLog {
+    /// Follows the certificates of `model`, and logs the warnings that are due. It visits every listener.
+    pub(crate) fn update(&mut self, model: &Model) {
+        let ports = model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values()));
+        let servers = ports.flat_map(|port| &port.listeners).filter_map(|listener| listener.protocol.tls());
+        let served = servers.flat_map(|tls| tls.all_certificates()).map(|certificate| ServedCertificate {
+            origin: certificate.origin().clone(),
+            not_after: certificate.not_after(),
+        });
+        lock(&self.schedule).set_certificates(served.collect());
+        self.timer = JoinSet::new();
+        let Some(mut delay) = log_due(&self.schedule) else { return };
+        let schedule = Arc::clone(&self.schedule);
+        self.timer.spawn(async move {
+            loop {
+                tokio::time::sleep(delay).await;
+                let Some(next_delay) = log_due(&schedule) else { return };
+                delay = next_delay;
+            }
+        });
+    }
+}
+
+/// Logs the warnings that are due, and returns when to look again. `None` if there is no certificate.
+fn log_due(schedule: &Mutex<Schedule>) -> Option<Duration> {
+    let now = Timestamp::now().as_second();
+    let mut schedule = lock(schedule);
+    let mut change_log = ChangeLog::default();
+    for ServedCertificate { origin, not_after } in schedule.take_due(now) {
+        let time = Timestamp::from_second(not_after).unwrap_or(Timestamp::MIN);
+        if not_after <= now {
+            change_log.expired(&origin, time);
+        } else {
+            change_log.expires_soon(&origin, time);
+        }
+    }
+    change_log.end();
+    let next = schedule.0.values().min()?;
+    Some(Duration::from_secs(next.saturating_sub(now).clamp(1, MAX_SLEEP).unsigned_abs()))
+}
+
+fn lock(schedule: &Mutex<Schedule>) -> MutexGuard<'_, Schedule> {
+    schedule.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Schedule {
+    /// A certificate that was served before keeps its schedule.
+    fn set_certificates(&mut self, served: BTreeSet<ServedCertificate>) {
+        self.0.retain(|certificate, _| served.contains(certificate));
+        for certificate in served {
+            let notice = if is_automatic(&certificate.origin) { 0 } else { EXPIRY_WARNING_SECONDS };
+            let first_warning = certificate.not_after.saturating_sub(notice);
+            self.0.entry(certificate).or_insert(first_warning);
+        }
+    }
+
+    /// The certificates to warn about now. Their next warnings are scheduled.
+    fn take_due(&mut self, now: i64) -> Vec<ServedCertificate> {
+        let mut due = Vec::new();
+        for (certificate, next) in self.0.iter_mut().filter(|(_, next)| **next <= now) {
+            *next = if certificate.not_after <= now {
+                now + EXPIRED_INTERVAL
+            } else {
+                certificate.not_after.min(now + EXPIRING_INTERVAL)
+            };
+            due.push(certificate.clone());
+        }
+        due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_warning_is_repeated_daily_before_the_expiry_and_hourly_from_then_on() {
+        const HOUR: i64 = 60 * 60;
+        let daily = (1..=14).rev().map(|days| -24 * days);
+        for (kind, expected) in [("Secret", daily.chain(0..3).collect::<Vec<_>>()), ("Acme", vec![0, 1, 2])] {
+            let origin = Origin { kind: kind.into(), namespace: "default".into(), name: "a".into() };
+            let mut schedule = Schedule::default();
+            let warnings = (-30 * 24..3).filter(|hour| {
+                schedule
+                    .set_certificates([ServedCertificate { origin: origin.clone(), not_after: 0 }].into());
+                let is_due = !schedule.take_due(hour * HOUR).is_empty();
+                assert_eq!(schedule.take_due((hour + 1) * HOUR - 1), []);
+                is_due
+            });
+            assert_eq!(warnings.collect::<Vec<_>>(), expected, "{kind}");
+        }
+    }
+}

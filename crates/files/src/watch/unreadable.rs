@@ -1,0 +1,37 @@
+//! What waits while a file or directory cannot be read. Its contents are unknown, which is not the same as empty.
+
+use crate::reader::Reader;
+use crate::rules::REMOVAL_DEFERRED;
+use portcullis_api::{Diagnostic, ObjectKey};
+use portcullis_io::is_exhaustion;
+use std::collections::HashSet;
+use std::io;
+
+/// The error to report for all unreadable paths. Exhaustion comes first, since it holds up the most.
+pub(super) fn worst_error(reader: &Reader) -> Option<&io::Error> {
+    reader.tree.unreadable().map(|(_, error)| error).max_by_key(|error| is_exhaustion(error))
+}
+
+/// The objects whose changes wait until every path can be read.
+pub(super) fn waiting_objects(reader: &Reader) -> HashSet<ObjectKey> {
+    match worst_error(reader) {
+        None => HashSet::new(),
+        // Chance decides which files of an edit were read: perhaps a route's, and not its policy's.
+        Some(error) if is_exhaustion(error) => reader.pending_keys().cloned().collect(),
+        // The error may last, so other files are reloaded. But a missing object may have moved to the unreadable one.
+        Some(_) => reader.pending_deletions().cloned().collect(),
+    }
+}
+
+/// A warning that names the objects whose deletion waits, if there are any.
+pub(super) fn deferred_deletions(reader: &Reader) -> Option<Diagnostic> {
+    let (path, _) = reader.tree.unreadable().next()?;
+    let mut deletions = reader.pending_deletions();
+    let first = deletions.next()?;
+    let objects = match deletions.count() {
+        0 => first.to_string(),
+        more => format!("{first} and {more} more"),
+    };
+    let message = format!("{objects} may have moved here from another file: still served");
+    Some(reader.tree.path_error(path, &REMOVAL_DEFERRED, message))
+}

@@ -1,0 +1,22 @@
+//! Retries of a process's own I/O. A failed read, write or watch is tried again until it succeeds, and is a problem until then.
+//!
+//! Whoever does the I/O owns a [`Retry`], which says when to try again, and logs the first failure and the recovery. The
+//! metrics, the dashboard and `/readyz` read the process's [`failures()`].
+//!
+//! Read in this order: [`Operation`] (what can fail), [`Retry`], [`Failure`], [`RetriedLoad`] (a value that is read once, such as
+//! the [`system_roots()`]).
+#![forbid(unsafe_code)]
+
+mod errors;
+mod failures;
+mod load;
+mod operation;
+mod retry;
+mod system_roots;
+
+pub use errors::{is_absent, is_exhaustion};
+pub use failures::{Failure, FailureChanges, failures};
+pub use load::{LoadAttempt, RetriedLoad};
+pub use operation::Operation;
+pub use retry::Retry;
+pub use system_roots::system_roots;
