@@ -92,6 +92,13 @@ impl Fields {
         self.may_have_underscore = false;
     }
 
+    /// The bytes of text that it holds. In a head, that includes the start line.
+    #[inline]
+    #[must_use]
+    pub fn text_len(&self) -> usize {
+        self.text.len()
+    }
+
     /// The number of field lines.
     #[must_use]
     pub fn len(&self) -> usize {

@@ -202,6 +202,10 @@ reasons! {
     LuaSuspended = "lua_suspended",
     /// Regular expressions or token verification took too long for this request (400), or for its response (500).
     CpuLimit = "cpu_limit",
+    /// The proxy is short of memory or file descriptors, and the route or client is among the heaviest users (503).
+    Overloaded = "overloaded",
+    /// The endpoint reset a gRPC call whose `grpc-timeout` had expired.
+    DeadlineExceeded = "deadline_exceeded",
 }
 
 impl From<crate::FailureReason> for Reason {

@@ -5,16 +5,24 @@ use std::net::{SocketAddr, TcpStream};
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
 use crate::connection;
 use crate::listen::acceptor::Acceptor;
 use crate::listen::{AcceptedConnection, OpenPort, balance};
+use crate::overload::CountedSocket;
+use crate::platform::tcp;
 use crate::reason::Reason;
 use crate::shared::ProxyState;
 use crate::worker::Worker;
+
+/// How long accepting pauses near a limit of the process. Closing connections soon make room.
+const OVERLOAD_PAUSE: Duration = Duration::from_millis(5);
+
+/// What the kernel may buffer for a client that does not read, if the process has little memory. In bytes.
+const SHORT_UNSENT_BYTES: u32 = 128 << 10;
 
 /// Accepts on one socket until `closing` is set.
 pub(crate) async fn accept(
@@ -29,7 +37,7 @@ pub(crate) async fn accept(
         let accepted = tokio::select! {
             biased;
             _ = &mut closed => break,
-            accepted = acceptor.accept() => accepted,
+            accepted = accept_with_room(&worker, &mut acceptor) => accepted,
         };
         match accepted {
             Ok((stream, peer)) => start(&worker, stream, peer, &port),
@@ -46,18 +54,32 @@ pub(crate) async fn accept(
     }
 }
 
+/// Accepts a connection once the process has room for it. Cancelling it loses none.
+pub(crate) async fn accept_with_room(
+    worker: &Worker,
+    acceptor: &mut Acceptor,
+) -> io::Result<(TcpStream, SocketAddr)> {
+    while worker.overload.pauses_accepting() {
+        tokio::time::sleep(OVERLOAD_PAUSE).await;
+    }
+    acceptor.accept().await
+}
+
 /// How many connections may be accepted before open ones get a turn. `None` leaves that to the runtime.
 fn max_batch(worker: &Worker, port: &OpenPort) -> Option<u32> {
     worker.config().port(&port.address)?.clients.socket.max_accepts_per_event.filter(|limit| *limit > 0)
 }
 
 fn start(worker: &Rc<Worker>, stream: TcpStream, peer: SocketAddr, port: &Arc<OpenPort>) {
+    if !worker.overload.admits_client(peer.ip()) {
+        return worker.metrics.refused(Reason::Overloaded);
+    }
     let Some(slot) = port.admit(worker.shared.options.limits.connections_per_port) else {
         worker.metrics.refused(Reason::ConnectionLimit);
         return;
     };
     let Some(assignment) = worker.shared.balance.assign(worker.index) else { return };
-    let accepted = AcceptedConnection { peer, slot, assignment };
+    let accepted = AcceptedConnection { peer, slot, assignment, counted: CountedSocket::new() };
     if accepted.assignment.worker() == worker.index {
         serve(worker, stream, accepted);
     } else {
@@ -69,13 +91,17 @@ fn start(worker: &Rc<Worker>, stream: TcpStream, peer: SocketAddr, port: &Arc<Op
 pub(crate) fn serve(
     worker: &Rc<Worker>,
     stream: TcpStream,
-    AcceptedConnection { peer, slot, assignment }: AcceptedConnection,
+    AcceptedConnection { peer, slot, assignment, counted }: AcceptedConnection,
 ) {
     let Ok(stream) = tokio::net::TcpStream::from_std(stream) else {
         return worker.metrics.refused(Reason::OutOfDescriptors); // epoll registration failed
     };
+    worker.overload.tick();
+    if worker.overload.limits_socket_buffers() {
+        tcp::limit_unsent(&stream, SHORT_UNSENT_BYTES);
+    }
     let serving = connection::serve(worker, stream, peer, slot.port());
-    let guards = (assignment, worker.open_connection(), slot);
+    let guards = (assignment, worker.open_connection(), slot, counted);
     tokio::task::spawn_local(async move {
         serving.await;
         drop(guards);

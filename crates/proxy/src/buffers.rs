@@ -1,7 +1,7 @@
 //! Connection buffers. They come from the worker's pool and return to it when empty, so that an idle connection
 //! holds none.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -26,6 +26,8 @@ pub(crate) struct Buffers {
     read: RefCell<Vec<Box<[u8]>>>,
     bulk: RefCell<Vec<Box<[u8]>>>,
     write: RefCell<Vec<Vec<u8>>>,
+    /// Bulk transfers use small buffers too.
+    pub(crate) is_short_of_memory: Cell<bool>,
 }
 
 /// A read buffer: bytes that were received and not yet consumed.
@@ -47,6 +49,13 @@ pub(crate) struct OutBuf {
 }
 
 impl Buffers {
+    /// Frees spare buffers, except for as many as `kept` returns for their number.
+    pub(crate) fn trim(&self, kept: impl Fn(usize) -> usize) {
+        truncate(&self.read, &kept);
+        truncate(&self.bulk, &kept);
+        truncate(&self.write, &kept);
+    }
+
     fn take(&self, large: bool) -> Box<[u8]> {
         let (pool, size) =
             if large { (&self.bulk, BULK_BUFFER_BYTES) } else { (&self.read, READ_BUFFER_BYTES) };
@@ -67,14 +76,21 @@ impl Buffers {
     }
 }
 
+/// Shortens a pool to as many items as `kept` returns for their number.
+pub(crate) fn truncate<T>(pool: &RefCell<Vec<T>>, kept: impl Fn(usize) -> usize) {
+    let mut pool = pool.borrow_mut();
+    let len = kept(pool.len());
+    pool.truncate(len);
+}
+
 impl InBuf {
     pub(crate) fn new(buffers: &Rc<Buffers>) -> InBuf {
         InBuf { buffers: Rc::clone(buffers), data: Box::default(), start: 0, end: 0, large: false }
     }
 
-    /// Uses a [`BULK_BUFFER_BYTES`] buffer for the next read, unless data is buffered.
+    /// Uses a [`BULK_BUFFER_BYTES`] buffer for the next read, unless data is buffered or memory is short.
     pub(crate) fn expect_bulk(&mut self) {
-        self.large = true;
+        self.large = !self.buffers.is_short_of_memory.get();
     }
 
     /// The unconsumed bytes.
@@ -116,7 +132,7 @@ impl InBuf {
     /// Reads `len` bytes, at most [`BULK_BUFFER_BYTES`], from a source that does not block.
     #[cfg(all(target_os = "linux", not(feature = "portable")))]
     pub(crate) fn fill_from(&mut self, mut source: impl io::Read, len: usize) -> io::Result<()> {
-        self.expect_bulk();
+        self.large = true;
         self.reserve(BULK_BUFFER_BYTES);
         source.read_exact(self.data.get_mut(self.end..self.end + len).ok_or(io::ErrorKind::OutOfMemory)?)?;
         self.end += len;

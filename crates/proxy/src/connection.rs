@@ -7,6 +7,7 @@
 mod http1;
 pub(crate) mod http2;
 pub(crate) mod http3;
+mod limit_log;
 mod linger;
 mod policy;
 mod redirected;
@@ -18,10 +19,11 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use portcullis_model::{Alpn, BindAddress, ClientNetworks, ProxyProtocolMode, SocketOptions};
+use portcullis_model::{Alpn, BindAddress, ClientNetworks, ProxyProtocolMode, SocketOptions, Transport};
 use portcullis_routing::Scheme;
 use tokio::net::TcpStream;
 
+pub(crate) use self::limit_log::LimitLog;
 use self::policy::ConnectionPolicy;
 pub(crate) use self::redirected::serve as serve_redirected;
 use crate::buffers::InBuf;
@@ -35,7 +37,7 @@ use crate::reason::Reason;
 use crate::stream::{PrefixedStream, Stream};
 use crate::tables::{ClientSettings, ServedPort};
 use crate::telemetry::ConnectionLog;
-use crate::timer::{Timer, with_timeout};
+use crate::timer::{ClientWait, Timer, with_timeout};
 use crate::tls;
 use crate::worker::Worker;
 
@@ -76,7 +78,8 @@ pub(crate) fn serve(
 impl Connection {
     fn new(worker: &Rc<Worker>, peer: SocketAddr, port: &OpenPort) -> Connection {
         let timer = worker.timer();
-        timer.set(worker.shared.options.limits.head_timeout);
+        timer.identify_client(peer.ip(), Transport::Tcp);
+        timer.set_for_client(ClientWait::Head, worker.shared.options.limits.head_timeout);
         let client =
             Client { destination: port.local, ..Client::new(peer, worker.shared.options.trusts(peer.ip())) };
         Connection {
@@ -133,7 +136,7 @@ impl Connection {
             tracing::debug!(client = %self.client.address, %error, "cannot set socket options");
         }
         if let Some(timeout) = options.inspection_timeout {
-            self.timer.set(timeout);
+            self.timer.set_for_client(ClientWait::Head, timeout);
         }
     }
 
@@ -145,7 +148,7 @@ impl Connection {
     ) -> Result<(), Reason> {
         self.policy = ConnectionPolicy::admit(&self.worker, &served.clients, settings).await?;
         if served.clients.socket.inspection_timeout.is_some() {
-            self.timer.set(self.worker.shared.options.limits.head_timeout);
+            self.timer.set_for_client(ClientWait::Head, self.worker.shared.options.limits.head_timeout);
         }
         Ok(())
     }
@@ -170,7 +173,7 @@ impl Connection {
         if let Some(options) = self.policy.options() {
             self.client.fingerprints = hello.fingerprints(&options.tls, self.address.transport).map(Arc::new);
             if let Some(timeout) = options.timeouts.tls_handshake {
-                self.timer.set(timeout);
+                self.timer.set_for_client(ClientWait::Head, timeout);
             }
         }
         let listener = served.l4.listener(id).map(Arc::clone);
@@ -188,7 +191,7 @@ impl Connection {
             with_timeout(&self.timer, Box::pin(tls::accept(&served.table, &served.tls, stream))).await;
         let established = established.unwrap_or(Err(Reason::ClientTimeout))?;
         self.worker.metrics.tls_handshakes.add(1);
-        self.timer.set(self.worker.shared.options.limits.head_timeout);
+        self.timer.set_for_client(ClientWait::Head, self.worker.shared.options.limits.head_timeout);
         self.client.scheme = Scheme::Https;
         self.client.tls_listener = Some(established.listener);
         self.client.server_principal = Some(established.server_principal);
@@ -242,6 +245,7 @@ impl Connection {
                     if let Some(Addresses { source, destination }) = addresses
                         && peers.is_none_or(|peers| peers.contains(self.client.address.ip()))
                     {
+                        self.timer.identify_client(source.ip(), Transport::Tcp);
                         let trusted = self.worker.shared.options.trusts(source.ip());
                         self.client =
                             Client { peer: self.client.peer, destination, ..Client::new(source, trusted) };

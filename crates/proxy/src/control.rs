@@ -420,6 +420,7 @@ impl ControlThread {
                 tokio::select! {
                     _ = stopped => {}
                     () = retry(&control) => {}
+                    () = control.shared.overload.monitor() => {}
                     () = traffic::prune_periodically(&control.shared) => {}
                 }
             });

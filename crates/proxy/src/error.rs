@@ -46,6 +46,9 @@ pub(crate) enum Replay {
     NothingSent,
     /// The backend said that it did not process it (RFC 9113 §8.7).
     Unprocessed,
+    /// Like `Unprocessed`, but only because the connection had reached the backend's limit on concurrent or total
+    /// requests. Another connection will do.
+    ConnectionLimit,
     /// It was sent on a reused connection, which closed before any response byte. A bodiless idempotent request may
     /// be sent once more (RFC 9112 §9.3.1).
     ReusedClosed,
@@ -59,6 +62,9 @@ impl ProxyError {
 
     /// The namespace's share of the memory for bodies is used up.
     pub(crate) const BUFFER_OVERFLOW: ProxyError = ProxyError::configuration(Reason::BufferOverflow);
+
+    /// The process is near a limit, and the route is among its heaviest users.
+    pub(crate) const OVERLOADED: ProxyError = ProxyError::configuration(Reason::Overloaded);
 
     pub(crate) const fn downstream(stage: Stage, reason: Reason) -> ProxyError {
         ProxyError { source_of_fault: Source::Downstream, stage, replay: Replay::Never, reason, code: None }
@@ -91,6 +97,11 @@ impl ProxyError {
     /// Whether the client is at fault: it violated the protocol, or cancelled its request.
     pub(crate) const fn is_client_fault(&self) -> bool {
         matches!(self.source_of_fault, Source::Downstream)
+    }
+
+    /// Whether the client is at fault, other than by cancelling its request or by being slow.
+    pub(crate) const fn is_client_violation(&self) -> bool {
+        self.is_client_fault() && !matches!(self.reason, Reason::ClientClosed | Reason::ClientTimeout)
     }
 
     /// Whether it counts against the endpoint's health: connecting failed, or the connection ended without a
@@ -148,6 +159,7 @@ impl ProxyError {
             | Reason::UpstreamCertificate
             | Reason::UpstreamOverflow
             | Reason::BufferOverflow
+            | Reason::Overloaded
             | Reason::AdmissionRejected
             | Reason::RetryLimit
             | Reason::UpstreamRefused => 503,
@@ -155,6 +167,7 @@ impl ProxyError {
             | Reason::SendTimeout
             | Reason::Idle
             | Reason::MaxDuration
+            | Reason::DeadlineExceeded
             | Reason::RequestTimeout
             | Reason::BackendTimeout => 504,
             _ => 500,

@@ -4,10 +4,12 @@
 //! to avoid allocations.
 //!
 //! Read in this order: [`client_options`] (the listener's settings), [`identity`] (forwarding headers),
-//! [`route`] (route matching), [`filters`] (the request hooks), [`reroute`] (recomputed routes),
+//! [`route`] (route matching), [`admission`] (load shedding),
+//! [`filters`] (the request hooks), [`reroute`] (recomputed routes),
 //! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in
 //! one task), [`response`] (sending responses and local replies), [`mirror`] (mirrored requests).
 
+mod admission;
 mod attempts;
 mod call;
 mod client_options;
@@ -15,6 +17,7 @@ mod deadlines;
 mod endpoint;
 mod filters;
 mod forward;
+mod grpc_timeout;
 mod identity;
 mod mirror;
 mod operators;
@@ -32,6 +35,7 @@ mod subrequest_client;
 mod upgrades;
 pub(crate) mod websocket;
 
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -50,6 +54,7 @@ use self::response::LocalResponse;
 use self::route::RouteMatch;
 use crate::budget::Budget;
 use crate::error::{ProxyError, Stage};
+use crate::overload::{Admission, cancellable};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::tables::rule::{CompiledAction, CompiledTarget, DirectResponse};
@@ -68,9 +73,11 @@ pub(crate) trait Downstream {
     /// Ready when the client has disconnected. Polled while the request waits for the endpoint.
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError>;
 
-    /// Whether nothing more is read from the client, so that a disconnect would not wake this task.
-    /// [`poll_disconnected`](Downstream::poll_disconnected) must then be called periodically.
-    fn reads_paused(&self) -> bool;
+    /// Closes the connection after the response, if it carries only this request.
+    fn release_connection(&mut self) {}
+
+    /// Notes that the request has a connection to an endpoint, for the limit on resets.
+    fn note_forwarded(&self) {}
 
     /// Sends a 1xx response.
     fn send_interim(&mut self, head: &ResponseHead);
@@ -218,6 +225,8 @@ struct Exchange<'a, D> {
     filters: RequestFilters,
     /// That of the route, once there is one. Buffered bodies count against its share.
     namespace: Option<&'a Arc<str>>,
+    /// Its entry in the account of its route, or of its listener before there is one.
+    admission: Option<Admission>,
 }
 
 impl<'a, D: Downstream> Exchange<'a, D> {
@@ -227,7 +236,15 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         down: &'a mut D,
         record: &'a mut Record,
     ) -> Self {
-        Exchange { ctx, scratch, down, record, filters: RequestFilters::default(), namespace: None }
+        Exchange {
+            ctx,
+            scratch,
+            down,
+            record,
+            filters: RequestFilters::default(),
+            namespace: None,
+            admission: None,
+        }
     }
 
     fn body_budget(&self) -> Rc<Budget> {
@@ -258,6 +275,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         }
         let matched = matched.insert(routed?);
         self.namespace = Some(matched.namespace());
+        self.admit(&matched.entry.rule().id.route)?;
         self.check_tunnel(matched)?;
         if !self.try_rule_hooks(matched) && Box::pin(self.run_rule_hooks(matched)).await?.is_break() {
             return Ok(ExchangeOutcome::Responded);
@@ -295,7 +313,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 replacement.with_router(router)
             }
         };
-        Ok(self.send_local(local).await.map(|()| ExchangeOutcome::Responded)?)
+        cancellable(self.cancelled(), pin!(self.send_local(local))).await?;
+        Ok(ExchangeOutcome::Responded)
     }
 
     /// Fails a CONNECT request or an upgrade that the rule does not allow.
@@ -322,7 +341,10 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         let listener = route::find_listener(self.ctx, &mut self.scratch.request, self.record)?;
         match served.listener_filters.get(listener) {
             None => Ok(None),
-            Some(Ok(filters)) => Ok(filters.request_hooks()),
+            Some(Ok(filters)) => {
+                self.admit(&listener.id.owner)?;
+                Ok(filters.request_hooks())
+            }
             Some(Err(response)) => {
                 self.record.redact_query(&SecretParameters::All);
                 Err(response.into())
@@ -333,6 +355,9 @@ impl<'a, D: Downstream> Exchange<'a, D> {
     /// Sends the response for a failed request, if one is still possible. Returns the error that ended the request.
     async fn send_error(&mut self, RequestError { mut error, status }: RequestError) -> ProxyError {
         self.record.reason = error.reason;
+        if error.reason == Reason::Overloaded {
+            self.down.release_connection();
+        }
         if !self.down.response_started()
             && error.reason != Reason::ClientClosed
             && !self.filters.wants_redirect()

@@ -10,7 +10,7 @@
 //! module imports only from its own layer and lower ones (checked by `xtask/tests/layers.rs`):
 //!
 //! 1. Settings and errors: `clock`, `error`, `limits`, `options`, `platform`, `reason`
-//! 2. I/O primitives: `batching`, `budget`, `buffers`, `http2`, `stream`, `tasks`, `timer`, `tunnel`, `window`
+//! 2. I/O primitives: `batching`, `budget`, `buffers`, `http2`, `overload`, `stream`, `tasks`, `timer`, `tunnel`, `window`
 //! 3. Sockets, TLS, load balancing and connection pools: `listen`, `tls`, `upstream`
 //! 4. The compiled configuration and shared state: `shared`, `tables`, `tap`, `view`
 //! 5. One request and the worker state that it uses: `exchange`, `fetch`, `scratch`, `telemetry`, `worker`
@@ -37,6 +37,7 @@ mod limits;
 mod listen;
 mod mesh;
 mod options;
+mod overload;
 mod platform;
 mod proxy;
 mod quic;

@@ -115,6 +115,8 @@ const QUEUE_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(1 << 30));
 const BUDGET_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(4095 << 20));
 /// The range of flow-control windows. The maximum is RFC 9113's 2^31 - 1, rounded down to KiB.
 pub(crate) const WINDOW_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 << 31) - (1 << 10)));
+/// The default connection window of HTTP/3. Only this one is extended for request bodies that are not read.
+pub(crate) const H3_CONNECTION_WINDOW: Bytes = Bytes(1 << 20);
 
 /// Which flow-control windows grow from their initial size. [`Limits::set`] fixes those that it is given a size for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -288,6 +290,10 @@ limits! {
     body_timeout: Duration = Duration::from_secs(60), "body-timeout",
         "Time that a client may stall while sending a body or reading a response. Tunnels are exempt. Limits \
          slow-body and slow-read attacks.";
+    half_close_timeout: Duration = Duration::from_secs(3), "half-close-timeout",
+        "Time that a request may make no progress after its HTTP/1 client has closed its sending side. On expiry the \
+         request and its backend connection end; zero never ends them. A client that has left cannot be told from one \
+         that only half-closes and waits for its response.";
     udp_flows: usize = 8192, "udp-flows",
         "UDP flows per listener address and worker; each has a socket to its endpoint. At the limit, the oldest \
          flow without a reply is evicted. Limits the cost of spoofed addresses.";
@@ -325,13 +331,15 @@ limits! {
         "Idle backend connections pinned to one client connection because they carried NTLM or Negotiate \
          credentials. Beyond it the oldest is closed. More than a browser's parallel requests.";
     failure_log_interval: Duration = Duration::from_secs(30), "failure-log-interval",
-        "Minimum interval between log lines about failures of one backend for one reason; zero logs every failure.";
+        "Minimum interval between log lines about failures of one backend for one reason, and about connections that \
+         one limit closes; zero logs every one.";
     upstream_requests: usize = 10_000, "upstream-requests",
         "Concurrent requests per backend and worker, pending or active. Further ones get 503. Keeps one slow \
          backend from using every connection. A circuit breaker replaces it.";
     h2_ping: Duration = Duration::from_secs(60), "h2-ping",
         "Silence of an HTTP/2 client with open streams before a keepalive PING is sent. A gRPC stream may be idle \
-         indefinitely, so this is how a dead client is detected.";
+         indefinitely, so this is how a dead client is detected. A client that is still reading a large response \
+         counts as alive.";
     h2_ping_timeout: Duration = Duration::from_secs(20), "h2-ping-timeout",
         "Time to wait for the reply to that PING. On expiry the connection and its streams are closed.";
     replay_bytes: Bytes = Bytes(64 << 10), "replay-bytes",
@@ -352,14 +360,15 @@ limits! {
          It is wall-clock time, so the default allows for a proxy that is short of CPU. Typical calls take under 1 ms: \
          set 10ms if namespaces that do not trust each other may write scripts.";
     upstream_h2_streams: usize = 100, "upstream-h2-streams",
-        "Concurrent streams per HTTP/2 connection to an endpoint, or the endpoint's limit if that is lower. Further \
-         requests open another connection. RFC 9113 recommends that endpoints allow at least 100.";
+        "Concurrent streams per HTTP/2 connection to an endpoint, or the endpoint's limit if that is lower. Until an \
+         endpoint has announced its limit, one stream is open. Further requests open another connection. RFC 9113 \
+         recommends that endpoints allow at least 100.";
     upstream_h2_window_bytes: Bytes = Bytes(256 << 10), in WINDOW_SIZE_RANGE, "upstream-h2-window-bytes",
         "Flow-control window of an upstream HTTP/2 stream: how much of a response is buffered for a slow client. \
          It grows for large responses, unless this or the connection window is set.";
     upstream_h2_connection_window_bytes: Bytes = Bytes(16 << 20), in WINDOW_SIZE_RANGE, "upstream-h2-connection-window-bytes",
-        "Flow-control window of an upstream HTTP/2 connection. Large enough that many slow clients with full stream \
-         windows do not block the others.";
+        "Flow-control window of an upstream HTTP/2 connection. Unless this or the stream window is set, it is raised \
+         to hold the windows of all streams, so that slow clients do not block the others.";
     upstream_h2_idle_timeout: Duration = Duration::from_secs(60), "upstream-h2-idle-timeout",
         "Idle time of an upstream HTTP/2 connection. Longer than for HTTP/1, because GOAWAY identifies the requests \
          that a closing endpoint did not process.";
@@ -370,7 +379,8 @@ limits! {
         "Time to wait for the reply to that PING. On expiry the connection is closed and its requests fail.";
     mirror_requests: usize = 1_000, "mirror-requests",
         "Concurrent mirrored requests per worker, [shared by namespaces](#namespaces). Further requests are not \
-         mirrored. Keeps slow mirrors from using every connection.";
+         mirrored. Keeps slow mirrors from using every connection. All workers together use at most an eighth of \
+         the file descriptors for one namespace.";
     mirror_bytes: Bytes = Bytes(256 << 10), "mirror-bytes",
         "Body bytes buffered for a mirror. If it falls further behind, the mirrored request is dropped, so that it \
          never slows the original.";
@@ -408,31 +418,36 @@ limits! {
     h2_streams: usize = 128, "h2-streams",
         "Concurrent streams per HTTP/2 client connection. RFC 9113 recommends at least 100.";
     h2_resets: usize = 100, "h2-resets",
-        "Streams per HTTP/2 connection in any ten seconds that the client resets, or makes the proxy reset, before \
-         their response ends. More close the connection. Limits Rapid Reset and MadeYouReset attacks.";
+        "Streams per HTTP/2 connection in any ten seconds that the client cancels within 250 ms, or makes the proxy \
+         reset. Requests that are forwarded or answered [allow more](../tasks/grpc.md#cancellations-and-floods). \
+         Beyond it, the connection closes once its open streams have finished. Limits Rapid Reset and MadeYouReset \
+         attacks.";
     h2_control_frames: usize = 10_000, "h2-control-frames",
-        "Frames that advance no request (SETTINGS, PING, PRIORITY, CONTINUATION, empty DATA, refused streams, unknown \
-         types) per HTTP/2 connection in any ten seconds. More close the connection. Far above what clients send to \
-         measure latency.";
+        "Frames that advance no request (SETTINGS, PING, PRIORITY, small CONTINUATION, empty DATA, refused streams, \
+         unknown types) per HTTP/2 connection in any ten seconds. One more is free for each DATA or HEADERS frame \
+         that the proxy sends. Beyond it, the connection closes once its open streams have finished, and at once \
+         after half as many again.";
     h2_window_bytes: Bytes = Bytes(256 << 10), in WINDOW_SIZE_RANGE, "h2-window-bytes",
         "Flow-control window of an HTTP/2 stream: how much of a request body is buffered for a slow backend. \
          It grows for large bodies, unless this or the connection window is set.";
     h2_connection_window_bytes: Bytes = Bytes(1 << 20), in WINDOW_SIZE_RANGE, "h2-connection-window-bytes",
-        "Flow-control window of an HTTP/2 connection, shared by all its streams. It grows with the stream window.";
+        "Flow-control window of an HTTP/2 connection, shared by all its streams. It grows with the stream window, and \
+         [for bodies that are not read](../tasks/flow-control.md#stalled-streams), unless either window is set.";
     h3_streams: usize = 128, "h3-streams",
         "Concurrent requests per HTTP/3 connection. RFC 9114 recommends at least 100.";
     h3_resets: usize = 100, "h3-resets",
-        "Requests per HTTP/3 connection in any ten seconds that the client cancels, or makes the proxy cancel, \
-         before their response ends. More close the connection.";
+        "Like `h2-resets`, for the requests of an HTTP/3 connection.";
     h3_control_frames: usize = 10_000, "h3-control-frames",
-        "Frames and streams without a request per HTTP/3 connection in any ten seconds. More close the connection.";
+        "Frames and streams without a request per HTTP/3 connection in any ten seconds. Two more are free for each \
+         response. Beyond it, the connection closes at once.";
     h3_ping: Duration = Duration::from_secs(20), "h3-ping",
         "Keepalive interval for HTTP/3 connections with open requests, so that an idle request keeps its \
          connection. Shorter than the 30 s idle timeout of common clients; zero disables it.";
     h3_window_bytes: Bytes = Bytes(256 << 10), in WINDOW_SIZE_RANGE, "h3-window-bytes",
         "Flow-control window of an HTTP/3 request: how much of its body is buffered for a slow backend.";
-    h3_connection_window_bytes: Bytes = Bytes(1 << 20), in WINDOW_SIZE_RANGE, "h3-connection-window-bytes",
-        "Flow-control window of an HTTP/3 connection, shared by all its requests.";
+    h3_connection_window_bytes: Bytes = H3_CONNECTION_WINDOW, in WINDOW_SIZE_RANGE, "h3-connection-window-bytes",
+        "Flow-control window of an HTTP/3 connection, shared by all its requests. It grows [with their \
+         bodies](../tasks/flow-control.md#stalled-streams), unless it is set to another size.";
     h3_send_bytes: Bytes = Bytes(1 << 20), in WINDOW_SIZE_RANGE, "h3-send-bytes",
         "Unacknowledged response bytes per HTTP/3 connection. Limits the memory of clients that do not read. It \
          grows for large responses, unless it is set.";
@@ -442,8 +457,9 @@ limits! {
     max_window_bytes: Bytes = Bytes(16 << 20), in WINDOW_SIZE_RANGE, "max-window-bytes",
         "Size up to which one flow-control window grows. Enough for about 1 Gbit/s at a round-trip time of 100 ms.";
     window_idle_timeout: Duration = Duration::from_secs(10), "window-idle-timeout",
-        "Time without a large body after which an HTTP/2 connection with grown windows is closed, once it has no \
-         open streams. That returns its growth to the budget. Long enough for the next part of a multipart upload.";
+        "Time without a large body after which an HTTP/2 or HTTP/3 connection with grown receive windows is closed, \
+         once it has no open streams. That returns its growth to the budget. Long enough for the next part of a \
+         multipart upload.";
     quic_handshakes: usize = 256, "quic-handshakes",
         "Concurrent QUIC handshakes with unvalidated client addresses, per port and worker. Further clients get a \
          Retry packet. Limits the cost of spoofed addresses.";
@@ -453,6 +469,9 @@ limits! {
     revoked_client_time: Duration = Duration::from_secs(60), "revoked-client-time",
         "Grace period for a connection whose client certificate's CA is no longer trusted. Requests in progress may \
          finish; new ones are not accepted.";
+    memory_bytes: Bytes = Bytes(0), "memory-bytes",
+        "Resident memory of the process, near which it [sheds load](../tasks/overload.md). When this is off, the \
+         lowest limit of its cgroup, the process and the machine applies. Set it if the proxy shares those with others.";
     accept_pause: Duration = Duration::from_millis(100), "accept-pause",
         "Pause before accepting again after the system ran out of file descriptors or memory.";
 }

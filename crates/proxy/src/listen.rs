@@ -14,6 +14,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use portcullis_model::BindAddress;
 
+use crate::overload::CountedSocket;
+
 /// An address and port that is bound, shared by all workers.
 #[derive(Debug)]
 pub(crate) struct OpenPort {
@@ -34,6 +36,7 @@ pub(crate) struct AcceptedConnection {
     pub(crate) peer: SocketAddr,
     pub(crate) slot: ConnectionSlot,
     pub(crate) assignment: balance::Assignment,
+    pub(crate) counted: CountedSocket,
 }
 
 impl OpenPort {

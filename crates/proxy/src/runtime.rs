@@ -30,6 +30,9 @@ const POOL_CLEANUP_INTERVAL: Duration = Duration::from_secs(1);
 /// requests repeat it.
 const CLOSE_WANTED_PAUSE: Duration = Duration::from_millis(5);
 
+/// The idle timeout of pooled connections while the proxy is short of connections. A busy backend keeps those it needs.
+const SHORT_UPSTREAM_IDLE_TIMEOUT: Duration = Duration::from_millis(100);
+
 /// A command from the control thread, or from another worker.
 pub(crate) enum Command {
     /// Accept connections on this socket.
@@ -107,6 +110,7 @@ async fn run(index: usize, shared: Arc<ProxyState>, commands: mpsc::UnboundedRec
     tokio::task::spawn_local(Rc::clone(&worker.wheel).run());
     tokio::task::spawn_local(clean_up_pools(Rc::clone(&worker), Rc::clone(&pods)));
     tokio::task::spawn_local(close_wanted(Rc::clone(&worker), Rc::clone(&pods)));
+    tokio::task::spawn_local(manage_overload(Rc::clone(&worker), Rc::clone(&pods)));
     tokio::task::spawn_local(Rc::clone(&worker).schedule_filters());
     let exporting = tokio::task::spawn_local(export(Rc::clone(&worker)));
     run_commands(Rc::clone(&worker), &pods, commands).await;
@@ -201,11 +205,27 @@ async fn close_wanted(worker: Rc<Worker>, pods: Rc<Pods>) {
     }
 }
 
-/// Periodically closes expired idle upstream connections, forgets unused clusters, and refreshes the DNS cache.
+/// Keeps the overload manager's decisions current, also when no request makes progress, and gives up what is spare.
+async fn manage_overload(worker: Rc<Worker>, pods: Rc<Pods>) {
+    loop {
+        worker.overload.wait().await;
+        worker.adapt_buffers();
+        worker.overload.evaluate_if_due();
+        if worker.overload.is_short_of_connections() {
+            worker.pools.close_idle(SHORT_UPSTREAM_IDLE_TIMEOUT);
+            pods.for_each(|pod| pod.pools.close_idle(SHORT_UPSTREAM_IDLE_TIMEOUT));
+        }
+    }
+}
+
+/// Periodically closes expired idle upstream connections, forgets unused clusters, refreshes the DNS cache, and frees
+/// spare memory.
 async fn clean_up_pools(worker: Rc<Worker>, pods: Rc<Pods>) {
     loop {
         tokio::time::sleep(POOL_CLEANUP_INTERVAL).await;
         worker.pools.sweep();
+        worker.overload.sweep();
+        worker.trim_spare_buffers();
         pods.for_each(|pod| {
             pod.pools.sweep();
             pod.tasks.sweep();

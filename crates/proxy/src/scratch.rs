@@ -7,7 +7,7 @@ use std::rc::Rc;
 use portcullis_http1::{BodyDecoder, ChunkLimits, HeadLimits, RequestHead, ResponseHead, ResponseParser};
 
 use crate::budget::Budget;
-use crate::buffers::{Buffers, InBuf};
+use crate::buffers::{self, Buffers, InBuf};
 use crate::exchange::Outgoing;
 use crate::limits::Limits;
 
@@ -53,6 +53,11 @@ impl Scratches {
                 input: InBuf::new(&self.buffers),
             })
         })
+    }
+
+    /// Frees unused scratch buffers, except for as many as `kept` returns for their number.
+    pub(crate) fn trim(&self, kept: impl Fn(usize) -> usize) {
+        buffers::truncate(&self.free, kept);
     }
 
     /// Returns a scratch to the pool after a clean exchange. After a failed one it is simply dropped.

@@ -16,10 +16,12 @@ use portcullis_telemetry::{
 use tokio::sync::watch;
 
 use self::mesh::MeshState;
+use crate::connection::LimitLog;
 use crate::listen::balance::WorkerBalancer;
 use crate::listen::connection_counts::ConnectionCounts;
 use crate::listen::exhaustion::FdExhaustion;
 use crate::options::{ProxyOptions, SessionKey};
+use crate::overload::OverloadState;
 use crate::tables::Config;
 use crate::tap::Taps;
 use crate::upstream::{EndpointSets, UpstreamServices};
@@ -59,7 +61,9 @@ pub(crate) struct ProxyState {
     pub(crate) controller_metrics: OnceLock<Box<dyn Fn() -> Vec<MetricFamily> + Send + Sync>>,
     pub(crate) balance: WorkerBalancer,
     pub(crate) connection_counts: ConnectionCounts,
+    pub(crate) limit_log: LimitLog,
     pub(crate) exhaustion: FdExhaustion,
+    pub(crate) overload: Arc<OverloadState>,
     /// The health of endpoints.
     pub(crate) endpoints: Arc<EndpointSets>,
     pub(crate) upstream: Arc<UpstreamServices>,
@@ -96,7 +100,9 @@ impl ProxyState {
         access_log: Option<BuiltinLog>,
         logs: ConfiguredLogs,
     ) -> ProxyState {
+        let memory_limit = Some(options.limits.memory_bytes.0).filter(|bytes| *bytes > 0);
         ProxyState {
+            overload: Arc::new(OverloadState::new(options.workers, memory_limit)),
             endpoints: Arc::new(EndpointSets::new(&options.limits, &options.clock)),
             upstream: Arc::new(UpstreamServices::new(&options)),
             session_keys: ArcSwap::from_pointee(
@@ -117,6 +123,7 @@ impl ProxyState {
             mesh_report: OnceLock::new(),
             controller_metrics: OnceLock::new(),
             connection_counts: ConnectionCounts::default(),
+            limit_log: LimitLog::default(),
             exhaustion: FdExhaustion::default(),
             config: ArcSwap::default(),
             generation: AtomicU64::new(0),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-use crate::tunnel::TunnelStream;
+use crate::tunnel::{self, TunnelStream};
 
 /// A stream preceded by bytes that were read ahead to detect its protocol.
 pub(crate) struct PrefixedStream<S> {
@@ -39,6 +39,11 @@ impl Stream {
             Stream::Plaintext(stream) => stream,
             Stream::Tls(stream) => &stream.get_ref().0.stream,
         }
+    }
+
+    /// Whether the client's FIN has arrived, even if earlier data is unread.
+    pub(crate) fn is_read_closed(&self) -> bool {
+        tunnel::is_read_closed(self.socket())
     }
 
     /// Whether the socket has an error. The kernel reports it even while earlier data is unread.

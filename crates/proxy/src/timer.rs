@@ -4,6 +4,8 @@
 //! then, and reschedules it if the deadline has moved. Setting and clearing timeouts therefore touches the wheel
 //! only when the new deadline is earlier than the scheduled check.
 
+mod clients;
+
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -11,6 +13,9 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
+
+use self::clients::ClientMark;
+pub(crate) use self::clients::{ClientHash, ClientWait, WaitingClient};
 
 /// The wheel's resolution. Timers fire up to one tick late, never early.
 const TICK: Duration = Duration::from_millis(1000 / TICKS_PER_SECOND);
@@ -34,6 +39,8 @@ pub(crate) struct Wheel {
     spare: RefCell<Vec<Rc<Entry>>>,
     /// Notified when the earliest bucket changes.
     changed: Notify,
+    /// For [`ClientHash`].
+    hasher: foldhash::fast::RandomState,
 }
 
 /// A deadline of one task.
@@ -47,6 +54,11 @@ struct Entry {
     /// The tick at which the wheel next checks this entry; [`NEVER`] if it is not scheduled.
     scheduled: Cell<u64>,
     waker: RefCell<Option<Waker>>,
+    /// Set if the deadline is that of a client connection without a request.
+    wait: Cell<Option<ClientWait>>,
+    /// The length of that wait, in ticks.
+    wait_ticks: Cell<u32>,
+    client: Cell<ClientMark>,
 }
 
 impl Wheel {
@@ -57,6 +69,7 @@ impl Wheel {
             buckets: RefCell::new(BTreeMap::new()),
             spare: RefCell::default(),
             changed: Notify::new(),
+            hasher: foldhash::fast::RandomState::default(),
         })
     }
 
@@ -67,6 +80,9 @@ impl Wheel {
                 deadline: Cell::new(NEVER),
                 scheduled: Cell::new(NEVER),
                 waker: RefCell::new(None),
+                wait: Cell::new(None),
+                wait_ticks: Cell::new(0),
+                client: Cell::default(),
             })
         };
         Timer { wheel: Rc::clone(self), entry: self.spare.borrow_mut().pop().unwrap_or_else(new) }
@@ -171,6 +187,7 @@ impl Timer {
     pub(crate) fn set_at(&self, at: Instant) {
         let tick = self.wheel.tick(at).saturating_add(1); // never early
         self.entry.deadline.set(tick);
+        self.entry.wait.set(None);
         if tick < self.entry.scheduled.get() {
             self.wheel.schedule(&self.entry, tick);
         }

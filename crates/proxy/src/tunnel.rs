@@ -22,6 +22,7 @@ use tokio::net::TcpStream;
 
 pub(crate) use self::splice::Splicer;
 use crate::buffers::{BULK_BUFFER_BYTES, InBuf, READ_BUFFER_BYTES};
+use crate::overload::{Admission, Backlog};
 use crate::platform::tcp;
 use crate::reason::Reason;
 use crate::timer::Timer;
@@ -46,6 +47,7 @@ pub(crate) struct TunnelStart {
     /// What the endpoint has already sent.
     pub(crate) from_endpoint: InBuf,
     pub(crate) timeouts: Option<Box<TunnelTimeouts>>,
+    pub(crate) admission: Option<Box<Admission>>,
 }
 
 /// The timeouts that an upgraded connection keeps from its request.
@@ -191,7 +193,7 @@ impl Pipe<'_> {
 }
 
 /// Whether the reactor has seen the peer close. Makes no system call.
-fn is_read_closed(socket: &TcpStream) -> bool {
+pub(crate) fn is_read_closed(socket: &TcpStream) -> bool {
     // This takes no lock, and after a short read it nearly always decides.
     socket.try_io(Interest::READABLE, || Ok(())).is_ok()
         && matches!(socket.ready(Interest::READABLE).now_or_never(), Some(Ok(ready)) if ready.is_read_closed())
@@ -204,7 +206,7 @@ pub(crate) async fn upgraded(
     client: &mut impl TunnelStream,
     from_client: InBuf,
     endpoint: &mut impl TunnelStream,
-    TunnelStart { from_endpoint, timeouts }: TunnelStart,
+    TunnelStart { from_endpoint, timeouts, admission }: TunnelStart,
 ) -> (u64, u64) {
     metrics.tunnels.add(1);
     let idle = timeouts.as_ref().map(|timeouts| (&timeouts.timer, timeouts.idle));
@@ -215,20 +217,28 @@ pub(crate) async fn upgraded(
         }
         Reason::MaxDuration
     };
-    let (transferred, _) =
-        run_until(splicer, (client, from_client), (endpoint, from_endpoint), idle, expired).await;
+    let (transferred, _) = run_until(
+        splicer,
+        (client, from_client),
+        (endpoint, from_endpoint),
+        idle,
+        admission.as_deref(),
+        expired,
+    )
+    .await;
     metrics.bytes_received.add(transferred.received);
     metrics.bytes_sent.add(transferred.sent);
     (transferred.received, transferred.sent)
 }
 
-/// Relays in both directions until both close or `interrupted` completes. `idle` is an optional timeout for inactivity
-/// in both directions.
+/// Relays in both directions until both close, the admission is cancelled, or `interrupted` completes. `idle` is an
+/// optional timeout for inactivity in both directions.
 pub(crate) async fn run_until(
     splicer: &Splicer,
     (client, from_client): (&mut impl TunnelStream, InBuf),
     (endpoint, from_endpoint): (&mut impl TunnelStream, InBuf),
     idle: Option<(&Timer, Duration)>,
+    admission: Option<&Admission>,
     interrupted: impl Future<Output = Reason>,
 ) -> (BytesRelayed, End) {
     let mut interrupted = pin!(interrupted);
@@ -250,6 +260,11 @@ pub(crate) async fn run_until(
                 End::EndpointError
             }
             _ => {
+                let is_flowing = up.buffer.is_empty() && down.buffer.is_empty();
+                let backlog = if is_flowing { Backlog::Empty } else { Backlog::Full };
+                if admission.is_some_and(|admission| admission.poll_cancelled(cx, backlog).is_ready()) {
+                    return Poll::Ready(End::Interrupted(Reason::Overloaded));
+                }
                 let Some((timer, after)) = idle else { return Poll::Pending };
                 let progress = Some((up.transferred, down.transferred, up.source, down.source));
                 if last_progress != progress {
@@ -287,7 +302,7 @@ mod tests {
     async fn relay(mut client: Stream, mut endpoint: Stream) -> (BytesRelayed, End) {
         let (splicer, buffers) = (Splicer::default(), Rc::default());
         let (client, endpoint) = ((&mut client, InBuf::new(&buffers)), (&mut endpoint, InBuf::new(&buffers)));
-        run_until(&splicer, client, endpoint, None, pending()).await
+        run_until(&splicer, client, endpoint, None, None, pending()).await
     }
 
     fn received(mut peer: &net::TcpStream) -> String {

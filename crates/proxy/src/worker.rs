@@ -1,5 +1,6 @@
 //! The per-thread state that a worker's connections and requests share.
 
+mod memory;
 mod pod;
 
 use std::cell::Cell;
@@ -18,6 +19,7 @@ use crate::budget::{Budget, ConcurrencyLimit, SharedBudget, Throttle};
 use crate::buffers::Buffers;
 use crate::error::ProxyError;
 use crate::limits::TaskLimit;
+use crate::overload::{Descriptors, OverloadManager};
 use crate::scratch::Scratches;
 use crate::shared::{Phase, ProxyState};
 use crate::tables::ExportChannel;
@@ -32,6 +34,10 @@ use crate::window::WindowBudget;
 /// How many of a worker's HTTP/1 connections may keep the state of an exchange between requests. The others allocate
 /// it for each request.
 const ACTIVE_CONNECTIONS: usize = 256;
+
+/// Mirrors of one namespace may hold one in this many descriptors. They belong to no route's account, so that a mirror
+/// that hangs never makes its route heavy.
+const DESCRIPTORS_PER_MIRROR: usize = 8;
 
 /// Stands for a namespace in the budgets, for route matching and for bodies that no route asks to keep.
 const NO_NAMESPACE: &str = "";
@@ -64,6 +70,7 @@ pub(crate) struct Worker {
     pub(crate) refreshed: Rc<Notify>,
     view: View,
     pub(crate) wheel: Rc<Wheel>,
+    pub(crate) overload: Rc<OverloadManager>,
     random: Cell<u64>,
     /// Spawns whatever may hold a socket of a client pod.
     pub(crate) tasks: Tasks,
@@ -86,12 +93,16 @@ impl Worker {
         let buffers = Rc::default();
         let bodies = Rc::new(SharedBudget::new(shared.options.limits.copied_bytes.0));
         let window_budget = WindowBudget::new(&shared.options.limits, &metrics);
+        let wheel = Wheel::new();
+        let mirror_sockets =
+            Descriptors::now().capacity() / DESCRIPTORS_PER_MIRROR / shared.options.workers.max(1);
+        let mirror_requests = shared.options.limits.mirror_requests.min(mirror_sockets.max(1));
         Worker {
             index,
             metrics,
             scratches: Rc::new(Scratches::new(&buffers, &bodies.share(NO_NAMESPACE), &shared.options.limits)),
             buffers,
-            mirror_limit: Rc::new(SharedBudget::new(shared.options.limits.mirror_requests)),
+            mirror_limit: Rc::new(SharedBudget::new(mirror_requests)),
             fetches: Rc::new(Throttle::new(TaskLimit::FETCHES)),
             parsers: Rc::new(Throttle::new(TaskLimit::PARSERS)),
             bodies,
@@ -113,7 +124,8 @@ impl Worker {
             exports: Rc::default(),
             refreshed: Rc::default(),
             view: View::default(),
-            wheel: Wheel::new(),
+            overload: OverloadManager::new(&shared.overload, &wheel),
+            wheel,
             random: Cell::new(seed()),
             tasks: Tasks::default(),
             pod: None,

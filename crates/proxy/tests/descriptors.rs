@@ -19,6 +19,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use portcullis_proxy::{InheritedFds, Proxy, ProxyOptions};
+use portcullis_testkit::eventually;
 use rustix::process::{Resource, Rlimit, setrlimit};
 
 use holder::Holder;
@@ -26,8 +27,8 @@ use holder::Holder;
 /// Descriptors of the proxy's process.
 const LIMIT: u64 = 256;
 
-/// Connections that the holder opens: more than the proxy can accept.
-const CONNECTIONS: usize = 276;
+/// Connections that the holder opens while the proxy can accept none.
+const CONNECTIONS: usize = 20;
 
 /// Not a test: the entry point of the [`Holder`] process.
 #[test]
@@ -83,18 +84,18 @@ fn accepting_pauses_without_descriptors_and_then_resumes() {
     let (proxy, reports) = Proxy::start(options, InheritedFds::default()).unwrap();
     proxy.apply(&holder::model());
     let address = reports.recv_timeout(Duration::from_secs(10)).unwrap().result.unwrap();
+    // Connections cannot take the last descriptors, but something else in the process can.
+    let files: Vec<File> = std::iter::from_fn(|| stat.try_clone().ok()).collect();
+    assert!(files.len() as u64 > LIMIT / 2, "the soft limit was not raised");
     holder.open(address, CONNECTIONS, "silent");
-    let began = Instant::now();
-    while proxy.open_connections() <= LIMIT / 2 {
-        assert!(began.elapsed() < Duration::from_secs(10), "the soft limit was not raised");
-        std::thread::sleep(Duration::from_millis(5)); // there is no event for an accept
-    }
+    eventually(|| (log.lines_with("accepting is paused") > 0).then_some(()));
     let (before, since) = (ticks(&stat), Instant::now());
     std::thread::sleep(Duration::from_millis(500)); // checks that the proxy stays idle
     let busy = Duration::from_millis(10 * (ticks(&stat) - before));
     assert!(busy < since.elapsed() / 4, "spins: {busy:?}");
     let logged = || (log.lines_with("accepting is paused"), log.lines_with("accepting has resumed"));
     assert_eq!(logged(), (1, 0), "one line for all pauses");
+    drop(files);
     holder.close();
     let mut client = loop {
         match TcpStream::connect(address) {

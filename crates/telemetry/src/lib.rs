@@ -35,9 +35,10 @@ pub use entry::{L4Protocol, RequestEntry, RequestSummary, SessionEntry, TlsFinge
 pub use in_flight::InFlightRequest;
 pub use mesh::{MeshReport, PodState, ReportedPod};
 pub use metrics::{
-    ControllerMetrics, Counter, Decision, Decisions, Durations, MetricFamily, MetricSources, RequestOutcome,
-    RouteCounters, SeriesSlot, StatusWriteMetrics, Traffic, TrafficCounters, TrafficKey, TrafficRegistry,
-    TrafficTotals, WorkerMetrics, XdsMetrics, encode_prometheus,
+    ControllerMetrics, Counter, Decision, Decisions, Durations, MetricFamily, MetricSources, OverloadAction,
+    OverloadReport, RequestOutcome, Resource, RouteCounters, SeriesSlot, StatusWriteMetrics, Traffic,
+    TrafficCounters, TrafficKey, TrafficRegistry, TrafficTotals, WorkerMetrics, XdsMetrics,
+    encode_prometheus,
 };
 pub use otlp::{Batch, Collector, ExportQueue, ExportTarget, Exporter, MetricReader};
 pub use request_id::RequestId;

@@ -5,6 +5,7 @@ mod controller;
 mod counters;
 mod family;
 mod histogram;
+mod overload;
 mod prometheus;
 mod route;
 mod traffic;
@@ -17,6 +18,7 @@ pub use family::MetricFamily;
 use family::series;
 pub(crate) use family::{Labels, MetricValue, Series};
 pub use histogram::Durations;
+pub use overload::{OverloadAction, OverloadReport, Resource};
 pub use prometheus::encode_prometheus;
 pub use route::RouteCounters;
 pub use traffic::{

@@ -4,6 +4,7 @@
 //! connection keeps it between requests. Each worker has a limited number of these, and one that gets no request for a
 //! second becomes idle.
 
+mod disconnect;
 mod downstream;
 mod head;
 

@@ -8,17 +8,18 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
-use portcullis_http2::{self as codec, Config, ConnectionError, Role};
+use portcullis_http2::{self as codec, Config, ConnectionError, ExceededLimit, Role};
 use portcullis_model::BindAddress;
 
 use super::http1::NO_TIMEOUT;
+use super::limit_log::ClosingLimit;
 use super::{Connection, ConnectionPolicy, linger};
 use crate::exchange::Client;
 use crate::http2::{BodyMeter, Keepalive, SEND_BUFFER, Transport, WindowTuner};
 use crate::reason::Reason;
 use crate::stream::Stream;
-use crate::timer::{Timer, with_timeout};
-use crate::window::{GrowingWindow, Progress};
+use crate::timer::{ClientWait, Timer, with_timeout};
+use crate::window::{GrowingWindow, Progress, WindowExtension};
 use crate::worker::Worker;
 
 /// What the streams of a connection share.
@@ -38,6 +39,9 @@ struct Driver {
     timer: Timer,
     keepalive: Option<Keepalive>,
     tuner: Option<Box<WindowTuner>>,
+    extension: Option<Box<WindowExtension>>,
+    /// The client's fault has been counted.
+    is_reported: bool,
     /// A graceful GOAWAY was sent.
     draining: bool,
     /// What the timer was set for.
@@ -66,7 +70,7 @@ enum Ending {
     /// With a graceful GOAWAY, after its last stream.
     Graceful,
     /// With a GOAWAY that has an error.
-    Rejected(Reason),
+    Rejected,
     /// Nothing more is sent. It is counted if there is a reason.
     Dropped(Option<Reason>),
 }
@@ -131,6 +135,8 @@ impl Driver {
             timer,
             keepalive,
             tuner: None,
+            extension: None,
+            is_reported: false,
             draining: false,
             timer_state: RunningTimeout::Preface,
             drained_since: None,
@@ -139,9 +145,19 @@ impl Driver {
 
     /// Starts a task for each new stream, and enforces timeouts. Ready when the connection has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Ending> {
+        // One read can bring megabytes of heads, which cannot be shed before their tasks have found their routes.
+        if self.shared.worker.overload.has_pending_tasks() {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
         let is_closed = self.transport.poll_receive(cx).is_ready();
         self.start_streams();
-        if is_closed && self.shared.connection.error().is_none() {
+        let mut has_failed = false;
+        if self.shared.connection.error().is_some() {
+            self.report_fault();
+            has_failed = self.shared.connection.has_failed();
+        }
+        if is_closed && !has_failed {
             let _ = self.transport.poll_send(cx); // it may have closed only its own side
             let reason = (!self.shared.connection.has_preface()).then_some(Reason::Http2Protocol);
             return Poll::Ready(Ending::Dropped(reason));
@@ -160,23 +176,41 @@ impl Driver {
         if self.shared.uploads.total() > 0 {
             self.tune_windows(cx);
         }
+        let wanted_extension = self.shared.connection.wanted_window_extension();
+        if wanted_extension > 0 || self.extension.is_some() {
+            self.extend_window(wanted_extension);
+        }
         if let Poll::Ready(ending) = self.poll_timeout(cx) {
             return Poll::Ready(ending);
         }
-        let (sent, connection) = (self.transport.poll_send(cx), &self.shared.connection);
-        Poll::Ready(match (connection.error(), sent) {
-            (Some(ConnectionError::TooManyResets), _) => Ending::Rejected(Reason::StreamResets),
-            (Some(_), _) => Ending::Rejected(Reason::Http2Protocol),
-            (None, Poll::Ready(Err(_))) => Ending::Dropped(None),
-            (None, Poll::Ready(Ok(()))) if connection.is_finished() => Ending::Graceful,
-            (None, _) => return Poll::Pending,
+        Poll::Ready(match self.transport.poll_send(cx) {
+            _ if has_failed => Ending::Rejected,
+            Poll::Ready(Err(_)) => Ending::Dropped(None),
+            Poll::Ready(Ok(())) if self.shared.connection.is_finished() => Ending::Graceful,
+            _ => return Poll::Pending,
         })
+    }
+
+    /// Counts the connection's error once, and logs the limit that caused it.
+    #[cold]
+    fn report_fault(&mut self) {
+        if std::mem::replace(&mut self.is_reported, true) {
+            return;
+        }
+        let SharedConnectionState { worker, client, connection, .. } = &*self.shared;
+        let limit = match connection.exceeded_limit() {
+            Some(ExceededLimit::Resets) => ClosingLimit::H2Resets,
+            Some(ExceededLimit::ControlFrames) => ClosingLimit::H2ControlFrames,
+            Some(ExceededLimit::HeaderBlock) => ClosingLimit::HeadBytes,
+            None => return worker.metrics.refused(Reason::Http2Protocol),
+        };
+        limit.report(worker, client.address);
     }
 
     async fn close(&mut self, ending: Ending) {
         let SharedConnectionState { worker, connection, policy, .. } = &*self.shared;
         connection.close();
-        if let Ending::Rejected(reason) | Ending::Dropped(Some(reason)) = ending {
+        if let Ending::Dropped(Some(reason)) = ending {
             worker.metrics.refused(reason);
         }
         if matches!(ending, Ending::Dropped(_)) {
@@ -200,6 +234,7 @@ impl Driver {
         while let Some(request) = self.shared.connection.accept() {
             // Boxed, because spawning copies a future several times.
             self.shared.worker.tasks.spawn(Box::pin(stream::serve(Rc::clone(&self.shared), request)));
+            self.shared.worker.overload.on_stream_spawned();
             self.shared.policy.count_request();
             if self.shared.policy.must_drain() {
                 self.start_draining();
@@ -228,6 +263,20 @@ impl Driver {
         if !connection.has_streams() && tuner.is_idle(cx) {
             self.start_draining();
         }
+    }
+
+    /// Keeps room in the connection window beside the bodies that are not read, as far as the budget allows.
+    #[cold]
+    fn extend_window(&mut self, wanted: usize) {
+        let SharedConnectionState { worker, policy, connection, .. } = &*self.shared;
+        if wanted == 0 || !policy.limits(worker).growing_windows.h2 {
+            self.extension = None;
+            return;
+        }
+        let extension =
+            self.extension.get_or_insert_with(|| Box::new(WindowExtension::new(&worker.window_budget)));
+        extension.resize(wanted);
+        connection.extend_window(extension.size());
     }
 
     /// Ready when the client fails the keepalive. Unless the listener configures that, only clients with open
@@ -270,14 +319,22 @@ impl Driver {
                 RunningTimeout::Streams => Duration::ZERO,
             };
             // Never cleared: draining wakes connections through the timer wheel.
-            self.timer.set(if timeout.is_zero() { NO_TIMEOUT } else { timeout });
+            let timeout = if timeout.is_zero() { NO_TIMEOUT } else { timeout };
+            match running {
+                RunningTimeout::Streams => self.timer.set(timeout),
+                RunningTimeout::Preface | RunningTimeout::Head(_) => {
+                    self.timer.set_for_client(ClientWait::Head, timeout)
+                }
+                _ => self.timer.set_for_client(ClientWait::NextRequest, timeout),
+            }
         }
         ready!(self.timer.poll_expired(cx));
         match running {
             RunningTimeout::Preface => return Poll::Ready(Ending::Dropped(Some(Reason::ClientTimeout))),
             RunningTimeout::Head(_) => {
                 connection.fail(ConnectionError::ExcessiveLoad);
-                return Poll::Ready(Ending::Rejected(Reason::ClientTimeout));
+                ClosingLimit::HeadTimeout.report(worker, self.shared.client.address);
+                return Poll::Ready(Ending::Rejected);
             }
             RunningTimeout::Idle => self.start_draining(),
             // The client may still be reading responses that are complete on our side.

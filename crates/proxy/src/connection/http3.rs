@@ -3,7 +3,7 @@
 //! Read in this order: [`handshake`], [`driver`] (a connection's life cycle), [`stream`] (a request), [`receive`]
 //! (frame parsing), [`section`] (field sections to and from heads, with [`qpack`]), [`downstream`] (the client's
 //! side of an exchange), [`control`] and [`unidirectional`] (our control stream and the client's),
-//! [`send_window`] (how much may be unacknowledged).
+//! [`send_window`] (how much may be unacknowledged), [`receive_window`] (how much may be unread).
 
 mod control;
 mod downstream;
@@ -14,6 +14,7 @@ mod fuzzing;
 mod handshake;
 mod qpack;
 mod receive;
+mod receive_window;
 mod section;
 mod send_window;
 mod settings;
@@ -25,8 +26,8 @@ use std::future::pending;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use portcullis_http2::FloodCounter;
-use portcullis_model::{BindAddress, ListenerId};
+use portcullis_http2::ResetLimit;
+use portcullis_model::{BindAddress, ListenerId, Transport};
 use portcullis_routing::Scheme;
 use quinn::{Connection, Incoming};
 use tokio::sync::Notify;
@@ -38,14 +39,16 @@ use self::driver::Driver;
 use self::flood::FloodLimit;
 use self::frame::Code;
 use self::handshake::{Established, establish, failure_reason};
+use self::receive_window::ReceiveWindow;
 use self::send_window::SendWindow;
 use super::ConnectionPolicy;
+use super::limit_log::ClosingLimit;
 use crate::exchange::Client;
 use crate::limits::Limits;
 use crate::quic::HandshakePermit;
 use crate::reason::Reason;
 use crate::telemetry::ConnectionLog;
-use crate::timer::{Timer, with_timeout};
+use crate::timer::{ClientWait, Timer, with_timeout};
 use crate::tls::ClientAuth;
 use crate::worker::Worker;
 
@@ -60,9 +63,10 @@ struct SharedConnectionState {
     streams: Cell<usize>,
     /// Notified when a stream ends.
     changed: Notify,
-    resets: RefCell<FloodCounter>,
+    resets: RefCell<ResetLimit>,
     flood: Rc<FloodLimit>,
     send_window: SendWindow,
+    receive_window: ReceiveWindow,
     /// The client's SETTINGS_MAX_FIELD_SECTION_SIZE (RFC 9114 §4.2.2). Unlimited until it sends one.
     max_section_size: Cell<u64>,
     /// A bit for each type of unidirectional stream that the client has opened. These may be opened only once.
@@ -77,10 +81,15 @@ impl SharedConnectionState {
 
     /// Closes the connection for a protocol violation by the client.
     fn fail(&self, code: Code) {
-        if self.quic.close_reason().is_none() {
-            self.worker.metrics.refused(Reason::Http3Protocol);
-            self.quic.close(code.into(), b"");
+        if self.quic.close_reason().is_some() {
+            return;
         }
+        if self.flood.is_exceeded() {
+            ClosingLimit::H3ControlFrames.report(&self.worker, self.quic.remote_address());
+        } else {
+            self.worker.metrics.refused(Reason::Http3Protocol);
+        }
+        self.quic.close(code.into(), b"");
     }
 
     /// Records that the client opened a stream of this type. False if it is not the first.
@@ -108,7 +117,8 @@ pub(crate) async fn serve(
     handshake_permit: Option<HandshakePermit>,
 ) {
     let timer = worker.timer();
-    timer.set(worker.shared.options.limits.head_timeout);
+    timer.identify_client(incoming.remote_address().ip(), Transport::Udp);
+    timer.set_for_client(ClientWait::Head, worker.shared.options.limits.head_timeout);
     let established = match incoming.accept() {
         Ok(connecting) => with_timeout(&timer, establish(connecting, &timer))
             .await
@@ -171,9 +181,10 @@ async fn run(
         policy,
         streams: Cell::new(0),
         changed: Notify::new(),
-        resets: RefCell::new(FloodCounter::new(limits.h3_resets)),
+        resets: RefCell::new(ResetLimit::new(limits.h3_resets)),
         flood: Rc::new(FloodLimit::new(limits.h3_control_frames)),
         send_window: SendWindow::default(),
+        receive_window: ReceiveWindow::default(),
         max_section_size: Cell::new(u64::MAX),
         opened: Cell::new(0),
     });
@@ -185,7 +196,7 @@ async fn run(
         () = revoked(client_auth.as_deref(), worker, &address) => {}
         () = driver.serve() => {}
     }
-    shared.quic.close(Code::NoError.into(), b"");
+    shared.quic.close(driver.close_code.into(), b"");
     // A draining process may exit once this connection counts as closed, so first let quinn's task send the close.
     tokio::task::yield_now().await;
 }

@@ -11,16 +11,20 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::Connection;
 use crate::buffers::{InBuf, READ_BUFFER_BYTES};
 use crate::stream::Stream;
-use crate::timer::{Timer, with_timeout};
+use crate::timer::{ClientWait, Timer, with_timeout};
 use crate::worker::Worker;
 
 /// How long a client that is still sending gets to read the last response.
 pub(super) const LINGER: Duration = Duration::from_secs(1);
 
+/// The same while the proxy is short of connections, so that rejected clients do not hold them.
+const SHORT_LINGER: Duration = Duration::from_millis(20);
+
 /// Half-closes, and lets the client finish. Closing a socket with unread bytes sends a reset, which destroys the
 /// response in flight (RFC 9112 §9.6).
 pub(super) async fn close(mut stream: Stream, connection: &Connection) {
-    connection.timer.set(LINGER);
+    let is_short = connection.worker.overload.is_short_of_connections();
+    connection.timer.set(if is_short { SHORT_LINGER } else { LINGER });
     let stream = &mut stream;
     let shut = with_timeout(&connection.timer, poll_fn(|cx| Pin::new(&mut *stream).poll_shutdown(cx))).await;
     if !matches!(shut, Some(Ok(()))) {
@@ -57,7 +61,7 @@ pub(super) async fn wait_for_close(mut stream: impl AsyncRead + Unpin, worker: &
     let limits = &worker.shared.options.limits;
     let (mut discarded, since) = (InBuf::new(&worker.buffers), Instant::now());
     while since.elapsed() < limits.body_timeout {
-        timer.set(limits.drain_idle_timeout.max(LINGER));
+        timer.set_for_client(ClientWait::NextRequest, limits.drain_idle_timeout.max(LINGER));
         let read =
             with_timeout(timer, poll_fn(|cx| discarded.poll_fill(cx, &mut stream, READ_BUFFER_BYTES))).await;
         let Some(Ok(1..)) = read else { return };

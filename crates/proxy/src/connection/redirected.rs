@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use portcullis_model::BindAddress;
+use portcullis_model::{BindAddress, Transport};
 use tokio::net::TcpStream;
 
 use super::{Connection, ConnectionPolicy, Serving, http1};
@@ -12,6 +12,7 @@ use crate::buffers::InBuf;
 use crate::exchange::Client;
 use crate::l4;
 use crate::stream::Stream;
+use crate::timer::ClientWait;
 use crate::worker::Worker;
 
 /// Serves a connection that the pod of this worker made to `destination`.
@@ -38,6 +39,7 @@ pub(crate) fn serve(
         return Box::pin(l4::serve(connection, stream, input, Arc::clone(listener)));
     }
     connection.policy = ConnectionPolicy::of_frontend(frontend);
-    connection.timer.set(connection.limits().head_timeout);
+    connection.timer.identify_client(peer.ip(), Transport::Tcp);
+    connection.timer.set_for_client(ClientWait::Head, connection.limits().head_timeout);
     Box::pin(http1::serve(connection, stream, input, true))
 }

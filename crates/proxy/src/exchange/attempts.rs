@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use portcullis_http1::{Method, RequestHead, ResponseHead, Version};
 use portcullis_model::Retry;
@@ -20,8 +20,10 @@ use crate::upstream::{
     BalancerInput, Cluster, EndpointPicker, LocalTarget, ProtocolRequirement, RetryRefusal,
 };
 
-/// How often to check for a disconnect while nothing is read from the client.
-pub(super) const DISCONNECT_POLL: Duration = Duration::from_secs(1);
+/// How often a request is sent again because its HTTP/2 connection had reached the endpoint's limit. The endpoint has
+/// served other requests each time. One that closes its connections after ten requests turns a busy worker's away
+/// dozens of times.
+const MAX_RESENDS: u8 = 100;
 
 /// The attempts of a request at its backend.
 pub(super) struct Attempts<'r> {
@@ -35,6 +37,8 @@ pub(super) struct Attempts<'r> {
     pub(super) requirement: ProtocolRequirement,
     /// The number of retries so far.
     retries: u32,
+    /// Counts towards [`MAX_RESENDS`].
+    resends: u8,
     /// Whether to bypass the connection pool.
     pub(super) bypass_pool: bool,
     /// Set if the backend has `BackendOptions`, such as stream timeouts, session persistence or a Host rewrite.
@@ -66,6 +70,7 @@ impl<'r> Attempts<'r> {
             idempotent: request.method().is_idempotent(),
             requirement: requirement(request),
             retries: 0,
+            resends: 0,
             bypass_pool: false,
             options: None,
         };
@@ -153,11 +158,17 @@ impl<'r> Attempts<'r> {
         has_response: bool,
     ) -> Result<Next, ProxyError> {
         self.picker.policy().inspect(|policy| policy.on_failure(&error));
-        let is_final = has_response || matches!(error.reason, Reason::UpstreamOverflow | Reason::Idle);
+        let is_final = has_response
+            || matches!(error.reason, Reason::UpstreamOverflow | Reason::Overloaded | Reason::Idle);
         if is_final || error.is_client_fault() || self.expired() || !outgoing.can_rewind() {
             return Err(error);
         }
-        // At most one reconnect per request: from then on the pool is bypassed.
+        if error.replay == Replay::ConnectionLimit && self.resends < MAX_RESENDS {
+            self.resends += 1;
+            self.picker.next(false); // the endpoint may be shutting down
+            return Ok(Next::Reconnect);
+        }
+        // At most one other reconnect per request: from then on the pool is bypassed.
         if self.is_stale_connection(&error, outgoing) && !std::mem::replace(&mut self.bypass_pool, true) {
             if error.replay == Replay::Unprocessed {
                 self.picker.next(false); // another endpoint may accept what this one refused
@@ -201,7 +212,7 @@ impl<'r> Attempts<'r> {
             Replay::NothingSent => error.stage != Stage::Connect,
             Replay::Unprocessed => error.code.is_none() || self.rule.retry.is_none(),
             Replay::ReusedClosed => self.can_replay(outgoing),
-            Replay::Never => false,
+            Replay::ConnectionLimit | Replay::Never => false,
         }
     }
 
@@ -305,11 +316,10 @@ fn poll_backoff<D: Downstream>(
         if let Poll::Ready(client_closed) = down.poll_disconnected(cx) {
             return Poll::Ready(Err(client_closed));
         }
-        let now = Instant::now();
-        if end <= now {
+        if end <= Instant::now() {
             return Poll::Ready(Ok(()));
         }
-        ctx.timer.set_at(if down.reads_paused() { end.min(now + DISCONNECT_POLL) } else { end });
+        ctx.timer.set_at(end);
         ready!(ctx.timer.poll_expired(cx));
     }
 }

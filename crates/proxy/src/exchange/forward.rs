@@ -24,6 +24,7 @@ use super::{ConnectionContext, Downstream, Exchange, ExchangeOutcome, Outgoing, 
 use crate::batching::{self, IoPolled};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Replay, Stage};
+use crate::overload::{Admission, cancellable};
 use crate::reason::Reason;
 use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
 use crate::timer::with_timeout;
@@ -89,7 +90,8 @@ impl<D: Downstream> Exchange<'_, D> {
                 Next::Retry => {
                     self.ctx.worker.metrics.retries.add(1);
                     self.record.retries += 1;
-                    let waited = attempts.backoff(self.ctx, self.down).await;
+                    let cancelled = self.cancelled();
+                    let waited = cancellable(cancelled, pin!(attempts.backoff(self.ctx, self.down))).await;
                     waited.map_err(|error| attempts.final_error(error))?;
                     if attempts.fail_over(self.ctx, &self.scratch.request, self.record).is_some() {
                         self.record.backend = Some(attempts.backend.index);
@@ -165,9 +167,14 @@ impl<D: Downstream> Exchange<'_, D> {
                 pooled
             }
             // Boxed, so that it does not enlarge the task of every connection.
-            None => Box::pin(connect(self.ctx, self.down, &target, attempts, &deadlines)).await?,
+            None => {
+                let cancelled = self.cancelled();
+                let connecting = Box::pin(connect(self.ctx, self.down, &target, attempts, &deadlines));
+                cancellable(cancelled, connecting).await?
+            }
         };
         self.record.capture().into_iter().for_each(RequestCapture::on_connected);
+        self.down.note_forwarded();
         let attempt = Attempt {
             routers: [attempts.rule.filters.router(), attempts.backend.filters.router()],
             attempts,
@@ -224,7 +231,7 @@ impl Attempt<'_> {
         match connected {
             UpstreamConnection::Http1(upstream) if exchange.filters.terminates_connect => {
                 Box::pin(exchange.accept_connect(self.routers)).await?;
-                return Ok(Some(self.switched(ctx, upstream.stream, InBuf::new(&ctx.worker.buffers))));
+                return Ok(Some(self.switched(exchange, upstream.stream, InBuf::new(&ctx.worker.buffers))));
             }
             UpstreamConnection::Http1(upstream) => {
                 let endpoint = Http1::new(upstream, limits);
@@ -235,7 +242,7 @@ impl Attempt<'_> {
                 let scratch = &mut *exchange.scratch;
                 if outcome.switched {
                     let received = std::mem::replace(&mut scratch.input, InBuf::new(&ctx.worker.buffers));
-                    return Ok(Some(self.switched(ctx, endpoint.upstream.stream, received)));
+                    return Ok(Some(self.switched(exchange, endpoint.upstream.stream, received)));
                 }
                 let is_clean = scratch.input.is_empty() && !scratch.decoder.was_repaired();
                 if outcome.request_complete && is_clean && scratch.response.keep_alive() {
@@ -243,8 +250,10 @@ impl Attempt<'_> {
                 }
             }
             UpstreamConnection::Http2(slot) => {
+                exchange.admission.iter().for_each(Admission::share_endpoint_socket);
+                let policy = self.attempts.picker.policy().cloned();
                 let endpoint =
-                    Http2::new(slot, Rc::clone(&self.target), self.attempts.picker.policy().cloned(), limits);
+                    Http2::new(slot, Rc::clone(&self.target), policy, limits, exchange.record.started);
                 // Boxed, so that it does not enlarge the task of every connection.
                 let (endpoint, outcome) = Box::pin(self.relay(exchange, endpoint)).await?;
                 if outcome.retry {
@@ -254,21 +263,22 @@ impl Attempt<'_> {
                 if outcome.switched {
                     let no_tunnel = ProxyError::internal(Stage::RelayResponse);
                     let stream = endpoint.into_tunnel().ok_or(no_tunnel)?;
-                    return Ok(Some(self.switched(ctx, stream, InBuf::new(&ctx.worker.buffers))));
+                    return Ok(Some(self.switched(exchange, stream, InBuf::new(&ctx.worker.buffers))));
                 }
             }
         }
         Ok(Some(ExchangeOutcome::Responded))
     }
 
-    fn switched(
+    fn switched<D>(
         &self,
-        ctx: &ConnectionContext<'_>,
+        exchange: &mut Exchange<'_, D>,
         stream: UpstreamStream,
         from_endpoint: InBuf,
     ) -> ExchangeOutcome {
-        let timeouts = self.attempts.options.as_ref().map(|options| options.tunnel_timeouts(ctx));
-        ExchangeOutcome::Switched(stream, TunnelStart { from_endpoint, timeouts })
+        let timeouts = self.attempts.options.as_ref().map(|options| options.tunnel_timeouts(exchange.ctx));
+        let admission = exchange.admission.take().map(Box::new);
+        ExchangeOutcome::Switched(stream, TunnelStart { from_endpoint, timeouts, admission })
     }
 
     /// Keeps a connection for reuse. Once it has carried a client's NTLM or Negotiate credentials, it is pinned to

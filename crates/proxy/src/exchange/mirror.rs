@@ -133,10 +133,6 @@ impl Downstream for MirrorClient {
         self.timer.poll_expired(cx).map(|()| client_closed())
     }
 
-    fn reads_paused(&self) -> bool {
-        false
-    }
-
     fn send_interim(&mut self, _: &ResponseHead) {}
 
     fn send_head(&mut self, _: &ResponseHead, _: Framing, _: bool) -> Result<(), ProxyError> {

@@ -12,7 +12,7 @@ use portcullis_model::Retry;
 use portcullis_routing::is_grpc;
 use portcullis_telemetry::RequestCapture;
 
-use super::attempts::{Attempts, DISCONNECT_POLL};
+use super::attempts::Attempts;
 use super::client_options::receive_deadline;
 use super::deadlines::{Deadlines, IdleTimeout};
 use super::endpoint::{BodyProgress, Endpoint};
@@ -21,6 +21,7 @@ use super::{Downstream, Exchange, retry_triggers, websocket};
 use crate::batching;
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
+use crate::overload::Backlog;
 use crate::reason::Reason;
 
 /// The transfer of an exchange's request and response, with one endpoint.
@@ -162,6 +163,13 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             && let Poll::Ready(client_closed) = self.exchange.down.poll_disconnected(cx)
         {
             return Poll::Ready(self.on_request_error(client_closed));
+        }
+        let is_backlogged = sending == WaitingFor::Endpoint || receiving == WaitingFor::Client;
+        let backlog = if is_backlogged { Backlog::Full } else { Backlog::Empty };
+        if let Some(admission) = &self.exchange.admission
+            && let Poll::Ready(overloaded) = admission.poll_cancelled(cx, backlog)
+        {
+            return Poll::Ready(Err(overloaded));
         }
         let client = (sending == WaitingFor::Client && !self.is_grpc_call) || receiving == WaitingFor::Client;
         self.poll_deadlines(cx, client, sending == WaitingFor::Endpoint)
@@ -436,22 +444,16 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         };
         let earliest =
             idle_timeouts.into_iter().chain([self.deadlines.first()]).flatten().min_by_key(|(at, _)| *at);
-        let next_poll = down.reads_paused().then(|| Instant::now() + DISCONNECT_POLL);
-        let Some(at) = earliest.map(|(at, _)| at).into_iter().chain(next_poll).min() else {
+        let Some((at, reason)) = earliest else {
             ctx.timer.clear();
             return Poll::Pending;
         };
         ctx.timer.set_at(at);
         ready!(ctx.timer.poll_expired(cx));
-        Poll::Ready(Err(match earliest {
-            Some((_, Reason::ClientTimeout)) => {
-                ProxyError::downstream(Stage::ReceiveBody, Reason::ClientTimeout)
-            }
-            Some((_, Reason::SendTimeout)) => {
-                ProxyError::upstream(Stage::SendRequest, Replay::Never, Reason::SendTimeout)
-            }
-            Some((_, reason)) => ProxyError::upstream(Stage::ReceiveResponse, Replay::Never, reason),
-            None => return Poll::Pending,
+        Poll::Ready(Err(match reason {
+            Reason::ClientTimeout => ProxyError::downstream(Stage::ReceiveBody, reason),
+            Reason::SendTimeout => ProxyError::upstream(Stage::SendRequest, Replay::Never, reason),
+            _ => ProxyError::upstream(Stage::ReceiveResponse, Replay::Never, reason),
         }))
     }
 }

@@ -207,10 +207,6 @@ impl Downstream for CallClient<'_> {
         Poll::Pending
     }
 
-    fn reads_paused(&self) -> bool {
-        false
-    }
-
     fn send_interim(&mut self, _: &ResponseHead) {}
 
     fn send_head(&mut self, head: &ResponseHead, _: Framing, _: bool) -> Result<(), ProxyError> {

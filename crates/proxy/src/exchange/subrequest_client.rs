@@ -58,10 +58,6 @@ impl Downstream for SubrequestClient<'_> {
         self.down.as_mut().map_or(Poll::Pending, |down| down.poll_disconnected(cx))
     }
 
-    fn reads_paused(&self) -> bool {
-        self.down.as_ref().is_some_and(|down| down.reads_paused())
-    }
-
     fn send_interim(&mut self, _: &ResponseHead) {}
 
     fn send_head(&mut self, head: &ResponseHead, _: Framing, _: bool) -> Result<(), ProxyError> {

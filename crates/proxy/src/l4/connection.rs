@@ -58,7 +58,7 @@ pub(crate) async fn pass_through(connection: Connection, mut stream: Stream, inp
     let idle = Some((timer, connection.limits().tcp_idle_timeout));
     let upstream = (&mut endpoint, InBuf::new(&worker.buffers));
     let (transferred, end) =
-        tunnel::run_until(&worker.splicer, (&mut stream, input), upstream, idle, pending()).await;
+        tunnel::run_until(&worker.splicer, (&mut stream, input), upstream, idle, None, pending()).await;
     let reason = close(end, &mut stream, endpoint);
     worker.metrics.session(L4Protocol::Tcp, reason, transferred.received, transferred.sent);
 }
@@ -89,6 +89,7 @@ pub(super) async fn relay(
         (stream, input),
         (&mut endpoint, from_endpoint),
         idle,
+        record.admission.as_ref(),
         interrupted,
     )
     .await;
@@ -105,6 +106,11 @@ fn close(end: End, stream: &mut Stream, endpoint: UpstreamStream) -> Reason {
     match end {
         End::Closed => Reason::Ok,
         End::Idle => Reason::Idle,
+        End::Interrupted(Reason::Overloaded) => {
+            stream.reset();
+            endpoint.reset();
+            Reason::Overloaded
+        }
         End::Interrupted(reason) => reason,
         End::ClientError => {
             endpoint.reset();

@@ -6,16 +6,18 @@ use std::sync::Arc;
 use super::L4Listener;
 
 use crate::exchange::Client;
+use crate::overload::RequestCost;
 use crate::reason::Reason;
 use crate::tables::rule::CompiledTarget;
-use crate::telemetry::SessionRecord;
+use crate::telemetry::{L4Protocol, SessionRecord};
 use crate::timer::Timer;
 use crate::upstream::{
     BalancerInput, Cluster, DatagramSocket, EndpointPicker, LocalTarget, ProtocolRequirement, UpstreamStream,
 };
 use crate::worker::Worker;
 
-/// Selects the route by server name and, if it allows the client, a weighted backend. Stores both in the record.
+/// Selects the route by server name and, if it allows the client and has room for it, a weighted backend. Stores both in
+/// the record.
 pub(crate) fn backend(
     listener: &L4Listener,
     server_name: Option<&str>,
@@ -27,6 +29,9 @@ pub(crate) fn backend(
     if !entry.route.allows(record.client.ip()) {
         return Err(Reason::AccessDenied);
     }
+    let has_client_socket = record.protocol != L4Protocol::Udp;
+    let cost = RequestCost { head_bytes: 0, body_bytes: 0, has_client_socket };
+    record.admission = Some(worker.overload.admit(&entry.route.origin, cost).map_err(|error| error.reason)?);
     let backend = entry.compiled.next(worker.index);
     let no_backend_reason =
         if entry.route.backends.is_empty() { Reason::NoBackends } else { Reason::ZeroWeight };

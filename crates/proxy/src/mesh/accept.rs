@@ -8,9 +8,10 @@ use std::rc::Rc;
 use socket2::SockRef;
 use tokio::sync::watch;
 
-use crate::accept::{after_error, drain_backlog};
+use crate::accept::{accept_with_room, after_error, drain_backlog};
 use crate::budget::ConcurrencyLimit;
 use crate::listen::acceptor::Acceptor;
+use crate::overload::CountedSocket;
 use crate::reason::Reason;
 use crate::worker::Worker;
 use crate::{connection, platform};
@@ -67,11 +68,14 @@ impl PodAcceptor {
         while self.worker.shared.generation() == 0 {
             self.worker.refreshed.notified().await;
         }
-        self.acceptor.accept().await
+        accept_with_room(&self.worker, &mut self.acceptor).await
     }
 
     fn start(&self, stream: TcpStream, peer: SocketAddr) {
         let worker = &self.worker;
+        if !worker.overload.admits_client(peer.ip()) {
+            return worker.metrics.refused(Reason::Overloaded);
+        }
         let Some(permit) = self.connections.try_acquire() else {
             return worker.metrics.refused(Reason::ConnectionLimit);
         };
@@ -82,7 +86,7 @@ impl PodAcceptor {
         let Ok(stream) = tokio::net::TcpStream::from_std(stream) else {
             return worker.metrics.refused(Reason::OutOfDescriptors); // epoll registration failed
         };
-        let guards = (permit, worker.open_connection());
+        let guards = (permit, worker.open_connection(), CountedSocket::new());
         let serving = connection::serve_redirected(worker, stream, peer, destination);
         worker.tasks.spawn(async move {
             serving.await;

@@ -168,6 +168,10 @@ impl Acceptor {
             let _ = incoming.retry();
             return;
         }
+        if !worker.overload.admits_quic_client(incoming.remote_address().ip()) {
+            worker.metrics.refused(Reason::Overloaded);
+            return incoming.refuse();
+        }
         let Some(slot) = self.port.admit(limits.connections_per_port) else {
             worker.metrics.refused(Reason::ConnectionLimit);
             return incoming.refuse();

@@ -10,6 +10,7 @@ use portcullis_telemetry::{L4Protocol, SessionEntry, TlsFingerprints};
 
 use super::with_exporter;
 use crate::exchange::Client;
+use crate::overload::Admission;
 use crate::reason::Reason;
 use crate::upstream::{ActiveRequest, Cluster, LocalTarget};
 use crate::worker::Worker;
@@ -30,6 +31,8 @@ pub(crate) struct SessionRecord {
     pub(crate) endpoint: Option<Rc<LocalTarget>>,
     /// Counts the session at its endpoint, if the load balancer needs that.
     pub(crate) active: Option<ActiveRequest>,
+    /// Counts the session in its route's account.
+    pub(crate) admission: Option<Admission>,
     pub(crate) attempts: u32,
     pub(crate) reason: Reason,
     /// Bytes from the client.
@@ -52,6 +55,7 @@ impl SessionRecord {
             cluster: None,
             endpoint: None,
             active: None,
+            admission: None,
             attempts: 0,
             reason: Reason::Ok,
             received: 0,

@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use portcullis_model::{DnsFamily, EndpointAddress, UpstreamScope};
+use rustix::io::Errno;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{UdpSocket, UnixStream};
 
@@ -21,6 +22,7 @@ use super::proxy_header::{self, ClientAddresses};
 use super::settings::ConnectionSettings;
 use super::socket::Socket;
 use crate::error::{ProxyError, Replay, Stage};
+use crate::overload::CountedSocket;
 use crate::platform;
 use crate::reason::Reason;
 
@@ -106,6 +108,10 @@ impl From<Reason> for ConnectError {
 
 impl From<io::Error> for ConnectError {
     fn from(error: io::Error) -> ConnectError {
+        // Not the endpoint's fault, so it must not be ejected for it.
+        if matches!(Errno::from_io_error(&error), Some(Errno::MFILE | Errno::NFILE)) {
+            return ConnectError { reason: Reason::Overloaded, cause: Some(error) };
+        }
         match error.kind() {
             io::ErrorKind::ConnectionRefused => Reason::ConnectRefused.into(),
             io::ErrorKind::TimedOut => Reason::ConnectTimeout.into(),
@@ -185,10 +191,10 @@ async fn socket(
             Box::pin(tcp_by_name(address, settings, dns, policy)).await
         }
         EndpointAddress::Unix(_) if !policy.scope.admits_unix() => Err(Reason::EndpointForbidden.into()),
-        EndpointAddress::Unix(path) => match UnixStream::connect(&**path).await {
-            Ok(stream) => Ok(Socket::Unix(stream)),
-            Err(error) => Err(error.into()),
-        },
+        EndpointAddress::Unix(path) => {
+            let counted = CountedSocket::reserve().await.ok_or(Reason::Overloaded)?;
+            Ok(Socket::Unix(UnixStream::connect(&**path).await?, counted))
+        }
     }
 }
 
@@ -240,10 +246,13 @@ pub(super) async fn tcp(address: SocketAddr, policy: &AddressPolicy) -> Result<S
     if !policy.scope.admits(address.ip()) {
         return Err(Reason::EndpointForbidden.into());
     }
+    let counted = CountedSocket::reserve().await.ok_or(Reason::Overloaded)?;
     let stream = match &policy.source {
         SocketSource::Process => platform::tcp::connect(address).await?,
         // Boxed, so that a Gateway's connections do not pay for the size of this future.
-        SocketSource::Pod(pod) => return Ok(Socket::Pod(Box::new(Box::pin(pod.connect(address)).await?))),
+        SocketSource::Pod(pod) => {
+            return Ok(Socket::Pod(Box::new(Box::pin(pod.connect(address)).await?), counted));
+        }
         SocketSource::Forbidden => return Err(Reason::EndpointForbidden.into()),
     };
     if policy.needs_check(address) {
@@ -254,7 +263,7 @@ pub(super) async fn tcp(address: SocketAddr, policy: &AddressPolicy) -> Result<S
         }
     }
     stream.set_nodelay(true)?;
-    Ok(Socket::Tcp(stream))
+    Ok(Socket::Tcp(stream, counted))
 }
 
 /// A UDP socket connected to an endpoint.

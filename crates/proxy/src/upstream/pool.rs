@@ -571,6 +571,11 @@ impl Pools {
         self.on_demand.borrow().values().for_each(|endpoint| visit(endpoint));
     }
 
+    /// Closes the connections that have been idle for this long, whatever their own timeouts.
+    pub(crate) fn close_idle(&self, timeout: Duration) {
+        self.for_each_pool(|endpoint| endpoint.close_idle(timeout, timeout));
+    }
+
     /// Closes expired idle connections and drops the state of unused clusters.
     pub(crate) fn sweep(&self) {
         let dns = &self.services.dns;

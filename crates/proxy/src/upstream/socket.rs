@@ -13,14 +13,15 @@ use tokio::net::{TcpStream, UnixStream};
 use super::pod_network::PodStream;
 use super::policy::ConnectionPermit;
 use super::settings::{ConnectionSettings, is_exhausted};
+use crate::overload::CountedSocket;
 
 /// A socket connected to an endpoint.
 #[derive(Debug)]
 pub(crate) enum Socket {
-    Tcp(TcpStream),
-    Unix(UnixStream),
+    Tcp(TcpStream, CountedSocket),
+    Unix(UnixStream, CountedSocket),
     /// A TCP socket in a client pod.
-    Pod(Box<PodStream>),
+    Pod(Box<PodStream>, CountedSocket),
     /// One of the others, in a cluster with connection settings. Boxed, so that no other connection pays for its size.
     Managed(Box<ManagedSocket>),
 }
@@ -78,9 +79,9 @@ impl Socket {
 
     pub(super) fn tcp(&self) -> Option<&TcpStream> {
         match self {
-            Socket::Tcp(stream) => Some(stream),
-            Socket::Pod(pod) => Some(&pod.stream),
-            Socket::Unix(_) => None,
+            Socket::Tcp(stream, _) => Some(stream),
+            Socket::Pod(pod, _) => Some(&pod.stream),
+            Socket::Unix(..) => None,
             Socket::Managed(managed) => managed.socket.tcp(),
         }
     }
@@ -89,9 +90,9 @@ impl Socket {
     pub(super) fn recv(&self, into: &mut [u8], flags: RecvFlags) -> rustix::io::Result<usize> {
         let flags = flags | RecvFlags::DONTWAIT;
         match self {
-            Socket::Tcp(stream) => rustix::net::recv(stream, into, flags).map(|(_, received)| received),
-            Socket::Unix(stream) => rustix::net::recv(stream, into, flags).map(|(_, received)| received),
-            Socket::Pod(pod) => rustix::net::recv(&pod.stream, into, flags).map(|(_, received)| received),
+            Socket::Tcp(stream, _) => rustix::net::recv(stream, into, flags).map(|(_, received)| received),
+            Socket::Unix(stream, _) => rustix::net::recv(stream, into, flags).map(|(_, received)| received),
+            Socket::Pod(pod, _) => rustix::net::recv(&pod.stream, into, flags).map(|(_, received)| received),
             Socket::Managed(managed) => managed.socket.recv(into, flags),
         }
     }
@@ -108,9 +109,9 @@ impl Socket {
 impl AsyncRead for Socket {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Socket::Tcp(stream) => Pin::new(stream).poll_read(cx, buf),
-            Socket::Unix(stream) => Pin::new(stream).poll_read(cx, buf),
-            Socket::Pod(pod) => Pin::new(&mut pod.stream).poll_read(cx, buf),
+            Socket::Tcp(stream, _) => Pin::new(stream).poll_read(cx, buf),
+            Socket::Unix(stream, _) => Pin::new(stream).poll_read(cx, buf),
+            Socket::Pod(pod, _) => Pin::new(&mut pod.stream).poll_read(cx, buf),
             Socket::Managed(managed) => managed.poll_read(cx, buf),
         }
     }
@@ -119,9 +120,9 @@ impl AsyncRead for Socket {
 impl AsyncWrite for Socket {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Socket::Tcp(stream) => Pin::new(stream).poll_write(cx, buf),
-            Socket::Unix(stream) => Pin::new(stream).poll_write(cx, buf),
-            Socket::Pod(pod) => Pin::new(&mut pod.stream).poll_write(cx, buf),
+            Socket::Tcp(stream, _) => Pin::new(stream).poll_write(cx, buf),
+            Socket::Unix(stream, _) => Pin::new(stream).poll_write(cx, buf),
+            Socket::Pod(pod, _) => Pin::new(&mut pod.stream).poll_write(cx, buf),
             Socket::Managed(managed) => Pin::new(&mut managed.socket).poll_write(cx, buf),
         }
     }
@@ -132,9 +133,9 @@ impl AsyncWrite for Socket {
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Socket::Tcp(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
-            Socket::Unix(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
-            Socket::Pod(pod) => Pin::new(&mut pod.stream).poll_write_vectored(cx, bufs),
+            Socket::Tcp(stream, _) => Pin::new(stream).poll_write_vectored(cx, bufs),
+            Socket::Unix(stream, _) => Pin::new(stream).poll_write_vectored(cx, bufs),
+            Socket::Pod(pod, _) => Pin::new(&mut pod.stream).poll_write_vectored(cx, bufs),
             Socket::Managed(managed) => Pin::new(&mut managed.socket).poll_write_vectored(cx, bufs),
         }
     }
@@ -149,9 +150,9 @@ impl AsyncWrite for Socket {
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Socket::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
-            Socket::Unix(stream) => Pin::new(stream).poll_shutdown(cx),
-            Socket::Pod(pod) => Pin::new(&mut pod.stream).poll_shutdown(cx),
+            Socket::Tcp(stream, _) => Pin::new(stream).poll_shutdown(cx),
+            Socket::Unix(stream, _) => Pin::new(stream).poll_shutdown(cx),
+            Socket::Pod(pod, _) => Pin::new(&mut pod.stream).poll_shutdown(cx),
             Socket::Managed(managed) => Pin::new(&mut managed.socket).poll_shutdown(cx),
         }
     }

@@ -55,6 +55,7 @@ impl Worker {
             exports: Rc::clone(&self.exports),
             refreshed: Rc::clone(&self.refreshed),
             wheel: Rc::clone(&self.wheel),
+            overload: Rc::clone(&self.overload),
         }
     }
 

@@ -10,6 +10,7 @@ use portcullis_http1::{
 };
 
 use super::client_closed;
+use super::disconnect::{ClientState, DisconnectWatch};
 use crate::buffers::{BULK_BUFFER_BYTES, InBuf, OutBuf, READ_BUFFER_BYTES};
 use crate::connection::{Connection, ConnectionPolicy};
 use crate::error::{ProxyError, Stage};
@@ -38,6 +39,8 @@ pub(super) struct Http1 {
     method: Method,
     /// The client has closed its sending side. It may still read.
     half_closed: bool,
+    /// Set once the exchange has waited while nothing was read from the client.
+    disconnect_watch: Option<Box<DisconnectWatch>>,
     /// The connection ends with this exchange.
     closes: bool,
     /// The response's framing, once its head was sent.
@@ -64,6 +67,7 @@ impl Http1 {
             version: Version::Http11,
             method: Method::Get,
             half_closed: false,
+            disconnect_watch: None,
             closes: false,
             response_framing: None,
             complete: false,
@@ -77,6 +81,7 @@ impl Http1 {
         self.decoder.start(head.framing());
         (self.version, self.method) = (head.version(), head.method());
         self.closes = !head.keep_alive();
+        self.disconnect_watch = None;
         (self.response_framing, self.complete, self.ended) = (None, false, false);
     }
 
@@ -123,6 +128,19 @@ impl Http1 {
             self.half_closed |= read == 0;
         }
         filled
+    }
+
+    #[cold]
+    fn poll_disconnected_without_reading(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let client = ClientState {
+            stream: &self.stream,
+            is_half_closed: self.half_closed,
+            has_output: self.out.pending() > 0,
+            progress: self.bytes_transferred,
+        };
+        let timeout = self.worker.shared.options.limits.half_close_timeout;
+        let start = || Box::new(DisconnectWatch::new(self.worker.timer(), timeout, client.progress));
+        self.disconnect_watch.get_or_insert_with(start).poll(cx, &client)
     }
 
     /// The response's framing for this client (RFC 9112 §6.3). HTTP/1.0 has no chunked encoding.
@@ -188,23 +206,19 @@ impl Downstream for Http1 {
         }
     }
 
-    /// A client that half-closes still wants the response. Only a reset means that it is gone.
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
         while !self.half_closed && self.input.filled().len() < READ_BUFFER_BYTES {
             match self.poll_fill(cx, READ_BUFFER_BYTES) {
                 Poll::Ready(Ok(_)) => {}
                 Poll::Ready(Err(_)) => return Poll::Ready(client_closed(Stage::RelayResponse)),
-                Poll::Pending => break,
+                Poll::Pending => return Poll::Pending,
             }
         }
-        if self.reads_paused() && self.stream.is_broken() {
-            return Poll::Ready(client_closed(Stage::RelayResponse));
-        }
-        Poll::Pending
+        self.poll_disconnected_without_reading(cx).map(|()| client_closed(Stage::RelayResponse))
     }
 
-    fn reads_paused(&self) -> bool {
-        self.half_closed || self.input.filled().len() >= READ_BUFFER_BYTES
+    fn release_connection(&mut self) {
+        self.close();
     }
 
     fn send_interim(&mut self, head: &ResponseHead) {
@@ -222,6 +236,7 @@ impl Downstream for Http1 {
         let framing = self.framing_for_client(body, head.status());
         // An unread rest of the request body would be parsed as the next request.
         self.closes |= self.worker.draining()
+            || self.worker.overload.disables_keepalive()
             || self.client_auth.as_ref().is_some_and(|client_auth| client_auth.is_revoked())
             || self.policy.must_drain()
             || framing == Framing::UntilClose

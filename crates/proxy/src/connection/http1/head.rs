@@ -12,6 +12,7 @@ use super::{NO_TIMEOUT, parser};
 use crate::connection::Connection;
 use crate::connection::rejection::Rejection;
 use crate::scratch::Scratch;
+use crate::timer::ClientWait;
 
 /// How long an active connection waits for its next request before it becomes idle.
 const ACTIVE_PERIOD: Duration = Duration::from_secs(1);
@@ -48,7 +49,7 @@ impl HeadWait {
         // Envoy.
         let head_started = !has_own_timeouts(connection);
         if !head_started {
-            connection.timer.set(idle_timeout(connection));
+            connection.timer.set_for_client(ClientWait::NextRequest, idle_timeout(connection));
         }
         HeadWait { head_started, may_be_http2, ..HeadWait::default() }
     }
@@ -57,7 +58,11 @@ impl HeadWait {
     pub(super) fn after_request(connection: &Connection, may_stay_active: bool) -> HeadWait {
         let timeout = idle_timeout(connection);
         let is_active = may_stay_active && timeout > ACTIVE_PERIOD;
-        connection.timer.set(if is_active { ACTIVE_PERIOD } else { timeout });
+        if is_active {
+            connection.timer.set(ACTIVE_PERIOD);
+        } else {
+            connection.timer.set_for_client(ClientWait::NextRequest, timeout);
+        }
         HeadWait { is_active, ..HeadWait::default() }
     }
 }
@@ -100,7 +105,7 @@ impl HeadReader<'_> {
             }
             if !http1.input.is_empty() && !self.wait.head_started {
                 (self.wait.head_started, self.wait.is_active) = (true, false);
-                self.connection.timer.set(limits.head_timeout);
+                self.connection.timer.set_for_client(ClientWait::Head, limits.head_timeout);
             }
             match http1.poll_fill(cx, limits.head_bytes.0) {
                 Poll::Ready(Ok(read)) if read > 0 => {}
@@ -157,7 +162,8 @@ impl HeadReader<'_> {
         if wait.is_active {
             std::task::ready!(timer.poll_expired(cx));
             wait.is_active = false;
-            timer.set(idle_timeout(self.connection).saturating_sub(ACTIVE_PERIOD));
+            let rest = idle_timeout(self.connection).saturating_sub(ACTIVE_PERIOD);
+            timer.set_for_client(ClientWait::NextRequest, rest);
         }
         match (timer.poll_expired(cx), http1.input.is_empty()) {
             (Poll::Pending, true) => Poll::Ready(Next::Idle),

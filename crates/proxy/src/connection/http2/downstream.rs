@@ -120,9 +120,8 @@ impl Downstream for Http2<'_> {
         if self.ended { Poll::Pending } else { self.stream.poll_error(cx).map(client_closed) }
     }
 
-    /// Frames are read while the request waits, so a reset is noticed.
-    fn reads_paused(&self) -> bool {
-        false
+    fn note_forwarded(&self) {
+        self.stream.note_forwarded();
     }
 
     fn send_interim(&mut self, head: &ResponseHead) {

@@ -235,9 +235,8 @@ impl Downstream for Http3<'_> {
         if self.client_closed { Poll::Ready(client_closed(Stage::RelayResponse)) } else { Poll::Pending }
     }
 
-    /// Datagrams are always read, so a reset is always noticed.
-    fn reads_paused(&self) -> bool {
-        false
+    fn note_forwarded(&self) {
+        self.shared.resets.borrow_mut().note_forwarded();
     }
 
     fn send_interim(&mut self, head: &ResponseHead) {
@@ -246,6 +245,8 @@ impl Downstream for Http3<'_> {
     }
 
     fn send_head(&mut self, head: &ResponseHead, body: Framing, _: bool) -> Result<(), ProxyError> {
+        self.shared.resets.borrow_mut().note_response(head.status());
+        self.shared.flood.note_response();
         match (self.connect, body) {
             (_, Framing::Tunnel) => return self.begin_tunnel(head),
             // The client would take any 2xx as an established tunnel.

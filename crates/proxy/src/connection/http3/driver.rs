@@ -17,8 +17,8 @@ use super::control::{Control, NO_STREAM};
 use super::frame::Code;
 use super::{stream, unidirectional};
 use crate::connection::http1::NO_TIMEOUT;
-use crate::reason::Reason;
-use crate::timer::Timer;
+use crate::connection::limit_log::ClosingLimit;
+use crate::timer::{ClientWait, Timer};
 use crate::tls::TlsListener;
 use crate::view::ConfigSnapshot;
 use crate::window::GrowingWindow;
@@ -54,6 +54,8 @@ pub(super) struct Driver {
     timer_state: Option<(Phase, bool)>,
     /// A grown send window that was reset, and may still hold unacknowledged data.
     former_window: Option<Box<GrowingWindow>>,
+    /// What the connection is closed with once it has drained.
+    pub(super) close_code: Code,
 }
 
 /// What wakes a connection.
@@ -87,6 +89,7 @@ impl Driver {
             next_stream_id: 0,
             timer_state: None,
             former_window: None,
+            close_code: Code::NoError,
         }
     }
 
@@ -158,10 +161,14 @@ impl Driver {
         self.control.goaway(self.next_stream_id);
     }
 
-    fn enforce_limits(&self) {
-        if self.shared.resets.borrow().is_exceeded() && self.shared.quic.close_reason().is_none() {
-            self.shared.worker.metrics.refused(Reason::StreamResets);
-            self.shared.quic.close(Code::ExcessiveLoad.into(), b"");
+    /// After too many resets no further request is accepted. The open ones finish.
+    fn enforce_limits(&mut self) {
+        let SharedConnectionState { resets, quic, worker, .. } = &*self.shared;
+        if self.close_code == Code::NoError && resets.borrow().is_exceeded() && quic.close_reason().is_none()
+        {
+            ClosingLimit::H3Resets.report(worker, quic.remote_address());
+            self.close_code = Code::ExcessiveLoad;
+            self.close();
         }
     }
 
@@ -184,6 +191,9 @@ impl Driver {
         if self.phase == Phase::Closing {
             // This only fails if the client has reset the stream, which has the same effect.
             let _ = (receive.stop(Code::RequestRejected.into()), send.reset(Code::RequestRejected.into()));
+            if !self.shared.flood.count() {
+                self.shared.fail(Code::ExcessiveLoad);
+            }
             return;
         }
         self.next_stream_id = u64::from(send.id()).saturating_add(4); // RFC 9000 §2.1: client-initiated bidirectional IDs are 4 apart
@@ -198,6 +208,10 @@ impl Driver {
         }
         let limits = self.shared.limits();
         let timeout = match self.phase {
+            Phase::Open if idle && self.shared.receive_window.is_extended() => {
+                let timeouts = [limits.idle_timeout, limits.window_idle_timeout];
+                timeouts.into_iter().filter(|timeout| !timeout.is_zero()).min().unwrap_or_default()
+            }
             Phase::Open if idle => limits.idle_timeout,
             Phase::Open => limits.h3_ping,
             Phase::Draining => (self.shared.quic.rtt() * GOAWAY_ROUND_TRIPS).max(MIN_GOAWAY_DELAY),
@@ -205,7 +219,12 @@ impl Driver {
             Phase::Closing => limits.h3_ping,
         };
         // Never cleared: draining wakes connections through the timer wheel.
-        self.timer.set(if timeout.is_zero() { NO_TIMEOUT } else { timeout });
+        let timeout = if timeout.is_zero() { NO_TIMEOUT } else { timeout };
+        if idle && self.phase == Phase::Open {
+            self.timer.set_for_client(ClientWait::NextRequest, timeout);
+        } else {
+            self.timer.set(timeout);
+        }
     }
 
     /// Handles an expired timer. True if the connection ends.

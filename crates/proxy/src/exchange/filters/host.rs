@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::rc::Rc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -20,7 +20,6 @@ use portcullis_model::{FilterKind, Origin};
 use super::{RequestHooks, body, subrequest};
 use crate::budget::Reservation;
 use crate::error::ProxyError;
-use crate::exchange::attempts::DISCONNECT_POLL;
 use crate::exchange::reroute::rematch;
 use crate::exchange::route::RouteMatch;
 use crate::exchange::streaming_call::CallHandle;
@@ -160,18 +159,10 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     async fn wait_for<T>(&mut self, future: impl Future<Output = T>) -> Result<T, Stop> {
-        let (mut future, timer) = (pin!(future), self.exchange.ctx.worker.timer());
-        let output = poll_fn(|cx| {
-            loop {
-                if let Poll::Ready(client_closed) = self.exchange.down.poll_disconnected(cx) {
-                    return Poll::Ready(Err(client_closed));
-                }
-                if let Poll::Ready(output) = future.as_mut().poll(cx) {
-                    return Poll::Ready(Ok(output));
-                }
-                timer.set(DISCONNECT_POLL);
-                ready!(timer.poll_expired(cx));
-            }
+        let mut future = pin!(future);
+        let output = poll_fn(|cx| match self.exchange.down.poll_disconnected(cx) {
+            Poll::Ready(client_closed) => Poll::Ready(Err(client_closed)),
+            Poll::Pending => future.as_mut().poll(cx).map(Ok),
         });
         output.await.map_err(|error| self.client_failed(error))
     }
@@ -233,7 +224,12 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
         let reason = subrequest.failure_reason;
         // Boxed, so that filters that send nothing do not pay for the size of this future.
         Box::pin(subrequest::forward(self, subrequest)).await.map_err(|RequestError { error, status }| {
-            if error.is_client_fault() { self.client_failed(error) } else { Stop::Error { status, reason } }
+            // The proxy's own overload is no failure of the service, so `failOpen` must not let the request pass.
+            if error.is_client_fault() || error.reason == Reason::Overloaded {
+                self.client_failed(error)
+            } else {
+                Stop::Error { status, reason }
+            }
         })
     }
 

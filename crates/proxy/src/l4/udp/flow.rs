@@ -6,9 +6,11 @@
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures::FutureExt;
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 
@@ -16,7 +18,9 @@ use super::batch::{self, Batch, GroDetector};
 use super::probe::Probe;
 use super::socket::Peer;
 use super::{Flows, READS_PER_YIELD};
+use crate::error::ProxyError;
 use crate::l4::{L4Listener, select};
+use crate::overload::{Admission, CountedSocket, cancellable};
 use crate::reason::Reason;
 use crate::telemetry::{L4Protocol, SessionRecord};
 use crate::timer::Timer;
@@ -223,6 +227,7 @@ async fn serve(
     };
     match opened {
         Ok(((DatagramSocket { socket, alternatives }, target), cluster)) => {
+            let _counted = CountedSocket::new();
             let mut socket = Rc::new(socket);
             // The runtime must first learn that the new socket is writable.
             if socket.writable().await.is_err() {
@@ -234,9 +239,13 @@ async fn serve(
                 socket = replying;
             }
             flow.open(flows, &socket, cluster, target);
-            relay_replies(flows, peer, flow, &socket).await
+            let relaying = pin!(relay_replies(flows, peer, flow, &socket).map(Ok));
+            let relayed = cancellable(record.admission.as_ref().map(Admission::cancelled), relaying).await;
+            relayed.unwrap_or_else(|error: ProxyError| error.reason)
         }
+        Err(Reason::Overloaded) => Reason::Overloaded, // the next datagram may find room
         Err(reason) => {
+            record.admission = None; // the flow holds no socket
             record.log_failure(reason, worker);
             // Keep dropping until the flow times out; a new flow would select another backend and skew the weights.
             if let State::Waiting(queued) = flow.state.replace(State::Dropped) {

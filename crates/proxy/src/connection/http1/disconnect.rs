@@ -1,0 +1,61 @@
+//! Notices that an HTTP/1 client has left while nothing is read from it.
+//!
+//! A client that closes sends the same FIN as one that only half-closes and still wants its response. So a FIN ends the
+//! request only after `half-close-timeout` without progress. A reset ends it at once.
+
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
+
+use crate::stream::Stream;
+use crate::timer::Timer;
+
+/// How often the socket is checked. No read would wake the task.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The state of a connection whose reads are paused.
+pub(super) struct ClientState<'s> {
+    pub(super) stream: &'s Stream,
+    /// The end of its input has been read.
+    pub(super) is_half_closed: bool,
+    /// A part of the response waits for the client. One that has closed would have answered it with a reset.
+    pub(super) has_output: bool,
+    /// The bytes sent and received so far.
+    pub(super) progress: u64,
+}
+
+/// Watches the client of one exchange.
+pub(super) struct DisconnectWatch {
+    timer: Timer,
+    /// Zero disables it.
+    half_close_timeout: Duration,
+    progress: u64,
+    /// When the client was last seen open, or making progress.
+    alive_at: Instant,
+}
+
+impl DisconnectWatch {
+    pub(super) fn new(timer: Timer, half_close_timeout: Duration, progress: u64) -> DisconnectWatch {
+        let now = Instant::now();
+        timer.set_at(now + CHECK_INTERVAL);
+        DisconnectWatch { timer, half_close_timeout, progress, alive_at: now }
+    }
+
+    /// Ready when the client counts as gone.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>, client: &ClientState<'_>) -> Poll<()> {
+        loop {
+            ready!(self.timer.poll_expired(cx));
+            let now = Instant::now();
+            let has_sent_fin = client.is_half_closed || client.stream.is_read_closed();
+            if !has_sent_fin || client.has_output || client.progress != self.progress {
+                self.alive_at = now;
+                self.progress = client.progress;
+            }
+            let is_silent =
+                !self.half_close_timeout.is_zero() && now - self.alive_at >= self.half_close_timeout;
+            if is_silent || client.stream.is_broken() {
+                return Poll::Ready(());
+            }
+            self.timer.set_at(now + CHECK_INTERVAL);
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! A request's part in load shedding: it enters its route's account, and ends early if it is cancelled there.
+
+use portcullis_http1::{Framing, Version};
+use portcullis_model::Origin;
+
+use super::Exchange;
+use crate::error::ProxyError;
+use crate::overload::{Admission, RequestCost};
+
+impl<D> Exchange<'_, D> {
+    /// Counts the request against a route, in place of any earlier one. Fails if that route may not grow.
+    #[inline]
+    pub(super) fn admit(&mut self, route: &Origin) -> Result<(), ProxyError> {
+        let request = &self.scratch.request;
+        let body_bytes = match request.framing() {
+            Framing::None => 0,
+            Framing::Length(length) => usize::try_from(length).unwrap_or(usize::MAX),
+            Framing::Chunked | Framing::UntilClose | Framing::Tunnel => usize::MAX,
+        };
+        let cost = RequestCost {
+            head_bytes: request.fields.text_len(),
+            body_bytes,
+            has_client_socket: matches!(request.version(), Version::Http10 | Version::Http11),
+        };
+        self.admission = Some(self.ctx.worker.overload.admit(route, cost)?);
+        Ok(())
+    }
+
+    /// For [`cancellable`](crate::overload::cancellable).
+    pub(super) fn cancelled(&self) -> Option<impl Future<Output = ProxyError> + Unpin + use<D>> {
+        self.admission.as_ref().map(Admission::cancelled)
+    }
+}

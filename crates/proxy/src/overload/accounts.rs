@@ -1,0 +1,225 @@
+//! The open requests of one route on one worker. Tunnels, L4 connections and UDP flows count as requests.
+
+use std::cell::{Cell, RefCell};
+use std::cmp::Reverse;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+
+use portcullis_model::Origin;
+use portcullis_telemetry::Resource;
+use slab::Slab;
+
+use super::ledger::{Ledger, Usage};
+use super::manager::OverloadManager;
+use crate::error::ProxyError;
+
+/// The memory of a request without its head and body: its task, its state and its sockets. In bytes.
+const REQUEST_BYTES: usize = 16 << 10;
+/// A head is kept as received and as sent, in buffers that have grown by doubling.
+const HEAD_COPIES: usize = 3;
+/// What the buffers and sockets of a transfer hold when its receiver does not keep up, in bytes.
+const FULL_BACKLOG_BYTES: usize = 512 << 10;
+
+/// What a new request holds.
+#[derive(Clone, Copy)]
+pub(crate) struct RequestCost {
+    pub(crate) head_bytes: usize,
+    /// The body that may arrive before the endpoint is connected.
+    pub(crate) body_bytes: usize,
+    /// Its client's connection carries no other request meanwhile.
+    pub(crate) has_client_socket: bool,
+}
+
+/// Whether a transfer waits for its receiver.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Backlog {
+    Empty,
+    Full,
+}
+
+/// One route's requests.
+pub(super) struct Account {
+    pub(super) route: Origin,
+    requests: RefCell<Slab<OpenRequest>>,
+    /// Set while the route is heavy: a new request can then only take the place of one that has ended.
+    cap: Cell<Option<Cap>>,
+    /// What the ledger has for it.
+    published: Cell<Usage>,
+}
+
+#[derive(Clone, Copy)]
+struct Cap {
+    requests: usize,
+    /// What is short.
+    resource: Resource,
+}
+
+struct OpenRequest {
+    /// Later requests have higher ones.
+    number: u64,
+    head_bytes: usize,
+    backlog_bytes: usize,
+    has_client_socket: bool,
+    has_endpoint_socket: bool,
+    is_cancelled: bool,
+    waker: Option<Waker>,
+}
+
+impl OpenRequest {
+    fn usage(&self) -> Usage {
+        if self.is_cancelled {
+            return Usage::default(); // it ends when its task runs next
+        }
+        Usage {
+            bytes: REQUEST_BYTES + HEAD_COPIES * self.head_bytes + self.backlog_bytes,
+            descriptors: usize::from(self.has_client_socket) + usize::from(self.has_endpoint_socket),
+        }
+    }
+
+    #[inline]
+    fn poll_cancelled(&mut self, cx: &Context<'_>) -> Poll<ProxyError> {
+        if self.is_cancelled {
+            return Poll::Ready(ProxyError::OVERLOADED);
+        }
+        if self.waker.as_ref().is_none_or(|waker| !waker.will_wake(cx.waker())) {
+            self.waker = Some(cx.waker().clone());
+        }
+        Poll::Pending
+    }
+}
+
+impl Account {
+    pub(super) fn new(route: &Origin) -> Account {
+        Account {
+            route: route.clone(),
+            requests: RefCell::default(),
+            cap: Cell::new(None),
+            published: Cell::default(),
+        }
+    }
+
+    /// The resource for lack of which the route may have no further request, if any.
+    #[inline]
+    pub(super) fn lacks(&self) -> Option<Resource> {
+        let cap = self.cap.get()?;
+        (self.requests.borrow().len() >= cap.requests).then_some(cap.resource)
+    }
+
+    /// Keeps the route from growing for lack of a resource, or lets it grow again.
+    pub(super) fn set_cap(&self, lacking: Option<Resource>) {
+        let requests = || self.requests.borrow().iter().filter(|(_, request)| !request.is_cancelled).count();
+        self.cap.set(lacking.map(|resource| Cap { requests: requests(), resource }));
+    }
+
+    pub(super) fn usage(&self) -> Usage {
+        let mut total = Usage::default();
+        for (_, request) in self.requests.borrow().iter() {
+            total += request.usage();
+        }
+        total
+    }
+
+    /// Reports this usage in place of the previous one.
+    pub(super) fn publish(&self, ledger: &mut Ledger, usage: Usage) {
+        ledger.replace(&self.route, self.published.replace(usage), usage);
+    }
+
+    /// Cancels one in `divisor` of the requests that hold a resource: those that hold the most, and of those the
+    /// newest, which lose the least work. Returns their number.
+    pub(super) fn cancel(&self, resource: Resource, divisor: usize) -> usize {
+        let mut requests = self.requests.borrow_mut();
+        let open = requests.iter_mut().map(|(_, request)| request);
+        let mut holders: Vec<_> = open.filter(|request| request.usage().of(resource) > 0).collect();
+        holders.sort_unstable_by_key(|request| Reverse((request.usage().of(resource), request.number)));
+        holders.truncate(holders.len().div_ceil(divisor));
+        for request in &mut holders {
+            request.is_cancelled = true;
+            request.waker.take().into_iter().for_each(Waker::wake);
+        }
+        holders.len()
+    }
+
+    /// Frees spare memory. Returns whether the account is still needed.
+    pub(super) fn sweep(&self) -> bool {
+        let mut requests = self.requests.borrow_mut();
+        requests.shrink_to_fit();
+        !requests.is_empty() || self.published.get() != Usage::default()
+    }
+}
+
+/// A request's entry in its route's account, which it leaves on drop.
+pub(crate) struct Admission {
+    manager: Rc<OverloadManager>,
+    account: Rc<Account>,
+    key: usize,
+}
+
+impl Admission {
+    /// A request is presumed to need a socket to its endpoint.
+    #[inline]
+    pub(super) fn new(
+        manager: &Rc<OverloadManager>,
+        account: Rc<Account>,
+        number: u64,
+        cost: RequestCost,
+    ) -> Admission {
+        let key = account.requests.borrow_mut().insert(OpenRequest {
+            number,
+            head_bytes: cost.head_bytes,
+            backlog_bytes: cost.body_bytes.min(FULL_BACKLOG_BYTES),
+            has_client_socket: cost.has_client_socket,
+            has_endpoint_socket: true,
+            is_cancelled: false,
+            waker: None,
+        });
+        Admission { manager: Rc::clone(manager), account, key }
+    }
+
+    /// Notes that the request shares its connection to the endpoint with others.
+    pub(crate) fn share_endpoint_socket(&self) {
+        if let Some(request) = self.account.requests.borrow_mut().get_mut(self.key) {
+            request.has_endpoint_socket = false;
+        }
+    }
+
+    /// Notes the state of the request's transfer. Ready when the request must end to make room for others.
+    #[inline]
+    pub(crate) fn poll_cancelled(&self, cx: &Context<'_>, backlog: Backlog) -> Poll<ProxyError> {
+        self.manager.tick();
+        let mut requests = self.account.requests.borrow_mut();
+        let Some(request) = requests.get_mut(self.key) else { return Poll::Pending };
+        request.backlog_bytes = if backlog == Backlog::Full { FULL_BACKLOG_BYTES } else { 0 };
+        request.poll_cancelled(cx)
+    }
+
+    /// Completes when the request must end. It does not borrow the admission, but must not outlive it.
+    pub(crate) fn cancelled(&self) -> impl Future<Output = ProxyError> + Unpin + use<> {
+        let (account, key) = (Rc::clone(&self.account), self.key);
+        poll_fn(move |cx| {
+            let mut requests = account.requests.borrow_mut();
+            requests.get_mut(key).map_or(Poll::Pending, |request| request.poll_cancelled(cx))
+        })
+    }
+}
+
+impl Drop for Admission {
+    #[inline]
+    fn drop(&mut self) {
+        self.account.requests.borrow_mut().try_remove(self.key);
+        self.manager.on_request_end();
+    }
+}
+
+/// Runs a step of a request until `cancelled`, from [`Admission::cancelled`], completes. The proxy's own requests have
+/// no admission.
+pub(crate) fn cancellable<T, E: From<ProxyError>>(
+    mut cancelled: Option<impl Future<Output = ProxyError> + Unpin>,
+    mut step: impl Future<Output = Result<T, E>> + Unpin,
+) -> impl Future<Output = Result<T, E>> {
+    poll_fn(move |cx| match (pin!(&mut step).poll(cx), &mut cancelled) {
+        (Poll::Pending, Some(cancelled)) => pin!(cancelled).poll(cx).map(|error| Err(error.into())),
+        (polled, _) => polled,
+    })
+}

@@ -1,0 +1,97 @@
+//! Counts the file descriptors of the process. Like its limit, the counts are those of the whole process.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use rustix::process::{Resource, getrlimit};
+
+use super::pressure::{DESCRIPTORS_FOR_TRAFFIC, share};
+
+/// With more sockets than this, listing all descriptors takes too long, and the others hardly matter.
+const MAX_LISTED_SOCKETS: usize = 1024;
+
+/// How often, and how many times, a connection to an endpoint checks for a free descriptor. In that time the
+/// connections whose requests were rejected have closed.
+const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(5);
+const ROOM_CHECKS: usize = 100;
+
+static SOCKETS: AtomicUsize = AtomicUsize::new(0);
+static OTHERS: AtomicUsize = AtomicUsize::new(0);
+static LIMIT: AtomicUsize = AtomicUsize::new(usize::MAX);
+
+/// The descriptors of the process at one moment.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Descriptors {
+    /// Those of connections with clients and endpoints.
+    pub(super) sockets: usize,
+    /// Those of listeners, files and everything else.
+    pub(super) others: usize,
+    /// The soft `RLIMIT_NOFILE`.
+    pub(super) limit: usize,
+}
+
+impl Descriptors {
+    pub(crate) fn now() -> Descriptors {
+        Descriptors {
+            sockets: SOCKETS.load(Ordering::Relaxed),
+            others: OTHERS.load(Ordering::Relaxed),
+            limit: LIMIT.load(Ordering::Relaxed),
+        }
+    }
+
+    pub(super) fn open(self) -> usize {
+        self.sockets + self.others
+    }
+
+    /// How many sockets the limit has room for.
+    pub(crate) fn capacity(self) -> usize {
+        self.limit.saturating_sub(self.others)
+    }
+}
+
+/// Counts a socket to a client or an endpoint until it is dropped.
+#[derive(Debug)]
+pub(crate) struct CountedSocket(());
+
+impl CountedSocket {
+    /// Counts a socket that is open already.
+    pub(crate) fn new() -> CountedSocket {
+        SOCKETS.fetch_add(1, Ordering::Relaxed);
+        CountedSocket(())
+    }
+
+    /// Counts a socket that is about to be opened. `None` if that would take one of the last descriptors, which are
+    /// kept for the admin address and the configuration.
+    pub(crate) async fn reserve() -> Option<CountedSocket> {
+        for _ in 0..ROOM_CHECKS {
+            let descriptors = Descriptors::now();
+            if descriptors.sockets < share(descriptors.capacity(), DESCRIPTORS_FOR_TRAFFIC) {
+                return Some(CountedSocket::new());
+            }
+            // Boxed, so that connecting does not pay for the size of this future.
+            Box::pin(tokio::time::sleep(ROOM_CHECK_INTERVAL)).await;
+        }
+        None
+    }
+}
+
+impl Drop for CountedSocket {
+    fn drop(&mut self) {
+        SOCKETS.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Reads the limit, and counts the descriptors that are no [`CountedSocket`].
+pub(super) fn refresh() {
+    let limit = getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok());
+    LIMIT.store(limit.unwrap_or(usize::MAX), Ordering::Relaxed);
+    let before = SOCKETS.load(Ordering::Relaxed);
+    if before > MAX_LISTED_SOCKETS {
+        return;
+    }
+    let Ok(entries) = std::fs::read_dir("/dev/fd") else { return };
+    let open = entries.count();
+    // Sockets that come and go during the listing must not count as others.
+    let sockets = before.max(SOCKETS.load(Ordering::Relaxed));
+    OTHERS.store(open.saturating_sub(sockets), Ordering::Relaxed);
+}

@@ -1,0 +1,166 @@
+//! What the requests of each namespace and route hold, summed over the workers.
+
+use std::ops::{AddAssign, SubAssign};
+use std::sync::Arc;
+
+use hashbrown::HashMap;
+use portcullis_model::Origin;
+use portcullis_telemetry::Resource;
+
+use super::pressure::share;
+
+/// A namespace is heavy with this percentage of what the heaviest holds. The margin keeps equal ones from taking
+/// turns to grow.
+const HEAVY_NAMESPACE: usize = 75;
+/// The same for a route within its namespace.
+const HEAVY_ROUTE: usize = 50;
+
+/// What some requests hold.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Usage {
+    /// An estimate, which ranks users. Whether memory is short is measured.
+    pub(super) bytes: usize,
+    pub(super) descriptors: usize,
+}
+
+impl Usage {
+    pub(super) fn of(self, resource: Resource) -> usize {
+        match resource {
+            Resource::Memory => self.bytes,
+            Resource::Descriptors => self.descriptors,
+        }
+    }
+
+    fn max(self, other: Usage) -> Usage {
+        Usage { bytes: self.bytes.max(other.bytes), descriptors: self.descriptors.max(other.descriptors) }
+    }
+}
+
+impl AddAssign for Usage {
+    fn add_assign(&mut self, other: Usage) {
+        self.bytes += other.bytes;
+        self.descriptors += other.descriptors;
+    }
+}
+
+impl SubAssign for Usage {
+    fn sub_assign(&mut self, other: Usage) {
+        self.bytes = self.bytes.saturating_sub(other.bytes);
+        self.descriptors = self.descriptors.saturating_sub(other.descriptors);
+    }
+}
+
+/// The usage of namespaces and routes that have any.
+#[derive(Default)]
+pub(super) struct Ledger {
+    total: Usage,
+    namespaces: HashMap<Arc<str>, NamespaceUsage>,
+    /// For each resource, as of [`Ledger::rank`].
+    heaviest_namespace: Usage,
+}
+
+#[derive(Default)]
+struct NamespaceUsage {
+    total: Usage,
+    /// By name.
+    routes: HashMap<Arc<str>, Usage>,
+    /// For each resource, as of [`Ledger::rank`].
+    heaviest_route: Usage,
+}
+
+impl Ledger {
+    pub(super) fn total(&self) -> Usage {
+        self.total
+    }
+
+    /// Replaces what one worker has reported for a route.
+    pub(super) fn replace(&mut self, route: &Origin, previous: Usage, current: Usage) {
+        if previous == current {
+            return;
+        }
+        let namespace = self.namespaces.entry(Arc::clone(&route.namespace)).or_default();
+        let of_route = namespace.routes.entry(Arc::clone(&route.name)).or_default();
+        for usage in [&mut self.total, &mut namespace.total, of_route] {
+            *usage -= previous;
+            *usage += current;
+        }
+        if *of_route == Usage::default() {
+            namespace.routes.remove(&route.name);
+        }
+        if namespace.routes.is_empty() {
+            self.namespaces.remove(&route.namespace);
+        }
+    }
+
+    /// Finds the heaviest users.
+    pub(super) fn rank(&mut self) {
+        self.heaviest_namespace = Usage::default();
+        for namespace in self.namespaces.values_mut() {
+            namespace.heaviest_route = namespace.routes.values().copied().fold(Usage::default(), Usage::max);
+            self.heaviest_namespace = self.heaviest_namespace.max(namespace.total);
+        }
+    }
+
+    /// Whether a route is among the heaviest of a namespace that is among the heaviest. Namespaces are compared first,
+    /// so that more routes gain one nothing.
+    pub(super) fn is_heavy(&self, route: &Origin, resource: Resource) -> bool {
+        let Some(namespace) = self.namespaces.get(&route.namespace) else { return false };
+        let Some(usage) = namespace.routes.get(&route.name) else { return false };
+        usage.of(resource) > 0
+            && namespace.total.of(resource) >= share(self.heaviest_namespace.of(resource), HEAVY_NAMESPACE)
+            && usage.of(resource) >= share(namespace.heaviest_route.of(resource), HEAVY_ROUTE)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn route(path: &str) -> Origin {
+        let (namespace, name) = path.split_once('/').unwrap();
+        Origin { kind: "HTTPRoute".into(), namespace: namespace.into(), name: name.into() }
+    }
+
+    fn descriptors(descriptors: usize) -> Usage {
+        Usage { bytes: 1, descriptors }
+    }
+
+    #[test]
+    fn the_heaviest_routes_of_the_heaviest_namespaces_are_heavy() {
+        let cases: [(&[(&str, usize)], &[&str]); 6] = [
+            (&[("a/one", 700)], &["a/one"]),
+            (&[("a/one", 700), ("b/one", 10)], &["a/one"]),
+            (&[("a/one", 700), ("a/two", 10)], &["a/one"]),
+            (&[("a/one", 400), ("b/one", 300), ("c/one", 299)], &["a/one", "b/one"]),
+            (
+                &[("a/one", 200), ("a/two", 200), ("a/three", 200), ("b/one", 400)],
+                &["a/one", "a/two", "a/three"],
+            ),
+            (&[("a/one", 0)], &[]),
+        ];
+        for (usages, expected) in cases {
+            let mut ledger = Ledger::default();
+            for (path, held) in usages {
+                ledger.replace(&route(path), Usage::default(), descriptors(*held));
+            }
+            ledger.rank();
+            let paths = usages.iter().map(|(path, _)| *path);
+            let heavy: Vec<_> =
+                paths.filter(|path| ledger.is_heavy(&route(path), Resource::Descriptors)).collect();
+            assert_eq!(heavy, expected, "{usages:?}");
+        }
+    }
+
+    #[test]
+    fn the_reports_of_workers_add_up_and_leave_nothing_behind() {
+        let mut ledger = Ledger::default();
+        let (route, none) = (route("a/one"), Usage::default());
+        ledger.replace(&route, none, descriptors(5));
+        ledger.replace(&route, none, descriptors(7));
+        ledger.replace(&route, descriptors(5), descriptors(1));
+        assert_eq!(ledger.total(), Usage { bytes: 2, descriptors: 8 });
+        ledger.replace(&route, descriptors(1), none);
+        ledger.replace(&route, descriptors(7), none);
+        assert_eq!((ledger.total(), ledger.namespaces.len()), (none, 0));
+    }
+}

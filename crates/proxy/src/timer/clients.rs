@@ -1,0 +1,94 @@
+//! The timeouts of client connections that have no request. An overloaded proxy lets these expire early.
+
+use std::hash::BuildHasher;
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use portcullis_model::Transport;
+
+use super::{Entry, NEVER, TICK, Timer, Wheel};
+
+/// What a connection without a request waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ClientWait {
+    /// The rest of a handshake or of a request head.
+    Head,
+    /// Another request, or the client's close.
+    NextRequest,
+}
+
+/// Stands for a client's IPv4 address or IPv6 network. It is short, because every connection has one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct ClientHash([u8; 2]);
+
+/// Whose connection a timer belongs to.
+#[derive(Clone, Copy, Default)]
+pub(super) struct ClientMark {
+    hash: ClientHash,
+    transport: Transport,
+}
+
+/// A connection without a request.
+pub(crate) struct WaitingClient {
+    pub(crate) client: ClientHash,
+    pub(crate) transport: Transport,
+    pub(crate) wait: ClientWait,
+    pub(crate) waited: Duration,
+    entry: Rc<Entry>,
+}
+
+impl WaitingClient {
+    /// Ends its timeout now.
+    pub(crate) fn expire(&self) {
+        self.entry.deadline.set(0);
+        self.entry.wait.set(None);
+        self.entry.wake();
+    }
+}
+
+impl Wheel {
+    pub(crate) fn hash(&self, client: IpAddr) -> ClientHash {
+        let network = match client.to_canonical() {
+            IpAddr::V4(address) => u128::from(address.to_bits()),
+            // One host may have a whole /64 (RFC 4291 §2.5.4).
+            IpAddr::V6(address) => address.to_bits() & !u128::from(u64::MAX),
+        };
+        let [low, high, ..] = self.hasher.hash_one(network).to_le_bytes();
+        ClientHash([low, high])
+    }
+
+    /// The connections whose timers were set with [`Timer::set_for_client`].
+    pub(crate) fn waiting_clients(&self) -> Vec<WaitingClient> {
+        let now = self.tick(Instant::now());
+        let waiting = |entry: &Rc<Entry>| {
+            let wait = entry.wait.get().filter(|_| entry.deadline.get() != NEVER)?;
+            let began = entry.deadline.get().saturating_sub(entry.wait_ticks.get().into());
+            let waited = TICK.saturating_mul(u32::try_from(now.saturating_sub(began)).unwrap_or(u32::MAX));
+            let ClientMark { hash, transport } = entry.client.get();
+            Some(WaitingClient { client: hash, transport, wait, waited, entry: Rc::clone(entry) })
+        };
+        let mut clients = Vec::new();
+        for (tick, entries) in self.buckets.borrow().iter() {
+            // An entry that was rescheduled for an earlier tick is in two buckets.
+            let scheduled = entries.iter().filter(|entry| entry.scheduled.get() == *tick);
+            clients.extend(scheduled.filter_map(waiting));
+        }
+        clients
+    }
+}
+
+impl Timer {
+    /// Makes it the timer of a connection from this address.
+    pub(crate) fn identify_client(&self, address: IpAddr, transport: Transport) {
+        self.entry.client.set(ClientMark { hash: self.wheel.hash(address), transport });
+    }
+
+    /// Like [`Timer::set`], for a connection that has no request. It may expire early.
+    pub(crate) fn set_for_client(&self, wait: ClientWait, after: Duration) {
+        self.set(after);
+        let ticks = after.as_millis() / TICK.as_millis();
+        self.entry.wait.set(Some(wait));
+        self.entry.wait_ticks.set(u32::try_from(ticks).unwrap_or(u32::MAX));
+    }
+}

@@ -1,0 +1,31 @@
+//! Frees what a worker keeps for reuse: gradually after a burst, and at once when memory is short.
+
+use super::Worker;
+
+/// How many spare items of each kind a worker keeps while memory is not short.
+const MIN_SPARE: usize = 8;
+
+impl Worker {
+    /// Frees half of the spare buffers. A busy worker soon has them again.
+    pub(crate) fn trim_spare_buffers(&self) {
+        self.trim(|spare| (spare / 2).max(MIN_SPARE));
+    }
+
+    /// Follows the overload manager's view of memory.
+    pub(crate) fn adapt_buffers(&self) {
+        let is_short = self.overload.is_short_of_memory();
+        self.buffers.is_short_of_memory.set(is_short);
+        self.window_budget.is_short_of_memory.set(is_short);
+        if is_short {
+            self.trim(|_| 0);
+            // The binary's allocator keeps freed memory for a second, in which it would still be measured as used.
+            mimalloc::collect(true);
+        }
+    }
+
+    fn trim(&self, kept: fn(usize) -> usize) {
+        self.scratches.trim(kept);
+        self.buffers.trim(kept);
+        portcullis_http2::trim_pools(kept);
+    }
+}

@@ -1,0 +1,104 @@
+//! The metrics of load shedding.
+
+use super::{MetricFamily, MetricValue, series};
+
+/// What a proxy can run out of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resource {
+    /// Memory.
+    Memory,
+    /// File descriptors.
+    Descriptors,
+}
+
+impl Resource {
+    /// Every resource, in the order of its discriminant.
+    pub const ALL: [Resource; 2] = [Resource::Memory, Resource::Descriptors];
+
+    /// The value of the label `resource`.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Resource::Memory => "memory",
+            Resource::Descriptors => "descriptors",
+        }
+    }
+}
+
+/// What a proxy does for lack of a resource.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OverloadAction {
+    /// It closes a connection that has no request.
+    CloseIdleConnection,
+    /// It closes a new connection.
+    RejectConnection,
+    /// It leaves new connections in the backlog for a moment.
+    PauseAccepting,
+    /// It responds to a new request with 503.
+    RejectRequest,
+    /// It ends a request in progress.
+    CancelRequest,
+}
+
+impl OverloadAction {
+    /// Every action, in the order of its discriminant.
+    pub const ALL: [OverloadAction; 5] = [
+        OverloadAction::CloseIdleConnection,
+        OverloadAction::RejectConnection,
+        OverloadAction::PauseAccepting,
+        OverloadAction::RejectRequest,
+        OverloadAction::CancelRequest,
+    ];
+
+    /// The value of the label `action`.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            OverloadAction::CloseIdleConnection => "close_idle_connection",
+            OverloadAction::RejectConnection => "reject_connection",
+            OverloadAction::PauseAccepting => "pause_accepting",
+            OverloadAction::RejectRequest => "reject_request",
+            OverloadAction::CancelRequest => "cancel_request",
+        }
+    }
+}
+
+/// How near a proxy is to its limits, and what it has done about that.
+#[derive(Clone, Debug)]
+pub struct OverloadReport {
+    /// In bytes; `None` if the system does not report it.
+    pub memory_used: Option<usize>,
+    /// In bytes; `None` if the system does not report it.
+    pub memory_limit: Option<usize>,
+    /// The open file descriptors.
+    pub descriptors_used: usize,
+    /// The soft `RLIMIT_NOFILE`.
+    pub descriptors_limit: usize,
+    /// How often each action was taken, by resource and action.
+    pub actions: [[u64; OverloadAction::ALL.len()]; Resource::ALL.len()],
+}
+
+impl OverloadReport {
+    /// Its metrics. Every series of the counter exists from the start, so that an alert sees its first increase.
+    #[must_use]
+    pub fn families(&self) -> Vec<MetricFamily> {
+        let gauges = [
+            ("memory_used_bytes", "Memory that counts against the limit.", self.memory_used),
+            ("memory_limit_bytes", "The lowest memory limit of the process.", self.memory_limit),
+            ("descriptors_used", "Open file descriptors.", Some(self.descriptors_used)),
+            ("descriptors_limit", "The limit of file descriptors.", Some(self.descriptors_limit)),
+        ];
+        let gauge =
+            |(name, help, value): (_, _, Option<usize>)| Some(MetricFamily::gauge(name, help, value? as u64));
+        let mut families: Vec<_> = gauges.into_iter().filter_map(gauge).collect();
+        let mut actions = Vec::new();
+        for (resource, counts) in Resource::ALL.into_iter().zip(self.actions) {
+            for (action, count) in OverloadAction::ALL.into_iter().zip(counts) {
+                actions.push(series(&[("resource", resource.as_str()), ("action", action.as_str())], count));
+            }
+        }
+        let help = "What was shed for lack of memory or file descriptors.";
+        families.push(MetricFamily::new("overload_actions", help, MetricValue::Counter(actions)));
+        families
+    }
+}

@@ -1,0 +1,255 @@
+//! Near its limit of descriptors or memory, the native proxy sheds the load of the heaviest users and serves the others.
+
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use portcullis_e2e::files::{replace, wait_for_line};
+use portcullis_e2e::http::{self, Connection};
+use portcullis_e2e::manifests::{gateway, prefix, service};
+use portcullis_e2e::{Backend, Portcullis, ports, program};
+use portcullis_testkit::{backend, wait_for};
+use tempfile::TempDir;
+use tokio::net::TcpSocket;
+
+const DESCRIPTORS: usize = 256;
+const FEW_DESCRIPTORS: &str = "--nofile=256";
+
+/// A backend that never responds.
+struct Hanging {
+    port: u16,
+    open: Arc<AtomicUsize>,
+}
+
+impl Hanging {
+    fn start() -> Hanging {
+        let open = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&open);
+        let address = backend::spawn(move |mut stream| {
+            stream.set_read_timeout(None).unwrap();
+            counted.fetch_add(1, Ordering::SeqCst);
+            let _ = std::io::copy(&mut stream, &mut std::io::sink());
+            counted.fetch_sub(1, Ordering::SeqCst);
+        });
+        Hanging { port: address.port(), open }
+    }
+
+    fn connections(&self) -> usize {
+        self.open.load(Ordering::SeqCst)
+    }
+}
+
+/// Manifests in another namespace than the Gateway's.
+fn in_namespace(namespace: &str, manifests: &str) -> String {
+    let moved = manifests.replace("metadata: {", &format!("metadata: {{namespace: {namespace}, "));
+    moved.replace("parentRefs: [{name: web", "parentRefs: [{namespace: default, name: web")
+}
+
+/// A proxy with the routes `/first` and `/second` of two namespaces, which hang, `/neighbour` in the first of them, and
+/// `/quiet` in a third. Its TCP listener leads to the first backend.
+struct Site {
+    process: Portcullis,
+    address: SocketAddr,
+    tcp: SocketAddr,
+    first: Hanging,
+    second: Hanging,
+    app: Backend,
+    folder: TempDir,
+}
+
+impl Site {
+    /// `limit` is an option of prlimit(1).
+    fn start(limit: &str, options: &[&str]) -> Site {
+        let (first, second, app) = (Hanging::start(), Hanging::start(), Backend::named("app"));
+        let (port, tcp_port) = (ports::free(), ports::free());
+        let everyone = "allowedRoutes: {namespaces: {from: All}}";
+        let listeners = format!(
+            "{{name: http, protocol: HTTP, port: {port}, {everyone}}}, {{name: tcp, protocol: TCP, port: {tcp_port}}}"
+        );
+        let tcp_route = "---\napiVersion: gateway.networking.k8s.io/v1\nkind: TCPRoute\nmetadata: {name: tcp}\n\
+            spec: {parentRefs: [{name: web}], rules: [{backendRefs: [{name: tcp, port: 80}]}]}\n";
+        let manifests = [
+            gateway(&listeners) + tcp_route + &service("tcp", first.port),
+            in_namespace("one", &prefix("first", "/first", first.port)),
+            in_namespace("one", &prefix("neighbour", "/neighbour", app.address.port())),
+            in_namespace("two", &prefix("second", "/second", second.port)),
+            in_namespace("three", &prefix("quiet", "/quiet", app.address.port())),
+        ];
+        let folder = tempfile::tempdir().unwrap();
+        let served = folder.path().join("served");
+        std::fs::create_dir(&served).unwrap();
+        replace(&served.join("site.yaml"), &manifests.concat());
+        let run = [limit, program::binary().to_str().unwrap(), "run", served.to_str().unwrap()];
+        let arguments = [&run[..], &["--bind=127.0.0.1", "--workers=2"], options].concat();
+        let mut process =
+            Portcullis::begin_binary(Path::new("prlimit"), &folder.path().join("log"), arguments);
+        process.wait_until_ready();
+        let local = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+        Site { process, address: local(port), tcp: local(tcp_port), first, second, app, folder }
+    }
+
+    fn log(&self) -> PathBuf {
+        self.folder.path().join("log")
+    }
+
+    /// Connections that have each sent a GET with these headers.
+    fn send(&self, count: usize, path: &str, headers: &str) -> Vec<TcpStream> {
+        let request = format!("GET {path} HTTP/1.1\r\nHost: a.test\r\n{headers}\r\n");
+        (0..count).map(|_| sent(TcpStream::connect(self.address).unwrap(), &request)).collect()
+    }
+
+    fn metric(&self, series: &str) -> usize {
+        let metrics = self.process.admin_get("/metrics").unwrap().text();
+        let value = metrics.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
+        value.map_or(0, |value| value.parse().unwrap())
+    }
+
+    fn actions(&self, resource: &str, action: &str) -> usize {
+        self.metric(&format!(
+            "portcullis_overload_actions_total{{resource=\"{resource}\",action=\"{action}\"}}"
+        ))
+    }
+
+    /// Other routes, the probe and a change of the configuration all work.
+    #[track_caller]
+    fn assert_others_are_served(&self) {
+        for path in ["/quiet", "/neighbour"].repeat(10) {
+            assert_eq!(http::get(self.address, "a.test", path).unwrap().status, 200, "{path}");
+        }
+        assert_eq!(self.process.admin_get("/readyz").unwrap().status, 200);
+        replace(&self.folder.path().join("served/new.yaml"), &prefix("new", "/new", self.app.address.port()));
+        wait_for("the edit is served", || http::get(self.address, "a.test", "/new").unwrap().status == 200);
+    }
+}
+
+fn sent(mut stream: TcpStream, text: &str) -> TcpStream {
+    let _ = stream.write_all(text.as_bytes()); // it may have been rejected already
+    stream
+}
+
+/// How many of the clients have got 503. Any other response fails the test.
+fn rejected(clients: &[TcpStream]) -> usize {
+    let has_response = |client: &&TcpStream| {
+        client.set_nonblocking(true).unwrap();
+        let mut status = [0; 12];
+        let has_response = client.peek(&mut status).is_ok();
+        assert!(!has_response || &status == b"HTTP/1.1 503", "{status:?}");
+        has_response
+    };
+    clients.iter().filter(has_response).count()
+}
+
+/// Waits until each client has got 503 or waits at the backend. Returns the number of the latter.
+#[track_caller]
+fn wait_for_outcomes(clients: &[TcpStream], backend: &Hanging) -> usize {
+    wait_for("every request is rejected or forwarded", || {
+        let (rejected, forwarded) = (rejected(clients), backend.connections());
+        if rejected + forwarded == clients.len() {
+            Ok(forwarded)
+        } else {
+            Err(format!("{rejected} and {forwarded}"))
+        }
+    })
+}
+
+#[test]
+fn a_hanging_route_gets_503_beyond_its_share_of_the_descriptors_and_the_others_are_served() {
+    let site = Site::start(FEW_DESCRIPTORS, &[]);
+    let clients = site.send(DESCRIPTORS * 2, "/first", "");
+    let forwarded = wait_for_outcomes(&clients, &site.first);
+    assert!((DESCRIPTORS / 4..DESCRIPTORS * 4 / 10).contains(&forwarded), "each takes two: {forwarded}");
+    site.assert_others_are_served();
+    let shed = site.actions("descriptors", "reject_request") + site.actions("descriptors", "cancel_request");
+    assert_eq!(shed, clients.len() - forwarded);
+    assert_eq!(site.metric("portcullis_requests_total{reason=\"overloaded\"}"), shed);
+    assert_eq!(site.metric("portcullis_descriptors_limit"), DESCRIPTORS);
+    wait_for_line(&site.log(), &["WARN", "shedding load", "resource=\"descriptors\""]);
+
+    drop(clients);
+    wait_for("the clients that left are released", || site.first.connections() == 0);
+    let clients = site.send(10, "/first", "");
+    assert_eq!(wait_for_outcomes(&clients, &site.first), 10);
+    wait_for_line(&site.log(), &["load shedding has ended"]);
+}
+
+#[test]
+fn a_second_hanging_namespace_gets_its_share_from_the_first() {
+    let site = Site::start(FEW_DESCRIPTORS, &[]);
+    let first = site.send(DESCRIPTORS, "/first", "");
+    let alone = wait_for_outcomes(&first, &site.first);
+    let mut second = Vec::new();
+    for _ in 0..DESCRIPTORS / 8 {
+        second.extend(site.send(4, "/second", ""));
+        wait_for_outcomes(&second, &site.second);
+    }
+    let held = [wait_for_outcomes(&first, &site.first), wait_for_outcomes(&second, &site.second)];
+    assert!(held.iter().all(|held| (alone / 3..alone * 3 / 4).contains(held)), "{held:?} after {alone}");
+    site.assert_others_are_served();
+}
+
+#[test]
+fn a_tcp_route_is_kept_to_its_share_of_the_descriptors() {
+    let site = Site::start(FEW_DESCRIPTORS, &[]);
+    let clients: Vec<_> = (0..DESCRIPTORS * 2).map(|_| TcpStream::connect(site.tcp).unwrap()).collect();
+    wait_for("every connection is closed or forwarded", || {
+        let closed = site.metric("portcullis_sessions_total{protocol=\"tcp\",reason=\"overloaded\"}");
+        closed + site.first.connections() == clients.len()
+    });
+    assert!((DESCRIPTORS / 4..DESCRIPTORS * 4 / 10).contains(&site.first.connections()));
+    site.assert_others_are_served();
+}
+
+#[tokio::test]
+async fn an_address_whose_heads_never_end_loses_its_own_connections_first() {
+    let site = Site::start(FEW_DESCRIPTORS, &["--limit=head-timeout=10m"]);
+    let mut kept_alive = Connection::open(site.address).unwrap();
+    assert_eq!(kept_alive.get("a.test", "/quiet").unwrap().status, 200);
+    let mut clients = Vec::new();
+    for _ in 0..DESCRIPTORS * 2 {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 2], 0).into()).unwrap();
+        // A rejected connection may be closed before it is established here.
+        let Ok(stream) = socket.connect(site.address).await else { continue };
+        clients.push(sent(stream.into_std().unwrap(), "GET /first HTTP/1.1\r\n"));
+    }
+    site.assert_others_are_served();
+    wait_for("connections are closed", || site.actions("descriptors", "close_idle_connection") > 0);
+    assert_eq!(kept_alive.get("a.test", "/quiet").unwrap().status, 200);
+}
+
+#[test]
+fn the_longest_idle_connections_make_room_for_new_ones() {
+    let site = Site::start(FEW_DESCRIPTORS, &[]);
+    let mut oldest = site.send(1, "/quiet", "").remove(0);
+    let mut idle = Vec::new();
+    // Responses close their connections from 88 % on, and idle ones are closed from 80 %.
+    for _ in 0..DESCRIPTORS * 2 {
+        let mut connection = Connection::open(site.address).unwrap();
+        assert_eq!(connection.get("a.test", "/quiet").unwrap().status, 200);
+        idle.push(connection);
+    }
+    let mut response = String::new();
+    oldest.set_read_timeout(Some(std::time::Duration::from_secs(30))).unwrap();
+    oldest.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+    assert!(site.actions("descriptors", "close_idle_connection") > 0);
+    assert_eq!(site.metric("portcullis_requests_total{reason=\"overloaded\"}"), 0);
+}
+
+#[test]
+fn waiting_requests_with_large_headers_stay_within_each_kind_of_memory_limit() {
+    let large = format!("Cookie: {}\r\n", "c".repeat(60_000));
+    // `--core` limits nothing that matters here.
+    for (limit, options) in [("--core=0", &["--limit=memory-bytes=64Mi"][..]), ("--data=201326592", &[])] {
+        let site = Site::start(limit, options);
+        let clients = site.send(900, "/first", &large);
+        wait_for("requests are rejected", || site.actions("memory", "reject_request") > 0);
+        site.assert_others_are_served();
+        let used = site.metric("portcullis_memory_used_bytes");
+        assert!(used < site.metric("portcullis_memory_limit_bytes"), "{limit}: {used}");
+        drop(clients);
+        wait_for("the memory is freed", || site.metric("portcullis_memory_used_bytes") < used / 2);
+    }
+}
