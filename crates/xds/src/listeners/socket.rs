@@ -11,6 +11,10 @@ use super::filter;
 use crate::connection_options::{socket_buffers, tcp_keepalive};
 use crate::values::{boolean, cidr_range, duration, number};
 
+/// The connections that a worker accepts at a time. Envoy's default is all that wait. It would then read a burst of thousands
+/// in one turn of its event loop, and run out of memory before the overload manager takes effect.
+const ACCEPTS_PER_EVENT: u32 = 16;
+
 /// A Listener with only these options.
 pub(super) fn listener(options: &SocketOptions) -> EnvoyListener {
     EnvoyListener {
@@ -19,6 +23,7 @@ pub(super) fn listener(options: &SocketOptions) -> EnvoyListener {
         socket_options: options.socket_buffer_bytes.map(socket_buffers).unwrap_or_default(),
         max_connections_to_accept_per_socket_event: options
             .max_accepts_per_event
+            .or(Some(ACCEPTS_PER_EVENT))
             .filter(|accepts| *accepts > 0)
             .map(number),
         listener_filters_timeout: options.inspection_timeout.map(duration),
