@@ -183,6 +183,7 @@ impl Connection {
 
     /// The bytes that the connection's receive window needs beyond its size, so that streams which are not read leave
     /// room for the others. It includes what the window is extended by now, and is usually 0.
+    #[inline]
     #[must_use]
     pub fn wanted_window_extension(&self) -> usize {
         self.0.borrow().wanted_window_extension()

@@ -175,6 +175,7 @@ impl State {
         }
     }
 
+    #[inline]
     pub(crate) fn wanted_window_extension(&self) -> usize {
         let headroom = self.config.connection_window / 2;
         self.window.wanted_extension(self.window_size, saturating_u31(headroom).into())

@@ -45,6 +45,7 @@ impl ReceiveWindow {
 
     /// The extension that lets the peer send `headroom` bytes beside the unread data. It grows only once half of that
     /// is used, and is never less than the current one.
+    #[inline]
     pub(crate) fn wanted_extension(&self, size: u32, headroom: i64) -> usize {
         let left = i64::from(size) - self.used;
         if left >= headroom / 2 {

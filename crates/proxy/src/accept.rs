@@ -15,7 +15,7 @@ use crate::listen::{AcceptedConnection, OpenPort, balance};
 use crate::overload::CountedSocket;
 use crate::platform::tcp;
 use crate::reason::Reason;
-use crate::shared::ProxyState;
+use crate::shared::{ClosingLimit, ProxyState};
 use crate::worker::Worker;
 
 /// How long accepting pauses near a limit of the process. Closing connections soon make room.
@@ -75,8 +75,7 @@ fn start(worker: &Rc<Worker>, stream: TcpStream, peer: SocketAddr, port: &Arc<Op
         return worker.metrics.refused(Reason::Overloaded);
     }
     let Some(slot) = port.admit(worker.shared.options.limits.connections_per_port) else {
-        worker.metrics.refused(Reason::ConnectionLimit);
-        return;
+        return worker.report_limit(ClosingLimit::ConnectionsPerPort, peer);
     };
     let Some(assignment) = worker.shared.balance.assign(worker.index) else { return };
     let accepted = AcceptedConnection { peer, slot, assignment, counted: CountedSocket::new() };

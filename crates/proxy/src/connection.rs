@@ -7,7 +7,6 @@
 mod http1;
 pub(crate) mod http2;
 pub(crate) mod http3;
-mod limit_log;
 mod linger;
 mod policy;
 mod redirected;
@@ -23,7 +22,6 @@ use portcullis_model::{Alpn, BindAddress, ClientNetworks, ProxyProtocolMode, Soc
 use portcullis_routing::Scheme;
 use tokio::net::TcpStream;
 
-pub(crate) use self::limit_log::LimitLog;
 use self::policy::ConnectionPolicy;
 pub(crate) use self::redirected::serve as serve_redirected;
 use crate::buffers::InBuf;

@@ -73,8 +73,8 @@ pub(crate) trait Downstream {
     /// Ready when the client has disconnected. Polled while the request waits for the endpoint.
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError>;
 
-    /// Closes the connection after the response, if it carries only this request.
-    fn release_connection(&mut self) {}
+    /// The request is shed. A connection that carries no other closes after the response.
+    fn on_shed(&mut self) {}
 
     /// Notes that the request has a connection to an endpoint, for the limit on resets.
     fn note_forwarded(&self) {}
@@ -356,7 +356,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
     async fn send_error(&mut self, RequestError { mut error, status }: RequestError) -> ProxyError {
         self.record.reason = error.reason;
         if error.reason == Reason::Overloaded {
-            self.down.release_connection();
+            self.down.on_shed();
         }
         if !self.down.response_started()
             && error.reason != Reason::ClientClosed

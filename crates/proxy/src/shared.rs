@@ -1,5 +1,6 @@
 //! The state that all threads of a proxy share.
 
+mod limit_log;
 mod mesh;
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
@@ -15,8 +16,9 @@ use portcullis_telemetry::{
 };
 use tokio::sync::watch;
 
+pub(crate) use self::limit_log::ClosingLimit;
+use self::limit_log::LimitLog;
 use self::mesh::MeshState;
-use crate::connection::LimitLog;
 use crate::listen::balance::WorkerBalancer;
 use crate::listen::connection_counts::ConnectionCounts;
 use crate::listen::exhaustion::FdExhaustion;

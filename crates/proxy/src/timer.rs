@@ -27,6 +27,8 @@ const HORIZON: u64 = 12_000;
 
 /// No deadline.
 const NEVER: u64 = u64::MAX;
+/// A deadline that is never reached.
+const DISTANT: u64 = NEVER - 1;
 
 /// The wheel of one worker.
 pub(crate) struct Wheel {
@@ -113,9 +115,7 @@ impl Wheel {
 
     /// The tick that contains this instant.
     fn tick(&self, now: Instant) -> u64 {
-        let elapsed = now.saturating_duration_since(self.start);
-        let whole_seconds = elapsed.as_secs().saturating_mul(TICKS_PER_SECOND);
-        whole_seconds.saturating_add((elapsed.subsec_nanos() / TICK.subsec_nanos()).into()).min(NEVER - 1)
+        ticks_in(now.saturating_duration_since(self.start)).min(NEVER - 1)
     }
 
     fn start_of(&self, tick: u64) -> Instant {
@@ -161,6 +161,12 @@ impl Wheel {
     }
 }
 
+/// The whole ticks in a duration.
+fn ticks_in(duration: Duration) -> u64 {
+    let whole_seconds = duration.as_secs().saturating_mul(TICKS_PER_SECOND);
+    whole_seconds.saturating_add((duration.subsec_nanos() / TICK.subsec_nanos()).into())
+}
+
 impl Entry {
     fn wake(&self) {
         if let Some(waker) = self.waker.borrow().as_ref() {
@@ -190,6 +196,15 @@ impl Timer {
         self.entry.wait.set(None);
         if tick < self.entry.scheduled.get() {
             self.wheel.schedule(&self.entry, tick);
+        }
+    }
+
+    /// Sets a deadline that never passes. Unlike [`Timer::clear`], it leaves the task to [`Wheel::wake_all`].
+    pub(crate) fn set_distant(&self) {
+        self.entry.deadline.set(DISTANT);
+        self.entry.wait.set(None);
+        if self.entry.scheduled.get() == NEVER {
+            self.wheel.schedule(&self.entry, DISTANT);
         }
     }
 

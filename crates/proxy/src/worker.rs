@@ -4,6 +4,7 @@ mod memory;
 mod pod;
 
 use std::cell::Cell;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use crate::error::ProxyError;
 use crate::limits::TaskLimit;
 use crate::overload::{Descriptors, OverloadManager};
 use crate::scratch::Scratches;
-use crate::shared::{Phase, ProxyState};
+use crate::shared::{ClosingLimit, Phase, ProxyState};
 use crate::tables::ExportChannel;
 use crate::tasks::Tasks;
 use crate::timer::{Timer, Wheel};
@@ -206,6 +207,13 @@ impl Worker {
                 worker.pools.preconnect(planned, requirement, &worker.timer(), timeout).await;
             });
         }
+    }
+
+    /// Counts and logs that a client's connection is closed for a limit.
+    #[cold]
+    pub(crate) fn report_limit(&self, limit: ClosingLimit, client: SocketAddr) {
+        self.metrics.refused(limit.reason());
+        self.shared.limit_log.log(limit, client, &self.shared.options);
     }
 
     pub(crate) fn draining(&self) -> bool {

@@ -102,7 +102,8 @@ async fn serve_requests(
         http1.input.release(); // or each request of a batch would hold a read buffer
         batching::next_step().await;
         http1.start(&scratch.request);
-        let is_last = !scratch.request.keep_alive() && scratch.request.framing() == Framing::None;
+        let is_bodiless = scratch.request.framing() == Framing::None;
+        let is_last = !scratch.request.keep_alive() && is_bodiless;
         let ended = exchange(connection, &mut http1, &mut scratch, &mut record).await;
         connection.worker.scratches.give_back(scratch);
         if let Ok(ExchangeOutcome::Switched(endpoint, from_endpoint)) = ended {
@@ -118,12 +119,16 @@ async fn serve_requests(
         if is_last && record.sent <= SMALL_BODY_BYTES && http1.can_close_without_lingering() {
             return None; // the client promised to send nothing more (RFC 9112 §9.6), so no lingering is needed
         }
+        if http1.was_shed() && is_bodiless && http1.can_close_without_lingering() {
+            return None; // a pipelined request may lose the 503 to a reset, but waiting would hold up other clients
+        }
         if !http1.can_reuse() {
             break;
         }
         *wait = HeadWait::after_request(connection, active_permit.is_some());
     }
-    linger::close(http1.into_stream(), connection).await;
+    let was_shed = http1.was_shed();
+    linger::close(http1.into_stream(), connection, was_shed).await;
     None
 }
 

@@ -12,11 +12,11 @@ use portcullis_http2::{self as codec, Config, ConnectionError, ExceededLimit, Ro
 use portcullis_model::BindAddress;
 
 use super::http1::NO_TIMEOUT;
-use super::limit_log::ClosingLimit;
 use super::{Connection, ConnectionPolicy, linger};
 use crate::exchange::Client;
 use crate::http2::{BodyMeter, Keepalive, SEND_BUFFER, Transport, WindowTuner};
 use crate::reason::Reason;
+use crate::shared::ClosingLimit;
 use crate::stream::Stream;
 use crate::timer::{ClientWait, Timer, with_timeout};
 use crate::window::{GrowingWindow, Progress, WindowExtension};
@@ -183,9 +183,9 @@ impl Driver {
         if let Poll::Ready(ending) = self.poll_timeout(cx) {
             return Poll::Ready(ending);
         }
-        Poll::Ready(match self.transport.poll_send(cx) {
+        Poll::Ready(match self.transport.poll_send(cx).map_err(drop) {
             _ if has_failed => Ending::Rejected,
-            Poll::Ready(Err(_)) => Ending::Dropped(None),
+            Poll::Ready(Err(())) => Ending::Dropped(None),
             Poll::Ready(Ok(())) if self.shared.connection.is_finished() => Ending::Graceful,
             _ => return Poll::Pending,
         })
@@ -204,7 +204,7 @@ impl Driver {
             Some(ExceededLimit::HeaderBlock) => ClosingLimit::HeadBytes,
             None => return worker.metrics.refused(Reason::Http2Protocol),
         };
-        limit.report(worker, client.address);
+        worker.report_limit(limit, client.address);
     }
 
     async fn close(&mut self, ending: Ending) {
@@ -312,20 +312,17 @@ impl Driver {
         let limits = policy.limits(worker);
         if std::mem::replace(&mut self.timer_state, running) != running {
             self.drained_since = (running == RunningTimeout::Draining).then(Instant::now);
-            let timeout = match running {
-                RunningTimeout::Preface | RunningTimeout::Head(_) => limits.head_timeout,
-                RunningTimeout::Idle => limits.idle_timeout,
-                RunningTimeout::Draining => limits.drain_idle_timeout,
-                RunningTimeout::Streams => Duration::ZERO,
+            let start = |wait, timeout: Duration| {
+                self.timer.set_for_client(wait, if timeout.is_zero() { NO_TIMEOUT } else { timeout });
             };
             // Never cleared: draining wakes connections through the timer wheel.
-            let timeout = if timeout.is_zero() { NO_TIMEOUT } else { timeout };
             match running {
-                RunningTimeout::Streams => self.timer.set(timeout),
                 RunningTimeout::Preface | RunningTimeout::Head(_) => {
-                    self.timer.set_for_client(ClientWait::Head, timeout)
+                    start(ClientWait::Head, limits.head_timeout)
                 }
-                _ => self.timer.set_for_client(ClientWait::NextRequest, timeout),
+                RunningTimeout::Idle => start(ClientWait::NextRequest, limits.idle_timeout),
+                RunningTimeout::Draining => start(ClientWait::NextRequest, limits.drain_idle_timeout),
+                RunningTimeout::Streams => self.timer.set_distant(),
             }
         }
         ready!(self.timer.poll_expired(cx));
@@ -333,7 +330,7 @@ impl Driver {
             RunningTimeout::Preface => return Poll::Ready(Ending::Dropped(Some(Reason::ClientTimeout))),
             RunningTimeout::Head(_) => {
                 connection.fail(ConnectionError::ExcessiveLoad);
-                ClosingLimit::HeadTimeout.report(worker, self.shared.client.address);
+                worker.report_limit(ClosingLimit::HeadTimeout, self.shared.client.address);
                 return Poll::Ready(Ending::Rejected);
             }
             RunningTimeout::Idle => self.start_draining(),
@@ -346,7 +343,7 @@ impl Driver {
             }
             // The client does not even react to the GOAWAY.
             RunningTimeout::Draining => return Poll::Ready(Ending::Dropped(None)),
-            RunningTimeout::Streams => self.timer.set(NO_TIMEOUT),
+            RunningTimeout::Streams => self.timer.set_distant(),
         }
         cx.waker().wake_by_ref();
         Poll::Pending

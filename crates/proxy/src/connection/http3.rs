@@ -42,11 +42,11 @@ use self::handshake::{Established, establish, failure_reason};
 use self::receive_window::ReceiveWindow;
 use self::send_window::SendWindow;
 use super::ConnectionPolicy;
-use super::limit_log::ClosingLimit;
 use crate::exchange::Client;
 use crate::limits::Limits;
 use crate::quic::HandshakePermit;
 use crate::reason::Reason;
+use crate::shared::ClosingLimit;
 use crate::telemetry::ConnectionLog;
 use crate::timer::{ClientWait, Timer, with_timeout};
 use crate::tls::ClientAuth;
@@ -85,7 +85,7 @@ impl SharedConnectionState {
             return;
         }
         if self.flood.is_exceeded() {
-            ClosingLimit::H3ControlFrames.report(&self.worker, self.quic.remote_address());
+            self.worker.report_limit(ClosingLimit::H3ControlFrames, self.quic.remote_address());
         } else {
             self.worker.metrics.refused(Reason::Http3Protocol);
         }

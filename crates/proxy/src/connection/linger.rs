@@ -17,13 +17,13 @@ use crate::worker::Worker;
 /// How long a client that is still sending gets to read the last response.
 pub(super) const LINGER: Duration = Duration::from_secs(1);
 
-/// The same while the proxy is short of connections, so that rejected clients do not hold them.
+/// The same after shedding a request, or while the proxy is short of connections.
 const SHORT_LINGER: Duration = Duration::from_millis(20);
 
 /// Half-closes, and lets the client finish. Closing a socket with unread bytes sends a reset, which destroys the
 /// response in flight (RFC 9112 §9.6).
-pub(super) async fn close(mut stream: Stream, connection: &Connection) {
-    let is_short = connection.worker.overload.is_short_of_connections();
+pub(super) async fn close(mut stream: Stream, connection: &Connection, was_shed: bool) {
+    let is_short = was_shed || connection.worker.overload.is_short_of_connections();
     connection.timer.set(if is_short { SHORT_LINGER } else { LINGER });
     let stream = &mut stream;
     let shut = with_timeout(&connection.timer, poll_fn(|cx| Pin::new(&mut *stream).poll_shutdown(cx))).await;

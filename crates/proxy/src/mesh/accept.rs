@@ -13,6 +13,7 @@ use crate::budget::ConcurrencyLimit;
 use crate::listen::acceptor::Acceptor;
 use crate::overload::CountedSocket;
 use crate::reason::Reason;
+use crate::shared::ClosingLimit;
 use crate::worker::Worker;
 use crate::{connection, platform};
 
@@ -77,7 +78,7 @@ impl PodAcceptor {
             return worker.metrics.refused(Reason::Overloaded);
         }
         let Some(permit) = self.connections.try_acquire() else {
-            return worker.metrics.refused(Reason::ConnectionLimit);
+            return worker.report_limit(ClosingLimit::PodConnections, peer);
         };
         // A connection to the listener itself has no other destination.
         let is_redirected = |to: &SocketAddr| !to.ip().is_loopback() && *to != self.local;

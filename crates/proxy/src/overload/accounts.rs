@@ -22,6 +22,9 @@ const HEAD_COPIES: usize = 3;
 /// What the buffers and sockets of a transfer hold when its receiver does not keep up, in bytes.
 const FULL_BACKLOG_BYTES: usize = 512 << 10;
 
+/// The cap of a route that is no longer heavy rises by one in this many requests at a time.
+const CAP_STEP: usize = 16;
+
 /// What a new request holds.
 #[derive(Clone, Copy)]
 pub(crate) struct RequestCost {
@@ -43,7 +46,7 @@ pub(crate) enum Backlog {
 pub(super) struct Account {
     pub(super) route: Origin,
     requests: RefCell<Slab<OpenRequest>>,
-    /// Set while the route is heavy: a new request can then only take the place of one that has ended.
+    /// Set once the route is heavy: a new request can then only take the place of one that has ended.
     cap: Cell<Option<Cap>>,
     /// What the ledger has for it.
     published: Cell<Usage>,
@@ -111,6 +114,14 @@ impl Account {
     pub(super) fn set_cap(&self, lacking: Option<Resource>) {
         let requests = || self.requests.borrow().iter().filter(|(_, request)| !request.is_cancelled).count();
         self.cap.set(lacking.map(|resource| Cap { requests: requests(), resource }));
+    }
+
+    /// Raises the cap, if there is one, by a step. Lifting it would admit all waiting clients at once, before their
+    /// memory shows.
+    pub(super) fn raise_cap(&self) {
+        let raised =
+            |cap: Cap| Cap { requests: cap.requests.saturating_add(cap.requests / CAP_STEP + 1), ..cap };
+        self.cap.set(self.cap.get().map(raised));
     }
 
     pub(super) fn usage(&self) -> Usage {

@@ -37,14 +37,22 @@ fn usage(connection: &WaitingClient, resource: Resource) -> usize {
     }
 }
 
+fn usage_by_client<'c>(
+    connections: impl Iterator<Item = &'c WaitingClient>,
+    resource: Resource,
+) -> HashMap<ClientHash, usize> {
+    let mut by_client = HashMap::new();
+    for connection in connections.filter(|connection| connection.waited >= COUNTED_WAIT) {
+        *by_client.entry(connection.client).or_default() += usage(connection, resource);
+    }
+    by_client
+}
+
 impl WaitingConnections {
     pub(super) fn find(wheel: &Wheel, resource: Resource) -> WaitingConnections {
         let mut connections = wheel.waiting_clients();
         connections.retain(|connection| usage(connection, resource) > 0);
-        let mut by_client = HashMap::new();
-        for connection in connections.iter().filter(|connection| connection.waited >= COUNTED_WAIT) {
-            *by_client.entry(connection.client).or_default() += usage(connection, resource);
-        }
+        let by_client = usage_by_client(connections.iter(), resource);
         WaitingConnections { resource, connections, by_client }
     }
 
@@ -57,9 +65,12 @@ impl WaitingConnections {
         self.connections.iter().map(|connection| usage(connection, self.resource)).sum()
     }
 
-    /// The client addresses that hold at least this much.
-    pub(super) fn clients_holding(&self, amount: usize) -> impl Iterator<Item = ClientHash> {
-        self.by_client.iter().filter(move |(_, held)| **held >= amount).map(|(client, _)| *client)
+    /// The client addresses whose unfinished handshakes and heads hold at least this much. Idle connections do not count:
+    /// a load balancer has many, and its new ones must still be accepted.
+    pub(super) fn slow_clients_holding(&self, amount: usize) -> impl Iterator<Item = ClientHash> {
+        let unfinished = self.connections.iter().filter(|connection| connection.wait == ClientWait::Head);
+        let by_client = usage_by_client(unfinished, self.resource);
+        by_client.into_iter().filter(move |(_, held)| *held >= amount).map(|(client, _)| client)
     }
 
     /// Closes up to `count` connections: those of the addresses that hold the most, and of those the ones that have

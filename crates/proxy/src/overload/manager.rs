@@ -26,8 +26,10 @@ use crate::timer::{ClientHash, Wheel};
 
 /// The longest time between evaluations near a limit.
 const PRESSURE_INTERVAL: Duration = Duration::from_millis(25);
-/// The shortest time between two searches for idle connections.
-const IDLE_SEARCH_INTERVAL: Duration = Duration::from_millis(50);
+/// How long after a route was heavy its cap is lifted, if the process is no longer near a limit.
+const COOL_DOWN: Duration = Duration::from_secs(1);
+/// The shortest time between two searches for idle connections, and between two raises of a cap.
+const STEP_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The fewest and the most ticks between two checks for a due evaluation.
 const MIN_TICKS: usize = 8;
@@ -44,7 +46,7 @@ const CANCELLED_FOR_DESCRIPTORS: usize = 8;
 /// When memory is short, a search closes one in this many of the connections without a request.
 const CLOSED_FOR_MEMORY: usize = 8;
 
-/// A client address is heavy if its connections without a request hold this percentage of a limit.
+/// A client address is heavy if its unfinished handshakes and heads hold this percentage of a limit.
 const HEAVY_CLIENT: usize = 25;
 
 /// With no more memory than this, in bytes, a few hundred slow clients could fill it with the kernel's socket buffers.
@@ -71,7 +73,9 @@ pub(crate) struct OverloadManager {
     /// The higher level of the two resources for connections without a request, and that resource.
     connection_level: Cell<(Level, Resource)>,
     heavy_clients: RefCell<Vec<ClientHash>>,
-    next_idle_search: Cell<Instant>,
+    next_step: Cell<Instant>,
+    /// The end of the [`COOL_DOWN`].
+    capped_until: Cell<Instant>,
     /// Tasks that are already woken will free memory, or enter it into the accounts.
     has_pending_tasks: Cell<bool>,
     /// Wakes [`OverloadManager::wait`].
@@ -148,7 +152,8 @@ impl OverloadManager {
             memory_limit: Cell::new(usize::MAX),
             connection_level: Cell::new((Level::Normal, Resource::Descriptors)),
             heavy_clients: RefCell::default(),
-            next_idle_search: Cell::new(now),
+            next_step: Cell::new(now),
+            capped_until: Cell::new(now),
             has_pending_tasks: Cell::new(false),
             changed: Notify::new(),
         })
@@ -331,7 +336,7 @@ impl OverloadManager {
     }
 
     fn evaluate(&self, measured: &Measurement, now: Instant) {
-        let is_under_pressure = measured.is_near_a_limit();
+        let is_under_pressure = measured.is_near_a_limit() || now < self.capped_until.get();
         let was_under_pressure = self.is_under_pressure.replace(is_under_pressure);
         self.memory_level.set(measured.memory_level());
         self.memory_limit.set(measured.limit(Resource::Memory));
@@ -344,11 +349,12 @@ impl OverloadManager {
         if !was_under_pressure {
             self.shared.pressure_began.notify_waiters();
         }
-        self.shed_requests(measured);
-        if now >= self.next_idle_search.get() {
-            self.next_idle_search.set(now + IDLE_SEARCH_INTERVAL);
+        if now >= self.next_step.get() {
+            self.next_step.set(now + STEP_INTERVAL);
+            self.accounts.borrow().values().for_each(|account| account.raise_cap());
             self.shed_connections(measured);
         }
+        self.shed_requests(measured, now);
     }
 
     fn stop_shedding(&self) {
@@ -361,9 +367,10 @@ impl OverloadManager {
     }
 
     /// Keeps heavy routes from growing, and at the critical level cancels some of their requests.
-    fn shed_requests(&self, measured: &Measurement) {
+    fn shed_requests(&self, measured: &Measurement, now: Instant) {
         for (account, verdict) in self.judge_accounts(measured) {
-            if let Some((Level::Critical, resource)) = verdict {
+            let Some((level, resource)) = verdict else { continue };
+            if level == Level::Critical {
                 let divisor = match resource {
                     Resource::Memory => CANCELLED_FOR_MEMORY,
                     Resource::Descriptors => CANCELLED_FOR_DESCRIPTORS,
@@ -374,7 +381,8 @@ impl OverloadManager {
                 account.publish(&mut lock(&self.shared.ledger), account.usage());
                 self.await_pending_tasks();
             }
-            account.set_cap(verdict.map(|(_, resource)| resource));
+            account.set_cap(Some(resource));
+            self.capped_until.set(now + COOL_DOWN);
         }
     }
 
@@ -427,7 +435,7 @@ impl OverloadManager {
         };
         self.heavy_clients
             .borrow_mut()
-            .extend(waiting.clients_holding(share(own_limit, HEAVY_CLIENT).max(1)));
+            .extend(waiting.slow_clients_holding(share(own_limit, HEAVY_CLIENT).max(1)));
         for _ in 0..waiting.close(excess) {
             self.shared.record(resource, OverloadAction::CloseIdleConnection, None);
         }

@@ -20,6 +20,7 @@ use crate::connection::http3;
 use crate::limits::Limits;
 use crate::listen::OpenPort;
 use crate::reason::Reason;
+use crate::shared::ClosingLimit;
 use crate::worker::Worker;
 
 /// QUIC version 1 (RFC 9000 §15). Draft versions are not supported.
@@ -173,7 +174,7 @@ impl Acceptor {
             return incoming.refuse();
         }
         let Some(slot) = self.port.admit(limits.connections_per_port) else {
-            worker.metrics.refused(Reason::ConnectionLimit);
+            worker.report_limit(ClosingLimit::ConnectionsPerPort, incoming.remote_address());
             return incoming.refuse();
         };
         let handshake_permit = (!is_validated).then(|| self.unvalidated.acquire());

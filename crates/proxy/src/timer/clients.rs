@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use portcullis_model::Transport;
 
-use super::{Entry, NEVER, TICK, Timer, Wheel};
+use super::{Entry, NEVER, TICK, Timer, Wheel, ticks_in};
 
 /// What a connection without a request waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,7 +87,7 @@ impl Timer {
     /// Like [`Timer::set`], for a connection that has no request. It may expire early.
     pub(crate) fn set_for_client(&self, wait: ClientWait, after: Duration) {
         self.set(after);
-        let ticks = after.as_millis() / TICK.as_millis();
+        let ticks = ticks_in(after);
         self.entry.wait.set(Some(wait));
         self.entry.wait_ticks.set(u32::try_from(ticks).unwrap_or(u32::MAX));
     }

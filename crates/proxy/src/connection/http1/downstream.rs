@@ -43,6 +43,8 @@ pub(super) struct Http1 {
     disconnect_watch: Option<Box<DisconnectWatch>>,
     /// The connection ends with this exchange.
     closes: bool,
+    /// That is because its request was shed.
+    was_shed: bool,
     /// The response's framing, once its head was sent.
     response_framing: Option<Framing>,
     /// The end of the response is buffered or written.
@@ -69,6 +71,7 @@ impl Http1 {
             half_closed: false,
             disconnect_watch: None,
             closes: false,
+            was_shed: false,
             response_framing: None,
             complete: false,
             ended: false,
@@ -93,6 +96,10 @@ impl Http1 {
     /// Whether another request may follow.
     pub(super) fn can_reuse(&self) -> bool {
         self.ended && !self.closes
+    }
+
+    pub(super) fn was_shed(&self) -> bool {
+        self.was_shed
     }
 
     /// Whether the response was sent completely.
@@ -217,7 +224,8 @@ impl Downstream for Http1 {
         self.poll_disconnected_without_reading(cx).map(|()| client_closed(Stage::RelayResponse))
     }
 
-    fn release_connection(&mut self) {
+    fn on_shed(&mut self) {
+        self.was_shed = true;
         self.close();
     }
 

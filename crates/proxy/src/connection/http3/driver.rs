@@ -17,7 +17,7 @@ use super::control::{Control, NO_STREAM};
 use super::frame::Code;
 use super::{stream, unidirectional};
 use crate::connection::http1::NO_TIMEOUT;
-use crate::connection::limit_log::ClosingLimit;
+use crate::shared::ClosingLimit;
 use crate::timer::{ClientWait, Timer};
 use crate::tls::TlsListener;
 use crate::view::ConfigSnapshot;
@@ -166,7 +166,7 @@ impl Driver {
         let SharedConnectionState { resets, quic, worker, .. } = &*self.shared;
         if self.close_code == Code::NoError && resets.borrow().is_exceeded() && quic.close_reason().is_none()
         {
-            ClosingLimit::H3Resets.report(worker, quic.remote_address());
+            worker.report_limit(ClosingLimit::H3Resets, quic.remote_address());
             self.close_code = Code::ExcessiveLoad;
             self.close();
         }

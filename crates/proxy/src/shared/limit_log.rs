@@ -1,15 +1,17 @@
-//! Rate-limited logging of the limits that close HTTP/2 and HTTP/3 connections: one line per limit and interval.
+//! Rate-limited logging of the limits that close whole connections: one line per limit and interval.
 
 use std::net::SocketAddr;
 
 use crate::clock::millis;
+use crate::options::ProxyOptions;
 use crate::reason::Reason;
 use crate::upstream::FailureLog;
-use crate::worker::Worker;
 
 /// A limit that closes a whole connection.
 #[derive(Clone, Copy)]
-pub(super) enum ClosingLimit {
+pub(crate) enum ClosingLimit {
+    ConnectionsPerPort,
+    PodConnections,
     HeadBytes,
     HeadTimeout,
     H2Resets,
@@ -26,6 +28,8 @@ impl ClosingLimit {
     /// As `--limit` takes it.
     fn name(self) -> &'static str {
         match self {
+            ClosingLimit::ConnectionsPerPort => "connections-per-port",
+            ClosingLimit::PodConnections => "pod-connections",
             ClosingLimit::HeadBytes => "head-bytes",
             ClosingLimit::HeadTimeout => "head-timeout",
             ClosingLimit::H2Resets => "h2-resets",
@@ -35,25 +39,25 @@ impl ClosingLimit {
         }
     }
 
-    fn reason(self) -> Reason {
+    pub(crate) fn reason(self) -> Reason {
         match self {
+            ClosingLimit::ConnectionsPerPort | ClosingLimit::PodConnections => Reason::ConnectionLimit,
             ClosingLimit::HeadBytes | ClosingLimit::H2ControlFrames => Reason::Http2Protocol,
             ClosingLimit::HeadTimeout => Reason::ClientTimeout,
             ClosingLimit::H2Resets | ClosingLimit::H3Resets => Reason::StreamResets,
             ClosingLimit::H3ControlFrames => Reason::Http3Protocol,
         }
     }
+}
 
-    /// Counts and logs that a client's connection is closed for this limit.
-    #[cold]
-    pub(super) fn report(self, worker: &Worker, client: SocketAddr) {
-        worker.metrics.refused(self.reason());
-        let options = &worker.shared.options;
+impl LimitLog {
+    /// Logs that a client's connection is closed for a limit, unless that was logged recently.
+    pub(crate) fn log(&self, limit: ClosingLimit, client: SocketAddr, options: &ProxyOptions) {
         let interval = millis(options.limits.failure_log_interval);
-        let Some(log) = worker.shared.limit_log.0.get(self as usize) else { return };
-        let Some(suppressed) = log.admit(self.reason(), options.clock.now(), interval) else { return };
+        let Some(log) = self.0.get(limit as usize) else { return };
+        let Some(suppressed) = log.admit(limit.reason(), options.clock.now(), interval) else { return };
         tracing::warn!(
-            limit = %self.name(),
+            limit = %limit.name(),
             %client,
             suppressed = (suppressed > 0).then_some(suppressed),
             "closing a connection that exceeds a limit"
@@ -68,7 +72,8 @@ mod tests {
 
     #[test]
     fn the_log_names_limits_that_can_be_set() {
-        for limit in [HeadBytes, HeadTimeout, H2Resets, H2ControlFrames, H3Resets, H3ControlFrames] {
+        let per_request = [HeadBytes, HeadTimeout, H2Resets, H2ControlFrames, H3Resets, H3ControlFrames];
+        for limit in [ConnectionsPerPort, PodConnections].into_iter().chain(per_request) {
             assert!(Limits::table().iter().any(|info| info.name == limit.name()), "{}", limit.name());
         }
     }
