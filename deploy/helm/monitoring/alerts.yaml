@@ -1,4 +1,4 @@
-# Prometheus alerting rules for the native proxy and the controller. See docs/tasks/monitoring.md.
+# Prometheus alerting rules for the proxies and the controller. See docs/tasks/monitoring.md.
 groups:
   - name: portcullis-traffic
     rules:
@@ -42,6 +42,24 @@ groups:
         annotations:
           summary: Requests are rejected because the rate limit service is failing.
           description: The global rate limit of {{ $labels.route }} on {{ $labels.gateway }} fails closed.
+      - alert: PortcullisOverloaded
+        expr: sum by (job, instance, resource) (rate(portcullis_overload_actions_total[5m])) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A proxy is near a limit and sheds load.
+          description: >-
+            {{ $labels.instance }} is short of {{ $labels.resource }}. Its log names the heaviest route. Repair that
+            route's backend, raise the limit or add replicas.
+      - alert: PortcullisEnvoyOverloaded
+        expr: |
+          max_over_time(envoy_overload_envoy_overload_actions_stop_accepting_requests_active[5m]) > 0
+            or sum by (job, instance) (rate(envoy_listener_downstream_global_cx_overflow[5m])) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: An Envoy is near a limit and refuses requests or connections.
+          description: Raise the memory limit of {{ $labels.instance }}, or add replicas.
       - alert: PortcullisCertificateExpiring
         expr: min without (instance, pod) (portcullis_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
         for: 10m

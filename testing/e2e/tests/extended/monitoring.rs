@@ -40,11 +40,18 @@ const FIRING: [&str; 11] = [
 const LABELS: [&str; 6] = ["alertname", "job", "route", "backend", "secret", "kind"];
 
 /// The alerts that `monitoring/cluster_alerts.yaml` fires, each with the series that it reads.
-const UNIT_TESTED: [(&str, &str); 3] = [
+const UNIT_TESTED: [(&str, &str); 4] = [
     ("PortcullisIoFailing", r#"portcullis_io_failures{job="proxy",operation="read_manifests"}"#),
+    (
+        "PortcullisOverloaded",
+        r#"portcullis_overload_actions_total{job="proxy",resource="memory",action="reject_request"}"#,
+    ),
     ("PortcullisStatusWritesFailing", r#"portcullis_status_writes_total{result="failed"}"#),
     ("PortcullisWatchStale", "portcullis_cluster_staleness_seconds"),
 ];
+
+/// That file fires this alert too. `envoy_overload` checks that Envoy has its series.
+const ENVOY_ALERT: &str = "PortcullisEnvoyOverloaded";
 
 fn shipped(file: &str) -> Value {
     let text = fs::read_to_string(workspace::root().join("deploy/monitoring").join(file)).unwrap();
@@ -175,8 +182,9 @@ fn staged_faults_fire_exactly_their_alerts_and_every_dashboard_query_has_data() 
     });
     let rules = prometheus.api("rules");
     for rule in items(&rules["groups"]).flat_map(|group| items(&group["rules"])) {
-        let is_tested =
-            rule["state"] == "firing" || UNIT_TESTED.iter().any(|(name, _)| rule["name"] == *name);
+        let is_tested = rule["state"] == "firing"
+            || rule["name"] == ENVOY_ALERT
+            || UNIT_TESTED.iter().any(|(name, _)| rule["name"] == *name);
         assert!(rule["health"] == "ok" && is_tested, "{rule}");
     }
     for (_, series) in UNIT_TESTED {

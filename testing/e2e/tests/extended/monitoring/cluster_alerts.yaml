@@ -1,4 +1,4 @@
-# A promtool test of the alerts that need an API server to stage.
+# A promtool test of the alerts whose faults are hard to stage.
 rule_files: [../../../../../deploy/monitoring/alerts.yaml]
 tests:
   - interval: 1m
@@ -23,3 +23,17 @@ tests:
         eval_time: 15m
         exp_samples:
           - {labels: '{alertname="PortcullisIoFailing", job="failing"}', value: 1}
+  - interval: 1m
+    input_series:
+      - {series: 'portcullis_overload_actions_total{job="shedding", resource="memory"}', values: 0+0x10 5+5x10}
+      - {series: 'portcullis_overload_actions_total{job="recovered", resource="memory"}', values: 0 9+0x20}
+      - {series: 'envoy_overload_envoy_overload_actions_stop_accepting_requests_active{job="memory"}', values: 0+0x11 1 0 1 0}
+      - {series: 'envoy_overload_envoy_overload_actions_stop_accepting_requests_active{job="calm"}', values: 1 0+0x20}
+      - {series: 'envoy_listener_downstream_global_cx_overflow{job="connections"}', values: 0+3x20}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="PortcullisOverloaded", job="shedding"}', value: 1}
+          - {labels: '{alertname="PortcullisEnvoyOverloaded", job="memory"}', value: 1}
+          - {labels: '{alertname="PortcullisEnvoyOverloaded", job="connections"}', value: 1}
