@@ -193,7 +193,8 @@ fn collecting_ends_when_a_batch_is_full_the_queue_is_half_full_or_a_flush_waits(
             taking.join().unwrap()
         });
         queue.close();
-        let batches = work.batches.into_iter().chain(queue.take(hour, None).into_iter().flat_map(|it| it.batches));
+        let batches =
+            work.batches.into_iter().chain(queue.take(hour, None).into_iter().flat_map(|it| it.batches));
         assert_eq!(
             (batches.map(|batch| batch.ends.len()).sum::<usize>(), work.flushes.len()),
             (lines, flushes)

@@ -8,11 +8,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use portcullis_e2e::files::{replace, wait_for_line};
 use portcullis_e2e::http::{self, Connection};
-use portcullis_e2e::manifests::{gateway, prefix, service};
+use portcullis_e2e::manifests::{gateway, http_gateway, prefix, route, secured_route, service};
 use portcullis_e2e::{Backend, Portcullis, ports, program};
 use portcullis_testkit::{backend, wait_for};
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
+
+use crate::io_retries::Exhaustion;
 
 const DESCRIPTORS: usize = 256;
 const FEW_DESCRIPTORS: &str = "--nofile=256";
@@ -252,4 +254,23 @@ fn waiting_requests_with_large_headers_stay_within_each_kind_of_memory_limit() {
         drop(clients);
         wait_for("the memory is freed", || site.metric("portcullis_memory_used_bytes") < used / 2);
     }
+}
+
+#[test]
+fn fail_open_does_not_pass_a_request_whose_check_the_proxy_has_no_descriptor_for() {
+    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let (app, authorizer) = (Backend::named("app"), Hanging::start());
+    let manifests = [
+        http_gateway(port),
+        service("app", app.address.port()) + &service("auth", authorizer.port),
+        route("open", ""),
+        secured_route("guarded", "extAuth: {failOpen: true, http: {backendRefs: [{name: auth, port: 80}]}}"),
+    ];
+    replace(&folder.path().join("site.yaml"), &manifests.concat());
+    let process = Portcullis::run(folder.path(), ["--workers=1"]);
+    let mut client = Connection::open(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).unwrap();
+    assert_eq!(client.get("a.test", "/open").unwrap().status, 200); // leaves a pooled connection to the backend
+    let _exhaustion = Exhaustion::of(&process);
+    assert_eq!(client.get("a.test", "/open").unwrap().status, 200);
+    assert_eq!(client.get("a.test", "/guarded").unwrap().status, 503);
 }
