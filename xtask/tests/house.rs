@@ -21,7 +21,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-lua", &["portcullis-model"]),
     ("portcullis-store", &["portcullis-api"]),
     ("portcullis-files", &["portcullis-io", "portcullis-api", "portcullis-store"]),
-    ("portcullis-fleet", &["portcullis-api"]),
+    ("portcullis-fleet", &["portcullis-io", "portcullis-api"]),
     // `fleet` only builds a fleet's objects as values; `cluster` writes them, like every other object.
     ("portcullis-cluster", &["portcullis-io", "portcullis-api", "portcullis-store", "portcullis-fleet"]),
     (

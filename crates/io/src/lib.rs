@@ -4,12 +4,13 @@
 //! metrics, the dashboard and `/readyz` read the process's [`failures()`].
 //!
 //! Read in this order: [`Operation`] (what can fail), [`Retry`], [`Failure`], [`RetriedLoad`] (a value that is read once, such as
-//! the [`system_roots()`]).
+//! the [`system_roots()`]). [`MemoryMeter`] reads the limits that the system sets on the process's memory.
 #![forbid(unsafe_code)]
 
 mod errors;
 mod failures;
 mod load;
+mod memory;
 mod operation;
 mod retry;
 mod system_roots;
@@ -17,6 +18,7 @@ mod system_roots;
 pub use errors::{is_absent, is_exhaustion};
 pub use failures::{Failure, FailureChanges, failures};
 pub use load::{LoadAttempt, RetriedLoad};
+pub use memory::MemoryMeter;
 pub use operation::Operation;
 pub use retry::Retry;
 pub use system_roots::system_roots;

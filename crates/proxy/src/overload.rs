@@ -20,6 +20,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use portcullis_io::MemoryMeter;
 use portcullis_model::Origin;
 use portcullis_telemetry::{OverloadAction, OverloadReport, Resource};
 use tokio::sync::Notify;
@@ -93,7 +94,7 @@ impl OverloadState {
         // Not under the lock, for which workers would wait.
         let configured = lock(&self.memory).configured_limit;
         // After a failure the previous limit stays in force.
-        if let Ok(meter) = memory::find_meter(configured) {
+        if let Ok(meter) = configured.map_or_else(MemoryMeter::lowest, MemoryMeter::of_process) {
             lock(&self.memory).set_meter(meter);
         }
     }

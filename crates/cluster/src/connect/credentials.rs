@@ -80,7 +80,7 @@ impl Credentials {
             match self.source.fetch().await {
                 // As in client-go, a token file may be removed once it has been read.
                 Err(cause) if is_file => {
-                    cached.reading.failed(format_args!("{cause}; using the previous token"))
+                    cached.reading.failed(format_args!("{cause}; using the previous token"));
                 }
                 result => {
                     cached.reading.succeeded();

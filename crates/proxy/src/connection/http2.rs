@@ -318,7 +318,7 @@ impl Driver {
             // Never cleared: draining wakes connections through the timer wheel.
             match running {
                 RunningTimeout::Preface | RunningTimeout::Head(_) => {
-                    start(ClientWait::Head, limits.head_timeout)
+                    start(ClientWait::Head, limits.head_timeout);
                 }
                 RunningTimeout::Idle => start(ClientWait::NextRequest, limits.idle_timeout),
                 RunningTimeout::Draining => start(ClientWait::NextRequest, limits.drain_idle_timeout),

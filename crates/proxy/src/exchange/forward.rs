@@ -117,6 +117,19 @@ impl<D: Downstream> Exchange<'_, D> {
         next.map_err(|error| attempts.final_error(error))
     }
 
+    /// Reports the start of an attempt to the log and the trace.
+    #[inline]
+    fn record_attempt(&mut self, target: &Rc<LocalTarget>) {
+        self.record.endpoint = Some(Rc::clone(target));
+        self.record.attempts += 1;
+        if let Some(capture) = self.record.capture() {
+            capture.on_attempt();
+            if let Some(trace) = &mut capture.trace {
+                trace.attempt_begins(self.ctx.worker.random(), target, &mut self.scratch.request);
+            }
+        }
+    }
+
     /// Makes one attempt. `None` if the retry policy rejects its response.
     async fn attempt(&mut self, attempts: &Attempts<'_>) -> Result<Option<ExchangeOutcome>, ProxyError> {
         if attempts.policy().is_some() {
@@ -130,14 +143,7 @@ impl<D: Downstream> Exchange<'_, D> {
         if let Some(options) = &attempts.options {
             options.rewrite_host(&mut self.scratch.request, &target.target);
         }
-        self.record.endpoint = Some(Rc::clone(&target));
-        self.record.attempts += 1;
-        if let Some(capture) = self.record.capture() {
-            capture.on_attempt();
-            if let Some(trace) = &mut capture.trace {
-                trace.attempt_begins(self.ctx.worker.random(), &target, &mut self.scratch.request);
-            }
-        }
+        self.record_attempt(&target);
         let deadlines = attempts.deadlines();
         if let Some(policy) = attempts.picker.policy() {
             policy.start_attempt(&target);

@@ -127,7 +127,8 @@ mod tests {
 
     #[test]
     fn the_heaviest_routes_of_the_heaviest_namespaces_are_heavy() {
-        let cases: [(&[(&str, usize)], &[&str]); 6] = [
+        type Usages = &'static [(&'static str, usize)];
+        let cases: [(Usages, &[&str]); 6] = [
             (&[("a/one", 700)], &["a/one"]),
             (&[("a/one", 700), ("b/one", 10)], &["a/one"]),
             (&[("a/one", 700), ("a/two", 10)], &["a/one"]),

@@ -56,6 +56,9 @@ const SMALL_MEMORY_LIMIT: usize = 1 << 30;
 /// allocated, so they cannot come to mean another route.
 type RouteKey = (usize, usize);
 
+/// A resource, and how short of it the process is.
+type Shortage = (Level, Resource);
+
 /// The shedding of one worker.
 pub(crate) struct OverloadManager {
     shared: Arc<OverloadState>,
@@ -71,7 +74,7 @@ pub(crate) struct OverloadManager {
     /// In bytes.
     memory_limit: Cell<usize>,
     /// The higher level of the two resources for connections without a request, and that resource.
-    connection_level: Cell<(Level, Resource)>,
+    connection_level: Cell<Shortage>,
     heavy_clients: RefCell<Vec<ClientHash>>,
     next_step: Cell<Instant>,
     /// The end of the [`COOL_DOWN`].
@@ -244,6 +247,15 @@ impl OverloadManager {
         self.memory_level.get() >= Level::Elevated
     }
 
+    /// Whether memory is short, and traffic holds enough of it that spare buffers are worth freeing again and again.
+    pub(crate) fn needs_spare_memory(&self) -> bool {
+        let threshold = share(self.memory_limit.get(), WORTH_SHEDDING);
+        let is_held_by_requests = || lock(&self.shared.ledger).total().bytes >= threshold;
+        let is_held_by_connections =
+            matches!(self.connection_level.get(), (level, Resource::Memory) if level > Level::Normal);
+        self.is_short_of_memory() && (is_held_by_connections || is_held_by_requests())
+    }
+
     /// Whether the kernel should buffer little for a new client that does not read. That cannot be undone later.
     pub(crate) fn limits_socket_buffers(&self) -> bool {
         self.is_short_of_memory() || self.memory_limit.get() <= SMALL_MEMORY_LIMIT
@@ -368,8 +380,7 @@ impl OverloadManager {
 
     /// Keeps heavy routes from growing, and at the critical level cancels some of their requests.
     fn shed_requests(&self, measured: &Measurement, now: Instant) {
-        for (account, verdict) in self.judge_accounts(measured) {
-            let Some((level, resource)) = verdict else { continue };
+        for (account, (level, resource)) in self.judge_accounts(measured) {
             if level == Level::Critical {
                 let divisor = match resource {
                     Resource::Memory => CANCELLED_FOR_MEMORY,
@@ -386,8 +397,8 @@ impl OverloadManager {
         }
     }
 
-    /// Publishes the accounts. Returns each with the highest level of a scarce resource in which it is heavy.
-    fn judge_accounts(&self, measured: &Measurement) -> Vec<(Rc<Account>, Option<(Level, Resource)>)> {
+    /// Publishes the accounts. Returns those that are heavy in a scarce resource, each with the worst such shortage.
+    fn judge_accounts(&self, measured: &Measurement) -> Vec<(Rc<Account>, Shortage)> {
         let accounts = self.accounts.borrow();
         let usages: Vec<_> = accounts.values().map(|account| (account, account.usage())).collect();
         let mut ledger = lock(&self.shared.ledger);
@@ -402,7 +413,7 @@ impl OverloadManager {
             let heavy = scarce.filter(|(_, resource)| ledger.is_heavy(&account.route, *resource));
             heavy.max_by_key(|(level, _)| *level)
         };
-        accounts.values().map(|account| (Rc::clone(account), verdict(account))).collect()
+        accounts.values().filter_map(|account| Some((Rc::clone(account), verdict(account)?))).collect()
     }
 
     /// Closes connections without a request, and finds the clients that hold too many.

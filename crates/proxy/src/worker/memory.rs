@@ -16,7 +16,7 @@ impl Worker {
         let is_short = self.overload.is_short_of_memory();
         self.buffers.is_short_of_memory.set(is_short);
         self.window_budget.is_short_of_memory.set(is_short);
-        if is_short {
+        if self.overload.needs_spare_memory() {
             self.trim(|_| 0);
             // The binary's allocator keeps freed memory for a second, in which it would still be measured as used.
             mimalloc::collect(true);

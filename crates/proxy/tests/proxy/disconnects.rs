@@ -111,7 +111,7 @@ fn a_client_that_stays_or_a_timeout_of_zero_lets_the_request_wait() {
     for (request, half_closes, timeout) in [(GET, true, Duration::ZERO), (&pipelined, false, GRACE)] {
         let (backend, release) = Backend::late();
         let running = TestProxy::with_limits(&Gateway::to(backend.address), |limits| {
-            limits.half_close_timeout = timeout
+            limits.half_close_timeout = timeout;
         });
         let mut client = running.client();
         client.send(request);

@@ -172,7 +172,7 @@ fn paused_downloads_delay_no_other_client() {
             let mut body = incoming.respond.send_response(Response::new(()), false).unwrap();
             send_bytes(&mut body, STREAM_WINDOW).await;
             counted.add_permits(1);
-            pending().await
+            pending::<()>().await;
         }
     });
     let running = TestProxy::start(&h2c(backend.address));

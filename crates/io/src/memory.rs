@@ -1,0 +1,284 @@
+//! Finds the memory limit that the process would reach first, and measures the use that counts against it.
+//!
+//! Source: the Linux kernel's documentation of cgroups v1 and v2, proc_pid_status(5) and getrlimit(2). Other systems have
+//! none of these files, and so no limit.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use rustix::process::{Resource, getrlimit};
+
+/// The part of `RLIMIT_AS` or `RLIMIT_DATA` that can become resident. Allocators and stacks reserve more address space
+/// than they use.
+const RESIDENT_PERCENT: usize = 50;
+
+/// cgroups v1 have no word for "unlimited", and report nearly the largest signed number.
+const UNLIMITED_BYTES: usize = usize::MAX / 4;
+
+/// The files of one version of cgroups.
+struct CgroupVersion {
+    /// The controller, as `/proc/self/cgroup` names it.
+    controller: &'static str,
+    /// Below the root of the file system.
+    mount_point: &'static str,
+    limit_files: &'static [&'static str],
+    /// The lines of `memory.stat` that the kernel cannot reclaim. The page cache is not among them.
+    used_keys: &'static [&'static str],
+    /// The bytes in socket buffers, if `memory.stat` lacks them.
+    socket_file: Option<&'static str>,
+}
+
+const CGROUP_VERSIONS: [CgroupVersion; 2] = [
+    CgroupVersion {
+        controller: "",
+        mount_point: "sys/fs/cgroup",
+        limit_files: &["memory.max", "memory.high"],
+        used_keys: &["anon", "shmem", "sock", "kernel_stack", "pagetables", "slab_unreclaimable"],
+        socket_file: None,
+    },
+    CgroupVersion {
+        controller: "memory",
+        mount_point: "sys/fs/cgroup/memory",
+        limit_files: &["memory.limit_in_bytes"],
+        used_keys: &["total_rss", "total_shmem"],
+        socket_file: Some("memory.kmem.tcp.usage_in_bytes"),
+    },
+];
+
+/// A limit, and the files that report the use. They stay open, because descriptors may run out.
+pub struct MemoryMeter {
+    limit: usize,
+    file: File,
+    format: Format,
+    socket_file: Option<File>,
+}
+
+#[derive(Clone, Copy)]
+enum Format {
+    /// A cgroup's `memory.stat`, and the lines to add up.
+    CgroupStat(&'static [&'static str]),
+    /// The process's `status`.
+    ProcessStatus,
+}
+
+impl MemoryMeter {
+    /// The meter of the lowest limit: that of a cgroup, of the process or of the machine.
+    ///
+    /// Fails if a file exists and cannot be read, or if the system has no `/proc`.
+    pub fn lowest() -> io::Result<MemoryMeter> {
+        lowest_below(Path::new("/"))
+    }
+
+    /// The meter of the lowest limit of the process's cgroup and its ancestors, if any has one.
+    ///
+    /// Fails if a file exists and cannot be read.
+    pub fn of_cgroup() -> io::Result<Option<MemoryMeter>> {
+        of_cgroup_below(Path::new("/"))
+    }
+
+    /// A meter of the process's anonymous memory, with this limit in bytes.
+    ///
+    /// Fails if the system has no `/proc`.
+    pub fn of_process(limit: usize) -> io::Result<MemoryMeter> {
+        of_process_below(Path::new("/"), limit)
+    }
+
+    /// In bytes.
+    #[must_use]
+    pub fn limit(&self) -> usize {
+        self.limit
+    }
+
+    /// The bytes in use. It needs no new descriptor.
+    ///
+    /// Fails if the cgroup has been removed.
+    pub fn read(&self) -> io::Result<usize> {
+        let text = read_again(&self.file)?;
+        let used = match self.format {
+            Format::CgroupStat(keys) => sum_of(&text, keys),
+            Format::ProcessStatus => size_of_line(&text, "RssAnon:").ok_or(io::ErrorKind::InvalidData)?,
+        };
+        let sockets = self.socket_file.as_ref().map(read_again).transpose()?;
+        Ok(used.saturating_add(sockets.and_then(|bytes| bytes.trim().parse().ok()).unwrap_or(0)))
+    }
+}
+
+/// The current text of a short file that the kernel generates.
+fn read_again(file: &File) -> io::Result<String> {
+    let mut buffer = [0; 4096];
+    let len = file.read_at(&mut buffer, 0)?;
+    Ok(String::from_utf8_lossy(buffer.get(..len).unwrap_or_default()).into_owned())
+}
+
+/// The sum of the values of these keys, in lines of `KEY VALUE`.
+fn sum_of(stat: &str, keys: &[&str]) -> usize {
+    let lines = stat.lines().filter_map(|line| line.split_once(' '));
+    let values = lines.filter(|(key, _)| keys.contains(key)).filter_map(|(_, value)| value.parse().ok());
+    values.fold(0, usize::saturating_add)
+}
+
+/// The bytes in a line of `KEY NUMBER kB`.
+fn size_of_line(text: &str, key: &str) -> Option<usize> {
+    let number = text.lines().find_map(|line| line.strip_prefix(key)?.strip_suffix("kB"))?;
+    number.trim().parse::<usize>().ok()?.checked_mul(1024)
+}
+
+fn lowest_below(root: &Path) -> io::Result<MemoryMeter> {
+    let process_limit = process_limit(root)?;
+    match of_cgroup_below(root)? {
+        Some(cgroup) if cgroup.limit < process_limit => Ok(cgroup),
+        _ => of_process_below(root, process_limit),
+    }
+}
+
+fn of_process_below(root: &Path, limit: usize) -> io::Result<MemoryMeter> {
+    let file = File::open(root.join("proc/self/status"))?;
+    Ok(MemoryMeter { limit, file, format: Format::ProcessStatus, socket_file: None })
+}
+
+fn of_cgroup_below(root: &Path) -> io::Result<Option<MemoryMeter>> {
+    let memberships = read_if_present(&root.join("proc/self/cgroup"))?;
+    let mut lowest: Option<MemoryMeter> = None;
+    for version in &CGROUP_VERSIONS {
+        for directory in version.directories(root, &memberships) {
+            let limit = version.limit_of(&directory)?;
+            if limit < lowest.as_ref().map_or(UNLIMITED_BYTES, MemoryMeter::limit) {
+                let file = File::open(directory.join("memory.stat"))?;
+                let socket_file = version.socket_file.and_then(|name| File::open(directory.join(name)).ok());
+                lowest = Some(MemoryMeter {
+                    limit,
+                    file,
+                    format: Format::CgroupStat(version.used_keys),
+                    socket_file,
+                });
+            }
+        }
+    }
+    Ok(lowest)
+}
+
+/// The least of the machine's memory and what the resource limits allow, in bytes.
+fn process_limit(root: &Path) -> io::Result<usize> {
+    let meminfo = read_if_present(&root.join("proc/meminfo"))?;
+    let machine = size_of_line(&meminfo, "MemTotal:");
+
+    let status = read_if_present(&root.join("proc/self/status"))?;
+    let size = |key| size_of_line(&status, key).unwrap_or(0);
+    // Code, and what is reserved without access, can never hold data.
+    let unwritable = size("VmSize:").saturating_sub(size("VmData:"));
+    let rlimit = |resource| getrlimit(resource).current.and_then(|bytes| usize::try_from(bytes).ok());
+    let address_space = rlimit(Resource::As).map(|bytes| bytes.saturating_sub(unwritable));
+    let writable = address_space.into_iter().chain(rlimit(Resource::Data));
+    let resident = writable.map(|bytes| bytes / 100 * RESIDENT_PERCENT);
+    Ok(resident.chain(machine).min().unwrap_or(usize::MAX))
+}
+
+impl CgroupVersion {
+    /// The directories of the process's cgroup and of its ancestors. In a container, only the last ones exist.
+    fn directories(&self, root: &Path, memberships: &str) -> Vec<PathBuf> {
+        let path = memberships.lines().find_map(|line| {
+            let (_hierarchy, rest) = line.split_once(':')?;
+            let (controllers, path) = rest.split_once(":/")?;
+            controllers.split(',').any(|controller| controller == self.controller).then_some(path)
+        });
+        let ancestors = path.into_iter().flat_map(|path| Path::new(path).ancestors());
+        ancestors.map(|cgroup| root.join(self.mount_point).join(cgroup)).collect()
+    }
+
+    /// In bytes; `usize::MAX` if it has none.
+    fn limit_of(&self, directory: &Path) -> io::Result<usize> {
+        let mut lowest = usize::MAX;
+        for name in self.limit_files {
+            let text = read_if_present(&directory.join(name))?;
+            lowest = lowest.min(text.trim().parse().unwrap_or(usize::MAX)); // "max"
+        }
+        Ok(lowest)
+    }
+}
+
+/// Empty if the file does not exist, or is hidden from the process.
+fn read_if_present(path: &Path) -> io::Result<String> {
+    use io::ErrorKind::{NotFound, PermissionDenied};
+    match std::fs::read_to_string(path) {
+        Err(error) if matches!(error.kind(), NotFound | PermissionDenied) => Ok(String::new()),
+        read => read,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    /// A machine with 1 GiB and these further files. The process has 400 KiB of anonymous memory.
+    fn machine(files: &[(&str, &str)]) -> tempfile::TempDir {
+        let root = tempfile::tempdir().unwrap();
+        let always = [
+            ("proc/self/status", "VmRSS:\t  900 kB\nRssAnon:\t  400 kB\n"),
+            ("proc/meminfo", "MemTotal:  1048576 kB\n"),
+        ];
+        for (path, text) in always.iter().chain(files) {
+            let path = root.path().join(path);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, text).unwrap();
+        }
+        root
+    }
+
+    fn limit_and_use(files: &[(&str, &str)]) -> (usize, usize) {
+        let meter = lowest_below(machine(files).path()).unwrap();
+        (meter.limit, meter.read().unwrap())
+    }
+
+    const V2_STAT: &str =
+        "anon 1000\nfile 90000\nkernel_stack 1\npagetables 2\nsock 300\nshmem 40\nanon_thp 7\n";
+
+    #[test]
+    fn the_lowest_limit_of_a_v2_cgroup_and_its_ancestors_applies_with_sockets_and_without_the_page_cache() {
+        let files = [
+            ("proc/self/cgroup", "0::/system.slice/proxy.service\n"),
+            ("sys/fs/cgroup/system.slice/proxy.service/memory.max", "max\n"),
+            ("sys/fs/cgroup/system.slice/proxy.service/memory.high", "536870912\n"),
+            ("sys/fs/cgroup/system.slice/proxy.service/memory.stat", "anon 1\n"),
+            ("sys/fs/cgroup/system.slice/memory.max", "268435456\n"),
+            ("sys/fs/cgroup/system.slice/memory.stat", V2_STAT),
+        ];
+        assert_eq!(limit_and_use(&files), (256 * MIB, 1343));
+        assert_eq!(limit_and_use(&files[..4]), (512 * MIB, 1));
+    }
+
+    #[test]
+    fn a_container_finds_its_own_cgroup_at_the_mount_point() {
+        let v2 = [
+            ("proc/self/cgroup", "0::/\n"),
+            ("sys/fs/cgroup/memory.max", "268435456\n"),
+            ("sys/fs/cgroup/memory.stat", V2_STAT),
+        ];
+        assert_eq!(limit_and_use(&v2), (256 * MIB, 1343));
+        let v1 = [
+            ("proc/self/cgroup", "5:cpu,cpuacct:/other\n4:hugetlb,memory:/kubepods/pod1/a:b\n0::/\n"),
+            ("sys/fs/cgroup/memory/memory.limit_in_bytes", "134217728\n"),
+            ("sys/fs/cgroup/memory/memory.stat", "rss 1\ntotal_cache 900\ntotal_rss 20\ntotal_shmem 3\n"),
+            ("sys/fs/cgroup/memory/memory.kmem.tcp.usage_in_bytes", "400\n"),
+        ];
+        assert_eq!(limit_and_use(&v1), (128 * MIB, 423));
+        assert_eq!(limit_and_use(&v1[..3]), (128 * MIB, 23));
+    }
+
+    #[test]
+    fn without_a_cgroup_limit_the_process_is_measured() {
+        let anonymous = 400 << 10;
+        let unlimited = [
+            ("proc/self/cgroup", "4:memory:/\n"),
+            ("sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n"),
+        ];
+        assert_eq!(limit_and_use(&unlimited), (1024 * MIB, anonymous));
+        let of_sibling = [("proc/self/cgroup", "0::/a\n"), ("sys/fs/cgroup/b/memory.max", "100\n")];
+        for files in [&unlimited[..], &of_sibling, &[]] {
+            assert!(of_cgroup_below(machine(files).path()).unwrap().is_none(), "{files:?}");
+        }
+    }
+}
