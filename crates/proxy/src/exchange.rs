@@ -54,7 +54,7 @@ use self::response::LocalResponse;
 use self::route::RouteMatch;
 use crate::budget::Budget;
 use crate::error::{ProxyError, Stage};
-use crate::overload::{Admission, cancellable};
+use crate::overload::{Admission, ClientSocket, cancellable};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::tables::rule::{CompiledAction, CompiledTarget, DirectResponse};
@@ -72,6 +72,11 @@ pub(crate) trait Downstream {
 
     /// Ready when the client has disconnected. Polled while the request waits for the endpoint.
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError>;
+
+    /// How the request holds the descriptor of its connection.
+    fn client_socket(&self) -> ClientSocket {
+        ClientSocket::None
+    }
 
     /// The request is shed. A connection that carries no other closes after the response.
     fn on_shed(&mut self) {}

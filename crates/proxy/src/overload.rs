@@ -25,7 +25,7 @@ use portcullis_model::Origin;
 use portcullis_telemetry::{OverloadAction, OverloadReport, Resource};
 use tokio::sync::Notify;
 
-pub(crate) use self::accounts::{Admission, Backlog, RequestCost, cancellable};
+pub(crate) use self::accounts::{Admission, Backlog, ClientSocket, RequestCost, SocketShare, cancellable};
 pub(crate) use self::descriptors::{CountedSocket, Descriptors};
 use self::ledger::Ledger;
 pub(crate) use self::manager::OverloadManager;

@@ -10,6 +10,8 @@ use tokio::net::TcpStream;
 
 use crate::tunnel::{self, TunnelStream};
 
+const SMALL_RECEIVE_BUFFER_BYTES: usize = 64 << 10;
+
 /// A stream preceded by bytes that were read ahead to detect its protocol.
 pub(crate) struct PrefixedStream<S> {
     prefix: Vec<u8>,
@@ -38,6 +40,16 @@ impl Stream {
         match self {
             Stream::Plaintext(stream) => stream,
             Stream::Tls(stream) => &stream.get_ref().0.stream,
+        }
+    }
+
+    /// Returns a receive buffer that the kernel has grown to about its initial size. It does not grow again.
+    #[cold]
+    pub(crate) fn shrink_receive_buffer(&self) {
+        let socket = socket2::SockRef::from(self.socket());
+        // Linux doubles the size that is set. On failure the kernel only buffers more.
+        if socket.recv_buffer_size().is_ok_and(|bytes| bytes > 4 * SMALL_RECEIVE_BUFFER_BYTES) {
+            let _ = socket.set_recv_buffer_size(SMALL_RECEIVE_BUFFER_BYTES);
         }
     }
 

@@ -15,6 +15,7 @@ use super::http1::NO_TIMEOUT;
 use super::{Connection, ConnectionPolicy, linger};
 use crate::exchange::Client;
 use crate::http2::{BodyMeter, Keepalive, SEND_BUFFER, Transport, WindowTuner};
+use crate::overload::SocketShare;
 use crate::reason::Reason;
 use crate::shared::ClosingLimit;
 use crate::stream::Stream;
@@ -30,6 +31,7 @@ struct SharedConnectionState {
     policy: ConnectionPolicy,
     connection: codec::Connection,
     uploads: BodyMeter,
+    socket: SocketShare,
 }
 
 /// The state of a connection.
@@ -129,9 +131,18 @@ impl Driver {
         let interval = jittered(limits.h2_ping, &policy, worker.random());
         let keepalive = Keepalive::new(interval, limits.h2_ping_timeout, timer.new_timer());
         let uploads = BodyMeter::default();
+        let socket = SocketShare::default();
         Driver {
             transport: Transport::new(connection.clone(), stream),
-            shared: Rc::new(SharedConnectionState { worker, client, address, policy, connection, uploads }),
+            shared: Rc::new(SharedConnectionState {
+                worker,
+                client,
+                address,
+                policy,
+                connection,
+                uploads,
+                socket,
+            }),
             timer,
             keepalive,
             tuner: None,
@@ -145,11 +156,7 @@ impl Driver {
 
     /// Starts a task for each new stream, and enforces timeouts. Ready when the connection has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Ending> {
-        // One read can bring megabytes of heads, which cannot be shed before their tasks have found their routes.
-        if self.shared.worker.overload.has_pending_tasks() {
-            cx.waker().wake_by_ref();
-            return Poll::Pending;
-        }
+        ready!(self.poll_turn(cx));
         let is_closed = self.transport.poll_receive(cx).is_ready();
         self.start_streams();
         let mut has_failed = false;
@@ -189,6 +196,20 @@ impl Driver {
             Poll::Ready(Ok(())) if self.shared.connection.is_finished() => Ending::Graceful,
             _ => return Poll::Pending,
         })
+    }
+
+    /// Ready when the connection may read. One read can bring megabytes of heads, which cannot be shed before their
+    /// tasks have found their routes.
+    fn poll_turn(&self, cx: &Context<'_>) -> Poll<()> {
+        let overload = &self.shared.worker.overload;
+        if overload.is_short_of_memory() {
+            self.transport.stream.shrink_receive_buffer();
+        }
+        if overload.has_pending_tasks() {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        Poll::Ready(())
     }
 
     /// Counts the connection's error once, and logs the limit that caused it.
@@ -307,6 +328,13 @@ impl Driver {
     /// An idle connection gets a GOAWAY, and is closed if the client ignores it. One with an unfinished head is
     /// ended.
     fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<Ending> {
+        let has_had_streams = self.timer_state == RunningTimeout::Streams;
+        if has_had_streams
+            && self.shared.worker.overload.disables_keepalive()
+            && !self.shared.connection.has_streams()
+        {
+            self.start_draining();
+        }
         let running = self.running_timeout();
         let SharedConnectionState { worker, policy, connection, .. } = &*self.shared;
         let limits = policy.limits(worker);

@@ -1,13 +1,13 @@
 //! A request's part in load shedding: it enters its route's account, and ends early if it is cancelled there.
 
-use portcullis_http1::{Framing, Version};
+use portcullis_http1::Framing;
 use portcullis_model::Origin;
 
-use super::Exchange;
+use super::{Downstream, Exchange};
 use crate::error::ProxyError;
 use crate::overload::{Admission, RequestCost};
 
-impl<D> Exchange<'_, D> {
+impl<D: Downstream> Exchange<'_, D> {
     /// Counts the request against a route, in place of any earlier one. Fails if that route may not grow.
     #[inline]
     pub(super) fn admit(&mut self, route: &Origin) -> Result<(), ProxyError> {
@@ -20,7 +20,7 @@ impl<D> Exchange<'_, D> {
         let cost = RequestCost {
             head_bytes: request.fields.text_len(),
             body_bytes,
-            has_client_socket: matches!(request.version(), Version::Http10 | Version::Http11),
+            client_socket: self.down.client_socket(),
         };
         self.admission = Some(self.ctx.worker.overload.admit(route, cost)?);
         Ok(())

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::L4Listener;
 
 use crate::exchange::Client;
-use crate::overload::RequestCost;
+use crate::overload::{ClientSocket, RequestCost};
 use crate::reason::Reason;
 use crate::tables::rule::CompiledTarget;
 use crate::telemetry::{L4Protocol, SessionRecord};
@@ -29,8 +29,9 @@ pub(crate) fn backend(
     if !entry.route.allows(record.client.ip()) {
         return Err(Reason::AccessDenied);
     }
-    let has_client_socket = record.protocol != L4Protocol::Udp;
-    let cost = RequestCost { head_bytes: 0, body_bytes: 0, has_client_socket };
+    let client_socket =
+        if record.protocol == L4Protocol::Udp { ClientSocket::None } else { ClientSocket::Own };
+    let cost = RequestCost { head_bytes: 0, body_bytes: 0, client_socket };
     record.admission = Some(worker.overload.admit(&entry.route.origin, cost).map_err(|error| error.reason)?);
     let backend = entry.compiled.next(worker.index);
     let no_backend_reason =

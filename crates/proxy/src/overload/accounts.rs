@@ -11,7 +11,7 @@ use portcullis_model::Origin;
 use portcullis_telemetry::Resource;
 use slab::Slab;
 
-use super::ledger::{Ledger, Usage};
+use super::ledger::{Ledger, PARTS_PER_DESCRIPTOR, Usage};
 use super::manager::OverloadManager;
 use crate::error::ProxyError;
 
@@ -26,13 +26,38 @@ const FULL_BACKLOG_BYTES: usize = 512 << 10;
 const CAP_STEP: usize = 16;
 
 /// What a new request holds.
-#[derive(Clone, Copy)]
 pub(crate) struct RequestCost {
     pub(crate) head_bytes: usize,
     /// The body that may arrive before the endpoint is connected.
     pub(crate) body_bytes: usize,
-    /// Its client's connection carries no other request meanwhile.
-    pub(crate) has_client_socket: bool,
+    pub(crate) client_socket: ClientSocket,
+}
+
+/// How a request holds the descriptor of its client's connection.
+pub(crate) enum ClientSocket {
+    /// The connection has none.
+    None,
+    /// The connection carries no other request meanwhile.
+    Own,
+    /// The connection's requests hold equal parts.
+    Shared(SocketShare),
+}
+
+/// Counts the requests of a connection. The connection has the original, and each request a clone.
+#[derive(Clone, Default)]
+pub(crate) struct SocketShare(Rc<()>);
+
+impl ClientSocket {
+    fn descriptor_parts(&self) -> usize {
+        match self {
+            ClientSocket::None => 0,
+            ClientSocket::Own => PARTS_PER_DESCRIPTOR,
+            ClientSocket::Shared(share) => {
+                let requests = Rc::strong_count(&share.0) - 1;
+                PARTS_PER_DESCRIPTOR.div_ceil(requests.max(1))
+            }
+        }
+    }
 }
 
 /// Whether a transfer waits for its receiver.
@@ -64,7 +89,7 @@ struct OpenRequest {
     number: u64,
     head_bytes: usize,
     backlog_bytes: usize,
-    has_client_socket: bool,
+    client_socket: ClientSocket,
     has_endpoint_socket: bool,
     is_cancelled: bool,
     waker: Option<Waker>,
@@ -75,9 +100,10 @@ impl OpenRequest {
         if self.is_cancelled {
             return Usage::default(); // it ends when its task runs next
         }
+        let endpoint_parts = if self.has_endpoint_socket { PARTS_PER_DESCRIPTOR } else { 0 };
         Usage {
             bytes: REQUEST_BYTES + HEAD_COPIES * self.head_bytes + self.backlog_bytes,
-            descriptors: usize::from(self.has_client_socket) + usize::from(self.has_endpoint_socket),
+            descriptor_parts: self.client_socket.descriptor_parts() + endpoint_parts,
         }
     }
 
@@ -180,7 +206,7 @@ impl Admission {
             number,
             head_bytes: cost.head_bytes,
             backlog_bytes: cost.body_bytes.min(FULL_BACKLOG_BYTES),
-            has_client_socket: cost.has_client_socket,
+            client_socket: cost.client_socket,
             has_endpoint_socket: true,
             is_cancelled: false,
             waker: None,

@@ -15,38 +15,45 @@ const HEAVY_NAMESPACE: usize = 75;
 /// The same for a route within its namespace.
 const HEAVY_ROUTE: usize = 50;
 
+/// The requests of an HTTP/2 connection share its descriptor.
+pub(super) const PARTS_PER_DESCRIPTOR: usize = 1024;
+
 /// What some requests hold.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Usage {
     /// An estimate, which ranks users. Whether memory is short is measured.
     pub(super) bytes: usize,
-    pub(super) descriptors: usize,
+    /// In units of one [`PARTS_PER_DESCRIPTOR`]th.
+    pub(super) descriptor_parts: usize,
 }
 
 impl Usage {
     pub(super) fn of(self, resource: Resource) -> usize {
         match resource {
             Resource::Memory => self.bytes,
-            Resource::Descriptors => self.descriptors,
+            Resource::Descriptors => self.descriptor_parts,
         }
     }
 
     fn max(self, other: Usage) -> Usage {
-        Usage { bytes: self.bytes.max(other.bytes), descriptors: self.descriptors.max(other.descriptors) }
+        Usage {
+            bytes: self.bytes.max(other.bytes),
+            descriptor_parts: self.descriptor_parts.max(other.descriptor_parts),
+        }
     }
 }
 
 impl AddAssign for Usage {
     fn add_assign(&mut self, other: Usage) {
         self.bytes += other.bytes;
-        self.descriptors += other.descriptors;
+        self.descriptor_parts += other.descriptor_parts;
     }
 }
 
 impl SubAssign for Usage {
     fn sub_assign(&mut self, other: Usage) {
         self.bytes = self.bytes.saturating_sub(other.bytes);
-        self.descriptors = self.descriptors.saturating_sub(other.descriptors);
+        self.descriptor_parts = self.descriptor_parts.saturating_sub(other.descriptor_parts);
     }
 }
 
@@ -122,7 +129,7 @@ mod tests {
     }
 
     fn descriptors(descriptors: usize) -> Usage {
-        Usage { bytes: 1, descriptors }
+        Usage { bytes: 1, descriptor_parts: descriptors }
     }
 
     #[test]
@@ -159,7 +166,7 @@ mod tests {
         ledger.replace(&route, none, descriptors(5));
         ledger.replace(&route, none, descriptors(7));
         ledger.replace(&route, descriptors(5), descriptors(1));
-        assert_eq!(ledger.total(), Usage { bytes: 2, descriptors: 8 });
+        assert_eq!(ledger.total(), Usage { bytes: 2, descriptor_parts: 8 });
         ledger.replace(&route, descriptors(1), none);
         ledger.replace(&route, descriptors(7), none);
         assert_eq!((ledger.total(), ledger.namespaces.len()), (none, 0));

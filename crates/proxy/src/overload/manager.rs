@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 use super::accounts::{Account, Admission, RequestCost};
 use super::descriptors::Descriptors;
 use super::idle::WaitingConnections;
-use super::ledger::Usage;
+use super::ledger::{PARTS_PER_DESCRIPTOR, Usage};
 use super::memory::{MAX_SAMPLE_INTERVAL, MemorySample};
 use super::pressure::{CONNECTION_DESCRIPTORS, Level, MEMORY, REQUEST_DESCRIPTORS, WORTH_SHEDDING, share};
 use super::{OverloadState, lock};
@@ -133,7 +133,8 @@ impl Measurement {
             Resource::Memory => self.memory_level(),
             // Requests that wait for a service over HTTP/2 are presumed to hold a socket, and do not.
             Resource::Descriptors => {
-                REQUEST_DESCRIPTORS.level(held.descriptors.min(2 * self.descriptors.sockets), limit)
+                let presumed = held.descriptor_parts / PARTS_PER_DESCRIPTOR;
+                REQUEST_DESCRIPTORS.level(presumed.min(2 * self.descriptors.sockets), limit)
             }
         }
     }
@@ -235,7 +236,7 @@ impl OverloadManager {
         self.connection_level.get().0 >= Level::Elevated
     }
 
-    /// Whether an HTTP/1 connection should close after its response.
+    /// Whether a connection should close after its last response.
     #[inline]
     pub(crate) fn disables_keepalive(&self) -> bool {
         self.connection_level.get().0 >= Level::High

@@ -191,6 +191,30 @@ fn a_second_hanging_namespace_gets_its_share_from_the_first() {
     site.assert_others_are_served();
 }
 
+/// As browsers do, each client has a connection of its own. Half of the descriptors are those of clients.
+#[tokio::test]
+async fn the_connections_of_http2_clients_count_against_their_route() {
+    let site = Site::start(FEW_DESCRIPTORS, &[]);
+    let mut clients = Vec::new();
+    for _ in 0..DESCRIPTORS {
+        let stream = tokio::net::TcpStream::connect(site.address).await.unwrap();
+        let (mut client, connection) = h2::client::handshake(stream).await.unwrap();
+        tokio::spawn(connection);
+        let request = ::http::Request::get("http://a.test/first").body(()).unwrap();
+        clients.push((client.send_request(request, true).unwrap(), client));
+    }
+    let checks = tokio::task::spawn_blocking(move || {
+        wait_for("every request is rejected or forwarded", || {
+            site.metric("portcullis_requests_total{reason=\"overloaded\"}") + site.first.connections()
+                == DESCRIPTORS
+        });
+        let forwarded = site.first.connections();
+        assert!((DESCRIPTORS / 4..DESCRIPTORS * 4 / 10).contains(&forwarded), "{forwarded}");
+        site.assert_others_are_served();
+    });
+    checks.await.unwrap();
+}
+
 #[test]
 fn a_tcp_route_is_kept_to_its_share_of_the_descriptors() {
     let site = Site::start(FEW_DESCRIPTORS, &[]);

@@ -15,6 +15,7 @@ use crate::buffers::{BULK_BUFFER_BYTES, InBuf, OutBuf, READ_BUFFER_BYTES};
 use crate::connection::{Connection, ConnectionPolicy};
 use crate::error::{ProxyError, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
+use crate::overload::ClientSocket;
 use crate::reason::Reason;
 use crate::stream::Stream;
 use crate::tls::ClientAuth;
@@ -222,6 +223,10 @@ impl Downstream for Http1 {
             }
         }
         self.poll_disconnected_without_reading(cx).map(|()| client_closed(Stage::RelayResponse))
+    }
+
+    fn client_socket(&self) -> ClientSocket {
+        ClientSocket::Own
     }
 
     fn on_shed(&mut self) {

@@ -9,6 +9,7 @@ use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
 use crate::http2::{self, BodyMeter};
+use crate::overload::{ClientSocket, SocketShare};
 use crate::reason::Reason;
 use crate::window::UNMEASURED_BYTES;
 
@@ -31,6 +32,7 @@ pub(super) struct Http2<'c> {
     bytes_transferred: u64,
     /// The connection's count of large request bodies.
     uploads: &'c BodyMeter,
+    socket: &'c SocketShare,
 }
 
 fn client_closed(_: StreamError) -> ProxyError {
@@ -38,7 +40,12 @@ fn client_closed(_: StreamError) -> ProxyError {
 }
 
 impl<'c> Http2<'c> {
-    pub(super) fn new(stream: Stream, head: &RequestHead, uploads: &'c BodyMeter) -> Http2<'c> {
+    pub(super) fn new(
+        stream: Stream,
+        head: &RequestHead,
+        uploads: &'c BodyMeter,
+        socket: &'c SocketShare,
+    ) -> Http2<'c> {
         Http2 {
             stream,
             response_started: false,
@@ -48,6 +55,7 @@ impl<'c> Http2<'c> {
             is_large: matches!(head.framing(), Framing::Length(length) if length > UNMEASURED_BYTES),
             bytes_transferred: 0,
             uploads,
+            socket,
         }
     }
 
@@ -122,6 +130,10 @@ impl Downstream for Http2<'_> {
 
     fn note_forwarded(&self) {
         self.stream.note_forwarded();
+    }
+
+    fn client_socket(&self) -> ClientSocket {
+        ClientSocket::Shared(self.socket.clone())
     }
 
     fn send_interim(&mut self, head: &ResponseHead) {

@@ -26,7 +26,7 @@ pub(super) async fn serve(shared: Rc<SharedConnectionState>, request: IncomingRe
     let mut scratch = worker.scratches.take();
     let mut record = Record::new(shared.client.address, Version::Http2);
     let read = read_head(&shared, request.head, request.is_ended, &mut scratch.request);
-    let mut http2 = Http2::new(request.stream, &scratch.request, &shared.uploads);
+    let mut http2 = Http2::new(request.stream, &scratch.request, &shared.uploads, &shared.socket);
     if let Err(rejection) = read {
         return reject(&shared, &mut http2, rejection, &mut record);
     }
