@@ -92,6 +92,7 @@ pub async fn serve(
 ) {
     let (handler, mut shutdown) = (Arc::new(handler), pin!(shutdown));
     let mut connections = JoinSet::new();
+    let mut is_failing = false;
     loop {
         while connections.try_join_next().is_some() {}
         let accepted = tokio::select! {
@@ -101,6 +102,7 @@ pub async fn serve(
         };
         match accepted {
             Ok((stream, remote)) => {
+                is_failing = false;
                 let handler = Arc::clone(&handler);
                 connections.spawn(async move {
                     if let Err(error) = connection::serve(stream, remote, config, handler).await {
@@ -109,7 +111,10 @@ pub async fn serve(
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, local = ?listener.local_addr().ok(), "cannot accept a connection");
+                if !std::mem::replace(&mut is_failing, true) {
+                    let local = listener.local_addr().ok().map(tracing::field::display);
+                    tracing::warn!(%error, local, "cannot accept a connection; retrying");
+                }
                 tokio::time::sleep(config.accept_backoff).await;
             }
         }

@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::{Resource, getrlimit};
 
-/// The part of `RLIMIT_AS` or `RLIMIT_DATA` that can become resident. Allocators and stacks reserve more address space
-/// than they use.
-const RESIDENT_PERCENT: usize = 50;
+/// The part of `RLIMIT_AS` or `RLIMIT_DATA` that may become resident. Buffers and the allocator's pages reserve about twice
+/// the address space that they use, and the first allocation that fails aborts the process.
+const RESIDENT_PERCENT: usize = 25;
 
 /// cgroups v1 have no word for "unlimited", and report nearly the largest signed number.
 const UNLIMITED_BYTES: usize = usize::MAX / 4;

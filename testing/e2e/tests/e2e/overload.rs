@@ -268,7 +268,7 @@ fn the_longest_idle_connections_make_room_for_new_ones() {
 fn waiting_requests_with_large_headers_stay_within_each_kind_of_memory_limit() {
     let large = format!("Cookie: {}\r\n", "c".repeat(60_000));
     // `--core` limits nothing that matters here.
-    for (limit, options) in [("--core=0", &["--limit=memory-bytes=64Mi"][..]), ("--data=201326592", &[])] {
+    for (limit, options) in [("--core=0", &["--limit=memory-bytes=64Mi"][..]), ("--data=268435456", &[])] {
         let site = Site::start(limit, options);
         let clients = site.send(900, "/first", &large);
         wait_for("requests are rejected", || site.actions("memory", "reject_request") > 0);
