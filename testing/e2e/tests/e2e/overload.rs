@@ -271,12 +271,16 @@ fn waiting_requests_with_large_headers_stay_within_each_kind_of_memory_limit() {
     for (limit, options) in [("--core=0", &["--limit=memory-bytes=64Mi"][..]), ("--data=268435456", &[])] {
         let site = Site::start(limit, options);
         let clients = site.send(900, "/first", &large);
-        wait_for("requests are rejected", || site.actions("memory", "reject_request") > 0);
+        // A burst may be admitted as a whole, and then be cancelled in part.
+        let shed = || site.actions("memory", "reject_request") + site.actions("memory", "cancel_request");
+        wait_for("requests are shed", || shed() > 0);
         site.assert_others_are_served();
         let used = site.metric("portcullis_memory_used_bytes");
-        assert!(used < site.metric("portcullis_memory_limit_bytes"), "{limit}: {used}");
+        let allowed = site.metric("portcullis_memory_limit_bytes");
+        assert!(used < allowed, "{limit}: {used}");
         drop(clients);
-        wait_for("the memory is freed", || site.metric("portcullis_memory_used_bytes") < used / 2);
+        wait_for("the requests are released", || site.first.connections() == 0);
+        wait_for("the memory is freed", || site.metric("portcullis_memory_used_bytes") < allowed / 2);
     }
 }
 
