@@ -96,10 +96,25 @@ impl Site {
         self.folder.path().join("log")
     }
 
-    /// Connections that have each sent a GET with these headers.
-    fn send(&self, count: usize, path: &str, headers: &str) -> Vec<TcpStream> {
-        let request = format!("GET {path} HTTP/1.1\r\nHost: a.test\r\n{headers}\r\n");
+    /// Connections that have each sent a GET.
+    fn send(&self, count: usize, path: &str) -> Vec<TcpStream> {
+        let request = format!("GET {path} HTTP/1.1\r\nHost: a.test\r\n\r\n");
         (0..count).map(|_| sent(TcpStream::connect(self.address).unwrap(), &request)).collect()
+    }
+
+    /// Connections from another address than that of the other clients, which have each sent this text.
+    async fn send_from_elsewhere(&self, count: usize, text: &str) -> Vec<TcpStream> {
+        let mut clients = Vec::new();
+        for _ in 0..count {
+            let socket = TcpSocket::new_v4().unwrap();
+            socket.bind(([127, 0, 0, 2], 0).into()).unwrap();
+            // A rejected connection may be closed before it is established here.
+            let Ok(stream) = socket.connect(self.address).await else { continue };
+            let stream = stream.into_std().unwrap();
+            stream.set_nonblocking(false).unwrap();
+            clients.push(sent(stream, text));
+        }
+        clients
     }
 
     fn metric(&self, series: &str) -> usize {
@@ -159,7 +174,7 @@ fn wait_for_outcomes(clients: &[TcpStream], backend: &Hanging) -> usize {
 #[test]
 fn a_hanging_route_gets_503_beyond_its_share_of_the_descriptors_and_the_others_are_served() {
     let site = Site::start(FEW_DESCRIPTORS, &[]);
-    let clients = site.send(DESCRIPTORS * 2, "/first", "");
+    let clients = site.send(DESCRIPTORS * 2, "/first");
     let forwarded = wait_for_outcomes(&clients, &site.first);
     assert!((DESCRIPTORS / 4..DESCRIPTORS * 4 / 10).contains(&forwarded), "each takes two: {forwarded}");
     site.assert_others_are_served();
@@ -171,7 +186,7 @@ fn a_hanging_route_gets_503_beyond_its_share_of_the_descriptors_and_the_others_a
 
     drop(clients);
     wait_for("the clients that left are released", || site.first.connections() == 0);
-    let clients = site.send(10, "/first", "");
+    let clients = site.send(10, "/first");
     assert_eq!(wait_for_outcomes(&clients, &site.first), 10);
     wait_for_line(&site.log(), &["load shedding has ended"]);
 }
@@ -179,11 +194,11 @@ fn a_hanging_route_gets_503_beyond_its_share_of_the_descriptors_and_the_others_a
 #[test]
 fn a_second_hanging_namespace_gets_its_share_from_the_first() {
     let site = Site::start(FEW_DESCRIPTORS, &[]);
-    let first = site.send(DESCRIPTORS, "/first", "");
+    let first = site.send(DESCRIPTORS, "/first");
     let alone = wait_for_outcomes(&first, &site.first);
     let mut second = Vec::new();
     for _ in 0..DESCRIPTORS / 8 {
-        second.extend(site.send(4, "/second", ""));
+        second.extend(site.send(4, "/second"));
         wait_for_outcomes(&second, &site.second);
     }
     let held = [wait_for_outcomes(&first, &site.first), wait_for_outcomes(&second, &site.second)];
@@ -232,14 +247,7 @@ async fn an_address_whose_heads_never_end_loses_its_own_connections_first() {
     let site = Site::start(FEW_DESCRIPTORS, &["--limit=head-timeout=10m"]);
     let mut kept_alive = Connection::open(site.address).unwrap();
     assert_eq!(kept_alive.get("a.test", "/quiet").unwrap().status, 200);
-    let mut clients = Vec::new();
-    for _ in 0..DESCRIPTORS * 2 {
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.bind(([127, 0, 0, 2], 0).into()).unwrap();
-        // A rejected connection may be closed before it is established here.
-        let Ok(stream) = socket.connect(site.address).await else { continue };
-        clients.push(sent(stream.into_std().unwrap(), "GET /first HTTP/1.1\r\n"));
-    }
+    let _clients = site.send_from_elsewhere(DESCRIPTORS * 2, "GET /first HTTP/1.1\r\n").await;
     site.assert_others_are_served();
     wait_for("connections are closed", || site.actions("descriptors", "close_idle_connection") > 0);
     assert_eq!(kept_alive.get("a.test", "/quiet").unwrap().status, 200);
@@ -248,7 +256,7 @@ async fn an_address_whose_heads_never_end_loses_its_own_connections_first() {
 #[test]
 fn the_longest_idle_connections_make_room_for_new_ones() {
     let site = Site::start(FEW_DESCRIPTORS, &[]);
-    let mut oldest = site.send(1, "/quiet", "").remove(0);
+    let mut oldest = site.send(1, "/quiet").remove(0);
     let mut idle = Vec::new();
     // Responses close their connections from 88 % on, and idle ones are closed from 80 %.
     for _ in 0..DESCRIPTORS * 2 {
@@ -264,13 +272,14 @@ fn the_longest_idle_connections_make_room_for_new_ones() {
     assert_eq!(site.metric("portcullis_requests_total{reason=\"overloaded\"}"), 0);
 }
 
-#[test]
-fn waiting_requests_with_large_headers_stay_within_each_kind_of_memory_limit() {
-    let large = format!("Cookie: {}\r\n", "c".repeat(60_000));
+/// The burst has an address of its own, which is heavy until its heads have been read.
+#[tokio::test]
+async fn waiting_requests_with_large_headers_stay_within_each_kind_of_memory_limit() {
+    let large = format!("GET /first HTTP/1.1\r\nHost: a.test\r\nCookie: {}\r\n\r\n", "c".repeat(60_000));
     // `--core` limits nothing that matters here.
     for (limit, options) in [("--core=0", &["--limit=memory-bytes=64Mi"][..]), ("--data=268435456", &[])] {
         let site = Site::start(limit, options);
-        let clients = site.send(900, "/first", &large);
+        let clients = site.send_from_elsewhere(900, &large).await;
         // A burst may be admitted as a whole, and then be cancelled in part.
         let shed = || site.actions("memory", "reject_request") + site.actions("memory", "cancel_request");
         wait_for("requests are shed", || shed() > 0);
