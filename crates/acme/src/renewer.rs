@@ -296,7 +296,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_certificate_that_could_not_be_stored_is_stored_later() {
-        let (folder, key) = (tempfile::tempdir().unwrap(), Arc::new(request()));
+        let folder = tempfile::tempdir().unwrap();
+        let key = Arc::new(request());
         let transport = Transport::new(Arc::clone(&key), UpstreamScope::Anywhere);
         let mut renewer = Renewer::new(key, folder.path(), transport, reporter());
         let pem = StateFile::certificate(&golden_state(), &request()).read().unwrap().unwrap();

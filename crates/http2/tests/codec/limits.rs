@@ -53,7 +53,8 @@ fn a_reset_counts_by_what_became_of_its_request() {
         ("a violation after a while", forward, 250, violate, Some(RESETS)),
         ("a violation after a response", respond, 0, violate, Some(RESETS)),
     ] {
-        let (peer, start) = (limited(), Instant::now());
+        let peer = limited();
+        let start = Instant::now();
         let allowed = (1..2000).step_by(2).position(|id| {
             peer.0.receive(&request(id, END_STREAM, &[]), start);
             let mut stream = peer.0.accept().unwrap().stream;
@@ -69,7 +70,8 @@ fn a_reset_counts_by_what_became_of_its_request() {
 #[test]
 fn what_earlier_requests_allow_is_bounded() {
     for (served, expected) in [(0, RESETS), (2, RESETS + 22), (500, 21 * RESETS)] {
-        let (peer, mut ids) = (limited(), (1..).step_by(2));
+        let peer = limited();
+        let mut ids = (1..).step_by(2);
         for id in ids.by_ref().take(served) {
             let mut stream = peer.accepted(id, END_STREAM);
             stream.note_forwarded();
@@ -101,7 +103,8 @@ fn each_frame_of_a_response_makes_one_control_frame_free() {
 
 #[test]
 fn the_continuation_frames_of_a_large_head_are_free() {
-    let (peer, block) = (limited(), block(&[&GET[..], &[("x", &"x".repeat(40_000))]].concat()));
+    let peer = limited();
+    let block = block(&[&GET[..], &[("x", &"x".repeat(40_000))]].concat());
     for id in (1..100).step_by(2) {
         peer.send(&[
             frame(1, END_STREAM, id, &block[..16_384]),

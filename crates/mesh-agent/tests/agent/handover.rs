@@ -13,7 +13,8 @@ fn a_successor_takes_over_once_its_proxy_has_a_desired_state() {
     let Some(node) = Node::start() else { return };
     let (pod, mut old_agent) = (node.pod(), node.agent("old"));
     let mut old = Proxy::serving(&node, "old", &pod, &[WEB, OTHER_PORT]);
-    let (_new_agent, mut new) = (node.agent("new"), Proxy::start(&node, "new"));
+    let _new_agent = node.agent("new");
+    let mut new = Proxy::start(&node, "new");
     eventually(|| new.socket(&pod.uid, false).unwrap_err().kind() == ErrorKind::NotFound);
     let in_flight = old.connect(&node, &pod, WEB);
     let queued = pod.network.connect(WEB);
@@ -40,7 +41,8 @@ fn an_agent_listens_for_its_successor_once_that_is_possible() {
     let Some(node) = Node::start() else { return };
     let path = node.socket("handover").join("handover.sock");
     std::fs::create_dir_all(&path).unwrap();
-    let (pod, _old_agent) = (node.pod(), node.agent("old"));
+    let pod = node.pod();
+    let _old_agent = node.agent("old");
     let mut old = Proxy::serving(&node, "old", &pod, &[WEB]);
     std::fs::remove_dir(&path).unwrap();
     eventually(|| path.exists());

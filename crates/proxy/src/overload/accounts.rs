@@ -233,7 +233,8 @@ impl Admission {
 
     /// Completes when the request must end. It does not borrow the admission, but must not outlive it.
     pub(crate) fn cancelled(&self) -> impl Future<Output = ProxyError> + Unpin + use<> {
-        let (account, key) = (Rc::clone(&self.account), self.key);
+        let account = Rc::clone(&self.account);
+        let key = self.key;
         poll_fn(move |cx| {
             let mut requests = account.requests.borrow_mut();
             requests.get_mut(key).map_or(Poll::Pending, |request| request.poll_cancelled(cx))

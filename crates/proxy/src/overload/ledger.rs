@@ -162,7 +162,8 @@ mod tests {
     #[test]
     fn the_reports_of_workers_add_up_and_leave_nothing_behind() {
         let mut ledger = Ledger::default();
-        let (route, none) = (route("a/one"), Usage::default());
+        let route = route("a/one");
+        let none = Usage::default();
         ledger.replace(&route, none, descriptors(5));
         ledger.replace(&route, none, descriptors(7));
         ledger.replace(&route, descriptors(5), descriptors(1));

@@ -250,7 +250,8 @@ fn read_frame(stream: &mut TcpStream) -> Option<(u8, u32)> {
 /// A backend that writes what `reply` makes of each request's stream, and its count of requests.
 fn raw_backend(reply: impl Fn(u32) -> Vec<u8> + Copy + Send + 'static) -> (SocketAddr, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (address, requests) = (listener.local_addr().unwrap(), Arc::new(AtomicUsize::new(0)));
+    let address = listener.local_addr().unwrap();
+    let requests = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&requests);
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {

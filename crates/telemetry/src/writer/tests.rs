@@ -121,7 +121,8 @@ fn failing(path: &Path) -> Vec<&'static str> {
 #[test]
 fn a_failed_reopen_is_retried_without_a_line_or_another_signal() {
     let folder = tempfile::tempdir().unwrap();
-    let (path, rotated) = (folder.path().join("log"), folder.path().join("log.1"));
+    let path = folder.path().join("log");
+    let rotated = folder.path().join("log.1");
     let (writer, _) = writer(&path);
     writer.reopen().unwrap();
     fs::rename(&path, &rotated).unwrap();

@@ -96,7 +96,8 @@ struct Site {
 impl Site {
     /// Serves the route `a`, the Service `app` and these files. `environment` is passed to `env`.
     fn start(files: &[(&str, &str)], environment: &[&str]) -> Site {
-        let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+        let folder = tempfile::tempdir().unwrap();
+        let port = ports::free();
         let served = folder.path().join("served");
         fs::create_dir_all(served.join("inner")).unwrap();
         fs::write(served.join("site.yaml"), http_gateway(port) + &echo::service("app") + &route("a", ""))
@@ -139,7 +140,8 @@ impl Site {
 fn a_password_that_is_added_during_descriptor_exhaustion_is_enforced_afterwards() {
     let Some(engines) = Engines::start(&route("a", "")) else { return };
     for engine in Engine::ALL {
-        let (process, file) = (engines.process(engine), engines.file(engine));
+        let process = engines.process(engine);
+        let file = engines.file(engine);
         let exhaustion = Exhaustion::of(process);
         replace(&file, &(fs::read_to_string(&file).unwrap() + &password()));
         engines.wait_for_log(engine, "PC0101");
@@ -238,7 +240,8 @@ fn files_are_watched_again_once_the_limits_of_inotify_allow_it() {
 
 #[test]
 fn the_systems_cas_are_read_until_that_succeeds() {
-    let (ca, folder) = (TestCa::default(), tempfile::tempdir().unwrap());
+    let ca = TestCa::default();
+    let folder = tempfile::tempdir().unwrap();
     let pair = ca.issue(&["tls.test"]);
     let config = ServerConfig::builder()
         .with_no_client_auth()

@@ -64,8 +64,11 @@ struct Site {
 impl Site {
     /// `limit` is an option of prlimit(1).
     fn start(limit: &str, options: &[&str]) -> Site {
-        let (first, second, app) = (Hanging::start(), Hanging::start(), Backend::named("app"));
-        let (port, tcp_port) = (ports::free(), ports::free());
+        let first = Hanging::start();
+        let second = Hanging::start();
+        let app = Backend::named("app");
+        let port = ports::free();
+        let tcp_port = ports::free();
         let everyone = "allowedRoutes: {namespaces: {from: All}}";
         let listeners = format!(
             "{{name: http, protocol: HTTP, port: {port}, {everyone}}}, {{name: tcp, protocol: TCP, port: {tcp_port}}}"
@@ -162,7 +165,8 @@ fn rejected(clients: &[TcpStream]) -> usize {
 #[track_caller]
 fn wait_for_outcomes(clients: &[TcpStream], backend: &Hanging) -> usize {
     wait_for("every request is rejected or forwarded", || {
-        let (rejected, forwarded) = (rejected(clients), backend.connections());
+        let rejected = rejected(clients);
+        let forwarded = backend.connections();
         if rejected + forwarded == clients.len() {
             Ok(forwarded)
         } else {
@@ -295,8 +299,10 @@ async fn waiting_requests_with_large_headers_stay_within_each_kind_of_memory_lim
 
 #[test]
 fn fail_open_does_not_pass_a_request_whose_check_the_proxy_has_no_descriptor_for() {
-    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
-    let (app, authorizer) = (Backend::named("app"), Hanging::start());
+    let folder = tempfile::tempdir().unwrap();
+    let port = ports::free();
+    let app = Backend::named("app");
+    let authorizer = Hanging::start();
     let manifests = [
         http_gateway(port),
         service("app", app.address.port()) + &service("auth", authorizer.port),

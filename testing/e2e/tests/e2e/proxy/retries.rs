@@ -15,7 +15,9 @@ use crate::io_retries::{Exhaustion, wait_for_failures};
 
 #[test]
 fn an_update_during_descriptor_exhaustion_is_saved_and_its_health_checks_start_afterwards() {
-    let (ca, port, backend) = (new_ca(), ports::free(), Backend::named("one"));
+    let ca = new_ca();
+    let port = ports::free();
+    let backend = Backend::named("one");
     let files = ProxyFiles::of(&ca, FLEET);
     let mut controller = Controller::start(&ca);
     controller.publish(FLEET, &site(port, &backend));
@@ -45,7 +47,9 @@ fn an_update_during_descriptor_exhaustion_is_saved_and_its_health_checks_start_a
 
 #[test]
 fn a_saved_configuration_is_served_once_it_can_be_read() {
-    let (ca, port, backend) = (new_ca(), ports::free(), Backend::named("one"));
+    let ca = new_ca();
+    let port = ports::free();
+    let backend = Backend::named("one");
     let files = ProxyFiles::of(&ca, FLEET);
     let mut controller = Controller::start(&ca);
     let address = controller.address;
@@ -57,7 +61,8 @@ fn a_saved_configuration_is_served_once_it_can_be_read() {
     controller.kill();
 
     // The link leads to a directory at first.
-    let (saved, link) = (files.cache().with_extension("saved"), files.cache().with_extension("link"));
+    let saved = files.cache().with_extension("saved");
+    let link = files.cache().with_extension("link");
     fs::rename(files.cache(), &saved).unwrap();
     std::os::unix::fs::symlink(".", files.cache()).unwrap();
     let mut proxy = files.start(address);

@@ -23,7 +23,8 @@ fn start_native(state: &Path, yaml: &str) -> Engines {
 
 #[test]
 fn the_key_is_created_when_a_policy_needs_it_and_only_its_owner_can_read_it() {
-    let (provider, folder) = (MockProvider::start(), tempfile::tempdir().unwrap());
+    let provider = MockProvider::start();
+    let folder = tempfile::tempdir().unwrap();
     let state = folder.path().join("state");
     let engines = start_native(&state, "");
     assert!(!state.exists());
