@@ -146,11 +146,12 @@ fn uploads_that_the_backend_does_not_read_stall_only_themselves() {
 /// This backend returns the credit of its connection only for what it reads, as Go's net/http does.
 #[test]
 fn a_backend_connection_whose_window_is_used_up_takes_no_further_requests() {
-    let (backend, _) = hanging_backend(&Builder::new());
+    let (backend, hanging) = hanging_backend(&Builder::new());
     let running = TestProxy::start(&h2c(backend.address));
     run(async {
         let mut client = Http2::connect(running.address()).await;
         let (_response, mut body) = client.send_head(post("/hang"), false).await;
+        hanging.acquire().await.unwrap().forget();
         send_bytes(&mut body, STREAM_WINDOW).await;
         while backend.connections() == 1 {
             assert_eq!(client.get("a", "/").await.status(), 200);
