@@ -16,9 +16,9 @@ use portcullis_store::{AcmeChallenge, AcmeRequest, AcmeState, Change, KeyedChain
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde::{Deserialize, Serialize};
 
-use crate::explain::ListenerView;
 use crate::offline::listener_index;
 use crate::overview::origin;
+use crate::trace::ListenerView;
 use crate::{Offline, admin, lint};
 
 /// The codes of resolution's diagnostics about automatic certificates.

@@ -9,22 +9,20 @@
 //! (those that count as a lost protection), `output`.
 
 mod changes;
-mod classes;
+pub(crate) mod effect;
 mod entries;
 mod input;
-mod matches;
 mod output;
 mod renames;
-mod samples;
 #[cfg(test)]
 mod tests;
 mod weakening;
 
 use serde::Serialize;
 
+use crate::samples::{Both, Matches, Side};
 use changes::Collector;
 pub use input::{Configuration, Input};
-use matches::Matches;
 
 /// The changes from one configuration to another. It serializes to the output of `diff -o json`, whose keys are a stable
 /// interface.
@@ -115,47 +113,13 @@ struct Source {
     position: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum Side {
-    Old,
-    New,
-}
-
-impl Side {
-    fn other(self) -> Side {
-        if self == Side::Old { Side::New } else { Side::Old }
-    }
-}
-
-/// One value for each configuration.
-#[derive(Clone, Copy, Debug, Default)]
-struct Both<T> {
-    old: T,
-    new: T,
-}
-
-impl<T> Both<T> {
-    fn map<'s, U>(&'s self, mut function: impl FnMut(&'s T) -> U) -> Both<U> {
-        Both { old: function(&self.old), new: function(&self.new) }
-    }
-
-    fn sides(&self) -> [(Side, &T); 2] {
-        [(Side::Old, &self.old), (Side::New, &self.new)]
-    }
-
-    fn get(&self, side: Side) -> &T {
-        if side == Side::Old { &self.old } else { &self.new }
-    }
-}
-
 impl Diff {
     /// Compares two configurations. Apart from one pass over the rules, the time depends on those that differ.
     pub fn between(old: &Configuration, new: &Configuration) -> Diff {
         let configurations = Both { old, new };
         let mut collector = Collector::new(configurations);
         for entry in entries::paired(configurations) {
-            let matches = Matches::of(&entry);
+            let matches = Matches::of(&entry.models);
             if matches.has_changes() {
                 collector.examine(&entry, &matches);
             }

@@ -31,7 +31,9 @@ pub mod render;
 pub mod route_tests;
 pub mod rules;
 mod running;
+mod samples;
 pub mod tap;
+mod trace;
 pub mod translate;
 
 pub use acme::AcmeReport;

@@ -25,7 +25,7 @@ use portcullis_resolve::{
 use portcullis_store::Store;
 
 use crate::acme::ACME_CODES;
-use crate::explain::Mesh;
+use crate::trace::Mesh;
 pub(crate) use consequences::listener_index;
 use consequences::without_consequences;
 pub(crate) use for_cluster::{ForCluster, placeholders};

@@ -32,8 +32,9 @@ use portcullis_resolve::{Engine, Placement, Source};
 use portcullis_telemetry::EndpointsReport;
 use serde_json::Value;
 
-use crate::explain::{Mesh, Query, Report};
+use crate::explain::{Query, Report};
 use crate::offline::references;
+use crate::trace::Mesh;
 use crate::{AcmeReport, Offline, PortsReport, ServingOptions, admin};
 pub(crate) use backends::diagnostics as backend_diagnostics;
 use configuration::Configuration;

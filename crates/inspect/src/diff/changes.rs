@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portcullis_model::Origin;
 
+use super::effect::{
+    BACKEND_TLS, DENIAL, DENIAL_BY_DEFAULT, Effect, Fact, HiddenSetting, Reference, ResolvedSettings, Winner,
+    hidden_differences,
+};
 use super::entries::Entry;
-use super::matches::{HostItems, Matches};
 use super::renames::changed_facts;
-use super::samples::{self, Field, Fields, HostSamples};
 use super::weakening::Weakenings;
 use super::{
     Both, Change, ChangeKind, Configuration, Diff, Difference, Requests, Sample, Side, Source, Statement,
 };
-use crate::explain::{
-    AUTHORIZATION, BACKEND_TLS, ConnectionQuery, DENIAL, DENIAL_BY_DEFAULT, Detail, Effect, Explainer, Fact,
-    HiddenSetting, Reference, RequestQuery, ResolvedSettings, Winner, hidden_differences,
-};
+use crate::samples::{self, Field, Fields, HostItems, HostSamples, Matches};
+use crate::trace::{AUTHORIZATION, ConnectionQuery, Detail, Explainer, RequestQuery};
 
 /// The most samples of one comparison. Further changed rules are reported as undecided.
 const MAX_SAMPLES: usize = 1_000_000;

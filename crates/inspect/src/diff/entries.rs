@@ -9,7 +9,7 @@ use portcullis_model::{BindAddress, HostPattern, Model, Origin, Port, Transport}
 use portcullis_resolve::mesh_fleet;
 
 use super::{Both, Configuration, Side};
-use crate::explain::{Mesh, gateway_ports, listeners_for, model_of_frontend};
+use crate::trace::{Mesh, gateway_ports, listeners_for, model_of_frontend};
 
 /// A port of a Gateway or Service.
 pub(super) struct Entry {

@@ -14,9 +14,9 @@ use portcullis_store::{Bucket, Change};
 use tempfile::TempDir;
 
 use super::{Side, Source};
-use crate::explain::Mesh;
 use crate::offline::{ForCluster, Offline, ServingOptions, placeholders};
 use crate::overview::origin;
+use crate::trace::Mesh;
 
 /// Where a configuration is.
 #[derive(Clone, Debug, PartialEq, Eq)]

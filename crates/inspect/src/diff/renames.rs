@@ -6,8 +6,8 @@ use portcullis_api::Object;
 use portcullis_api::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use portcullis_model::{Endpoint, EndpointAddress, Hostname};
 
+use super::effect::{Effect, Fact, Reference};
 use super::{Both, Configuration};
-use crate::explain::{Effect, Fact, Reference};
 
 /// The facts that only one side has, without the pairs of them that a renaming explains.
 pub(super) fn changed_facts<'e>(

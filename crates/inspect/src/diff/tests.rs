@@ -6,7 +6,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::explain::{Detail, Explainer, RequestQuery};
+use crate::trace::{Detail, Explainer, RequestQuery};
 
 const API: &str = "gateway.networking.k8s.io/v1";
 

@@ -9,7 +9,8 @@ use portcullis_model::{
 };
 
 use super::Both;
-use crate::explain::{AUTHENTICATION, AUTHORIZATION, BACKEND_TLS, Effect, other_conditions, protection};
+use super::effect::{BACKEND_TLS, Effect, other_conditions};
+use crate::trace::{AUTHENTICATION, AUTHORIZATION, protection};
 
 /// Finds the kinds of protection that have become weaker.
 #[derive(Default)]

@@ -10,10 +10,11 @@ use portcullis_store::Store;
 use portcullis_telemetry::EndpointsReport;
 use serde::Serialize;
 
-use super::{Detail, Explainer, Explanation, Mesh, RequestQuery, admin, l4};
+use super::connection_text;
 use crate::offline::unserved_routes;
 use crate::render::Paint;
-use crate::{Offline, acme};
+use crate::trace::{Detail, Explainer, Explanation, Mesh, RequestQuery, l4, live_endpoints};
+use crate::{Offline, acme, admin};
 
 /// The traffic to explain.
 #[derive(Clone, Debug)]
@@ -43,7 +44,7 @@ impl Query {
     /// # Errors
     /// If the admin endpoint cannot be queried.
     pub fn explain(&self, offline: &Offline, admin: Option<SocketAddr>) -> Result<Report, FatalError> {
-        let live = admin.map(admin::fetch).transpose()?;
+        let live = admin.map(admin::endpoints).transpose()?;
         let resolved = offline.resolver.resolved();
         if let Some(report) = self.explain_call(offline.mesh(), live.as_ref()) {
             return Ok(report);
@@ -129,7 +130,7 @@ impl Query {
         match (self, &mut layer, live) {
             (_, Layer::Http(explanation), Some(live)) => explanation.overlay_endpoints(live),
             (Query::Connection(query), Layer::L4(explanation), Some(live)) => {
-                admin::overlay(live, query.transport_name(), explanation.endpoints());
+                live_endpoints::overlay(live, query.transport_name(), explanation.endpoints());
             }
             _ => {}
         }
@@ -142,7 +143,7 @@ impl Report {
     pub fn text(&self, paint: Paint) -> String {
         match &self.0 {
             Layer::Http(explanation) => explanation.text(paint),
-            Layer::L4(explanation) => l4::text(explanation, paint),
+            Layer::L4(explanation) => connection_text::text(explanation, paint),
         }
     }
 

@@ -15,10 +15,10 @@ use portcullis_model::{
 use portcullis_testkit::{CertAndKey, ListenerBuilder};
 use serde_json::{Value, json};
 
-use super::admin::overlay;
 use super::text::text;
 use super::{Explainer, Explanation, Outcome, RequestQuery};
 use crate::render::Paint;
+use crate::trace::live_endpoints::overlay;
 
 fn explain(model: &Model, query: &RequestQuery) -> Explanation {
     Explainer::new(model).explain(query)

@@ -12,7 +12,7 @@ use super::{
     CertificateSummary, GatewaySummary, PolicyUse, Problem, RouteSummary, certificates, gateways, problems,
     routes,
 };
-use crate::explain::Explainer;
+use crate::trace::Explainer;
 use crate::{EffectivePolicies, lint, offline};
 
 /// The listeners that are served, each once, however many addresses it has.

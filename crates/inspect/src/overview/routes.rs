@@ -10,11 +10,10 @@ use portcullis_model::{Action, HostPattern, Listener, Origin, PathSource, Rule, 
 use super::configuration::ServedListeners;
 use super::{BackendId, BackendShare, ProtectionSummary, RouteSummary, RuleAction, RuleSummary, origin};
 use crate::EffectivePolicies;
+use crate::diff::effect::{DENIAL, DENIAL_BY_DEFAULT, Effect};
 use crate::effective_policies::PolicyScope;
-use crate::explain::{
-    AUTHORIZATION, DENIAL, DENIAL_BY_DEFAULT, Effect, MatchView, guards_of, l4_guards, request_check_policies,
-};
 use crate::ingresses::is_passed_through;
+use crate::trace::{AUTHORIZATION, MatchView, guards_of, l4_guards, request_check_policies};
 
 /// The routes that have a status or a diagnostic, sorted. A cluster's other routes belong to other controllers.
 pub(super) fn summaries(

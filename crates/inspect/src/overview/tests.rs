@@ -4,9 +4,9 @@ use portcullis_testkit::CertificateBuilder;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::explain::RequestQuery;
 use crate::offline::sample;
 use crate::render::{Paint, status_table};
+use crate::trace::RequestQuery;
 
 const HTTP: &str = "{name: http, protocol: HTTP, port: 80}";
 const HTTPS: &str = "{name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: cert}]}}";

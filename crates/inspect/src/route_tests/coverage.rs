@@ -7,8 +7,8 @@ use portcullis_api::{FieldPath, Kind, Object, ObjectKey, Position};
 use portcullis_model::HostPattern;
 
 use crate::Offline;
-use crate::explain::{Explanation, RuleView};
 use crate::ingresses::is_foreign;
+use crate::trace::{Explanation, RuleView};
 
 /// The rules that requests have reached, by the kind, namespace and name of their route and their index.
 #[derive(Debug, Default)]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use portcullis_model::Origin;
 
 use super::reference::Reference;
-use crate::explain::{BackendView, Explanation, Object, Outcome, RuleView};
+use crate::trace::{BackendView, Explanation, Object, Outcome, RuleView};
 
 /// The values of `outcome`, which are those of `explain -o json`.
 pub(super) const OUTCOMES: [(&str, Outcome); 5] = [

@@ -12,7 +12,7 @@ use portcullis_model::{HeaderName, HeaderValue};
 use super::expectation::{Expectation, ExpectedBackend, OUTCOMES, Percentage};
 use super::fields::{Fields, ParseResult, invalid, invalid_with_hint, one_or_more, text};
 use super::reference::Reference;
-use crate::explain::{Outcome, QueryError, RequestQuery};
+use crate::trace::{Outcome, QueryError, RequestQuery};
 
 /// The only version of the format.
 const VERSION: &str = "v1";

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::explain::Object;
+use crate::trace::Object;
 
 /// `NAME`, `NAMESPACE/NAME` or `KIND/NAMESPACE/NAME`, and for a backend an optional `:PORT`. A kind or port that is
 /// left out matches any.

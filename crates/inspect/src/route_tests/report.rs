@@ -9,8 +9,8 @@ use portcullis_files::rules::MISSING;
 use super::coverage::{Coverage, ReachedRules};
 use super::expectation::{Difference, Expectation, names_rule};
 use super::file::{TestCase, TestSuite};
-use crate::explain::{Candidate, Detail, Explainer, Explanation, Outcome};
 use crate::offline::{ForCluster, Offline, ServingOptions};
+use crate::trace::{Candidate, Detail, Explainer, Explanation, Outcome};
 
 /// How many failed cases get notes on their cause. Finding it visits every rule for the request's host.
 const MAX_EXPLAINED_FAILURES: usize = 50;

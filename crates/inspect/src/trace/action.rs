@@ -428,7 +428,7 @@ fn timeouts(timeouts: &Timeouts) -> Option<TimeoutsView> {
 }
 
 /// Formats a Gateway API duration (GEP-2257), in milliseconds unless it is whole seconds.
-pub(super) fn duration(duration: Duration) -> String {
+pub(crate) fn duration(duration: Duration) -> String {
     match duration.subsec_millis() {
         0 => format!("{}s", duration.as_secs()),
         _ => format!("{}ms", duration.as_millis()),

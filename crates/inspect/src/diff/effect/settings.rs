@@ -11,8 +11,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{Effect, authorization};
-use crate::explain::action::duration;
-use crate::explain::explanation::{Explanation, HeadersView};
+use crate::trace::{Explanation, HeadersView, duration};
 
 const BACKEND: &str = "backend setting";
 const LISTENER: &str = "listener";
@@ -106,7 +105,7 @@ impl Effect {
         }
     }
 
-    pub(in crate::explain) fn add_authorization(&mut self, rules: &AuthorizationRules) {
+    pub(super) fn add_authorization(&mut self, rules: &AuthorizationRules) {
         let rules = authorization::normalized(rules);
         if self.resolved.rule {
             self.add("authorization", authorization::describe(&rules));

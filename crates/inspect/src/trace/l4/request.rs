@@ -6,11 +6,11 @@ use portcullis_model::{Listener, Model};
 
 use super::query::Scheme;
 use super::{ConnectionQuery, Explanation as ConnectionExplanation, forwards_everything, trace_listener};
-use crate::explain::explanation::{BackendView, Explanation, Outcome, Rejection, RuleView};
-use crate::explain::{RequestQuery, l4_guards};
+use crate::trace::explanation::{BackendView, Explanation, Outcome, Rejection, RuleView};
+use crate::trace::{RequestQuery, l4_guards};
 
 /// Records the route and the backends of the request's connection.
-pub(in crate::explain) fn trace_request(
+pub(crate) fn trace_request(
     model: &Model,
     listener: &Arc<Listener>,
     query: &RequestQuery,

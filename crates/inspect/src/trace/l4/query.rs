@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use portcullis_model::{Locality, Transport};
 use portcullis_routing::Authority;
 
-use crate::explain::query::QueryError;
+use crate::trace::query::QueryError;
 
 /// What the client sends first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,14 +53,14 @@ impl Scheme {
 pub struct ConnectionQuery {
     pub(super) scheme: Scheme,
     /// The host that the client connects to, and its SNI; in canonical form.
-    pub(in crate::explain) host: String,
-    pub(in crate::explain) port: u16,
+    pub(crate) host: String,
+    pub(crate) port: u16,
     /// The offset that the engine adds to every listener port.
-    pub(in crate::explain) port_offset: u16,
+    pub(crate) port_offset: u16,
     /// The proxy's node and zone.
     pub(super) locality: Locality,
     /// The namespace of the pod that calls a Service through the mesh.
-    pub(in crate::explain) client: Option<String>,
+    pub(crate) client: Option<String>,
 }
 
 impl ConnectionQuery {
@@ -97,21 +97,21 @@ impl ConnectionQuery {
     }
 
     /// The same connection for a listener that does not look at TLS.
-    pub(in crate::explain) fn without_tls(&self) -> ConnectionQuery {
+    pub(crate) fn without_tls(&self) -> ConnectionQuery {
         ConnectionQuery { scheme: Scheme::Tcp, ..self.clone() }
     }
 
-    pub(in crate::explain) fn transport(&self) -> Transport {
+    pub(crate) fn transport(&self) -> Transport {
         self.scheme.transport()
     }
 
     /// `TCP` or `UDP`.
-    pub(in crate::explain) fn transport_name(&self) -> &'static str {
+    pub(crate) fn transport_name(&self) -> &'static str {
         self.scheme.transport_name()
     }
 
     /// The listener port that the client reaches, after removing the offset.
-    pub(in crate::explain) fn listener_port(&self) -> Option<u16> {
+    pub(crate) fn listener_port(&self) -> Option<u16> {
         self.port.checked_sub(self.port_offset)
     }
 

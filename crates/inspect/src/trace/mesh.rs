@@ -102,7 +102,7 @@ impl<'a> Mesh<'a> {
     }
 
     /// What happens to a connection or datagram from a pod in the namespace `client`.
-    pub(super) fn connection(self, client: &str, query: &ConnectionQuery) -> l4::Explanation {
+    pub(crate) fn connection(self, client: &str, query: &ConnectionQuery) -> l4::Explanation {
         let mut explanation = l4::Explanation::new(query);
         match self.call(client, &query.host, query.port, query.transport()) {
             Err(rejection) => explanation.reject(&rejection),

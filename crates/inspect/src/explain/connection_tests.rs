@@ -7,10 +7,10 @@ use portcullis_resolve::{Engine, resolve};
 use portcullis_store::{Change, Store};
 use serde_json::{Value, json};
 
-use super::{ConnectionQuery, explain, text};
-use crate::explain::query::QueryError;
-use crate::explain::{Explainer, Outcome, RequestQuery};
+use super::connection_text::text;
 use crate::render::Paint;
+use crate::trace::l4::explain;
+use crate::trace::{ConnectionQuery, Explainer, Outcome, QueryError, RequestQuery};
 
 /// A TLS, a TCP, a UDP and an HTTP port.
 const RESOURCES: &str = r#"

@@ -1,13 +1,14 @@
 //! The text form of an L4 explanation.
 
-use super::explanation::{BackendView, Explanation, TlsMode};
+use super::text::{Page, endpoint_note, tls};
 use crate::effective_policies::PolicyView;
-use crate::explain::explanation::Outcome;
-use crate::explain::text::{Page, bypass, endpoint_note, object, tls};
 use crate::render::Paint;
+use crate::trace::Outcome;
+use crate::trace::l4::{BackendView, Explanation, TlsMode};
+use crate::trace::words::{bypass, object};
 
 /// Renders an explanation as lines of text.
-pub(in crate::explain) fn text(explanation: &Explanation, paint: Paint) -> String {
+pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     let mut page = Page::new(paint);
     let view = &explanation.connection;
     page.title(&format!("{}://{}:{}", view.scheme, view.host, view.port));

@@ -3,19 +3,25 @@
 //! A request is like the most specific hostname and path that cover it. Of its method, headers and query, only what its two
 //! rules require matters: without the rest it matches no further rule. So single matches and their pairs are enough.
 
+mod classes;
+mod matches;
+mod sides;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use portcullis_model::{HostPattern, Match, ValueMatch};
 
-use super::classes::{PATHS, VALUES, representatives};
-use super::matches::{HostItems, Item, Matches, Paths, regex_of};
+use classes::{PATHS, VALUES, representatives};
+pub(crate) use matches::{HostItems, Matches};
+use matches::{Item, Paths, regex_of};
+pub(crate) use sides::{Both, Side};
 
 /// The most combinations of conditions on one host and path, beyond the single ones.
 const MAX_COMBINATIONS: usize = 4096;
 
 /// What a match can require besides the host and path.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Field<'m> {
+pub(crate) enum Field<'m> {
     Method,
     Header(&'m str),
     Query(&'m str),
@@ -23,19 +29,19 @@ pub(super) enum Field<'m> {
 }
 
 /// The fields that a request has.
-pub(super) type Fields<'m> = BTreeMap<Field<'m>, String>;
+pub(crate) type Fields<'m> = BTreeMap<Field<'m>, String>;
 
 /// The samples for the requests whose most specific hostname is the same.
-pub(super) struct HostSamples<'s, 'm> {
+pub(crate) struct HostSamples<'s, 'm> {
     own: &'s HostItems<'m>,
     /// Those of the hostname and of the broader ones.
     covering: Vec<&'s HostItems<'m>>,
     /// The changed items for which samples may be missing.
-    pub(super) undecided: Vec<&'s Item<'m>>,
+    pub(crate) undecided: Vec<&'s Item<'m>>,
 }
 
 /// A host for which `pattern` is the most specific hostname.
-pub(super) fn host(pattern: &HostPattern, matches: &Matches<'_>) -> String {
+pub(crate) fn host(pattern: &HostPattern, matches: &Matches<'_>) -> String {
     let is_taken = |host: &str| matches.by_host.contains_key(&HostPattern::parse(host));
     match pattern {
         HostPattern::Exact(name) => name.as_str().to_owned(),
@@ -50,13 +56,13 @@ fn unused(name: impl Fn(&str) -> String, is_taken: impl Fn(&str) -> bool) -> Str
 }
 
 impl<'s, 'm> HostSamples<'s, 'm> {
-    pub(super) fn new(pattern: &HostPattern, own: &'s HostItems<'m>, matches: &'s Matches<'m>) -> Self {
+    pub(crate) fn new(pattern: &HostPattern, own: &'s HostItems<'m>, matches: &'s Matches<'m>) -> Self {
         let covering = pattern.covering().filter_map(|pattern| matches.by_host.get(&pattern)).collect();
         HostSamples { own, covering, undecided: Vec::new() }
     }
 
     /// The paths of the changed items. Those that none of the hostname's own items overlaps are left to the broader hostname.
-    pub(super) fn paths(&mut self) -> BTreeSet<String> {
+    pub(crate) fn paths(&mut self) -> BTreeSet<String> {
         let mut changed: BTreeMap<&Paths, &Item<'_>> = BTreeMap::new();
         let stems: BTreeSet<&str> = self.own.iter().map(|item| item.paths.stem()).collect();
         let stems = if stems.contains("") { [""].into() } else { stems };
@@ -112,7 +118,7 @@ impl<'s, 'm> HostSamples<'s, 'm> {
     }
 
     /// The fields of the samples for one path.
-    pub(super) fn fields(&mut self, path: &'s str) -> BTreeSet<Fields<'m>> {
+    pub(crate) fn fields(&mut self, path: &'s str) -> BTreeSet<Fields<'m>> {
         let items = self.covering.iter().flat_map(|items| items.along(path));
         let items: Vec<&Item<'_>> =
             items.filter(|item| item.matched.is_none_or(|(_, matched)| matched.path.matches(path))).collect();

@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::candidates::{Candidate, MatchView};
 use super::mesh::MeshView;
 use super::query::RequestQuery;
-use super::{admin, scheme_name};
+use super::{live_endpoints, scheme_name};
 use crate::effective_policies::PolicyView;
 use crate::offline::UnservedRoute;
 
@@ -92,10 +92,10 @@ pub struct Explanation {
     #[serde(skip)]
     pub(crate) guards: Option<BTreeSet<Origin>>,
     #[serde(skip)]
-    pub(super) served_by: Option<(Arc<Listener>, Arc<Rule>)>,
+    pub(crate) served_by: Option<(Arc<Listener>, Arc<Rule>)>,
     /// Set if a TCP or TLS listener takes its connection.
     #[serde(skip)]
-    pub(super) connection: Option<Box<super::l4::Explanation>>,
+    pub(crate) connection: Option<Box<super::l4::Explanation>>,
 }
 
 /// What happens to a request.
@@ -539,7 +539,7 @@ impl Explanation {
     }
 
     /// The endpoints of each backend, with its object and port.
-    pub(super) fn endpoints(&mut self) -> impl Iterator<Item = (&Object, Option<u16>, &mut [EndpointView])> {
+    pub(crate) fn endpoints(&mut self) -> impl Iterator<Item = (&Object, Option<u16>, &mut [EndpointView])> {
         self.backends.iter_mut().map(|one| (&one.object, one.port, &mut *one.endpoints))
     }
 
@@ -553,7 +553,7 @@ impl Explanation {
 
     /// Replaces the resolved states of the endpoints with those of a running proxy.
     pub fn overlay_endpoints(&mut self, report: &EndpointsReport) {
-        admin::overlay(report, "TCP", self.endpoints());
+        live_endpoints::overlay(report, "TCP", self.endpoints());
     }
 
     pub(super) fn reject(&mut self, rejection: Rejection, grpc: bool) {

@@ -13,12 +13,11 @@ use portcullis_model::{
 };
 use regex_syntax::escape;
 
-use super::entries::Entry;
 use super::{Both, Side};
 
 /// A set of paths.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Paths {
+pub(crate) enum Paths {
     Exact(Arc<str>),
     /// Without a trailing slash.
     Prefix(Arc<str>),
@@ -26,24 +25,24 @@ pub(super) enum Paths {
 }
 
 /// A match, or what a listener does with the requests for a host that no rule matches.
-pub(super) struct Item<'m> {
-    pub(super) side: Side,
-    pub(super) listener: &'m Listener,
-    pub(super) paths: Paths,
-    pub(super) matched: Option<(&'m Rule, &'m Match)>,
-    pub(super) is_grpc: bool,
-    pub(super) has_changed: bool,
+pub(crate) struct Item<'m> {
+    pub(crate) side: Side,
+    pub(crate) listener: &'m Listener,
+    pub(crate) paths: Paths,
+    pub(crate) matched: Option<(&'m Rule, &'m Match)>,
+    pub(crate) is_grpc: bool,
+    pub(crate) has_changed: bool,
 }
 
 /// The items of one hostname, by the [stem](Paths::stem) of their paths.
 #[derive(Default)]
-pub(super) struct HostItems<'m>(BTreeMap<String, Vec<Item<'m>>>);
+pub(crate) struct HostItems<'m>(BTreeMap<String, Vec<Item<'m>>>);
 
 /// An unchanged match is there once.
-pub(super) struct Matches<'m> {
-    pub(super) by_host: BTreeMap<HostPattern, HostItems<'m>>,
+pub(crate) struct Matches<'m> {
+    pub(crate) by_host: BTreeMap<HostPattern, HostItems<'m>>,
     /// Those of URLs that reach the entry's listeners.
-    pub(super) schemes: BTreeSet<&'static str>,
+    pub(crate) schemes: BTreeSet<&'static str>,
 }
 
 impl Paths {
@@ -64,7 +63,7 @@ impl Paths {
     }
 
     /// A text that all of them start with.
-    pub(super) fn stem(&self) -> &str {
+    pub(crate) fn stem(&self) -> &str {
         match self {
             Paths::Exact(text) | Paths::Prefix(text) => text,
             Paths::Regex(pattern) if pattern.contains('|') => "",
@@ -79,7 +78,7 @@ impl Paths {
         }
     }
 
-    pub(super) fn regex(&self) -> String {
+    pub(crate) fn regex(&self) -> String {
         match self {
             Paths::Exact(path) => escape(path),
             Paths::Prefix(prefix) => format!("{}(?:/.*)?", escape(prefix)),
@@ -88,7 +87,7 @@ impl Paths {
     }
 }
 
-pub(super) fn regex_of(value: &ValueMatch) -> String {
+pub(crate) fn regex_of(value: &ValueMatch) -> String {
     match value {
         ValueMatch::Exact(text) => escape(text),
         ValueMatch::Regex(pattern) => format!("(?:{})", pattern.as_str()),
@@ -96,17 +95,17 @@ pub(super) fn regex_of(value: &ValueMatch) -> String {
 }
 
 impl<'m> HostItems<'m> {
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Item<'m>> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Item<'m>> {
         self.0.values().flatten()
     }
 
     /// Those that may match this path.
-    pub(super) fn along<'s>(&'s self, path: &'s str) -> impl Iterator<Item = &'s Item<'m>> {
+    pub(crate) fn along<'s>(&'s self, path: &'s str) -> impl Iterator<Item = &'s Item<'m>> {
         (0..=path.len()).filter_map(|length| self.0.get(path.get(..length)?)).flatten()
     }
 
     /// Those that may match a path that starts with `stem`.
-    pub(super) fn overlapping<'s>(&'s self, stem: &'s str) -> impl Iterator<Item = &'s Item<'m>> {
+    pub(crate) fn overlapping<'s>(&'s self, stem: &'s str) -> impl Iterator<Item = &'s Item<'m>> {
         let after = self.0.range::<str, _>((std::ops::Bound::Excluded(stem), std::ops::Bound::Unbounded));
         self.along(stem)
             .chain(after.take_while(move |(other, _)| other.starts_with(stem)).flat_map(|(_, items)| items))
@@ -114,8 +113,8 @@ impl<'m> HostItems<'m> {
 }
 
 impl<'m> Matches<'m> {
-    pub(super) fn of(entry: &'m Entry) -> Matches<'m> {
-        let listeners: Both<BTreeMap<_, &Listener>> = entry.models.map(|model| {
+    pub(crate) fn of(models: &'m Both<Model>) -> Matches<'m> {
+        let listeners: Both<BTreeMap<_, &Listener>> = models.map(|model| {
             model
                 .ports
                 .values()
@@ -127,15 +126,14 @@ impl<'m> Matches<'m> {
         for (side, own) in listeners.sides() {
             let others = listeners.get(side.other());
             for (id, listener) in own {
-                let twin =
-                    others.get(id).copied().filter(|twin| has_same_settings(listener, twin, &entry.models));
-                matches.add_listener(side, listener, twin, &entry.models);
+                let twin = others.get(id).copied().filter(|twin| has_same_settings(listener, twin, models));
+                matches.add_listener(side, listener, twin, models);
             }
         }
         matches
     }
 
-    pub(super) fn has_changes(&self) -> bool {
+    pub(crate) fn has_changes(&self) -> bool {
         self.by_host.values().flat_map(HostItems::iter).any(|item| item.has_changed)
     }
 

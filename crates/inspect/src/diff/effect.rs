@@ -3,6 +3,7 @@
 //! It leaves out the names and order of Gateways, routes and policies.
 
 mod authorization;
+mod connection;
 mod hidden;
 mod references;
 mod settings;
@@ -12,12 +13,14 @@ use std::sync::Arc;
 
 use portcullis_model::{
     Action, AuthorizationAction, AuthorizationRules, ClientMode, FailureReason, Filter, Listener,
-    ListenerFilters, Model, Origin, Protection, ProtectionKind, Reason, Rule, Trust, UpstreamName,
-    UpstreamProtocol, WeightedBackend,
+    ListenerFilters, Model, Origin, Reason, Rule, Trust, UpstreamName, UpstreamProtocol, WeightedBackend,
 };
 
-use super::explanation::{BackendView, EndpointView, Explanation, FilterView, Object, Outcome, Tls};
-use super::{PolicyView, guards, text};
+use crate::effective_policies::PolicyView;
+use crate::trace::{
+    AUTHENTICATION, BackendView, CLIENT_CERTIFICATE, EndpointView, Explanation, FilterView, MatchView,
+    Object, Outcome, Tls, protection, words,
+};
 pub(crate) use authorization::other_conditions;
 pub(crate) use hidden::{HiddenSetting, hidden_differences};
 pub(crate) use references::{AnonymizedFact, Reference};
@@ -68,9 +71,6 @@ pub(crate) const DENIAL: &str = "denial";
 /// A stronger form of [`AUTHORIZATION`], which can be lost while that stays.
 pub(crate) const DENIAL_BY_DEFAULT: &str = "denial by default";
 pub(crate) const BACKEND_TLS: &str = "backend TLS";
-const CLIENT_CERTIFICATE: &str = "client certificate";
-pub(crate) const AUTHENTICATION: &str = "authentication";
-pub(crate) const AUTHORIZATION: &str = "authorization";
 
 impl Effect {
     /// The effect of a request that `model` has explained.
@@ -90,8 +90,8 @@ impl Effect {
                     .is_some_and(|status| status < 400 && explanation.grpc_status.is_none()));
         effect.add_certificate(explanation.tls.as_ref());
         effect.add_filters(explanation);
-        text::timeouts(explanation).for_each(|timeout| effect.add("timeout", timeout));
-        explanation.retry.iter().for_each(|retry| effect.add("retries", text::retry(retry)));
+        words::timeouts(explanation).for_each(|timeout| effect.add("timeout", timeout));
+        explanation.retry.iter().for_each(|retry| effect.add("retries", words::retry(retry)));
         effect.add_backends(explanation);
         if explanation.request.scheme == "http"
             && explanation.location.as_ref().is_some_and(|to| to.starts_with("https:"))
@@ -106,7 +106,7 @@ impl Effect {
             effect.add_backend_connections(rule.backends(), model);
             let listener_host = explanation.listener.as_ref().and_then(|listener| listener.hostname.clone());
             let matched =
-                super::MatchView { hostname: matched.hostname.clone().or(listener_host), ..matched.clone() };
+                MatchView { hostname: matched.hostname.clone().or(listener_host), ..matched.clone() };
             effect.winner = Some(Winner {
                 route: rule.id.route.clone(),
                 rule: rule.id.index,
@@ -328,25 +328,6 @@ fn is_not_found(rule: &Rule) -> bool {
         Action::Fail(failure) => failure.reason == FailureReason::NoRule,
         Action::Respond(response) => response.status == Some(404) && response.body.is_none(),
         Action::Forward(_) | Action::Redirect(_) => false,
-    }
-}
-
-/// The kind of protection that a filter of a rule is.
-pub(crate) fn protection(filter: &Filter, rule: &Rule) -> Option<&'static str> {
-    let is_guard = !guards::origins(filter, rule).is_empty();
-    match (filter, filter.kind().protection()?) {
-        (Filter::Authorization(_) | Filter::AddressFilter(_), _) => is_guard.then_some(AUTHORIZATION),
-        (Filter::ClientCertificate(_), _) => Some(CLIENT_CERTIFICATE),
-        (Filter::Csrf(_), _) => Some("CSRF check"),
-        (Filter::Directives(_), _) => {
-            rule.access_controls().any(|one| one == Protection::Filter(filter)).then_some("snippet")
-        }
-        (_, ProtectionKind::Auth) => is_guard.then_some(AUTHENTICATION),
-        (_, ProtectionKind::Extension) => Some("extension"),
-        (_, ProtectionKind::RateLimit) => {
-            rule.protections().any(|one| matches!(one, Protection::RateLimit { .. })).then_some("rate limit")
-        }
-        (_, ProtectionKind::RequestCheck) => Some("rate limit"),
     }
 }
 

@@ -2,13 +2,9 @@
 //!
 //! As for requests, the proxy's own tables decide.
 
-mod effect;
 mod explanation;
 mod query;
 mod request;
-#[cfg(test)]
-mod tests;
-mod text;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -24,15 +20,14 @@ use super::explanation::{ListenerView, LosingListener, Object, Outcome, Rejectio
 use super::listeners::{binds, certificate};
 use super::security_filters;
 use crate::effective_policies::PolicyView;
-pub(super) use explanation::Explanation;
-use explanation::{BackendView, LosingRoute, TlsMode};
+use explanation::LosingRoute;
+pub(crate) use explanation::{BackendView, Explanation, TlsMode};
 pub use query::ConnectionQuery;
 use query::Scheme;
 pub(super) use request::trace_request;
-pub(super) use text::text;
 
 /// Explains what happens to a connection or datagram.
-pub(super) fn explain(model: &Model, query: &ConnectionQuery) -> Explanation {
+pub(crate) fn explain(model: &Model, query: &ConnectionQuery) -> Explanation {
     let mut explanation = Explanation::new(query);
     if let Err(rejection) = trace(model, query, &mut explanation) {
         explanation.reject(&rejection);

@@ -3,7 +3,7 @@
 use portcullis_model::Origin;
 use serde_json::Value;
 
-use crate::explain::PolicyView;
+use crate::effective_policies::PolicyView;
 
 /// An object that a fact names.
 #[derive(Debug, PartialEq, Eq)]

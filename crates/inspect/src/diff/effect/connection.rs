@@ -2,11 +2,9 @@
 
 use portcullis_model::Model;
 
-use super::explanation::{Explanation, TlsMode};
-use super::{ConnectionQuery, explain};
-use crate::explain::effect::{
-    AUTHORIZATION, BACKEND_TLS, DENIAL_BY_DEFAULT, Effect, Winner, denies_by_default,
-};
+use super::{BACKEND_TLS, DENIAL_BY_DEFAULT, Effect, Winner, denies_by_default};
+use crate::trace::l4::{Explanation, TlsMode, explain};
+use crate::trace::{AUTHORIZATION, ConnectionQuery};
 
 impl Effect {
     pub(crate) fn of_connection(query: &ConnectionQuery, model: &Model) -> Effect {
@@ -14,7 +12,7 @@ impl Effect {
     }
 
     /// The effect of a request's connection, with its protections named as those of an HTTP rule, to which it is compared.
-    pub(in crate::explain) fn of_unread_request(connection: &Explanation, model: &Model) -> Effect {
+    pub(super) fn of_unread_request(connection: &Explanation, model: &Model) -> Effect {
         let mut effect = Effect::of_explained_connection(connection, model);
         if effect.authorization.iter().any(denies_by_default) {
             effect.protections.insert(DENIAL_BY_DEFAULT);

@@ -8,6 +8,10 @@ use portcullis_model::{
     Origin, Protection, ProtectionKind, Rule,
 };
 
+pub(crate) const CLIENT_CERTIFICATE: &str = "client certificate";
+pub(crate) const AUTHENTICATION: &str = "authentication";
+pub(crate) const AUTHORIZATION: &str = "authorization";
+
 /// The guards of a rule on a listener: the policies that can deny a request access, and for each ExternalAuth filter the
 /// kind `ExternalAuth` with the namespace and name of its service. `None` if the rule lets no request pass.
 pub(crate) fn of(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option<BTreeSet<Origin>> {
@@ -34,19 +38,17 @@ pub(crate) fn of_l4_route(route: &L4Route) -> BTreeSet<Origin> {
 
 /// The policies of a rule's rate limits and CSRF check. They protect it, but are no guards, since any client can pass them.
 pub(crate) fn request_check_policies(rule: &Rule) -> impl Iterator<Item = Origin> {
-    rule.filters.iter().filter(|filter| super::protection(filter, rule).is_some()).flat_map(|filter| {
-        match filter {
-            Filter::LocalRateLimit(_) | Filter::GlobalRateLimit(_) => {
-                policies_setting(rule, Kind::BackendTrafficPolicy, "rateLimit")
-            }
-            Filter::Csrf(_) => policies_setting(rule, Kind::SecurityPolicy, "csrf"),
-            _ => Vec::new(),
+    rule.filters.iter().filter(|filter| protection(filter, rule).is_some()).flat_map(|filter| match filter {
+        Filter::LocalRateLimit(_) | Filter::GlobalRateLimit(_) => {
+            policies_setting(rule, Kind::BackendTrafficPolicy, "rateLimit")
         }
+        Filter::Csrf(_) => policies_setting(rule, Kind::SecurityPolicy, "csrf"),
+        _ => Vec::new(),
     })
 }
 
 /// Where a filter comes from, if it is a guard.
-pub(super) fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
+fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
     // Any client can pass an optional JWT or a request check, by sending no token or the right headers.
     match filter {
         Filter::Auth(auth) if auth.options.is_none() => return vec![auth_service(auth)],
@@ -93,4 +95,23 @@ fn authors(policy: &EffectivePolicy, block: &str) -> Vec<Origin> {
 
 fn auth_service(auth: &ExternalAuth) -> Origin {
     Origin { kind: "ExternalAuth".into(), ..auth.origin.clone() }
+}
+
+/// The kind of protection that a filter of a rule is.
+pub(crate) fn protection(filter: &Filter, rule: &Rule) -> Option<&'static str> {
+    let is_guard = !origins(filter, rule).is_empty();
+    match (filter, filter.kind().protection()?) {
+        (Filter::Authorization(_) | Filter::AddressFilter(_), _) => is_guard.then_some(AUTHORIZATION),
+        (Filter::ClientCertificate(_), _) => Some(CLIENT_CERTIFICATE),
+        (Filter::Csrf(_), _) => Some("CSRF check"),
+        (Filter::Directives(_), _) => {
+            rule.access_controls().any(|one| one == Protection::Filter(filter)).then_some("snippet")
+        }
+        (_, ProtectionKind::Auth) => is_guard.then_some(AUTHENTICATION),
+        (_, ProtectionKind::Extension) => Some("extension"),
+        (_, ProtectionKind::RateLimit) => {
+            rule.protections().any(|one| matches!(one, Protection::RateLimit { .. })).then_some("rate limit")
+        }
+        (_, ProtectionKind::RequestCheck) => Some("rate limit"),
+    }
 }

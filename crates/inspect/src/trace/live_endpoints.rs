@@ -3,10 +3,9 @@
 use portcullis_telemetry::{EndpointsReport, ReportedBackend};
 
 use super::explanation::{EndpointView, Object};
-pub(crate) use crate::admin::endpoints as fetch;
 
 /// Overlays the live state of each endpoint. Endpoints that the proxy does not report keep their resolved state.
-pub(super) fn overlay<'a>(
+pub(crate) fn overlay<'a>(
     report: &EndpointsReport,
     protocol: &str,
     backends: impl Iterator<Item = (&'a Object, Option<u16>, &'a mut [EndpointView])>,

@@ -1,0 +1,37 @@
+//! The two configurations of a comparison.
+
+use serde::Serialize;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Side {
+    Old,
+    New,
+}
+
+impl Side {
+    pub(crate) fn other(self) -> Side {
+        if self == Side::Old { Side::New } else { Side::Old }
+    }
+}
+
+/// One value for each configuration.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Both<T> {
+    pub(crate) old: T,
+    pub(crate) new: T,
+}
+
+impl<T> Both<T> {
+    pub(crate) fn map<'s, U>(&'s self, mut function: impl FnMut(&'s T) -> U) -> Both<U> {
+        Both { old: function(&self.old), new: function(&self.new) }
+    }
+
+    pub(crate) fn sides(&self) -> [(Side, &T); 2] {
+        [(Side::Old, &self.old), (Side::New, &self.new)]
+    }
+
+    pub(crate) fn get(&self, side: Side) -> &T {
+        if side == Side::Old { &self.old } else { &self.new }
+    }
+}

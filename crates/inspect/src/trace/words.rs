@@ -1,0 +1,174 @@
+//! The parts of an explanation in words, for all commands that show them.
+
+use std::fmt::{self, Display};
+
+use super::candidates::MatchView;
+use super::explanation::{
+    Change, CorsView, Explanation, FilterView, HeadersView, ListenerView, Object, Outcome, RetryView,
+    RuleView,
+};
+
+impl Explanation {
+    /// What happens to the request, in one line.
+    pub fn summary(&self) -> String {
+        outcome(self)
+    }
+}
+
+/// Implements `Display` for each view with the function that words it.
+macro_rules! display {
+    ($($view:ty => $text:ident),+) => {$(
+        impl Display for $view {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(&$text(self))
+            }
+        }
+    )+};
+}
+
+display!(Object => object, ListenerView => listener_text, RuleView => rule_text, MatchView => match_text, FilterView => filter);
+
+pub(crate) fn outcome(explanation: &Explanation) -> String {
+    let status = explanation.status.map(|status| status.to_string());
+    let reason = explanation.reason.unwrap_or_default();
+    let message = explanation.message.as_deref().unwrap_or_default();
+    match (explanation.outcome, status) {
+        (Outcome::Forward, None) if explanation.has_l4_listener() => {
+            format!("forwarded as a connection: {message}")
+        }
+        (Outcome::Forward, None) => "forwarded to a backend".to_owned(),
+        (Outcome::Bypass, _) => bypass(message),
+        (Outcome::Redirect, status) => {
+            let location = explanation.location.as_deref().unwrap_or_default();
+            format!("{} to {location}", status.unwrap_or_default())
+        }
+        (_, Some(status)) => match explanation.grpc_status {
+            Some(grpc) => format!("{status} with grpc-status {grpc} ({reason}): {message}"),
+            None => format!("{status} ({reason}): {message}"),
+        },
+        (Outcome::Respond | Outcome::Reject, None) => format!("no response ({reason}): {message}"),
+    }
+}
+
+pub(crate) fn bypass(reason: &str) -> String {
+    format!("not intercepted, so it goes to the Service's own endpoints: {reason}")
+}
+
+pub(crate) fn object(object: &Object) -> String {
+    match &*object.namespace {
+        "" => format!("{} {}", object.kind, object.name),
+        namespace => format!("{} {namespace}/{}", object.kind, object.name),
+    }
+}
+
+pub(crate) fn listener_text(listener: &ListenerView) -> String {
+    let hostname = listener.hostname.as_deref().unwrap_or("every host");
+    let (name, protocol, port) = (&listener.name, listener.protocol, listener.port);
+    format!("{name} of {} ({protocol}, port {port}, {hostname})", object(&listener.owner))
+}
+
+pub(crate) fn rule_text(rule: &RuleView) -> String {
+    let name = rule.name.as_ref().map(|name| format!(" {name:?}")).unwrap_or_default();
+    format!("rule {}{name}", rule.index)
+}
+
+pub(crate) fn match_text(matched: &MatchView) -> String {
+    let hostname = matched.hostname.as_ref().map(|hostname| format!("host {hostname}"));
+    let method = matched.method.as_ref().map(|method| format!("method {method}"));
+    let headers = matched.headers.iter().map(|header| format!("header {}", header.text()));
+    let query = matched.query_params.iter().map(|query| format!("query parameter {}", query.text()));
+    let path = Some(format!("path {}", matched.path.text()));
+    let parts = hostname.into_iter().chain(path).chain(method).chain(headers).chain(query);
+    parts.collect::<Vec<_>>().join(", ")
+}
+
+pub(crate) fn filter(filter: &FilterView) -> String {
+    match filter {
+        FilterView::RequestHeaderModifier(headers) => format!("request headers: {}", headers_text(headers)),
+        FilterView::ResponseHeaderModifier(headers) => format!("response headers: {}", headers_text(headers)),
+        FilterView::RequestRedirect { location, status } => format!("redirect {status} to {location}"),
+        FilterView::UrlRewrite { host, path } => {
+            let change = |what: &str, change: &Option<Change>| {
+                change.as_ref().map(|change| format!("{what} {} becomes {}", change.before, change.after))
+            };
+            let changes: Vec<_> = change("host", host).into_iter().chain(change("path", path)).collect();
+            format!("rewrite: {}", changes.join(", "))
+        }
+        FilterView::RequestMirror { object: mirror, port, share } => {
+            let port = port.map(|port| format!(":{port}")).unwrap_or_default();
+            format!("mirror {}% to {}{port}", (share * 10.0).round() / 10.0, object(mirror))
+        }
+        FilterView::ExternalAuth { object: service, port, path } => {
+            let port = port.map(|port| format!(":{port}")).unwrap_or_default();
+            match path {
+                Some(path) => format!("external auth: {}{port} must return 200 for {path}", object(service)),
+                None => format!("external auth: {}{port} must allow it over gRPC", object(service)),
+            }
+        }
+        FilterView::Cors(cors) => cors_text(cors),
+        FilterView::RequestBuffer { limit } => format!("buffer the request body, up to {limit} bytes"),
+        FilterView::ResponseOverride { summary }
+        | FilterView::FaultInjection { summary }
+        | FilterView::SessionPersistence { summary }
+        | FilterView::LocalRateLimit { summary }
+        | FilterView::GlobalRateLimit { summary }
+        | FilterView::BandwidthLimit { summary }
+        | FilterView::Directives { summary }
+        | FilterView::ClientCertificate { summary }
+        | FilterView::BodyLimit { summary }
+        | FilterView::CredentialInjection { summary }
+        | FilterView::Csrf { summary }
+        | FilterView::ApiKeyAuth { summary }
+        | FilterView::BasicAuth { summary }
+        | FilterView::Oidc { summary }
+        | FilterView::Jwt { summary }
+        | FilterView::Lua { summary }
+        | FilterView::ExtProc { summary }
+        | FilterView::Wasm { summary }
+        | FilterView::DynamicModule { summary }
+        | FilterView::Authorization { summary } => summary.clone(),
+        FilterView::Compression { codings, min_length } => {
+            format!("compress responses of {min_length} bytes or more with {}", codings.join(", "))
+        }
+    }
+}
+
+fn cors_text(cors: &CorsView) -> String {
+    let origins = cors.allow_origins.join(", ");
+    let credentials = if cors.allow_credentials { " with credentials" } else { "" };
+    let verdict = match cors.origin_allowed {
+        Some(true) => "; the request's origin is allowed",
+        Some(false) => "; the request's origin is not allowed",
+        None => "",
+    };
+    format!("CORS for {origins}{credentials}{verdict}")
+}
+
+fn headers_text(headers: &HeadersView) -> String {
+    let set = headers.set.iter().map(|(name, value)| format!("set {name}: {value}"));
+    let add = headers.add.iter().map(|(name, value)| format!("add {name}: {value}"));
+    let remove = headers.remove.iter().map(|name| format!("remove {name}"));
+    set.chain(add).chain(remove).collect::<Vec<_>>().join(", ")
+}
+
+pub(crate) fn timeouts(explanation: &Explanation) -> impl Iterator<Item = String> {
+    let timeouts = explanation.timeouts.as_ref();
+    let request =
+        timeouts.and_then(|timeouts| timeouts.request.as_ref()).map(|time| format!("{time} in total"));
+    let attempt = timeouts.and_then(|timeouts| timeouts.backend_request.as_ref());
+    request.into_iter().chain(attempt.map(|time| format!("{time} per attempt")))
+}
+
+pub(crate) fn retry(retry: &RetryView) -> String {
+    let codes: Vec<String> = retry.codes.iter().map(u16::to_string).collect();
+    let on = if codes.is_empty() { String::new() } else { format!(" or {}", codes.join(", ")) };
+    match retry.attempts {
+        0 => "none".to_owned(),
+        attempts => {
+            format!(
+                "up to {attempts}, on connection failure, refused stream{on}; base backoff {}",
+                retry.backoff
+            )
+        }
+    }
+}
