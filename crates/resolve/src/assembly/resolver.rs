@@ -1,0 +1,276 @@
+//! The entry points: full resolution and incremental updates.
+//!
+//! Resolution turns the objects in the store into the model that proxies serve, plus statuses and diagnostics. Each
+//! result is a memoised query that is *pinned*, so an update reruns only those that a change can affect.
+
+mod backends;
+mod object_result;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use portcullis_api::{Diagnostic, ObjectKey, Severity};
+use portcullis_model::{EndpointsKey, Model};
+use portcullis_store::{AcmeKey, Bucket, Change, ChangeSet, DownloadKey, ReportKey, Store};
+
+use crate::assembly::served_listeners::AllBoundPorts;
+use crate::attachment::gateways::{FleetSettings, FleetSettingsOf};
+use crate::attachment::listeners::http3_ports;
+use crate::base::causes::DOWNLOAD_PENDING;
+use crate::base::engine::Engine;
+use crate::base::memo::{Memo, NodeId};
+use crate::base::outcome::{Outcome, Status};
+use crate::base::view::View;
+use crate::references::backends::EndpointsOf;
+use crate::references::gateway_classes;
+use backends::Backends;
+use object_result::{Admission, ObjectResult, ObjectResultOf, is_reported, reported_kinds};
+
+/// The result of resolving a store.
+#[derive(Clone, Debug, Default)]
+pub struct Resolved {
+    /// What is served.
+    pub model: Arc<Model>,
+    /// The status of each object that we manage.
+    pub statuses: BTreeMap<ObjectKey, Arc<Status>>,
+    /// The diagnostics of each object, not sorted by severity. Objects without any are absent.
+    pub diagnostics: BTreeMap<ObjectKey, Arc<[Diagnostic]>>,
+}
+
+/// What an update changed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Changed {
+    /// Whether the model changed.
+    pub model: bool,
+    /// Objects whose status or diagnostics changed, including deleted ones.
+    pub objects: BTreeSet<ObjectKey>,
+}
+
+/// Resolves a store and keeps the result up to date incrementally.
+pub struct Resolver {
+    engine: Engine,
+    memo: Memo,
+    by_object: HashMap<ObjectKey, TrackedObject, FixedState>,
+    by_endpoints: HashMap<EndpointsKey, NodeId, FixedState>,
+    backends: Backends,
+    resolved: Resolved,
+}
+
+/// An object whose result is kept up to date.
+struct TrackedObject {
+    admission: Admission,
+    node: NodeId,
+    /// Its current result.
+    result: Option<Arc<ObjectResult>>,
+}
+
+/// Resolves a store from scratch.
+#[must_use]
+pub fn resolve(store: &Store, engine: &Engine) -> Resolved {
+    Resolver::new(engine.clone(), store).resolved
+}
+
+impl Resolver {
+    /// Resolves a store.
+    #[must_use]
+    pub fn new(engine: Engine, store: &Store) -> Resolver {
+        let mut resolver = Resolver {
+            engine,
+            memo: Memo::default(),
+            by_object: HashMap::default(),
+            by_endpoints: HashMap::default(),
+            backends: Backends::default(),
+            resolved: Resolved::default(),
+        };
+        let mut stale = vec![resolver.memo.pin(&AllBoundPorts)];
+        for kind in reported_kinds() {
+            for key in store.keys(&Bucket::all(kind)).filter(|key| store.get(key).is_some()) {
+                stale.push(resolver.track(key, Admission::Admitted));
+            }
+        }
+        for key in store.rejected_keys().filter(|key| store.get(key).is_none() && is_reported(key.kind)) {
+            stale.push(resolver.track(key, Admission::Rejected));
+        }
+        resolver.refresh(store, stale, Changed::default());
+        resolver
+    }
+
+    /// The engine that objects are resolved for.
+    #[must_use]
+    pub fn engine(&self) -> &Engine {
+        &self.engine
+    }
+
+    /// The current result.
+    #[must_use]
+    pub fn resolved(&self) -> &Resolved {
+        &self.resolved
+    }
+
+    /// The effective EnvoyProxy of a managed Gateway's fleet. `store` must be the one last resolved. `None` if the
+    /// engine does not run in fleets.
+    #[must_use]
+    pub fn fleet_settings(&self, store: &Store, gateway: &ObjectKey) -> Option<FleetSettings> {
+        let view = View::new(store, &self.engine, &self.memo);
+        let fleet_settings = view.get(&FleetSettingsOf { gateway: gateway.clone() });
+        (*fleet_settings).clone()
+    }
+
+    /// The ports of a Gateway or ListenerSet on which a ClientTrafficPolicy asks for HTTP/3. `store` must be the one
+    /// last resolved.
+    #[must_use]
+    pub fn http3_ports(&self, store: &Store, owner: &ObjectKey) -> Vec<u16> {
+        http3_ports(&View::new(store, &self.engine, &self.memo), owner)
+    }
+
+    /// Store changes that record each GatewayClass's valid parameters, so that its Gateways keep these settings
+    /// when an edit breaks them. Apply them to the store after an [update](Resolver::update) with `changes`.
+    #[must_use]
+    pub fn last_good_parameters(&self, store: &Store, changes: &ChangeSet) -> Vec<Change> {
+        let view = View::new(store, &self.engine, &self.memo);
+        gateway_classes::last_good_parameters(&view, changes)
+    }
+
+    /// The downloads that the current result depends on. The set keeps its allocation until it changes. Report each
+    /// one to the store as a [`Report::Download`](portcullis_store::Report::Download).
+    #[must_use]
+    pub fn downloads(&self) -> Arc<BTreeSet<DownloadKey>> {
+        self.memo.downloads()
+    }
+
+    /// The automatic certificates that listeners ask for. The set keeps its allocation until it changes. Report each one
+    /// to the store as a [`Report::Acme`](portcullis_store::Report::Acme).
+    #[must_use]
+    pub fn acme_requests(&self) -> Arc<BTreeSet<AcmeKey>> {
+        self.memo.acme_requests()
+    }
+
+    /// Whether a policy has errors, and all of them are downloads whose first attempt has not ended.
+    #[must_use]
+    pub fn lacks_only_downloads(&self, policy: &ObjectKey) -> bool {
+        let diagnostics = self.resolved.diagnostics.get(policy).into_iter().flat_map(|all| all.iter());
+        let mut errors = diagnostics.filter(|found| found.severity() == Severity::Error).peekable();
+        errors.peek().is_some() && errors.all(|error| *error.rule == DOWNLOAD_PENDING.rule)
+    }
+
+    /// The total number of query executions: a machine-independent measure of what changes cost.
+    #[must_use]
+    pub fn runs(&self) -> u64 {
+        self.memo.runs()
+    }
+
+    /// Applies store changes. The result equals that of [`resolve`] on the current store.
+    ///
+    /// `changes` must be the union of all that [`Store::apply`] has returned since the last call.
+    pub fn update(&mut self, store: &Store, changes: &ChangeSet) -> Changed {
+        let mut stale = self.memo.invalidate(&View::new(store, &self.engine, &self.memo), changes);
+        let mut changed = Changed::default();
+        // `Refused` reports an admission error.
+        let rejected_keys = changes.reports.iter().filter_map(|report| match report {
+            ReportKey::Refused(key) => Some(key),
+            _ => None,
+        });
+        let mut keys: Vec<&ObjectKey> =
+            changes.objects.iter().chain(rejected_keys).filter(|key| is_reported(key.kind)).collect();
+        // Objects that sort together tend to have equal statuses, which are interned if they are built
+        // consecutively.
+        keys.sort_unstable();
+        for key in keys {
+            let (before, now) =
+                (self.by_object.get(key).map(|tracked| tracked.admission), Admission::of(store, key));
+            if before != now {
+                self.untrack(key, &mut changed);
+                stale.extend(now.map(|admission| self.track(key, admission)));
+            }
+        }
+        self.refresh(store, stale, changed)
+    }
+
+    /// Starts tracking an object.
+    fn track(&mut self, key: &ObjectKey, admission: Admission) -> NodeId {
+        let node = self.memo.pin(&ObjectResultOf { key: key.clone(), admission });
+        self.by_object.insert(key.clone(), TrackedObject { admission, node, result: None });
+        node
+    }
+
+    /// Stops tracking an object.
+    fn untrack(&mut self, key: &ObjectKey, changed: &mut Changed) {
+        let Some(TrackedObject { node, result, .. }) = self.by_object.remove(key) else { return };
+        self.memo.unpin(node);
+        self.backends.replace_clusters(result.as_ref().map_or(&[], |old| &old.clusters), &[]);
+        let status = self.resolved.statuses.remove(key).is_some();
+        if self.resolved.diagnostics.remove(key).is_some() || status {
+            changed.objects.insert(key.clone());
+        }
+    }
+
+    fn refresh(&mut self, store: &Store, stale: Vec<NodeId>, mut changed: Changed) -> Changed {
+        let mut ports = None;
+        for node in stale {
+            let view = View::new(store, &self.engine, &self.memo);
+            if let Some(query) = self.memo.pinned::<ObjectResultOf>(node) {
+                let result = view.get(&query);
+                self.apply_result(query.key, &result, &mut changed);
+            } else if let Some(query) = self.memo.pinned::<EndpointsOf>(node) {
+                self.backends.set_endpoints(&view.get(&query));
+            } else if let Some(query) = self.memo.pinned::<AllBoundPorts>(node) {
+                ports = Some(view.get(&query));
+            }
+        }
+        self.track_endpoints(store);
+        changed.model |= self.backends.publish(&mut self.resolved.model);
+        if let Some(bindings) = ports
+            && (bindings.local != self.resolved.model.ports || bindings.fleets != *self.resolved.model.fleets)
+        {
+            let model = Arc::make_mut(&mut self.resolved.model);
+            model.ports.clone_from(&bindings.local);
+            model.fleets = Arc::new(bindings.fleets.clone());
+            changed.model = true;
+        }
+        self.memo.collect();
+        changed
+    }
+
+    fn apply_result(&mut self, key: ObjectKey, result: &Arc<ObjectResult>, changed: &mut Changed) {
+        let Some(tracked) = self.by_object.get_mut(&key) else { return };
+        let old = tracked.result.replace(Arc::clone(result));
+        if old.as_ref().is_some_and(|old| Arc::ptr_eq(old, result)) {
+            return;
+        }
+        self.backends.replace_clusters(old.as_ref().map_or(&[], |old| &old.clusters), &result.clusters);
+        self.record_outcome(&key, &result.outcome);
+        if old.is_none_or(|old| old.outcome != result.outcome) {
+            changed.objects.insert(key);
+        }
+    }
+
+    fn record_outcome(&mut self, key: &ObjectKey, outcome: &Outcome) {
+        match &outcome.status {
+            Some(status) => self.resolved.statuses.insert(key.clone(), Arc::clone(status)),
+            None => self.resolved.statuses.remove(key),
+        };
+        match outcome.diagnostics.is_empty() {
+            false => self.resolved.diagnostics.insert(key.clone(), Arc::clone(&outcome.diagnostics)),
+            true => self.resolved.diagnostics.remove(key),
+        };
+    }
+
+    /// Starts tracking the endpoints of new clusters, and stops tracking those of removed ones.
+    fn track_endpoints(&mut self, store: &Store) {
+        let endpoint_changes = self.backends.take_endpoint_changes();
+        for key in endpoint_changes.removed {
+            if let Some(node) = self.by_endpoints.remove(&key) {
+                self.memo.unpin(node);
+            }
+        }
+        for key in endpoint_changes.new {
+            let query = EndpointsOf { key: key.clone() };
+            let node = self.memo.pin(&query);
+            let endpoints = View::new(store, &self.engine, &self.memo).get(&query);
+            self.backends.set_endpoints(&endpoints);
+            self.by_endpoints.insert(key, node);
+        }
+    }
+}

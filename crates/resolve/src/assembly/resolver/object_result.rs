@@ -1,0 +1,105 @@
+//! The top-level memoized query for an object: its status, its diagnostics and the clusters that it uses.
+//!
+//! One query computes all of these, because each further query would cost about 200 bytes of memory per route.
+
+use std::sync::Arc;
+
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::Cluster;
+use portcullis_store::Store;
+
+use crate::assembly::attached_routes;
+use crate::assembly::status::{admitted_outcome, rejected_outcome};
+use crate::attachment::listeners::ListenerClusters;
+use crate::base::memo::Query;
+use crate::base::outcome::Outcome;
+use crate::base::route_kinds::RouteKind;
+use crate::base::status_size;
+use crate::base::view::View;
+
+/// Whether admission accepted an object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Admission {
+    /// The store has the object.
+    Admitted,
+    /// The store has only its rejection.
+    Rejected,
+}
+
+impl Admission {
+    pub(super) fn of(store: &Store, key: &ObjectKey) -> Option<Admission> {
+        let rejected = || store.admission_error(key).map(|_| Admission::Rejected);
+        store.get(key).map(|_| Admission::Admitted).or_else(rejected)
+    }
+}
+
+/// Whether objects of a kind get a status or diagnostics.
+pub(super) fn is_reported(kind: Kind) -> bool {
+    kind.has_rules() || PARENT_KINDS.contains(&kind) || OTHER_KINDS.contains(&kind)
+}
+
+/// The kinds that are [reported](is_reported), in the order in which they are first resolved.
+pub(super) fn reported_kinds() -> impl Iterator<Item = Kind> {
+    PARENT_KINDS.into_iter().chain(RouteKind::ALL.map(RouteKind::kind)).chain(OTHER_KINDS)
+}
+
+const PARENT_KINDS: [Kind; 3] = [Kind::GatewayClass, Kind::Gateway, Kind::ListenerSet];
+
+const OTHER_KINDS: [Kind; 14] = [
+    Kind::IngressClass,
+    Kind::BackendTlsPolicy,
+    Kind::Backend,
+    Kind::XBackend,
+    Kind::XBackendTrafficPolicy,
+    Kind::HttpRouteFilter,
+    Kind::EnvoyProxy,
+    Kind::EndpointSlice,
+    Kind::SecurityPolicy,
+    Kind::ClientTrafficPolicy,
+    Kind::BackendTrafficPolicy,
+    Kind::EnvoyExtensionPolicy,
+    Kind::EnvoyPatchPolicy,
+    Kind::XTelemetryPolicy,
+];
+
+/// Query: the result for an object of one of the [`reported_kinds`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct ObjectResultOf {
+    pub(super) key: ObjectKey,
+    pub(super) admission: Admission,
+}
+
+#[derive(PartialEq, Eq)]
+pub(super) struct ObjectResult {
+    pub(super) outcome: Outcome,
+    /// The clusters used by a route, or by an object's listener filters and telemetry.
+    pub(super) clusters: Box<[Arc<Cluster>]>,
+}
+
+impl Query for ObjectResultOf {
+    type Value = ObjectResult;
+
+    fn compute(&self, view: &View<'_>) -> ObjectResult {
+        let key = &self.key;
+        let mut result = match self.admission {
+            Admission::Admitted => {
+                ObjectResult { outcome: admitted_outcome(view, key), clusters: clusters(view, key) }
+            }
+            Admission::Rejected => {
+                ObjectResult { outcome: rejected_outcome(view, key), clusters: Box::default() }
+            }
+        };
+        result.outcome.status.iter_mut().for_each(status_size::truncate);
+        result
+    }
+}
+
+fn clusters(view: &View<'_>, key: &ObjectKey) -> Box<[Arc<Cluster>]> {
+    match key.kind {
+        Kind::Gateway | Kind::ListenerSet => {
+            view.get(&ListenerClusters { owner: key.clone() }).as_slice().into()
+        }
+        kind if kind.has_rules() => attached_routes::clusters(view, key),
+        _ => Box::default(),
+    }
+}

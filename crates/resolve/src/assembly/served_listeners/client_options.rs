@@ -1,0 +1,89 @@
+//! A listener's client options: those of its ClientTrafficPolicy, with the default host for HTTP/1.0.
+//!
+//! The default host depends on the listener's routes, whose policies in turn read the ClientTrafficPolicy. It is added
+//! last to avoid a cycle.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+use portcullis_model::{ClientOptions, EscapedSlashes, HostPattern, Hostname, PathOptions};
+
+use crate::assembly::attached_routes::ListenerRoutes;
+use crate::attachment::gateways::ManagedGateway;
+use crate::attachment::ingress::gateway_defaults;
+use crate::attachment::listeners::{DeclaredListener, DeclaredListeners, parent_of};
+use crate::base::engine::ENVOY_GATEWAY_CONTROLLER;
+use crate::base::memo::Query;
+use crate::base::view::View;
+use crate::policy_kinds::client_traffic::client_policy;
+
+/// The options of the listener with this index. A class of Envoy Gateway has its defaults for paths.
+pub(super) fn client_options(view: &View<'_>, owner: &ObjectKey, index: usize) -> Arc<ClientOptions> {
+    let mut options = policy_options(view, owner, index);
+    // A policy has no field for these, so it must not lift the restriction.
+    if let Some(defaults) = gateway_defaults(view, owner, index)
+        && options.proxy_protocol_peers != defaults.client.proxy_protocol_peers
+    {
+        Arc::make_mut(&mut options).proxy_protocol_peers.clone_from(&defaults.client.proxy_protocol_peers);
+    }
+    let gateway = parent_of(view, owner).map(|key| view.get(&ManagedGateway { key }));
+    let class = gateway.as_deref().and_then(Option::as_ref).map(|gateway| &gateway.class);
+    if class.is_some_and(|class| class.controller.as_str() == ENVOY_GATEWAY_CONTROLLER)
+        && client_policy(view, owner, index).is_none_or(|policy| !policy.sets_path)
+    {
+        Arc::make_mut(&mut options).path =
+            PathOptions { merge_slashes: true, escaped_slashes: EscapedSlashes::UnescapeAndRedirect };
+    }
+    options
+}
+
+fn policy_options(view: &View<'_>, owner: &ObjectKey, index: usize) -> Arc<ClientOptions> {
+    let Some(policy) = client_policy(view, owner, index) else {
+        return gateway_defaults(view, owner, index)
+            .map(|defaults| Arc::clone(&defaults.client))
+            .unwrap_or_default();
+    };
+    if policy.uses_default_host
+        && policy.block.is_none()
+        && let Some(options) = view.get(&OptionsWithDefaultHost { owner: owner.clone(), index }).as_ref()
+    {
+        return Arc::clone(options);
+    }
+    Arc::clone(&policy.options)
+}
+
+/// Query: the options of a listener whose policy has `useDefaultHost`. `None` if it has no default host.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct OptionsWithDefaultHost {
+    pub(crate) owner: ObjectKey,
+    pub(crate) index: usize,
+}
+
+impl Query for OptionsWithDefaultHost {
+    type Value = Option<Arc<ClientOptions>>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
+        let host = default_host(view, &self.owner, listeners.get(self.index)?)?;
+        let mut options = ClientOptions::clone(&client_policy(view, &self.owner, self.index)?.options);
+        options.http1.default_host = Some(host);
+        Some(Arc::new(options))
+    }
+}
+
+/// The listener's hostname, or else the only exact hostname of its routes.
+///
+/// Source: `HTTP10Settings.useDefaultHost`.
+fn default_host(view: &View<'_>, owner: &ObjectKey, listener: &DeclaredListener) -> Option<Hostname> {
+    if let HostPattern::Exact(hostname) = &listener.hostname {
+        return Some(hostname.clone());
+    }
+    let routes = view.get(&ListenerRoutes { owner: owner.clone(), name: listener.name.shared() });
+    let patterns = routes.http.iter().flat_map(|route| &route.hostnames);
+    let mut hostnames: BTreeSet<&Hostname> = patterns
+        .filter_map(|pattern| if let HostPattern::Exact(hostname) = pattern { Some(hostname) } else { None })
+        .filter(|hostname| listener.hostname.matches(hostname.as_str()))
+        .collect();
+    hostnames.pop_first().filter(|_| hostnames.is_empty()).cloned()
+}

@@ -1,0 +1,62 @@
+//! The status and diagnostics of each kind of object.
+//!
+//! A status describes what is finally served, so it may depend on every layer. The kinds that need nothing from a higher
+//! layer than their own write their status themselves.
+
+mod backend;
+mod backend_tls_policy;
+mod backend_traffic_policy;
+mod client_traffic_policy;
+mod gateway;
+mod ingress;
+mod listener;
+mod listener_set;
+mod rejected;
+mod route;
+mod service_parent;
+mod unserved_listeners;
+mod unserved_routes;
+mod xbackend;
+mod xbackend_traffic_policy;
+mod xtelemetry_policy;
+
+use portcullis_api::{Kind, ObjectKey};
+
+use crate::assembly::policy_filters;
+use crate::base::outcome::Outcome;
+use crate::base::view::View;
+use crate::policy_kinds::patch_policy;
+use crate::references::{backends, envoy_proxy, gateway_classes, http_route_filter};
+
+pub(crate) use rejected::rejected_outcome;
+
+/// The status and diagnostics of an admitted object.
+pub(crate) fn admitted_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    match key.kind {
+        Kind::GatewayClass => gateway_classes::outcome(view, key),
+        Kind::Gateway => gateway::outcome(view, key),
+        Kind::ListenerSet => listener_set::outcome(view, key),
+        Kind::BackendTlsPolicy => backend_tls_policy::outcome(view, key),
+        Kind::Backend => backend::outcome(view, key),
+        Kind::XBackend => xbackend::outcome(view, key),
+        Kind::XBackendTrafficPolicy => xbackend_traffic_policy::outcome(view, key),
+        Kind::HttpRouteFilter => http_route_filter::outcome(view, key),
+        Kind::EnvoyProxy => envoy_proxy::outcome(view, key),
+        Kind::EndpointSlice => backends::slice_outcome(view, key),
+        kind if kind.is_envoy_gateway_policy() => envoy_gateway_policy_outcome(view, key),
+        Kind::XTelemetryPolicy => xtelemetry_policy::outcome(view, key),
+        Kind::IngressClass => ingress::class_outcome(view, key),
+        Kind::Ingress => ingress::outcome(view, key),
+        _ => route::outcome(view, key),
+    }
+}
+
+/// The status and diagnostics of one of Envoy Gateway's policies, rejected or not.
+fn envoy_gateway_policy_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    match key.kind {
+        Kind::BackendTrafficPolicy => backend_traffic_policy::outcome(view, key),
+        Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy => policy_filters::outcome(view, key),
+        Kind::ClientTrafficPolicy => client_traffic_policy::outcome(view, key),
+        _ => patch_policy::outcome(view, key),
+    }
+}

@@ -1,0 +1,75 @@
+//! The status and diagnostics of a Backend.
+
+use portcullis_api::backend::{AppProtocol, Backend, BackendStatus, BackendType};
+use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_model::EndpointAddress;
+
+use crate::attachment::policy_attachment::is_backend_used;
+use crate::base::causes::{
+    BACKEND_ADDRESS_BLOCKED, BACKEND_ENDPOINT_IGNORED, BACKEND_LOOPBACK, BACKEND_TLS_INVALID,
+    BACKEND_WSS_NO_EFFECT, DYNAMIC_RESOLVER_UNRESTRICTED,
+};
+use crate::base::finding::{Conditions, Finding, condition, messages};
+use crate::base::outcome::{Outcome, Status};
+use crate::base::view::View;
+use crate::references::backend_tls::{BackendTls, InlineTlsOf};
+use crate::references::backends::{
+    address, describe_address, has_only_blocked_addresses, is_address_allowed,
+};
+
+/// The diagnostics of a Backend. It has a status only while a managed Gateway uses it, because the status does not say
+/// which controller wrote it.
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(backend) = view.backend(key) else { return Outcome::default() };
+    let mut findings = Vec::new();
+    let spec = FieldPath::of("spec");
+    if backend.spec.backend_type == BackendType::DynamicResolver {
+        findings.push(Finding::from_cause(&DYNAMIC_RESOLVER_UNRESTRICTED, spec.field("type")));
+    }
+    findings.extend(endpoint_findings(view, &backend, &spec.field("endpoints")));
+    if backend.spec.app_protocols.contains(&AppProtocol::Wss)
+        && backend.spec.app_protocols.iter().any(|protocol| *protocol != AppProtocol::Wss)
+        && view.get(&BackendTls { backend: key.clone(), port: None }).is_none()
+    {
+        findings.push(Finding::from_cause(&BACKEND_WSS_NO_EFFECT, spec.field("appProtocols")));
+    }
+    let inline_tls = view.get(&InlineTlsOf { backend: key.clone() });
+    findings.extend(inline_tls.iter().flat_map(|inline_tls| inline_tls.findings.iter().cloned()));
+    let status = is_backend_used(view, key).then(|| Status::Backend(status(view, &backend, &findings)));
+    Outcome::new(key, status, &findings)
+}
+
+/// A Backend is accepted unless its TLS settings cannot be used, or all of its addresses are blocked.
+fn status(view: &View<'_>, backend: &Backend, findings: &[Finding]) -> BackendStatus {
+    let is_blocked = has_only_blocked_addresses(view, backend);
+    let is_fatal = |finding: &&Finding| {
+        finding.cause == &BACKEND_TLS_INVALID || is_blocked && finding.cause == &BACKEND_ADDRESS_BLOCKED
+    };
+    let mut conditions = Conditions::for_generation(backend.metadata.generation.unwrap_or(1));
+    match messages(findings.iter().filter(is_fatal)) {
+        errors if errors.is_empty() => {
+            conditions.set_true(condition::ACCEPTED, "Accepted", "the backend is accepted");
+        }
+        errors => conditions.set_false(condition::ACCEPTED, "Invalid", errors),
+    }
+    BackendStatus { conditions: conditions.finish() }
+}
+
+fn endpoint_findings(view: &View<'_>, backend: &Backend, path: &FieldPath) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (index, endpoint) in backend.spec.endpoints.iter().enumerate() {
+        match address(endpoint) {
+            Some(address) if !is_address_allowed(view, &address) => {
+                let message = format!("backends are not allowed {}", describe_address(&address));
+                findings.push(Finding::new(&BACKEND_ADDRESS_BLOCKED, path.index(index), message));
+            }
+            Some(EndpointAddress::Socket(socket)) if socket.ip().is_loopback() => {
+                let message = format!("{socket} is a loopback address");
+                findings.push(Finding::new(&BACKEND_LOOPBACK, path.index(index), message));
+            }
+            Some(_) => {}
+            None => findings.push(Finding::from_cause(&BACKEND_ENDPOINT_IGNORED, path.index(index))),
+        }
+    }
+    findings
+}

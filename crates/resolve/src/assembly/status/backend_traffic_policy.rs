@@ -1,0 +1,86 @@
+//! The status and diagnostics of a BackendTrafficPolicy.
+
+mod skipped_checks;
+
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+
+use crate::assembly::attached_routes;
+use crate::attachment::listeners::parent_of;
+use crate::attachment::policy_attachment::{PolicyStack, PolicyUse, l4_protocol, policy_outcome, settings};
+use crate::base::finding::Finding;
+use crate::base::json_paths::matching_values;
+use crate::base::memo::Query;
+use crate::base::outcome::Outcome;
+use crate::base::route_kinds::RouteKind;
+use crate::base::validator::Validator;
+use crate::base::view::View;
+use crate::policy_kinds::backend_traffic::{SettingsOf, module_error, unused_by};
+use crate::references::policy_targets::Target;
+
+/// The status and diagnostics of a policy.
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    policy_outcome(view, key, &|PolicyUse { target, ancestor, merged_into }| {
+        let stack = PolicyStack::new(key, *merged_into);
+        let resolved = view.get(&SettingsOf { stack });
+        let mut findings = resolved.findings.clone();
+        if let (Ok(settings), Some(gateway)) = (&resolved.settings, parent_of(view, ancestor)) {
+            findings.extend(module_error(view, &settings.traffic, &gateway));
+        }
+        findings.extend(unused_fields(view, key, target));
+        if ancestor.kind == Kind::Service {
+            findings.extend(ignored(
+                view,
+                key,
+                &[NOT_IN_MESH],
+                "the mesh has neither active health checks nor global limits",
+            ));
+        }
+        findings.extend(skipped_checks::findings(view, key, target));
+        findings
+    })
+}
+
+/// The fields that need a known set of endpoints.
+const ENDPOINT_FIELDS: &[&str] = &["healthCheck.active", "loadBalancer"];
+
+/// The fields that have no effect for a Service parent.
+const NOT_IN_MESH: &[&str] = &["healthCheck.active", "rateLimit.global"];
+
+/// Warns about fields that cannot apply to a target. A policy on a Gateway or listener gets a warning only if none of its
+/// listeners can carry a route that uses the field.
+fn unused_fields(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Finding> {
+    let unused = match RouteKind::of(target.object.kind).map(RouteKind::protocol) {
+        Some(protocol) if protocol.is_http() => view
+            .get(&OnlyResolvesDynamically { route: target.object.clone() })
+            .then_some((&[ENDPOINT_FIELDS][..], "a dynamic resolver has no endpoints of its own")),
+        Some(protocol) => unused_by(protocol),
+        None => l4_protocol(view, target).and_then(unused_by),
+    };
+    unused.map_or_else(Vec::new, |(lists, reason)| ignored(view, policy, lists, reason))
+}
+
+/// A warning for each of these fields that the policy sets.
+fn ignored(view: &View<'_>, policy: &ObjectKey, lists: &[&[&str]], reason: &str) -> Vec<Finding> {
+    let (settings, mut validator) = (settings(view, policy), Validator::new(view));
+    for field in lists.iter().copied().flatten() {
+        for (path, _) in matching_values(&settings, &FieldPath::of("spec"), field) {
+            validator.ignored(&path, reason);
+        }
+    }
+    validator.finish()
+}
+
+/// Query: whether all backends of a route are dynamic resolvers.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct OnlyResolvesDynamically {
+    route: ObjectKey,
+}
+
+impl Query for OnlyResolvesDynamically {
+    type Value = bool;
+
+    fn compute(&self, view: &View<'_>) -> bool {
+        let clusters = attached_routes::clusters(view, &self.route);
+        !clusters.is_empty() && clusters.iter().all(|cluster| cluster.is_dynamic_resolver)
+    }
+}

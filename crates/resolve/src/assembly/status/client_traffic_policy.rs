@@ -1,0 +1,66 @@
+//! The status and diagnostics of a ClientTrafficPolicy.
+
+mod applicability;
+
+use std::collections::BTreeSet;
+
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+
+use crate::assembly::served_listeners::OptionsWithDefaultHost;
+use crate::attachment::listeners::{DeclaredListener, DeclaredListeners};
+use crate::attachment::policy_attachment::{PolicyUse, listener_owners, listener_policies, policy_outcome};
+use crate::base::causes::POLICY_FIELD_IGNORED;
+use crate::base::finding::Finding;
+use crate::base::outcome::Outcome;
+use crate::base::view::View;
+use crate::policy_kinds::client_traffic::{ClientSettingsOf, client_policy};
+use crate::references::policy_targets::Target;
+use applicability::ListenerClass;
+
+/// The status and diagnostics of a policy.
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    policy_outcome(view, key, &|policy_use: &PolicyUse<'_>| {
+        let settings = view.get(&ClientSettingsOf { policy: key.clone() });
+        let mut findings: Vec<Finding> =
+            settings.iter().flat_map(|settings| settings.findings.clone()).collect();
+        findings.extend(listener_findings(view, key, policy_use.target));
+        findings
+    })
+}
+
+/// The findings about a policy on those listeners of its target that it applies to.
+fn listener_findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Finding> {
+    let (mut findings, mut classes) = (Vec::new(), BTreeSet::new());
+    for owner in listener_owners(view, target) {
+        for (index, listener) in view.get(&DeclaredListeners { owner: owner.clone() }).iter().enumerate() {
+            let policies =
+                listener_policies(view, Kind::ClientTrafficPolicy, &owner, &listener.name.shared());
+            if !target.covers(&listener.name)
+                || policies.first().is_none_or(|winner| winner.policy != *policy)
+            {
+                continue;
+            }
+            classes.extend(ListenerClass::of(listener));
+            let Some(applied) = client_policy(view, &owner, index) else { continue };
+            // A ListenerSet that does not fit its Gateway's policy is blocked alone, and reports that itself.
+            let is_reported = |finding: &&Finding| owner == target.object || !finding.is_error();
+            findings.extend(applied.findings.iter().filter(is_reported).cloned());
+            if applied.uses_default_host
+                && view.get(&OptionsWithDefaultHost { owner: owner.clone(), index }).is_none()
+            {
+                findings.push(no_default_host(listener));
+            }
+            findings.extend(applied.port_finding.iter().filter(is_reported).cloned());
+        }
+    }
+    findings.extend(applicability::findings(view, policy, &classes));
+    findings
+}
+
+/// Envoy Gateway makes the policy invalid. Here it is a warning, since adding a route must not block a listener.
+fn no_default_host(listener: &DeclaredListener) -> Finding {
+    let (path, name) = (FieldPath::of("spec").fields("http1.http10.useDefaultHost"), &listener.name);
+    let message =
+        format!("{path} has no effect: neither listener {name} nor its routes have exactly one hostname");
+    Finding::new(&POLICY_FIELD_IGNORED, path, message)
+}

@@ -1,0 +1,249 @@
+//! Reports the fields of a policy that its listeners cannot use, because of their protocols.
+//!
+//! A field that none of a target's listeners can use gets a warning. One that only some can use is not reported, since
+//! a policy on a whole Gateway is expected to cover several protocols, unless it looks as if it applied to more.
+
+use std::collections::BTreeSet;
+
+use portcullis_api::{FieldPath, ObjectKey};
+
+use self::ListenerClass::{Http, Http3, Https, Passthrough, Tcp, TerminatedTls, Udp};
+use crate::attachment::listeners::DeclaredListener;
+use crate::attachment::policy_attachment::settings;
+use crate::base::causes::{Cause, POLICY_FIELD_IGNORED, POLICY_FIELD_PARTIAL};
+use crate::base::finding::Finding;
+use crate::base::json_paths::matching_values;
+use crate::base::protocol::Protocol;
+use crate::base::validator::Validator;
+use crate::base::view::View;
+
+/// A listener's protocol, together with its TLS mode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum ListenerClass {
+    Http,
+    Https,
+    /// HTTPS over TCP, and HTTP/3 over QUIC.
+    Http3,
+    TerminatedTls,
+    Passthrough,
+    Tcp,
+    Udp,
+}
+
+impl ListenerClass {
+    pub(super) fn of(listener: &DeclaredListener) -> Option<ListenerClass> {
+        Some(match listener.protocol? {
+            Protocol::Http => Http,
+            Protocol::Https => Https,
+            Protocol::Http3 => Http3,
+            Protocol::Tls if listener.is_passthrough() => Passthrough,
+            Protocol::Tls => TerminatedTls,
+            Protocol::Tcp => Tcp,
+            Protocol::Udp => Udp,
+        })
+    }
+}
+
+/// The engines that an entry of the tables below is about.
+#[derive(Clone, Copy)]
+enum Engines {
+    Both,
+    Native,
+    Envoy,
+}
+
+impl Engines {
+    fn include_current(self, view: &View<'_>) -> bool {
+        match self {
+            Engines::Both => true,
+            Engines::Native => !view.engine().is_envoy(),
+            Engines::Envoy => view.engine().is_envoy(),
+        }
+    }
+}
+
+/// Fields that have no effect unless there is one of these listeners.
+struct Requirement {
+    fields: &'static [&'static str],
+    listeners: &'static [ListenerClass],
+    engines: Engines,
+    reason: &'static str,
+}
+
+/// The `tls` settings that need the listener to take part in the handshake.
+const HANDSHAKE_FIELDS: &[&str] = &[
+    "timeout.tcp.tlsHandshakeTimeout",
+    "tls.alpnProtocols",
+    "tls.ciphers",
+    "tls.clientValidation",
+    "tls.ecdhCurves",
+    "tls.maxVersion",
+    "tls.minVersion",
+    "tls.session",
+    "tls.signatureAlgorithms",
+];
+
+const REQUIREMENTS: &[Requirement] = &[
+    Requirement {
+        fields: &[
+            "clientIPDetection",
+            "connection.connectionLimit.maxRequestsPerConnection",
+            "connection.connectionLimit.maxStreamDuration",
+            "grpc",
+            "headers",
+            "healthCheck",
+            "http1",
+            "http2",
+            "path",
+            "scheme",
+            "timeout.http",
+        ],
+        listeners: &[Http, Https, Http3],
+        engines: Engines::Both,
+        reason: "none of its listeners serves HTTP",
+    },
+    Requirement {
+        fields: &["connection.bufferLimit"],
+        listeners: &[Http, Https, Http3],
+        engines: Engines::Native,
+        reason: "the native proxy applies it to HTTP/1 and HTTP/2 only",
+    },
+    Requirement {
+        fields: HANDSHAKE_FIELDS,
+        listeners: &[Https, Http3, TerminatedTls],
+        engines: Engines::Both,
+        reason: "none of its listeners terminates TLS",
+    },
+    Requirement {
+        fields: &["tls.fingerprints"],
+        listeners: &[Https, Http3, TerminatedTls, Passthrough],
+        engines: Engines::Both,
+        reason: "none of its listeners uses TLS",
+    },
+    Requirement {
+        fields: &["http3"],
+        listeners: &[Http3],
+        engines: Engines::Both,
+        reason: "none of its listeners is an HTTPS listener that allows TLS 1.3",
+    },
+    Requirement {
+        fields: &["timeout.tcp.idleTimeout"],
+        listeners: &[TerminatedTls, Passthrough, Tcp],
+        engines: Engines::Both,
+        reason: "it is for TCP and TLS listeners, and HTTP has timeout.http.idleTimeout",
+    },
+];
+
+/// Fields whose effect is limited if there is one of these listeners.
+struct Limitation {
+    fields: &'static [&'static str],
+    listeners: &'static [ListenerClass],
+    engines: Engines,
+    cause: &'static Cause,
+    message: &'static str,
+}
+
+const NOT_ON_QUIC: &str = "it does not apply to HTTP/3 connections";
+
+const LIMITATIONS: &[Limitation] = &[
+    Limitation {
+        fields: &["enableProxyProtocol", "proxyProtocol"],
+        listeners: &[Http3],
+        engines: Engines::Both,
+        cause: &POLICY_FIELD_IGNORED,
+        message: "HTTP/3 connections have no PROXY header, so their client address is that of the peer",
+    },
+    Limitation {
+        fields: &[
+            "connection.maxAcceptPerSocketEvent",
+            "connection.socketBufferLimit",
+            "http2",
+            "tcpKeepalive",
+            "timeout.tcp.connectionInspectionTimeout",
+        ],
+        listeners: &[Http3],
+        engines: Engines::Both,
+        cause: &POLICY_FIELD_PARTIAL,
+        message: NOT_ON_QUIC,
+    },
+    Limitation {
+        fields: &["connection.bufferLimit"],
+        listeners: &[Http3, TerminatedTls, Passthrough, Tcp],
+        engines: Engines::Native,
+        cause: &POLICY_FIELD_PARTIAL,
+        message: "it does not apply to HTTP/3 connections, nor to TCP and TLS listeners",
+    },
+    Limitation {
+        fields: &["tls.fingerprints"],
+        listeners: &[Http3],
+        engines: Engines::Envoy,
+        cause: &POLICY_FIELD_PARTIAL,
+        message: NOT_ON_QUIC,
+    },
+    Limitation {
+        fields: &["connection.connectionLimit.value"],
+        listeners: &[TerminatedTls, Passthrough],
+        engines: Engines::Envoy,
+        cause: &POLICY_FIELD_IGNORED,
+        message: "on a TLS listener, Envoy applies it to each hostname of the routes, not to the listener as a whole",
+    },
+    Limitation {
+        fields: &["connection.connectionLimit.value"],
+        listeners: &[Http3],
+        engines: Engines::Envoy,
+        cause: &POLICY_FIELD_PARTIAL,
+        message: "Envoy counts TCP and HTTP/3 connections separately",
+    },
+    Limitation {
+        fields: HANDSHAKE_FIELDS,
+        listeners: &[Passthrough],
+        engines: Engines::Both,
+        cause: &POLICY_FIELD_PARTIAL,
+        message: "it does not apply to passthrough listeners, whose backends do the handshake",
+    },
+];
+
+/// The findings about a policy that applies to listeners of these classes.
+pub(super) fn findings(
+    view: &View<'_>,
+    policy: &ObjectKey,
+    classes: &BTreeSet<ListenerClass>,
+) -> Vec<Finding> {
+    if classes.is_empty() {
+        return Vec::new();
+    }
+    let (settings, root, mut validator) =
+        (settings(view, policy), FieldPath::of("spec"), Validator::new(view));
+    if classes.iter().all(|class| *class == Udp) {
+        for (field, _) in settings.as_object().into_iter().flatten() {
+            validator.ignored(&root.field(field), "UDP listeners have no connections");
+        }
+        return validator.finish();
+    }
+    let has_any = |listeners: &[ListenerClass]| listeners.iter().any(|class| classes.contains(class));
+    let written = |fields: &[&str]| -> Vec<FieldPath> {
+        let values = fields.iter().flat_map(|field| matching_values(&settings, &root, field));
+        // `false` asks for nothing, and admission fills in a `maxAcceptPerSocketEvent` of 1.
+        let default_accepts = root.fields("connection.maxAcceptPerSocketEvent");
+        let values =
+            values.filter(|(path, value)| **value != false && (**value != 1 || *path != default_accepts));
+        values.map(|(path, _)| path).collect()
+    };
+    let mut unused = Vec::new();
+    for entry in
+        REQUIREMENTS.iter().filter(|entry| entry.engines.include_current(view) && !has_any(entry.listeners))
+    {
+        for path in written(entry.fields) {
+            validator.ignored(&path, entry.reason);
+            unused.push(path);
+        }
+    }
+    for entry in
+        LIMITATIONS.iter().filter(|entry| entry.engines.include_current(view) && has_any(entry.listeners))
+    {
+        for path in written(entry.fields).iter().filter(|path| !unused.contains(path)) {
+            validator.report(entry.cause, path, entry.message);
+        }
+    }
+    validator.finish()
+}

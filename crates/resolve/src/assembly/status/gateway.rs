@@ -1,0 +1,422 @@
+//! The status and diagnostics of a Gateway.
+//!
+//! A [`Cause`] is one kind of problem: `reason` is its condition reason, and `rule` is its diagnostic
+//! (code, summary and hint). A fleet is the set of proxy pods that serves a Gateway.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use portcullis_api::gateway::{AddressType, Gateway, GatewayStatus, GatewayStatusAddress};
+use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_model::BindAddress;
+use portcullis_store::{BindFailure, BindOutcome, PublishedAddress};
+
+use super::listener;
+use super::listener_set::AttachedSetCount;
+use crate::assembly::served_listeners::{ListenerState, ListenerStates, Programmed};
+use crate::attachment::gateways::{
+    AddressLocation, AddressPlan, Addresses, ClientCertificate, FleetOf, GatewayInfo, ManagedGateway,
+    is_eligible,
+};
+use crate::attachment::listeners::DeclaredListeners;
+use crate::attachment::policy_attachment::UnappliedPolicies;
+use crate::attachment::route_attachment::is_default_gateway;
+use crate::base::aggregate::AggregateOf;
+use crate::base::causes::{
+    ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_USABLE, ADDRESSES_NOT_ASSIGNED, ADDRESSES_PARTLY_ASSIGNED,
+    CLASS_MISSING, CLIENT_VALIDATION_INSECURE, Cause, DEFAULT_GATEWAY, FLEET_UPDATE_FAILED,
+    GATEWAY_CLASS_INVALID, GATEWAY_INVALID, GATEWAY_LISTENERS_NOT_RESOLVED, GATEWAY_LISTENERS_NOT_VALID,
+    INVALID_NAMESPACE_SELECTOR, LOAD_BALANCER_FAILED, POLICY_ANCESTORS_FULL,
+};
+use crate::base::engine_rejections;
+use crate::base::finding::{Conditions, Finding, condition, messages};
+use crate::base::memo::Query;
+use crate::base::outcome::{Outcome, Status};
+use crate::base::view::View;
+use crate::references::client_validation::is_insecure;
+use crate::references::namespaces::selector_error;
+
+/// Query: whether a managed Gateway is programmed.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct GatewayProgrammed {
+    pub(crate) gateway: ObjectKey,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ProgrammedState {
+    Yes,
+    /// The engine has not reported its addresses or bound ports yet.
+    AwaitingConfirmation,
+    /// No proxy is running yet that could serve it.
+    AwaitingProxy(Arc<str>),
+    No(&'static Cause, Arc<str>),
+}
+
+impl Query for GatewayProgrammed {
+    type Value = ProgrammedState;
+
+    fn compute(&self, view: &View<'_>) -> ProgrammedState {
+        let plan = view.get(&Addresses { gateway: self.gateway.clone() });
+        if let Some(state) = self.without_address(view, &plan) {
+            return state;
+        }
+        let states = view.get(&ListenerStates { owner: self.gateway.clone() });
+        if !is_eligible(view, &self.gateway) || !states.iter().any(ListenerState::is_accepted) {
+            return ProgrammedState::No(&GATEWAY_INVALID, GATEWAY_INVALID.rule.summary.into());
+        }
+        if let Some(message) = unusable_addresses_message(view, &self.gateway) {
+            return ProgrammedState::No(&ADDRESS_NOT_USABLE, message.into());
+        }
+        let pending_reason = states.iter().find_map(|state| match &state.programmed {
+            Programmed::AwaitingProxy(pending_message) => Some(Arc::clone(pending_message)),
+            _ => None,
+        });
+        if let Some(pending_message) = pending_reason {
+            ProgrammedState::AwaitingProxy(pending_message)
+        } else if states.iter().any(|state| state.programmed == Programmed::Yes) {
+            ProgrammedState::Yes
+        } else if states.iter().any(|state| state.programmed == Programmed::AwaitingConfirmation) {
+            ProgrammedState::AwaitingConfirmation
+        } else {
+            ProgrammedState::No(&GATEWAY_INVALID, GATEWAY_INVALID.rule.summary.into())
+        }
+    }
+}
+
+impl GatewayProgrammed {
+    /// The state of a Gateway that has no reachable address, unless the cause is an unusable requested address.
+    fn without_address(&self, view: &View<'_>, plan: &AddressPlan) -> Option<ProgrammedState> {
+        let has_unusable_request =
+            !plan.unsupported.is_empty() || !plan.conflicting.is_empty() || !plan.missing.is_empty();
+        if !plan.reachable.is_empty() || (has_unusable_request && !plan.is_pending) {
+            return None;
+        }
+        let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
+        let load_balancer_error = fleet.as_ref().as_ref().and_then(|fleet| view.load_balancer_error(fleet));
+        if let Some(message) = load_balancer_error {
+            return Some(ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, Arc::clone(message)));
+        }
+        // Whatever blocks the creation of its fleet also blocks its address.
+        let pending_reason = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet));
+        Some(match pending_reason {
+            Some(pending_message) => ProgrammedState::AwaitingProxy(Arc::clone(pending_message)),
+            None if plan.is_pending => ProgrammedState::AwaitingConfirmation,
+            None if plan.of_unbound_family.is_empty() => {
+                ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_ASSIGNED.rule.summary.into())
+            }
+            None => ProgrammedState::No(
+                &ADDRESS_NOT_ASSIGNED,
+                describe_addresses(UNBOUND_FAMILY_MESSAGE, &plan.of_unbound_family).into(),
+            ),
+        })
+    }
+}
+
+/// Describes [`AddressPlan::of_unbound_family`].
+const UNBOUND_FAMILY_MESSAGE: &str = "addresses of an IP family that the listeners do not serve";
+
+fn describe_addresses(description: &str, addresses: &[IpAddr]) -> String {
+    let list: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+    format!("{description}: {}", list.join(", "))
+}
+
+/// Describes the requested addresses that cannot be used, if any.
+fn unusable_addresses_message(view: &View<'_>, gateway: &ObjectKey) -> Option<String> {
+    let plan = view.get(&Addresses { gateway: gateway.clone() });
+    let not_local: Vec<IpAddr> =
+        plan.requested.iter().copied().filter(|ip| is_not_local(view, gateway, *ip)).collect();
+    let (unserved, missing): (Vec<IpAddr>, Vec<IpAddr>) =
+        plan.missing.iter().partition(|ip| plan.of_unbound_family.contains(ip));
+    let reasons = [
+        ("addresses that this machine does not have", &not_local),
+        ("addresses assigned to other Gateways", &plan.conflicting),
+        ("addresses that no Service of the Gateway has", &missing),
+        (UNBOUND_FAMILY_MESSAGE, &unserved),
+    ];
+    let reasons = reasons.iter().filter(|(_, addresses)| !addresses.is_empty());
+    let messages: Vec<String> =
+        reasons.map(|(reason, addresses)| describe_addresses(reason, addresses)).collect();
+    (!messages.is_empty()).then(|| messages.join("; "))
+}
+
+fn is_not_local(view: &View<'_>, gateway: &ObjectKey, ip: IpAddr) -> bool {
+    let listeners = view.get(&DeclaredListeners { owner: gateway.clone() });
+    listeners.iter().any(|listener| {
+        listener.transports().iter().any(|transport| {
+            let address = BindAddress { ip, port: listener.port, transport: *transport };
+            let outcome = view.bind_outcome(None, address);
+            matches!(outcome, Some(BindOutcome::Failed { failure: BindFailure::NotLocal, .. }))
+        })
+    })
+}
+
+/// The status of a Gateway.
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(gateway) = view.gateway(key) else { return Outcome::default() };
+    let info = view.get(&ManagedGateway { key: key.clone() });
+    let Some(info) = info.as_ref() else {
+        let message = format!(
+            "GatewayClass {} does not exist or belongs to another controller",
+            gateway.spec.gateway_class_name
+        );
+        let finding = Finding::new(&CLASS_MISSING, FieldPath::of("spec").field("gatewayClassName"), message);
+        return Outcome::new(key, None, &[finding]);
+    };
+    let mut builder = StatusBuilder {
+        view,
+        key,
+        conditions: Conditions::for_generation(gateway.metadata.generation.unwrap_or(1)),
+        findings: Vec::new(),
+    };
+    builder.set_accepted(info);
+    builder.set_programmed(info);
+    builder.set_resolved_refs();
+    builder.set_addresses_assigned();
+    builder.set_insecure_frontend(&gateway);
+    builder.set_policy_not_applied();
+    builder.set_engine_rejections();
+    builder.set_fleet_errors();
+    builder.add_notes(&gateway);
+    let StatusBuilder { conditions, mut findings, .. } = builder;
+    findings.extend(listener::findings(view, key));
+    let status = GatewayStatus {
+        addresses: addresses(view, key),
+        conditions: conditions.finish(),
+        listeners: listener::statuses(view, key, gateway.metadata.generation.unwrap_or(1)),
+        attached_listener_sets: Some(
+            view.get(&AggregateOf(AttachedSetCount { gateway: key.clone() })).combined,
+        ),
+    };
+    Outcome::new(key, Some(Status::Gateway(status)), &findings)
+}
+
+/// One entry for each address at which clients reach the Gateway, or may once it is bound.
+pub(super) fn addresses(view: &View<'_>, gateway: &ObjectKey) -> Vec<GatewayStatusAddress> {
+    if !is_eligible(view, gateway) {
+        return Vec::new();
+    }
+    let plan = view.get(&Addresses { gateway: gateway.clone() });
+    let is_served = |ip: IpAddr| {
+        plan.bind.iter().any(|bound| bound.is_ipv4() == ip.is_ipv4() && !is_not_local(view, gateway, *bound))
+    };
+    let shown = plan.reachable.iter().filter_map(|reachable| {
+        let (address_type, value) = match &reachable.at {
+            AddressLocation::Local(ip) if is_not_local(view, gateway, *ip) => return None,
+            AddressLocation::Published(PublishedAddress::Ip(ip)) if !is_served(*ip) => return None,
+            AddressLocation::Local(ip) | AddressLocation::Published(PublishedAddress::Ip(ip)) => {
+                (AddressType::IpAddress, ip.to_string().into())
+            }
+            AddressLocation::Published(PublishedAddress::Hostname(name)) => {
+                (AddressType::Hostname, Arc::clone(name))
+            }
+        };
+        let routability = plan.requests_routability.then(|| reachable.routability.into());
+        Some(GatewayStatusAddress { address_type, value, routability })
+    });
+    shown.collect()
+}
+
+struct StatusBuilder<'a> {
+    view: &'a View<'a>,
+    key: &'a ObjectKey,
+    conditions: Conditions,
+    findings: Vec<Finding>,
+}
+
+impl StatusBuilder<'_> {
+    fn reject(&mut self, condition_type: &'static str, finding: Finding) {
+        self.conditions.set_false(condition_type, finding.cause.reason, finding.message.clone());
+        self.findings.push(finding);
+    }
+
+    /// Reasons in order of precedence: InvalidParameters, UnsupportedAddress, ListenersNotValid.
+    fn set_accepted(&mut self, info: &GatewayInfo) {
+        let plan = self.view.get(&Addresses { gateway: self.key.clone() });
+        if info.class.has_invalid_parameters {
+            self.findings.push(Finding::from_cause(
+                &GATEWAY_CLASS_INVALID,
+                FieldPath::of("spec").field("gatewayClassName"),
+            ));
+            self.conditions.set_pending(condition::ACCEPTED, GATEWAY_CLASS_INVALID.rule.summary);
+            return;
+        }
+        self.findings.extend(plan.unsupported.iter().cloned());
+        if let Some(parameters) = &info.parameters {
+            self.findings.push(parameters.clone());
+        }
+        if let Some(parameters) = info.parameters.as_ref().filter(|_| info.has_invalid_parameters()) {
+            self.conditions.set_false(
+                condition::ACCEPTED,
+                parameters.cause.reason,
+                parameters.message.clone(),
+            );
+            return;
+        }
+        if let Some(first) = plan.unsupported.first() {
+            self.conditions.set_false(condition::ACCEPTED, first.cause.reason, messages(&plan.unsupported));
+            return;
+        }
+        let (passing, failing) = self.partition_listeners(ListenerState::is_accepted);
+        if failing.is_empty() {
+            self.conditions.set_true(condition::ACCEPTED, "Accepted", "the Gateway is accepted");
+            return;
+        }
+        let accepted = if passing.is_empty() { "none".to_owned() } else { passing.join(", ") };
+        let message = format!("listeners not accepted: {}; accepted: {accepted}", failing.join(", "));
+        let cause = &GATEWAY_LISTENERS_NOT_VALID;
+        self.findings.push(Finding::new(cause, FieldPath::of("spec").field("listeners"), message.as_str()));
+        match passing.is_empty() {
+            true => self.conditions.set_false(condition::ACCEPTED, cause.reason, message),
+            false => self.conditions.set_true(condition::ACCEPTED, cause.reason, message),
+        }
+    }
+
+    /// The names of the Gateway's own listeners that pass a test, and of those that do not.
+    fn partition_listeners(&self, test: impl Fn(&ListenerState) -> bool) -> (Vec<String>, Vec<String>) {
+        let declared = self.view.get(&DeclaredListeners { owner: self.key.clone() });
+        let states = self.view.get(&ListenerStates { owner: self.key.clone() });
+        let (mut passing, mut failing) = (Vec::new(), Vec::new());
+        for (listener, state) in declared.iter().zip(states.iter()) {
+            if test(state) { &mut passing } else { &mut failing }.push(listener.name.to_string());
+        }
+        (passing, failing)
+    }
+
+    fn set_programmed(&mut self, info: &GatewayInfo) {
+        if info.class.has_invalid_parameters {
+            self.conditions.set_pending(condition::PROGRAMMED, GATEWAY_CLASS_INVALID.rule.summary);
+            return;
+        }
+        match &*self.view.get(&GatewayProgrammed { gateway: self.key.clone() }) {
+            ProgrammedState::Yes => {
+                self.conditions.set_true(condition::PROGRAMMED, "Programmed", "the Gateway is served");
+            }
+            ProgrammedState::AwaitingConfirmation => {
+                self.conditions
+                    .set_pending(condition::PROGRAMMED, "the engine has not confirmed the Gateway yet");
+            }
+            ProgrammedState::AwaitingProxy(pending_message) => {
+                self.conditions.set_false(condition::PROGRAMMED, "Pending", Arc::clone(pending_message));
+            }
+            ProgrammedState::No(cause, message) => {
+                let finding = Finding::new(cause, FieldPath::of("spec"), message.clone());
+                self.reject(condition::PROGRAMMED, finding);
+            }
+        }
+    }
+
+    /// ResolvedRefs is always written and does not affect Accepted or Programmed.
+    fn set_resolved_refs(&mut self) {
+        let mut unresolved = Vec::new();
+        let certificate = self.view.get(&ClientCertificate { gateway: self.key.clone() });
+        if let Some(Err(finding)) = certificate.as_ref() {
+            unresolved.push(finding.clone());
+        }
+        let declared = self.view.get(&DeclaredListeners { owner: self.key.clone() });
+        let (_, failing) = self.partition_listeners(ListenerState::is_resolved);
+        let invalid_kinds = declared.iter().filter(|listener| !listener.invalid_kinds.is_empty());
+        let mut names: Vec<String> = failing;
+        for listener in invalid_kinds.map(|listener| listener.name.to_string()) {
+            if !names.contains(&listener) {
+                names.push(listener);
+            }
+        }
+        if !names.is_empty() {
+            let message = format!("listeners with unresolved references: {}", names.join(", "));
+            let path = FieldPath::of("spec").field("listeners");
+            unresolved.push(Finding::new(&GATEWAY_LISTENERS_NOT_RESOLVED, path, message));
+        }
+        let resolved = "all references are resolved";
+        self.conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &unresolved);
+        self.findings.extend(unresolved);
+    }
+
+    /// Written only if an address requests a routability and all addresses are known. Source: GEP-5093.
+    fn set_addresses_assigned(&mut self) {
+        let plan = self.view.get(&Addresses { gateway: self.key.clone() });
+        if !plan.requests_routability || plan.is_pending {
+            return;
+        }
+        let Some(first) = plan.unassigned.first() else {
+            let message = "all requested addresses are assigned";
+            return self.conditions.set_true(condition::ADDRESSES_ASSIGNED, "AddressesAssigned", message);
+        };
+        self.findings.extend(plan.unassigned.iter().cloned());
+        let cause =
+            if plan.reachable.is_empty() { &ADDRESSES_NOT_ASSIGNED } else { &ADDRESSES_PARTLY_ASSIGNED };
+        if plan.reachable.is_empty() {
+            self.findings.push(Finding::from_cause(cause, first.path.clone()));
+        }
+        self.conditions.set_false(condition::ADDRESSES_ASSIGNED, cause.reason, messages(&plan.unassigned));
+    }
+
+    /// Written only while True. Source: `GatewayConditionInsecureFrontendValidationMode`.
+    fn set_insecure_frontend(&mut self, gateway: &Gateway) {
+        let frontend = gateway.spec.tls.as_ref().and_then(|tls| tls.frontend.as_ref());
+        if frontend.is_some_and(is_insecure) {
+            let cause = &CLIENT_VALIDATION_INSECURE;
+            self.conditions.set_true(
+                condition::INSECURE_FRONTEND,
+                "ConfigurationChanged",
+                cause.rule.summary,
+            );
+            self.findings.push(Finding::from_cause(cause, FieldPath::of("spec").fields("tls.frontend")));
+        }
+    }
+
+    /// Written only while True. Source: `PolicyStatus.ancestors` field documentation.
+    fn set_policy_not_applied(&mut self) {
+        let policies = self.view.get(&UnappliedPolicies { gateway: self.key.clone() });
+        let cause = &POLICY_ANCESTORS_FULL;
+        let to_finding = |policy: &ObjectKey| {
+            let message =
+                format!("{policy} is not in effect for this Gateway, because its status.ancestors is full");
+            Finding::new(cause, FieldPath::of("spec"), message)
+        };
+        let findings: Vec<Finding> = policies.iter().map(to_finding).collect();
+        if !findings.is_empty() {
+            self.conditions.set_true(condition::POLICY_NOT_APPLIED, cause.reason, messages(&findings));
+        }
+        self.findings.extend(findings);
+    }
+
+    fn set_engine_rejections(&mut self) {
+        let engine_errors = engine_rejections::findings(self.view, self.key);
+        engine_rejections::add_condition(&mut self.conditions, &engine_errors);
+        self.findings.extend(engine_errors);
+    }
+
+    /// Written only while True. A fleet or a load balancer that cannot be changed keeps serving as it was, so these
+    /// do not affect Programmed.
+    fn set_fleet_errors(&mut self) {
+        let fleet = self.view.get(&FleetOf { gateway: self.key.clone() });
+        let Some(fleet) = fleet.as_ref() else { return };
+        let errors = [
+            (condition::LOAD_BALANCER_ERROR, &LOAD_BALANCER_FAILED, self.view.load_balancer_error(fleet)),
+            (condition::FLEET_NOT_UPDATED, &FLEET_UPDATE_FAILED, self.view.fleet_update_error(fleet)),
+        ];
+        for (condition_type, cause, message) in errors {
+            let Some(message) = message else { continue };
+            self.conditions.set_true(condition_type, cause.reason, Arc::clone(message));
+            self.findings.push(Finding::new(cause, FieldPath::of("spec"), Arc::clone(message)));
+        }
+    }
+
+    fn add_notes(&mut self, gateway: &Gateway) {
+        let spec = FieldPath::of("spec");
+        if is_default_gateway(self.view, self.key) {
+            self.conditions.set_true(
+                condition::DEFAULT_GATEWAY,
+                DEFAULT_GATEWAY.reason,
+                DEFAULT_GATEWAY.rule.summary,
+            );
+            self.findings.push(Finding::from_cause(&DEFAULT_GATEWAY, spec.field("defaultScope")));
+        }
+        let namespaces = gateway.spec.allowed_listeners.as_ref().map(|allowed| &allowed.namespaces);
+        let error = namespaces.and_then(|allowed| selector_error(&allowed.from, allowed.selector.as_ref()));
+        if let Some(error) = error {
+            let path = spec.fields("allowedListeners.namespaces.selector");
+            self.findings.push(Finding::new(&INVALID_NAMESPACE_SELECTOR, path, error));
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! The status and diagnostics of a ListenerSet.
+//!
+//! A [`Cause`] is one kind of problem: `reason` is its condition reason, and `rule` is its diagnostic (code,
+//! summary and hint).
+
+use portcullis_api::listener_set::ListenerSetStatus;
+use portcullis_api::status::Condition;
+use portcullis_api::{FieldPath, ObjectKey};
+
+use super::gateway::{GatewayProgrammed, ProgrammedState};
+use super::listener;
+use crate::assembly::served_listeners::{ListenerState, ListenerStates, Programmed};
+use crate::attachment::listener_sets::{SetAttachment, SetAttachmentOf};
+use crate::attachment::listeners::DeclaredListeners;
+use crate::base::aggregate::Aggregate;
+use crate::base::causes::{
+    Cause, LISTENER_SET_LISTENERS_NOT_VALID, LISTENER_SET_NOT_ALLOWED, LISTENER_SET_PARENT_NOT_ACCEPTED,
+    LISTENER_SET_PARENT_NOT_PROGRAMMED, LISTENER_SET_PARENT_UNKNOWN,
+};
+use crate::base::engine_rejections;
+use crate::base::finding::{Conditions, Finding, condition};
+use crate::base::memo::Query;
+use crate::base::outcome::{Outcome, Status};
+use crate::base::view::View;
+
+/// Query: whether a ListenerSet counts in `attachedListenerSets`: it is attached and has a valid listener.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct CountsAsAttached {
+    pub(crate) set: ObjectKey,
+}
+
+impl Query for CountsAsAttached {
+    type Value = bool;
+
+    fn compute(&self, view: &View<'_>) -> bool {
+        matches!(&*view.get(&SetAttachmentOf { set: self.set.clone() }), SetAttachment::Attached(_))
+            && view.get(&ListenerStates { owner: self.set.clone() }).iter().any(ListenerState::is_valid)
+    }
+}
+
+/// The status of a ListenerSet.
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(set) = view.listener_set(key) else { return Outcome::default() };
+    let generation = set.metadata.generation.unwrap_or(1);
+    let parent = FieldPath::of("spec").field("parentRef");
+    let mut findings = Vec::new();
+    let mut reject = |cause: &'static Cause| {
+        findings.push(Finding::from_cause(cause, parent.clone()));
+        let mut conditions = Conditions::for_generation(generation);
+        conditions.set_false(condition::ACCEPTED, cause.reason, cause.rule.summary);
+        conditions.set_false(condition::PROGRAMMED, cause.reason, cause.rule.summary);
+        conditions.finish()
+    };
+    let conditions = match &*view.get(&SetAttachmentOf { set: key.clone() }) {
+        SetAttachment::NoParent => {
+            let finding = Finding::from_cause(&LISTENER_SET_PARENT_UNKNOWN, parent);
+            return Outcome::new(key, None, &[finding]);
+        }
+        SetAttachment::NotAllowed(_) => reject(&LISTENER_SET_NOT_ALLOWED),
+        SetAttachment::ParentNotAccepted(_) => reject(&LISTENER_SET_PARENT_NOT_ACCEPTED),
+        SetAttachment::Attached(gateway) => attached(view, key, gateway, generation, &mut findings),
+    };
+    findings.extend(listener::findings(view, key));
+    let listeners = listener::statuses(view, key, generation);
+    let status = ListenerSetStatus { conditions, listeners };
+    Outcome::new(key, Some(Status::ListenerSet(status)), &findings)
+}
+
+/// Source: GEP-1713: one valid listener makes the set accepted and programmed. Problems of the parent affect only
+/// Programmed.
+fn attached(
+    view: &View<'_>,
+    set: &ObjectKey,
+    gateway: &ObjectKey,
+    generation: i64,
+    findings: &mut Vec<Finding>,
+) -> Vec<Condition> {
+    let declared = view.get(&DeclaredListeners { owner: set.clone() });
+    let states = view.get(&ListenerStates { owner: set.clone() });
+    let invalid_names: Vec<&str> = declared
+        .iter()
+        .zip(states.iter())
+        .filter(|(_, state)| !state.is_valid())
+        .map(|(listener, _)| listener.name.as_str())
+        .collect();
+    let mut conditions = Conditions::for_generation(generation);
+    let path = FieldPath::of("spec").field("listeners");
+    let message = format!("listeners that cannot be served: {}", invalid_names.join(", "));
+    if !invalid_names.is_empty() {
+        findings.push(Finding::new(&LISTENER_SET_LISTENERS_NOT_VALID, path, message.as_str()));
+    }
+    if invalid_names.len() == states.len() {
+        conditions.set_false(condition::ACCEPTED, LISTENER_SET_LISTENERS_NOT_VALID.reason, message.as_str());
+        conditions.set_false(condition::PROGRAMMED, LISTENER_SET_LISTENERS_NOT_VALID.reason, message);
+        return conditions.finish();
+    }
+    match invalid_names.is_empty() {
+        true => conditions.set_true(condition::ACCEPTED, "Accepted", "the ListenerSet is accepted"),
+        false => conditions.set_true(condition::ACCEPTED, LISTENER_SET_LISTENERS_NOT_VALID.reason, message),
+    }
+    let served = states.iter().any(|state| state.programmed == Programmed::Yes);
+    match (&*view.get(&GatewayProgrammed { gateway: gateway.clone() }), served) {
+        (ProgrammedState::AwaitingProxy(pending_message), _) => {
+            conditions.set_false(condition::PROGRAMMED, "Pending", pending_message.clone());
+        }
+        (ProgrammedState::No(..), _) => {
+            let cause = &LISTENER_SET_PARENT_NOT_PROGRAMMED;
+            findings.push(Finding::from_cause(cause, FieldPath::of("spec").field("parentRef")));
+            conditions.set_false(condition::PROGRAMMED, cause.reason, cause.rule.summary);
+        }
+        (ProgrammedState::Yes, true) => {
+            conditions.set_true(condition::PROGRAMMED, "Programmed", "the ListenerSet is served");
+        }
+        _ => conditions.set_pending(condition::PROGRAMMED, "the engine has not confirmed the listeners yet"),
+    }
+    let engine_errors = engine_rejections::findings(view, set);
+    engine_rejections::add_condition(&mut conditions, &engine_errors);
+    findings.extend(engine_errors);
+    conditions.finish()
+}
+
+/// How many ListenerSets of a Gateway count as attached.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct AttachedSetCount {
+    pub(crate) gateway: ObjectKey,
+}
+
+impl Aggregate for AttachedSetCount {
+    type Part = CountsAsAttached;
+    type Combined = i32;
+
+    fn parents(&self) -> &[ObjectKey] {
+        std::slice::from_ref(&self.gateway)
+    }
+
+    fn part(set: ObjectKey) -> CountsAsAttached {
+        CountsAsAttached { set }
+    }
+
+    fn object(part: &CountsAsAttached) -> &ObjectKey {
+        &part.set
+    }
+
+    fn replace(&self, combined: &mut i32, old: Option<&bool>, new: Option<&bool>) {
+        *combined += i32::from(new == Some(&true)) - i32::from(old == Some(&true));
+    }
+}

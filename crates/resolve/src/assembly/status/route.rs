@@ -1,0 +1,183 @@
+//! The status and diagnostics of a route.
+//!
+//! A [`Cause`] is one kind of problem: `reason` is its condition reason, and `rule` is its diagnostic
+//! (code, summary and hint), not a route rule.
+
+use std::sync::Arc;
+
+use portcullis_api::references::ParentRef;
+use portcullis_api::status::{Condition, RouteParentStatus, RouteStatus};
+use portcullis_api::{FieldPath, ObjectKey};
+
+use super::service_parent::{self, ServiceParent};
+use super::unserved_routes::{self, UnservedRoute};
+use crate::assembly::attached_routes::{AttachedRoute, AttachedRouteOf, header_operators};
+use crate::attachment::policy_attachment;
+use crate::attachment::route_attachment::Attachment;
+use crate::attachment::routes::{CommonRouteSpec, ResolvedRoute};
+use crate::base::causes::{
+    Cause, HOSTNAME_IS_ADDRESS, MESH_BACKEND_UNSUPPORTED, MESH_PROTECTION_REFUSED, MESH_ROUTE_CONFLICTED,
+    ROUTE_NO_PARENT, ROUTE_PARENT_UNKNOWN,
+};
+use crate::base::engine_rejections;
+use crate::base::finding::{Conditions, Finding, condition, messages};
+use crate::base::outcome::{Outcome, Status};
+use crate::base::view::View;
+
+/// The status of a route of a supported kind, with an entry for each managed parent.
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(route) = CommonRouteSpec::read(view, key) else { return Outcome::default() };
+    let attached_route = view.get(&AttachedRouteOf { route: key.clone() });
+    let AttachedRoute { resolved_route, attachments, variants } = &*attached_route;
+    let Some(resolved_route) = resolved_route.as_ref() else { return Outcome::default() };
+    let generation = route.metadata.generation.unwrap_or(1);
+    let mut findings = Vec::new();
+    let engine_errors = engine_rejections::findings(view, key);
+    let mesh_findings = variants.as_ref().map_or(&[][..], |variants| &variants.mesh_findings);
+    let mut parents = Vec::with_capacity(attachments.len());
+    let references = FieldPath::of("spec").field("parentRefs");
+    for (index, reference) in route.all_parents(view, key).iter().enumerate() {
+        let is_written = index < route.parent_refs.len();
+        let path = if is_written {
+            references.index(index)
+        } else {
+            FieldPath::of("spec").field("useDefaultGateways")
+        };
+        let Some(attachment) = attachments.iter().find(|attachment| attachment.index == index) else {
+            findings.push(unknown_parent(reference, path));
+            continue;
+        };
+        if let Err(cause) = attachment.listeners {
+            findings.push(Finding::from_cause(cause, path.clone()));
+        }
+        let mut parent = ParentState { attachment, unserved: None, mesh_errors: Vec::new() };
+        if attachment.parent.is_service() {
+            let own = ServiceParent { view, route: key, reference, attachment, path: &path }.findings();
+            parent
+                .mesh_errors
+                .extend(own.iter().chain(mesh_findings).filter(|finding| finding.is_error()).cloned());
+            findings.extend(own);
+        } else {
+            parent.unserved = unserved_routes::resolve(view, attachment);
+            findings.extend(parent.unserved.as_ref().and_then(|unserved| unserved.finding(path)));
+        }
+        parents.push(RouteParentStatus {
+            parent_ref: reference.clone(),
+            controller_name: attachment.controller.clone(),
+            conditions: conditions(view, generation, &parent, resolved_route, &engine_errors),
+        });
+    }
+    findings.extend(notes(&route, attachments));
+    findings.extend(service_parent::ignored_hostnames(key, &route, attachments));
+    findings.extend(header_operators::findings(&resolved_route.route, attachments, view.engine()));
+    findings.extend(engine_errors);
+    findings.extend(resolved_route.findings.iter().chain(mesh_findings).cloned());
+    findings.extend(
+        attachments
+            .iter()
+            .find_map(|attachment| termination_error(view, attachment, resolved_route))
+            .cloned(),
+    );
+    Outcome::new(key, Some(Status::Route(RouteStatus { parents })), &findings)
+}
+
+/// What differs between the parents of a route.
+struct ParentState<'a> {
+    attachment: &'a Attachment,
+    unserved: Option<UnservedRoute>,
+    /// Only for a Service.
+    mesh_errors: Vec<Finding>,
+}
+
+fn unknown_parent(reference: &ParentRef, path: FieldPath) -> Finding {
+    let (reason, hint) = match (reference.kind.as_str(), reference.group.as_str()) {
+        ("Service", "") => (
+            "is not served, because the mesh is off",
+            Some(
+                "only `controller --mesh` serves a Service parent; `check`, `test`, `diff` and `explain` take --mesh too",
+            ),
+        ),
+        ("Service", _) => {
+            ("is of another group than that of Services", Some("a Service parent needs group: \"\""))
+        }
+        _ => ("does not exist or belongs to another controller", None),
+    };
+    let message = format!("parent {} {} {reason}", reference.kind, reference.name);
+    Finding { hint: hint.map(Into::into), ..Finding::new(&ROUTE_PARENT_UNKNOWN, path, message) }
+}
+
+/// The route's error for terminated TLS, if this parent attaches it to a listener that terminates TLS.
+fn termination_error<'r>(
+    view: &View<'_>,
+    attachment: &Attachment,
+    route: &'r ResolvedRoute,
+) -> Option<&'r Finding> {
+    let (error, attached) = (route.termination_error.as_deref()?, attachment.listeners.as_ref().ok()?);
+    let listeners = attachment.parent.listeners(view);
+    let mut terminating = listeners.iter().filter(|listener| !listener.is_passthrough());
+    terminating.any(|listener| attached.contains(&listener.name.shared())).then_some(error)
+}
+
+fn conditions(
+    view: &View<'_>,
+    generation: i64,
+    ParentState { attachment, unserved, mesh_errors }: &ParentState<'_>,
+    resolved_route: &ResolvedRoute,
+    engine_errors: &[Finding],
+) -> Vec<Condition> {
+    let mut conditions = Conditions::for_generation(generation);
+    let mesh_errors = |cause: &'static Cause| mesh_errors.iter().filter(move |error| error.cause == cause);
+    let conflict =
+        mesh_errors(&MESH_ROUTE_CONFLICTED).next().map(|error| (error.cause, Arc::clone(&error.message)));
+    match (&attachment.listeners, resolved_route.rejection.as_deref().or(conflict.as_ref())) {
+        (Err(cause), _) => conditions.set_false(condition::ACCEPTED, cause.reason, cause.rule.summary),
+        (Ok(_), Some((cause, message))) => {
+            conditions.set_false(condition::ACCEPTED, cause.reason, message.clone());
+        }
+        (Ok(_), None) => match unserved {
+            Some(unserved) => {
+                conditions.set_true(condition::ACCEPTED, "Accepted", unserved.accepted_message());
+            }
+            None => conditions.set_true(condition::ACCEPTED, "Accepted", "the route is accepted"),
+        },
+    }
+    let resolved = "all references are resolved";
+    conditions.set_true_unless(
+        condition::RESOLVED_REFS,
+        "ResolvedRefs",
+        resolved,
+        resolved_route
+            .unresolved
+            .iter()
+            .chain(termination_error(view, attachment, resolved_route))
+            .chain(mesh_errors(&MESH_BACKEND_UNSUPPORTED)),
+    );
+    // Never set for a parent that does not accept the route (`RouteConditionPartiallyInvalid`).
+    if let Some(dropped) = resolved_route.dropped.as_ref().filter(|_| attachment.listeners.is_ok()) {
+        conditions.set_true(condition::PARTIALLY_INVALID, "UnsupportedValue", dropped.clone());
+    }
+    if let Some(blocked) = resolved_route.blocked.as_ref().filter(|blocked| !blocked.policies.is_empty()) {
+        policy_attachment::report_blocks(&mut conditions, &blocked.policies);
+    } else if mesh_errors(&MESH_PROTECTION_REFUSED).next().is_some() {
+        conditions.set_true(
+            condition::POLICY_NOT_APPLIED,
+            "NotEnforced",
+            messages(mesh_errors(&MESH_PROTECTION_REFUSED)),
+        );
+    }
+    engine_rejections::add_condition(&mut conditions, engine_errors);
+    conditions.finish()
+}
+
+fn notes(route: &CommonRouteSpec<'_>, attachments: &[Attachment]) -> Vec<Finding> {
+    let spec = FieldPath::of("spec");
+    let mut notes = Vec::new();
+    for (index, host) in route.written_hostnames().filter(|(_, host)| host.is_ip_address()) {
+        let message = format!("the hostname {host} is an IP address and matches nothing");
+        notes.push(Finding::new(&HOSTNAME_IS_ADDRESS, spec.field("hostnames").index(index), message));
+    }
+    if route.parent_refs.is_empty() && attachments.is_empty() {
+        notes.push(Finding::from_cause(&ROUTE_NO_PARENT, spec.field("parentRefs")));
+    }
+    notes
+}

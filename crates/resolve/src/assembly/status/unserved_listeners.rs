@@ -1,0 +1,55 @@
+//! Listeners that routes attach to but that serve no traffic.
+
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+
+use crate::assembly::served_listeners::{ListenerStates, Programmed};
+use crate::attachment::listeners::DeclaredListeners;
+use crate::base::memo::{Barrier, Query};
+use crate::base::view::View;
+
+/// Query: the listeners of a Gateway or ListenerSet that are not served. Those that are only waiting for the engine
+/// are left out, so that startup does not rewrite the status of every route.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct UnservedListeners {
+    pub(crate) owner: ObjectKey,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UnservedListener {
+    pub(crate) listener: Arc<str>,
+    /// The reason. It mentions no object, because the route's owner may not be allowed to see it.
+    pub(crate) why: &'static str,
+    /// Whether the engine reported the failure, and so has already logged it.
+    pub(crate) is_reported: bool,
+}
+
+impl Query for UnservedListeners {
+    type Value = Vec<UnservedListener>;
+
+    fn barrier(&self) -> Option<Barrier> {
+        Some(Barrier::Unserved)
+    }
+
+    fn compute(&self, view: &View<'_>) -> Vec<UnservedListener> {
+        let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
+        let states = view.get(&ListenerStates { owner: self.owner.clone() });
+        let unserved = listeners.iter().zip(states.iter()).filter_map(|(listener, state)| {
+            let (why, is_reported) = match state.programmed {
+                Programmed::Yes
+                | Programmed::AwaitingConfirmation
+                | Programmed::AwaitingProxy(_)
+                | Programmed::AwaitingCertificate(_) => {
+                    return None;
+                }
+                Programmed::PortUnavailable(_) => ("the port cannot be bound", true),
+                Programmed::Rejected(_) => ("the proxy rejected the listener", true),
+                Programmed::NoAddress => ("the Gateway has no address that can be bound", true),
+                Programmed::No(why) => (why, false),
+            };
+            Some(UnservedListener { listener: listener.name.shared(), why, is_reported })
+        });
+        unserved.collect()
+    }
+}

@@ -1,0 +1,63 @@
+//! Routes that are attached to listeners which are not served.
+//!
+//! Such a route stays `Accepted=True` and counts in `attachedRoutes` (docs/reference/semantics.md, 1.6, 1.16, 2.2),
+//! so the condition's message must say that it is not served.
+
+use portcullis_api::FieldPath;
+
+use super::unserved_listeners::{UnservedListener, UnservedListeners};
+use crate::attachment::route_attachment::Attachment;
+use crate::base::causes::{Cause, ROUTE_NOT_SERVED, ROUTE_PARTLY_SERVED};
+use crate::base::finding::Finding;
+use crate::base::view::View;
+
+/// The most listeners that a message names.
+const MAX_NAMED_LISTENERS: usize = 3;
+
+/// Describes the unserved listeners of one parent of a route.
+pub(super) struct UnservedRoute {
+    cause: &'static Cause,
+    message: String,
+    /// Whether the engine has logged every cause. A log line per route would only repeat it.
+    is_reported: bool,
+}
+
+/// `None` if the route is not attached, or if all listeners that it is attached to are served.
+pub(super) fn resolve(view: &View<'_>, attachment: &Attachment) -> Option<UnservedRoute> {
+    let attached = attachment.listeners.as_ref().ok()?;
+    let all = view.get(&UnservedListeners { owner: attachment.parent.key().clone() });
+    let unserved: Vec<&UnservedListener> =
+        all.iter().filter(|entry| attached.contains(&entry.listener)).collect();
+    if unserved.is_empty() {
+        return None;
+    }
+    let (cause, extent) = match unserved.len() == attached.len() {
+        true => (&ROUTE_NOT_SERVED, "nothing serves"),
+        false => (&ROUTE_PARTLY_SERVED, "only some listeners serve"),
+    };
+    let named = unserved
+        .iter()
+        .take(MAX_NAMED_LISTENERS)
+        .map(|entry| format!("listener {}: {}", entry.listener, entry.why));
+    let remainder = (unserved.len() > MAX_NAMED_LISTENERS)
+        .then(|| format!("and {} more", unserved.len() - MAX_NAMED_LISTENERS));
+    let reasons = named.chain(remainder).collect::<Vec<_>>().join("; ");
+    let parent = attachment.parent.key();
+    let message = format!(
+        "{extent} the route through {} {}/{} ({reasons})",
+        parent.kind, parent.namespace, parent.name
+    );
+    Some(UnservedRoute { cause, message, is_reported: unserved.iter().all(|entry| entry.is_reported) })
+}
+
+impl UnservedRoute {
+    /// The message of `Accepted=True`.
+    pub(super) fn accepted_message(&self) -> String {
+        format!("the route is accepted, but {}", self.message)
+    }
+
+    /// The finding at the route's `parentRef`.
+    pub(super) fn finding(&self, path: FieldPath) -> Option<Finding> {
+        (!self.is_reported).then(|| Finding::new(self.cause, path, self.message.as_str()))
+    }
+}

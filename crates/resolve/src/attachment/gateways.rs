@@ -1,0 +1,130 @@
+//! Gateways: which ones we manage, and their addresses and parameters.
+
+mod addresses;
+mod client_certificate;
+mod fleet;
+mod fleet_settings;
+mod groups;
+
+use portcullis_api::gateway::Gateway;
+use portcullis_api::{FieldPath, ObjectKey};
+
+use crate::attachment::listeners::{Decision, Decisions};
+use crate::base::age::CreationOrder;
+use crate::base::causes::INVALID_GATEWAY_PARAMETERS;
+use crate::base::finding::Finding;
+use crate::base::memo::Query;
+use crate::base::view::View;
+use crate::references::envoy_proxy::{self, ProxyConfigOf};
+use crate::references::gateway_classes::{Class, ManagedClass};
+use crate::references::namespaces::AllowedNamespaces;
+
+pub(crate) use addresses::{AddressLocation, AddressPlan, Addresses, BindState, BindStateOf};
+pub(crate) use client_certificate::ClientCertificate;
+pub(crate) use fleet::FleetOf;
+pub use fleet_settings::FleetSettings;
+pub(crate) use fleet_settings::FleetSettingsOf;
+pub(crate) use groups::{Group, GroupOf, Relation};
+
+/// Query: a managed Gateway, without its listeners. `None` if it does not exist or we do not manage its class.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ManagedGateway {
+    pub(crate) key: ObjectKey,
+}
+
+/// The properties of a Gateway that most edits leave unchanged.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct GatewayInfo {
+    pub(crate) class: ManagedClass,
+    pub(crate) creation_order: CreationOrder,
+    /// The finding about its `parametersRef`, if any.
+    pub(crate) parameters: Option<Finding>,
+}
+
+impl Query for ManagedGateway {
+    type Value = Option<GatewayInfo>;
+
+    fn compute(&self, view: &View<'_>) -> Option<GatewayInfo> {
+        let gateway = view.gateway(&self.key)?;
+        let name = gateway.spec.gateway_class_name.shared();
+        let class = (*view.get(&Class { name })).clone()?;
+        let parameters = parameters(view, &self.key, &gateway, &class);
+        Some(GatewayInfo {
+            class,
+            creation_order: CreationOrder::new(&self.key, &gateway.metadata),
+            parameters,
+        })
+    }
+}
+
+/// Validates `infrastructure.parametersRef`, alone and merged with the class's. Merged Gateways may not have their
+/// own parameters.
+fn parameters(view: &View<'_>, key: &ObjectKey, gateway: &Gateway, class: &ManagedClass) -> Option<Finding> {
+    let own_parameters = envoy_proxy::gateway_parameters(view, key, gateway, class.for_other_controller);
+    let path = FieldPath::of("spec").fields("infrastructure.parametersRef");
+    if class.merges_gateways && own_parameters.proxy.is_some() {
+        let message = format!(
+            "GatewayClass {} merges its Gateways, so they cannot have their own parameters",
+            class.name
+        );
+        return Some(Finding::new(&INVALID_GATEWAY_PARAMETERS, path, message));
+    }
+    own_parameters.finding.or_else(|| {
+        let effective = view.get(&ProxyConfigOf { gateway: key.clone() });
+        let message = effective.as_ref().as_ref().err()?;
+        Some(Finding::new(&INVALID_GATEWAY_PARAMETERS, path, message.as_str()))
+    })
+}
+
+impl GatewayInfo {
+    /// A finding whose cause has no condition reason is only a warning.
+    pub(crate) fn has_invalid_parameters(&self) -> bool {
+        self.parameters.as_ref().is_some_and(|finding| !finding.cause.reason.is_empty())
+    }
+}
+
+/// Query: whether a Gateway is served once it has an address: it is eligible and one of its own listeners is
+/// accepted. Only then can ListenerSets attach.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct IsServed {
+    pub(crate) gateway: ObjectKey,
+}
+
+impl Query for IsServed {
+    type Value = bool;
+
+    fn compute(&self, view: &View<'_>) -> bool {
+        is_eligible(view, &self.gateway)
+            && view.get(&Decisions { owner: self.gateway.clone() }).contains(&Decision::Accepted)
+    }
+}
+
+/// Whether we manage a Gateway and its parameters and address types are valid. It need not have an address: without
+/// one, it and its ListenerSets are accepted but not programmed.
+pub(crate) fn is_eligible(view: &View<'_>, gateway: &ObjectKey) -> bool {
+    let info = view.get(&ManagedGateway { key: gateway.clone() });
+    let has_valid_parameters = info
+        .as_ref()
+        .as_ref()
+        .is_some_and(|info| !info.has_invalid_parameters() && !info.class.lacks_settings);
+    has_valid_parameters && view.get(&Addresses { gateway: gateway.clone() }).unsupported.is_empty()
+}
+
+/// Query: the namespaces from which ListenerSets may attach to a Gateway.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct AllowedSets {
+    pub(crate) gateway: ObjectKey,
+}
+
+impl Query for AllowedSets {
+    type Value = AllowedNamespaces;
+
+    fn compute(&self, view: &View<'_>) -> AllowedNamespaces {
+        let gateway = view.gateway(&self.gateway);
+        let allowed = gateway.as_ref().and_then(|gateway| gateway.spec.allowed_listeners.as_ref());
+        allowed.map_or(AllowedNamespaces::None, |allowed| {
+            let namespaces = &allowed.namespaces;
+            AllowedNamespaces::read(&namespaces.from, namespaces.selector.as_ref(), &self.gateway.namespace)
+        })
+    }
+}

@@ -1,0 +1,204 @@
+//! Groups of Gateways that share addresses or are merged. Their listeners are checked for conflicts, and served,
+//! together.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use portcullis_api::{Kind, ObjectKey};
+
+use super::{Addresses, FleetOf, ManagedGateway, is_eligible};
+use crate::base::age::CreationOrder;
+use crate::base::memo::Query;
+use crate::base::view::View;
+
+/// Gateways that share addresses or are merged, directly or transitively, oldest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Group {
+    pub(crate) members: Vec<Member>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Member {
+    pub(crate) gateway: ObjectKey,
+    /// Its addresses, including those of the Gateways that it is merged with.
+    pub(crate) addresses: Vec<IpAddr>,
+    /// The class that merges its Gateways, if it does.
+    merging_class: Option<Arc<str>>,
+    /// The fleet that serves it, if the engine runs in fleets.
+    pub(crate) fleet: Option<ObjectKey>,
+}
+
+/// How two Gateways are related.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Relation {
+    /// They share nothing.
+    Unrelated,
+    /// They receive traffic on the same address.
+    SharedAddress,
+    /// They are merged into one set of listeners (EnvoyProxy `mergeGateways`).
+    Merged,
+}
+
+impl Member {
+    /// Whether the Gateway receives traffic sent to `address`: it binds that address, or the wildcard of its
+    /// family.
+    pub(crate) fn covers(&self, address: IpAddr) -> bool {
+        self.addresses
+            .iter()
+            .any(|bound| *bound == address || bound.is_unspecified() && bound.is_ipv4() == address.is_ipv4())
+    }
+}
+
+impl Group {
+    /// The key that identifies the group in queries: that of its oldest Gateway.
+    pub(crate) fn key(&self) -> Option<&ObjectKey> {
+        self.members.first().map(|member| &member.gateway)
+    }
+
+    /// The Gateways, the oldest first.
+    pub(crate) fn gateways(&self) -> Arc<[ObjectKey]> {
+        self.members.iter().map(|member| member.gateway.clone()).collect()
+    }
+
+    /// How two members, given by index, are related.
+    pub(crate) fn relation(&self, one: usize, other: usize) -> Relation {
+        let (Some(one), Some(other)) = (self.members.get(one), self.members.get(other)) else {
+            return Relation::Unrelated;
+        };
+        if one.merging_class.is_some() && one.merging_class == other.merging_class {
+            return Relation::Merged;
+        }
+        let share = one.addresses.iter().any(|address| other.covers(*address))
+            || other.addresses.iter().any(|address| one.covers(*address));
+        if share { Relation::SharedAddress } else { Relation::Unrelated }
+    }
+}
+
+/// Query: the group of a Gateway. A Gateway that is not served forms a group of its own.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct GroupOf {
+    pub(crate) gateway: ObjectKey,
+}
+
+impl Query for GroupOf {
+    type Value = Arc<Group>;
+
+    fn compute(&self, view: &View<'_>) -> Arc<Group> {
+        let groups = view.get(&Groups);
+        groups.get(&self.gateway).cloned().unwrap_or_else(|| {
+            let addresses = view.get(&Addresses { gateway: self.gateway.clone() }).bind.clone();
+            Arc::new(Group {
+                members: vec![Member {
+                    gateway: self.gateway.clone(),
+                    addresses,
+                    merging_class: None,
+                    fleet: (*view.get(&FleetOf { gateway: self.gateway.clone() })).clone(),
+                }],
+            })
+        })
+    }
+}
+
+/// Query: all groups, indexed by member.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Groups;
+
+impl Query for Groups {
+    type Value = BTreeMap<ObjectKey, Arc<Group>>;
+
+    fn compute(&self, view: &View<'_>) -> BTreeMap<ObjectKey, Arc<Group>> {
+        let mut gateways: Vec<(CreationOrder, Member)> = Vec::new();
+        for gateway in view.all(Kind::Gateway) {
+            let info = view.get(&ManagedGateway { key: gateway.clone() });
+            if let Some(info) = info.as_ref()
+                && is_eligible(view, &gateway)
+            {
+                let addresses = view.get(&Addresses { gateway: gateway.clone() }).bind.clone();
+                let merging_class = info.class.merges_gateways.then(|| Arc::clone(&info.class.name));
+                let fleet = (*view.get(&FleetOf { gateway: gateway.clone() })).clone();
+                let member = Member { gateway, addresses, merging_class, fleet };
+                gateways.push((info.creation_order.clone(), member));
+            }
+        }
+        gateways.sort_by(|(one, _), (other, _)| one.cmp(other));
+        let mut members: Vec<Member> = gateways.into_iter().map(|(_, member)| member).collect();
+        pool_addresses(&mut members);
+        let mut groups = BTreeMap::new();
+        for members in components(members) {
+            let group = Arc::new(Group { members });
+            for member in &group.members {
+                groups.insert(member.gateway.clone(), Arc::clone(&group));
+            }
+        }
+        groups
+    }
+}
+
+/// Gives each merged Gateway the addresses of all Gateways that it is merged with, in order.
+fn pool_addresses(members: &mut [Member]) {
+    let mut pools: BTreeMap<Arc<str>, Vec<IpAddr>> = BTreeMap::new();
+    for member in members.iter() {
+        let Some(class) = &member.merging_class else { continue };
+        let pool = pools.entry(Arc::clone(class)).or_default();
+        pool.extend(member.addresses.iter().filter(|address| !pool.contains(address)).collect::<Vec<_>>());
+    }
+    for member in members {
+        if let Some(pool) = member.merging_class.as_ref().and_then(|class| pools.get(class)) {
+            member.addresses.clone_from(pool);
+        }
+    }
+}
+
+/// Splits Gateways into components connected by shared addresses within one network, keeping their order. Merged
+/// Gateways have the same addresses, so they end up together unless they have none, in which case nothing is
+/// served.
+fn components(members: Vec<Member>) -> Vec<Vec<Member>> {
+    let mut sets = DisjointSets((0..members.len()).collect());
+    // Each fleet is a network of its own. For each address in it, the index of the first member that has it.
+    let mut by_network: BTreeMap<Option<ObjectKey>, BTreeMap<IpAddr, usize>> = BTreeMap::new();
+    for (index, member) in members.iter().enumerate() {
+        let by_address = by_network.entry(member.fleet.clone()).or_default();
+        for address in &member.addresses {
+            sets.join(*by_address.entry(*address).or_insert(index), index);
+        }
+    }
+    // A wildcard address overlaps every address of its family.
+    for by_address in by_network.values() {
+        for (address, wildcard_index) in by_address.iter().filter(|(address, _)| address.is_unspecified()) {
+            for (_, index) in by_address.iter().filter(|(other, _)| other.is_ipv4() == address.is_ipv4()) {
+                sets.join(*wildcard_index, *index);
+            }
+        }
+    }
+    let mut parts: BTreeMap<usize, Vec<Member>> = BTreeMap::new();
+    for (index, member) in members.into_iter().enumerate() {
+        parts.entry(sets.root(index)).or_default().push(member);
+    }
+    parts.into_values().collect()
+}
+
+/// Union-find: each element's parent. A root is its own parent.
+struct DisjointSets(Vec<usize>);
+
+impl DisjointSets {
+    fn root(&mut self, mut element: usize) -> usize {
+        while let Some(parent) = self.0.get(element).copied()
+            && parent != element
+        {
+            let grandparent = self.0.get(parent).copied().unwrap_or(parent);
+            if let Some(slot) = self.0.get_mut(element) {
+                *slot = grandparent;
+            }
+            element = grandparent;
+        }
+        element
+    }
+
+    fn join(&mut self, one: usize, other: usize) {
+        let (one, other) = (self.root(one), self.root(other));
+        if let Some(slot) = self.0.get_mut(one.max(other)) {
+            *slot = one.min(other);
+        }
+    }
+}

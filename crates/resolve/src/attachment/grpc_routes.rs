@@ -1,0 +1,20 @@
+//! GRPCRoutes. Apart from matches, they resolve like HTTPRoutes.
+
+mod matches;
+mod rules;
+
+use portcullis_api::ObjectKey;
+use portcullis_model::{CallMatch, PathMatch};
+
+use crate::attachment::http_routes;
+use crate::attachment::routes::{ResolvedRoute, RouteBlock, ServedRoute};
+use crate::base::view::View;
+
+/// Resolves a GRPCRoute. `None` if it does not exist.
+pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock>) -> Option<ResolvedRoute> {
+    let route = view.grpc_route(key)?;
+    http_routes::resolve(view, key, blocked, &route.spec.rules, ServedRoute::Grpc, |at, rule| {
+        let any_method = || PathMatch::Call(CallMatch::default());
+        at.read(view, &rules::as_http(rule), &rule.matches, any_method, matches::read)
+    })
+}

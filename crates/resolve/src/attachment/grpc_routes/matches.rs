@@ -1,0 +1,52 @@
+//! The matches of a GRPCRoute rule. A [`CallMatch`] matches the gRPC service and method, which make up the path.
+
+use std::sync::Arc;
+
+use portcullis_api::FieldPath;
+use portcullis_api::grpc_route::{GrpcMethodMatch, GrpcRouteMatch};
+use portcullis_model::{CallMatch, Match, PathMatch, ValueMatch};
+
+use crate::attachment::http_routes::matches::{Header, read_headers, value};
+use crate::base::causes::UNSUPPORTED_RULE_VALUE;
+use crate::base::finding::Finding;
+use crate::base::pattern_budget::PatternCompiler;
+
+/// Resolves a match, or returns all of its errors.
+pub(crate) fn read(
+    source: &GrpcRouteMatch,
+    path: &FieldPath,
+    patterns: &PatternCompiler<'_>,
+) -> Result<Match, Vec<Finding>> {
+    let mut errors = Vec::new();
+    let mut report =
+        |path: FieldPath, error: String| errors.push(Finding::new(&UNSUPPORTED_RULE_VALUE, path, error));
+    let call = source.method.as_ref().map_or_else(
+        || Some(CallMatch::default()),
+        |method| read_method(method, patterns).map_err(|error| report(path.field("method"), error)).ok(),
+    );
+    let headers = source.headers.iter().map(|header| Header {
+        match_type: &header.match_type,
+        name: header.name.as_str(),
+        value: header.value.as_str(),
+    });
+    let headers = read_headers(headers, &path.field("headers"), patterns, &mut report);
+    match call {
+        Some(call) if errors.is_empty() => Ok(Match {
+            path: PathMatch::Call(call),
+            method: None,
+            headers,
+            query: Vec::new(),
+            cookies: Vec::new(),
+        }),
+        _ => Err(errors),
+    }
+}
+
+/// Source: GRPCMethodMatch: an empty name is the same as none.
+fn read_method(source: &GrpcMethodMatch, patterns: &PatternCompiler<'_>) -> Result<CallMatch, String> {
+    let read = |name: &Option<Arc<str>>| -> Result<Option<ValueMatch>, String> {
+        let name = name.as_deref().filter(|name| !name.is_empty());
+        name.map(|name| value(&source.match_type, name, patterns)).transpose()
+    };
+    Ok(CallMatch { service: read(&source.service)?, method: read(&source.method)? })
+}

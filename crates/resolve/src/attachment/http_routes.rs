@@ -1,0 +1,75 @@
+//! Resolves HTTPRoutes, independently of where they attach.
+
+mod backend_refs;
+pub(crate) mod matches;
+mod rules;
+mod widening;
+
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+use portcullis_model::{ClusterKey, PathMatch, Route};
+
+use crate::attachment::routes::{
+    CommonRouteSpec, ResolvedRoute, RouteBlock, ServedRoute, summarize_rule_errors,
+};
+use crate::base::age::age;
+use crate::base::finding::Finding;
+use crate::base::origin::origin;
+use crate::base::view::View;
+use rules::{ResolvedRule, RuleRef};
+
+/// Resolves an HTTPRoute. `None` if it does not exist.
+pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock>) -> Option<ResolvedRoute> {
+    let route = view.http_route(key)?;
+    resolve(view, key, blocked, &route.spec.rules, ServedRoute::Http, |at, rule| {
+        let mut resolved = at.read(view, rule, &rule.matches, || PathMatch::Prefix("".into()), matches::read);
+        resolved.notes.extend(matches::wildcard_warnings(&rule.matches, at.index));
+        resolved
+    })
+}
+
+/// Resolves a route that carries requests, given how to resolve each of its rules.
+pub(crate) fn resolve<R>(
+    view: &View<'_>,
+    key: &ObjectKey,
+    blocked: Option<&RouteBlock>,
+    rules: &[R],
+    served: impl FnOnce(Arc<Route>) -> ServedRoute,
+    read_rule: impl Fn(RuleRef<'_>, &R) -> ResolvedRule,
+) -> Option<ResolvedRoute> {
+    let common = CommonRouteSpec::read(view, key)?;
+    let rules: Vec<ResolvedRule> = rules
+        .iter()
+        .enumerate()
+        .map(|(index, rule)| read_rule(RuleRef { route: key, index, blocked }, rule))
+        .collect();
+    let mut findings: Vec<Finding> = Vec::new();
+    let mut model_rules = Vec::with_capacity(rules.len());
+    for rule in &rules {
+        model_rules.extend(rule.rule.clone());
+        findings.extend(rule.invalid.iter().chain(&rule.unresolved).chain(&rule.notes).cloned());
+    }
+    let route = Route {
+        origin: origin(key),
+        age: age(common.metadata),
+        hostnames: common.hostnames(),
+        rules: model_rules,
+    };
+    let invalid: Vec<&[Finding]> = rules.iter().map(|rule| rule.invalid.as_slice()).collect();
+    let (rejection, dropped) = summarize_rule_errors(&invalid);
+    Some(ResolvedRoute {
+        termination_error: None,
+        route: served(Arc::new(route)),
+        blocked: None,
+        rejection: rejection.map(Box::new),
+        dropped,
+        unresolved: rules.iter().flat_map(|rule| rule.unresolved.iter().cloned()).collect(),
+        findings,
+    })
+}
+
+/// The clusters that a route uses. May contain duplicates.
+pub(crate) fn clusters(route: &Route) -> impl Iterator<Item = ClusterKey> {
+    route.rules.iter().flat_map(|rule| rule.clusters()).cloned()
+}

@@ -1,0 +1,113 @@
+//! Resolves the backendRefs of an HTTPRoute or GRPCRoute rule, with their filters, sessions and fallback.
+
+use portcullis_api::http_route::{HttpBackendRef, HttpRouteRule};
+use portcullis_api::port::PortNumber;
+use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_model::{Failure, FailureReason, Filter, Target, WeightedBackend};
+
+use super::rules::ResolvedRule;
+use crate::base::causes::{DYNAMIC_RESOLVER_MISUSED, FALLBACK_LIMITED};
+use crate::base::finding::{Finding, messages};
+use crate::base::route_kinds::RouteProtocol;
+use crate::base::view::View;
+use crate::references::backends::{self, UnresolvedBackend};
+use crate::references::gateway_api_filters::{Filters, Scope};
+
+pub(super) struct BackendReader<'a> {
+    pub(super) view: &'a View<'a>,
+    pub(super) route: &'a ObjectKey,
+    pub(super) rule: &'a HttpRouteRule,
+    /// The path of the rule's `backendRefs`.
+    pub(super) path: FieldPath,
+}
+
+impl BackendReader<'_> {
+    pub(super) fn read(&self, resolved_rule: &mut ResolvedRule) -> Vec<WeightedBackend> {
+        let references = self.rule.backend_refs.iter().enumerate();
+        let mut backends: Vec<WeightedBackend> = references
+            .map(|(index, reference)| self.read_one(reference, self.path.index(index), resolved_rule))
+            .collect();
+        backends::promote_sole_fallbacks(&mut backends);
+        resolved_rule.notes.extend(self.fallback_limit(&backends));
+        backends
+    }
+
+    fn read_one(
+        &self,
+        reference: &HttpBackendRef,
+        path: FieldPath,
+        resolved_rule: &mut ResolvedRule,
+    ) -> WeightedBackend {
+        let mut filters = Filters::resolve(
+            self.view,
+            self.route,
+            &reference.filters,
+            Scope::Backend,
+            &path.field("filters"),
+        );
+        let protocol = RouteProtocol::of(self.route.kind);
+        let (origin, resolved) =
+            backends::resolve_backend(self.view, self.route, &reference.into(), protocol);
+        let is_fallback = resolved.as_ref().is_ok_and(|backend| backend.is_fallback);
+        let target = match resolved {
+            Ok(backend) if backend.is_dynamic_resolver && self.rule.backend_refs.len() > 1 => {
+                let message =
+                    format!("{origin} is a DynamicResolver, which must be the only backend of its rule");
+                let error = UnresolvedBackend::new(&DYNAMIC_RESOLVER_MISUSED, message);
+                fail(error, path, resolved_rule)
+            }
+            Ok(backend) if filters.unresolved.is_empty() => {
+                // The rule's own session persistence takes precedence.
+                let session = backend.session.as_deref().filter(|_| self.rule.session_persistence.is_none());
+                filters.filters.extend(session.cloned().map(Filter::Session));
+                Target::Cluster(backend.cluster)
+            }
+            Ok(_) => Target::Fail(Failure {
+                status: 500,
+                reason: FailureReason::FilterUnresolved,
+                message: messages(&filters.unresolved).into(),
+            }),
+            Err(error) => fail(error, path, resolved_rule),
+        };
+        resolved_rule.invalid.extend(filters.invalid);
+        resolved_rule.unresolved.extend(filters.unresolved);
+        resolved_rule.notes.extend(filters.notes);
+        let port = reference.port.map(PortNumber::get);
+        WeightedBackend {
+            origin,
+            port,
+            weight: reference.weight,
+            target,
+            filters: filters.filters,
+            is_fallback,
+        }
+    }
+
+    /// What the engine cannot combine with the fallback backends of a rule.
+    fn fallback_limit(&self, backends: &[WeightedBackend]) -> Option<Finding> {
+        let fallback = backends.iter().find(|backend| backend.is_fallback && backend.weight > 0)?;
+        if self.view.engine().capabilities.filters_fallback_backends {
+            return None;
+        }
+        let has_session = self.rule.session_persistence.is_some()
+            || backends
+                .iter()
+                .flat_map(|backend| &backend.filters)
+                .any(|filter| matches!(filter, Filter::Session(_)));
+        let message = if has_session {
+            "Envoy cannot combine session persistence with a fallback backend"
+        } else if backends.iter().any(|backend| backend.filters != fallback.filters) {
+            "Envoy applies the filters of the primary backend to requests that fall back; if the credentials differ, requests fail"
+        } else {
+            return None;
+        };
+        Some(Finding::new(&FALLBACK_LIMITED, self.path.clone(), message))
+    }
+}
+
+/// Records why a backend cannot be used, and fails its share of the requests.
+fn fail(error: UnresolvedBackend, path: FieldPath, resolved_rule: &mut ResolvedRule) -> Target {
+    let UnresolvedBackend { cause, reason, message } = error;
+    resolved_rule.record_backend_error(Finding::new(cause, path, message.clone()));
+    Target::Fail(Failure { status: 500, reason, message })
+}

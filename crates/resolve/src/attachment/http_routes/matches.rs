@@ -1,0 +1,118 @@
+//! The matches of an HTTPRoute rule. GRPCRoutes share the header and value matches.
+
+use std::sync::Arc;
+
+use portcullis_api::FieldPath;
+use portcullis_api::http_route::{
+    HttpMethod, HttpPathMatch, HttpQueryParamMatch, HttpRouteMatch, PathMatchType, ValueMatchType,
+};
+use portcullis_model::{HeaderMatch, HeaderName, Match, PathMatch, QueryMatch, ValueMatch};
+
+use crate::base::causes::UNSUPPORTED_RULE_VALUE;
+use crate::base::finding::Finding;
+use crate::base::pattern_budget::PatternCompiler;
+use crate::base::validator::literal_wildcard;
+
+/// Resolves a match, or returns all of its errors.
+pub(super) fn read(
+    source: &HttpRouteMatch,
+    path: &FieldPath,
+    patterns: &PatternCompiler<'_>,
+) -> Result<Match, Vec<Finding>> {
+    let mut errors = Vec::new();
+    let mut report =
+        |path: FieldPath, error: String| errors.push(Finding::new(&UNSUPPORTED_RULE_VALUE, path, error));
+    let path_match =
+        read_path(&source.path, patterns).map_err(|error| report(path.field("path"), error)).ok();
+    let headers = source.headers.iter().map(|header| Header {
+        match_type: &header.match_type,
+        name: header.name.as_str(),
+        value: header.value.as_str(),
+    });
+    let headers = read_headers(headers, &path.field("headers"), patterns, &mut report);
+    let mut query: Vec<QueryMatch> = Vec::new();
+    for (index, parameter) in source.query_params.iter().enumerate() {
+        match read_query(parameter, patterns) {
+            Ok(parameter) if query.iter().any(|earlier| earlier.name == parameter.name) => {}
+            Ok(parameter) => query.push(parameter),
+            Err(error) => report(path.field("queryParams").index(index), error),
+        }
+    }
+    if let Some(HttpMethod::Other(method)) = &source.method {
+        report(path.field("method"), format!("method {method} is not supported"));
+    }
+    let method = source.method.as_ref().map(|method| Arc::from(method.as_str()));
+    match path_match {
+        Some(path) if errors.is_empty() => Ok(Match { path, method, headers, query, cookies: Vec::new() }),
+        _ => Err(errors),
+    }
+}
+
+/// The warnings for the paths of a rule's matches that are written like globs.
+pub(super) fn wildcard_warnings(matches: &[HttpRouteMatch], rule: usize) -> impl Iterator<Item = Finding> {
+    matches.iter().enumerate().filter_map(move |(index, HttpRouteMatch { path, .. })| {
+        let field =
+            || FieldPath::of("spec").field("rules").index(rule).field("matches").index(index).field("path");
+        literal_wildcard(&path.match_type, &path.value, field)
+    })
+}
+
+fn read_path(path: &HttpPathMatch, patterns: &PatternCompiler<'_>) -> Result<PathMatch, String> {
+    match &path.match_type {
+        PathMatchType::Exact => Ok(PathMatch::Exact(Arc::clone(&path.value))),
+        PathMatchType::PathPrefix => Ok(PathMatch::Prefix(
+            path.value.strip_suffix('/').map_or_else(|| Arc::clone(&path.value), Arc::from),
+        )),
+        PathMatchType::RegularExpression => patterns.compile(&path.value).map(PathMatch::Regex),
+        PathMatchType::Other(other) => Err(format!("path match type {other} is not supported")),
+    }
+}
+
+/// A header match of a route of any kind.
+pub(crate) struct Header<'a> {
+    pub(crate) match_type: &'a ValueMatchType,
+    pub(crate) name: &'a str,
+    pub(crate) value: &'a str,
+}
+
+/// Resolves header matches. If a name has several, only the first is used. Errors go to `report`.
+pub(crate) fn read_headers<'a>(
+    source: impl Iterator<Item = Header<'a>>,
+    path: &FieldPath,
+    patterns: &PatternCompiler<'_>,
+    report: &mut impl FnMut(FieldPath, String),
+) -> Vec<HeaderMatch> {
+    let mut headers: Vec<HeaderMatch> = Vec::new();
+    for (index, header) in source.enumerate() {
+        match read_header(&header, patterns) {
+            Ok(header) if headers.iter().any(|earlier| earlier.name == header.name) => {}
+            Ok(header) => headers.push(header),
+            Err(error) => report(path.index(index), error),
+        }
+    }
+    headers
+}
+
+fn read_header(header: &Header<'_>, patterns: &PatternCompiler<'_>) -> Result<HeaderMatch, String> {
+    let name =
+        HeaderName::new(header.name).ok_or_else(|| format!("{} is not a valid header name", header.name))?;
+    Ok(HeaderMatch { name, value: value(header.match_type, header.value, patterns)? })
+}
+
+fn read_query(parameter: &HttpQueryParamMatch, patterns: &PatternCompiler<'_>) -> Result<QueryMatch, String> {
+    let value = value(&parameter.match_type, parameter.value.as_str(), patterns)?;
+    Ok(QueryMatch { name: parameter.name.shared(), value })
+}
+
+/// Resolves an exact or regular expression value.
+pub(crate) fn value(
+    match_type: &ValueMatchType,
+    value: &str,
+    patterns: &PatternCompiler<'_>,
+) -> Result<ValueMatch, String> {
+    match match_type {
+        ValueMatchType::Exact => Ok(ValueMatch::Exact(value.into())),
+        ValueMatchType::RegularExpression => patterns.compile(value).map(ValueMatch::Regex),
+        ValueMatchType::Other(other) => Err(format!("match type {other} is not supported")),
+    }
+}

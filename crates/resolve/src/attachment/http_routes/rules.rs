@@ -1,0 +1,297 @@
+//! Resolves the rules of HTTPRoutes and GRPCRoutes, which differ only in their matches.
+//!
+//! The `RULE_*` constants are [causes](crate::Cause) of findings. Their `rule` field is the diagnostic (code,
+//! summary and hint), not a route rule.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_api::duration::Duration as ApiDuration;
+use portcullis_api::http_route::{HttpRouteRetry, HttpRouteRule, HttpRouteTimeouts};
+use portcullis_api::names::SectionName;
+use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_model::{
+    self as model, Action, CookieMatch, Failure, FailureReason, Filter, Forward, Match, PathMatch, Rule,
+    RuleId, Timeouts, WeightedBackend,
+};
+
+use super::backend_refs::BackendReader;
+use super::widening::Widen;
+use crate::attachment::routes::RouteBlock;
+use crate::base::causes::{
+    INCOMPATIBLE_RULE_FILTERS, RULE_FILTER_UNUSED_BY_REDIRECT, RULE_NO_BACKENDS, RULE_RETRIES_LIMITED,
+    RULE_ZERO_WEIGHT, UNSUPPORTED_RULE_VALUE,
+};
+use crate::base::finding::{Finding, messages};
+use crate::base::origin::origin;
+use crate::base::pattern_budget::PatternCompiler;
+use crate::base::view::View;
+use crate::references::gateway_api_filters::{Filters, Scope, replaces_prefix, rewrite_conflict};
+use crate::references::sessions;
+
+/// Identifies one rule of an HTTPRoute or GRPCRoute.
+pub(crate) struct RuleRef<'a> {
+    pub(crate) route: &'a ObjectKey,
+    pub(crate) index: usize,
+    pub(crate) blocked: Option<&'a RouteBlock>,
+}
+
+#[derive(Default)]
+pub(crate) struct ResolvedRule {
+    /// The rule in the model. `None` if it has no valid match.
+    pub(crate) rule: Option<Arc<Rule>>,
+    /// Whether a security filter or policy applies. Its invalid matches then still capture requests.
+    is_protected: bool,
+    /// What makes the rule invalid.
+    pub(crate) invalid: Vec<Finding>,
+    /// References that do not resolve.
+    pub(crate) unresolved: Vec<Finding>,
+    /// Warnings and informational findings.
+    pub(crate) notes: Vec<Finding>,
+}
+
+impl RuleRef<'_> {
+    /// Resolves a rule with the matches of its own kind of route, in place of `rule.matches`.
+    pub(crate) fn read<M: Widen>(
+        &self,
+        view: &View<'_>,
+        rule: &HttpRouteRule,
+        matches: &[M],
+        any_path: impl FnOnce() -> PathMatch,
+        read_match: impl Fn(&M, &FieldPath, &PatternCompiler<'_>) -> Result<Match, Vec<Finding>>,
+    ) -> ResolvedRule {
+        let path = FieldPath::of("spec").field("rules").index(self.index);
+        let mut resolved_rule =
+            ResolvedRule { is_protected: self.is_protected(rule), ..ResolvedRule::default() };
+        let patterns = PatternCompiler::new(view, self.route);
+        let matches = resolved_rule.read_matches(matches, &path, patterns, any_path, read_match);
+        self.resolve_with_matches(view, rule, matches, resolved_rule)
+    }
+
+    fn is_protected(&self, rule: &HttpRouteRule) -> bool {
+        let backend_filters = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
+        let mut policies = self.blocked.iter().flat_map(|blocked| &blocked.policies);
+        rule.filters.iter().chain(backend_filters).any(|filter| filter.filter_type.may_protect())
+            || policies.any(|block| block.covers(rule.name.as_ref()))
+    }
+
+    /// Resolves the rest of a rule, given its matches.
+    fn resolve_with_matches(
+        &self,
+        view: &View<'_>,
+        rule: &HttpRouteRule,
+        matches: Vec<Match>,
+        mut resolved_rule: ResolvedRule,
+    ) -> ResolvedRule {
+        let path = FieldPath::of("spec").field("rules").index(self.index);
+        let mut filters =
+            Filters::resolve(view, self.route, &rule.filters, Scope::Rule, &path.field("filters"));
+        resolved_rule.invalid.extend_from_slice(&filters.invalid);
+        let reader = BackendReader { view, route: self.route, rule, path: path.field("backendRefs") };
+        let backends = reader.read(&mut resolved_rule);
+        filters.filters.extend(self.session(view, rule, &path, &mut resolved_rule));
+        resolved_rule.check_rewrites(&filters, &backends, &matches, &path);
+        resolved_rule.add_notes(rule, &filters, &path);
+        let action = match self.blocked.and_then(|blocked| blocked.failure(rule.name.as_ref())) {
+            Some(failure) => {
+                filters.filters.clear();
+                Action::Fail(failure)
+            }
+            None => resolved_rule.action(&filters, backends),
+        };
+        resolved_rule.unresolved.extend(filters.unresolved);
+        let unavailable = filters.unavailable.into_iter().map(|(finding, _)| finding);
+        filters
+            .dropped
+            .into_iter()
+            .chain(unavailable)
+            .for_each(|finding| resolved_rule.record_backend_error(finding));
+        resolved_rule.notes.extend(filters.notes);
+        if !matches.is_empty() {
+            let name = rule.name.as_ref().map(SectionName::shared);
+            resolved_rule.rule = Some(Arc::new(Rule {
+                id: RuleId { route: origin(self.route), index: self.index, name },
+                matches: with_cookies(matches, filters.cookie_matches.first()),
+                filters: filters.filters,
+                action,
+                timeouts: timeouts(rule.timeouts.as_deref()),
+                retry: rule
+                    .retry
+                    .as_deref()
+                    .map(|source| Box::new(retry(source, &path, &mut resolved_rule.notes))),
+                options: None,
+            }));
+        }
+        resolved_rule
+    }
+
+    /// The rule's own session persistence, if it forwards requests.
+    fn session(
+        &self,
+        view: &View<'_>,
+        rule: &HttpRouteRule,
+        path: &FieldPath,
+        resolved_rule: &mut ResolvedRule,
+    ) -> Option<Filter> {
+        let source = rule.session_persistence.as_ref().filter(|_| !rule.backend_refs.is_empty())?;
+        let owner = format!(
+            "{}/{}",
+            self.route,
+            rule.name.as_ref().map_or_else(|| self.index.to_string(), ToString::to_string)
+        );
+        let session = sessions::resolve(
+            view,
+            source,
+            &owner,
+            &path.field("sessionPersistence"),
+            &mut resolved_rule.notes,
+        );
+        session.map(Filter::Session).map_err(|error| resolved_rule.invalid.push(error)).ok()
+    }
+}
+
+impl ResolvedRule {
+    /// The valid matches. A rule without matches gets one that matches everything.
+    fn read_matches<M: Widen>(
+        &mut self,
+        source: &[M],
+        path: &FieldPath,
+        patterns: PatternCompiler<'_>,
+        any_path: impl FnOnce() -> PathMatch,
+        read: impl Fn(&M, &FieldPath, &PatternCompiler<'_>) -> Result<Match, Vec<Finding>>,
+    ) -> Vec<Match> {
+        if source.is_empty() {
+            return vec![path_only_match(any_path())];
+        }
+        let mut matches = Vec::with_capacity(source.len());
+        for (index, source) in source.iter().enumerate() {
+            match read(source, &path.field("matches").index(index), &patterns) {
+                Ok(read) => matches.push(read),
+                Err(errors) => {
+                    self.invalid.extend(errors);
+                    if self.is_protected {
+                        let widened = source.widened(&|part| read(part, path, &patterns).is_ok());
+                        matches.extend(read(&widened, path, &patterns).ok());
+                    }
+                }
+            }
+        }
+        self.invalid.extend(patterns.findings(path));
+        matches
+    }
+
+    /// Records an unusable backendRef. It affects ResolvedRefs only if its cause has a condition reason.
+    pub(super) fn record_backend_error(&mut self, finding: Finding) {
+        let list = if finding.cause.reason.is_empty() { &mut self.notes } else { &mut self.unresolved };
+        list.push(finding);
+    }
+
+    /// Checks the rewrites of the rule and its backends against each other, and against the matches.
+    fn check_rewrites(
+        &mut self,
+        filters: &Filters,
+        backends: &[WeightedBackend],
+        matches: &[Match],
+        path: &FieldPath,
+    ) {
+        let prefix =
+            filters.replaces_prefix() || backends.iter().any(|backend| replaces_prefix(&backend.filters));
+        if prefix && !matches.iter().all(|one| matches!(one.path, PathMatch::Prefix(_))) {
+            let message = "ReplacePrefixMatch requires matches of type PathPrefix";
+            self.invalid.push(Finding::new(&UNSUPPORTED_RULE_VALUE, path.clone(), message));
+        }
+        if let Some(message) =
+            backends.iter().find_map(|backend| rewrite_conflict(&filters.filters, &backend.filters))
+        {
+            self.invalid.push(Finding::new(&INCOMPATIBLE_RULE_FILTERS, path.clone(), message));
+        }
+    }
+
+    fn add_notes(&mut self, rule: &HttpRouteRule, filters: &Filters, path: &FieldPath) {
+        if !self.invalid.is_empty() || !filters.unresolved.is_empty() {
+            // The rule fails anyway, so the notes below would only add noise.
+        } else if filters.redirect.is_some() || !filters.responses.is_empty() {
+            let needs_backend_request = |filter: &Filter| {
+                matches!(
+                    filter,
+                    Filter::RequestHeaders(_)
+                        | Filter::Mirror(_)
+                        | Filter::Credential(_)
+                        | Filter::DynamicRewrite(_)
+                )
+            };
+            if filters.filters.iter().any(needs_backend_request) {
+                self.notes.push(Finding::from_cause(&RULE_FILTER_UNUSED_BY_REDIRECT, path.field("filters")));
+            }
+        } else if rule.backend_refs.is_empty() {
+            self.notes.push(Finding::from_cause(&RULE_NO_BACKENDS, path.field("backendRefs")));
+        } else if rule.backend_refs.iter().all(|backend| backend.weight == 0) {
+            self.notes.push(Finding::from_cause(&RULE_ZERO_WEIGHT, path.field("backendRefs")));
+        }
+    }
+
+    /// A rule that is invalid or has an unresolved filter responds with an error. It is never partially applied.
+    fn action(&self, filters: &Filters, backends: Vec<WeightedBackend>) -> Action {
+        let fail = |status, reason, message: String| {
+            Action::Fail(Failure { status, reason, message: message.into() })
+        };
+        if !self.invalid.is_empty() {
+            fail(500, FailureReason::RuleInvalid, messages(&self.invalid))
+        } else if !filters.unresolved.is_empty() {
+            fail(500, FailureReason::FilterUnresolved, messages(&filters.unresolved))
+        } else if let Some((finding, reason)) = filters.unavailable.first() {
+            fail(500, *reason, finding.message.to_string())
+        } else if let Some(redirect) = &filters.redirect {
+            Action::Redirect(redirect.clone())
+        } else if let Some(response) = filters.responses.first() {
+            Action::Respond(Box::new(response.clone()))
+        } else if backends.is_empty() {
+            fail(500, FailureReason::NoBackends, RULE_NO_BACKENDS.rule.summary.to_owned())
+        } else if backends.iter().all(|backend| backend.weight == 0) {
+            fail(503, FailureReason::ZeroWeight, RULE_ZERO_WEIGHT.rule.summary.to_owned())
+        } else {
+            Action::Forward(Forward { backends })
+        }
+    }
+}
+
+fn path_only_match(path: PathMatch) -> Match {
+    Match { path, method: None, headers: Vec::new(), query: Vec::new(), cookies: Vec::new() }
+}
+
+/// Each match of a rule combined with each alternative of its HTTPRouteFilter's `matches`.
+fn with_cookies(matches: Vec<Match>, alternatives: Option<&Vec<Vec<CookieMatch>>>) -> Vec<Match> {
+    let Some(alternatives) = alternatives else { return matches };
+    let combine = |one: Match| {
+        alternatives.iter().map(move |cookies| Match { cookies: cookies.clone(), ..one.clone() })
+    };
+    matches.into_iter().flat_map(combine).collect()
+}
+
+/// Source: HTTPRouteTimeouts; zero is no limit.
+fn timeouts(source: Option<&HttpRouteTimeouts>) -> Timeouts {
+    let limit = |duration: Option<ApiDuration>| -> Option<Duration> {
+        duration.filter(|duration| !duration.is_zero()).map(ApiDuration::get)
+    };
+    source.map_or_else(Timeouts::default, |source| Timeouts {
+        request: limit(source.request),
+        backend_request: limit(source.backend_request),
+    })
+}
+
+/// Source: HTTPRouteRetry. Admission has checked the ranges.
+fn retry(source: &HttpRouteRetry, rule: &FieldPath, notes: &mut Vec<Finding>) -> model::Retry {
+    const MAX: u32 = model::Retry::MAX_ATTEMPTS;
+    let attempts = u32::try_from(source.attempts).unwrap_or(u32::MAX);
+    if attempts > MAX {
+        let path = rule.fields("retry.attempts");
+        let message = format!("{path}: a request is retried at most {MAX} times");
+        notes.push(Finding::new(&RULE_RETRIES_LIMITED, path, message));
+    }
+    model::Retry {
+        codes: source.codes.iter().filter_map(|code| u16::try_from(*code).ok()).collect(),
+        attempts: attempts.min(MAX),
+        backoff: source.backoff.map_or(model::Retry::DEFAULT_BACKOFF, ApiDuration::get),
+        options: portcullis_model::RetryOptions::default(),
+    }
+}

@@ -1,0 +1,104 @@
+//! Lowers Ingresses to routes, with the meaning that ingress-nginx gives them.
+//!
+//! Read in this order: [`class`] (which Ingresses are ours), [`support`] (the table of annotations), [`reader`] and
+//! [`settings`] (their values), [`hosts`] (what the Ingresses of a host share), [`paths`] and [`rules`] (the result).
+
+mod access;
+mod backend_tls;
+mod backends;
+mod canary;
+mod catch_all;
+mod class;
+mod client_certificates;
+mod compression;
+mod error_pages;
+mod forward_auth;
+mod gateway_defaults;
+mod gateway_owner;
+mod geo_ip;
+mod headers;
+mod hosts;
+mod log_format;
+mod passthrough;
+mod paths;
+mod reader;
+mod response_rewrites;
+mod responses;
+mod rules;
+mod schemes;
+mod settings;
+mod snippets;
+mod support;
+mod tracing;
+mod variables;
+
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+use portcullis_model::{Cluster, HostTls, L4Route, Origin, Route};
+
+use crate::attachment::listeners::DeclaredListener;
+use crate::attachment::routes::{ResolvedRoute, ServedRoute};
+use crate::base::origin::origin;
+use crate::base::protocol::Protocol;
+use crate::base::view::View;
+use reader::AnnotationReader;
+
+pub(crate) use class::{ClassOf, class_keys, ingress_class};
+pub(crate) use gateway_defaults::{default_tracing, gateway_defaults};
+pub(crate) use hosts::is_valid_for;
+pub use support::ingress_reference;
+
+/// An Ingress in the model.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct IngressRoutes {
+    pub(crate) origin: Origin,
+    pub(crate) hosts: Vec<HostRoute>,
+    /// For TLS listeners, with `ssl-passthrough`.
+    pub(crate) passthrough: Option<Arc<L4Route>>,
+    /// The cluster variants that its annotations call for.
+    pub(crate) clusters: Vec<Arc<Cluster>>,
+}
+
+/// The rules of one host, for listeners with or without TLS.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct HostRoute {
+    pub(crate) route: Arc<Route>,
+    pub(crate) is_tls: bool,
+    pub(crate) tls: HostTls,
+}
+
+impl IngressRoutes {
+    pub(crate) fn routes(&self) -> impl Iterator<Item = &Arc<Route>> {
+        self.hosts.iter().map(|host| &host.route)
+    }
+}
+
+impl HostRoute {
+    /// Whether a listener that accepts the Ingress serves this route.
+    pub(crate) fn is_for(&self, listener: &DeclaredListener) -> bool {
+        self.is_tls != (listener.protocol == Some(Protocol::Http))
+            && !listener.is_passthrough()
+            && self.route.hostnames.iter().any(|host| host.intersects(&listener.hostname))
+    }
+}
+
+/// Resolves an Ingress. `None` if it does not exist or is not ours.
+pub(crate) fn read(view: &View<'_>, key: &ObjectKey) -> Option<ResolvedRoute> {
+    let ingress = view.ingress(key)?;
+    let class = ingress_class(view, &ingress)?;
+    let mut reader = AnnotationReader::new(view, key, &ingress, &class);
+    reader.report_problems();
+    let hosts = hosts::attached(&mut reader);
+    let routes = if reader.is_on("canary", false) {
+        canary::check(&mut reader, &hosts);
+        IngressRoutes { origin: origin(key), hosts: Vec::new(), passthrough: None, clusters: Vec::new() }
+    } else {
+        rules::lower(&mut reader, &hosts)
+    };
+    Some(ResolvedRoute::accepted(
+        ServedRoute::Ingress(Arc::new(routes)),
+        Vec::new(),
+        reader.validator.finish(),
+    ))
+}

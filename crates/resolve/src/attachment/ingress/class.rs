@@ -1,0 +1,259 @@
+//! IngressClasses, and the ConfigMap of ingress-nginx.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portcullis_api::field_path::Step;
+use portcullis_api::ingress::{
+    ANNOTATION_PREFIX, CONFIG_MAP_ANNOTATION, CONTROLLER, DEFAULT_BACKEND_ANNOTATION, Ingress, IngressClass,
+    class_config_map, class_default_backend, class_gateway, is_default_class,
+};
+use portcullis_api::spelling::nearest_within;
+use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
+use portcullis_model::{AuthorizationAction, AuthorizationRule, HeaderName};
+
+use super::gateway_defaults::{GatewayDefaults, requires_tls13};
+use super::paths::any_key;
+use super::reader::{CAUSES, annotation_field, config_field, parse_flag};
+use super::support::{CONFIG_KEYS, Support, is_off, support_of};
+use crate::attachment::gateways::ManagedGateway;
+use crate::base::age::CreationOrder;
+use crate::base::causes::{INGRESS_SETTING_UNKNOWN, INGRESS_TUNING_IGNORED};
+use crate::base::finding::Finding;
+use crate::base::memo::Query;
+use crate::base::validator::Validator;
+use crate::base::view::View;
+
+const PUBLISH_STATUS: &str = "portcullis.dev/publish-status";
+const SHARED_HOSTS: &str = "portcullis.dev/shared-hosts";
+const CONFIGURE_GATEWAY: &str = "portcullis.dev/configure-gateway";
+const EXTERNAL_NAMES: &str = "portcullis.dev/external-names";
+const PROTECTING_KEYS: [&str; 4] =
+    ["block-cidrs", "denylist-source-range", "global-auth-url", "whitelist-source-range"];
+
+/// A class that one of our Gateways serves.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct ManagedIngressClass {
+    pub(super) key: ObjectKey,
+    pub(crate) gateway: ObjectKey,
+    config_map: Option<ObjectKey>,
+    /// The entries of its ConfigMap that are not empty.
+    pub(super) config: BTreeMap<String, String>,
+    /// Whether any namespace may set what applies to a whole host.
+    pub(super) shares_hosts: bool,
+    pub(super) allows_external_names: bool,
+    pub(crate) publishes_status: bool,
+    /// The Service for error pages.
+    pub(super) default_backend: Option<ObjectKey>,
+    /// The rules of `block-user-agents` and `block-referers`.
+    pub(super) blocked_headers: Vec<AuthorizationRule>,
+    /// `None` unless it configures its Gateway.
+    pub(super) defaults: Option<Arc<GatewayDefaults>>,
+    /// An error among them closes all of its Ingresses.
+    pub(crate) findings: Vec<Finding>,
+}
+
+impl ManagedIngressClass {
+    /// Its findings. Those about a key of the ConfigMap are located there.
+    pub(crate) fn diagnostics(&self) -> impl Iterator<Item = Diagnostic> {
+        self.findings.iter().map(|finding| match (&self.config_map, finding.path.steps()) {
+            (Some(map), [_, Step::Key(name)]) if finding.path == config_field(name) => {
+                Diagnostic { path: FieldPath::of("data").key(name), ..finding.diagnostic(map) }
+            }
+            _ => finding.diagnostic(&self.key),
+        })
+    }
+}
+
+/// Query: a class, if it is ours. The empty name stands for the default class.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ClassOf {
+    pub(crate) key: ObjectKey,
+}
+
+impl Query for ClassOf {
+    type Value = Option<Arc<ManagedIngressClass>>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        if self.key.name.is_empty() {
+            return Option::clone(&view.get(&ClassOf { key: default_class(view)? }));
+        }
+        let class = view.ingress_class(&self.key)?;
+        let gateway = class_gateway(&class)?;
+        view.get(&ManagedGateway { key: gateway.clone() }).as_ref().as_ref()?;
+        let mut validator = Validator::new(view).with_causes(&CAUSES);
+        report_unknown_annotations(&mut validator, &class);
+        let is_own = class.spec.as_ref().and_then(|spec| spec.controller.as_deref()) == Some(CONTROLLER);
+        if !is_own && class_config_map(&class).is_none() {
+            validator.add([unset_config_map()]);
+        }
+        let config = config(&mut validator, &class).unwrap_or_default();
+        let configures_gateway = flag(&class, CONFIGURE_GATEWAY) == Some(true);
+        report_keys(&mut validator, &config, configures_gateway);
+        Some(Arc::new(ManagedIngressClass {
+            key: self.key.clone(),
+            gateway,
+            allows_external_names: flag(&class, EXTERNAL_NAMES) == Some(true),
+            default_backend: class_default_backend(&class),
+            blocked_headers: blocked_headers(&mut validator, &config),
+            defaults: configures_gateway.then(|| Arc::new(GatewayDefaults::read(&mut validator, &config))),
+            config_map: class_config_map(&class),
+            config,
+            shares_hosts: flag(&class, SHARED_HOSTS) == Some(true),
+            publishes_status: flag(&class, PUBLISH_STATUS).unwrap_or(is_own),
+            findings: validator.finish(),
+        }))
+    }
+}
+
+fn unset_config_map() -> Finding {
+    let path = annotation_field(CONFIG_MAP_ANNOTATION);
+    let message = format!(
+        "{path} is not set, so the defaults and protections in the ConfigMap of ingress-nginx do not apply"
+    );
+    let hint =
+        "set it to the namespace/name of that ConfigMap, such as ingress-nginx/ingress-nginx-controller";
+    Finding { hint: Some(hint.into()), ..Finding::new(CAUSES.ignored, path, message) }
+}
+
+/// The class of an Ingress, if it is ours.
+pub(crate) fn ingress_class(view: &View<'_>, ingress: &Ingress) -> Option<Arc<ManagedIngressClass>> {
+    Option::clone(&view.get(&ClassOf { key: ingress.class_key() }))
+}
+
+/// The keys under which the Ingresses that may attach to an object are indexed.
+pub(crate) fn class_keys(view: &View<'_>, parent: &ObjectKey) -> Vec<ObjectKey> {
+    if parent.kind != Kind::Gateway {
+        return Vec::new();
+    }
+    let mut keys = view.attached(Kind::IngressClass, parent);
+    if !keys.is_empty() {
+        keys.push(Ingress::default().class_key());
+    }
+    keys
+}
+
+/// Of several default classes, the API server takes the newest.
+fn default_class(view: &View<'_>) -> Option<ObjectKey> {
+    let defaults = view.all(Kind::IngressClass).into_iter().filter_map(|key| {
+        let class = view.ingress_class(&key)?;
+        is_default_class(&class).then(|| CreationOrder::new(&key, &class.metadata))
+    });
+    defaults.max().map(|newest| newest.key)
+}
+
+fn flag(class: &IngressClass, name: &str) -> Option<bool> {
+    parse_flag(class.metadata.annotations.as_ref()?.get(name)?)
+}
+
+/// A misspelt one may be the reference to the ConfigMap, and so to its protections.
+fn report_unknown_annotations(validator: &mut Validator<'_>, class: &IngressClass) {
+    let known = [
+        CONFIG_MAP_ANNOTATION,
+        CONFIGURE_GATEWAY,
+        DEFAULT_BACKEND_ANNOTATION,
+        EXTERNAL_NAMES,
+        PUBLISH_STATUS,
+        SHARED_HOSTS,
+    ];
+    for (key, value) in class.metadata.annotations.iter().flatten() {
+        let path = annotation_field(key);
+        match nearest_within(4, key, known.into_iter()) {
+            Some(CONFIG_MAP_ANNOTATION) if key != CONFIG_MAP_ANNOTATION => {
+                validator.invalid::<()>(&path, format_args!("did you mean {CONFIG_MAP_ANNOTATION}?"));
+            }
+            Some(intended) if key != intended => {
+                validator.ignored(&path, format_args!("did you mean {intended}?"));
+            }
+            Some(CONFIGURE_GATEWAY | EXTERNAL_NAMES | PUBLISH_STATUS | SHARED_HOSTS)
+                if parse_flag(value).is_none() =>
+            {
+                validator.ignored(&path, "it is neither true nor false");
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The protection that an unknown key may be meant as.
+fn intended_protection(name: &str) -> Option<&'static str> {
+    match name.strip_prefix(ANNOTATION_PREFIX).unwrap_or(name) {
+        "allowlist-source-range" => Some("whitelist-source-range"),
+        "auth-url" => Some("global-auth-url"),
+        name => nearest_within(2, name, PROTECTING_KEYS.into_iter()),
+    }
+}
+
+fn config(validator: &mut Validator<'_>, class: &IngressClass) -> Option<BTreeMap<String, String>> {
+    class.metadata.annotations.as_ref()?.get(CONFIG_MAP_ANNOTATION)?;
+    let path = annotation_field(CONFIG_MAP_ANNOTATION);
+    let key = class_config_map(class).or_else(|| validator.invalid(&path, "must be namespace/name"))?;
+    let map = validator
+        .view
+        .config_map(&key)
+        .or_else(|| validator.invalid(&path, format_args!("{key} does not exist")))?;
+    let entries = map.data.iter().flatten().map(|(name, value)| (name.clone(), value.trim().to_owned()));
+    Some(entries.filter(|(_, value)| !value.is_empty()).collect())
+}
+
+fn blocked_headers(
+    validator: &mut Validator<'_>,
+    config: &BTreeMap<String, String>,
+) -> Vec<AuthorizationRule> {
+    let rule = |(key, header): (&str, &str)| {
+        let invalid = |error| validator.invalid(&config_field(key), error);
+        let pattern = any_key(config.get(key)?.split(',')).map_or_else(invalid, Some)?;
+        let header_pattern = Some((HeaderName::new(header)?, pattern));
+        Some(AuthorizationRule {
+            name: key.into(),
+            action: AuthorizationAction::Deny,
+            header_pattern,
+            ..AuthorizationRule::default()
+        })
+    };
+    [("block-user-agents", "user-agent"), ("block-referers", "referer")]
+        .into_iter()
+        .filter_map(rule)
+        .collect()
+}
+
+fn report_keys(validator: &mut Validator<'_>, config: &BTreeMap<String, String>, configures_gateway: bool) {
+    for (name, value) in config {
+        let path = config_field(name);
+        match support_of(CONFIG_KEYS, name) {
+            Some((Support::Gateway, _)) if !configures_gateway && !is_off(value) => {
+                let problem =
+                    format_args!("it has no effect unless the IngressClass has {CONFIGURE_GATEWAY}");
+                if name != "ssl-protocols" {
+                    validator.partly_ignored(&path, problem);
+                } else if requires_tls13(config) {
+                    validator.invalid::<()>(&path, problem);
+                }
+            }
+            Some((Support::NativeOrIgnored, _)) if validator.view.engine().is_envoy() => {
+                validator.ignored(&path, "only the native engine supports it");
+            }
+            Some((Support::Both | Support::Native | Support::NativeOrIgnored | Support::Gateway, _)) => {}
+            Some((Support::Closes, _)) if is_off(value) => {}
+            Some((Support::Closes, note)) => {
+                validator.invalid::<()>(&path, format_args!("it is not supported. {note}"));
+            }
+            Some((Support::Tuning, _)) => {
+                validator.report(&INGRESS_TUNING_IGNORED, &path, "it is not needed");
+            }
+            Some((Support::Removed, note)) => {
+                validator.report(&INGRESS_SETTING_UNKNOWN, &path, format_args!("it has no effect. {note}"));
+            }
+            Some((Support::AlwaysOn, _)) if !is_off(value) => {}
+            Some((Support::Ignored | Support::AlwaysOn, note)) => {
+                validator.partly_ignored(&path, format_args!("it has no effect. {note}"));
+            }
+            None => match intended_protection(name).filter(|intended| !config.contains_key(*intended)) {
+                Some(intended) => {
+                    validator.invalid::<()>(&path, format_args!("it is unknown: did you mean {intended}?"));
+                }
+                None => validator.partly_ignored(&path, "it has no effect"),
+            },
+        }
+    }
+}

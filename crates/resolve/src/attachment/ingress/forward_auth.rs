@@ -1,0 +1,138 @@
+//! `auth-url` and the annotations that go with it.
+
+use std::sync::Arc;
+
+use portcullis_model::{Filter, ForwardAuth, HeaderName, HostPattern, ProxyHeaders, Template};
+
+use super::headers::{self, header_name, read_template, request_header, within_limit};
+use super::reader::{AnnotationReader, Setting};
+use super::snippets::{self, Snippet};
+use super::variables::is_name_character;
+use crate::references::backends::ServiceCluster;
+
+const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
+
+/// What ingress-nginx tells the service about the request.
+const CHECK_HEADERS: [(&str, &str); 7] = [
+    ("x-original-url", "$scheme://$http_host$request_uri"),
+    ("x-original-uri", "$request_uri"),
+    ("x-original-method", "$request_method"),
+    ("x-auth-request-redirect", "$request_uri"),
+    ("x-sent-from", "nginx-ingress-controller"),
+    ("x-real-ip", "$remote_addr"),
+    ("x-forwarded-for", "$remote_addr"),
+];
+
+/// The filter for one host, which the URL may name as `$host`.
+pub(super) fn filter(
+    reader: &mut AnnotationReader<'_>,
+    host: &HostPattern,
+    snippet: &Snippet,
+) -> Option<Filter> {
+    let is_global =
+        reader.is_on("enable-global-auth", true) && reader.ingress.annotation("auth-url").is_none();
+    let mut source = AuthReader { reader, is_global };
+    let url = source.get("auth-url")?;
+    // All are read first, so that one error does not make the others seem unused.
+    let (method, headers) = (source.method(), source.headers());
+    let (response_headers, sign_in) = (source.response_headers(), source.sign_in());
+    let (scheme, rest) =
+        url.text.split_once("://").or_else(|| reader.invalid(&url, "must be an http or https URL"))?;
+    let (authority, target) =
+        rest.find(['/', '?']).and_then(|at| rest.split_at_checked(at)).unwrap_or((rest, ""));
+    let authority =
+        match (authority.strip_prefix("$host").or_else(|| authority.strip_prefix("$http_host")), host) {
+            (Some(port), HostPattern::Exact(name)) if !port.starts_with(is_name_character) => {
+                format!("{}{port}", name.as_str())
+            }
+            _ => authority.to_owned(),
+        };
+    if !authority.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte)) {
+        return reader
+            .invalid(&url, "its host must be a name or an address, or $host in a rule with one host");
+    }
+    let service =
+        ServiceCluster::of_url(&mut reader.validator, &url.path, &format!("{scheme}://{authority}"))?;
+    let auth = ForwardAuth {
+        cluster: service.cluster,
+        authority: authority.into(),
+        method: method?.into(),
+        target: read_template(reader, &url, &format!("/{}", target.strip_prefix('/').unwrap_or(target)))?,
+        headers: headers?,
+        response_headers: response_headers?,
+        variables: snippet.auth_variables.clone(),
+        sign_in,
+    };
+    if reader.validator.view.engine().is_envoy() && !has_only_envoy_variables(&auth) {
+        return reader.invalid(&url, "Envoy lacks a variable in the auth- annotations");
+    }
+    Some(Filter::ForwardAuth(Arc::new(auth)))
+}
+
+fn has_only_envoy_variables(ForwardAuth { target, headers, sign_in, .. }: &ForwardAuth) -> bool {
+    headers.0.iter().map(|(_, value)| value).chain([target]).chain(sign_in).all(Template::is_basic)
+}
+
+/// Reads either the annotations, or the ConfigMap's keys that start with `global-`.
+struct AuthReader<'r, 'a> {
+    reader: &'r mut AnnotationReader<'a>,
+    is_global: bool,
+}
+
+impl<'a> AuthReader<'_, 'a> {
+    fn get(&mut self, name: &'static str) -> Option<Setting<'a>> {
+        if self.is_global { self.reader.config(&format!("global-{name}")) } else { self.reader.get(name) }
+    }
+
+    fn method(&mut self) -> Option<&'a str> {
+        let Some(value) = self.get("auth-method") else { return Some("GET") };
+        if METHODS.contains(&value.text) {
+            Some(value.text)
+        } else {
+            self.reader.invalid(&value, "it is not a method")
+        }
+    }
+
+    fn headers(&mut self) -> Option<ProxyHeaders> {
+        let mut headers = headers::fixed(&CHECK_HEADERS);
+        for name in ["auth-request-redirect", "auth-proxy-set-headers", "auth-snippet"] {
+            let Some(value) = self.get(name) else { continue };
+            let entries = match name {
+                "auth-request-redirect" => {
+                    vec![("x-auth-request-redirect".to_owned(), value.text.to_owned())]
+                }
+                "auth-proxy-set-headers" => headers::entries(self.reader, &value)?,
+                _ => snippets::auth_headers(self.reader, &value, self.is_global)?,
+            };
+            for (name, text) in entries {
+                let (name, text) = request_header(self.reader, &value, &name, &text)?;
+                headers.set(name, text);
+                within_limit(self.reader, &value, headers.0.len())?;
+            }
+        }
+        Some(headers)
+    }
+
+    fn response_headers(&mut self) -> Option<Vec<HeaderName>> {
+        let Some(value) = self.get("auth-response-headers") else { return Some(Vec::new()) };
+        within_limit(self.reader, &value, value.items().count())?;
+        value.items().map(|name| header_name(self.reader, &value, name)).collect()
+    }
+
+    /// The URL, with a parameter that leads back to the request unless it has that.
+    fn sign_in(&mut self) -> Option<Template> {
+        let value = self.get("auth-signin")?;
+        let parameter = self.get("auth-signin-redirect-param").map_or("rd", |value| value.text);
+        let has_parameter =
+            |query: &str| query.split('&').any(|pair| pair.split('=').next() == Some(parameter));
+        let separator = match value.text.split_once('?') {
+            Some((_, query)) if has_parameter(query) => {
+                return read_template(self.reader, &value, value.text);
+            }
+            Some(_) => '&',
+            None => '?',
+        };
+        let url = format!("{}{separator}{parameter}=$scheme://$http_host$escaped_request_uri", value.text);
+        read_template(self.reader, &value, &url)
+    }
+}

@@ -1,0 +1,179 @@
+//! The keys of the ConfigMap that configure listeners. They affect the Gateway's other routes too, so a class has to ask for them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ipnet::{IpNet, Ipv4Net};
+use portcullis_api::ingress::snippet;
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{
+    AccessLog, ClientIpSource, ClientNetworks, ClientOptions, HeaderName, ProxyProtocolMode, TlsVersion,
+    Tracing,
+};
+
+use super::access::parse_network;
+use super::class::ClassOf;
+use super::reader::{config_field, parse_flag};
+use super::{log_format, tracing};
+use crate::attachment::listeners::DeclaredListeners;
+use crate::base::memo::Query;
+use crate::base::validator::Validator;
+use crate::base::view::View;
+use crate::references::envoy_proxy::SettingsOf;
+
+/// The keys that say that clients connect through a load balancer.
+pub(super) const CLIENT_ADDRESS_KEYS: [&str; 3] =
+    ["use-proxy-protocol", "use-forwarded-headers", "enable-real-ip"];
+
+/// The key with the networks of that load balancer.
+const TRUSTED_NETWORKS_KEY: &str = "proxy-real-ip-cidr";
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct GatewayDefaults {
+    /// For the listeners without a ClientTrafficPolicy. The others take only `proxy_protocol_peers`.
+    pub(crate) client: Arc<ClientOptions>,
+    pub(crate) min_version: TlsVersion,
+    /// For a Gateway whose EnvoyProxy has none.
+    pub(crate) access_logs: Arc<[AccessLog]>,
+    /// Likewise.
+    pub(crate) tracing: Option<Tracing>,
+}
+
+/// The defaults of the listener with this index, if it accepts Ingresses.
+pub(crate) fn gateway_defaults(
+    view: &View<'_>,
+    owner: &ObjectKey,
+    index: usize,
+) -> Option<Arc<GatewayDefaults>> {
+    let query = (owner.kind == Kind::Gateway).then(|| DefaultsOf(owner.clone()))?;
+    let defaults = Option::clone(&view.get(&query))?;
+    view.get(&DeclaredListeners { owner: owner.clone() }).get(index)?.accepts_ingresses.then_some(defaults)
+}
+
+/// The tracing in those defaults, unless the Gateway has its own.
+pub(crate) fn default_tracing(view: &View<'_>, owner: &ObjectKey, index: usize) -> Option<Tracing> {
+    let tracing = gateway_defaults(view, owner, index)?.tracing.clone()?;
+    view.get(&SettingsOf { gateway: owner.clone() }).listener_options.tracing.is_none().then_some(tracing)
+}
+
+/// Query: the defaults of a Gateway, from the first of its classes that has any.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct DefaultsOf(pub(super) ObjectKey);
+
+impl Query for DefaultsOf {
+    type Value = Option<Arc<GatewayDefaults>>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        let mut classes = view.attached(Kind::IngressClass, &self.0).into_iter();
+        classes.find_map(|key| view.get(&ClassOf { key }).as_ref().as_ref()?.defaults.clone())
+    }
+}
+
+impl GatewayDefaults {
+    pub(super) fn read(validator: &mut Validator<'_>, config: &BTreeMap<String, String>) -> GatewayDefaults {
+        let is_envoy = validator.view.engine().is_envoy();
+        let mut warn = |key: &str, problem: &str| {
+            validator.partly_ignored(&config_field(key), format_args!("it {problem}"));
+        };
+        let is_on = |key: &str| config.get(key).and_then(|value| parse_flag(value)) == Some(true);
+        let mut number = |key: &str| {
+            config.get(key)?.parse::<u32>().map_err(|_| warn(key, "has no effect: it is not a number")).ok()
+        };
+        let seconds = |seconds: u32| (seconds > 0).then(|| Duration::from_secs(seconds.into()));
+        let (mut client, keep_alive) = (ClientOptions::default(), number("keep-alive"));
+        client.timeouts.http_idle = keep_alive.and_then(seconds);
+        client.timeouts.request_head = number("client-header-timeout").and_then(seconds);
+        let requests = if keep_alive == Some(0) { Some(1) } else { number("keep-alive-requests") };
+        client.connection.max_requests = requests.map(|count| count.max(1));
+        if is_on("use-proxy-protocol") {
+            client.socket.proxy_protocol = Some(ProxyProtocolMode::Required);
+        } else if CLIENT_ADDRESS_KEYS.into_iter().any(is_on) {
+            let source =
+                client_ip_source(config, is_envoy).map_err(|problem| warn(TRUSTED_NETWORKS_KEY, problem));
+            client.client_ip.source = source.unwrap_or_default();
+        }
+        let format = config.get("log-format-upstream").filter(|_| !is_on("disable-access-log"));
+        let log = format.and_then(|text| {
+            log_format::access_log(text, is_envoy, &mut |problem| warn("log-format-upstream", problem))
+        });
+        if client.socket.proxy_protocol.is_some() {
+            client.proxy_protocol_peers = proxy_protocol_peers(validator, config).map(Arc::new);
+        }
+        let min_version = if requires_tls13(config) { TlsVersion::V1_3 } else { TlsVersion::V1_0 };
+        GatewayDefaults {
+            client: Arc::new(client),
+            min_version,
+            access_logs: log.into_iter().collect(),
+            tracing: tracing::of_listeners(validator, config),
+        }
+    }
+
+    /// Whether the client's address is taken from this header, or from `proxy_protocol`.
+    pub(super) fn finds_clients_in(&self, source: &str) -> bool {
+        let protocol = self.client.socket.proxy_protocol.map(|_| "proxy_protocol");
+        self.client
+            .client_ip
+            .source
+            .header_name()
+            .or(protocol)
+            .is_some_and(|own| own.eq_ignore_ascii_case(source))
+    }
+
+    /// Whether the client's address is taken from a load balancer.
+    pub(super) fn finds_clients(&self) -> bool {
+        self.client.socket.proxy_protocol.is_some() || self.client.client_ip.source != ClientIpSource::Peer
+    }
+}
+
+pub(super) fn requires_tls13(config: &BTreeMap<String, String>) -> bool {
+    config.get("ssl-protocols").is_some_and(|versions| !versions.contains("TLSv1.2"))
+}
+
+/// The load balancer's networks, by default `0.0.0.0/0` as in ingress-nginx. `None` if an entry is invalid.
+fn trusted_networks(config: &BTreeMap<String, String>) -> Option<Vec<IpNet>> {
+    let entries = config.get(TRUSTED_NETWORKS_KEY).map_or("0.0.0.0/0", String::as_str).split(',');
+    entries.map(str::trim).filter(|entry| !entry.is_empty()).map(parse_network).collect()
+}
+
+/// The peers whose PROXY header is trusted. `None` for the default, which stands for all.
+///
+/// An unusable list trusts nobody, and is an error: address lists would be applied to the load balancer.
+fn proxy_protocol_peers(
+    validator: &mut Validator<'_>,
+    config: &BTreeMap<String, String>,
+) -> Option<ClientNetworks> {
+    let networks = trusted_networks(config).unwrap_or_default();
+    if networks.is_empty() {
+        let problem = "it is not a list of CIDRs, so no PROXY header is trusted";
+        validator.invalid::<()>(&config_field(TRUSTED_NETWORKS_KEY), problem);
+    }
+    let all_of_ipv4 = IpNet::V4(Ipv4Net::default());
+    (!networks.contains(&all_of_ipv4)).then(|| networks.into())
+}
+
+fn client_ip_source(
+    config: &BTreeMap<String, String>,
+    is_envoy: bool,
+) -> Result<ClientIpSource, &'static str> {
+    let networks = trusted_networks(config).ok_or("is not a list of CIDRs, so no header is trusted")?;
+    let header = real_ip_header(config).or_else(|| HeaderName::new(config.get("forwarded-for-header")?));
+    match header.filter(|name| name.as_str() != "x-forwarded-for") {
+        None => Ok(ClientIpSource::TrustedCidrs(networks)),
+        Some(name) if networks.iter().any(|network| network.prefix_len() == 0) => {
+            Ok(ClientIpSource::Header { name, fail_closed: false })
+        }
+        Some(name) if !is_envoy => Ok(ClientIpSource::TrustedHeader { name, networks }),
+        Some(_) => Err(
+            "cannot be combined with forwarded-for-header on Envoy, so no header is trusted: remove that key if the load balancer appends to X-Forwarded-For too, as Cloudflare does",
+        ),
+    }
+}
+
+/// The header that the ConfigMap's `server-snippet` names for all hosts.
+fn real_ip_header(config: &BTreeMap<String, String>) -> Option<HeaderName> {
+    snippet::parse(config.get("server-snippet")?).ok()?.iter().find_map(|directive| match &*directive.words {
+        [name, header] if name == "real_ip_header" => HeaderName::new(header),
+        _ => None,
+    })
+}

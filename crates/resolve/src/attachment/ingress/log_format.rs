@@ -1,0 +1,174 @@
+//! `log-format-upstream`, with command operators in place of nginx's variables.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portcullis_model::{AccessLog, FormatString, JsonField, LogFormat, LogSubject};
+use serde_json::{Map, Value};
+
+use super::variables::{is_name_character, split_variable, template};
+
+/// The variables that only logs have, or that are written differently there.
+const OPERATORS: [(&str, &str); 17] = [
+    ("body_bytes_sent bytes_sent upstream_response_length", "%BYTES_SENT%"),
+    ("content_length", "%REQ(content-length)%"),
+    ("content_type", "%REQ(content-type)%"),
+    // `$proxy_upstream_name` names a canary itself.
+    ("proxy_alternative_upstream_name", ""),
+    ("proxy_protocol_port remote_port", "%DOWNSTREAM_REMOTE_PORT%"),
+    ("msec", "%START_TIME(%s.%3f)%"),
+    ("proxy_protocol_addr", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
+    ("proxy_upstream_name service_name", "%UPSTREAM_CLUSTER%"),
+    ("request", "%REQ(:method)% %REQ(:path)% %PROTOCOL%"),
+    ("request_length", "%BYTES_RECEIVED%"),
+    ("request_time upstream_response_time", "%DURATION%e-3"),
+    ("server_protocol", "%PROTOCOL%"),
+    ("status upstream_status", "%RESPONSE_CODE%"),
+    ("time_iso8601", "%START_TIME(%Y-%m-%dT%H:%M:%S+00:00)%"),
+    ("time_local", "%START_TIME(%d/%b/%Y:%H:%M:%S +0000)%"),
+    ("upstream_addr", "%UPSTREAM_HOST%"),
+    ("uri", "%REQ(:path)%"),
+];
+
+/// The variables that the native engine logs as pseudo-headers, with Envoy's operator if it has one.
+const PSEUDO_HEADERS: [(&str, &str, Option<&str>); 9] = [
+    ("args", ":query", None),
+    ("ingress_name", ":route-name", None),
+    ("namespace", ":route-namespace", None),
+    ("query_string", ":query", None),
+    ("remote_user", ":user", None),
+    ("ssl_cipher", ":tls-cipher", Some("%DOWNSTREAM_TLS_CIPHER%")),
+    ("ssl_protocol", ":tls-version", Some("%DOWNSTREAM_TLS_VERSION%")),
+    ("upstream_connect_time", ":upstream-connect-time", None),
+    ("upstream_header_time", ":upstream-header-time", None),
+];
+
+/// The most levels of a JSON format.
+const MAX_DEPTH: usize = 8;
+
+/// The log on standard output. `warn` is told what it lacks.
+pub(super) fn access_log(text: &str, is_envoy: bool, warn: &mut impl FnMut(&str)) -> Option<AccessLog> {
+    let mut translator = Translator { is_envoy, unknown: Vec::new(), native_only: Vec::new() };
+    let Some(format) = translator.log_format(text) else {
+        warn(&format!(
+            "has no effect: it is neither one line of text nor a JSON object of up to {MAX_DEPTH} levels"
+        ));
+        return None;
+    };
+    for name in &translator.native_only {
+        warn(&format!("has ${name}, which only the native engine logs"));
+    }
+    if !translator.unknown.is_empty() {
+        warn(&format!("has variables that are logged as \"-\": ${}", translator.unknown.join(", $")));
+    }
+    let files = vec!["/dev/stdout".into()];
+    Some(AccessLog {
+        subject: LogSubject::Requests,
+        format,
+        conditions: Vec::new(),
+        files,
+        services: Vec::new(),
+    })
+}
+
+/// Replaces variables, and collects those that it cannot.
+struct Translator {
+    is_envoy: bool,
+    unknown: Vec<String>,
+    native_only: Vec<String>,
+}
+
+impl Translator {
+    fn log_format(&mut self, text: &str) -> Option<LogFormat> {
+        if !text.starts_with('{') {
+            return self.text(&format!("{text}\n")).map(LogFormat::Text);
+        }
+        let fields = self.object(serde_json::from_str(&with_quoted_variables(text)).ok()?, MAX_DEPTH)?;
+        let flat = fields.iter().map(|(key, field)| match field {
+            JsonField::Value(format) => Some((Arc::clone(key), format.clone())),
+            JsonField::Object(_) => None,
+        });
+        Some(flat.collect::<Option<_>>().map_or(LogFormat::NestedJson(fields), LogFormat::Json))
+    }
+
+    fn object(&mut self, object: Map<String, Value>, levels: usize) -> Option<BTreeMap<Arc<str>, JsonField>> {
+        let remaining = levels.checked_sub(1)?;
+        let field = |(name, value): (String, Value)| {
+            let field = match value {
+                Value::Object(inner) => JsonField::Object(self.object(inner, remaining)?),
+                Value::String(text) => JsonField::Value(self.text(&text)?),
+                other => JsonField::Value(self.text(&other.to_string())?),
+            };
+            Some((name.into(), field))
+        };
+        object.into_iter().map(field).collect()
+    }
+
+    fn text(&mut self, text: &str) -> Option<FormatString> {
+        let text = text.replace('%', "%%");
+        let mut pieces = text.split('$');
+        let mut format = pieces.next()?.to_owned();
+        for (name, rest) in pieces.map(split_variable) {
+            format += self.variable(name).as_deref().unwrap_or("-");
+            format += rest;
+        }
+        FormatString::new(&format).ok()
+    }
+
+    fn variable(&mut self, name: &str) -> Option<String> {
+        let (found, missing) = match PSEUDO_HEADERS.iter().find(|(known, ..)| *known == name) {
+            Some((_, _, of_envoy)) if self.is_envoy => (of_envoy.map(str::to_owned), &mut self.native_only),
+            Some((_, header, _)) => return Some(format!("%REQ({header})%")),
+            None => (operator(name), &mut self.unknown),
+        };
+        missing.extend(found.is_none().then(|| name.to_owned()));
+        found
+    }
+}
+
+/// Makes JSON of a format with numbers such as `"status": $status`.
+fn with_quoted_variables(text: &str) -> String {
+    let quote = |(index, part): (usize, &str)| match part.split_once('$').filter(|_| index % 2 == 0) {
+        Some((before, rest)) => {
+            let (name, after) = split_variable(rest);
+            format!("{before}\"${name}\"{after}")
+        }
+        None => part.to_owned(),
+    };
+    text.split('"').enumerate().map(quote).collect::<Vec<_>>().join("\"")
+}
+
+fn operator(name: &str) -> Option<String> {
+    name.chars().all(is_name_character).then_some(())?;
+    if let Some((_, operator)) =
+        OPERATORS.iter().find(|(names, _)| names.split(' ').any(|known| known == name))
+    {
+        return Some((*operator).to_owned());
+    }
+    match name.strip_prefix("sent_http_").or_else(|| name.strip_prefix("upstream_http_")) {
+        Some(header) => Some(format!("%RESP({})%", header.replace('_', "-"))),
+        None => Some(template(&format!("${name}"), &[]).ok()?.to_format()?.as_str().to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::validator::envoy_only_operators;
+
+    #[test]
+    fn a_format_has_at_most_eight_levels() {
+        let is_accepted = |levels| {
+            let text = r#"{"a":"#.repeat(levels) + "$status" + &"}".repeat(levels);
+            access_log(&text, false, &mut |_| {}).is_some()
+        };
+        assert_eq!([1, 8, 9].map(is_accepted), [true, true, false]);
+    }
+
+    #[test]
+    fn both_engines_have_every_operator() {
+        for (_, text) in OPERATORS {
+            assert_eq!(envoy_only_operators(&FormatString::new(text).unwrap()), [].into(), "{text}");
+        }
+    }
+}

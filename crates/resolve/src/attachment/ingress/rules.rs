@@ -1,0 +1,370 @@
+//! Builds the rules of each host of an Ingress.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use portcullis_api::FieldPath;
+use portcullis_api::ingress::{IngressBackend, IngressPath, path_field};
+use portcullis_model::{
+    Action, AuthorizationAction, AuthorizationRule, Directives, DynamicRewrite, Failure, FailureReason,
+    Filter, Forward, HostPattern, PathRewrite, PathSource, Redirect, ReplacementPath, Template,
+    WeightedBackend,
+};
+
+use super::backends::{BackendResolver, report_unresolved};
+use super::canary::{Canary, is_same_path};
+use super::catch_all::{is_catch_all, precedes_sibling};
+use super::hosts::{HOST_PROTECTIONS, Host, HostProtections, is_too_large};
+use super::paths::{Location, LocationError, literal_start, substitution};
+use super::reader::{AnnotationReader, Setting, nginx_field};
+use super::responses::{fixed_response, is_url};
+use super::schemes::{HostRule, RouteBuilder};
+use super::settings::IngressSettings;
+use super::snippets::{self, Snippet};
+use super::support::is_off;
+use super::{IngressRoutes, access, error_pages, forward_auth, gateway_owner, geo_ip, passthrough};
+use crate::base::causes::{INGRESS_CLOSED, INGRESS_HOST_NOT_OWNED};
+use crate::base::origin::origin;
+
+/// Paths below it are neither redirected to HTTPS nor authenticated.
+pub(super) const ACME_PREFIX: &str = "/.well-known/acme-challenge";
+
+pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> IngressRoutes {
+    let mut settings = IngressSettings::read(reader);
+    let backend_name =
+        settings.location.backend_name.clone().or_else(|| settings.server.backend_name.clone());
+    let mut backends = BackendResolver::read(reader, backend_name);
+    let forward_auth: Vec<_> =
+        hosts.iter().map(|host| forward_auth::filter(reader, &host.pattern, &settings.location)).collect();
+    settings.location.directives.extend(geo_ip::take_directives(reader));
+    if !hosts.is_empty() {
+        reader.report_unread("it needs another annotation, or another takes precedence");
+    }
+    let is_protected = || settings.has_access_control() || forward_auth.iter().any(Option::is_some);
+    if !settings.protections.is_passthrough {
+        passthrough::report_bypass(reader, hosts, is_protected);
+    }
+    let passthrough = settings.protections.is_passthrough.then(|| {
+        let open = hosts.iter().filter(|host| host.is_owned && host.shared.closed_by.is_none());
+        passthrough::route(reader, &backends, open.map(|host| host.pattern.clone()).collect(), is_protected())
+    });
+    let error = reader.validator.first_message(&INGRESS_CLOSED);
+    let mut routes = RouteBuilder::new(reader.key, reader.ingress, &settings);
+    for (host, forward_auth) in hosts.iter().zip(forward_auth) {
+        let error = error.clone().or_else(|| host_error(reader, host, &settings.protections));
+        let mut builder = HostBuilder {
+            reader,
+            settings: &settings,
+            backends: &mut backends,
+            host,
+            forward_auth,
+            error,
+            rules: Vec::new(),
+        };
+        builder.add_all();
+        routes.add(host, &builder.rules);
+    }
+    report_unresolved(reader);
+    gateway_owner::report_guarded_challenge(reader);
+    IngressRoutes {
+        origin: origin(reader.key),
+        hosts: routes.finish(),
+        passthrough: passthrough.flatten(),
+        clusters: backends.variants.into_values().collect(),
+    }
+}
+
+/// Why an Ingress that is valid in itself fails on a host.
+fn host_error(
+    reader: &mut AnnotationReader<'_>,
+    Host { pattern, shared, is_owned, .. }: &Host,
+    own: &HostProtections,
+) -> Option<Arc<str>> {
+    let annotation = || {
+        HOST_PROTECTIONS
+            .into_iter()
+            .find(|name| reader.ingress.annotation(name).is_some_and(|value| !is_off(value)))
+    };
+    let (path, problem) = match &shared.closed_by {
+        Some(other) => (
+            FieldPath::of("spec").field("rules"),
+            format!("{other} has an error that covers all of {pattern}"),
+        ),
+        None if !is_owned => (nginx_field(annotation()?), format!("{pattern} belongs to another namespace")),
+        None if own.clone().or(&shared.protections) != shared.protections => {
+            (nginx_field(annotation()?), format!("an older Ingress sets it differently for {pattern}"))
+        }
+        None => return None,
+    };
+    reader.validator.invalid::<()>(&path, &problem);
+    Some(problem.into())
+}
+
+struct HostBuilder<'b, 'a> {
+    reader: &'b mut AnnotationReader<'a>,
+    settings: &'b IngressSettings<'a>,
+    backends: &'b mut BackendResolver<'a>,
+    host: &'b Host,
+    forward_auth: Option<Filter>,
+    /// Why all paths fail.
+    error: Option<Arc<str>>,
+    rules: Vec<HostRule>,
+}
+
+impl<'b> HostBuilder<'b, '_> {
+    fn add_all(&mut self) {
+        let (ingress, host) = (self.reader.ingress, self.host);
+        if !is_too_large(ingress) {
+            let mut paths: Vec<_> = ingress.paths_of(&host.name).collect();
+            if !host.is_owned {
+                // Catch-all expressions get equal ranks there, so that their order decides.
+                paths.sort_by_key(|(_, path)| Reverse(path.path.len()));
+            }
+            for (indexes, path) in paths {
+                self.add_path(indexes, path);
+            }
+        }
+        for (location, snippet) in self.settings.server.locations.iter().filter(|_| host.is_owned) {
+            let rule = self.location_rule(location.clone(), snippet, without_content(snippet));
+            self.rules.push(rule);
+        }
+        let (root, rest) = (Location::root(PathSource::DefaultBackend), Location::root(PathSource::Implied));
+        if self.rules.iter().any(|rule| rule.location.path == root.path) {
+            return;
+        }
+        if let Some(backend) = &ingress.default_backend {
+            let rule = self.forwarding_rule(root, "/", backend);
+            self.rules.push(rule);
+        } else if let Some(error) = self.error.clone().filter(|_| self.rules.is_empty()) {
+            self.rules.push(HostRule::new(rest, closed(error)));
+        } else if host.pattern != HostPattern::Any {
+            // The server's directives may yet find a path for it.
+            let rule = match self.server().directives.is_empty() && self.server().action.is_none()
+                || self.error.is_some()
+            {
+                true => HostRule::new(rest, not_found()),
+                false => self.location_rule(rest, &Snippet::default(), not_found()),
+            };
+            self.rules.push(rule);
+        }
+    }
+
+    fn add_path(&mut self, indexes: (usize, usize), path: &IngressPath) {
+        let field = || path_field(indexes).field("path");
+        let is_regex = self.settings.is_regex || self.host.shared.is_regex;
+        let Some(location) = self.location(path, is_regex, field) else { return };
+        let mut rule = self.forwarding_rule(location, &path.path, &path.backend);
+        if let Some(target) =
+            self.settings.rewrite_target.as_ref().filter(|target| *target.text != *path.path)
+            && matches!(rule.action, Action::Forward(_))
+            && self.rewrite(&mut rule.filters, &path.path, target).is_none()
+        {
+            rule = HostRule::new(rule.location, closed("its rewrite-target cannot be used".into()));
+        }
+        self.add_with_canary(rule, path);
+        if !is_regex {
+            if path.path.contains(['*', '(', '[']) {
+                self.reader.validator.partly_ignored(&field(), "without use-regex, it is matched as text");
+            }
+            self.rules.extend(slash_redirect(&path.path));
+        }
+    }
+
+    /// The location of a path. If it cannot be compiled, adds a rule that closes what it may have meant.
+    fn location(
+        &mut self,
+        path: &IngressPath,
+        is_regex: bool,
+        field: impl Fn() -> FieldPath,
+    ) -> Option<Location> {
+        let (is_foreign, text) = (!self.host.is_owned, &*path.path);
+        let error = match Location::of(path, is_regex) {
+            Ok(location) if is_foreign && is_regex && text != "/" && is_catch_all(text) => {
+                return Some(self.foreign_catch_all(location, text, &field()));
+            }
+            Ok(location) => return Some(location),
+            Err(error) => error,
+        };
+        self.reader.validator.invalid::<()>(&field(), &error);
+        let mut widened = Location::widened(&path.path);
+        // Another namespace may close only what it names and protects.
+        let names_no_path = literal_start(text).len() <= 1;
+        if is_foreign && (names_no_path || !self.is_protected()) && !self.guards_sibling(text) {
+            widened.rank = Location::root(PathSource::Implied).rank;
+        }
+        self.rules.push(HostRule::new(widened, closed(error.to_string().into())));
+        None
+    }
+
+    fn foreign_catch_all(&mut self, location: Location, path: &str, field: &FieldPath) -> Location {
+        let (location, effect) = match self.guards_sibling(path) {
+            true => (
+                location,
+                "it may guard another Ingress or a route of its namespace, so it precedes shorter paths although",
+            ),
+            false => (location.ranked_as_root(), "it has the precedence of /, because"),
+        };
+        let problem = format_args!("{effect} {} belongs to another namespace", self.host.pattern);
+        self.reader.validator.report(&INGRESS_HOST_NOT_OWNED, field, problem);
+        location
+    }
+
+    /// Whether a lower precedence could open a backend of this namespace. An error may stand for a protection.
+    fn guards_sibling(&self, path: &str) -> bool {
+        (self.is_protected() || self.error.is_some()) && precedes_sibling(self.reader, self.host, path)
+    }
+
+    fn is_protected(&self) -> bool {
+        self.settings.has_access_control() || self.forward_auth.is_some()
+    }
+
+    /// The server snippet in effect. Without one of an Ingress, that is the ConfigMap's.
+    fn server(&self) -> &'b Snippet {
+        self.host.shared.protections.server.as_deref().unwrap_or(&self.settings.server)
+    }
+
+    /// The rule of a location, with what it inherits. `action` applies unless a snippet has one.
+    fn location_rule(&mut self, location: Location, snippet: &Snippet, action: Action) -> HostRule {
+        let (server, settings) = (self.server(), self.settings);
+        let error_pages = error_pages::filter(self.reader, &settings.error_pages, snippet, server);
+        if let Some(error) = &self.error {
+            return HostRule::new(location, closed(Arc::clone(error)));
+        }
+        let mut rule = HostRule::new(
+            location,
+            server.action.clone().or_else(|| snippet.action.clone()).unwrap_or(action),
+        );
+        rule.skips_access_log = snippet.skips_access_log || server.skips_access_log;
+        let directives = Directives {
+            server: server.directives.clone(),
+            location: snippet.directives.clone(),
+            body: snippet.sub_filters.within(&server.sub_filters),
+        };
+        rule.filters
+            .extend((directives != Directives::default()).then(|| Filter::Directives(Arc::new(directives))));
+        rule.filters.extend(self.host.shared.protections.client_auth.iter().map(|auth| auth.filter.clone()));
+        rule.filters.extend(server.headers.filters().chain(snippet.headers.filters()).chain(error_pages));
+        // nginx responds before it checks access.
+        if !matches!(rule.action, Action::Respond(_)) {
+            rule.filters.extend(access::body_limit(snippet, server));
+            rule.filters.extend(access::address_filter(&settings.blocked, snippet, server));
+            rule.proxy_headers =
+                Some([false, true].map(|is_tls| snippet.headers.request_filter(self.reader, is_tls)));
+        }
+        rule
+    }
+
+    fn forwarding_rule(&mut self, location: Location, path: &str, backend: &IngressBackend) -> HostRule {
+        let (settings, action) =
+            (self.settings, forward(vec![self.backends.resolve(self.reader.key, backend)]));
+        let mut rule = self.location_rule(location, &settings.location, action);
+        if self.error.is_some() {
+            return rule;
+        }
+        rule.allows_plaintext = path.starts_with(ACME_PREFIX);
+        if !matches!(rule.action, Action::Forward(_)) {
+            rule.filters
+                .extend(settings.filters.iter().filter(|filter| matches!(filter, Filter::Cors(_))).cloned());
+            return rule;
+        }
+        rule.filters.extend(settings.filters.iter().cloned());
+        rule.filters.extend(settings.compression.filter(&settings.location.gzip, &self.server().gzip));
+        if rule.allows_plaintext {
+            rule.filters.retain(|filter| !matches!(filter, Filter::ClientCertificate(_)));
+        } else {
+            rule.filters.extend(settings.basic_auth.iter().chain(&self.forward_auth).cloned());
+        }
+        rule.filters.extend(settings.affinity.as_ref().map(|affinity| affinity.filter(path)));
+        rule
+    }
+
+    /// A target that both engines can write is a filter of its own, unless it has to follow a snippet's `rewrite`.
+    fn rewrite(&mut self, filters: &mut Vec<Filter>, path: &str, target: &Setting<'_>) -> Option<()> {
+        let existing = filters.iter_mut().find_map(|filter| match filter {
+            Filter::Directives(directives) => Some(directives),
+            _ => None,
+        });
+        let substitution = substitution(path, target.text);
+        if existing.is_none() && !is_url(target.text) && !matches!(substitution, Err(LocationError::Target)) {
+            let path = Some(self.reader.valid(target, substitution)?);
+            filters.push(Filter::DynamicRewrite(Box::new(DynamicRewrite {
+                path,
+                host: None,
+                append_forwarded_host: false,
+            })));
+            return Some(());
+        }
+        self.reader.require_native(target)?;
+        let directive = snippets::rewrite(self.reader, target, &format!("(?i){path}"), target.text, "break")?;
+        if geo_ip::take_directives(self.reader).next().is_some() {
+            return self.reader.invalid(target, "it cannot have GeoIP variables");
+        }
+        match existing {
+            Some(directives) => Arc::make_mut(directives).location.push(directive),
+            None => filters.push(Filter::Directives(Arc::new(Directives {
+                location: vec![directive],
+                ..Directives::default()
+            }))),
+        }
+        Some(())
+    }
+
+    /// Adds a rule for each condition of the path's canary, and then the rule itself with the canary's weight.
+    fn add_with_canary(&mut self, mut rule: HostRule, path: &IngressPath) {
+        if let Action::Forward(Forward { backends }) = &rule.action
+            && let Some((main, (Canary { conditions, weights }, canary))) =
+                backends.first().cloned().zip(self.canary(path))
+        {
+            for (condition, is_canary) in conditions {
+                let action = forward(vec![if is_canary { &canary } else { &main }.clone()]);
+                self.rules.push(HostRule { condition: Some(condition), action, ..rule.clone() });
+            }
+            let shares = [main, canary].into_iter().zip(weights).filter(|(_, weight)| *weight > 0);
+            rule.action =
+                forward(shares.map(|(backend, weight)| WeightedBackend { weight, ..backend }).collect());
+        }
+        self.rules.push(rule);
+    }
+
+    /// The oldest canary of a path, unless its Service cannot be used.
+    fn canary(&mut self, path: &IngressPath) -> Option<(Canary, WeightedBackend)> {
+        let mut canaries = self.host.shared.canaries.iter().filter(|_| self.host.is_owned);
+        canaries.find_map(|(key, canary)| {
+            let ingress = self.reader.validator.view.ingress(key)?;
+            let (_, same) = ingress.paths_of(&self.host.name).find(|(_, other)| is_same_path(path, other))?;
+            let backend = self.backends.resolve(key, &same.backend);
+            backend.cluster().is_some().then(|| (canary.clone(), backend))
+        })
+    }
+}
+
+fn slash_redirect(path: &str) -> Option<HostRule> {
+    let location = Location::without_slash(path)?;
+    let path = Some(PathRewrite::Full(ReplacementPath::new(path)?));
+    Some(HostRule::new(
+        location,
+        Action::Redirect(Redirect { scheme: None, hostname: None, port: None, path, status: 301 }),
+    ))
+}
+
+/// nginx would look for a file.
+fn without_content(snippet: &Snippet) -> Action {
+    let denies_all = |first: &AuthorizationRule| {
+        first.action == AuthorizationAction::Deny && first.client_networks.is_none()
+    };
+    let status = if snippet.addresses.first().is_some_and(denies_all) { 403 } else { 404 };
+    fixed_response(status, &Template::default()).unwrap_or_else(not_found)
+}
+
+fn not_found() -> Action {
+    let message = "no path of the host's Ingresses matches".into();
+    Action::Fail(Failure { status: 404, reason: FailureReason::NoRule, message })
+}
+
+fn forward(backends: Vec<WeightedBackend>) -> Action {
+    Action::Forward(Forward { backends })
+}
+
+fn closed(message: Arc<str>) -> Action {
+    Action::Fail(Failure { status: 500, reason: FailureReason::RuleInvalid, message })
+}

@@ -1,0 +1,209 @@
+//! Turns the rules of a host into two routes: one for HTTP, which may redirect, and one for HTTPS, with HSTS.
+
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+use portcullis_api::ingress::Ingress;
+use portcullis_model::{
+    Action, Age, Failure, FailureReason, Filter, HeaderMatch, HeaderName, HostPattern, HostTls, Match,
+    Origin, PathRewrite, PathSource, Pattern, Redirect, Route, Rule, RuleId, RuleOptions, Timeouts,
+    ValueMatch,
+};
+
+use super::HostRoute;
+use super::canary::Condition;
+use super::hosts::Host;
+use super::paths::Location;
+use super::settings::{HttpsRedirect, IngressSettings};
+use crate::base::age::age;
+use crate::base::origin::origin;
+
+/// A rule, as far as it is the same for both schemes.
+#[derive(Clone)]
+pub(super) struct HostRule {
+    pub(super) location: Location,
+    pub(super) condition: Option<Condition>,
+    pub(super) filters: Vec<Filter>,
+    /// The request headers, on listeners without and with TLS.
+    pub(super) proxy_headers: Option<[Filter; 2]>,
+    pub(super) action: Action,
+    /// Whether it is exempt from the redirect to HTTPS.
+    pub(super) allows_plaintext: bool,
+    pub(super) skips_access_log: bool,
+}
+
+impl HostRule {
+    pub(super) fn new(location: Location, action: Action) -> HostRule {
+        let allows_plaintext = matches!(action, Action::Fail(_));
+        HostRule {
+            location,
+            condition: None,
+            filters: Vec::new(),
+            proxy_headers: None,
+            action,
+            allows_plaintext,
+            skips_access_log: false,
+        }
+    }
+}
+
+pub(super) struct RouteBuilder<'s> {
+    origin: Origin,
+    age: Age,
+    has_tls: bool,
+    settings: &'s IngressSettings<'s>,
+    routes: Vec<HostRoute>,
+}
+
+impl<'s> RouteBuilder<'s> {
+    pub(super) fn new(key: &ObjectKey, ingress: &Ingress, settings: &'s IngressSettings<'s>) -> Self {
+        RouteBuilder {
+            origin: origin(key),
+            age: age(&ingress.metadata),
+            has_tls: !ingress.tls.is_empty(),
+            settings,
+            routes: Vec::new(),
+        }
+    }
+
+    pub(super) fn add(&mut self, host: &Host, rules: &[HostRule]) {
+        let redirect = &self.settings.https_redirect;
+        let has_tls = (self.has_tls || host.shared.has_tls) && host.pattern != HostPattern::Any;
+        let redirects = redirect.always || (redirect.with_tls && has_tls);
+        let (mut plaintext, mut tls) = (Vec::new(), Vec::new());
+        for source in rules {
+            let base = self.rule(&host.pattern, source);
+            let secure = self.for_scheme(base.clone(), source, true);
+            if source.allows_plaintext || !redirects {
+                plaintext.push(self.for_scheme(base, source, false));
+            } else {
+                plaintext
+                    .extend(redirect.trusts_forwarded.then(|| behind_tls_proxy(secure.clone())).flatten());
+                plaintext.extend(source.condition.is_none().then(|| to_https(base, redirect)));
+            }
+            // The backend may check client certificates, so it gets no request that the proxy has decrypted.
+            tls.push(if host.shared.protections.is_passthrough { misdirected(secure) } else { secure });
+        }
+        let hostnames: Vec<_> = std::iter::once(&host.pattern).chain(&host.shared.aliases).cloned().collect();
+        let clients = host.shared.protections.client_auth.as_ref().map(|auth| Arc::clone(&auth.validation));
+        self.add_route(hostnames.clone(), plaintext, None);
+        self.add_route(
+            hostnames,
+            tls,
+            Some(HostTls { certificate: host.shared.certificate.clone(), clients }),
+        );
+        if let (Some(alias), HostPattern::Exact(name)) = (&host.shared.www_alias, &host.pattern) {
+            let to_host = Redirect {
+                scheme: None,
+                hostname: Some(name.clone()),
+                port: None,
+                path: None,
+                status: redirect.status,
+            };
+            let rule = self
+                .rule(alias, &HostRule::new(Location::root(PathSource::Implied), Action::Redirect(to_host)));
+            let tls = HostTls { certificate: host.shared.certificate.clone(), clients: None };
+            for tls in [None, Some(tls)] {
+                self.add_route(vec![alias.clone()], vec![rule.clone()], tls);
+            }
+        }
+    }
+
+    pub(super) fn finish(self) -> Vec<HostRoute> {
+        self.routes
+    }
+
+    fn rule(
+        &self,
+        host: &HostPattern,
+        HostRule { location, condition, filters, action, skips_access_log, .. }: &HostRule,
+    ) -> Rule {
+        let headers = Vec::from_iter(one_label(host));
+        let mut matched = Match {
+            path: location.path.clone(),
+            method: None,
+            headers,
+            query: Vec::new(),
+            cookies: Vec::new(),
+        };
+        match condition.clone() {
+            Some(Condition::Header(header)) => matched.headers.push(header),
+            Some(Condition::Cookie(cookie)) => matched.cookies.push(cookie),
+            None => {}
+        }
+        let options = RuleOptions {
+            path_rank: Some(location.rank.clone()),
+            skips_access_log: *skips_access_log,
+            tracing: self.settings.tracing.clone(),
+            stream_idle_timeout: Some(self.settings.idle_timeout),
+            ..RuleOptions::default()
+        };
+        Rule {
+            id: RuleId { route: self.origin.clone(), index: 0, name: None },
+            matches: vec![matched],
+            filters: filters.clone(),
+            action: action.clone(),
+            timeouts: Timeouts::default(),
+            retry: matches!(action, Action::Forward(_)).then(|| Box::new(self.settings.retry.clone())),
+            options: Some(Arc::new(options)),
+        }
+    }
+
+    fn for_scheme(&self, mut rule: Rule, source: &HostRule, is_tls: bool) -> Rule {
+        let request =
+            source.proxy_headers.as_ref().map(|[plaintext, tls]| if is_tls { tls } else { plaintext });
+        let request = request.filter(|_| matches!(rule.action, Action::Forward(_)));
+        let hsts = self.settings.hsts.as_ref().filter(|_| is_tls && !matches!(rule.action, Action::Fail(_)));
+        // First, so that a snippet can replace the header.
+        rule.filters = hsts.into_iter().chain(request).cloned().chain(rule.filters).collect();
+        rule
+    }
+
+    /// Rules are numbered through all hosts, since a listener tells them apart by their index.
+    fn add_route(&mut self, hostnames: Vec<HostPattern>, rules: Vec<Rule>, tls: Option<HostTls>) {
+        let is_tls = tls.is_some();
+        let earlier =
+            self.routes.iter().filter(|other| other.is_tls == is_tls).map(|other| other.route.rules.len());
+        let numbered = rules.into_iter().zip(earlier.sum::<usize>()..).map(|(mut rule, index)| {
+            rule.id.index = index;
+            Arc::new(rule)
+        });
+        let route = Arc::new(Route {
+            origin: self.origin.clone(),
+            age: self.age,
+            hostnames,
+            rules: numbered.collect(),
+        });
+        self.routes.push(HostRoute { route, is_tls, tls: tls.unwrap_or_default() });
+    }
+}
+
+/// The wildcard of an Ingress stands for one label, and that of a route for any number.
+fn one_label(host: &HostPattern) -> Option<HeaderMatch> {
+    let HostPattern::Suffix(suffix) = host else { return None };
+    let labels = r"\.[^.:]+".repeat(suffix.as_str().split('.').count());
+    let pattern = Pattern::new(&format!(r"[^.]+{labels}\.?(?::.*)?")).ok()?;
+    Some(HeaderMatch { name: HeaderName::new("host")?, value: ValueMatch::Regex(pattern) })
+}
+
+fn behind_tls_proxy(mut rule: Rule) -> Option<Rule> {
+    let is_https =
+        HeaderMatch { name: HeaderName::new("x-forwarded-proto")?, value: ValueMatch::Exact("https".into()) };
+    rule.matches.first_mut()?.headers.push(is_https);
+    Some(rule)
+}
+
+fn misdirected(rule: Rule) -> Rule {
+    let message = "the host's TLS is passed through".into();
+    let failure = Failure { status: 421, reason: FailureReason::RuleInvalid, message };
+    match rule.action {
+        Action::Fail(_) => rule,
+        _ => Rule { filters: Vec::new(), action: Action::Fail(failure), retry: None, ..rule },
+    }
+}
+
+fn to_https(rule: Rule, &HttpsRedirect { status, keeps_slash, .. }: &HttpsRedirect) -> Rule {
+    let path = (!keeps_slash).then_some(PathRewrite::WithoutFinalSlash);
+    let redirect = Redirect { scheme: Some("https".into()), hostname: None, port: None, path, status };
+    Rule { filters: Vec::new(), action: Action::Redirect(redirect), retry: None, ..rule }
+}

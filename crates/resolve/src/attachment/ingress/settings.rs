@@ -1,0 +1,176 @@
+//! The annotations of an Ingress in the model's terms, independently of its hosts and paths.
+
+use std::time::Duration;
+
+use portcullis_api::FieldPath;
+use portcullis_model::{AuthorizationRule, Directive, ErrorPages, Filter, RateLimitUnit, Retry, RuleTracing};
+
+use super::backends::{self, Affinity};
+use super::compression::CompressionSettings;
+use super::headers::{self, HeaderSettings};
+use super::hosts::{self, HostProtections, MAX_PATHS};
+use super::paths::Location;
+use super::reader::{AnnotationReader, Setting};
+use super::responses::{self, is_url, redirect_to};
+use super::snippets::{self, Snippet};
+use super::{access, error_pages, gateway_owner, response_rewrites, tracing};
+use crate::base::finding::Finding;
+
+const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The most bytes of annotations and response headers, times the number of paths. Every rule has a copy.
+const MAX_COPIED_BYTES: usize = 4 << 20;
+
+pub(super) struct IngressSettings<'a> {
+    /// The filters of every path that forwards.
+    pub(super) filters: Vec<Filter>,
+    pub(super) compression: CompressionSettings,
+    pub(super) basic_auth: Option<Filter>,
+    /// The directives of every path. Its action replaces forwarding.
+    pub(super) location: Snippet,
+    /// Its server snippet, whose locations include that of `app-root`.
+    pub(super) server: Snippet,
+    pub(super) protections: HostProtections,
+    pub(super) blocked: Vec<AuthorizationRule>,
+    pub(super) error_pages: ErrorPages,
+    pub(super) hsts: Option<Filter>,
+    pub(super) affinity: Option<Affinity>,
+    pub(super) retry: Retry,
+    pub(super) idle_timeout: Duration,
+    pub(super) tracing: Option<RuleTracing>,
+    pub(super) is_regex: bool,
+    pub(super) rewrite_target: Option<Setting<'a>>,
+    pub(super) https_redirect: HttpsRedirect,
+}
+
+/// When plaintext requests are redirected.
+pub(super) struct HttpsRedirect {
+    /// If their host has `spec.tls`.
+    pub(super) with_tls: bool,
+    pub(super) always: bool,
+    /// Whether a load balancer may have terminated TLS, and says so in `X-Forwarded-Proto`.
+    pub(super) trusts_forwarded: bool,
+    pub(super) keeps_slash: bool,
+    pub(super) status: u16,
+}
+
+impl<'a> IngressSettings<'a> {
+    /// Whether it checks addresses, passwords or certificates, or may respond itself.
+    pub(super) fn has_access_control(&self) -> bool {
+        let checks_addresses = access::address_filter(&[], &self.location, &self.server).is_some();
+        let may_respond = self.location.action.is_some() || !self.location.directives.is_empty();
+        checks_addresses || may_respond || self.basic_auth.is_some() || self.protections.client_auth.is_some()
+    }
+
+    pub(super) fn read(reader: &mut AnnotationReader<'a>) -> IngressSettings<'a> {
+        let (protections, mut server) = HostProtections::read(reader);
+        let (basic_auth, affinity) = (access::basic_auth(reader), Affinity::read(reader));
+        let mut location = path_snippet(reader, basic_auth.is_some());
+        let edits = response_rewrites::read(reader, affinity.as_ref().map(|affinity| &affinity.name));
+        location.directives.extend(edits.into_iter().map(Directive::Response));
+        let mut rewrite_target = reader.get("rewrite-target");
+        let has_groups =
+            |url: &str| url.split('$').skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
+        let rewritten = rewrite_target
+            .take_if(|target| is_url(target.text) && !has_groups(target.text))
+            .and_then(|url| redirect_to(reader, &url, 302, url.text));
+        location.action = location.action.or(responses::redirect(reader)).or(rewritten);
+        server.locations.splice(..0, app_root(reader));
+        let filters = [
+            headers::cors(reader),
+            access::rate_limit(reader, "limit-rps", RateLimitUnit::Second),
+            access::rate_limit(reader, "limit-rpm", RateLimitUnit::Minute),
+            access::concurrency_limit(reader),
+            backends::mirror(reader),
+        ];
+        let timeouts =
+            ["proxy-read-timeout", "proxy-send-timeout"].map(|name| backends::seconds(reader, name));
+        let of_backend = timeouts.into_iter().flatten().max().unwrap_or(DEFAULT_IDLE_TIMEOUT);
+        check_whole(reader, &location.headers);
+        IngressSettings {
+            filters: filters.into_iter().flatten().collect(),
+            compression: CompressionSettings::read(reader),
+            location,
+            server,
+            protections,
+            blocked: access::blocked(reader),
+            error_pages: error_pages::read(reader),
+            basic_auth,
+            hsts: headers::hsts(reader),
+            affinity,
+            retry: backends::retry(reader),
+            idle_timeout: of_backend
+                .max(backends::seconds(reader, "client-body-timeout").unwrap_or_default()),
+            tracing: tracing::of_rules(reader),
+            is_regex: hosts::is_regex(reader),
+            rewrite_target,
+            https_redirect: HttpsRedirect {
+                with_tls: reader.is_on("ssl-redirect", true),
+                always: reader.is_on("force-ssl-redirect", false),
+                trusts_forwarded: reader.is_configured("use-forwarded-headers", false),
+                keeps_slash: reader.is_on("preserve-trailing-slash", false),
+                status: reader
+                    .config("http-redirect-code")
+                    .and_then(|code| responses::redirect_status(reader, &code))
+                    .unwrap_or(308),
+            },
+        }
+    }
+}
+
+/// The directives that ingress-nginx writes for annotations, and then those of snippets.
+fn path_snippet(reader: &mut AnnotationReader<'_>, has_basic_auth: bool) -> Snippet {
+    let (mut headers, addresses) = (HeaderSettings::read(reader), access::address_rules(reader));
+    if has_basic_auth {
+        headers.request.0.extend(headers::fixed(&[("authorization", "")]).0);
+    }
+    let body_limit = access::body_size(reader);
+    let log_is_off = reader.get("enable-access-log").filter(|value| reader.flag(value) == Some(false));
+    let skips_access_log = log_is_off.is_some_and(|value| gateway_owner::may_skip_access_log(reader, &value));
+    snippets::configuration(
+        reader,
+        Snippet { headers, addresses, body_limit, skips_access_log, ..Snippet::default() },
+    )
+}
+
+fn app_root(reader: &mut AnnotationReader<'_>) -> Option<(Location, Snippet)> {
+    let value = reader.get("app-root")?;
+    let redirect = match value.text.starts_with('/') {
+        true => redirect_to(reader, &value, 302, &format!("$scheme://$http_host{}", value.text)),
+        false => reader.ignored(&value, "it must start with /"),
+    };
+    Some((Location::app_root(), Snippet { action: Some(redirect?), ..Snippet::default() }))
+}
+
+/// Reports what is wrong with the class, or with the list of rules.
+fn check_whole(reader: &mut AnnotationReader<'_>, headers: &HeaderSettings) {
+    let (ingress, class) = (reader.ingress, reader.class);
+    // The host's settings have these two. They are read here for their diagnostics.
+    hosts::aliases(reader);
+    reader.is_on("from-to-www-redirect", false);
+    let field = |name| FieldPath::of("spec").field(name);
+    if class.findings.iter().any(Finding::is_error) {
+        reader
+            .validator
+            .invalid::<()>(&field("ingressClassName"), format_args!("{} has an error", class.key));
+    }
+    if let Some(problem) = access::client_address_problem(reader) {
+        reader.validator.partly_ignored(&field("ingressClassName"), problem);
+    }
+    for (index, (rule, next)) in ingress.rules.iter().zip(ingress.rules.iter().skip(1)).enumerate() {
+        if rule.paths.is_empty() && !rule.host.is_empty() && next.host.is_empty() {
+            let problem =
+                format_args!("its paths are not for {}: is the dash before http a mistake?", rule.host);
+            reader.validator.partly_ignored(&field("rules").index(index + 1), problem);
+        }
+    }
+    let of_headers =
+        headers.response.iter().flat_map(|modifier| &modifier.set).map(|(_, value)| value.as_bytes().len());
+    let bytes: usize = ingress.nginx_annotations().map(|(_, value)| value.len()).chain(of_headers).sum();
+    let paths: usize = ingress.rules.iter().map(|rule| rule.paths.len().max(1)).sum();
+    if hosts::is_too_large(ingress) || bytes.saturating_mul(paths) > MAX_COPIED_BYTES {
+        let problem = format_args!(
+            "it has more than {MAX_PATHS} paths, or too many for the size of its annotations: split it"
+        );
+        reader.validator.invalid::<()>(&field("rules"), problem);
+    }
+}

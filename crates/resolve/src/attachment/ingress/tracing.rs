@@ -1,0 +1,78 @@
+//! The keys and annotations for OpenTelemetry traces.
+
+use std::collections::BTreeMap;
+
+use portcullis_model::{RuleTracing, SamplingFraction, Tracer, Tracing, UpstreamProtocol};
+
+use super::reader::{AnnotationReader, config_field, parse_flag};
+use crate::base::validator::Validator;
+use crate::references::backends::ServiceCluster;
+
+/// The denominator for `otel-sampler-ratio`.
+const MILLION: u32 = 1_000_000;
+
+/// The tracing of listeners, if the ConfigMap names a collector. Without `enable-opentelemetry`, it samples only the Ingresses
+/// that ask for it.
+pub(super) fn of_listeners(
+    validator: &mut Validator<'_>,
+    config: &BTreeMap<String, String>,
+) -> Option<Tracing> {
+    let has_host = config.contains_key("otlp-collector-host");
+    let path = config_field(if has_host { "otlp-collector-host" } else { "enable-opentelemetry" });
+    let value = |key: &str, default| config.get(key).map_or(default, String::as_str);
+    let is_enabled = parse_flag(value("enable-opentelemetry", "")) == Some(true);
+    let url = format!("http://{}:{}", value("otlp-collector-host", ""), value("otlp-collector-port", "4317"));
+    // An invalid collector must not close the class's Ingresses, so its findings are dropped.
+    let collector = config
+        .get("otlp-collector-host")
+        .and_then(|_| ServiceCluster::of_url(&mut Validator::new(validator.view), &path, &url));
+    let sampled = sampled_share(value("otel-sampler", "AlwaysOn"), value("otel-sampler-ratio", "0.01"));
+    let Some((ServiceCluster { mut cluster, .. }, random_share)) = collector.zip(sampled) else {
+        if is_enabled || has_host {
+            let problem =
+                "no traces are sent: otlp-collector-host, its port or the sampler is missing or invalid";
+            validator.partly_ignored(&path, problem);
+        }
+        return None;
+    };
+    cluster.protocol = UpstreamProtocol::Http2;
+    Some(Tracing {
+        collector: cluster,
+        // A sampler would override the shares, and so the annotation.
+        tracer: Tracer::OpenTelemetry { headers: Vec::new(), attributes: BTreeMap::new(), sampler: None },
+        service_name: value("otel-service-name", "nginx").into(),
+        client_share: SamplingFraction::NONE,
+        random_share,
+        overall_share: share(is_enabled),
+        tags: BTreeMap::new(),
+        span_names: None,
+    })
+}
+
+/// What the annotation `enable-opentelemetry` changes.
+pub(super) fn of_rules(reader: &mut AnnotationReader<'_>) -> Option<RuleTracing> {
+    let value = reader.get("enable-opentelemetry")?;
+    let is_enabled = reader.flag(&value)?;
+    let has_collector = reader.class.defaults.as_ref().is_some_and(|defaults| defaults.tracing.is_some());
+    if is_enabled && !has_collector {
+        return reader
+            .ignored(&value, "the class does not configure its Gateway with an otlp-collector-host");
+    }
+    has_collector.then(|| RuleTracing { overall_share: Some(share(is_enabled)), ..RuleTracing::default() })
+}
+
+fn share(is_enabled: bool) -> SamplingFraction {
+    if is_enabled { SamplingFraction::ALL } else { SamplingFraction::NONE }
+}
+
+fn sampled_share(name: &str, ratio: &str) -> Option<SamplingFraction> {
+    match name {
+        "AlwaysOn" => Some(SamplingFraction::ALL),
+        "AlwaysOff" => Some(SamplingFraction::NONE),
+        "TraceIdRatioBased" => {
+            let ratio: f64 = ratio.parse().ok().filter(|ratio| (0.0..=1.0).contains(ratio))?;
+            SamplingFraction::new((ratio * f64::from(MILLION)).round() as u32, MILLION)
+        }
+        _ => None,
+    }
+}

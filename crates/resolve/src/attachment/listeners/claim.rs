@@ -1,0 +1,100 @@
+//! The port, protocol and hostname that a listener claims, and when two claims conflict.
+
+use portcullis_model::HostPattern;
+
+use crate::base::protocol::{OverTcp, Protocol};
+
+/// The port, protocol and hostname of a listener.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Claim {
+    pub(crate) port: u16,
+    pub(crate) protocol: Protocol,
+    /// [`HostPattern::Any`] for protocols that have no hostname.
+    pub(crate) hostname: HostPattern,
+}
+
+/// Why two listeners are not distinct. If both apply, `Protocol` is reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Conflict {
+    Hostname,
+    Protocol,
+}
+
+/// Why two listeners on the same addresses cannot both be served, if they cannot.
+///
+/// Source: `Gateway.spec.listeners` field documentation, "Distinct Listeners"; GEP-2643 to 2645. HTTP and HTTPS can
+/// share a port, because the first byte distinguishes them. UDP never conflicts with a TCP-based protocol. HTTP/3
+/// counts as HTTPS against TCP-based protocols and as UDP against UDP.
+pub(crate) fn conflict(one: &Claim, other: &Claim) -> Option<Conflict> {
+    use OverTcp::{Http, Https, Raw, Tls};
+    if one.port != other.port {
+        return None;
+    }
+    match (one.protocol.over_tcp(), other.protocol.over_tcp()) {
+        (None, _) | (_, None) => {
+            let both = one.protocol.over_udp() && other.protocol.over_udp();
+            both.then_some(Conflict::Protocol)
+        }
+        (Some(Raw), _) | (_, Some(Raw)) => Some(Conflict::Protocol),
+        (Some(Http), Some(Tls)) | (Some(Tls), Some(Http)) => Some(Conflict::Protocol),
+        (Some(Http), Some(Https)) | (Some(Https), Some(Http)) => None,
+        (a, b) if one.hostname == other.hostname => {
+            Some(if a == b { Conflict::Hostname } else { Conflict::Protocol })
+        }
+        _ => None,
+    }
+}
+
+/// Whether listeners of two protocols can share a port if their hostnames differ.
+pub(crate) fn can_share(one: Protocol, other: Protocol) -> bool {
+    let claim = |protocol, hostname| Claim { port: 0, protocol, hostname };
+    conflict(&claim(one, HostPattern::Any), &claim(other, HostPattern::parse("a"))).is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Every pair of protocols, with equal and with different hostnames, as docs/reference/semantics.md §2 has them.
+    #[test]
+    fn pairs_of_protocols() {
+        use Protocol::{Http, Http3, Https, Tcp, Tls, Udp};
+        const HOSTNAME: Option<Conflict> = Some(Conflict::Hostname);
+        const PROTOCOL: Option<Conflict> = Some(Conflict::Protocol);
+        let table = [
+            // Columns: two protocols, the conflict with equal hostnames, the conflict with different hostnames.
+            (Http, Http, HOSTNAME, None),
+            (Http, Https, None, None),
+            (Http, Tls, PROTOCOL, PROTOCOL),
+            (Http, Tcp, PROTOCOL, PROTOCOL),
+            (Http, Udp, None, None),
+            (Http, Http3, None, None),
+            (Https, Https, HOSTNAME, None),
+            (Https, Tls, PROTOCOL, None),
+            (Https, Tcp, PROTOCOL, PROTOCOL),
+            (Https, Udp, None, None),
+            (Https, Http3, HOSTNAME, None),
+            (Tls, Tls, HOSTNAME, None),
+            (Tls, Tcp, PROTOCOL, PROTOCOL),
+            (Tls, Udp, None, None),
+            (Tls, Http3, PROTOCOL, None),
+            (Tcp, Tcp, PROTOCOL, PROTOCOL),
+            (Tcp, Udp, None, None),
+            (Tcp, Http3, PROTOCOL, PROTOCOL),
+            (Udp, Udp, PROTOCOL, PROTOCOL),
+            (Udp, Http3, PROTOCOL, PROTOCOL),
+            (Http3, Http3, HOSTNAME, None),
+        ];
+        let claim =
+            |protocol, hostname| Claim { port: 443, protocol, hostname: HostPattern::parse(hostname) };
+        for (one, other, same, different) in table {
+            for (a, b) in [(one, other), (other, one)] {
+                assert_eq!(conflict(&claim(a, "a.test"), &claim(b, "a.test")), same, "{a:?} {b:?}");
+                assert_eq!(conflict(&claim(a, "a.test"), &claim(b, "*.test")), different, "{a:?} {b:?}");
+                assert_eq!(can_share(a, b), different.is_none());
+                let elsewhere = Claim { port: 80, ..claim(b, "a.test") };
+                assert_eq!(conflict(&claim(a, "a.test"), &elsewhere), None);
+            }
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! Resolves conflicts between listeners that share addresses and a port.
+
+use std::sync::Arc;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use portcullis_api::ObjectKey;
+use portcullis_model::HostPattern;
+
+use super::claim::{Claim, Conflict, conflict};
+use crate::attachment::gateways::Relation;
+use crate::base::protocol::Protocol;
+
+/// A Gateway's index in its group, oldest first.
+pub(crate) type GatewayIndex = usize;
+
+/// A Gateway or ListenerSet with its listeners on one port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Claimant {
+    pub(crate) owner: ObjectKey,
+    pub(crate) gateway: GatewayIndex,
+    pub(crate) entries: Vec<Candidate>,
+}
+
+/// One listener on the port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Candidate {
+    pub(crate) name: Arc<str>,
+    pub(crate) claim: Claim,
+    /// Whether the listener is rejected anyway, for example for an unsupported protocol. It can still lose to
+    /// earlier objects, but makes no other listener lose.
+    pub(crate) rejected: bool,
+}
+
+/// Why a listener lost its port or hostname.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Loss {
+    /// It conflicts with a listener of the same Gateway, of a merged Gateway, or of one of their ListenerSets.
+    Conflict(Conflict),
+    /// An older Gateway on the same address has a conflicting listener. If several do, this is the oldest.
+    PortTakenByOlderGateway(GatewayIndex),
+}
+
+/// The listeners that lost, each as its claimant's index, its name and the reason.
+pub(crate) type Losses = Vec<(usize, Arc<str>, Loss)>;
+
+/// The listeners accepted so far, indexed for conflict lookup.
+pub(crate) struct AcceptedListeners<'a> {
+    /// How two Gateways are related.
+    relation: &'a dyn Fn(GatewayIndex, GatewayIndex) -> Relation,
+    /// A hostname that no listener has, used to find the conflicts that do not depend on hostnames.
+    unused_hostname: HostPattern,
+    /// The protocol and Gateway of the accepted listeners, by hostname.
+    by_host: HashMap<HostPattern, Vec<(Protocol, GatewayIndex)>, FixedState>,
+    /// The Gateways that have an accepted listener of each protocol.
+    by_protocol: HashMap<Protocol, Vec<GatewayIndex>, FixedState>,
+}
+
+impl<'a> AcceptedListeners<'a> {
+    pub(crate) fn new(relation: &'a dyn Fn(GatewayIndex, GatewayIndex) -> Relation) -> AcceptedListeners<'a> {
+        let unused_hostname = HostPattern::parse("*.*"); // not a valid hostname in any spec
+        AcceptedListeners {
+            relation,
+            unused_hostname,
+            by_host: HashMap::default(),
+            by_protocol: HashMap::default(),
+        }
+    }
+
+    fn add(&mut self, claim: &Claim, gateway: GatewayIndex) {
+        self.by_host.entry(claim.hostname.clone()).or_default().push((claim.protocol, gateway));
+        let gateways = self.by_protocol.entry(claim.protocol).or_default();
+        if !gateways.contains(&gateway) {
+            gateways.push(gateway);
+        }
+    }
+
+    /// The conflict between a claim and the accepted listeners. Conflicts within its own Gateway take precedence.
+    fn loss(&self, claim: &Claim, gateway: GatewayIndex) -> Option<Loss> {
+        let (mut own_conflict, mut older_gateway) = (None, None::<GatewayIndex>);
+        let mut check_against = |other: Claim, holder: GatewayIndex| {
+            if let Some(found) = conflict(claim, &other) {
+                let relation =
+                    if holder == gateway { Relation::Merged } else { (self.relation)(gateway, holder) };
+                match relation {
+                    Relation::Merged => own_conflict = own_conflict.max(Some(found)),
+                    Relation::SharedAddress => {
+                        older_gateway = Some(older_gateway.map_or(holder, |other| other.min(holder)));
+                    }
+                    Relation::Unrelated => {}
+                }
+            }
+        };
+        for (protocol, holder) in self.by_host.get(&claim.hostname).into_iter().flatten() {
+            check_against(Claim { protocol: *protocol, ..claim.clone() }, *holder);
+        }
+        for (protocol, holders) in &self.by_protocol {
+            let other_host =
+                Claim { port: claim.port, protocol: *protocol, hostname: self.unused_hostname.clone() };
+            for holder in holders {
+                check_against(other_host.clone(), *holder);
+            }
+        }
+        own_conflict.map(Loss::Conflict).or(older_gateway.map(Loss::PortTakenByOlderGateway))
+    }
+
+    /// Evaluates objects in order of precedence. An earlier object's listener wins; within one object, all
+    /// conflicting listeners lose. The remaining listeners that are not rejected join the accepted set.
+    ///
+    /// Source: GEP-1713 (precedence between objects), `Gateway.spec.listeners` "Handling indistinct
+    /// Listeners" (no winner inside an object).
+    pub(crate) fn evaluate(&mut self, claimants: &[Claimant]) -> Losses {
+        let mut losses = Losses::new();
+        for (claimant_index, claimant) in claimants.iter().enumerate() {
+            let mut remaining: Vec<&Candidate> = Vec::new();
+            for entry in &claimant.entries {
+                match self.loss(&entry.claim, claimant.gateway) {
+                    Some(loss) => losses.push((claimant_index, Arc::clone(&entry.name), loss)),
+                    None if entry.rejected => {}
+                    None => remaining.push(entry),
+                }
+            }
+            for (index, entry) in remaining.iter().enumerate() {
+                let others = remaining.iter().enumerate().filter(|(other, _)| *other != index);
+                match others.filter_map(|(_, other)| conflict(&entry.claim, &other.claim)).max() {
+                    Some(found) => {
+                        losses.push((claimant_index, Arc::clone(&entry.name), Loss::Conflict(found)));
+                    }
+                    None => self.add(&entry.claim, claimant.gateway),
+                }
+            }
+        }
+        losses
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portcullis_api::Kind;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// The reference implementation: compares all pairs with the plain rule.
+    fn oracle(claimants: &[Claimant], relation: &dyn Fn(GatewayIndex, GatewayIndex) -> Relation) -> Losses {
+        let mut accepted: Vec<(Claim, GatewayIndex)> = Vec::new();
+        let mut losses = Losses::new();
+        for (claimant_index, claimant) in claimants.iter().enumerate() {
+            let mut remaining = Vec::new();
+            for entry in &claimant.entries {
+                let conflict_with =
+                    |holder: &(Claim, GatewayIndex)| conflict(&entry.claim, &holder.0).map(|c| (c, holder.1));
+                let conflicts: Vec<_> = accepted.iter().filter_map(conflict_with).collect();
+                let own_conflict = conflicts
+                    .iter()
+                    .filter(|(_, gateway)| relation(claimant.gateway, *gateway) == Relation::Merged)
+                    .map(|(found, _)| *found)
+                    .max();
+                let older_gateway = conflicts
+                    .iter()
+                    .map(|(_, gateway)| *gateway)
+                    .filter(|gateway| relation(claimant.gateway, *gateway) == Relation::SharedAddress);
+                match own_conflict
+                    .map(Loss::Conflict)
+                    .or(older_gateway.min().map(Loss::PortTakenByOlderGateway))
+                {
+                    Some(loss) => losses.push((claimant_index, Arc::clone(&entry.name), loss)),
+                    None if !entry.rejected => remaining.push(entry),
+                    None => {}
+                }
+            }
+            for entry in &remaining {
+                let others = remaining.iter().filter(|other| other.name != entry.name);
+                match others.filter_map(|other| conflict(&entry.claim, &other.claim)).max() {
+                    Some(found) => {
+                        losses.push((claimant_index, Arc::clone(&entry.name), Loss::Conflict(found)));
+                    }
+                    None => accepted.push((entry.claim.clone(), claimant.gateway)),
+                }
+            }
+        }
+        losses
+    }
+
+    /// A claimant's Gateway and its listeners: protocol, hostname and whether it is rejected.
+    type GeneratedClaimant = (GatewayIndex, Vec<(Protocol, &'static str, bool)>);
+
+    fn claimants() -> impl Strategy<Value = Vec<Claimant>> {
+        use Protocol::{Http, Http3, Https, Tcp, Tls, Udp};
+        let protocol = prop::sample::select(vec![Http, Https, Tls, Tcp, Udp, Http3]);
+        let hostname = prop::sample::select(vec!["", "a.test", "*.test"]);
+        let candidate = (protocol, hostname, prop::bool::weighted(0.2));
+        let claimant = (0_usize..4, prop::collection::vec(candidate, 1..4));
+        prop::collection::vec(claimant, 0..6).prop_map(|list| {
+            let claimant = |(claimant_index, (gateway, entries)): (usize, GeneratedClaimant)| Claimant {
+                owner: ObjectKey::new(Kind::ListenerSet, "default", format!("s{claimant_index}")),
+                gateway,
+                entries: entries
+                    .into_iter()
+                    .enumerate()
+                    .map(|(index, (protocol, hostname, rejected))| {
+                        let pattern = HostPattern::parse(hostname);
+                        let hostname = if protocol.has_hostname() { pattern } else { HostPattern::Any };
+                        let name = format!("l{index}").into();
+                        Candidate { name, claim: Claim { port: 443, protocol, hostname }, rejected }
+                    })
+                    .collect(),
+            };
+            list.into_iter().enumerate().map(claimant).collect()
+        })
+    }
+
+    proptest! {
+        /// The index finds what comparing all pairs finds. Gateways 0 and 1 share an address, 1 and 3 are merged,
+        /// and 2 is unrelated.
+        #[test]
+        fn agrees_with_comparing_all_pairs(claimants in claimants()) {
+            let relation = |one: usize, other: usize| match (one.min(other), one.max(other)) {
+                (one, other) if one == other => Relation::Merged,
+                (1, 3) => Relation::Merged,
+                (0, 1 | 3) => Relation::SharedAddress,
+                _ => Relation::Unrelated,
+            };
+            prop_assert_eq!(AcceptedListeners::new(&relation).evaluate(&claimants), oracle(&claimants, &relation));
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Finds the ListenerSets that need a conflict check on a port. A set can be skipped if no other listener claims
+//! its hostnames and all protocols can share the port.
+//!
+//! The types, from smallest to largest:
+//!
+//! - `Claim`: the port, protocol and hostname of one listener.
+//! - `Candidate`: one listener, with its name and its `Claim`. Fields named `entries` are lists of these.
+//! - `PortClaim`: all candidates of one ListenerSet on one port, as stored in the index `PortClaims`.
+//! - `Claimant`: the same for a Gateway or a ListenerSet, in the form that the conflict check takes.
+//!
+//! A *contender* is a ListenerSet that cannot be skipped. The index is updated one set at a time.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+use portcullis_model::{HostPattern, SharedMap};
+
+use super::claim::can_share;
+use super::conflicts::{Candidate, Claimant};
+use super::declared::{DeclaredListener, DeclaredListeners};
+use crate::attachment::gateways::Group;
+use crate::attachment::listener_sets::{Rank, RankOf};
+use crate::base::aggregate::{Aggregate, AggregateOf};
+use crate::base::memo::Query;
+use crate::base::protocol::Protocol;
+use crate::base::view::View;
+
+/// The listeners of an object, by port.
+pub(super) fn candidates(view: &View<'_>, owner: &ObjectKey) -> BTreeMap<u16, Vec<Candidate>> {
+    let mut by_port: BTreeMap<u16, Vec<Candidate>> = BTreeMap::new();
+    for candidate in
+        view.get(&DeclaredListeners { owner: owner.clone() }).iter().filter_map(DeclaredListener::candidate)
+    {
+        by_port.entry(candidate.claim.port).or_default().push(candidate);
+    }
+    by_port
+}
+
+/// The ListenerSets of a group that may conflict on a port, with each other or with `gateways`, in order of
+/// precedence.
+pub(super) fn contenders(view: &View<'_>, group: &Group, port: u16, gateways: &[Claimant]) -> Vec<Claimant> {
+    let port_claims = view.get(&AggregateOf(AllPortClaims { gateways: group.gateways() }));
+    let Some(port_claims) = port_claims.combined.get(&port) else { return Vec::new() };
+    let claimants = port_claims.contenders(gateways).into_iter().filter_map(|port_claim| {
+        let gateway = group.members.iter().position(|member| member.gateway == port_claim.rank.gateway)?;
+        Some(Claimant {
+            owner: port_claim.rank.creation_order.key.clone(),
+            gateway,
+            entries: port_claim.entries.clone(),
+        })
+    });
+    claimants.collect()
+}
+
+/// A ListenerSet's listeners on one port.
+#[derive(PartialEq, Eq)]
+struct PortClaim {
+    /// Identifies the set and its Gateway, and orders sets by precedence.
+    rank: Arc<Rank>,
+    entries: Vec<Candidate>,
+}
+
+/// Query: a ListenerSet's claims, if it is attached.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct PortClaimsOf {
+    set: ObjectKey,
+}
+
+impl Query for PortClaimsOf {
+    type Value = Vec<Arc<PortClaim>>;
+
+    fn compute(&self, view: &View<'_>) -> Vec<Arc<PortClaim>> {
+        let rank = view.get(&RankOf { owner: self.set.clone() });
+        let Some(rank) = rank.as_ref() else { return Vec::new() };
+        let port_claim = |mut entries: Vec<Candidate>| {
+            entries.shrink_to_fit();
+            Arc::new(PortClaim { rank: Arc::clone(rank), entries })
+        };
+        candidates(view, &self.set).into_values().map(port_claim).collect()
+    }
+}
+
+/// The listeners that claim one hostname. The key is the rank of a listener's ListenerSet and the listener's name.
+/// The value is that set's whole `PortClaim`.
+type ByEntry = SharedMap<(Arc<Rank>, Arc<str>), Arc<PortClaim>>;
+
+/// All ListenerSets' claims on a port.
+#[derive(Clone, Default)]
+struct PortClaims {
+    by_host: SharedMap<HostPattern, ByEntry>,
+    /// The hostnames claimed by more than one listener.
+    contested: BTreeSet<HostPattern>,
+    /// The number of listeners of each protocol.
+    protocols: BTreeMap<Protocol, isize>,
+}
+
+impl PortClaims {
+    /// The sets that may conflict, in order of precedence. If all protocols on the port can share it, only equal
+    /// hostnames conflict, so these are the sets with a contested hostname or a Gateway's. Otherwise it is all sets.
+    fn contenders(&self, gateways: &[Claimant]) -> Vec<&Arc<PortClaim>> {
+        let gateway_claims =
+            || gateways.iter().flat_map(|gateway| &gateway.entries).map(|entry| &entry.claim);
+        let protocols: BTreeSet<Protocol> =
+            gateway_claims().map(|claim| claim.protocol).chain(self.protocols.keys().copied()).collect();
+        let mut found: Vec<&Arc<PortClaim>> = if protocols
+            .iter()
+            .all(|one| protocols.iter().all(|other| can_share(*one, *other)))
+        {
+            let hostnames = self.contested.iter().chain(gateway_claims().map(|claim| &claim.hostname));
+            hostnames.filter_map(|hostname| self.by_host.get(hostname)).flat_map(SharedMap::values).collect()
+        } else {
+            self.by_host.values().flat_map(SharedMap::values).collect()
+        };
+        found.sort_by_key(|port_claim| &port_claim.rank);
+        found.dedup();
+        found
+    }
+
+    /// Adds one listener of a claim to the indexes, or removes it.
+    fn add_or_remove(
+        &mut self,
+        port_claim: &Arc<PortClaim>,
+        Candidate { claim, name, .. }: &Candidate,
+        added: bool,
+    ) {
+        *self.protocols.entry(claim.protocol).or_default() += if added { 1 } else { -1 };
+        self.protocols.retain(|_, count| *count > 0);
+        self.by_host.update(claim.hostname.clone(), |port_claims| {
+            let mut port_claims = port_claims.cloned().unwrap_or_default();
+            port_claims.update((Arc::clone(&port_claim.rank), Arc::clone(name)), |_| {
+                added.then(|| Arc::clone(port_claim))
+            });
+            match port_claims.len() {
+                0 | 1 => self.contested.remove(&claim.hostname),
+                _ => self.contested.insert(claim.hostname.clone()),
+            };
+            (!port_claims.is_empty()).then_some(port_claims)
+        });
+    }
+}
+
+/// The claims of these Gateways' ListenerSets, by port.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct AllPortClaims {
+    gateways: Arc<[ObjectKey]>,
+}
+
+impl Aggregate for AllPortClaims {
+    type Part = PortClaimsOf;
+    type Combined = BTreeMap<u16, PortClaims>;
+
+    fn parents(&self) -> &[ObjectKey] {
+        &self.gateways
+    }
+
+    fn part(set: ObjectKey) -> PortClaimsOf {
+        PortClaimsOf { set }
+    }
+
+    fn object(part: &PortClaimsOf) -> &ObjectKey {
+        &part.set
+    }
+
+    fn replace(
+        &self,
+        combined: &mut Self::Combined,
+        old: Option<&Vec<Arc<PortClaim>>>,
+        new: Option<&Vec<Arc<PortClaim>>>,
+    ) {
+        for (port_claims, added) in [(old, false), (new, true)] {
+            for (port_claim, entry) in port_claims
+                .into_iter()
+                .flatten()
+                .flat_map(|port_claim| std::iter::repeat(port_claim).zip(&port_claim.entries))
+            {
+                let on_port = combined.entry(entry.claim.port).or_default();
+                on_port.add_or_remove(port_claim, entry, added);
+                if on_port.protocols.is_empty() {
+                    combined.remove(&entry.claim.port);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Which listeners of an object are accepted.
+//!
+//! Conflicts are decided per port within a *group*: the Gateways that share addresses or are merged. `group_key` is
+//! the key of its oldest Gateway.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use portcullis_api::ObjectKey;
+
+use super::conflicts::{AcceptedListeners, Claimant, Loss};
+use super::contenders::{candidates, contenders};
+use super::declared::DeclaredListeners;
+use crate::attachment::gateways::{Group, GroupOf};
+use crate::attachment::listener_sets::{SetAttachment, SetAttachmentOf};
+use crate::base::memo::{Barrier, Query};
+use crate::base::view::View;
+
+/// Whether a listener is accepted, before any report from the engine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Decision {
+    /// It is accepted.
+    Accepted,
+    /// It lost a conflict with another listener.
+    Lost(Loss),
+    /// It keeps its port and hostname but serves nothing. Every handshake fails if its minimum TLS version cannot
+    /// be enforced or it has no usable client CA. Every request fails if a filter cannot be run.
+    FailClosed,
+    /// Its own spec is invalid.
+    Rejected,
+    /// Its ListenerSet is not attached, so it was not evaluated.
+    Undecided,
+}
+
+/// Query: the decisions about the listeners of a Gateway or ListenerSet, in their order.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Decisions {
+    pub(crate) owner: ObjectKey,
+}
+
+impl Decision {
+    /// Whether the listener holds its port and hostname against other listeners.
+    pub(crate) fn holds_port(self) -> bool {
+        matches!(self, Decision::Accepted | Decision::FailClosed)
+    }
+}
+
+impl Query for Decisions {
+    type Value = Vec<Decision>;
+
+    fn compute(&self, view: &View<'_>) -> Vec<Decision> {
+        let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
+        let (gateway, for_listener_sets) = match self.owner.kind {
+            portcullis_api::Kind::ListenerSet => {
+                match &*view.get(&SetAttachmentOf { set: self.owner.clone() }) {
+                    SetAttachment::Attached(gateway) => (gateway.clone(), true),
+                    _ => return vec![Decision::Undecided; listeners.len()],
+                }
+            }
+            _ => (self.owner.clone(), false),
+        };
+        let Some(group_key) = view.get(&GroupOf { gateway }).key().cloned() else {
+            return vec![Decision::Undecided; listeners.len()];
+        };
+        let mut decisions = Vec::with_capacity(listeners.len());
+        for listener in listeners.iter() {
+            let losses =
+                view.get(&Losses { group_key: group_key.clone(), port: listener.port, for_listener_sets });
+            let name = (self.owner.clone(), listener.name.shared());
+            decisions.push(match losses.get(&name) {
+                Some(loss) => Decision::Lost(*loss),
+                None if !listener.errors.is_empty() => Decision::Rejected,
+                None if !listener.fail_closed.is_empty() => Decision::FailClosed,
+                None => Decision::Accepted,
+            });
+        }
+        decisions
+    }
+}
+
+/// Query: the listeners that lost a conflict on a port: those of Gateways, or those of ListenerSets, which are
+/// evaluated after all Gateways. Only losers are listed, so that adding or removing a listener without conflicts
+/// invalidates nothing else.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Losses {
+    pub(crate) group_key: ObjectKey,
+    pub(crate) port: u16,
+    pub(crate) for_listener_sets: bool,
+}
+
+/// Keyed by the listener's Gateway or ListenerSet and the listener's name.
+type LossesByListener = HashMap<(ObjectKey, Arc<str>), Loss, FixedState>;
+
+impl Query for Losses {
+    type Value = LossesByListener;
+
+    fn barrier(&self) -> Option<Barrier> {
+        self.for_listener_sets.then_some(Barrier::Losses)
+    }
+
+    fn compute(&self, view: &View<'_>) -> LossesByListener {
+        let group = view.get(&GroupOf { gateway: self.group_key.clone() });
+        let group: &Group = &group;
+        if group.key() != Some(&self.group_key) {
+            // A [`Barrier`] query is refreshed eagerly, even after its group has merged into another and its key is
+            // stale.
+            return LossesByListener::default();
+        }
+        let relation = |one: usize, other: usize| group.relation(one, other);
+        let gateway_claims = view.get(&Claims { group_key: self.group_key.clone() });
+        let gateway_claims = gateway_claims.get(&self.port).map(Vec::as_slice).unwrap_or_default();
+        let mut accepted = AcceptedListeners::new(&relation);
+        // Needed for ListenerSets too: it records the Gateways' accepted listeners, which the sets can lose to.
+        let losses = accepted.evaluate(gateway_claims);
+        if !self.for_listener_sets {
+            return by_listener(gateway_claims, losses);
+        }
+        let sets = contenders(view, group, self.port, gateway_claims);
+        let losses = accepted.evaluate(&sets);
+        by_listener(&sets, losses)
+    }
+}
+
+fn by_listener(claimants: &[Claimant], losses: Vec<(usize, Arc<str>, Loss)>) -> LossesByListener {
+    let owner = |index: usize| claimants.get(index).map(|claimant| claimant.owner.clone());
+    losses.into_iter().filter_map(|(index, name, loss)| Some(((owner(index)?, name), loss))).collect()
+}
+
+/// Query: the claims of a group's Gateways, without ListenerSets, by port and in order of precedence.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Claims {
+    group_key: ObjectKey,
+}
+
+impl Query for Claims {
+    type Value = BTreeMap<u16, Vec<Claimant>>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        let mut by_port = Self::Value::new();
+        for (gateway, member) in
+            view.get(&GroupOf { gateway: self.group_key.clone() }).members.iter().enumerate()
+        {
+            for (port, entries) in candidates(view, &member.gateway) {
+                by_port.entry(port).or_default().push(Claimant {
+                    owner: member.gateway.clone(),
+                    gateway,
+                    entries,
+                });
+            }
+        }
+        by_port
+    }
+}

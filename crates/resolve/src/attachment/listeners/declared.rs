@@ -1,0 +1,336 @@
+//! Parses and validates each listener on its own.
+
+use portcullis_api::listener::{self, Listener, ListenerFilter, ListenerTls, TlsMode};
+use portcullis_api::names::SectionName;
+use portcullis_api::references::SecretObjectRef;
+use portcullis_api::spelling::nearest;
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_model::{HostPattern, TlsOptions, TlsVersion, Transport};
+
+use super::claim::Claim;
+use super::conflicts::Candidate;
+use super::http3::enables_http3;
+use super::{filters, kinds};
+use crate::base::causes::{
+    HOSTNAME_IS_ADDRESS, INVALID_NAMESPACE_SELECTOR, LISTENER_NO_CLIENT_CA, PASSTHROUGH_IGNORES_TLS_SETTINGS,
+    TLS_OPTION_IGNORED, TLS_OPTION_OF_OTHER_CONTROLLER, UNSUPPORTED_LISTENER_PROTOCOL,
+    UNSUPPORTED_LISTENER_VALUE,
+};
+use crate::base::finding::{Finding, admission_message};
+use crate::base::memo::Query;
+use crate::base::origin::namespace_or;
+use crate::base::protocol::Protocol;
+use crate::base::tls_options::of_backend::RawOptions;
+use crate::base::tls_options::{self, AcmeOptions};
+use crate::base::view::View;
+use crate::references::client_validation::{ClientValidationOf, RequiredValidation};
+use crate::references::namespaces::{AllowedNamespaces, selector_error};
+
+/// Query: the listeners of a Gateway, or the entries of a ListenerSet, in their order.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct DeclaredListeners {
+    pub(crate) owner: ObjectKey,
+}
+
+/// A parsed listener, before conflicts are considered.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct DeclaredListener {
+    pub(crate) name: SectionName,
+    /// Its field path in the Gateway or ListenerSet.
+    pub(crate) path: FieldPath,
+    pub(crate) port: u16,
+    /// `None` for an unknown protocol.
+    pub(crate) protocol: Option<Protocol>,
+    pub(crate) hostname: HostPattern,
+    /// The route kinds that it accepts.
+    pub(crate) kinds: Vec<Kind>,
+    /// Whether it accepts Ingresses.
+    pub(crate) accepts_ingresses: bool,
+    /// The namespaces that it accepts routes from.
+    pub(crate) namespaces: AllowedNamespaces,
+    /// Its TLS settings, if it terminates TLS.
+    pub(crate) tls: Option<Termination>,
+    /// The filters that run, in this order, on every request before routing.
+    pub(crate) filters: Vec<ListenerFilter>,
+    /// Errors that reject the listener.
+    pub(crate) errors: Vec<Finding>,
+    /// Errors that make it fail closed: it keeps its port and hostname but serves nothing.
+    pub(crate) fail_closed: Vec<Finding>,
+    /// Listed route kinds that it cannot accept.
+    pub(crate) invalid_kinds: Vec<Finding>,
+    /// Warnings and informational findings.
+    pub(crate) notes: Vec<Finding>,
+}
+
+/// The TLS termination settings of a listener.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Termination {
+    pub(crate) certificates: Vec<SecretObjectRef>,
+    /// Set if it asks for an automatic certificate.
+    pub(crate) acme: Option<AcmeOptions>,
+    pub(crate) options: TlsOptions,
+    /// The options as written, for merging with those of a ClientTrafficPolicy.
+    pub(crate) raw_options: RawOptions,
+}
+
+impl DeclaredListener {
+    /// The transports that it binds.
+    pub(crate) fn transports(&self) -> &'static [Transport] {
+        self.protocol.map_or(&[Transport::Tcp], Protocol::transports)
+    }
+
+    /// Whether it is a valid TLS listener that does not terminate TLS.
+    pub(crate) fn is_passthrough(&self) -> bool {
+        let is_valid = self.errors.is_empty() && self.fail_closed.is_empty();
+        self.protocol == Some(Protocol::Tls) && self.tls.is_none() && is_valid
+    }
+
+    /// Its claim, if its protocol is known.
+    pub(crate) fn candidate(&self) -> Option<Candidate> {
+        let claim = Claim { port: self.port, protocol: self.protocol?, hostname: self.hostname.clone() };
+        Some(Candidate { name: self.name.shared(), claim, rejected: !self.errors.is_empty() })
+    }
+}
+
+/// The Gateway itself, or the Gateway in a ListenerSet's `parentRef`.
+pub(crate) fn parent_of(view: &View<'_>, owner: &ObjectKey) -> Option<ObjectKey> {
+    match owner.kind {
+        Kind::Gateway => Some(owner.clone()),
+        Kind::ListenerSet => {
+            let set = view.listener_set(owner)?;
+            let parent = &set.spec.parent_ref;
+            let kind = Kind::of(parent.group.as_str(), parent.kind.as_str())?;
+            let namespace = namespace_or(parent.namespace.as_ref(), &owner.namespace);
+            (kind == Kind::Gateway).then(|| ObjectKey::new(kind, namespace, parent.name.shared()))
+        }
+        _ => None,
+    }
+}
+
+impl Query for DeclaredListeners {
+    type Value = Vec<DeclaredListener>;
+
+    fn compute(&self, view: &View<'_>) -> Vec<DeclaredListener> {
+        let gateway = view.gateway(&self.owner);
+        let set = view.listener_set(&self.owner);
+        let listeners = match (&gateway, &set) {
+            (Some(gateway), _) => gateway.spec.listeners.as_slice(),
+            (None, Some(set)) => set.spec.listeners.as_slice(),
+            (None, None) => &[],
+        };
+        let list = FieldPath::of("spec").field("listeners");
+        let parent = parent_of(view, &self.owner);
+        let reader = Reader { view, owner: &self.owner, gateway: parent };
+        let rejected = view.rejection(&self.owner).map(|error| admission_message(&error.diagnostics));
+        let read = |(index, listener)| {
+            let mut declared = reader.read(listener, list.index(index));
+            // A rejected ListenerSet keeps its hostnames. Otherwise a broader listener would serve them
+            // unprotected.
+            declared.fail_closed.extend(
+                rejected
+                    .as_deref()
+                    .map(|why| Finding::new(&UNSUPPORTED_LISTENER_VALUE, list.index(index), why)),
+            );
+            declared
+        };
+        listeners.iter().enumerate().map(read).collect()
+    }
+}
+
+struct Reader<'a> {
+    view: &'a View<'a>,
+    owner: &'a ObjectKey,
+    gateway: Option<ObjectKey>,
+}
+
+impl Reader<'_> {
+    fn read(&self, listener: &Listener, path: FieldPath) -> DeclaredListener {
+        let protocol = Protocol::known(listener.protocol.as_str());
+        let capabilities = &self.view.engine().capabilities;
+        let supported_protocol = protocol.filter(|protocol| capabilities.protocols.contains(protocol));
+        let namespaces = &listener.allowed_routes.namespaces;
+        let mut declared = DeclaredListener {
+            name: listener.name.clone(),
+            port: listener.port.get(),
+            protocol,
+            hostname: hostname(listener, protocol),
+            kinds: Vec::new(),
+            accepts_ingresses: false,
+            namespaces: AllowedNamespaces::read(
+                &namespaces.from,
+                namespaces.selector.as_ref(),
+                &self.owner.namespace,
+            ),
+            tls: None,
+            filters: Vec::new(),
+            errors: Vec::new(),
+            fail_closed: Vec::new(),
+            invalid_kinds: Vec::new(),
+            notes: Vec::new(),
+            path,
+        };
+        let path = declared.path.clone();
+        if let Some(error) = selector_error(&namespaces.from, namespaces.selector.as_ref()) {
+            let path = path.fields("allowedRoutes.namespaces.selector");
+            declared.notes.push(Finding::new(&INVALID_NAMESPACE_SELECTOR, path, error));
+        }
+        if let Some(host) = listener.hostname.as_ref().filter(|host| host.is_ip_address()) {
+            let message = format!("the hostname {host} is an IP address and matches nothing");
+            declared.notes.push(Finding::new(&HOSTNAME_IS_ADDRESS, path.field("hostname"), message));
+        }
+        if let Some(tls) = listener.tls.as_ref().filter(|tls| tls.mode == TlsMode::Passthrough)
+            && (!tls.certificate_refs.is_empty() || !tls.options.is_empty())
+        {
+            declared.notes.push(Finding::from_cause(&PASSTHROUGH_IGNORES_TLS_SETTINGS, path.field("tls")));
+        }
+        match supported_protocol {
+            Some(protocol) => self.read_supported(listener, protocol, &mut declared),
+            None => {
+                let message = format!("protocol {} is not supported", listener.protocol);
+                let hint = suggestion(&listener.protocol)
+                    .map(|suggestion| format!("did you mean {suggestion}?").into());
+                let finding = Finding::new(&UNSUPPORTED_LISTENER_PROTOCOL, path.field("protocol"), message);
+                declared.errors.push(Finding { hint, ..finding });
+            }
+        }
+        declared
+    }
+
+    fn read_supported(&self, listener: &Listener, protocol: Protocol, declared: &mut DeclaredListener) {
+        let path = declared.path.clone();
+        let kinds = path.fields("allowedRoutes.kinds");
+        (declared.kinds, declared.invalid_kinds) = kinds::supported(
+            &listener.allowed_routes.kinds,
+            protocol,
+            listener.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Terminate),
+            &self.view.engine().capabilities,
+            &kinds,
+        );
+        let required = if listener.allowed_routes.kinds.is_empty() { Kind::HttpRoute } else { Kind::Ingress };
+        declared.accepts_ingresses = declared.kinds.contains(&required);
+        if matches!(protocol, Protocol::Https | Protocol::Tls | Protocol::Http3) {
+            self.read_tls(listener.tls.as_ref(), protocol, declared);
+        }
+        if protocol == Protocol::Https && self.gains_http3(declared) {
+            declared.protocol = Some(Protocol::Http3);
+        }
+        if matches!(protocol, Protocol::Https | Protocol::Http3) && self.lacks_client_ca(declared.port) {
+            declared.fail_closed.push(Finding::from_cause(&LISTENER_NO_CLIENT_CA, path.clone()));
+        }
+        if let Some(source) = &listener.filters {
+            let path = path.field("filters");
+            if filters::is_supported_on(protocol) {
+                // If it were rejected, a broader listener would serve its requests without the filters.
+                declared.fail_closed.extend(filters::errors(
+                    &source.requests,
+                    &self.view.engine().capabilities,
+                    &path.field("requests"),
+                ));
+                declared.filters.clone_from(&source.requests);
+            } else {
+                declared.errors.push(filters::misplaced(&listener.protocol, path));
+            }
+        }
+    }
+
+    /// Whether a ClientTrafficPolicy adds HTTP/3 to an HTTPS listener.
+    fn gains_http3(&self, declared: &DeclaredListener) -> bool {
+        self.view.engine().capabilities.protocols.contains(&Protocol::Http3)
+            && declared.tls.as_ref().is_some_and(|tls| tls.options.max_version == TlsVersion::V1_3)
+            && enables_http3(self.view, self.owner, &declared.name.shared())
+    }
+
+    /// Whether client certificates are required but there is no usable CA to verify them.
+    fn lacks_client_ca(&self, port: u16) -> bool {
+        let Some(gateway) = self.gateway.clone() else { return false };
+        let required = self.view.get(&ClientValidationOf { gateway, port });
+        required.as_ref().as_ref().is_some_and(|required| required.validation.is_none())
+    }
+
+    fn read_tls(&self, tls: Option<&ListenerTls>, protocol: Protocol, declared: &mut DeclaredListener) {
+        let path = declared.path.field("tls");
+        let (certificates, raw) =
+            tls.map_or_else(Default::default, |tls| (tls.certificate_refs.clone(), tls.options.clone()));
+        if tls.is_some_and(|tls| tls.mode == TlsMode::Passthrough) {
+            if protocol == Protocol::Http3 {
+                let message = "HTTP/3 cannot be passed through";
+                declared.errors.push(Finding::new(&UNSUPPORTED_LISTENER_VALUE, path.field("mode"), message));
+            }
+            return;
+        }
+        match tls_options::parse(&raw, protocol, &self.view.engine().capabilities) {
+            Ok(options) => {
+                let path = path.field("options");
+                for key in &options.other_vendor_keys {
+                    let message =
+                        format!("tls.options {key} belongs to another implementation and is ignored");
+                    declared.notes.push(Finding::new(
+                        &TLS_OPTION_OF_OTHER_CONTROLLER,
+                        path.key(key),
+                        message,
+                    ));
+                }
+                for dropped in &options.dropped {
+                    let message = format!("ignored, because the engine does not support it: {dropped}");
+                    declared.notes.push(Finding::new(&TLS_OPTION_IGNORED, path.clone(), message));
+                }
+                let tls_options::Options { acme, options, .. } = options;
+                declared.tls = Some(Termination { certificates, acme, options, raw_options: raw });
+            }
+            Err(errors) => {
+                // Otherwise a broader listener would accept its connections without the minimum version.
+                let has_min_version = raw.keys().any(|key| tls_options::is_min_version(key));
+                let findings = if has_min_version { &mut declared.fail_closed } else { &mut declared.errors };
+                for error in &errors {
+                    let path = path.field("options").key(&error.key);
+                    findings.push(Finding::new(
+                        &UNSUPPORTED_LISTENER_VALUE,
+                        path,
+                        format!("tls.options {error}"),
+                    ));
+                }
+            }
+        }
+    }
+}
+
+/// The Gateway API protocol that an unknown protocol is probably a typo of.
+fn suggestion(protocol: &listener::Protocol) -> Option<&'static str> {
+    let names = listener::Protocol::NAMES.iter().copied();
+    nearest(protocol.as_str(), names).filter(|name| *name != protocol.as_str())
+}
+
+/// The hosts of a listener; protocols without hostnames ignore the field.
+fn hostname(listener: &Listener, protocol: Option<Protocol>) -> HostPattern {
+    match (&listener.hostname, protocol) {
+        (Some(host), Some(protocol)) if protocol.has_hostname() => HostPattern::parse(host.as_str()),
+        (Some(host), None) => HostPattern::parse(host.as_str()),
+        _ => HostPattern::Any,
+    }
+}
+
+/// The client certificate validation that the Gateway requires for a listener.
+pub(crate) fn required_validation(
+    view: &View<'_>,
+    owner: &ObjectKey,
+    listener: &DeclaredListener,
+) -> Option<RequiredValidation> {
+    let is_https = matches!(listener.protocol, Some(Protocol::Https | Protocol::Http3));
+    let gateway = parent_of(view, owner).filter(|_| is_https)?;
+    (*view.get(&ClientValidationOf { gateway, port: listener.port })).clone()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A hint never suggests the protocol that is already there.
+    #[test]
+    fn suggests_the_nearest_protocol_for_a_typo() {
+        let suggestion = |text: &str| suggestion(&serde_json::from_value(text.into()).unwrap());
+        assert_eq!(suggestion("Http"), Some("HTTP"));
+        assert_eq!(suggestion("HTTTPS"), Some("HTTPS"));
+        assert_eq!(suggestion("HTTP"), None);
+        assert_eq!(suggestion("example.com/gopher"), None);
+    }
+}

@@ -1,0 +1,209 @@
+//! Listener filters, which run on every request before routing.
+//!
+//! Source: `Gateway.spec.listeners.filters` and `ListenerSet.spec.listeners.filters` field documentation; GEP-5224.
+
+use std::sync::Arc;
+
+use portcullis_api::external_auth::{ExternalAuth, ExternalAuthProtocol};
+use portcullis_api::listener::{self, ListenerFilter, ListenerFilterType};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_model::{self as model, Cluster, Failure, FailureReason, FilterKind, ListenerFilters};
+
+use super::decisions::Decisions;
+use super::declared::DeclaredListeners;
+use crate::attachment::ingress::default_tracing;
+use crate::base::causes::{
+    INVALID_LISTENER_FILTER_REF, LISTENER_FILTER_CANNOT_SET_HOST, LISTENER_FILTER_INVALID, REF_NOT_PERMITTED,
+    UNSUPPORTED_LISTENER_VALUE,
+};
+use crate::base::engine::Capabilities;
+use crate::base::finding::{Finding, messages};
+use crate::base::memo::Query;
+use crate::base::protocol::Protocol;
+use crate::base::view::View;
+use crate::references::backends::{ClusterOf, UnresolvedBackend};
+use crate::references::envoy_proxy::collector_clusters;
+use crate::references::gateway_api_filters::{self, FilterError, extension_ref, external_auth};
+
+/// Whether a protocol carries HTTP requests, so that filters can apply.
+pub(crate) fn is_supported_on(protocol: Protocol) -> bool {
+    match protocol {
+        Protocol::Http | Protocol::Https | Protocol::Http3 => true,
+        Protocol::Tls | Protocol::Tcp | Protocol::Udp => false,
+    }
+}
+
+/// Reports filters on an L4 listener. Admission rejects them on Gateways but not on ListenerSets.
+pub(super) fn misplaced(protocol: &listener::Protocol, path: FieldPath) -> Finding {
+    let message = format!("filters are supported on HTTP and HTTPS listeners, not on {protocol}");
+    Finding::new(&LISTENER_FILTER_INVALID, path, message)
+}
+
+/// Validates filters without reading other objects. Any order is valid.
+pub(super) fn errors(filters: &[ListenerFilter], engine: &Capabilities, path: &FieldPath) -> Vec<Finding> {
+    let errors = filters.iter().enumerate().filter_map(|(index, filter)| {
+        let path = path.index(index);
+        let invalid =
+            |what: &str| Finding::new(&LISTENER_FILTER_INVALID, path.clone(), at_index(index, what));
+        match &filter.filter_type {
+            ListenerFilterType::ExternalAuth => match &filter.external_auth {
+                Some(ExternalAuth { protocol: ExternalAuthProtocol::Other(other), .. }) => {
+                    let message = at_index(index, &format!("ExternalAuth protocol {other} is not supported"));
+                    Some(Finding::new(&UNSUPPORTED_LISTENER_VALUE, path.clone(), message))
+                }
+                Some(source) => {
+                    let supported =
+                        gateway_api_filters::check_supported(engine, FilterKind::Auth, &filter.filter_type);
+                    let error = supported.and_then(|()| external_auth::options(source)).err()?;
+                    Some(invalid(&error.to_string()))
+                }
+                None => Some(invalid("ExternalAuth has no configuration")),
+            },
+            ListenerFilterType::ExtensionRef => {
+                filter.extension_ref.is_none().then(|| invalid("ExtensionRef has no configuration"))
+            }
+            ListenerFilterType::Other(other) => {
+                let message = at_index(index, &format!("filter {other} is not supported"));
+                Some(Finding::new(&UNSUPPORTED_LISTENER_VALUE, path.clone(), message))
+            }
+        }
+    });
+    errors.collect()
+}
+
+/// Prefixes a message with the filter's index.
+fn at_index(index: usize, what: &str) -> String {
+    format!("filters.requests[{index}]: {what}")
+}
+
+/// Query: resolves the filters of a listener.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct FiltersOf {
+    pub(crate) owner: ObjectKey,
+    pub(crate) index: usize,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FilterOutcome {
+    pub(crate) filters: ListenerFilters,
+    /// References that do not resolve.
+    pub(crate) unresolved: Vec<Finding>,
+    /// Warnings and informational findings.
+    pub(crate) notes: Vec<Finding>,
+}
+
+impl Query for FiltersOf {
+    type Value = FilterOutcome;
+
+    fn compute(&self, view: &View<'_>) -> FilterOutcome {
+        let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
+        let Some(listener) = listeners.get(self.index).filter(|listener| !listener.filters.is_empty()) else {
+            return FilterOutcome::default();
+        };
+        let path = listener.path.fields("filters.requests");
+        let mut reader =
+            Reader { view, owner: &self.owner, auths: Vec::new(), outcome: FilterOutcome::default() };
+        let mut failing = errors(&listener.filters, &view.engine().capabilities, &path);
+        for (index, filter) in listener.filters.iter().enumerate() {
+            failing.extend(reader.read(filter, index, &path.index(index)));
+        }
+        let Reader { auths, mut outcome, .. } = reader;
+        outcome.filters = match failing.is_empty() {
+            // The ExternalAuth checks to run on each request.
+            true => ListenerFilters::Ask(auths),
+            false => ListenerFilters::Fail(Failure {
+                status: 500,
+                reason: FailureReason::FilterUnresolved,
+                message: messages(&failing).into(),
+            }),
+        };
+        outcome
+    }
+}
+
+struct Reader<'a> {
+    view: &'a View<'a>,
+    owner: &'a ObjectKey,
+    auths: Vec<model::ExternalAuth>,
+    outcome: FilterOutcome,
+}
+
+impl Reader<'_> {
+    /// Resolves a filter. Returns why its reference cannot be used, if it cannot.
+    fn read(&mut self, filter: &ListenerFilter, index: usize, path: &FieldPath) -> Option<Finding> {
+        let finding = match (&filter.external_auth, &filter.extension_ref) {
+            (Some(source), _) => self.external_auth(source, index, path)?,
+            (None, Some(extension)) => {
+                let what = extension_ref::unsupported(extension).to_string();
+                Finding::new(&INVALID_LISTENER_FILTER_REF, path.field("extensionRef"), at_index(index, &what))
+            }
+            (None, None) => return None,
+        };
+        // Only a cause with a condition reason affects ResolvedRefs.
+        let list = match finding.cause.reason.is_empty() {
+            true => &mut self.outcome.notes,
+            false => &mut self.outcome.unresolved,
+        };
+        list.push(finding.clone());
+        Some(finding)
+    }
+
+    /// Returns why the authorization service cannot be used. The condition reason is `InvalidListenerFilterRef`,
+    /// with two exceptions: a missing ReferenceGrant gives `RefNotPermitted`, and unusable backend TLS affects no
+    /// condition.
+    fn external_auth(&mut self, source: &ExternalAuth, index: usize, path: &FieldPath) -> Option<Finding> {
+        let changes_host = source.http.iter().flat_map(|http| &http.allowed_response_headers);
+        if changes_host.into_iter().any(|name| name.eq_ignore_ascii_case("host")) {
+            let path = path.fields(external_auth::RESPONSE_HEADERS_PATH);
+            self.outcome.notes.push(Finding::from_cause(&LISTENER_FILTER_CANNOT_SET_HOST, path));
+        }
+        match external_auth::resolve(self.view, self.owner, source) {
+            Ok(auth) => {
+                self.outcome.notes.extend(external_auth::empty_list_warning(&auth, path));
+                self.auths.push(auth);
+                None
+            }
+            // Reported by `errors`.
+            Err(FilterError::Invalid(..) | FilterError::Unresolved(..)) => None,
+            Err(FilterError::RequiredBackend(backend) | FilterError::OptionalBackend(backend)) => {
+                let UnresolvedBackend { cause, message, .. } = backend;
+                let path = path.fields("externalAuth.backendRef");
+                let message = at_index(index, &format!("ExternalAuth: {message}"));
+                if cause == &REF_NOT_PERMITTED || cause.reason.is_empty() {
+                    return Some(Finding::new(cause, path, message));
+                }
+                let hint = Some(cause.rule.hint.into());
+                Some(Finding { hint, ..Finding::new(&INVALID_LISTENER_FILTER_REF, path, message) })
+            }
+        }
+    }
+}
+
+/// Query: the clusters used by the listener filters of a Gateway or ListenerSet, and by a Gateway's telemetry.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ListenerClusters {
+    pub(crate) owner: ObjectKey,
+}
+
+impl Query for ListenerClusters {
+    type Value = Vec<Arc<Cluster>>;
+
+    fn compute(&self, view: &View<'_>) -> Vec<Arc<Cluster>> {
+        let decisions = view.get(&Decisions { owner: self.owner.clone() });
+        let holding = decisions.iter().enumerate().filter(|(_, decision)| decision.holds_port());
+        let mut keys = Vec::new();
+        for (index, _) in holding {
+            let outcome = view.get(&FiltersOf { owner: self.owner.clone(), index });
+            keys.extend(outcome.filters.clusters().cloned());
+            keys.extend(default_tracing(view, &self.owner, index).map(|tracing| tracing.collector));
+        }
+        let mut clusters: Vec<_> =
+            keys.into_iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key }))).collect();
+        if self.owner.kind == Kind::Gateway {
+            clusters.extend(collector_clusters(view, &self.owner));
+        }
+        clusters.sort_by(|one, other| one.key.cmp(&other.key));
+        clusters.dedup();
+        clusters
+    }
+}

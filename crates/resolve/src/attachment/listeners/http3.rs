@@ -1,0 +1,42 @@
+//! The HTTPS listeners to which a ClientTrafficPolicy adds HTTP/3. Port conflicts depend on it, so it is read before the
+//! rest of the policy.
+
+use std::sync::Arc;
+
+use portcullis_api::{Kind, Object, ObjectKey};
+
+use super::declared::DeclaredListeners;
+use crate::attachment::policy_attachment::{AttachedPolicy, any_exists, listener_policies};
+use crate::base::protocol::Protocol;
+use crate::base::view::View;
+
+/// Whether the policy of an HTTPS listener adds HTTP/3, which makes it claim the UDP port too.
+pub(crate) fn enables_http3(view: &View<'_>, owner: &ObjectKey, name: &Arc<str>) -> bool {
+    if !any_exists(view, Kind::ClientTrafficPolicy) {
+        return false;
+    }
+    let policies = listener_policies(view, Kind::ClientTrafficPolicy, owner, name);
+    policies.first().is_some_and(|winner| has_http3(view, winner))
+}
+
+/// The ports of the HTTPS listeners of a Gateway or ListenerSet whose policy has `http3`, whether or not it is valid.
+pub(crate) fn http3_ports(view: &View<'_>, owner: &ObjectKey) -> Vec<u16> {
+    if !any_exists(view, Kind::ClientTrafficPolicy) {
+        return Vec::new();
+    }
+
+    let mut ports = Vec::new();
+    let declared = view.get(&DeclaredListeners { owner: owner.clone() });
+    for listener in declared.iter() {
+        let policies = listener_policies(view, Kind::ClientTrafficPolicy, owner, &listener.name.shared());
+        let is_https = matches!(listener.protocol, Some(Protocol::Https | Protocol::Http3));
+        if is_https && policies.first().is_some_and(|winner| has_http3(view, winner)) {
+            ports.push(listener.port);
+        }
+    }
+    ports
+}
+
+fn has_http3(view: &View<'_>, attached: &AttachedPolicy) -> bool {
+    matches!(view.object(&attached.policy), Some(Object::ClientTrafficPolicy(policy)) if policy.spec.http3.is_some())
+}

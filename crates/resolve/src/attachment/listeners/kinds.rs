@@ -1,0 +1,53 @@
+//! The route kinds that a listener accepts.
+
+use portcullis_api::listener::RouteGroupKind;
+use portcullis_api::{FieldPath, Kind};
+
+use crate::base::causes::INVALID_ROUTE_KINDS;
+use crate::base::engine::Capabilities;
+use crate::base::finding::Finding;
+use crate::base::protocol::Protocol;
+use crate::base::route_kinds::RouteKind;
+
+/// The route kinds that are compatible with a protocol and supported by the engine.
+fn compatible(protocol: Protocol, engine: &Capabilities) -> Vec<Kind> {
+    let kinds = RouteKind::for_listener(protocol).iter().map(|route| route.kind());
+    kinds.filter(|kind| engine.route_kinds.contains(kind)).collect()
+}
+
+/// The kinds that a listener accepts, and a finding for each listed kind that it cannot accept.
+pub(super) fn supported(
+    listed: &[RouteGroupKind],
+    protocol: Protocol,
+    terminates_tls: bool,
+    engine: &Capabilities,
+    path: &FieldPath,
+) -> (Vec<Kind>, Vec<Finding>) {
+    let mut compatible = compatible(protocol, engine);
+    if listed.is_empty() {
+        return (compatible, Vec::new());
+    }
+    // Terminated TLS carries plain TCP, so TCPRoutes may attach, but only if listed explicitly and never in
+    // Passthrough mode (docs/reference/semantics.md, 1.13).
+    if protocol == Protocol::Tls && terminates_tls {
+        compatible.extend(self::compatible(Protocol::Tcp, engine));
+    }
+    // Ingress is accepted by default too, but `supportedKinds` has it only if it is listed.
+    // Passthrough has to be allowed by listing it.
+    if compatible.contains(&Kind::HttpRoute) || (protocol == Protocol::Tls && !terminates_tls) {
+        compatible.push(Kind::Ingress);
+    }
+    let mut supported = Vec::new();
+    let mut findings = Vec::new();
+    for (index, entry) in listed.iter().enumerate() {
+        match Kind::of(entry.group.as_str(), entry.kind.as_str()).filter(|kind| compatible.contains(kind)) {
+            Some(kind) if supported.contains(&kind) => {}
+            Some(kind) => supported.push(kind),
+            None => {
+                let message = format!("routes of kind {} cannot attach to this listener", entry.kind);
+                findings.push(Finding::new(&INVALID_ROUTE_KINDS, path.index(index), message));
+            }
+        }
+    }
+    (supported, findings)
+}

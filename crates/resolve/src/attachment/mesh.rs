@@ -1,0 +1,162 @@
+//! Services as the parents of routes.
+//!
+//! Each TCP port of a Service is a *frontend*. It has a listener for the routes of the Service's namespace (*producer*
+//! routes), which serves all clients, and one for each other namespace with routes (*consumer* routes), which replaces that
+//! for its own pods.
+//!
+//! Source: GEP-1294.
+
+use std::sync::Arc;
+
+use portcullis_api::k8s_openapi::api::core::v1::{Namespace, Service, ServicePort};
+use portcullis_api::references::ParentRef;
+use portcullis_api::status::ControllerName;
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::Origin;
+
+use crate::base::causes::{
+    Cause, MESH_PARENT_NOT_FOUND, MESH_PARENT_UNSUPPORTED, MESH_ROUTE_KIND_UNSUPPORTED, MESH_TOO_MANY_PORTS,
+};
+use crate::base::engine::{NATIVE_CONTROLLER, Source};
+use crate::base::memo::Query;
+use crate::base::view::View;
+
+/// With the value `enabled` on a namespace, its pods are clients of the mesh. With `disabled` on a pod, that one is not.
+pub const MESH_LABEL: &str = "portcullis.dev/mesh";
+
+/// The most ports that a parentRef without `port` and `sectionName` takes. Every enrolled pod has an entry for each.
+pub const MAX_MESH_PORTS: usize = 64;
+
+/// The Gateway API features of the mesh, for `XMesh.status.supportedFeatures`.
+///
+/// Source: the feature names of the Gateway API v1.7.1 (`pkg/features`).
+pub const MESH_FEATURES: [&str; 18] = [
+    "GRPCRoute",
+    "HTTPRoute",
+    "HTTPRoute303RedirectStatusCode",
+    "HTTPRoute307RedirectStatusCode",
+    "HTTPRoute308RedirectStatusCode",
+    "HTTPRouteParentRefPort",
+    "HTTPRouteResponseHeaderModification",
+    "Mesh",
+    "MeshClusterIPMatching",
+    "MeshConsumerRoute",
+    "MeshHTTPRouteBackendRequestHeaderModification",
+    "MeshHTTPRouteNamedRouteRule",
+    "MeshHTTPRouteQueryParamMatching",
+    "MeshHTTPRouteRedirectPath",
+    "MeshHTTPRouteRedirectPort",
+    "MeshHTTPRouteRewritePath",
+    "MeshHTTPRouteSchemeRedirect",
+    "ReferenceGrant",
+];
+
+/// The name of the mesh's proxies among the [fleets](portcullis_model::Model::fleets).
+///
+/// Its ports are the frontends, by cluster IP. In each, the client's namespace takes the place of the host in selecting the
+/// listener. A Service without a cluster IP, as in most files, has an address in 100::/64.
+#[must_use]
+pub fn mesh_fleet() -> Origin {
+    Origin { kind: "XMesh".into(), namespace: Arc::default(), name: "portcullis".into() }
+}
+
+/// Whether the pods of a namespace are clients of the mesh.
+#[must_use]
+pub fn is_enrolled(namespace: &Namespace) -> bool {
+    namespace
+        .metadata
+        .labels
+        .as_ref()
+        .and_then(|labels| labels.get(MESH_LABEL))
+        .is_some_and(|value| value == "enabled")
+}
+
+/// The name of a frontend's listener: `80` for producer routes, or `80.shop` for the consumer routes of a namespace.
+pub(crate) struct ListenerName<'n> {
+    pub(crate) port: u16,
+    pub(crate) consumer: Option<&'n str>,
+}
+
+impl ListenerName<'_> {
+    pub(crate) fn parse(name: &str) -> Option<ListenerName<'_>> {
+        let (port, consumer) =
+            name.split_once('.').map_or((name, None), |(port, consumer)| (port, Some(consumer)));
+        Some(ListenerName { port: port.parse().ok()?, consumer })
+    }
+
+    fn text(&self) -> Arc<str> {
+        self.consumer
+            .map_or_else(|| self.port.to_string(), |consumer| format!("{}.{consumer}", self.port))
+            .into()
+    }
+}
+
+/// The controller that the statuses for Service parents name. `None` if the mesh is off.
+pub(crate) fn controller(view: &View<'_>) -> Option<ControllerName> {
+    view.engine().mesh?;
+    ControllerName::new(NATIVE_CONTROLLER).ok()
+}
+
+/// The listeners of a Service that a route attaches to.
+pub(crate) fn listeners(
+    view: &View<'_>,
+    key: &ObjectKey,
+    reference: &ParentRef,
+    route: &ObjectKey,
+) -> Result<Vec<Arc<str>>, &'static Cause> {
+    if route.kind == Kind::UdpRoute {
+        return Err(&MESH_ROUTE_KIND_UNSUPPORTED);
+    }
+    let service = view.service(key).ok_or(&MESH_PARENT_NOT_FOUND)?;
+    if !has_cluster_ip(&service) {
+        return Err(&MESH_PARENT_UNSUPPORTED);
+    }
+    let consumer = (route.namespace != key.namespace).then_some(&*route.namespace);
+    let ports = named_ports(&service, reference).filter_map(|port| u16::try_from(port.port).ok());
+    let names: Vec<Arc<str>> = ports.map(|port| ListenerName { port, consumer }.text()).collect();
+    match names.len() {
+        0 => Err(&MESH_PARENT_NOT_FOUND),
+        1..=MAX_MESH_PORTS => Ok(names),
+        _ => Err(&MESH_TOO_MANY_PORTS),
+    }
+}
+
+/// The TCP ports that a parentRef names. Without `port` and `sectionName`, those are all.
+pub(crate) fn named_ports<'s>(
+    service: &'s Service,
+    reference: &ParentRef,
+) -> impl Iterator<Item = &'s ServicePort> {
+    service.spec.iter().flat_map(|spec| spec.ports.iter().flatten()).filter(|port| {
+        port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP")
+            && reference.port.is_none_or(|number| i32::from(number.get()) == port.port)
+            && reference.section_name.as_ref().is_none_or(|name| port.name.as_deref() == Some(name.as_str()))
+    })
+}
+
+/// Whether it has one, or would get one from an API server.
+fn has_cluster_ip(service: &Service) -> bool {
+    service.spec.as_ref().is_some_and(|spec| {
+        spec.type_.as_deref() != Some("ExternalName") && spec.cluster_ip.as_deref() != Some("None")
+    })
+}
+
+/// Query: whether this namespace is enrolled, or without one, whether any is. Files need not define their namespaces, so there
+/// it is assumed.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct HasClients {
+    pub(crate) namespace: Option<Arc<str>>,
+}
+
+impl Query for HasClients {
+    type Value = bool;
+
+    fn compute(&self, view: &View<'_>) -> bool {
+        let is_enrolled =
+            |key: &ObjectKey| view.namespace(key).is_some_and(|namespace| is_enrolled(&namespace));
+        match &self.namespace {
+            _ if view.engine().source == Source::Files => true,
+            Some(name) => is_enrolled(&ObjectKey::new(Kind::Namespace, "", Arc::clone(name))),
+            None => view.all(Kind::Namespace).iter().any(is_enrolled),
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! The limit of 16 entries in `status.ancestors`, for enforced policies.
+//!
+//! A policy is not in effect for a Gateway that does not fit into its status. Its targets must not be reached without
+//! it, so that Gateway's traffic to them fails.
+//!
+//! Source: `PolicyStatus.ancestors` field documentation.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use portcullis_api::status::{Condition, PolicyStatus};
+use portcullis_api::{Kind, ObjectKey};
+
+use super::ancestors::{self, Ancestor, ancestors_of, capacity};
+use crate::base::memo::{Barrier, Query};
+use crate::base::view::View;
+use crate::references::policy_targets::all_targets;
+
+/// The policy kinds that are enforced, and so are subject to the limit.
+const ENFORCED_KINDS: [Kind; 1] = [Kind::BackendTlsPolicy];
+
+/// The status of an enforced policy, with the same conditions for each ancestor that fits.
+pub(crate) fn enforced_status(view: &View<'_>, policy: &ObjectKey, conditions: &[Condition]) -> PolicyStatus {
+    ancestors::status(&view.get(&AncestorsOf { policy: policy.clone() }).listed, conditions)
+}
+
+/// Query: the ancestors of all of a policy's targets.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct AncestorsOf {
+    policy: ObjectKey,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Ancestors {
+    /// Those that get a status entry.
+    listed: BTreeSet<Ancestor>,
+    /// Those that do not fit.
+    overflow: BTreeSet<ObjectKey>,
+}
+
+impl Query for AncestorsOf {
+    type Value = Ancestors;
+
+    fn compute(&self, view: &View<'_>) -> Ancestors {
+        let targets = all_targets(view, &self.policy);
+        let all: BTreeSet<Ancestor> = targets.iter().flat_map(|target| ancestors_of(view, target)).collect();
+        // Ancestors that are already listed keep their entries: a new one never displaces them.
+        let entries = view.ancestors(&self.policy);
+        let is_listed = |ancestor: &Ancestor| {
+            let mut our_entries = entries.iter().filter(|entry| view.engine().owns(&entry.controller));
+            our_entries.any(|entry| entry.ancestor.as_ref() == Some(&ancestor.object))
+        };
+        let (listed, new): (Vec<_>, Vec<_>) = all.into_iter().partition(is_listed);
+        let mut all = listed.into_iter().chain(new);
+        let listed = all.by_ref().take(capacity(view, &self.policy)).collect();
+        Ancestors { listed, overflow: all.map(|ancestor| ancestor.object).collect() }
+    }
+}
+
+/// For each Gateway, the policies whose status it does not fit into.
+type ByGateway = BTreeMap<ObjectKey, BTreeSet<ObjectKey>>;
+
+/// Query: the overflow of all policies.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Overflow;
+
+impl Query for Overflow {
+    type Value = ByGateway;
+
+    fn barrier(&self) -> Option<Barrier> {
+        Some(Barrier::Policies)
+    }
+
+    fn compute(&self, view: &View<'_>) -> ByGateway {
+        let mut by_gateway = ByGateway::new();
+        for namespace in view.get(&Namespaces).iter() {
+            for (gateway, policies) in view.get(&OverflowIn { namespace: Arc::clone(namespace) }).iter() {
+                by_gateway.entry(gateway.clone()).or_default().extend(policies.iter().cloned());
+            }
+        }
+        by_gateway
+    }
+}
+
+/// Query: the overflow of one namespace's policies, so that a change there does not revisit other namespaces.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct OverflowIn {
+    namespace: Arc<str>,
+}
+
+impl Query for OverflowIn {
+    type Value = ByGateway;
+
+    fn compute(&self, view: &View<'_>) -> ByGateway {
+        let mut by_gateway = ByGateway::new();
+        for policy in ENFORCED_KINDS.into_iter().flat_map(|kind| view.in_namespace(kind, &self.namespace)) {
+            let ancestors = view.get(&AncestorsOf { policy: policy.clone() });
+            for gateway in &ancestors.overflow {
+                by_gateway.entry(gateway.clone()).or_default().insert(policy.clone());
+            }
+        }
+        by_gateway
+    }
+}
+
+/// Query: the namespaces that have enforced policies.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Namespaces;
+
+impl Query for Namespaces {
+    type Value = BTreeSet<Arc<str>>;
+
+    fn compute(&self, view: &View<'_>) -> BTreeSet<Arc<str>> {
+        let policies = ENFORCED_KINDS.into_iter().flat_map(|kind| view.all(kind));
+        policies.map(|policy| Arc::clone(&policy.namespace)).collect()
+    }
+}
+
+/// Query: the policies that are not in effect for a Gateway. It must not reach their targets.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct UnappliedPolicies {
+    pub(crate) gateway: ObjectKey,
+}
+
+impl Query for UnappliedPolicies {
+    type Value = BTreeSet<ObjectKey>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        view.get(&Overflow).get(&self.gateway).cloned().unwrap_or_default()
+    }
+}

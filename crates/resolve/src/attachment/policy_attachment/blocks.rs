@@ -1,0 +1,176 @@
+//! The listeners and rules that are blocked, because a policy on them is invalid or cannot be enforced.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portcullis_api::names::SectionName;
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{Failure, FailureReason, TlsVersion};
+
+use crate::attachment::listeners::{DeclaredListener, parent_of};
+use crate::base::causes::PORT_SETTINGS_OF_OLDER_SET;
+use crate::base::finding::{Conditions, condition};
+use crate::base::memo::{Barrier, Query};
+use crate::base::view::View;
+use crate::references::policy_targets::{
+    PolicyAttachment, ProtectedTraffic, attachments, has_section, protecting_kinds,
+};
+
+/// A security-relevant policy that cannot be enforced on an object, or on one of its listeners or rules.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct PolicyBlock {
+    /// Names the policy.
+    pub(crate) message: Arc<str>,
+    policy: Kind,
+    section: Option<Arc<str>>,
+    protection: ProtectedTraffic,
+}
+
+impl PolicyBlock {
+    fn new(policy: &ObjectKey, section: Option<Arc<str>>, protection: ProtectedTraffic) -> PolicyBlock {
+        let message = format!("{policy} cannot be enforced, so the traffic that it covers is blocked").into();
+        PolicyBlock { message, policy: policy.kind, section, protection }
+    }
+
+    /// The block of a listener by an invalid ClientTrafficPolicy. A ListenerSet's status must not name a policy that it
+    /// inherits from its Gateway.
+    pub(crate) fn for_invalid(policy: &ObjectKey, is_inherited: bool, fails_handshakes: bool) -> PolicyBlock {
+        let name = if is_inherited { format!("the Gateway's {}", policy.kind) } else { policy.to_string() };
+        PolicyBlock {
+            message: format!("{name} is invalid for this listener, so its traffic is blocked").into(),
+            policy: policy.kind,
+            section: None,
+            protection: if fails_handshakes {
+                ProtectedTraffic::ClientCertificates
+            } else {
+                ProtectedTraffic::Everything
+            },
+        }
+    }
+
+    /// The block of a listener whose port is governed by an older ListenerSet's policy, which it must not name.
+    pub(crate) fn for_displaced() -> PolicyBlock {
+        PolicyBlock {
+            message: PORT_SETTINGS_OF_OLDER_SET.rule.summary.into(),
+            policy: Kind::ClientTrafficPolicy,
+            section: None,
+            protection: ProtectedTraffic::Everything,
+        }
+    }
+
+    /// Whether it blocks the listener or rule with this name.
+    pub(crate) fn covers(&self, name: Option<&SectionName>) -> bool {
+        self.section.is_none() || self.section.as_deref() == name.map(SectionName::as_str)
+    }
+
+    /// Whether TLS handshakes must fail, because the policy is about TLS.
+    pub(crate) fn fails_handshakes(&self) -> bool {
+        self.protection != ProtectedTraffic::Everything
+    }
+
+    /// The response to blocked requests. It reuses `FilterUnresolved`, which proxies of every release know: an
+    /// older proxy would reject a new reason and keep its previous, unprotected rule.
+    pub(crate) fn failure(&self) -> Failure {
+        Failure { status: 500, reason: FailureReason::FilterUnresolved, message: Arc::clone(&self.message) }
+    }
+
+    fn applies_to(&self, listener: &DeclaredListener) -> bool {
+        let min_version = listener.tls.as_ref().map(|tls| tls.options.min_version);
+        match self.protection {
+            ProtectedTraffic::MinTlsVersion => {
+                min_version.is_some_and(|min_version| min_version < TlsVersion::V1_3)
+            }
+            ProtectedTraffic::ClientCertificates => min_version.is_some(),
+            ProtectedTraffic::Everything => true,
+        }
+    }
+}
+
+/// The policies that block a listener. A policy on a whole Gateway covers its ListenerSets too; one on a listener does not.
+pub(crate) fn blocks_on_listener(
+    view: &View<'_>,
+    owner: &ObjectKey,
+    listener: &DeclaredListener,
+) -> Vec<PolicyBlock> {
+    let mut blocks = blocks_on(view, owner);
+    blocks.retain(|block| block.covers(Some(&listener.name)));
+    if owner.kind == Kind::ListenerSet
+        && let Some(gateway) = parent_of(view, owner)
+    {
+        let inherited = blocks_on(view, &gateway).into_iter().filter(|block| block.covers(None));
+        // A ListenerSet's status must not name its Gateway's objects.
+        blocks.extend(inherited.map(|block| {
+            let message =
+                format!("a {} of the Gateway cannot be enforced, so its traffic is blocked", block.policy);
+            PolicyBlock { message: message.into(), ..block }
+        }));
+    }
+    blocks.retain(|block| block.applies_to(listener));
+    blocks
+}
+
+/// The policies that block an object, or some of its listeners or rules.
+pub(crate) fn blocks_on(view: &View<'_>, target: &ObjectKey) -> Vec<PolicyBlock> {
+    match *view.get(&AnyProtectingKind) {
+        true => view.get(&BlocksOn { target: target.clone() }).to_vec(),
+        false => Vec::new(),
+    }
+}
+
+/// Query: whether any policy of a protecting kind exists. Without one, routes need no query of their own.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct AnyProtectingKind;
+
+impl Query for AnyProtectingKind {
+    type Value = bool;
+
+    fn barrier(&self) -> Option<Barrier> {
+        Some(Barrier::ProtectingKinds)
+    }
+
+    fn compute(&self, view: &View<'_>) -> bool {
+        protecting_kinds().any(|kind| view.has_any(kind))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct BlocksOn {
+    target: ObjectKey,
+}
+
+impl Query for BlocksOn {
+    type Value = Vec<PolicyBlock>;
+
+    fn compute(&self, view: &View<'_>) -> Vec<PolicyBlock> {
+        let target = &self.target;
+        let Some(object) = view.object(target) else { return Vec::new() };
+        let block = |PolicyAttachment { policy, section, protection }| {
+            // A section that does not exist may be a typo, so the whole target is blocked.
+            let is_mistargeted = section.as_ref().is_some_and(|section| !has_section(object, section));
+            let section = section.filter(|_| !is_mistargeted);
+            if !is_mistargeted && is_enforced(view, &policy) {
+                return None;
+            }
+            Some(PolicyBlock::new(&policy, section, protection?))
+        };
+        let attached = protecting_kinds().flat_map(|kind| attachments(view, kind, target));
+        attached.filter_map(block).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+}
+
+/// Whether the policy's own module enforces all that its author wrote. A rejected edit may be stricter than the last valid
+/// version, which stays in effect. In a ClientTrafficPolicy, only the TLS settings matter for that.
+fn is_enforced(view: &View<'_>, policy: &ObjectKey) -> bool {
+    view.admission_error(policy).is_none_or(|error| {
+        policy.kind == Kind::ClientTrafficPolicy && error.written.pointer("/spec/tls").is_none()
+    })
+}
+
+/// Tells the owner of a listener or route why its traffic is blocked. The condition is written only while True.
+pub(crate) fn report_blocks(conditions: &mut Conditions, blocks: &[PolicyBlock]) {
+    let messages: BTreeSet<&str> = blocks.iter().map(|block| &*block.message).collect();
+    if !messages.is_empty() {
+        let message = messages.into_iter().collect::<Vec<_>>().join("; ");
+        conditions.set_true(condition::POLICY_NOT_APPLIED, "NotEnforced", message);
+    }
+}

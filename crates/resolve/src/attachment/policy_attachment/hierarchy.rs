@@ -1,0 +1,161 @@
+//! Which of Envoy Gateway's policies applies to a listener or to a route rule.
+//!
+//! From the most specific to the least: the rule, the route, the listener, its ListenerSet, the Gateway. A policy on a
+//! Gateway's listener never reaches a ListenerSet. The most specific policy applies whole, unless it is on a route or
+//! rule and has a `mergeType`: then it is merged into the closest policy of the listener.
+//!
+//! Source: Envoy Gateway's "Policy Attachment" concepts, and the `mergeType` field documentation.
+
+use std::sync::Arc;
+
+use portcullis_api::{Kind, Object, ObjectKey};
+
+use crate::attachment::listeners::{DeclaredListeners, parent_of};
+use crate::base::memo::{Barrier, Query};
+use crate::base::protocol::Protocol;
+use crate::base::route_kinds::RouteProtocol;
+use crate::base::view::View;
+use crate::references::policy_targets::{Target, winner};
+
+/// The policy kinds that can target routes, in the order in which they are applied.
+pub(crate) const ROUTE_POLICY_KINDS: [Kind; 3] =
+    [Kind::SecurityPolicy, Kind::EnvoyExtensionPolicy, Kind::BackendTrafficPolicy];
+
+/// A policy together with a target on which it wins.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct AttachedPolicy {
+    pub(crate) policy: ObjectKey,
+    pub(crate) target: Target,
+}
+
+/// The outcome of precedence among the policies of one kind that cover a listener or rule.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct AppliedPolicy {
+    /// The most specific policy. It may be invalid, or rejected by admission.
+    pub(crate) policy: ObjectKey,
+    /// The policy that it is merged into.
+    pub(crate) merged_into: Option<ObjectKey>,
+    /// The other policies, the most specific first.
+    pub(crate) overridden: Vec<ObjectKey>,
+}
+
+impl AppliedPolicy {
+    /// Decides among the policies of a rule ([`section_policies`]) and those of a listener ([`listener_policies`]).
+    pub(crate) fn of(
+        view: &View<'_>,
+        of_rule: &[AttachedPolicy],
+        of_listener: &[AttachedPolicy],
+    ) -> Option<AppliedPolicy> {
+        let policy = of_rule.iter().chain(of_listener).next()?.policy.clone();
+        let merges = !of_rule.is_empty() && has_merge_type(view, &policy);
+        let parent = of_listener.first().filter(|parent| merges && parent.policy != policy);
+        let merged_into = parent.map(|parent| parent.policy.clone());
+        let mut overridden = Vec::new();
+        for AttachedPolicy { policy: other, .. } in of_rule.iter().chain(of_listener) {
+            if *other != policy && Some(other) != merged_into.as_ref() && !overridden.contains(other) {
+                overridden.push(other.clone());
+            }
+        }
+        Some(AppliedPolicy { policy, merged_into, overridden })
+    }
+}
+
+/// Whether a policy asks to be merged into its parent.
+pub(super) fn has_merge_type(view: &View<'_>, policy: &ObjectKey) -> bool {
+    match view.object(policy) {
+        Some(Object::BackendTrafficPolicy(policy)) => policy.spec.merge_type.is_some(),
+        Some(Object::SecurityPolicy(policy)) => policy.spec.merge_type.is_some(),
+        Some(Object::EnvoyExtensionPolicy(policy)) => policy.spec.merge_type.is_some(),
+        _ => false,
+    }
+}
+
+/// The objects whose listeners a policy on a Gateway or ListenerSet can reach. A Gateway's ListenerSets come last, and
+/// are read only if the iteration gets that far.
+pub(crate) fn listener_owners(view: &View<'_>, target: &Target) -> impl Iterator<Item = ObjectKey> {
+    let gateway = (target.object.kind == Kind::Gateway && target.section.is_none()).then_some(&target.object);
+    let sets = gateway.into_iter().flat_map(|gateway| view.attached(Kind::ListenerSet, gateway));
+    std::iter::once(target.object.clone()).chain(sets)
+}
+
+/// The policies of a kind that cover a listener, the most specific first.
+pub(crate) fn listener_policies(
+    view: &View<'_>,
+    kind: Kind,
+    owner: &ObjectKey,
+    name: &Arc<str>,
+) -> Arc<Vec<AttachedPolicy>> {
+    view.get(&ListenerPolicies { kind, owner: owner.clone(), name: Arc::clone(name) })
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct ListenerPolicies {
+    kind: Kind,
+    owner: ObjectKey,
+    name: Arc<str>,
+}
+
+impl Query for ListenerPolicies {
+    type Value = Vec<AttachedPolicy>;
+
+    fn compute(&self, view: &View<'_>) -> Vec<AttachedPolicy> {
+        let mut policies = section_policies(view, self.kind, &self.owner, Some(&self.name));
+        let gateway = parent_of(view, &self.owner).filter(|gateway| *gateway != self.owner);
+        policies.extend(gateway.and_then(|gateway| attached(view, self.kind, Target::new(gateway, None))));
+        policies
+    }
+}
+
+/// The policies of a kind on a section of an object, such as a route's rule, and then on the whole object.
+pub(crate) fn section_policies(
+    view: &View<'_>,
+    kind: Kind,
+    object: &ObjectKey,
+    section: Option<&Arc<str>>,
+) -> Vec<AttachedPolicy> {
+    let on_section = section.map(|section| Target::new(object.clone(), Some(Arc::clone(section))));
+    let targets = on_section.into_iter().chain([Target::new(object.clone(), None)]);
+    targets.filter_map(|target| attached(view, kind, target)).collect()
+}
+
+fn attached(view: &View<'_>, kind: Kind, target: Target) -> Option<AttachedPolicy> {
+    winner(view, kind, target.clone()).map(|policy| AttachedPolicy { policy, target })
+}
+
+/// Whether any policy of a kind exists. Without one, routes need no queries of their own.
+pub(crate) fn any_exists(view: &View<'_>, kind: Kind) -> bool {
+    *view.get(&AnyPolicy { kind })
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct AnyPolicy {
+    kind: Kind,
+}
+
+impl Query for AnyPolicy {
+    type Value = bool;
+
+    fn barrier(&self) -> Option<Barrier> {
+        Some(Barrier::PolicyTargets)
+    }
+
+    fn compute(&self, view: &View<'_>) -> bool {
+        view.has_any(self.kind)
+    }
+}
+
+/// If a Gateway or ListenerSet target has only L4 listeners: `Stream`, or `Datagrams` if they are all UDP.
+pub(crate) fn l4_protocol(view: &View<'_>, target: &Target) -> Option<RouteProtocol> {
+    let mut protocol = None;
+    for owner in listener_owners(view, target) {
+        let listeners = view.get(&DeclaredListeners { owner });
+        for listener in listeners.iter().filter(|listener| target.covers(&listener.name)) {
+            protocol = match listener.protocol? {
+                Protocol::Http | Protocol::Https | Protocol::Http3 => return None,
+                Protocol::Tls | Protocol::Tcp => Some(RouteProtocol::Stream),
+                Protocol::Udp => protocol.or(Some(RouteProtocol::Datagrams)),
+            };
+        }
+    }
+    protocol
+}

@@ -1,0 +1,65 @@
+//! The input and output of applying a policy of any kind to a route on one listener.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{Cluster, ClusterKey, HostPattern};
+
+use super::hierarchy::{AppliedPolicy, AttachedPolicy, listener_policies, section_policies};
+use crate::attachment::route_attachment::{AttachPoints, RouteParent};
+use crate::attachment::routes::ServedRoute;
+use crate::base::finding::Finding;
+use crate::base::view::View;
+
+/// What applying policies yields besides the changed rules.
+#[derive(Default)]
+pub(crate) struct PolicyEffects {
+    /// The clusters that have settings from a policy.
+    pub(crate) clusters: BTreeMap<ClusterKey, Arc<Cluster>>,
+    pub(crate) skipped_checks: BTreeSet<ObjectKey>,
+    /// What a Service parent cannot serve.
+    pub(crate) mesh_findings: Vec<Finding>,
+    pub(crate) has_applied: bool,
+}
+
+/// A route on one of its listeners.
+pub(crate) struct RoutePlace<'a> {
+    pub(crate) view: &'a View<'a>,
+    pub(crate) route: &'a ObjectKey,
+    pub(crate) gateway: ObjectKey,
+    pub(crate) parent: &'a RouteParent,
+    pub(crate) listener: &'a Arc<str>,
+    pub(crate) served: &'a ServedRoute,
+}
+
+/// The policies of one kind that cover a rule, the most specific first.
+pub(crate) struct RulePolicies {
+    pub(crate) of_rule: Vec<AttachedPolicy>,
+    pub(crate) of_listener: Arc<Vec<AttachedPolicy>>,
+}
+
+impl RulePolicies {
+    pub(crate) fn applied(&self, view: &View<'_>) -> Option<AppliedPolicy> {
+        AppliedPolicy::of(view, &self.of_rule, &self.of_listener)
+    }
+}
+
+impl RoutePlace<'_> {
+    /// The first exact hostname at which the listener serves the route.
+    pub(crate) fn host(&self) -> Option<Arc<str>> {
+        let listeners = self.view.get(&AttachPoints { parent: self.parent.clone() });
+        let of_listener = listeners.as_ref().as_ref()?.hostname(self.listener)?;
+        self.served.hostnames().iter().find_map(|of_route| match of_route.meet(of_listener)? {
+            HostPattern::Exact(host) => Some(host.as_str().into()),
+            HostPattern::Suffix(_) | HostPattern::Any => None,
+        })
+    }
+
+    pub(crate) fn policies(&self, kind: Kind, rule: Option<&Arc<str>>) -> RulePolicies {
+        RulePolicies {
+            of_rule: section_policies(self.view, kind, self.route, rule),
+            of_listener: listener_policies(self.view, kind, self.parent.key(), self.listener),
+        }
+    }
+}

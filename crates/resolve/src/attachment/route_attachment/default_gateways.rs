@@ -1,0 +1,55 @@
+//! Default Gateways, which take routes that do not name them.
+//!
+//! Source: GEP-3793. A route with `useDefaultGateways: All` attaches to each Gateway with `defaultScope: All` as if it
+//! had a parentRef for it.
+
+use portcullis_api::gateway::DefaultScope;
+use portcullis_api::references::ParentRef;
+use portcullis_api::route::MAX_PARENTS;
+use portcullis_api::{Kind, ObjectKey};
+
+use super::RouteParent;
+use crate::attachment::gateways::ManagedGateway;
+use crate::base::memo::Query;
+use crate::base::origin::ancestor_reference;
+use crate::base::view::View;
+
+/// Whether an object is a default Gateway.
+pub(crate) fn is_default_gateway(view: &View<'_>, key: &ObjectKey) -> bool {
+    view.gateway(key).is_some_and(|gateway| gateway.spec.default_scope == Some(DefaultScope::All))
+}
+
+/// The parentRefs of a route that uses default Gateways: those that it has, then one for each default Gateway that these
+/// do not cover, as far as its status has room.
+pub(crate) fn with_default_gateways(
+    view: &View<'_>,
+    route: &ObjectKey,
+    written: &[ParentRef],
+) -> Vec<ParentRef> {
+    let is_covered = |gateway: &ObjectKey| {
+        let whole_parents =
+            written.iter().filter(|parent| parent.section_name.is_none() && parent.port.is_none());
+        whole_parents
+            .filter_map(|parent| RouteParent::of(parent, route))
+            .any(|parent| parent.key() == gateway)
+    };
+    let defaults = view.get(&DefaultGateways);
+    let added = defaults.iter().filter(|gateway| !is_covered(gateway)).filter_map(ancestor_reference);
+    written.iter().cloned().chain(added).take(MAX_PARENTS).collect()
+}
+
+/// Query: the default Gateways that we manage, by name.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct DefaultGateways;
+
+impl Query for DefaultGateways {
+    type Value = Vec<ObjectKey>;
+
+    fn compute(&self, view: &View<'_>) -> Vec<ObjectKey> {
+        let mut gateways = view.all(Kind::Gateway);
+        gateways.retain(|key| {
+            is_default_gateway(view, key) && view.get(&ManagedGateway { key: key.clone() }).is_some()
+        });
+        gateways
+    }
+}

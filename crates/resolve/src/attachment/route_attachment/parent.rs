@@ -1,0 +1,58 @@
+//! The objects that routes attach to.
+
+use std::sync::Arc;
+
+use portcullis_api::references::ParentRef;
+use portcullis_api::{Kind, ObjectKey};
+
+use crate::attachment::listeners::{DeclaredListener, DeclaredListeners, parent_of};
+use crate::base::origin::namespace_or;
+use crate::base::view::View;
+
+/// An object of a kind that routes can attach to: a Gateway, a ListenerSet or, in the mesh, a Service. It need not exist.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct RouteParent(ObjectKey);
+
+impl RouteParent {
+    /// `None` unless it is a Gateway or ListenerSet.
+    pub(crate) fn new(key: ObjectKey) -> Option<RouteParent> {
+        matches!(key.kind, Kind::Gateway | Kind::ListenerSet).then_some(RouteParent(key))
+    }
+
+    /// The Gateway or ListenerSet that a parentRef of `child` names.
+    pub(crate) fn of(reference: &ParentRef, child: &ObjectKey) -> Option<RouteParent> {
+        RouteParent::new(named(reference, child)?)
+    }
+
+    /// The Service that a parentRef of `child` names.
+    pub(crate) fn service_of(reference: &ParentRef, child: &ObjectKey) -> Option<RouteParent> {
+        named(reference, child).map(RouteParent).filter(RouteParent::is_service)
+    }
+
+    pub(crate) fn is_service(&self) -> bool {
+        self.0.kind == Kind::Service
+    }
+
+    pub(crate) fn key(&self) -> &ObjectKey {
+        &self.0
+    }
+
+    /// The Gateway that serves its routes, if any. A Service stands for itself.
+    pub(crate) fn gateway(&self, view: &View<'_>) -> Option<ObjectKey> {
+        if self.is_service() { Some(self.0.clone()) } else { parent_of(view, &self.0) }
+    }
+
+    /// Its own listeners.
+    pub(crate) fn listeners(&self, view: &View<'_>) -> Arc<Vec<DeclaredListener>> {
+        view.get(&DeclaredListeners { owner: self.0.clone() })
+    }
+}
+
+fn named(reference: &ParentRef, child: &ObjectKey) -> Option<ObjectKey> {
+    let kind = Kind::of(reference.group.as_str(), reference.kind.as_str())?;
+    Some(ObjectKey::new(
+        kind,
+        namespace_or(reference.namespace.as_ref(), &child.namespace),
+        reference.name.shared(),
+    ))
+}

@@ -1,0 +1,41 @@
+//! Routes and rules that keep their matches but fail closed: rejected ones, and those under a security-relevant
+//! policy that cannot be enforced.
+
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+use portcullis_api::names::SectionName;
+use portcullis_model::{Failure, FailureReason};
+
+use crate::attachment::policy_attachment::{self, PolicyBlock};
+use crate::base::finding::admission_message;
+use crate::base::view::View;
+
+/// Why a route, or some of its rules, is blocked.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct RouteBlock {
+    /// Why admission rejects the route.
+    pub(crate) rejection: Option<Arc<str>>,
+    pub(crate) policies: Vec<PolicyBlock>,
+}
+
+impl RouteBlock {
+    /// `None` for a route that is not blocked, which is the common case.
+    pub(crate) fn of(view: &View<'_>, route: &ObjectKey) -> Option<Box<RouteBlock>> {
+        let rejection = view.rejection(route).map(|error| admission_message(&error.diagnostics).into());
+        let policies = policy_attachment::blocks_on(view, route);
+        (rejection.is_some() || !policies.is_empty()).then(|| Box::new(RouteBlock { rejection, policies }))
+    }
+
+    /// The error response of the rule with this name, if it is blocked.
+    pub(crate) fn failure(&self, rule: Option<&SectionName>) -> Option<Failure> {
+        match &self.rejection {
+            Some(message) => Some(Failure {
+                status: 500,
+                reason: FailureReason::RuleInvalid,
+                message: Arc::clone(message),
+            }),
+            None => self.policies.iter().find(|block| block.covers(rule)).map(PolicyBlock::failure),
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Incremental aggregation over the objects attached to some parents, such as a Gateway's ListenerSets or routes.
+//! There may be thousands, and an update processes only those that changed.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::hash::Hash;
+use std::sync::Arc;
+
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::SharedMap;
+
+use crate::base::engine::Engine;
+use crate::base::memo::{Changes, Query};
+use crate::base::view::View;
+
+/// One object's contribution to an aggregate.
+type Contribution<T> = <<T as Aggregate>::Part as Query>::Value;
+
+/// Combines the contributions of many objects into one value. [`AggregateOf`] is the memoised query that computes
+/// it.
+pub(crate) trait Aggregate: Clone + Eq + Hash + Debug + Send + Sync + 'static {
+    /// The query for one object's contribution.
+    type Part: Query;
+    /// Cloned on every change, so large parts of it should be shared.
+    type Combined: Clone + Default + Send + Sync;
+
+    /// Whether the parents contribute too.
+    const WITH_PARENTS: bool = false;
+
+    fn parents(&self) -> &[ObjectKey];
+
+    /// The kinds of children that contribute.
+    fn kinds(_: &Engine) -> Vec<Kind> {
+        vec![Kind::ListenerSet]
+    }
+
+    fn part(object: ObjectKey) -> Self::Part;
+
+    /// The inverse of `part`.
+    fn object(part: &Self::Part) -> &ObjectKey;
+
+    /// Replaces an object's old contribution with its new one. The result must not depend on the order of objects.
+    fn replace(
+        &self,
+        combined: &mut Self::Combined,
+        old: Option<&Contribution<Self>>,
+        new: Option<&Contribution<Self>>,
+    );
+}
+
+/// Computes an aggregate.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct AggregateOf<T>(pub(crate) T);
+
+pub(crate) struct AggregateValue<T: Aggregate> {
+    pub(crate) combined: T::Combined,
+    /// Each object's last contribution, kept so that it can be taken out of `combined` again.
+    contributions: SharedMap<ObjectKey, Arc<Contribution<T>>>,
+}
+
+impl<T: Aggregate> PartialEq for AggregateValue<T> {
+    /// The contributions determine the combined value.
+    fn eq(&self, other: &Self) -> bool {
+        self.contributions == other.contributions
+    }
+}
+
+impl<T: Aggregate> AggregateOf<T> {
+    /// Replaces an object's contribution, or removes it if `None`.
+    fn set(
+        &self,
+        AggregateValue { combined, contributions }: &mut AggregateValue<T>,
+        object: &ObjectKey,
+        contribution: Option<Arc<Contribution<T>>>,
+    ) {
+        contributions.update(object.clone(), |old| {
+            self.0.replace(combined, old.map(Arc::as_ref), contribution.as_deref());
+            contribution
+        });
+    }
+}
+
+impl<T: Aggregate> Query for AggregateOf<T> {
+    type Value = AggregateValue<T>;
+
+    const INCREMENTAL: bool = true;
+
+    fn compute(&self, view: &View<'_>) -> AggregateValue<T> {
+        let mut aggregated =
+            AggregateValue { combined: T::Combined::default(), contributions: SharedMap::default() };
+        let kinds = T::kinds(view.engine());
+        for parent in self.0.parents() {
+            for object in T::WITH_PARENTS.then_some(parent).into_iter().chain(view.children(&kinds, parent)) {
+                self.set(&mut aggregated, object, Some(view.get(&T::part(object.clone()))));
+            }
+        }
+        aggregated
+    }
+
+    fn update_incrementally(
+        &self,
+        view: &View<'_>,
+        old: &AggregateValue<T>,
+        changed: &Changes,
+    ) -> Option<AggregateValue<T>> {
+        let mut aggregated =
+            AggregateValue { combined: old.combined.clone(), contributions: old.contributions.clone() };
+        let edited_objects = changed.only::<T::Part>()?.into_iter().map(|part| (T::object(part), true));
+        let is_child = |object| self.0.parents().iter().any(|parent| view.is_child(object, parent));
+        // The flag says whether the object contributes now.
+        let mut changed_objects: BTreeMap<&ObjectKey, bool> = edited_objects.collect();
+        // `moved` lists objects that may have joined or left a parent.
+        changed_objects.extend(changed.moved.iter().map(|object| (object, is_child(object))));
+        for (object, contributes) in changed_objects {
+            let part = T::part(object.clone());
+            if !contributes {
+                view.forget(&part);
+            }
+            self.set(&mut aggregated, object, contributes.then(|| view.get(&part)));
+        }
+        Some(aggregated)
+    }
+}

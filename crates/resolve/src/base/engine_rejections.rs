@@ -1,0 +1,24 @@
+//! Reports configuration that an engine rejected on the object that it came from.
+
+use portcullis_api::{FieldPath, ObjectKey};
+
+use crate::base::causes::ENGINE_REJECTED;
+use crate::base::finding::{Conditions, Finding, condition, messages};
+use crate::base::view::View;
+
+/// A finding for each of the engine's error messages about an object.
+///
+/// Source: `docs/reference/semantics.md`, on configuration that Envoy rejects.
+pub(crate) fn findings(view: &View<'_>, object: &ObjectKey) -> Vec<Finding> {
+    let path = FieldPath::of("spec");
+    let message = view.engine_errors(object).iter();
+    let one_line = |message: &str| message.split_whitespace().collect::<Vec<_>>().join(" ");
+    message.map(|message| Finding::new(&ENGINE_REJECTED, path.clone(), one_line(message))).collect()
+}
+
+/// Adds the `portcullis.dev/Refused` condition, which is written only while True.
+pub(crate) fn add_condition(conditions: &mut Conditions, findings: &[Finding]) {
+    if !findings.is_empty() {
+        conditions.set_true(condition::REFUSED, ENGINE_REJECTED.reason, messages(findings));
+    }
+}

@@ -1,0 +1,408 @@
+//! Memoised queries whose dependencies are recorded while they run.
+//!
+//! A [`Query`] is a pure function of what it reads through the [`View`]: inputs (objects, missing objects, index
+//! buckets, reports) and other queries. The memo records every read. When inputs change, invalidation marks what
+//! may be stale. A query runs again only if something that it read has actually changed, and an equal result stops
+//! the propagation. Results that are no longer read are dropped.
+//!
+//! This is the usual three-colour scheme of incremental computation. A changed input makes its readers *dirty* and
+//! their transitive readers *maybe dirty*. A maybe-dirty query first refreshes its dependencies, and becomes clean
+//! if none of them changed. A [`Barrier`] stops the propagation where it would reach thousands of queries.
+
+mod graph;
+
+use std::any::Any;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::hash::Hash;
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+use portcullis_store::{AcmeKey, ChangeSet, DownloadKey};
+
+use crate::base::view::{Input, View};
+use graph::Graph;
+pub(crate) use graph::NodeId;
+
+/// A pure function of what it reads through the view. The value of the type holds its arguments and is its cache
+/// key.
+pub(crate) trait Query: Clone + Eq + Hash + Debug + Send + Sync + 'static {
+    /// The result. If a new result equals the old one, the old allocation is kept.
+    type Value: PartialEq + Send + Sync + 'static;
+
+    /// Computes the result, reading only through the view.
+    fn compute(&self, view: &View<'_>) -> Self::Value;
+
+    /// Lets a new result share the allocations of equal parts of the old one.
+    fn reuse(new: &mut Self::Value, old: &Self::Value) {
+        let _ = (new, old);
+    }
+
+    /// Whether invalidation stops at this query until its result is known to have changed.
+    fn barrier(&self) -> Option<Barrier> {
+        None
+    }
+
+    /// Whether the query implements [`Query::update_incrementally`].
+    const INCREMENTAL: bool = false;
+
+    /// Updates the old result incrementally, given that only `changed` has changed. New reads are added to the
+    /// earlier ones, until [`View::forget`]. The result must equal that of [`Query::compute`].
+    fn update_incrementally(
+        &self,
+        view: &View<'_>,
+        old: &Self::Value,
+        changed: &Changes,
+    ) -> Option<Self::Value> {
+        let _ = (view, old, changed);
+        None
+    }
+}
+
+/// An invalidation barrier, or "firewall" query: one that has thousands of dependencies and readers but rarely
+/// changes. Propagating through it would mark all of its readers on every change. Barriers are refreshed before all
+/// other queries and in this order, so each may depend, even indirectly, only on earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Barrier {
+    /// Whether any policy of a kind exists, and the selectors of a policy. Every route may read them.
+    PolicyTargets,
+    /// Whether any policy of a security-relevant kind exists.
+    ProtectingKinds,
+    /// The policies that are not in effect.
+    Policies,
+    /// The ListenerSet listeners that lost a conflict.
+    Losses,
+    /// The listeners whose ClientTrafficPolicy does not fit their port.
+    PortSettings,
+    /// The names at which listeners overlap.
+    Overlaps,
+    /// The listeners that are not served, which the status of every route reads.
+    Unserved,
+}
+
+/// The dependencies of a query that have changed.
+pub(crate) struct Changes {
+    queries: Vec<Arc<dyn ErasedQuery>>,
+    /// Objects that may have been added to or removed from the [`View::children`] that it read.
+    pub(crate) moved: Vec<ObjectKey>,
+}
+
+impl Changes {
+    /// The changed queries, if they are all of type `Q`.
+    pub(crate) fn only<Q: Query>(&self) -> Option<Vec<&Q>> {
+        self.queries.iter().map(|query| query.as_any().downcast_ref::<Q>()).collect()
+    }
+}
+
+type Value = Arc<dyn Any + Send + Sync>;
+
+/// A type-erased query.
+trait ErasedQuery: Debug + Send + Sync {
+    fn run(&self, view: &View<'_>, old: Option<&Value>) -> Value;
+    fn is_incremental(&self) -> bool;
+    fn as_barrier(&self) -> Option<Barrier>;
+    fn rerun(&self, view: &View<'_>, old: &Value, changed: &Changes) -> Option<Value>;
+    fn same(&self, one: &Value, other: &Value) -> bool;
+    fn as_any(&self) -> &(dyn Any + Send + Sync);
+}
+
+impl<Q: Query> ErasedQuery for Q {
+    fn run(&self, view: &View<'_>, old: Option<&Value>) -> Value {
+        let mut new = self.compute(view);
+        if let Some(old) = old.and_then(|old| old.downcast_ref()) {
+            Q::reuse(&mut new, old);
+        }
+        Arc::new(new)
+    }
+
+    fn as_barrier(&self) -> Option<Barrier> {
+        self.barrier()
+    }
+
+    fn is_incremental(&self) -> bool {
+        Q::INCREMENTAL
+    }
+
+    fn rerun(&self, view: &View<'_>, old: &Value, changed: &Changes) -> Option<Value> {
+        let value = self.update_incrementally(view, old.downcast_ref::<Q::Value>()?, changed)?;
+        Some(Arc::new(value))
+    }
+
+    fn same(&self, one: &Value, other: &Value) -> bool {
+        match (one.downcast_ref::<Q::Value>(), other.downcast_ref::<Q::Value>()) {
+            (Some(one), Some(other)) => one == other,
+            _ => false,
+        }
+    }
+
+    fn as_any(&self) -> &(dyn Any + Send + Sync) {
+        self
+    }
+}
+
+/// The cached results and the dependency graph.
+#[derive(Default)]
+pub(crate) struct Memo {
+    graph: RefCell<Graph>,
+    /// The reads of the queries that are running, the innermost last.
+    reads: RefCell<Vec<Reads>>,
+    runs: Cell<u64>,
+}
+
+struct Reads {
+    reader: NodeId,
+    nodes: Vec<NodeId>,
+}
+
+impl Memo {
+    /// The result of a query, recorded as a dependency of the running query.
+    pub(crate) fn get<Q: Query>(&self, view: &View<'_>, query: &Q) -> Arc<Q::Value> {
+        let node = self.graph.borrow_mut().query_node(query);
+        self.refresh(view, node);
+        self.record(node);
+        let value = self.graph.borrow().value(node);
+        match value.and_then(|value| value.downcast::<Q::Value>().ok()) {
+            Some(value) => value,
+            None => Arc::new(query.compute(view)),
+        }
+    }
+
+    /// Records an input as a dependency of the running query.
+    pub(crate) fn record_input(&self, input: Input) {
+        if !self.reads.borrow().is_empty() {
+            let node = self.graph.borrow_mut().input_node(input);
+            self.record(node);
+        }
+    }
+
+    /// Keeps a query's result even if no other query reads it. [`Memo::invalidate`] returns it when it may be
+    /// stale.
+    pub(crate) fn pin<Q: Query>(&self, query: &Q) -> NodeId {
+        let mut graph = self.graph.borrow_mut();
+        let node = graph.query_node(query);
+        graph.pin(node);
+        node
+    }
+
+    /// The query of a node, if it is of this type and still pinned.
+    pub(crate) fn pinned<Q: Query>(&self, node: NodeId) -> Option<Q> {
+        self.graph.borrow().pinned(node)?.as_any().downcast_ref().cloned()
+    }
+
+    /// Undoes [`Memo::pin`].
+    pub(crate) fn unpin(&self, node: NodeId) {
+        self.graph.borrow_mut().unpin(node);
+    }
+
+    /// Removes `query` from the dependencies of the running query.
+    pub(crate) fn forget<Q: Query>(&self, query: &Q) {
+        if let Some(reads) = self.reads.borrow().last() {
+            let mut graph = self.graph.borrow_mut();
+            let read = graph.query_node(query);
+            graph.remove_reader(reads.reader, read);
+        }
+    }
+
+    /// Marks the queries that store changes may have made stale, and returns the pinned ones among them.
+    pub(crate) fn invalidate(&self, view: &View<'_>, changes: &ChangeSet) -> Vec<NodeId> {
+        self.graph.borrow_mut().invalidate(changes);
+        let next_barrier = || self.graph.borrow_mut().next_barrier();
+        while let Some(barrier) = next_barrier() {
+            self.refresh(view, barrier);
+        }
+        self.graph.borrow_mut().take_stale()
+    }
+
+    /// Drops the results that no pinned query depends on.
+    pub(crate) fn collect(&self) {
+        self.graph.borrow_mut().collect();
+    }
+
+    /// The downloads whose results some query reads.
+    pub(crate) fn downloads(&self) -> Arc<BTreeSet<DownloadKey>> {
+        Arc::clone(&self.graph.borrow().downloads)
+    }
+
+    /// The automatic certificates whose states some query reads.
+    pub(crate) fn acme_requests(&self) -> Arc<BTreeSet<AcmeKey>> {
+        Arc::clone(&self.graph.borrow().acme_requests)
+    }
+
+    /// The total number of query executions.
+    pub(crate) fn runs(&self) -> u64 {
+        self.runs.get()
+    }
+
+    fn record(&self, node: NodeId) {
+        if let Some(reads) = self.reads.borrow_mut().last_mut() {
+            reads.nodes.push(node);
+        }
+    }
+
+    fn refresh(&self, view: &View<'_>, node: NodeId) {
+        let (maybe_dirty, is_incremental) = self.graph.borrow_mut().take_maybe_dirty(node);
+        for dependency in maybe_dirty {
+            if self.graph.borrow().is_dirty(node) && !is_incremental {
+                break;
+            }
+            self.refresh(view, dependency);
+        }
+        if self.graph.borrow_mut().try_mark_clean(node) {
+            return;
+        }
+        let Some(query) = self.graph.borrow().query(node) else { return };
+        self.runs.set(self.runs.get() + 1);
+        if is_incremental && self.update_incrementally(view, node, &query) {
+            return;
+        }
+        let old = self.graph.borrow().value(node);
+        let (value, reads) = self.run_recording_reads(node, || query.run(view, old.as_ref()));
+        let mut graph = self.graph.borrow_mut();
+        graph.finish(node, value);
+        graph.replace_reads(node, &reads);
+    }
+
+    /// Updates a query's result incrementally. Returns false if it must be recomputed.
+    fn update_incrementally(&self, view: &View<'_>, node: NodeId, query: &Arc<dyn ErasedQuery>) -> bool {
+        let Some(old) = self.graph.borrow().value(node) else { return false };
+        let Some(changed) = self.graph.borrow_mut().take_changes(node) else { return false };
+        let (Some(value), reads) = self.run_recording_reads(node, || query.rerun(view, &old, &changed))
+        else {
+            return false;
+        };
+        let mut graph = self.graph.borrow_mut();
+        graph.finish(node, value);
+        graph.add_reads(node, reads);
+        true
+    }
+
+    /// Runs a query and returns its result and its reads, sorted and without duplicates.
+    fn run_recording_reads<T>(&self, reader: NodeId, run: impl FnOnce() -> T) -> (T, Vec<NodeId>) {
+        self.reads.borrow_mut().push(Reads { reader, nodes: Vec::new() });
+        let value = run();
+        let mut nodes = self.reads.borrow_mut().pop().map_or_else(Vec::new, |reads| reads.nodes);
+        nodes.sort_unstable();
+        nodes.dedup();
+        (value, nodes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use portcullis_api::{Kind, admit};
+    use portcullis_store::{Bucket, Change, Store};
+
+    use super::*;
+    use crate::base::engine::Engine;
+
+    static SUM_RUNS: AtomicUsize = AtomicUsize::new(0);
+
+    /// The generation of a Namespace's object.
+    #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+    struct Generation(ObjectKey);
+
+    impl Query for Generation {
+        type Value = i64;
+
+        fn compute(&self, view: &View<'_>) -> i64 {
+            view.object(&self.0).map_or(0, |object| object.metadata().generation.unwrap_or(1))
+        }
+    }
+
+    /// The sum of all generations.
+    #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+    struct Sum;
+
+    impl Query for Sum {
+        type Value = i64;
+
+        fn compute(&self, view: &View<'_>) -> i64 {
+            SUM_RUNS.fetch_add(1, Ordering::Relaxed);
+            view.all(Kind::Namespace).into_iter().map(|key| *view.get(&Generation(key))).sum()
+        }
+    }
+
+    /// The second object's generation, while the first one's is 1.
+    #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+    struct ConditionalRead(ObjectKey, ObjectKey);
+
+    impl Query for ConditionalRead {
+        type Value = Option<i64>;
+
+        fn compute(&self, view: &View<'_>) -> Option<i64> {
+            let open = view.object(&self.0).is_some_and(|object| object.metadata().generation == Some(1));
+            open.then(|| *view.get(&Generation(self.1.clone())))
+        }
+    }
+
+    fn put(name: &str, generation: i64, label: &str) -> Change {
+        let object = serde_json::json!({
+            "apiVersion": "v1", "kind": "Namespace",
+            "metadata": {"name": name, "generation": generation, "labels": {"x": label}},
+        });
+        Change::Put(admit(object).object.expect("admitted"))
+    }
+
+    /// A query's result after changes, and how many queries ran to compute it.
+    fn run_query<Q: Query>(
+        memo: &Memo,
+        store: &Store,
+        query: &Q,
+        changes: &ChangeSet,
+    ) -> (Arc<Q::Value>, u64) {
+        memo.invalidate(&View::new(store, &Engine::native_from_files(), memo), changes);
+        let before = memo.runs();
+        let result = memo.get(&View::new(store, &Engine::native_from_files(), memo), query);
+        memo.collect();
+        (result, memo.runs() - before)
+    }
+
+    fn namespace(name: &str) -> ObjectKey {
+        ObjectKey::new(Kind::Namespace, "", name)
+    }
+
+    /// A query runs again if and only if a dependency has changed, and unread results are dropped.
+    #[test]
+    fn only_what_changed_runs_again() {
+        let (memo, mut store) = (Memo::default(), Store::new());
+        memo.pin(&Sum);
+        let changes = store.apply([put("a", 1, ""), put("b", 2, "")]);
+        assert_eq!(*run_query(&memo, &store, &Sum, &changes).0, 3);
+        let sum_runs = SUM_RUNS.load(Ordering::Relaxed);
+
+        let changes = store.apply([put("b", 2, "another")]);
+        assert_eq!(
+            run_query(&memo, &store, &Sum, &changes),
+            (Arc::new(3), 1),
+            "only the changed object was read again"
+        );
+        assert_eq!(SUM_RUNS.load(Ordering::Relaxed), sum_runs, "an equal result stops the propagation");
+
+        let changes = store.apply([put("b", 5, "")]);
+        assert_eq!(*run_query(&memo, &store, &Sum, &changes).0, 6);
+        let nodes = memo.graph.borrow().len();
+        let changes = store.apply([Change::Remove(namespace("b"))]);
+        assert!(changes.buckets.contains(&Bucket::all(Kind::Namespace)));
+        assert_eq!(*run_query(&memo, &store, &Sum, &changes).0, 1);
+        assert_eq!(
+            memo.graph.borrow().len(),
+            nodes - 2,
+            "the object's query node and input node are dropped"
+        );
+    }
+
+    /// A dirty query discovers its dependencies again. Its old ones are not refreshed first.
+    #[test]
+    fn dropped_dependencies_are_not_recomputed() {
+        let (memo, mut store) = (Memo::default(), Store::new());
+        let conditional_read = ConditionalRead(namespace("a"), namespace("b"));
+        memo.pin(&conditional_read);
+        let changes = store.apply([put("a", 1, ""), put("b", 2, "")]);
+        assert_eq!(run_query(&memo, &store, &conditional_read, &changes), (Arc::new(Some(2)), 2));
+        let changes = store.apply([put("a", 2, ""), put("b", 3, "")]);
+        assert_eq!(run_query(&memo, &store, &conditional_read, &changes), (Arc::new(None), 1));
+    }
+}

@@ -1,0 +1,70 @@
+//! The status and diagnostics of an object.
+
+use std::sync::Arc;
+
+use portcullis_api::backend::BackendStatus;
+use portcullis_api::envoy_proxy::EnvoyProxyStatus;
+use portcullis_api::gateway::GatewayStatus;
+use portcullis_api::gateway_class::GatewayClassStatus;
+use portcullis_api::ingress::IngressStatus;
+use portcullis_api::listener_set::ListenerSetStatus;
+use portcullis_api::status::{PolicyStatus, RouteStatus};
+use portcullis_api::{Diagnostic, ObjectKey};
+
+use crate::base::finding::Finding;
+use crate::base::recent::Recent;
+
+/// A status as it would be written, without transition times and without other controllers' entries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Status {
+    /// Of a GatewayClass.
+    GatewayClass(GatewayClassStatus),
+    /// Of a Gateway.
+    Gateway(GatewayStatus),
+    /// Of a ListenerSet.
+    ListenerSet(ListenerSetStatus),
+    /// Of a route of any kind, with an entry for each managed parent.
+    Route(RouteStatus),
+    /// Of a policy or an XBackend, with an entry for each managed ancestor.
+    Policy(PolicyStatus),
+    /// Of an EnvoyProxy, with an entry for each managed GatewayClass and Gateway that uses it. An entry without
+    /// conditions is stale and must be removed.
+    EnvoyProxy(EnvoyProxyStatus),
+    /// Of a Backend that a managed Gateway uses.
+    Backend(BackendStatus),
+    /// Of an Ingress whose class publishes its addresses.
+    Ingress(IngressStatus),
+}
+
+/// The status and diagnostics of an object.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Outcome {
+    pub(crate) status: Option<Arc<Status>>,
+    pub(crate) diagnostics: Arc<[Diagnostic]>,
+}
+
+impl Outcome {
+    pub(crate) fn new(key: &ObjectKey, status: Option<Status>, findings: &[Finding]) -> Outcome {
+        let mut diagnostics: Vec<Diagnostic> = Vec::new();
+        for diagnostic in findings.iter().map(|finding| finding.diagnostic(key)) {
+            if !diagnostics.contains(&diagnostic) {
+                diagnostics.push(diagnostic);
+            }
+        }
+        let diagnostics = if diagnostics.is_empty() { Arc::default() } else { diagnostics.into() };
+        Outcome { status: status.map(intern_status), diagnostics }
+    }
+}
+
+/// Interns recent statuses, because the routes of one parent, and their policies, mostly have equal ones.
+fn intern_status(status: Status) -> Arc<Status> {
+    thread_local! {
+        static RECENT: Recent<Status> = const { Recent::new() };
+    }
+    match status {
+        Status::Route(_) | Status::Ingress(_) | Status::Policy(_) => {
+            RECENT.with(|recent| recent.intern(Arc::new(status)))
+        }
+        _ => Arc::new(status),
+    }
+}

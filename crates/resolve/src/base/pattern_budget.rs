@@ -1,0 +1,231 @@
+//! The memory budget for the regular expressions of routes, policies and HTTPRouteFilters.
+//!
+//! An expression's compiled size is proportional to its text, except for counted repetitions. An expression is
+//! *large* if repetitions add more than [`Pattern::FREE_REPETITION_BYTES`]. Large expressions share
+//! [`PATTERN_BUDGET_BYTES`]; all others are always compiled, and their objects do not depend on the budget. Sizes
+//! are estimated from the text, so the outcome depends only on the objects. The patterns of a CEL expression count
+//! as one, with their whole size.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use portcullis_api::indexed::IndexedValue;
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_model::{Age, CelCondition, Pattern, PatternError};
+
+use crate::base::age::age;
+use crate::base::causes::{Cause, PATTERN_BUDGET_EXCEEDED, UNSUPPORTED_RULE_VALUE};
+use crate::base::finding::Finding;
+use crate::base::memo::Query;
+use crate::base::view::View;
+
+/// Estimated bytes that counted repetitions may add to the large regular expressions of all objects together.
+pub const PATTERN_BUDGET_BYTES: usize = 128 << 20;
+
+/// The kinds whose expressions share the budget.
+const KINDS: [Kind; 6] = [
+    Kind::HttpRoute,
+    Kind::GrpcRoute,
+    Kind::HttpRouteFilter,
+    Kind::BackendTrafficPolicy,
+    Kind::ClientTrafficPolicy,
+    Kind::SecurityPolicy,
+];
+
+/// The most that one expression is charged, since compilation stops at its own size limit.
+const MAX_CHARGE: usize = 4 * Pattern::MAX_BYTES;
+/// Likewise for a CEL expression: two automata of 1 MiB, with the slack of allocation.
+const MAX_CONDITION_CHARGE: usize = 4 << 20;
+
+/// What an expression costs, if it is large.
+fn charge(text: &str) -> Option<usize> {
+    let bytes = Pattern::repetition_bytes(text);
+    (bytes > Pattern::FREE_REPETITION_BYTES).then_some(bytes.min(MAX_CHARGE))
+}
+
+/// What the patterns of a CEL expression cost, if they are large.
+fn condition_charge(source: &str) -> Option<usize> {
+    let bytes = CelCondition::pattern_bytes(source);
+    (bytes > Pattern::FREE_REPETITION_BYTES).then_some(bytes.min(MAX_CONDITION_CHARGE))
+}
+
+/// As [`check_budget`], for a CEL expression of one of `objects`.
+pub(crate) fn check_condition_budget(
+    view: &View<'_>,
+    objects: &[ObjectKey],
+    source: &str,
+) -> Result<(), String> {
+    let mut owners = objects.iter().filter(|object| is_charged(view, object, source)).peekable();
+    if owners.peek().is_none() || owners.any(|owner| *view.get(&IsWithinBudget(owner.clone()))) {
+        return Ok(());
+    }
+    Err(format!(
+        "the size of its patterns exceeds the namespace's share of {} MiB",
+        PATTERN_BUDGET_BYTES >> 20
+    ))
+}
+
+fn is_charged(view: &View<'_>, object: &ObjectKey, text: &str) -> bool {
+    view.get(&PatternCostOf(object.clone())).iter().any(|cost| cost.charges.contains_key(text))
+}
+
+/// Checks that an expression may be compiled: it is not large, or one of `objects` has it and is within the budget.
+pub(crate) fn check_budget(view: &View<'_>, objects: &[ObjectKey], text: &str) -> Result<(), String> {
+    let has_paid =
+        |object: &ObjectKey| is_charged(view, object, text) && *view.get(&IsWithinBudget(object.clone()));
+    if charge(text).is_none() || objects.iter().any(has_paid) {
+        return Ok(());
+    }
+    Err(format!(
+        "regular expression {text:?} exceeds the namespace's share of {} MiB",
+        PATTERN_BUDGET_BYTES >> 20
+    ))
+}
+
+/// Compiles the expressions of one rule.
+pub(crate) struct PatternCompiler<'a> {
+    view: &'a View<'a>,
+    route: &'a ObjectKey,
+    /// Why expressions were replaced by cheaper ones.
+    replaced: RefCell<Vec<(&'static Cause, String)>>,
+}
+
+impl<'a> PatternCompiler<'a> {
+    pub(crate) fn new(view: &'a View<'a>, route: &'a ObjectKey) -> Self {
+        Self { view, route, replaced: RefCell::default() }
+    }
+
+    /// Compiles an expression. One that is too large or over the budget becomes a cheap superset, so that its
+    /// requests do not fall through to another rule; [`Self::findings`] then fails the rule.
+    pub(crate) fn compile(&self, text: &str) -> Result<Pattern, String> {
+        let describe = |error: &PatternError| format!("regular expression {text:?}: {error}");
+        let reason = if let Err(message) = check_budget(self.view, std::slice::from_ref(self.route), text) {
+            (&PATTERN_BUDGET_EXCEEDED, message)
+        } else {
+            match Pattern::new(text) {
+                Err(error) if error.is_too_large() => (&UNSUPPORTED_RULE_VALUE, describe(&error)),
+                compiled => return compiled.map_err(|error| describe(&error)),
+            }
+        };
+        let superset = Pattern::superset(text).map_err(|error| describe(&error))?;
+        self.replaced.borrow_mut().push(reason);
+        Ok(superset)
+    }
+
+    /// The first replaced expression, which makes the rule invalid although its matches were resolved.
+    pub(crate) fn findings(self, rule: &FieldPath) -> Option<Finding> {
+        let (cause, message) = self.replaced.into_inner().into_iter().next()?;
+        Some(Finding::new(cause, rule.field("matches"), message))
+    }
+}
+
+/// Query: whether the large expressions of an object are compiled. This query shields unaffected objects from budget
+/// changes.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct IsWithinBudget(ObjectKey);
+
+impl Query for IsWithinBudget {
+    type Value = bool;
+
+    fn compute(&self, view: &View<'_>) -> bool {
+        view.get(&ObjectsWithinBudget).contains(&self.0)
+    }
+}
+
+/// Query: the cost of an object's large expressions. `None` if it has none.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct PatternCostOf(ObjectKey);
+
+#[derive(Debug, PartialEq)]
+struct PatternCost {
+    age: Age,
+    /// The estimated bytes of each large expression, by its text.
+    charges: BTreeMap<Arc<str>, usize>,
+}
+
+impl Query for PatternCostOf {
+    type Value = Option<PatternCost>;
+
+    fn compute(&self, view: &View<'_>) -> Option<PatternCost> {
+        let object = view.object(&self.0)?;
+        let mut charges = BTreeMap::new();
+        object.visit_indexed(&mut |value| {
+            let (text, charge): (_, fn(&str) -> Option<usize>) = match value {
+                IndexedValue::Pattern(text) => (text, charge),
+                IndexedValue::Condition(source) => (source, condition_charge),
+                IndexedValue::Parent(_) | IndexedValue::Reference(_) => return,
+            };
+            if !charges.contains_key(text) {
+                charges.extend(charge(text).map(|bytes| (Arc::from(text), bytes)));
+            }
+        });
+        (!charges.is_empty()).then(|| PatternCost { age: age(object.metadata()), charges })
+    }
+}
+
+/// Query: the objects whose large expressions are compiled.
+///
+/// Namespaces share the budget by max-min fairness: one that needs no more than an equal share gets all that it needs,
+/// whatever the others ask for.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct ObjectsWithinBudget;
+
+impl Query for ObjectsWithinBudget {
+    type Value = BTreeSet<ObjectKey>;
+
+    fn compute(&self, view: &View<'_>) -> BTreeSet<ObjectKey> {
+        let keys = KINDS.into_iter().flat_map(|kind| view.with_repetitions(kind));
+        let costs: Vec<_> = keys.map(|key| (view.get(&PatternCostOf(key.clone())), key)).collect();
+        let mut by_namespace: BTreeMap<&str, Vec<(&ObjectKey, &PatternCost)>> = BTreeMap::new();
+        for (cost, key) in &costs {
+            if let Some(cost) = &**cost {
+                by_namespace.entry(&key.namespace).or_default().push((key, cost));
+            }
+        }
+        let mut namespaces: Vec<_> = by_namespace.into_values().collect();
+        // Smallest first, so that what a namespace leaves of its equal share goes to the larger ones.
+        namespaces.sort_by_cached_key(|objects| total(objects));
+        let (mut left, mut within) = (PATTERN_BUDGET_BYTES, BTreeSet::new());
+        let count = namespaces.len();
+        for (index, objects) in namespaces.into_iter().enumerate() {
+            left -= allocate(objects, left / (count - index), &mut within);
+        }
+        within
+    }
+}
+
+/// Identifies a compiled expression. Equal texts share one, but each HTTPRouteFilter compiles its own rewrites.
+type CompiledId<'a> = (Option<&'a ObjectKey>, &'a str);
+
+/// The large expressions of an object, and their estimated bytes.
+fn charges<'a>(key: &'a ObjectKey, cost: &'a PatternCost) -> impl Iterator<Item = (CompiledId<'a>, usize)> {
+    let owner = (key.kind == Kind::HttpRouteFilter).then_some(key);
+    cost.charges.iter().map(move |(text, bytes)| ((owner, &**text), *bytes))
+}
+
+/// The total cost of a namespace's objects. An expression used by several counts once.
+fn total(objects: &[(&ObjectKey, &PatternCost)]) -> usize {
+    let distinct: BTreeMap<_, _> = objects.iter().flat_map(|(key, cost)| charges(key, cost)).collect();
+    distinct.into_values().sum()
+}
+
+/// Distributes a namespace's share to its objects, oldest first and then smallest first. Returns the bytes used.
+fn allocate(
+    mut objects: Vec<(&ObjectKey, &PatternCost)>,
+    share: usize,
+    within: &mut BTreeSet<ObjectKey>,
+) -> usize {
+    objects.sort_by_cached_key(|(key, cost)| (cost.age, cost.charges.values().sum::<usize>(), *key));
+    let (mut used, mut compiled) = (0, BTreeSet::new());
+    for (key, cost) in objects {
+        let new = charges(key, cost).filter(|(id, _)| !compiled.contains(id));
+        let needed: usize = new.map(|(_, bytes)| bytes).sum();
+        if used + needed <= share {
+            used += needed;
+            compiled.extend(charges(key, cost).map(|(id, _)| id));
+            within.insert(key.clone());
+        }
+    }
+    used
+}

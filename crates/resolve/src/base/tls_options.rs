@@ -1,0 +1,268 @@
+//! Parses a listener's `tls.options` and a BackendTLSPolicy's `options`: TLS versions, cipher suites, curves,
+//! signature schemes, ALPN and ACME.
+
+mod acme;
+mod names;
+pub(crate) mod of_backend;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use portcullis_api::spelling::nearest_within;
+use portcullis_model::{Alpn, CipherSuite, NamedTlsValue, TlsOptions, TlsVersion};
+
+use crate::base::engine::Capabilities;
+use crate::base::protocol::Protocol;
+use names::{OptionValue, version};
+
+pub(crate) use acme::AcmeOptions;
+
+/// The option prefixes that we recognise. They are equivalent.
+const PREFIXES: [&str; 2] = ["portcullis.dev/", "microgateway.airlock.com/"];
+
+/// Parsed TLS options.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Options {
+    pub(crate) options: TlsOptions,
+    /// Set if the listener asks for an automatic certificate.
+    pub(crate) acme: Option<AcmeOptions>,
+    /// Valid values that the engine does not support. They are ignored.
+    pub(crate) dropped: Vec<IgnoredValue>,
+    /// Keys of other implementations. They are ignored.
+    pub(crate) other_vendor_keys: Vec<Arc<str>>,
+}
+
+/// An ignored value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct IgnoredValue {
+    /// The key as written.
+    pub(crate) key: Arc<str>,
+    pub(crate) value: Arc<str>,
+}
+
+impl fmt::Display for IgnoredValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.key, self.value)
+    }
+}
+
+/// An invalid option.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{key}: {why}")]
+pub(crate) struct OptionError {
+    /// The key as written.
+    pub(crate) key: Arc<str>,
+    /// What is wrong, with the value.
+    pub(crate) why: String,
+}
+
+/// Reads the options of a listener.
+///
+/// Keys under `portcullis.dev/` and `microgateway.airlock.com/` are ours. Keys without a prefix are reserved for
+/// the Gateway API (`ListenerTLSConfig.options`), and others belong to other implementations. All errors are
+/// reported.
+pub(crate) fn parse(
+    raw: &BTreeMap<Arc<str>, Arc<str>>,
+    protocol: Protocol,
+    engine: &Capabilities,
+) -> Result<Options, Vec<OptionError>> {
+    read(raw, &names::OPTIONS, TlsOptions::default(), protocol, engine)
+}
+
+/// Reads the options of a BackendTLSPolicy. The keys are the same except for ALPN, which the route determines.
+pub(crate) fn parse_for_backends(
+    raw: &BTreeMap<Arc<str>, Arc<str>>,
+    engine: &Capabilities,
+) -> Result<Options, Vec<OptionError>> {
+    read(raw, &names::OPTIONS_FOR_BACKENDS, TlsOptions::for_backends(), Protocol::Https, engine)
+}
+
+fn read(
+    raw: &BTreeMap<Arc<str>, Arc<str>>,
+    known: &[&str],
+    defaults: TlsOptions,
+    protocol: Protocol,
+    engine: &Capabilities,
+) -> Result<Options, Vec<OptionError>> {
+    let mut parser = Parser { engine, errors: Vec::new(), dropped: Vec::new() };
+    let mut known_options: BTreeMap<&str, (&Arc<str>, &Arc<str>)> = BTreeMap::new();
+    let mut other_vendor_keys = Vec::new();
+    for (key, value) in raw {
+        match PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix)) {
+            Some(name) if !known.contains(&name) => {
+                parser.error(key, format!("unknown option (value {value:?})"));
+            }
+            Some(name) => match known_options.insert(name, (key, value)) {
+                Some((other, earlier)) if items(earlier) != items(value) => {
+                    parser.error(key, format!("{value:?} contradicts {earlier:?} of {other}"));
+                }
+                _ => {}
+            },
+            None if is_misspelt(key) => {
+                parser.error(key, format!("the prefix is misspelt (value {value:?})"));
+            }
+            None if key.contains('/') => other_vendor_keys.push(Arc::clone(key)),
+            None => parser.error(key, format!("a key without a prefix is reserved (value {value:?})")),
+        }
+    }
+    let options = parser.options(&known_options, defaults, protocol);
+    let acme = parser.acme(&known_options);
+    if parser.errors.is_empty() {
+        Ok(Options { options, acme, dropped: parser.dropped, other_vendor_keys })
+    } else {
+        Err(parser.errors)
+    }
+}
+
+/// Whether a key sets the minimum TLS version, or is a typo of that key.
+pub(crate) fn is_min_version(key: &str) -> bool {
+    let name = key.rsplit('/').next().unwrap_or(key);
+    nearest_within(4, name, ["minimumVersion"].into_iter()).is_some()
+}
+
+/// Whether a key's prefix is a typo of one of ours. Treating it as another implementation's could drop a minimum
+/// TLS version.
+fn is_misspelt(key: &str) -> bool {
+    let prefix = key.split_inclusive('/').next().filter(|prefix| prefix.ends_with('/'));
+    prefix.is_some_and(|prefix| nearest_within(2, prefix, PREFIXES.into_iter()).is_some())
+}
+
+fn items(value: &str) -> Vec<&str> {
+    value.split(',').map(str::trim).collect()
+}
+
+/// Whether `ciphers` lists a suite that exists below TLS 1.2. None of the defaults does.
+fn lists_cbc_suite(known_options: &KnownOptions<'_>) -> bool {
+    let listed = known_options.get(names::CIPHERS).map(|(_, value)| items(value)).unwrap_or_default();
+    listed.into_iter().filter_map(CipherSuite::parse).any(CipherSuite::is_cbc)
+}
+
+struct Parser<'a> {
+    engine: &'a Capabilities,
+    errors: Vec<OptionError>,
+    dropped: Vec<IgnoredValue>,
+}
+
+type KnownOptions<'a> = BTreeMap<&'a str, (&'a Arc<str>, &'a Arc<str>)>;
+
+impl Parser<'_> {
+    fn error(&mut self, key: &Arc<str>, why: String) {
+        self.errors.push(OptionError { key: Arc::clone(key), why });
+    }
+
+    fn options(
+        &mut self,
+        known_options: &KnownOptions<'_>,
+        defaults: TlsOptions,
+        protocol: Protocol,
+    ) -> TlsOptions {
+        let engine = self.engine;
+        let (min_version, max_version) = self.versions(known_options, protocol);
+        let alpn = |value: &Alpn| matches!(value, Alpn::H2 | Alpn::Http11);
+        // A TLS listener offers no ALPN by default, because its backends' protocol is unknown.
+        let default_alpn = if protocol == Protocol::Tls { Vec::new() } else { defaults.alpn };
+        TlsOptions {
+            alpn: self.list(known_options, names::ALPN, default_alpn, alpn),
+            min_version,
+            max_version,
+            cipher_suites: self.list(known_options, names::CIPHERS, defaults.cipher_suites, |suite| {
+                engine.cipher_suites.contains(suite)
+            }),
+            curves: self
+                .list(known_options, names::CURVES, defaults.curves, |curve| engine.curves.contains(curve)),
+            signature_schemes: self.list(
+                known_options,
+                names::SIGNATURES,
+                defaults.signature_schemes,
+                |scheme| engine.signature_schemes.contains(scheme),
+            ),
+        }
+    }
+
+    /// Parses a comma-separated list in order, dropping values for which `is_supported` is false.
+    fn list<T: OptionValue>(
+        &mut self,
+        known_options: &KnownOptions<'_>,
+        option: &str,
+        default: Vec<T>,
+        is_supported: impl Fn(&T) -> bool,
+    ) -> Vec<T> {
+        let Some((key, value)) = known_options.get(option).copied() else {
+            return default;
+        };
+        let mut seen = Vec::new();
+        let mut values = Vec::new();
+        let errors = self.errors.len();
+        for item in items(value) {
+            if item.is_empty() {
+                self.error(key, format!("an item of {value:?} is empty"));
+            } else if seen.contains(&item) {
+                self.error(key, format!("{item:?} is repeated"));
+            } else if let Some(parsed) = T::parse(item) {
+                values.push(parsed);
+            } else if T::is_unsupported(item) {
+                self.dropped.push(IgnoredValue { key: Arc::clone(key), value: item.into() });
+            } else {
+                self.error(key, format!("{item:?} is unknown"));
+            }
+            seen.push(item);
+        }
+        let dropped = &mut self.dropped;
+        values.retain(|value| {
+            let kept = is_supported(value);
+            if !kept {
+                dropped.push(IgnoredValue { key: Arc::clone(key), value: value.as_str().into() });
+            }
+            kept
+        });
+        if values.is_empty() && self.errors.len() == errors {
+            self.error(key, format!("none of {value:?} is supported"));
+        }
+        values
+    }
+
+    /// The minimum and maximum version. A minimum that cannot be served is raised to TLS 1.2; such a maximum is an
+    /// error. An unset minimum is the lower of TLS 1.2 and the maximum.
+    fn versions(&mut self, known_options: &KnownOptions<'_>, protocol: Protocol) -> (TlsVersion, TlsVersion) {
+        let max = self.version(known_options, names::MAXIMUM).unwrap_or(TlsVersion::V1_3);
+        let mut min = self.version(known_options, names::MINIMUM).unwrap_or(max.min(TlsVersion::V1_2));
+        let is_supported = |version| self.engine.tls_versions.contains(&version);
+        let (supports_min, supports_max) = (is_supported(min), is_supported(max));
+        let lacks_suite = |version| version < TlsVersion::V1_2 && !lists_cbc_suite(known_options);
+        if let Some((key, value)) = known_options.get(names::MINIMUM) {
+            if min > max {
+                self.error(key, format!("{value:?} is above the maximum version"));
+            } else if !supports_min || lacks_suite(min) {
+                let condition = if supports_min { " without a CBC suite in ciphers" } else { "" };
+                self.dropped
+                    .push(IgnoredValue { key: Arc::clone(key), value: format!("{value}{condition}").into() });
+                min = TlsVersion::V1_2;
+            }
+        }
+        if let Some((key, value)) = known_options.get(names::MAXIMUM) {
+            if protocol == Protocol::Http3 && max < TlsVersion::V1_3 {
+                self.error(key, format!("{value:?} is below TLSv1_3, which HTTP/3 needs"));
+            } else if !supports_max {
+                self.error(key, format!("{value:?} is below TLSv1_2, the lowest supported version"));
+            } else if lacks_suite(max) {
+                self.error(
+                    key,
+                    format!("{value:?} needs a CBC suite in ciphers, such as ECDHE-RSA-AES128-SHA"),
+                );
+            }
+        }
+        (min, max)
+    }
+
+    fn version(&mut self, known_options: &KnownOptions<'_>, option: &str) -> Option<TlsVersion> {
+        let (key, value) = known_options.get(option).copied()?;
+        let found = version(value.trim());
+        if found.is_none() {
+            self.error(key, format!("{value:?} is not one of TLSv1_0, TLSv1_1, TLSv1_2, TLSv1_3"));
+        }
+        found
+    }
+}

@@ -1,0 +1,362 @@
+//! The interface through which queries read the store, the engine and other queries. It records every read.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+
+use portcullis_api::backend::Backend;
+use portcullis_api::backend_tls_policy::BackendTlsPolicy;
+use portcullis_api::envoy_proxy::EnvoyProxy;
+use portcullis_api::gateway::Gateway;
+use portcullis_api::gateway_class::GatewayClass;
+use portcullis_api::grpc_route::GrpcRoute;
+use portcullis_api::http_route::HttpRoute;
+use portcullis_api::http_route_filter::HttpRouteFilter;
+use portcullis_api::ingress::{Ingress, IngressClass};
+use portcullis_api::k8s_openapi::api::certificates::v1::ClusterTrustBundle;
+use portcullis_api::k8s_openapi::api::core::v1::{ConfigMap, Namespace, Service};
+use portcullis_api::k8s_openapi::api::discovery::v1::EndpointSlice;
+use portcullis_api::listener_set::ListenerSet;
+use portcullis_api::policy::BackendTrafficPolicy;
+use portcullis_api::reference_grant::ReferenceGrant;
+use portcullis_api::secret::Secret;
+use portcullis_api::xbackend::XBackend;
+use portcullis_api::xbackend_traffic_policy::XBackendTrafficPolicy;
+use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_model::BindAddress;
+use portcullis_store::{
+    AcmeKey, AcmeState, AdmissionError, AncestorEntry, BindOutcome, BindPoint, Bucket, By, DownloadKey,
+    DownloadOutcome, HttpChallenge, PublishedAddress, ReportKey, Store, Transport,
+};
+
+use crate::base::engine::Engine;
+use crate::base::memo::{Memo, Query};
+
+/// Something outside resolution that a query has read.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Input {
+    /// An object, or its absence.
+    Object(ObjectKey),
+    /// The members of a bucket: one entry of a store index, such as all objects of a kind in a namespace.
+    Bucket(Bucket),
+    /// The children of an object, for a query that is told which were added or removed
+    /// ([`Changes`](crate::base::memo::Changes)).
+    Children(Bucket),
+    /// A report from an engine, or its absence.
+    Report(ReportKey),
+}
+
+impl Input {
+    /// A rejection is tracked as a change of its object. That saves a graph node per route, since every route
+    /// checks for a rejection and few have one.
+    pub(crate) fn of_report(report: ReportKey) -> Input {
+        match report {
+            ReportKey::EngineRefused(object) | ReportKey::Refused(object) => Input::Object(object),
+            other => Input::Report(other),
+        }
+    }
+}
+
+/// The only way for a query to read anything.
+pub(crate) struct View<'a> {
+    store: &'a Store,
+    engine: &'a Engine,
+    memo: &'a Memo,
+}
+
+/// For each `name: Kind;`, defines the method `name`, which returns the object with a key if it is of that kind.
+macro_rules! readers {
+    ($($name:ident: $kind:ident;)+) => {
+        $(
+            pub(crate) fn $name(&self, key: &ObjectKey) -> Option<Arc<$kind>> {
+                match self.object(key) {
+                    Some(Object::$kind(object)) => Some(Arc::clone(object)),
+                    _ => None,
+                }
+            }
+        )+
+    };
+}
+
+impl<'a> View<'a> {
+    pub(crate) fn new(store: &'a Store, engine: &'a Engine, memo: &'a Memo) -> View<'a> {
+        View { store, engine, memo }
+    }
+
+    /// The engine. It never changes, so the read is not recorded.
+    pub(crate) fn engine(&self) -> &'a Engine {
+        self.engine
+    }
+
+    /// The result of another query.
+    pub(crate) fn get<Q: Query>(&self, query: &Q) -> Arc<Q::Value> {
+        self.memo.get(self, query)
+    }
+
+    /// An object. For a rejected route or ListenerSet, the part that could still be parsed ([`View::salvaged`]),
+    /// which has no backends or routes.
+    pub(crate) fn object(&self, key: &ObjectKey) -> Option<&'a Object> {
+        self.memo.record_input(Input::Object(key.clone()));
+        self.store.get(key).or_else(|| self.store.salvaged(key).filter(|_| !key.kind.is_policy()))
+    }
+
+    /// The part of a rejected object that says which traffic it covers.
+    pub(crate) fn salvaged(&self, key: &ObjectKey) -> Option<&'a Object> {
+        self.memo.record_input(Input::Object(key.clone()));
+        self.store.salvaged(key)
+    }
+
+    readers! {
+        gateway_class: GatewayClass;
+        gateway: Gateway;
+        listener_set: ListenerSet;
+        grpc_route: GrpcRoute;
+        http_route: HttpRoute;
+        reference_grant: ReferenceGrant;
+        backend_tls_policy: BackendTlsPolicy;
+        backend_traffic_policy: BackendTrafficPolicy;
+        backend: Backend;
+        xbackend: XBackend;
+        xbackend_traffic_policy: XBackendTrafficPolicy;
+        http_route_filter: HttpRouteFilter;
+        envoy_proxy: EnvoyProxy;
+        service: Service;
+        endpoint_slice: EndpointSlice;
+        secret: Secret;
+        config_map: ConfigMap;
+        cluster_trust_bundle: ClusterTrustBundle;
+        namespace: Namespace;
+        ingress: Ingress;
+        ingress_class: IngressClass;
+    }
+
+    /// Why admission rejects the newest version of an object.
+    pub(crate) fn admission_error(&self, key: &ObjectKey) -> Option<&'a AdmissionError> {
+        self.memo.record_input(Input::Object(key.clone()));
+        self.store.admission_error(key)
+    }
+
+    /// The rejection of an object, if [`View::object`] returns only its salvaged part.
+    pub(crate) fn rejection(&self, key: &ObjectKey) -> Option<&'a AdmissionError> {
+        self.salvaged(key)
+            .filter(|_| self.store.get(key).is_none())
+            .and_then(|_| self.store.admission_error(key))
+    }
+
+    /// The last valid EnvoyProxy of a GatewayClass.
+    pub(crate) fn last_good_parameters(&self, class: &Arc<str>) -> Option<&'a Arc<EnvoyProxy>> {
+        let class = ObjectKey::new(Kind::GatewayClass, "", Arc::clone(class));
+        self.memo.record_input(Input::Report(ReportKey::LastGoodParameters(class.clone())));
+        self.store.last_good_parameters(&class)
+    }
+
+    fn bucket(&self, bucket: Bucket) -> Vec<ObjectKey> {
+        let keys = self.store.keys(&bucket).cloned().collect();
+        self.memo.record_input(Input::Bucket(bucket));
+        keys
+    }
+
+    /// Every object of a kind.
+    pub(crate) fn all(&self, kind: Kind) -> Vec<ObjectKey> {
+        self.bucket(Bucket::all(kind))
+    }
+
+    /// Whether there is an object of a kind.
+    pub(crate) fn has_any(&self, kind: Kind) -> bool {
+        self.memo.record_input(Input::Bucket(Bucket::all(kind)));
+        self.store.count(&Bucket::all(kind)) > 0
+    }
+
+    /// The policies of a kind that select objects of the kind `target` by label.
+    pub(crate) fn selecting(&self, kind: Kind, target: Kind) -> Vec<ObjectKey> {
+        self.bucket(Bucket::selecting(kind, target))
+    }
+
+    /// The objects of a kind that attach to an object.
+    pub(crate) fn attached(&self, kind: Kind, parent: &ObjectKey) -> Vec<ObjectKey> {
+        self.bucket(Bucket::attached(kind, parent.clone()))
+    }
+
+    /// The objects of these kinds that attach to `parent`, for a query that updates incrementally.
+    pub(crate) fn children(&self, kinds: &[Kind], parent: &ObjectKey) -> Vec<&'a ObjectKey> {
+        let mut children = Vec::new();
+        for bucket in kinds.iter().map(|kind| Bucket::attached(*kind, parent.clone())) {
+            children.extend(self.store.keys(&bucket));
+            self.memo.record_input(Input::Children(bucket));
+        }
+        children
+    }
+
+    /// Whether an object is among the [`View::children`] of another.
+    pub(crate) fn is_child(&self, child: &ObjectKey, parent: &ObjectKey) -> bool {
+        self.store.contains(&Bucket::attached(child.kind, parent.clone()), child)
+    }
+
+    /// Removes `query` from the dependencies of the query that is being updated incrementally.
+    pub(crate) fn forget<Q: Query>(&self, query: &Q) {
+        self.memo.forget(query);
+    }
+
+    /// The objects of a kind that refer to an object other than by attaching to it.
+    pub(crate) fn referring(&self, kind: Kind, target: &ObjectKey) -> Vec<ObjectKey> {
+        self.bucket(Bucket::referring(kind, target.clone()))
+    }
+
+    /// The objects of a kind whose regular expressions may have counted repetitions.
+    pub(crate) fn with_repetitions(&self, kind: Kind) -> Vec<ObjectKey> {
+        self.bucket(Bucket { kind, by: By::Repetitions })
+    }
+
+    /// The Ingresses that have a name in `server-alias`.
+    pub(crate) fn ingresses_with_alias(&self, name: &Arc<str>) -> Vec<ObjectKey> {
+        self.bucket(Bucket { kind: Kind::Ingress, by: By::Alias(Arc::clone(name)) })
+    }
+
+    /// The Ingresses that have a host.
+    pub(crate) fn ingresses_of(&self, host: &Arc<str>) -> Vec<ObjectKey> {
+        self.bucket(Bucket { kind: Kind::Ingress, by: By::Host(Arc::clone(host)) })
+    }
+
+    /// The objects of a kind in a namespace.
+    pub(crate) fn in_namespace(&self, kind: Kind, namespace: &Arc<str>) -> Vec<ObjectKey> {
+        self.bucket(Bucket::in_namespace(kind, Arc::clone(namespace)))
+    }
+
+    /// The result of binding an address and port, in a fleet or on this machine.
+    pub(crate) fn bind_outcome(
+        &self,
+        fleet: Option<&ObjectKey>,
+        address: BindAddress,
+    ) -> Option<BindOutcome> {
+        let transport = match address.transport {
+            portcullis_model::Transport::Tcp => Transport::Tcp,
+            portcullis_model::Transport::Udp => Transport::Udp,
+        };
+        let point = BindPoint { transport, address: SocketAddr::new(address.ip, address.port) };
+        let outcome = match fleet {
+            None => {
+                self.memo.record_input(Input::Report(ReportKey::Bind(point)));
+                self.store.bind(point)
+            }
+            Some(fleet) => {
+                self.memo.record_input(Input::Report(ReportKey::FleetBind(fleet.clone(), point)));
+                self.store.fleet_bind(fleet, point)
+            }
+        };
+        outcome.cloned().or_else(|| self.engine.assume_bound.then_some(BindOutcome::Bound))
+    }
+
+    /// Why a fleet (the proxy pods of a Gateway) is not running yet, if it is not.
+    pub(crate) fn fleet_pending_reason(&self, fleet: &ObjectKey) -> Option<&'a Arc<str>> {
+        self.memo.record_input(Input::Report(ReportKey::FleetAwaits(fleet.clone())));
+        self.store.fleet_pending_reason(fleet)
+    }
+
+    /// The external addresses of a fleet. `None` while unknown.
+    pub(crate) fn fleet_addresses(&self, fleet: &ObjectKey) -> Option<&'a [PublishedAddress]> {
+        self.memo.record_input(Input::Report(ReportKey::FleetAddresses(fleet.clone())));
+        self.store.fleet_addresses(fleet)
+    }
+
+    /// The wildcard address of each IP family that a fleet's Service has. `None` while it has no Service.
+    pub(crate) fn fleet_wildcards(&self, fleet: &ObjectKey) -> Option<&'a [IpAddr]> {
+        self.memo.record_input(Input::Report(ReportKey::FleetWildcards(fleet.clone())));
+        self.store.fleet_wildcards(fleet)
+    }
+
+    /// Why a fleet's objects cannot be brought up to date, if so.
+    pub(crate) fn fleet_update_error(&self, fleet: &ObjectKey) -> Option<&'a Arc<str>> {
+        self.memo.record_input(Input::Report(ReportKey::FleetUpdateError(fleet.clone())));
+        self.store.fleet_update_error(fleet)
+    }
+
+    /// The errors of a fleet's load balancer, if it reports any.
+    pub(crate) fn load_balancer_error(&self, fleet: &ObjectKey) -> Option<&'a Arc<str>> {
+        self.memo.record_input(Input::Report(ReportKey::LoadBalancerError(fleet.clone())));
+        self.store.load_balancer_error(fleet)
+    }
+
+    /// The error messages with which engines rejected an object's configuration.
+    pub(crate) fn engine_errors(&self, object: &ObjectKey) -> &'a [Arc<str>] {
+        self.memo.record_input(Input::of_report(ReportKey::EngineRefused(object.clone())));
+        self.store.engine_errors(object)
+    }
+
+    /// The message about a resource that an EnvoyPatchPolicy names and that does not exist.
+    pub(crate) fn missing_patch_resource(&self, policy: &ObjectKey) -> Option<&'a Arc<str>> {
+        self.memo.record_input(Input::Report(ReportKey::PatchResourceMissing(policy.clone())));
+        self.store.missing_patch_resource(policy)
+    }
+
+    /// The addresses of a Gateway that requests none: those assigned to it, else the engine's defaults, else the
+    /// wildcard addresses.
+    pub(crate) fn default_addresses(&self, gateway: &ObjectKey) -> Vec<IpAddr> {
+        self.memo.record_input(Input::Report(ReportKey::Allotted(gateway.clone())));
+        self.memo.record_input(Input::Report(ReportKey::DefaultAddresses));
+        let addresses = self.store.allocated_addresses(gateway).or_else(|| self.store.default_addresses());
+        addresses.map_or_else(
+            || vec![IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)],
+            <[IpAddr]>::to_vec,
+        )
+    }
+
+    /// The addresses that a Gateway requests but that were assigned to another Gateway.
+    pub(crate) fn conflicting_addresses(&self, gateway: &ObjectKey) -> &'a [IpAddr] {
+        self.memo.record_input(Input::Report(ReportKey::Taken(gateway.clone())));
+        self.store.conflicting_addresses(gateway)
+    }
+
+    /// The cluster IPs of a Gateway's own Services. `None` while unknown.
+    pub(crate) fn cluster_ips(&self, gateway: &ObjectKey) -> Option<&'a [IpAddr]> {
+        self.memo.record_input(Input::Report(ReportKey::InCluster(gateway.clone())));
+        self.store.cluster_ips(gateway)
+    }
+
+    /// The result of a download, or `None` while there is none. Reading it asks for the download.
+    pub(crate) fn download(&self, key: &DownloadKey) -> Option<&'a DownloadOutcome> {
+        self.memo.record_input(Input::Report(ReportKey::Download(Arc::clone(key))));
+        self.store.download(key)
+    }
+
+    /// The state of an automatic certificate, or `None` while there is none. Reading it asks for the certificate.
+    pub(crate) fn acme_state(&self, key: &AcmeKey) -> Option<&'a AcmeState> {
+        self.memo.record_input(Input::Report(ReportKey::Acme(Arc::clone(key))));
+        self.store.acme_state(key)
+    }
+
+    /// The pending HTTP-01 challenges.
+    pub(crate) fn http_challenges(&self) -> &'a [HttpChallenge] {
+        self.memo.record_input(Input::Report(ReportKey::HttpChallenges));
+        self.store.http_challenges()
+    }
+
+    /// The key for OIDC cookies, or why there is none. `None` until it is reported.
+    pub(crate) fn oidc_key(&self) -> Option<&'a Result<portcullis_store::OidcKey, Arc<str>>> {
+        self.memo.record_input(Input::Report(ReportKey::OidcKey));
+        self.store.oidc_key()
+    }
+
+    /// Whether the cluster serves a kind.
+    pub(crate) fn is_served(&self, kind: Kind) -> bool {
+        self.memo.record_input(Input::Report(ReportKey::Unserved));
+        self.store.is_served(kind)
+    }
+
+    /// The current entries of a policy's `status.ancestors`, including ours.
+    pub(crate) fn ancestors(&self, policy: &ObjectKey) -> &'a [AncestorEntry] {
+        self.memo.record_input(Input::Report(ReportKey::Ancestors(policy.clone())));
+        self.store.ancestors(policy)
+    }
+
+    /// The bundle versions of the cluster's CRDs. `None` for files.
+    pub(crate) fn bundle_versions(&self) -> Option<&'a BTreeMap<Kind, Option<Arc<str>>>> {
+        self.memo.record_input(Input::Report(ReportKey::BundleVersions));
+        self.store.bundle_versions()
+    }
+
+    /// The external addresses of Gateways on the default addresses, if they differ from the bound ones.
+    pub(crate) fn published(&self) -> Option<&'a [PublishedAddress]> {
+        self.memo.record_input(Input::Report(ReportKey::Published));
+        self.store.published()
+    }
+}

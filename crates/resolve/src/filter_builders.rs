@@ -1,8 +1,0 @@
-//! Builds filters from plain values, whichever kind of object configures them.
-//!
-//! Problems go to a [`Validator`](crate::validator::Validator), at the field paths that the caller gives.
-
-pub(crate) mod authorization;
-pub(crate) mod basic_auth;
-pub(crate) mod cors;
-pub(crate) mod external_auth;

@@ -1,0 +1,102 @@
+//! The `clientSelectors` of a rate limit rule.
+
+use std::sync::Arc;
+
+use ipnet::IpNet;
+use portcullis_api::FieldPath;
+use portcullis_api::backend_traffic_policy::rate_limit::{
+    self as api, SourceSelectorType, ValueSelectorType,
+};
+use portcullis_model::{ClientSelector, Invertible, PathMatch, SourceSelector, ValueMatch, ValueSelector};
+
+use crate::base::validator::Validator;
+
+/// All selectors of a rule as one. As in Envoy Gateway, only the last `path` and the last `sourceCIDR` count.
+pub(super) fn selector(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    sources: &[api::ClientSelector],
+) -> Option<ClientSelector> {
+    let mut all = ClientSelector::default();
+    for (index, source) in sources.iter().enumerate().rev() {
+        let path = path.index(index);
+        let headers = validator.each(&path.field("headers"), &source.headers, |validator, path, header| {
+            Some((validator.header_name(&path.field("name"), &header.name)?, value(validator, path, header)?))
+        });
+        let query =
+            validator.each(&path.field("queryParams"), &source.query_params, |validator, path, parameter| {
+                Some((Arc::clone(&parameter.name), value(validator, path, parameter)?))
+            });
+        let methods = source
+            .methods
+            .iter()
+            .map(|method| Invertible { condition: method.value.as_str().into(), invert: method.invert });
+        all.headers.splice(..0, headers);
+        all.query.splice(..0, query);
+        all.methods.splice(..0, methods);
+        match (&source.path, &all.path) {
+            (Some(_), Some(_)) => validator.ignored(&path.field("path"), "a later selector has a path"),
+            (Some(source), None) => all.path = path_selector(validator, &path.field("path"), source),
+            (None, _) => {}
+        }
+        match (&source.source_cidr, &all.source) {
+            (Some(_), Some(_)) => {
+                validator.ignored(&path.field("sourceCIDR"), "a later selector has a sourceCIDR");
+            }
+            (Some(source), None) => {
+                all.source = source_selector(validator, &path.field("sourceCIDR"), source);
+            }
+            (None, _) => {}
+        }
+    }
+    if all.is_empty() && !sources.is_empty() {
+        return validator.invalid(path, "no selector has a valid condition");
+    }
+    Some(all)
+}
+
+fn value(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::ValueSelector,
+) -> Option<ValueSelector> {
+    let value_path = path.field("value");
+    let condition = match (&source.match_type, &source.value) {
+        (ValueSelectorType::Distinct, None) if !source.invert => return Some(ValueSelector::Distinct),
+        (ValueSelectorType::Distinct, _) => {
+            return validator.invalid(path, "type Distinct takes neither value nor invert");
+        }
+        (_, None) => return validator.required(&value_path, None),
+        (ValueSelectorType::Exact, Some(value)) => ValueMatch::Exact(Arc::clone(value)),
+        (ValueSelectorType::RegularExpression, Some(value)) => {
+            ValueMatch::Regex(validator.pattern(&value_path, value)?)
+        }
+        (ValueSelectorType::Other(other), _) => return validator.unknown(&path.field("type"), other),
+    };
+    Some(ValueSelector::Match(Invertible { condition, invert: source.invert }))
+}
+
+fn path_selector(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::PathSelector,
+) -> Option<Invertible<PathMatch>> {
+    let condition = validator.path_match(path, &source.match_type, &source.value)?;
+    Some(Invertible { condition, invert: source.invert })
+}
+
+fn source_selector(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::SourceSelector,
+) -> Option<SourceSelector> {
+    let Ok(network) = source.value.parse::<IpNet>() else {
+        return validator.invalid(&path.field("value"), format_args!("{:?} is not a CIDR", source.value));
+    };
+    let distinct = match &source.match_type {
+        SourceSelectorType::Exact => false,
+        SourceSelectorType::Distinct => true,
+        SourceSelectorType::Other(other) => return validator.unknown(&path.field("type"), other),
+    };
+    Some(SourceSelector { network: network.trunc(), invert: source.invert, distinct })
+}

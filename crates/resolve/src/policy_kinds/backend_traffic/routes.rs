@@ -1,0 +1,193 @@
+//! Applies BackendTrafficPolicies to a route: adds their filters, timeouts and retries to its rules, and points its
+//! backends at cluster variants, which are clusters with the policy's connection and load balancing settings.
+//!
+//! A wider policy is one with a less specific target. Provenance records which policy set each field, for `explain` and
+//! `status`.
+
+use std::sync::Arc;
+
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{
+    Action, EffectivePolicy, Failure, FailureReason, Filter, L4Route, Rule, RuleOptions, Target,
+    WeightedBackend,
+};
+
+use super::applicability::remove_unused_fields;
+use super::combined_spec::CombinedSpec;
+use super::rule_options::stat_name;
+use super::settings::{Settings, SettingsOf};
+use super::variants::{Variant, module_error};
+use crate::attachment::policy_attachment::{
+    AppliedPolicy, PolicyEffects, PolicyStack, RoutePlace, provenance,
+};
+use crate::base::memo::Query;
+use crate::base::view::View;
+use crate::references::backends::may_reach_blocked_addresses;
+
+/// Applies policies to the rules of a route on one listener, and collects the clusters that they call for.
+pub(crate) struct TrafficApplier<'a> {
+    pub(crate) place: &'a RoutePlace<'a>,
+    pub(crate) effects: &'a mut PolicyEffects,
+}
+
+impl TrafficApplier<'_> {
+    fn settings(&self, stack: &PolicyStack) -> Result<Arc<Settings>, Failure> {
+        let settings = self.place.view.get(&SettingsOf { stack: stack.clone() }).settings.clone()?;
+        match module_error(self.place.view, &settings.traffic, &self.place.gateway) {
+            Some(error) => {
+                Err(Failure { status: 500, reason: FailureReason::FilterUnresolved, message: error.message })
+            }
+            None => Ok(settings),
+        }
+    }
+
+    pub(crate) fn rule(&mut self, mut rule: Rule, applied: AppliedPolicy) -> Rule {
+        let stack = PolicyStack::of(&applied);
+        rule.options = Some(Arc::new(self.options(&rule, &stack, applied)));
+        let settings = match self.settings(&stack) {
+            Ok(settings) => settings,
+            Err(_) if matches!(rule.action, Action::Fail(_)) => return rule,
+            Err(failure) => return Rule { filters: Vec::new(), action: Action::Fail(failure), ..rule },
+        };
+        // A rule may have only one, and that of an Ingress comes from its class's ConfigMap.
+        let is_compression = |filter: &Filter| matches!(filter, Filter::Compression(_));
+        rule.filters.retain(|own| !(is_compression(own) && settings.filters.iter().any(is_compression)));
+        rule.filters
+            .extend(settings.filters.iter().filter(|filter| applies_to(filter, &rule.action)).cloned());
+        if let Action::Forward(forward) = &mut rule.action {
+            self.use_variants(&mut forward.backends, rule.id.index, &stack, &settings);
+            self.set_timeouts_and_retry(&mut rule, &settings);
+        }
+        rule
+    }
+
+    /// The options that the policy gives a rule, with the provenance of all of the rule's policies.
+    fn options(&self, rule: &Rule, stack: &PolicyStack, applied: AppliedPolicy) -> RuleOptions {
+        let resolved = self.place.view.get(&SettingsOf { stack: stack.clone() });
+        let mut options = resolved
+            .settings
+            .as_ref()
+            .map(|settings| RuleOptions::clone(&settings.options))
+            .unwrap_or_default();
+        options.effective_policy = Some(self.place.view.get(&Provenance { applied }));
+        options.stat_name = options.stat_name.as_ref().map(|pattern| stat_name(pattern, &rule.id));
+        if let Some(earlier) = &rule.options {
+            options.filter_policies.clone_from(&earlier.filter_policies);
+        }
+        options
+    }
+
+    /// A rule's own `timeouts` and `retry` beat the policy's, even a timeout of zero.
+    fn set_timeouts_and_retry(&self, rule: &mut Rule, settings: &Settings) {
+        let route = self.place.view.http_route(self.place.route);
+        let written =
+            route.as_ref().and_then(|route| route.spec.rules.get(rule.id.index)?.timeouts.as_deref());
+        if written.is_none_or(|written| written.request.is_none() && written.backend_request.is_none()) {
+            rule.timeouts.request = settings.request_timeout;
+        }
+        if let Some(policy) = settings.retry.as_ref().filter(|_| rule.retry.is_none()) {
+            rule.retry = Some(Box::new(policy.retry.clone()));
+            if written.is_none_or(|written| written.backend_request.is_none()) {
+                rule.timeouts.backend_request = policy.timeout;
+            }
+        }
+    }
+
+    /// Settings that the winning policy leaves unset come from the wider policies that it overrides, if those are valid.
+    pub(crate) fn l4_route(&mut self, route: &mut L4Route, applied: AppliedPolicy) {
+        let mut stack = PolicyStack::of(&applied);
+        let is_valid = |policy: &ObjectKey| self.settings(&PolicyStack::new(policy, None)).is_ok();
+        let (fallbacks, invalid) = applied.overridden.into_iter().partition(is_valid);
+        stack.fallbacks = fallbacks;
+        let policy =
+            self.place.view.get(&L4Provenance { kind: self.place.route.kind, stack: stack.clone(), invalid });
+        route.effective_policy = Some(policy);
+        match self.settings(&stack) {
+            Ok(settings) => self.use_variants(&mut route.backends, 0, &stack, &settings),
+            Err(failure) => {
+                route.backends.iter_mut().for_each(|backend| backend.target = Target::Fail(failure.clone()));
+            }
+        }
+    }
+
+    fn use_variants(
+        &mut self,
+        backends: &mut [WeightedBackend],
+        index: usize,
+        stack: &PolicyStack,
+        settings: &Settings,
+    ) {
+        let variant = Variant::new(stack, &settings.traffic, self.place, index);
+        for backend in backends {
+            // The variant of an Ingress stays, since it may have TLS.
+            let plain = backend.cluster().filter(|key| key.variant.is_none());
+            let Some(cluster) = plain.and_then(|plain| variant.cluster(self.place.view, settings, plain))
+            else {
+                continue;
+            };
+            if settings.traffic.health_check.is_some()
+                && may_reach_blocked_addresses(self.place.view, &cluster.key.endpoints)
+            {
+                self.effects.skipped_checks.extend(stack.policies());
+            }
+            backend.target = Target::Cluster(cluster.key.clone());
+            self.effects.clusters.insert(cluster.key.clone(), cluster);
+        }
+    }
+}
+
+/// Whether a policy's filter runs on a rule with this action. As in Envoy Gateway, only forwarded requests are rate
+/// limited. An error response can only be overridden.
+fn applies_to(filter: &Filter, action: &Action) -> bool {
+    match action {
+        Action::Forward(_) => true,
+        Action::Redirect(_) | Action::Respond(_) => {
+            !matches!(filter, Filter::LocalRateLimit(_) | Filter::GlobalRateLimit(_))
+        }
+        Action::Fail(_) => matches!(filter, Filter::ResponseOverride(_)),
+    }
+}
+
+/// Query: the provenance of the settings of the rules under a policy. The rules share it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Provenance {
+    applied: AppliedPolicy,
+}
+
+impl Query for Provenance {
+    type Value = EffectivePolicy;
+
+    fn compute(&self, view: &View<'_>) -> EffectivePolicy {
+        let stack = PolicyStack::of(&self.applied);
+        let effective =
+            CombinedSpec::of(view, &stack).map(|combined| combined.spec.settings()).unwrap_or_default();
+        provenance(view, &effective, &stack.policies(), &self.applied.overridden)
+    }
+}
+
+/// Query: the provenance of the settings of an L4 route. The routes of a kind under the same policies share it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct L4Provenance {
+    kind: Kind,
+    stack: PolicyStack,
+    /// The wider policies that supply nothing, because they are invalid.
+    invalid: Vec<ObjectKey>,
+}
+
+impl Query for L4Provenance {
+    type Value = EffectivePolicy;
+
+    fn compute(&self, view: &View<'_>) -> EffectivePolicy {
+        let L4Provenance { kind, stack, invalid } = self;
+        let mut effective =
+            CombinedSpec::of(view, stack).map(|combined| combined.spec.settings()).unwrap_or_default();
+        remove_unused_fields(&mut effective, *kind);
+        let merged = PolicyStack::new(&stack.policy, stack.merged_into.as_ref()).policies();
+        let wider = [stack.fallbacks.as_slice(), invalid].concat();
+        let mut policy = provenance(view, &effective, &merged, &wider);
+        // A wider policy that supplies a field is in effect after all.
+        let EffectivePolicy { policies, fields, overridden } = &mut policy;
+        policies.extend(overridden.extract_if(.., |wider| fields.iter().any(|field| field.origin == *wider)));
+        policy
+    }
+}

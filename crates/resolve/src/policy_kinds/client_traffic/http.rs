@@ -1,0 +1,199 @@
+//! Converts a ClientTrafficPolicy's settings for headers, paths and HTTP/1.
+
+use std::sync::Arc;
+
+use portcullis_api::FieldPath;
+use portcullis_api::client_traffic_policy::headers::{
+    self as api, RequestIdAction, UnderscoresAction, XfccDetail,
+};
+use portcullis_api::client_traffic_policy::{
+    EscapedSlashesAction, Http1Settings, ListenerHealthCheck, PathSettings,
+};
+use portcullis_api::envoy_proxy::telemetry::sinks::SinkHeader;
+use portcullis_model::{
+    CertificateDetail, ClientHeaderOptions, EscapedSlashes, HeaderMutations, Http1Options, PathOptions,
+    RequestIdMode, StringMatch, UnderscoreAction, XfccMode, XfccOptions,
+};
+
+use crate::base::validator::Validator;
+
+/// Headers that mutations leave alone, because routing depends on them.
+const FIXED_HEADERS: [&str; 7] =
+    ["host", ":authority", ":method", ":path", ":protocol", ":scheme", ":status"];
+
+pub(super) fn headers(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::HeaderSettings,
+) -> ClientHeaderOptions {
+    let mut mutations_in = |field, filter: &Option<api::HeaderFilter>| {
+        filter.as_ref().map(|filter| mutations(validator, &path.field(field), filter)).unwrap_or_default()
+    };
+    let early_request = mutations_in("earlyRequestHeaders", &source.early_request_headers);
+    let late_response = mutations_in("lateResponseHeaders", &source.late_response_headers);
+    let underscores = match &source.with_underscores_action {
+        None | Some(UnderscoresAction::Allow) => Some(UnderscoreAction::Allow),
+        Some(UnderscoresAction::RejectRequest) => Some(UnderscoreAction::RejectRequest),
+        Some(UnderscoresAction::DropHeader) => Some(UnderscoreAction::DropHeader),
+        Some(UnderscoresAction::Other(other)) => {
+            validator.unknown(&path.field("withUnderscoresAction"), other)
+        }
+    };
+    let client_cert = source.x_forwarded_client_cert.as_ref();
+    ClientHeaderOptions {
+        early_request,
+        late_response,
+        request_id: request_id(validator, path, source),
+        underscores: underscores.unwrap_or_default(),
+        xfcc: client_cert.and_then(|source| xfcc(validator, &path.field("xForwardedClientCert"), source)),
+        envoy_headers: source.enable_envoy_headers == Some(true),
+        omit_rate_limit_headers: source.disable_rate_limit_headers == Some(true),
+        strip_trailing_host_dot: source
+            .host
+            .as_ref()
+            .is_some_and(|host| host.strip_trailing_host_dot == Some(true)),
+    }
+}
+
+fn request_id(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::HeaderSettings,
+) -> Option<RequestIdMode> {
+    if source.preserve_x_request_id.is_some() {
+        validator.deprecated(&path.field("preserveXRequestID"), "requestID");
+    }
+    match &source.request_id {
+        None => (source.preserve_x_request_id == Some(true)).then_some(RequestIdMode::PreserveOrGenerate),
+        Some(RequestIdAction::PreserveOrGenerate) => Some(RequestIdMode::PreserveOrGenerate),
+        Some(RequestIdAction::Preserve) => Some(RequestIdMode::Preserve),
+        Some(RequestIdAction::Generate) => Some(RequestIdMode::Generate),
+        Some(RequestIdAction::Disable) => Some(RequestIdMode::Disable),
+        Some(RequestIdAction::Other(other)) => validator.unknown(&path.field("requestID"), other),
+    }
+}
+
+fn xfcc(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::ForwardedClientCert,
+) -> Option<XfccOptions> {
+    let mode = match &source.mode {
+        None | Some(api::XfccMode::Sanitize) => XfccMode::Sanitize,
+        Some(api::XfccMode::ForwardOnly) => XfccMode::ForwardOnly,
+        Some(api::XfccMode::AppendForward) => XfccMode::AppendForward,
+        Some(api::XfccMode::SanitizeSet) => XfccMode::SanitizeSet,
+        Some(api::XfccMode::AlwaysForwardOnly) => XfccMode::AlwaysForwardOnly,
+        Some(api::XfccMode::Other(other)) => return validator.unknown(&path.field("mode"), other),
+    };
+    let details = validator.each(
+        &path.field("certDetailsToAdd"),
+        &source.cert_details_to_add,
+        |validator, path, detail| match detail {
+            XfccDetail::Subject => Some(CertificateDetail::Subject),
+            XfccDetail::Cert => Some(CertificateDetail::Cert),
+            XfccDetail::Chain => Some(CertificateDetail::Chain),
+            XfccDetail::Dns => Some(CertificateDetail::Dns),
+            XfccDetail::Uri => Some(CertificateDetail::Uri),
+            XfccDetail::Other(other) => validator.unknown(path, other),
+        },
+    );
+    Some(XfccOptions { mode, details })
+}
+
+fn mutations(validator: &mut Validator<'_>, path: &FieldPath, source: &api::HeaderFilter) -> HeaderMutations {
+    let mut headers = |field, headers: &[SinkHeader]| {
+        validator.each(&path.field(field), headers, |validator, path, header| {
+            let name = changeable(validator, path, header.name.as_str())?;
+            validator.header(path, name, &header.value)
+        })
+    };
+    HeaderMutations {
+        add: headers("add", &source.add),
+        set: headers("set", &source.set),
+        add_if_absent: headers("addIfAbsent", &source.add_if_absent),
+        remove: validator.each(&path.field("remove"), &source.remove, |validator, path, name| {
+            let name = changeable(validator, path, name)?;
+            let name = validator.header_name(path, name)?;
+            if name.is_hop_by_hop_or_framing() && !validator.view.engine().is_envoy() {
+                validator.ignored(path, format_args!("the native proxy manages {} itself", name.as_str()));
+            }
+            Some(name)
+        }),
+        remove_matching: validator.each(
+            &path.field("removeOnMatch"),
+            &source.remove_on_match,
+            |validator, path, source| {
+                let matcher = lower_case(validator.string_match(path, source)?);
+                match FIXED_HEADERS.iter().find(|name| matcher.matches(name.as_bytes())) {
+                    Some(name) => validator
+                        .invalid(path, format_args!("it also matches {name}, which cannot be removed")),
+                    None => Some(matcher),
+                }
+            },
+        ),
+    }
+}
+
+/// The name, unless it is one of [`FIXED_HEADERS`], which is reported.
+fn changeable<'n>(validator: &mut Validator<'_>, path: &FieldPath, name: &'n str) -> Option<&'n str> {
+    if FIXED_HEADERS.iter().any(|fixed| fixed.eq_ignore_ascii_case(name)) {
+        validator.ignored(path, format_args!("{name} cannot be changed here"));
+        return None;
+    }
+    Some(name)
+}
+
+/// Header names are compared in lower case.
+fn lower_case(matcher: StringMatch) -> StringMatch {
+    let lower = |text: Arc<str>| text.to_ascii_lowercase().into();
+    match matcher {
+        StringMatch::Exact(text) => StringMatch::Exact(lower(text)),
+        StringMatch::Prefix(text) => StringMatch::Prefix(lower(text)),
+        StringMatch::Suffix(text) => StringMatch::Suffix(lower(text)),
+        StringMatch::Regex(pattern) => StringMatch::Regex(pattern),
+    }
+}
+
+/// With a `path` block, its documented defaults apply: slashes are merged, and escaped slashes are redirected.
+pub(super) fn path(validator: &mut Validator<'_>, path: &FieldPath, source: &PathSettings) -> PathOptions {
+    let escaped_slashes = match &source.escaped_slashes_action {
+        None | Some(EscapedSlashesAction::UnescapeAndRedirect) => Some(EscapedSlashes::UnescapeAndRedirect),
+        Some(EscapedSlashesAction::KeepUnchanged) => Some(EscapedSlashes::KeepUnchanged),
+        Some(EscapedSlashesAction::RejectRequest) => Some(EscapedSlashes::RejectRequest),
+        Some(EscapedSlashesAction::UnescapeAndForward) => Some(EscapedSlashes::UnescapeAndForward),
+        Some(EscapedSlashesAction::Other(other)) => {
+            validator.unknown(&path.field("escapedSlashesAction"), other)
+        }
+    };
+    PathOptions {
+        merge_slashes: source.disable_merge_slashes != Some(true),
+        escaped_slashes: escaped_slashes.unwrap_or_default(),
+    }
+}
+
+pub(super) fn http1(validator: &mut Validator<'_>, path: &FieldPath, source: &Http1Settings) -> Http1Options {
+    Http1Options {
+        trailers: source.enable_trailers,
+        preserve_header_case: source.preserve_header_case,
+        default_host: None, // it depends on the listener
+        ignored_upgrades: validator.each(
+            &path.field("ignoredUpgradeTypes"),
+            &source.ignored_upgrade_types,
+            Validator::string_match,
+        ),
+        close_at_max_duration: source.disable_safe_max_connection_duration == Some(true),
+    }
+}
+
+pub(super) fn health_check_path(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &ListenerHealthCheck,
+) -> Option<Arc<str>> {
+    if source.path.starts_with('/') && source.path.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Some(Arc::clone(&source.path));
+    }
+    validator.ignored(&path.field("path"), "no request has this path");
+    None
+}

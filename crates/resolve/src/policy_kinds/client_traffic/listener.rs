@@ -1,0 +1,226 @@
+//! A ClientTrafficPolicy as it applies to one listener.
+
+use std::sync::Arc;
+
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
+use portcullis_model::{ClientMode, ClientOptions, ClientValidation, TlsOptions};
+
+use super::settings::{ClientSettings, ClientSettingsOf};
+use super::shared_ports::shared_port_finding;
+use super::tls::TlsSettings;
+use crate::attachment::listeners::{DeclaredListener, DeclaredListeners, Termination, required_validation};
+use crate::attachment::policy_attachment::{
+    AppliedPolicy, AttachedPolicy, PolicyBlock, any_exists, listener_policies, provenance,
+};
+use crate::base::finding::Finding;
+use crate::base::memo::Query;
+use crate::base::protocol::Protocol;
+use crate::base::tls_options::{self, of_backend};
+use crate::base::validator::Validator;
+use crate::base::view::View;
+
+/// The policy that applies to a listener.
+#[derive(Debug, PartialEq)]
+pub(crate) struct ListenerClientPolicy {
+    pub(crate) policy: ObjectKey,
+    /// The listener's options. If it is blocked they are those of its Gateway, because they may govern a shared port.
+    pub(crate) options: Arc<ClientOptions>,
+    /// Replaces the listener's own TLS options.
+    pub(crate) tls_options: Option<TlsOptions>,
+    /// The validation of client certificates.
+    pub(crate) clients: Option<Arc<ClientValidation>>,
+    /// Set if the policy is invalid, in itself or for this listener.
+    pub(crate) block: Option<PolicyBlock>,
+    /// Whether HTTP/1.0 requests without a host get a default. It depends on routes, so `options` lacks it.
+    pub(crate) uses_default_host: bool,
+    /// Whether it has a `path` block, which replaces the defaults of the listener's class.
+    pub(crate) sets_path: bool,
+    /// The findings that depend on this listener.
+    pub(crate) findings: Vec<Finding>,
+    /// The finding that depends on the other listeners of its port.
+    pub(crate) port_finding: Option<Finding>,
+}
+
+/// The policy of the listener with this index, if it has one.
+pub(crate) fn client_policy(
+    view: &View<'_>,
+    owner: &ObjectKey,
+    index: usize,
+) -> Option<Arc<ListenerClientPolicy>> {
+    let query = any_exists(view, Kind::ClientTrafficPolicy)
+        .then(|| ClientPolicyOf { owner: owner.clone(), index })?;
+    Option::clone(&view.get(&query))
+}
+
+/// The options of a policy that do not depend on the listener. An invalid policy has none.
+pub(super) fn valid_options(view: &View<'_>, attached: Option<&AttachedPolicy>) -> ClientOptions {
+    let settings = attached.map(|attached| view.get(&ClientSettingsOf { policy: attached.policy.clone() }));
+    let settings = settings.as_deref().and_then(Option::as_ref).filter(|settings| settings.is_valid());
+    settings.map(|settings| settings.options.clone()).unwrap_or_default()
+}
+
+/// Of a listener's policies, the one on its whole Gateway.
+pub(super) fn gateway_policy(policies: &[AttachedPolicy]) -> Option<&AttachedPolicy> {
+    policies
+        .last()
+        .filter(|widest| widest.target.object.kind == Kind::Gateway && widest.target.section.is_none())
+}
+
+/// Whether a policy is valid for a listener, regardless of the other listeners of its port.
+pub(super) fn is_valid_on(
+    view: &View<'_>,
+    policy: &ObjectKey,
+    owner: &ObjectKey,
+    listener: &DeclaredListener,
+) -> bool {
+    let settings = view.get(&ClientSettingsOf { policy: policy.clone() });
+    let Some(settings) = settings.as_ref() else { return false };
+    let mut validator = Validator::new(view);
+    if let Some(tls) = &settings.tls {
+        listener_tls(&mut validator, owner, listener, tls);
+    }
+    settings.is_valid() && !validator.has_errors()
+}
+
+/// Query: the policy of the listener with this index in a Gateway or ListenerSet.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct ClientPolicyOf {
+    owner: ObjectKey,
+    index: usize,
+}
+
+impl Query for ClientPolicyOf {
+    type Value = Option<Arc<ListenerClientPolicy>>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
+        // Datagrams have no connection that a policy could configure.
+        let listener =
+            listeners.get(self.index).filter(|listener| listener.protocol != Some(Protocol::Udp))?;
+        let policies =
+            listener_policies(view, Kind::ClientTrafficPolicy, &self.owner, &listener.name.shared());
+        let precedence = AppliedPolicy::of(view, &[], &policies)?;
+        let settings = view.get(&ClientSettingsOf { policy: precedence.policy.clone() });
+        let mut applied = ListenerClientPolicy {
+            policy: precedence.policy.clone(),
+            options: Arc::default(),
+            tls_options: None,
+            clients: None,
+            block: None,
+            uses_default_host: false,
+            sets_path: settings.iter().any(|settings| settings.sets_path),
+            findings: Vec::new(),
+            port_finding: None,
+        };
+        if let Some(settings) = settings.as_ref() {
+            self.apply(view, listener, settings, &precedence, &mut applied);
+        }
+        let has_errors = applied.findings.iter().chain(&applied.port_finding).any(Finding::is_error);
+        if !settings.iter().any(ClientSettings::is_valid) || has_errors {
+            // The settings of a rejected policy are unknown, so it may have TLS settings.
+            let fails_handshakes =
+                listener.tls.is_some() && settings.iter().all(|settings| settings.tls.is_some());
+            let is_inherited =
+                self.owner.kind == Kind::ListenerSet && policies.first()?.target.object != self.owner;
+            applied.block = Some(PolicyBlock::for_invalid(&applied.policy, is_inherited, fails_handshakes));
+            applied.options = Arc::new(valid_options(view, gateway_policy(&policies)));
+        }
+        Some(Arc::new(applied))
+    }
+}
+
+impl ClientPolicyOf {
+    fn apply(
+        &self,
+        view: &View<'_>,
+        listener: &DeclaredListener,
+        settings: &ClientSettings,
+        precedence: &AppliedPolicy,
+        applied: &mut ListenerClientPolicy,
+    ) {
+        let mut validator = Validator::new(view);
+        if let Some(tls) = &settings.tls {
+            applied.tls_options = listener_tls(&mut validator, &self.owner, listener, tls);
+            applied.clients = tls.clients.clone().filter(|_| listener.tls.is_some());
+        }
+        let mut options = settings.options.clone();
+        applied.uses_default_host = settings.uses_default_host;
+        if let Some(Object::ClientTrafficPolicy(policy)) = view.object(&precedence.policy) {
+            let in_effect = std::slice::from_ref(&precedence.policy);
+            options.effective_policy =
+                Some(Arc::new(provenance(view, &policy.spec.settings(), in_effect, &precedence.overridden)));
+        }
+        applied.options = Arc::new(options);
+        applied.findings = validator.finish();
+        applied.port_finding = shared_port_finding(view, &self.owner, self.index, listener.port);
+    }
+}
+
+/// Checks a policy's TLS settings against a listener. Returns the listener's new TLS options, if it terminates TLS.
+fn listener_tls(
+    validator: &mut Validator<'_>,
+    owner: &ObjectKey,
+    listener: &DeclaredListener,
+    tls: &TlsSettings,
+) -> Option<TlsOptions> {
+    let path = FieldPath::of("spec").fields("tls.clientValidation");
+    let requires_certificate = tls
+        .clients
+        .as_ref()
+        .is_some_and(|clients| matches!(clients.mode, ClientMode::AllowValidOnly | ClientMode::RequireAny));
+    if requires_certificate && listener.is_passthrough() {
+        let name = &listener.name;
+        return validator.invalid(
+            &path,
+            format_args!("listener {name} passes TLS through, so it cannot check certificates"),
+        );
+    }
+    let options = merged_tls_options(validator, listener, listener.tls.as_ref()?, tls);
+    if tls.clients.is_some() && required_validation(validator.view, owner, listener).is_some() {
+        validator.invalid::<()>(
+            &path,
+            "the Gateway's spec.tls.frontend validates the same clients, and only one can",
+        );
+    }
+    options
+}
+
+/// The listener's own TLS options, with those that the policy sets replaced. The minimum version is the higher of the two.
+fn merged_tls_options(
+    validator: &mut Validator<'_>,
+    listener: &DeclaredListener,
+    termination: &Termination,
+    tls: &TlsSettings,
+) -> Option<TlsOptions> {
+    let root = FieldPath::of("spec").field("tls");
+    let path_of =
+        |option: &str| of_backend::field_of(option).map_or_else(|| root.clone(), |field| root.field(field));
+    let raw = of_backend::overridden(&termination.raw_options, &tls.raw_options);
+    let parsed = match tls_options::parse(&raw, listener.protocol?, &validator.view.engine().capabilities) {
+        Ok(parsed) => parsed,
+        Err(errors) => {
+            for error in errors {
+                validator.invalid::<()>(&path_of(&error.key), error.why);
+            }
+            return None;
+        }
+    };
+    for dropped in parsed.dropped.iter().filter(|dropped| tls.raw_options.contains_key(&dropped.key)) {
+        validator
+            .ignored(&path_of(&dropped.key), format_args!("the engine does not support {}", dropped.value));
+    }
+    let mut options = parsed.options;
+    if termination.raw_options.keys().any(|key| tls_options::is_min_version(key)) {
+        options.min_version = options.min_version.max(termination.options.min_version);
+    }
+    if options.min_version > options.max_version {
+        return validator.invalid(
+            &root.field("maxVersion"),
+            format_args!("it is below the minimum version of listener {}", listener.name),
+        );
+    }
+    if let Some(alpn) = &tls.alpn {
+        options.alpn.clone_from(alpn);
+    }
+    Some(options)
+}

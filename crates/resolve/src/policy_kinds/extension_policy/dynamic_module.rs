@@ -1,0 +1,65 @@
+//! `spec.dynamicModule` of an EnvoyExtensionPolicy.
+//!
+//! A dynamic module is native code with all of Envoy's access, so a policy can only name one that the Gateway's EnvoyProxy
+//! registers.
+
+use std::sync::Arc;
+
+use portcullis_api::FieldPath;
+use portcullis_api::envoy_proxy::dynamic_modules::ModuleSource;
+use portcullis_api::extension_policy::dynamic_module as api;
+use portcullis_model::{DynamicModuleFilter, Filter, FilterKind, SharedLibrary, Trust};
+use portcullis_store::{DownloadRequest, DownloadSource};
+
+use crate::policy_kinds::conversion::PolicyContext;
+use crate::references::downloads::{self, checked_url, module_code};
+
+pub(super) fn filter(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::DynamicModule,
+) -> Option<Filter> {
+    let api::DynamicModule { name, filter_name, config, terminal_filter } = source;
+    if !cx.view.engine().capabilities.filters.contains(FilterKind::DynamicModule) {
+        return cx.invalid(path, "only the Envoy engine loads dynamic modules");
+    }
+    // Without a Gateway there is nothing to check, and no rule that would get the filter.
+    let namespace = Arc::clone(&cx.gateway()?.namespace);
+    let (name_path, name) = (path.field("name"), name.as_str());
+    let proxy = cx.envoy_proxy();
+    let registered =
+        proxy.iter().flat_map(|proxy| &proxy.dynamic_modules).find(|module| module.name.as_str() == name);
+    let Some(registered) = registered else {
+        return cx.invalid(
+            &name_path,
+            format_args!("the Gateway's EnvoyProxy has no module {name} in dynamicModules"),
+        );
+    };
+    Some(Filter::DynamicModule(Arc::new(DynamicModuleFilter {
+        name: name.into(),
+        library: library(cx, &name_path, &registered.source, namespace)?,
+        do_not_close: registered.do_not_close.unwrap_or_default(),
+        load_globally: registered.load_globally.unwrap_or_default(),
+        filter_name: filter_name.clone().unwrap_or_default(),
+        config: config.as_ref().map(|json| json.to_string().into()),
+        is_terminal: terminal_filter.unwrap_or_default(),
+    })))
+}
+
+/// A download counts against the Gateway's `namespace`, since its EnvoyProxy chooses it.
+fn library(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &ModuleSource,
+    namespace: Arc<str>,
+) -> Option<SharedLibrary> {
+    let Some(remote) = &source.remote else {
+        return cx
+            .required(path, source.local.as_ref())
+            .map(|local| SharedLibrary::File(Arc::clone(&local.path)));
+    };
+    let source = DownloadSource::Library(checked_url(cx, path, remote.url.as_str())?);
+    let sha256 = Some(remote.sha256.as_str().into());
+    let request = DownloadRequest { sha256, ..downloads::request(namespace, source, &Trust::System) };
+    module_code(cx, path, request).map(SharedLibrary::Downloaded)
+}

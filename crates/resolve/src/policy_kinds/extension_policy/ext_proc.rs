@@ -1,0 +1,124 @@
+//! `extProc`: an external processor.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_api::FieldPath;
+use portcullis_api::extension_policy::ext_proc::{
+    BodyProcessingMode, ExtProc, ExtProcMetadata, ExtProcProcessingMode, ProcessingModeOptions,
+};
+use portcullis_cel::Attribute;
+use portcullis_model::{BodySendMode, ExternalProcessor, Filter, ProcessingOptions};
+
+use crate::base::route_kinds::RouteProtocol;
+use crate::policy_kinds::conversion::PolicyContext;
+
+const DEFAULT_MESSAGE_TIMEOUT: Duration = Duration::from_millis(200);
+const DEFAULT_STATUS_ON_ERROR: u16 = 500;
+
+pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &ExtProc) -> Option<Filter> {
+    let processor = cx.fail_open(source.fail_open == Some(true), |cx| processor(cx, path, source))?;
+    Some(Filter::ExtProc(Arc::new(processor)))
+}
+
+fn processor(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &ExtProc) -> Option<ExternalProcessor> {
+    let ExtProc {
+        message_timeout,
+        fail_open,
+        processing_mode,
+        shadow_mode,
+        metadata,
+        status_on_error,
+        backend,
+    } = source;
+    let service = cx.service(path, backend, RouteProtocol::Grpc)?;
+    report_ignored_fields(cx, path, source);
+    let (request, response, allow_mode_override) = match processing_mode {
+        Some(ExtProcProcessingMode { request, response, allow_mode_override }) => {
+            (request.as_ref(), response.as_ref(), *allow_mode_override == Some(true))
+        }
+        None => (None, None, false),
+    };
+    let (accessible_namespaces, writable_namespaces) = match metadata.clone() {
+        Some(ExtProcMetadata { accessible_namespaces, writable_namespaces }) => {
+            (accessible_namespaces, writable_namespaces)
+        }
+        None => (Vec::new(), Vec::new()),
+    };
+    let mut direction = |name: &'static str, source: Option<&ProcessingModeOptions>| match source {
+        Some(source) => options(cx, &path.field("processingMode").field(name), source).map(Some),
+        None => Some(None),
+    };
+    let request = direction("request", request)?;
+    let response = direction("response", response)?;
+    Some(ExternalProcessor {
+        origin: service.origin,
+        cluster: service.cluster,
+        authority: service.authority,
+        request,
+        response,
+        allow_mode_override,
+        message_timeout: cx
+            .period(&path.field("messageTimeout"), *message_timeout)
+            .unwrap_or(DEFAULT_MESSAGE_TIMEOUT),
+        fail_open: *fail_open == Some(true),
+        status_on_error: status_on_error.unwrap_or(DEFAULT_STATUS_ON_ERROR),
+        shadow_mode: *shadow_mode == Some(true),
+        accessible_namespaces,
+        writable_namespaces,
+    })
+}
+
+fn options(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &ProcessingModeOptions,
+) -> Option<ProcessingOptions> {
+    let ProcessingModeOptions { body, attributes } = source;
+    let body = match body {
+        None => None,
+        Some(BodyProcessingMode::Streamed) => Some(BodySendMode::Streamed),
+        Some(BodyProcessingMode::Buffered) => Some(BodySendMode::Buffered),
+        Some(BodyProcessingMode::BufferedPartial) => Some(BodySendMode::BufferedPartial),
+        Some(BodyProcessingMode::FullDuplexStreamed) => Some(BodySendMode::FullDuplexStreamed),
+        Some(BodyProcessingMode::Other(mode)) => return cx.unknown(&path.field("body"), mode),
+    };
+    let attributes =
+        cx.each(&path.field("attributes"), attributes, |cx, path, name| attribute(cx, path, name.as_str()));
+    Some(ProcessingOptions { body, attributes })
+}
+
+fn attribute(cx: &mut PolicyContext<'_>, path: &FieldPath, name: &str) -> Option<Arc<str>> {
+    // The CRD's pattern admits names that are no CEL expressions. Envoy would reject the whole route table for one.
+    let (_, field) = name.split_once('.').unwrap_or_default();
+    if !field.starts_with(|first: char| !first.is_ascii_digit())
+        || matches!(field, "in" | "true" | "false" | "null")
+    {
+        return cx.invalid(path, format_args!("{name:?} is not the name of an attribute"));
+    }
+    let is_envoy_only = matches!(
+        Attribute::named(name),
+        None | Some(
+            Attribute::Duration
+                | Attribute::ResponseSize
+                | Attribute::DestinationAddress
+                | Attribute::TerminationDetails
+                | Attribute::UpstreamFailureReason
+        )
+    );
+    if is_envoy_only && !cx.view.engine().capabilities.envoy_log_operators {
+        cx.ignored(path, format_args!("the native proxy has no value for {name}"));
+    }
+    Some(name.into())
+}
+
+fn report_ignored_fields(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &ExtProc) {
+    let Some(settings) = &source.backend.backend_settings else { return };
+    if settings.retry.is_some() {
+        cx.ignored(&path.fields("backendSettings.retry"), "calls to a processor are not retried");
+    }
+    let timeouts = settings.timeout.as_ref().and_then(|timeout| timeout.http.as_ref());
+    if timeouts.is_some_and(|timeouts| timeouts.request_timeout.is_some()) {
+        cx.ignored(&path.fields("backendSettings.timeout.http.requestTimeout"), "use messageTimeout");
+    }
+}

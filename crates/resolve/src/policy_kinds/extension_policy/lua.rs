@@ -1,0 +1,115 @@
+//! `lua`: a script, validated as the Gateway's EnvoyProxy says.
+
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+use portcullis_api::FieldPath;
+use portcullis_api::envoy_proxy::EnvoyProxySpec;
+use portcullis_api::envoy_proxy::lua::LuaValidation;
+use portcullis_api::extension_policy::lua::Lua;
+use portcullis_api::field_path::Step;
+use portcullis_lua::{Coverage, ScriptError};
+use portcullis_model::{Filter, LuaScript, ScriptAccess};
+use serde_json::Value;
+
+use crate::base::causes::LUA_PARTLY_VALIDATED;
+use crate::base::memo::Query;
+use crate::base::view::View;
+use crate::policy_kinds::conversion::PolicyContext;
+
+/// The key of a ConfigMap that holds the script.
+const CONFIG_MAP_KEY: &str = "lua";
+
+pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, lua: &Lua) -> Option<Filter> {
+    // Admission has checked that the type agrees with the field that is set.
+    let Lua { source_type: _, inline, value_ref, filter_context } = lua;
+    super::check_code_is_allowed(cx, path)?;
+    let source_path = path.field(if value_ref.is_some() { "valueRef" } else { "inline" });
+    let source = match value_ref {
+        Some(reference) => cx.config_map_text(&source_path, reference, CONFIG_MAP_KEY)?.into(),
+        None => cx.required(&source_path, inline.clone())?,
+    };
+    let context = match filter_context {
+        None => None,
+        Some(context @ Value::Object(_)) => Some(context.to_string().into()),
+        Some(_) => return cx.invalid(&path.field("filterContext"), "it must be an object"),
+    };
+    let (validation, access) = settings(cx.envoy_proxy().as_ref());
+    let author = cx.author(path);
+    let Some(Step::Index(index)) = path.steps().last() else {
+        return cx.invalid(path, "it is not in a list");
+    };
+    let name = format!("{}/{}/{index}", author.namespace, author.name).into();
+    let script = LuaScript { name, source, context, access };
+    let check = match validation {
+        // Without a Gateway, nothing says what the script may do.
+        _ if cx.gateway().is_none() => ScriptCheck::Syntax,
+        LuaValidation::Disabled => return Some(Filter::Lua(Arc::new(script))),
+        LuaValidation::InsecureSyntax => ScriptCheck::Syntax,
+        LuaValidation::Strict | LuaValidation::Other(_) => ScriptCheck::Run,
+    };
+    let unnamed = LuaScript { name: Arc::default(), ..script.clone() };
+    match &*cx.view.get(&ScriptValidation { script: unnamed, check }) {
+        Ok(Coverage::Complete) => {}
+        Ok(Coverage::Partial) => {
+            cx.report(
+                &LUA_PARTLY_VALIDATED,
+                &source_path,
+                "the script ran too long to be validated to its end",
+            );
+        }
+        Err(error) => return cx.invalid(&source_path, error),
+    }
+    Some(Filter::Lua(Arc::new(script)))
+}
+
+/// Validates a script. It reads no object, so it runs once for as long as any policy has that script.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct ScriptValidation {
+    script: LuaScript,
+    check: ScriptCheck,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ScriptCheck {
+    Syntax,
+    Run,
+}
+
+impl Hash for ScriptValidation {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.script.source, &self.script.context).hash(state);
+    }
+}
+
+impl Query for ScriptValidation {
+    type Value = Result<Coverage, ScriptError>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        match self.check {
+            ScriptCheck::Syntax => {
+                portcullis_lua::check_syntax(&self.script.source).map(|()| Coverage::Complete)
+            }
+            ScriptCheck::Run => {
+                portcullis_lua::validate(&self.script, view.engine().capabilities.whole_lua_api)
+            }
+        }
+    }
+}
+
+/// How scripts are validated, and what they may access on Envoy.
+fn settings(envoy_proxy: Option<&EnvoyProxySpec>) -> (LuaValidation, ScriptAccess) {
+    let lua = envoy_proxy.and_then(|spec| spec.lua.as_ref());
+    let validation = lua.and_then(|lua| lua.validation_type.clone());
+    let validation =
+        validation.or_else(|| envoy_proxy?.lua_validation.clone()).unwrap_or(LuaValidation::Strict);
+    let access = match (&validation, lua.and_then(|lua| lua.strict_validation.as_ref())) {
+        (LuaValidation::InsecureSyntax | LuaValidation::Disabled, _) => ScriptAccess::Unrestricted,
+        (_, Some(allowed)) => ScriptAccess::Sandboxed {
+            paths: allowed.allowed_paths.iter().map(|path| path.trim_end_matches('/').into()).collect(),
+            variables: allowed.allowed_env_vars.clone(),
+        },
+        (_, None) => ScriptAccess::default(),
+    };
+    (validation, access)
+}

@@ -1,0 +1,66 @@
+//! `spec.wasm` of an EnvoyExtensionPolicy.
+
+mod image;
+mod pull_secret;
+mod source;
+
+use std::sync::Arc;
+
+use portcullis_api::FieldPath;
+use portcullis_api::extension_policy::wasm as api;
+use portcullis_model::{Filter, FilterKind, WasmModule};
+
+use crate::base::engine::Source;
+use crate::base::origin::origin;
+use crate::policy_kinds::conversion::PolicyContext;
+use crate::references::downloads::module_code;
+
+pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> Option<Filter> {
+    let fail_open = source.fail_open.unwrap_or_default();
+    if !cx.view.engine().capabilities.filters.contains(FilterKind::Wasm) {
+        const REASON: &str = "only the Envoy engine runs Wasm modules";
+        if fail_open {
+            cx.ignored(path, format_args!("{REASON}, and this one has failOpen"));
+            return None;
+        }
+        return cx.invalid(path, REASON);
+    }
+    cx.fail_open(fail_open, |cx| module(cx, path, source)).map(|module| Filter::Wasm(Arc::new(module)))
+}
+
+fn module(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> Option<WasmModule> {
+    // `source::request` reads the code.
+    let api::Wasm { name, root_id, code: _, config, fail_open, env } = source;
+    super::check_code_is_allowed(cx, path)?;
+    let is_isolated = cx.view.engine().source != Source::Files;
+    let host_env_keys = env.as_ref().map(|api::WasmEnv { host_keys }| host_keys.clone()).unwrap_or_default();
+    if is_isolated && !host_env_keys.is_empty() {
+        check_environment_access(cx, &path.fields("env.hostKeys"))?;
+    }
+    let code_path = path.field("code");
+    let request = source::request(cx, &code_path, source)?;
+    // A policy that no Gateway serves is checked, but downloads nothing.
+    cx.gateway()?;
+    let code = module_code(cx, &code_path, request)?;
+    let policy = origin(&cx.author(path));
+    Some(WasmModule {
+        name: name.clone().unwrap_or_else(|| format!("{}/{}/{path}", policy.namespace, policy.name).into()),
+        policy,
+        root_id: root_id.clone().unwrap_or_default(),
+        code,
+        config: config.as_ref().map(|json| json.to_string().into()).unwrap_or_default(),
+        fail_open: fail_open.unwrap_or_default(),
+        host_env_keys,
+        is_isolated,
+    })
+}
+
+/// A proxy's environment can hold the Secrets of its pod's namespace, so only a policy of that namespace may read it.
+fn check_environment_access(cx: &mut PolicyContext<'_>, path: &FieldPath) -> Option<()> {
+    let Some(gateway) = cx.gateway().cloned() else { return Some(()) };
+    let is_merged = cx.envoy_proxy().is_some_and(|proxy| proxy.merge_gateways == Some(true));
+    if !is_merged && cx.author(path).namespace == gateway.namespace {
+        return Some(());
+    }
+    cx.invalid(path, "in a cluster, only a policy in the namespace of an unmerged Gateway may read its proxies' environment")
+}

@@ -1,0 +1,120 @@
+//! Turns the `code` of a Wasm module into a download.
+
+use std::sync::Arc;
+
+use portcullis_api::extension_policy::wasm::{
+    HttpWasmCodeSource, ImagePullPolicy, ImageWasmCodeSource, Wasm, WasmCodeSource, WasmCodeSourceTls,
+    WasmCodeSourceType,
+};
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
+use portcullis_model::{CaBundle, CaSet, Trust};
+use portcullis_store::{Content, DownloadRequest, DownloadSource};
+
+use super::{image, pull_secret};
+use crate::base::origin::origin;
+use crate::policy_kinds::conversion::PolicyContext;
+use crate::references::ca_bundles::{self, CA_KEY};
+use crate::references::downloads::{self, checked_url};
+
+/// The download of a module. `path` is that of its `code`.
+pub(super) fn request(cx: &mut PolicyContext<'_>, path: &FieldPath, wasm: &Wasm) -> Option<DownloadRequest> {
+    let WasmCodeSource { source_type, http, image, pull_policy } = &wasm.code;
+    let request = match source_type {
+        WasmCodeSourceType::Http => {
+            let path = path.field("http");
+            let http = cx.required(&path, http.as_ref())?;
+            from_url(cx, &path, http)?
+        }
+        WasmCodeSourceType::Image => {
+            let path = path.field("image");
+            let image = cx.required(&path, image.as_ref())?;
+            from_registry(cx, &path, image)?
+        }
+        WasmCodeSourceType::Other(other) => return cx.unknown(&path.field("type"), other),
+    };
+    let pulls_always = match pull_policy {
+        Some(ImagePullPolicy::Always) => true,
+        Some(ImagePullPolicy::IfNotPresent) => false,
+        Some(ImagePullPolicy::Other(other)) => return cx.unknown(&path.field("pullPolicy"), other),
+        None => {
+            matches!(&request.source, DownloadSource::WasmImage(image) if &*image.version == image::DEFAULT_TAG)
+        }
+    };
+    let revision = (pulls_always && request.sha256.is_none()).then(|| revision(cx, path, wasm));
+    Some(DownloadRequest { revision, ..request })
+}
+
+fn from_url(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    http: &HttpWasmCodeSource,
+) -> Option<DownloadRequest> {
+    let HttpWasmCodeSource { url, sha256, tls } = http;
+    let url = checked_url(cx, &path.field("url"), url.as_str())?;
+    verified(cx, path, DownloadSource::WasmFile(url), sha256.as_deref(), tls.as_ref())
+}
+
+fn from_registry(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &ImageWasmCodeSource,
+) -> Option<DownloadRequest> {
+    let ImageWasmCodeSource { url, sha256, pull_secret_ref, tls } = source;
+    let url_path = path.field("url");
+    let image = image::parse(url).or_else(|| {
+        cx.invalid(&url_path, "must be an image reference, such as registry.example.com/filter:v1")
+    })?;
+    checked_url(cx, &url_path, &format!("https://{}", image.registry))?;
+    let login = match pull_secret_ref {
+        Some(reference) => pull_secret::login(cx, &path.field("pullSecretRef"), reference, &image)?,
+        None => None,
+    };
+    let request = verified(cx, path, DownloadSource::WasmImage(image), sha256.as_deref(), tls.as_ref())?;
+    Some(DownloadRequest { login, ..request })
+}
+
+/// A request with the fields that both kinds of source have.
+fn verified(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: DownloadSource,
+    sha256: Option<&str>,
+    tls: Option<&WasmCodeSourceTls>,
+) -> Option<DownloadRequest> {
+    if sha256.is_some_and(|digest| !image::is_sha256(digest)) {
+        return cx.invalid(&path.field("sha256"), "must be 64 hexadecimal digits in lower case");
+    }
+    let trust = match tls {
+        Some(tls) => given_authorities(cx, &path.fields("tls.caCertificateRef"), tls)?,
+        None => Trust::System,
+    };
+    let request = downloads::request(Arc::clone(&cx.author(path).namespace), source, &trust);
+    Some(DownloadRequest { sha256: sha256.map(Arc::from), ..request })
+}
+
+fn given_authorities(cx: &mut PolicyContext<'_>, path: &FieldPath, tls: &WasmCodeSourceTls) -> Option<Trust> {
+    let WasmCodeSourceTls { ca_certificate_ref: reference } = tls;
+    let name = reference.name.as_str();
+    let pem = match ca_bundles::kind_of(cx.view, reference.group.as_str(), reference.kind.as_str()) {
+        Some(kind @ Kind::ClusterTrustBundle) => {
+            ca_bundles::entry(cx.view, &ObjectKey::new(kind, "", name), CA_KEY)
+        }
+        _ => cx.object_data(path, reference)?.remove(CA_KEY).ok_or_else(|| format!("{name} has no {CA_KEY}")),
+    };
+    let parse = |pem: Vec<u8>| {
+        CaBundle::parse(origin(&cx.author(path)), &pem).map_err(|error| format!("{name} {error}"))
+    };
+    match pem.and_then(parse) {
+        Ok(bundle) => CaSet::new(vec![Arc::new(bundle)]).map(|set| Trust::Given(Arc::new(set))),
+        Err(error) => cx.invalid(path, error),
+    }
+}
+
+/// A value that changes when the policy is edited, but not when its status is written. Objects from files have no
+/// generation that counts, so the module's settings are part of it.
+fn revision(cx: &PolicyContext<'_>, path: &FieldPath, wasm: &Wasm) -> Arc<str> {
+    let policy = cx.author(path);
+    let metadata = cx.view.object(&policy).map(Object::metadata);
+    let edits = metadata.map(|metadata| (&metadata.uid, metadata.generation, &metadata.annotations));
+    Arc::clone(Content::new(format!("{policy} {edits:?} {wasm:?}").into_bytes()).sha256())
+}

@@ -1,0 +1,77 @@
+//! Converts a SecurityPolicy's settings to filters, with one module for each. Attachment, merging and status are in
+//! [`policy_filters`](crate::assembly::policy_filters).
+
+mod api_key_auth;
+mod authorization;
+mod basic_auth;
+mod cors;
+mod csrf;
+mod ext_auth;
+mod jwt;
+mod oidc;
+
+use portcullis_api::security_policy::SecurityPolicySpec;
+use portcullis_api::{FieldPath, Kind};
+use portcullis_model::{Filter, L4Route};
+
+use crate::policy_kinds::conversion::PolicyContext;
+
+pub(crate) use ext_auth::describe_route;
+
+/// The filters for HTTP and gRPC rules. The model decides their order.
+pub(crate) fn filters(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    spec: &SecurityPolicySpec,
+) -> Vec<Filter> {
+    // Specs are destructured without `..`, so that a new field cannot go unenforced.
+    let SecurityPolicySpec {
+        merge_type: _,
+        api_key_auth,
+        authorization,
+        basic_auth,
+        cors,
+        csrf,
+        ext_auth,
+        jwt,
+        oidc,
+        targets: _,
+    } = spec;
+    let tokens = jwt.as_ref();
+    let filters = [
+        cors.as_ref().and_then(|source| cors::filter(cx, &path.field("cors"), source)),
+        csrf.as_ref().and_then(|source| csrf::filter(cx, &path.field("csrf"), source)),
+        ext_auth.as_ref().and_then(|source| ext_auth::filter(cx, &path.field("extAuth"), source)),
+        api_key_auth.as_ref().and_then(|source| api_key_auth::filter(cx, &path.field("apiKeyAuth"), source)),
+        basic_auth.as_ref().and_then(|source| basic_auth::filter(cx, &path.field("basicAuth"), source)),
+        oidc.as_ref().and_then(|source| oidc::filter(cx, &path.field("oidc"), source, tokens)),
+        tokens.and_then(|source| jwt::filter(cx, &path.field("jwt"), source)),
+        authorization
+            .as_ref()
+            .and_then(|source| authorization::filter(cx, &path.field("authorization"), source, tokens)),
+    ];
+    filters.into_iter().flatten().collect()
+}
+
+/// The authorization of a TLSRoute, TCPRoute or UDPRoute, if the policy has one.
+pub(crate) fn l4_filter(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    spec: &SecurityPolicySpec,
+    route_kind: Kind,
+) -> Option<Filter> {
+    authorization::l4_filter(cx, &path.field("authorization"), spec.authorization.as_ref()?, route_kind)
+}
+
+/// Gives a route the result of [`l4_filter`].
+pub(crate) fn apply_to_l4(route: &mut L4Route, filter: &Filter) {
+    authorization::apply_to_l4(route, filter);
+}
+
+/// Whether an authorization rule matches clients by GeoIP.
+pub(crate) fn matches_locations(spec: &SecurityPolicySpec) -> bool {
+    let rules = spec.authorization.iter().flat_map(|authorization| &authorization.rules);
+    rules
+        .filter_map(|rule| rule.principal.as_ref())
+        .any(|principal| !principal.client_ip_geo_locations.is_empty())
+}

@@ -1,0 +1,217 @@
+//! Converts `SecurityPolicy.spec.authorization`, for HTTP rules and for L4 routes.
+
+mod geo_ip;
+
+use std::sync::Arc;
+
+use portcullis_api::client_traffic_policy::client_ip::CidrText;
+use portcullis_api::security_policy::authorization::{self as api, JwtClaimValueType};
+use portcullis_api::security_policy::jwt::Jwt;
+use portcullis_api::{FieldPath, Kind};
+use portcullis_model::{
+    AuthorizationAction, AuthorizationRule, CelCondition, ClaimCondition, Filter, GeoIpDatabases,
+    HeaderPrincipal, Invertible, JwtPrincipal, L4Route, PathMatch, claim_keys,
+};
+
+use crate::policy_kinds::conversion::PolicyContext;
+use crate::references::filter_builders::authorization;
+
+/// The filter for HTTP rules. `jwt` has the providers that principals may name.
+pub(super) fn filter(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::Authorization,
+    jwt: Option<&Jwt>,
+) -> Option<Filter> {
+    let api::Authorization { rules, default_action } = source;
+    let rules = rules.iter().enumerate();
+    let rules: Vec<_> = rules.map(|(index, rule)| self::rule(cx, path, index, rule, jwt)).collect();
+    let default_action = match default_action {
+        Some(source) => action(cx, &path.field("defaultAction"), source)?,
+        None => AuthorizationAction::Deny,
+    };
+    // Leaving out an invalid rule could let its requests pass.
+    let rules: Vec<AuthorizationRule> = rules.into_iter().collect::<Option<_>>()?;
+    let has_locations = rules.iter().any(|rule| !rule.locations.is_empty());
+    let geo_ip = if has_locations { geo_ip::databases(cx, path, &rules)? } else { GeoIpDatabases::new() };
+    Some(authorization::filter(rules, default_action, geo_ip))
+}
+
+/// The filter for an L4 route, whose rules can only match the client's address.
+pub(super) fn l4_filter(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::Authorization,
+    route_kind: Kind,
+) -> Option<Filter> {
+    let mut rules = source.rules.iter().enumerate();
+    if let Some((index, field)) = rules.find_map(|(index, rule)| Some((index, http_only_field(rule)?))) {
+        let path = path.field("rules").index(index).fields(field);
+        return cx.invalid(&path, format_args!("a {route_kind} can only be authorized by clientCIDRs"));
+    }
+    filter(cx, path, source, None)
+}
+
+pub(super) fn apply_to_l4(route: &mut L4Route, filter: &Filter) {
+    if let Filter::Authorization(rules) = filter {
+        route.authorization = Some(Arc::clone(rules));
+    }
+}
+
+fn http_only_field(rule: &api::AuthorizationRule) -> Option<&'static str> {
+    let api::AuthorizationRule { name: _, action: _, operation, principal, cel } = rule;
+    let of_principal = principal.iter().flat_map(|principal| {
+        let api::Principal { client_cidrs: _, jwt, headers, client_ip_geo_locations } = principal;
+        [
+            ("principal.jwt", jwt.is_some()),
+            ("principal.headers", !headers.is_empty()),
+            ("principal.clientIPGeoLocations", !client_ip_geo_locations.is_empty()),
+        ]
+    });
+    let of_rule = [("cel", cel.is_some()), ("operation", operation.is_some())];
+    of_rule.into_iter().chain(of_principal).find_map(|(field, is_set)| is_set.then_some(field))
+}
+
+fn rule(
+    cx: &mut PolicyContext<'_>,
+    block: &FieldPath,
+    index: usize,
+    source: &api::AuthorizationRule,
+    jwt: Option<&Jwt>,
+) -> Option<AuthorizationRule> {
+    let api::AuthorizationRule { name, action, operation, principal, cel } = source;
+    let path = block.field("rules").index(index);
+    let mut rule = AuthorizationRule {
+        name: name.clone().unwrap_or_else(|| format!("rules[{index}]").into()),
+        action: self::action(cx, &path.field("action"), action)?,
+        ..AuthorizationRule::default()
+    };
+    if let Some(principal) = principal {
+        add_principal(cx, &path.field("principal"), principal, jwt, &mut rule)?;
+    }
+    if let Some(api::Operation { methods, path: matched }) = operation {
+        rule.methods = methods.iter().map(|method| method.as_str().into()).collect();
+        if let Some(matched) = matched {
+            rule.path = Some(path_condition(cx, &path.fields("operation.path"), matched)?);
+        }
+    }
+    if let Some(text) = cel {
+        rule.cel = Some(expression(cx, &path.field("cel"), text)?);
+    }
+    Some(rule)
+}
+
+fn action(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::AuthorizationAction,
+) -> Option<AuthorizationAction> {
+    match source {
+        api::AuthorizationAction::Allow => Some(AuthorizationAction::Allow),
+        api::AuthorizationAction::Deny => Some(AuthorizationAction::Deny),
+        api::AuthorizationAction::Other(other) => cx.unknown(path, other),
+    }
+}
+
+fn add_principal(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::Principal,
+    jwt: Option<&Jwt>,
+    rule: &mut AuthorizationRule,
+) -> Option<()> {
+    let api::Principal { client_cidrs, jwt: token, headers, client_ip_geo_locations } = source;
+    if !client_cidrs.is_empty() {
+        let cidrs: Vec<&str> = client_cidrs.iter().map(CidrText::as_str).collect();
+        rule.client_networks = Some(authorization::client_networks(cx, &path.field("clientCIDRs"), &cidrs)?);
+    }
+    rule.headers = every(cx, &path.field("headers"), headers, |cx, path, header| {
+        let api::AuthorizationHeaderMatch { name, values } = header;
+        let name = cx.header_name(&path.field("name"), name)?;
+        Some(HeaderPrincipal { name, values: values.clone() })
+    })?;
+    rule.locations = client_ip_geo_locations.iter().map(geo_ip::location).collect();
+    if let Some(principal) = token {
+        rule.jwt = Some(jwt_principal(cx, &path.field("jwt"), principal, jwt)?);
+    }
+    Some(())
+}
+
+/// Converts all items of a list, or none.
+fn every<S, T>(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    items: &[S],
+    convert: impl Fn(&mut PolicyContext<'_>, &FieldPath, &S) -> Option<T>,
+) -> Option<Vec<T>> {
+    Some(cx.each(path, items, |cx, path, item| convert(cx, path, item)))
+        .filter(|all| all.len() == items.len())
+}
+
+fn jwt_principal(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::JwtPrincipal,
+    jwt: Option<&Jwt>,
+) -> Option<JwtPrincipal> {
+    let api::JwtPrincipal { provider, claims, scopes } = source;
+    let provider = Arc::clone(provider);
+    // A Deny rule for a misspelt provider would never match.
+    if !jwt.iter().flat_map(|jwt| &jwt.providers).any(|known| known.name == provider) {
+        return cx.invalid(&path.field("provider"), format_args!("spec.jwt has no provider {provider:?}"));
+    }
+    let claims = every(cx, &path.field("claims"), claims, claim)?;
+    Some(JwtPrincipal { provider, claims, scopes: scopes.clone() })
+}
+
+fn claim(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::JwtClaim) -> Option<ClaimCondition> {
+    let api::JwtClaim { name, value_type, values } = source;
+    let is_list = match value_type {
+        None | Some(JwtClaimValueType::String) => false,
+        Some(JwtClaimValueType::StringArray) => true,
+        Some(JwtClaimValueType::Other(other)) => return cx.unknown(&path.field("valueType"), other),
+    };
+    if claim_keys(name).any(str::is_empty) {
+        return cx.invalid(
+            &path.field("name"),
+            "dots separate the keys of nested claims, and no key may be empty",
+        );
+    }
+    // Such as `example.com/role`: a Deny rule would never match.
+    if claim_keys(name).nth(1).is_some_and(|key| key.contains('/')) {
+        let problem =
+            "dots separate the keys of nested claims, so it does not match a claim with this whole name";
+        cx.partly_ignored(&path.field("name"), problem);
+    }
+    let keys = claim_keys(name).map(Arc::from).collect();
+    Some(ClaimCondition { path: keys, is_list, values: values.clone() })
+}
+
+fn path_condition(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::PathMatch,
+) -> Option<Invertible<PathMatch>> {
+    let api::PathMatch { match_type, value, invert } = source;
+    let condition = cx.path_match(path, match_type, value)?;
+    // No request would match, and a Deny rule would have no effect.
+    if let PathMatch::Exact(text) | PathMatch::Prefix(text) = &condition {
+        let problem = portcullis_model::canonical_path(text).err().map(|error| error.to_string());
+        if let Some(problem) =
+            problem.or_else(|| text.contains('?').then(|| "the path has a query".to_owned()))
+        {
+            return cx.invalid(&path.field("value"), problem);
+        }
+    }
+    Some(Invertible { condition, invert: *invert == Some(true) })
+}
+
+fn expression(cx: &mut PolicyContext<'_>, path: &FieldPath, text: &str) -> Option<CelCondition> {
+    let condition = cx.condition(path, text)?;
+    match condition.compiled() {
+        Err(error) if !cx.view.engine().is_envoy() => {
+            cx.invalid(path, format_args!("on the native engine, {error}"))
+        }
+        _ => Some(condition),
+    }
+}

@@ -1,0 +1,76 @@
+//! Converts `clientIPGeoLocations`, and checks that the listener and its EnvoyProxy have what they need.
+
+use portcullis_api::FieldPath;
+use portcullis_api::security_policy::authorization::{AnonymousMatch, ClientIpGeoLocation};
+use portcullis_model::{
+    AuthorizationRule, ClientIpSource, ClientOptions, GeoCondition, GeoDatabase, GeoField, GeoIpDatabases,
+    GeoLocation,
+};
+
+use crate::policy_kinds::conversion::PolicyContext;
+use crate::references::envoy_proxy::geo_ip_databases;
+
+pub(super) fn location(source: &ClientIpGeoLocation) -> GeoLocation {
+    let ClientIpGeoLocation { country, region, city, asn, isp, anonymous } = source;
+    let values = [
+        (GeoField::Country, country.as_ref().map(|code| code.as_str().into())),
+        (GeoField::Region, region.as_ref().map(|code| code.as_str().into())),
+        (GeoField::City, city.clone()),
+        (GeoField::Asn, asn.map(|number| number.to_string().into())),
+        (GeoField::Isp, isp.clone()),
+    ];
+    let flags = anonymous.iter().flat_map(|flags| {
+        let AnonymousMatch { is_anonymous, is_vpn, is_hosting, is_tor, is_proxy } = *flags;
+        [
+            (GeoField::Anonymous, is_anonymous),
+            (GeoField::Vpn, is_vpn),
+            (GeoField::Hosting, is_hosting),
+            (GeoField::Tor, is_tor),
+            (GeoField::Proxy, is_proxy),
+        ]
+    });
+    let values = values.into_iter().filter_map(|(field, value)| Some(GeoCondition::Equals(field, value?)));
+    values.chain(flags.filter_map(|(field, flag)| Some(GeoCondition::Flag(field, flag?)))).collect()
+}
+
+/// The Gateway's databases, which must have every field that the rules read. Empty if the policy has no target to check.
+pub(super) fn databases(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    rules: &[AuthorizationRule],
+) -> Option<GeoIpDatabases> {
+    let Some(gateway) = cx.gateway() else { return Some(GeoIpDatabases::new()) };
+    let databases = geo_ip_databases(cx.view, gateway);
+    if let Some(problem) = cx.client_options().as_deref().and_then(detection_problem) {
+        return cx.invalid(path, format_args!("clientIPGeoLocations {problem}"));
+    }
+    let mut fields = rules.iter().flat_map(|rule| &rule.locations).flatten().map(GeoCondition::field);
+    if let Some(missing) = fields.find(|field| field.source(&databases).is_none()) {
+        let names: Vec<&str> = missing.databases().iter().copied().map(field_name).collect();
+        let names = names.join(" or ");
+        return cx
+            .invalid(path, format_args!("clientIPGeoLocations needs {names} in the EnvoyProxy's geoIP"));
+    }
+    Some(databases)
+}
+
+/// As in Envoy Gateway, the listener must say where the client's address is. Behind a load balancer, all clients would
+/// otherwise be in its location.
+fn detection_problem(options: &ClientOptions) -> Option<&'static str> {
+    let mut fields = options.effective_policy.iter().flat_map(|policy| &policy.fields);
+    if !fields.any(|field| field.path.starts_with("clientIPDetection.")) {
+        return Some("needs a ClientTrafficPolicy with clientIPDetection");
+    }
+    matches!(options.client_ip.source, ClientIpSource::TrustedCidrs(_))
+        .then_some("cannot be used with clientIPDetection.xForwardedFor.trustedCIDRs")
+}
+
+fn field_name(database: GeoDatabase) -> &'static str {
+    match database {
+        GeoDatabase::City => "cityDbSource",
+        GeoDatabase::Country => "countryDbSource",
+        GeoDatabase::Asn => "asnDbSource",
+        GeoDatabase::Isp => "ispDbSource",
+        GeoDatabase::AnonymousIp => "anonymousIpDbSource",
+    }
+}

@@ -1,0 +1,201 @@
+//! Converts a SecurityPolicy's `jwt`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_api::FieldPath;
+use portcullis_api::duration::Duration as ApiDuration;
+use portcullis_api::security_policy::jwt as api;
+use portcullis_api::value_source::ValueSource;
+use portcullis_model::{
+    ClaimHeader, Filter, HeaderName, JwksSource, JwtAuthentication, JwtProvider, JwtRequirement, KeySet,
+    RemoteJwks, TokenLocation,
+};
+use url::{Position, Url};
+
+use crate::base::origin::origin;
+use crate::policy_kinds::conversion::PolicyContext;
+use crate::references::cluster_settings::service_retry;
+
+/// The key of the JWKS in a ConfigMap.
+const CONFIG_MAP_KEY: &str = "jwks";
+
+/// Envoy Gateway's defaults for a remote JWKS.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+const DEFAULT_CACHE_DURATION: Duration = Duration::from_secs(300);
+const DEFAULT_FAILED_REFETCH_DURATION: Duration = Duration::from_secs(1);
+
+/// The shortest time between scheduled fetches, so that a policy cannot keep a shared proxy busy with them.
+const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Jwt) -> Option<Filter> {
+    let api::Jwt { optional, fail_open, providers: written } = source;
+    let path = path.field("providers");
+    let providers = cx.each(&path, written, provider);
+    for (index, provider) in written.iter().enumerate() {
+        if written.iter().take(index).any(|earlier| earlier.name == provider.name) {
+            cx.invalid::<()>(&path.index(index).field("name"), "another provider has this name");
+        }
+    }
+    let requirement = match (*fail_open, *optional) {
+        (Some(true), _) => JwtRequirement::FailOpen,
+        (_, Some(true)) => JwtRequirement::Optional,
+        _ => JwtRequirement::Required,
+    };
+    let jwt = JwtAuthentication { policy: origin(&cx.author(&path)), providers, requirement };
+    if let Some(header) = jwt.claim_headers().find(|header| carries_tokens(&jwt, header)) {
+        let header = header.as_str();
+        return cx
+            .invalid(&path, format_args!("claimToHeaders may not replace {header}, which carries tokens"));
+    }
+    Some(Filter::Jwt(Arc::new(jwt)))
+}
+
+/// Claim headers are removed before tokens are read, in all spellings with `-` and `_`.
+fn carries_tokens(jwt: &JwtAuthentication, header: &HeaderName) -> bool {
+    jwt.providers.iter().flat_map(|provider| &provider.locations).any(|location| match location {
+        TokenLocation::Header { name, .. } => name.is_alias_of(header),
+        TokenLocation::Cookie(_) => header.as_str() == "cookie",
+        TokenLocation::QueryParameter(_) => false,
+    })
+}
+
+fn provider(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::JwtProvider) -> Option<JwtProvider> {
+    let api::JwtProvider {
+        name,
+        issuer,
+        audiences,
+        remote_jwks,
+        local_jwks,
+        claim_to_headers,
+        recompute_route,
+        extract_from,
+    } = source;
+    let is_name = |character: char| character.is_ascii_alphanumeric() || "-_./".contains(character);
+    if !name.chars().all(is_name) {
+        cx.invalid::<()>(&path.field("name"), "may have only letters, digits, `-`, `_`, `.` and `/`");
+    }
+    let jwks = match (remote_jwks, local_jwks) {
+        (Some(remote), None) => {
+            self::remote_jwks(cx, &path.field("remoteJWKS"), remote).map(Box::new).map(JwksSource::Remote)
+        }
+        (None, Some(local)) => self::local_jwks(cx, &path.field("localJWKS"), local).map(JwksSource::Local),
+        _ => cx.invalid(path, "needs exactly one of remoteJWKS and localJWKS"),
+    };
+    let locations = locations(cx, &path.field("extractFrom"), extract_from.as_ref());
+    let claim_headers = cx.each(&path.field("claimToHeaders"), claim_to_headers, claim_header);
+    Some(JwtProvider {
+        name: Arc::clone(name),
+        issuer: issuer.clone().filter(|issuer| !issuer.is_empty()),
+        audiences: audiences.clone(),
+        jwks: jwks?,
+        locations,
+        claim_headers,
+        recompute_route: *recompute_route == Some(true),
+    })
+}
+
+fn local_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::LocalJwks) -> Option<KeySet> {
+    let api::LocalJwks { source_type, inline, value_ref } = source;
+    let (path, document) = match source_type {
+        ValueSource::Inline => {
+            let path = path.field("inline");
+            let document = cx.required(&path, inline.as_deref())?.to_owned();
+            (path, document)
+        }
+        ValueSource::ValueRef => {
+            let path = path.field("valueRef");
+            let reference = cx.required(&path, value_ref.as_ref())?;
+            let document = cx.config_map_text(&path, reference, CONFIG_MAP_KEY)?;
+            (path, document)
+        }
+        ValueSource::Other(other) => return cx.unknown(&path.field("type"), other),
+    };
+    KeySet::parse(document.as_bytes()).map_or_else(|error| cx.invalid(&path, error), Some)
+}
+
+fn remote_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::RemoteJwks) -> Option<RemoteJwks> {
+    let api::RemoteJwks { uri, cache_duration, failed_refetch_duration, backend } = source;
+    let uri_path = path.field("uri");
+    let url = Url::parse(uri).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    let url = url.or_else(|| cx.invalid(&uri_path, "must be an http or https URL"))?;
+    let service = cx.url_service(path, backend, &uri_path, uri)?;
+    let settings = backend.backend_settings.as_ref();
+    let retry = settings.and_then(|settings| settings.retry.as_ref());
+    let timeout = settings.and_then(|settings| settings.timeout.as_ref()?.http.as_ref()?.request_timeout);
+    let timeout = cx.period(&path.fields("backendSettings.timeout.http.requestTimeout"), timeout);
+    let cache_duration = fetch_interval(cx, &path.field("cacheDuration"), *cache_duration);
+    let after_failure = fetch_interval(cx, &path.field("failedRefetchDuration"), *failed_refetch_duration);
+    Some(RemoteJwks {
+        cluster: service.cluster,
+        authority: url[Position::BeforeHost..Position::AfterPort].into(),
+        target: url[Position::BeforePath..Position::AfterQuery].into(),
+        timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
+        retry: retry.map(|retry| service_retry(cx, &path.fields("backendSettings.retry"), retry)),
+        cache_duration: cache_duration.unwrap_or(DEFAULT_CACHE_DURATION),
+        failed_refetch_duration: after_failure.unwrap_or(DEFAULT_FAILED_REFETCH_DURATION),
+    })
+}
+
+fn fetch_interval(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: Option<ApiDuration>,
+) -> Option<Duration> {
+    let interval = source?.get();
+    if interval < MIN_FETCH_INTERVAL {
+        cx.ignored(path, "fetches are at least 1s apart");
+    }
+    Some(interval.max(MIN_FETCH_INTERVAL))
+}
+
+/// The listed locations, or else those of RFC 6750 §2.1 and §2.3.
+fn locations(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: Option<&api::JwtExtractor>,
+) -> Vec<TokenLocation> {
+    let mut locations = Vec::new();
+    if let Some(api::JwtExtractor { headers, cookies, params }) = source {
+        locations = cx.each(&path.field("headers"), headers, header_location);
+        locations.extend(params.iter().cloned().map(TokenLocation::QueryParameter));
+        locations.extend(cookies.iter().cloned().map(TokenLocation::Cookie));
+    }
+    if locations.is_empty() {
+        let bearer = |name| TokenLocation::Header { name, prefix: "Bearer ".into() };
+        locations.extend(HeaderName::new("authorization").map(bearer));
+        locations.push(TokenLocation::QueryParameter("access_token".into()));
+    }
+    locations
+}
+
+fn header_location(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::JwtHeaderExtractor,
+) -> Option<TokenLocation> {
+    let api::JwtHeaderExtractor { name, value_prefix } = source;
+    let name = cx.header_name(&path.field("name"), name)?;
+    let prefix = value_prefix.clone().unwrap_or_default();
+    if prefix.contains(char::is_control) {
+        return cx.invalid(&path.field("valuePrefix"), "must not have control characters");
+    }
+    Some(TokenLocation::Header { name, prefix })
+}
+
+fn claim_header(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::ClaimToHeader,
+) -> Option<ClaimHeader> {
+    let api::ClaimToHeader { header, claim } = source;
+    let header = cx.header_name(&path.field("header"), header)?;
+    let name = header.as_str();
+    if header.is_hop_by_hop_or_framing() || name == "host" || name.starts_with("x-portcullis-") {
+        return cx.invalid(&path.field("header"), format_args!("only the proxy may set {name}"));
+    }
+    if claim.is_empty() {
+        return cx.invalid(&path.field("claim"), "must not be empty");
+    }
+    Some(ClaimHeader { claim: Arc::clone(claim), header })
+}

@@ -1,0 +1,259 @@
+//! Converts a SecurityPolicy's `oidc`.
+
+mod cookies;
+mod provider;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_api::FieldPath;
+use portcullis_api::duration::Duration as ApiDuration;
+use portcullis_api::envoy_proxy::telemetry::metrics::StringMatch as ApiStringMatch;
+use portcullis_api::references::SecretObjectRef;
+use portcullis_api::security_policy::jwt::Jwt;
+use portcullis_api::security_policy::oidc as api;
+use portcullis_model::{
+    Credential, Filter, FormatString, HeaderName, HeaderValue, OidcAuthentication, Operator, Part,
+    StringMatch, canonical_path,
+};
+
+use crate::base::origin::origin;
+use crate::policy_kinds::conversion::PolicyContext;
+
+// Source: `OIDC` field documentation.
+const CLIENT_ID_KEY: &str = "client-id";
+const CLIENT_SECRET_KEY: &str = "client-secret";
+const DEFAULT_REDIRECT_URL: &str = "%REQ(x-forwarded-proto)%://%REQ(:authority)%/oauth2/callback";
+const DEFAULT_LOGOUT_PATH: &str = "/logout";
+const DEFAULT_REFRESH_TOKEN_TTL: Duration = Duration::from_secs(604_800);
+const DEFAULT_LOGIN_TTL: Duration = Duration::from_secs(600);
+const OPENID_SCOPE: &str = "openid";
+
+/// The filter. `jwt` is that of the same policy.
+pub(super) fn filter(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::Oidc,
+    jwt: Option<&Jwt>,
+) -> Option<Filter> {
+    // The functions that take `source` read the skipped fields.
+    let api::Oidc {
+        provider,
+        client_id: _,
+        client_id_ref: _,
+        client_secret,
+        cookie_names: _,
+        cookie_config: _,
+        cookie_domain: _,
+        scopes,
+        resources,
+        redirect_url,
+        deny_redirect,
+        logout_path,
+        forward_access_token,
+        forward_id_token: _,
+        default_token_ttl,
+        refresh_token: _,
+        default_refresh_token_ttl: _,
+        csrf_token_ttl,
+        disable_token_encryption: _,
+        pass_through_auth_header,
+    } = source;
+    let client_id = client_id(cx, path, source);
+    let client_secret = secret(cx, &path.field("clientSecret"), client_secret, CLIENT_SECRET_KEY);
+    let provider = provider::provider(cx, &path.field("provider"), provider);
+    let cookies = client_id.as_ref().and_then(|client_id| cookies::cookies(cx, path, source, client_id));
+    let redirect = redirect(cx, &path.field("redirectURL"), redirect_url.as_deref());
+    let logout_path = self::logout_path(cx, &path.field("logoutPath"), logout_path.as_deref());
+    let ((redirect_url, callback_path), logout_path) = redirect.zip(logout_path)?;
+    if callback_path == logout_path {
+        return cx.invalid(&path.field("logoutPath"), "must differ from the path of redirectURL");
+    }
+    let id_token_header = id_token_header(cx, &path.fields("forwardIDToken.header"), source);
+    let pass_through = match *pass_through_auth_header {
+        Some(true) => pass_through(cx, &path.field("passThroughAuthHeader"), jwt, id_token_header.as_ref())?,
+        Some(false) | None => Vec::new(),
+    };
+    let default_token_ttl = default_token_ttl.filter(|ttl| !ttl.is_zero());
+    Some(Filter::Oidc(Arc::new(OidcAuthentication {
+        policy: origin(&cx.author(path)),
+        scopes: self::scopes(scopes),
+        resources: resources.clone(),
+        redirect_url,
+        callback_path,
+        logout_path,
+        default_token_ttl: lifetime(cx, &path.field("defaultTokenTTL"), default_token_ttl),
+        refresh_token_ttl: refresh_token_ttl(cx, &path.field("defaultRefreshTokenTTL"), source),
+        login_ttl: lifetime(cx, &path.field("csrfTokenTTL"), *csrf_token_ttl).unwrap_or(DEFAULT_LOGIN_TTL),
+        forward_access_token: *forward_access_token == Some(true),
+        id_token_header,
+        deny_redirect: self::deny_redirect(cx, &path.fields("denyRedirect.headers"), deny_redirect.as_ref()),
+        pass_through,
+        provider: provider?,
+        client_id: client_id?,
+        client_secret: Credential::new(client_secret?),
+        cookies: cookies?,
+    })))
+}
+
+fn client_id(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Oidc) -> Option<Arc<str>> {
+    let (path, id) = match &source.client_id_ref {
+        Some(reference) => {
+            let path = path.field("clientIDRef");
+            let value = secret(cx, &path, reference, CLIENT_ID_KEY)?;
+            (path, Arc::from(String::from_utf8_lossy(value.as_bytes())))
+        }
+        None => (path.field("clientID"), cx.required(&path.field("clientID"), source.client_id.clone())?),
+    };
+    // Envoy puts it into URLs as it is.
+    if !id.bytes().all(|byte| byte.is_ascii_graphic() && !b"#&".contains(&byte)) {
+        return cx.invalid(&path, "the client ID must have only visible ASCII other than # and &");
+    }
+    Some(id)
+}
+
+/// An entry of a Secret, without the line break that a file usually ends with.
+fn secret(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    reference: &SecretObjectRef,
+    key: &str,
+) -> Option<HeaderValue> {
+    let value = HeaderValue::new(&cx.secret_value(path, reference, key)?)
+        .filter(|value| !value.as_bytes().is_empty());
+    value.or_else(|| cx.invalid(path, format_args!("{key} must be one line of text")))
+}
+
+fn scopes(written: &[Arc<str>]) -> Vec<Arc<str>> {
+    let mut scopes = written.to_vec();
+    if !scopes.iter().any(|scope| &**scope == OPENID_SCOPE) {
+        scopes.push(OPENID_SCOPE.into());
+    }
+    scopes
+}
+
+/// The redirect URL and its path. Envoy parses the URL's operators for each login, so an invalid one must never reach it.
+fn redirect(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    text: Option<&str>,
+) -> Option<(FormatString, Arc<str>)> {
+    let text = text.unwrap_or(DEFAULT_REDIRECT_URL);
+    let Some(callback_path) = callback_path(text) else {
+        return cx.invalid(
+            path,
+            "must be an http or https URL with a plain path other than /, and without a query",
+        );
+    };
+    let url = FormatString::new(text).map_or_else(|error| cx.invalid(path, error), Some)?;
+    let is_supported = |part: &Part| match part {
+        Part::Literal(_) => true,
+        Part::Operator { operator: Operator::Request(field), length: None } => {
+            let mut names = [&field.name].into_iter().chain(&field.otherwise);
+            names.all(|name| !name.starts_with(':') || [":authority", ":scheme"].contains(&&**name))
+        }
+        Part::Operator { .. } => false,
+    };
+    if !url.parts().iter().all(is_supported) {
+        return cx
+            .invalid(path, "the only supported operator is %REQ()% with a header, :authority or :scheme");
+    }
+    Some((url, callback_path))
+}
+
+/// The path of a redirect URL. It is also the `Path` attribute of cookies.
+fn callback_path(url: &str) -> Option<Arc<str>> {
+    let (scheme, rest) = url.split_once("://")?;
+    let (authority, path) = rest.split_at_checked(rest.find('/')?)?;
+    let is_valid = (["http", "https"].contains(&scheme) || scheme.starts_with("%REQ("))
+        && url.bytes().all(|byte| byte.is_ascii_graphic())
+        && !authority.is_empty()
+        && path != "/"
+        && !path.contains(['?', '#', '%', '"', ',', ';', '<', '>', '\\']);
+    canonical_path(path).ok().filter(|_| is_valid).map(Arc::from)
+}
+
+fn logout_path(cx: &mut PolicyContext<'_>, path: &FieldPath, text: Option<&str>) -> Option<Arc<str>> {
+    let text =
+        Some(text.unwrap_or(DEFAULT_LOGOUT_PATH)).filter(|text| text.starts_with('/') && !text.contains('?'));
+    let canonical = text.and_then(|text| canonical_path(text).ok());
+    canonical.map(Arc::from).or_else(|| cx.invalid(path, "must be an absolute path without a query"))
+}
+
+/// An optional lifetime. Those of cookies are whole seconds.
+fn lifetime(cx: &mut PolicyContext<'_>, path: &FieldPath, value: Option<ApiDuration>) -> Option<Duration> {
+    match value?.get().as_secs() {
+        0 => cx.invalid(path, "must be at least 1s"),
+        seconds => Some(Duration::from_secs(seconds)),
+    }
+}
+
+fn refresh_token_ttl(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Oidc) -> Option<Duration> {
+    if source.refresh_token != Some(false) {
+        return Some(
+            lifetime(cx, path, source.default_refresh_token_ttl).unwrap_or(DEFAULT_REFRESH_TOKEN_TTL),
+        );
+    }
+    if source.default_refresh_token_ttl.is_some() {
+        cx.ignored(path, "refreshToken is false");
+    }
+    None
+}
+
+fn id_token_header(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Oidc) -> Option<HeaderName> {
+    let api::OidcTokenForwarding { header } = source.forward_id_token.as_ref()?;
+    let name = cx.header_name(path, header.as_str())?;
+    if name.is_hop_by_hop_or_framing() || name.as_str() == "cookie" {
+        return cx.invalid(path, format_args!("{} cannot carry a token", name.as_str()));
+    }
+    Some(name)
+}
+
+fn deny_redirect(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: Option<&api::OidcDenyRedirect>,
+) -> Vec<(HeaderName, StringMatch)> {
+    let headers = source.map_or(&[][..], |api::OidcDenyRedirect { headers }| headers);
+    cx.each(path, headers, |cx, path, api::OidcDenyRedirectHeader { name, match_type, value }| {
+        let condition = ApiStringMatch { match_type: match_type.clone(), value: Arc::clone(value) };
+        Some((cx.header_name(&path.field("name"), name)?, cx.string_match(path, &condition)?))
+    })
+}
+
+/// The headers from which the JWT providers take tokens.
+fn pass_through(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    jwt: Option<&Jwt>,
+    id_token_header: Option<&HeaderName>,
+) -> Option<Vec<(HeaderName, StringMatch)>> {
+    let mut conditions = Vec::new();
+    let mut add = |name: &str, prefix: &str| {
+        conditions.extend(HeaderName::new(name).map(|name| (name, StringMatch::Prefix(prefix.into()))));
+    };
+    for provider in jwt.iter().flat_map(|jwt| &jwt.providers) {
+        let Some(extractor) = &provider.extract_from else {
+            add("authorization", "Bearer ");
+            continue;
+        };
+        for header in &extractor.headers {
+            add(&header.name, header.value_prefix.as_deref().unwrap_or_default());
+        }
+    }
+    if conditions.is_empty() {
+        return cx.invalid(path, "needs a provider in spec.jwt that takes tokens from a header");
+    }
+    if jwt.is_some_and(|jwt| jwt.fail_open == Some(true)) {
+        return cx.invalid(path, "with spec.jwt.failOpen, any request with the header would pass");
+    }
+    // It is removed before the JWT filter runs, which would then see a request without a token.
+    let is_removed = |name: &HeaderName| id_token_header.is_some_and(|header| header.is_alias_of(name));
+    if let Some((name, _)) = conditions.iter().find(|(name, _)| is_removed(name)) {
+        return cx.invalid(
+            path,
+            format_args!("a JWT provider reads {}, which forwardIDToken sets", name.as_str()),
+        );
+    }
+    Some(conditions)
+}

@@ -1,0 +1,87 @@
+//! The names, the attributes and the key of a policy's OIDC cookies.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use aws_lc_rs::hmac;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use portcullis_api::FieldPath;
+use portcullis_api::security_policy::oidc as api;
+use portcullis_model::{Credential, HeaderName, HeaderValue, OidcCookieNames, OidcCookies, SameSite};
+use portcullis_store::OidcKey;
+
+use crate::base::causes::OIDC_KEY_UNAVAILABLE;
+use crate::policy_kinds::conversion::PolicyContext;
+use crate::references::sessions::stable_hash;
+
+/// For commands that serve nothing, and so have no key.
+const PLACEHOLDER_KEY: OidcKey = OidcKey([0; _]);
+
+/// `path` is that of `oidc`.
+pub(super) fn cookies(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::Oidc,
+    client_id: &str,
+) -> Option<OidcCookies> {
+    let config = source.cookie_config.as_ref();
+    let same_site = match config.and_then(|api::OidcCookieConfig { same_site }| same_site.as_ref()) {
+        None => None,
+        Some(api::SameSite::Lax) => Some(SameSite::Lax),
+        Some(api::SameSite::Strict) => Some(SameSite::Strict),
+        Some(api::SameSite::None) => Some(SameSite::None),
+        Some(api::SameSite::Other(other)) => cx.unknown(&path.fields("cookieConfig.sameSite"), other),
+    };
+    let uid = cx.uid(path);
+    let names = names(cx, &path.field("cookieNames"), source.cookie_names.as_ref(), &uid);
+    let identity =
+        [&*cx.author(path).to_string(), &uid, source.provider.issuer.as_str(), client_id].join("\0");
+    Some(OidcCookies {
+        key: policy_key(cx, path, &identity)?,
+        names: names?,
+        domain: source.cookie_domain.as_ref().map(|domain| domain.as_str().into()),
+        same_site,
+        encrypt_tokens: source.disable_token_encryption != Some(true),
+    })
+}
+
+/// The default names end in the same hash of the policy's UID as in Envoy Gateway, because backends read them.
+fn names(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: Option<&api::OidcCookieNames>,
+    uid: &str,
+) -> Option<OidcCookieNames> {
+    let mut names = OidcCookieNames::with_suffix(&format!("{:x}", stable_hash(uid)));
+    let Some(api::OidcCookieNames { access_token, id_token }) = source else { return Some(names) };
+    for (field, name, written) in
+        [("accessToken", &mut names.access_token, access_token), ("idToken", &mut names.id_token, id_token)]
+    {
+        let Some(written) = written else { continue };
+        // The names of cookies and headers have the same syntax (RFC 6265 §4.1.1).
+        if HeaderName::new(written).is_none() {
+            return cx.invalid(&path.field(field), format_args!("{written:?} is not a valid cookie name"));
+        }
+        *name = Arc::clone(written);
+    }
+    if BTreeSet::from(names.all()).len() < names.all().len() {
+        return cx.invalid(path, "two cookies have the same name");
+    }
+    Some(names)
+}
+
+/// Derives a key from the shared one. So a session is valid for one policy only, and ends if that changes its provider or
+/// client. Nor does a fleet's configuration have a key for the policies of other fleets.
+fn policy_key(cx: &mut PolicyContext<'_>, path: &FieldPath, identity: &str) -> Option<Credential> {
+    let shared = match cx.view.oidc_key() {
+        Some(Ok(key)) => Ok(key),
+        Some(Err(problem)) => Err(&**problem),
+        None if cx.view.engine().assume_bound => Ok(&PLACEHOLDER_KEY),
+        None => Err("it has not been read yet"),
+    };
+    let shared = shared.inspect_err(|problem| {
+        cx.report(&OIDC_KEY_UNAVAILABLE, path, format_args!("the key for cookies is unavailable: {problem}"));
+    });
+    let derived = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &shared.ok()?.0), identity.as_bytes());
+    HeaderValue::new(BASE64_STANDARD.encode(derived).as_bytes()).map(Credential::new)
+}

@@ -1,0 +1,96 @@
+//! The endpoints of an OpenID provider: those that the policy names, and the rest from its discovery document.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_api::FieldPath;
+use portcullis_api::security_policy::oidc as api;
+use portcullis_model::{OidcProvider, Trust};
+use serde_json::{Value, json};
+use url::Url;
+
+use crate::base::route_kinds::RouteProtocol;
+use crate::policy_kinds::conversion::PolicyContext;
+use crate::references::backends::ServiceCluster;
+use crate::references::cluster_settings::service_retry;
+use crate::references::downloads::{self, Download};
+
+/// Envoy Gateway's time limit for a token request.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Microsoft Entra ID's documents for several tenants have this in place of a part of the issuer.
+const TENANT_PLACEHOLDER: &str = "{tenantid}";
+
+pub(super) fn provider(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::OidcProvider,
+) -> Option<OidcProvider> {
+    let api::OidcProvider { issuer, authorization_endpoint, token_endpoint, end_session_endpoint, backend } =
+        source;
+    let referenced = match backend.backend_refs.is_empty() {
+        true => None,
+        false => Some(cx.service(path, backend, RouteProtocol::Http)?),
+    };
+    let [authorization, token, end_session] = [authorization_endpoint, token_endpoint, end_session_endpoint]
+        .map(|url| url.as_deref().filter(|url| !url.is_empty()));
+    let document = match authorization.and(token) {
+        Some(_) => Value::Null,
+        None => discover(cx, &path.field("issuer"), issuer.as_str(), referenced.as_ref())?,
+    };
+    let discovered = |name: &str| document.get(name).and_then(Value::as_str);
+    let token_path = path.field("tokenEndpoint");
+    let token_endpoint = endpoint(cx, &token_path, token.or(discovered("token_endpoint")))?;
+    let service = referenced.or_else(|| cx.url_service(path, backend, &token_path, &token_endpoint))?;
+    let authorization = authorization.or(discovered("authorization_endpoint"));
+    let end_session = end_session.or(discovered("end_session_endpoint"));
+
+    let settings = backend.backend_settings.as_ref();
+    let retry = settings.and_then(|settings| settings.retry.as_ref());
+    let timeout = settings.and_then(|settings| settings.timeout.as_ref()?.http.as_ref()?.request_timeout);
+    Some(OidcProvider {
+        issuer: discovered("issuer").filter(|issuer| !issuer.contains(TENANT_PLACEHOLDER)).map(Arc::from),
+        authorization_endpoint: endpoint(cx, &path.field("authorizationEndpoint"), authorization)?,
+        token_endpoint,
+        end_session_endpoint: end_session
+            .and_then(|url| endpoint(cx, &path.field("endSessionEndpoint"), Some(url))),
+        cluster: service.cluster,
+        timeout: cx
+            .period(&path.fields("backendSettings.timeout.http.requestTimeout"), timeout)
+            .unwrap_or(DEFAULT_TIMEOUT),
+        retry: retry.map(|retry| service_retry(cx, &path.fields("backendSettings.retry"), retry)),
+    })
+}
+
+/// The discovery document (OpenID Connect Discovery 1.0 §4). It comes from the issuer's own address, whose certificate is
+/// verified with the CAs of the backend in `backendRefs`, if that has any.
+fn discover(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    issuer: &str,
+    backend: Option<&ServiceCluster>,
+) -> Option<Value> {
+    let issuer = issuer.trim_end_matches('/');
+    let trust = backend.and_then(|backend| cx.service_trust(backend)).unwrap_or(Trust::System);
+    Some(
+        match downloads::document(cx, path, &format!("{issuer}/.well-known/openid-configuration"), &trust)? {
+            Download::Done(content) => serde_json::from_slice(&content).unwrap_or_default(),
+            Download::Skipped => json!({
+                "authorization_endpoint": format!("{issuer}/not-discovered"),
+                "token_endpoint": format!("{issuer}/not-discovered"),
+            }),
+        },
+    )
+}
+
+/// An endpoint's URL in normal form, which has a path and only visible ASCII.
+fn endpoint(cx: &mut PolicyContext<'_>, path: &FieldPath, text: Option<&str>) -> Option<Arc<str>> {
+    let Some(text) = text else {
+        return cx.invalid(path, "the field is required, because the discovery document lacks this endpoint");
+    };
+    let is_valid = |url: &Url| {
+        matches!(url.scheme(), "http" | "https") && !url.authority().contains('@') && url.fragment().is_none()
+    };
+    let url = Url::parse(text).ok().filter(is_valid).map(|url| url.as_str().into());
+    url.or_else(|| cx.invalid(path, "must be an http or https URL without a user name or a fragment"))
+}

@@ -1,0 +1,63 @@
+//! The TLS settings in effect for a backend's port.
+
+use std::sync::Arc;
+
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::UpstreamTls;
+
+use super::inline::InlineTlsOf;
+use super::policy::PolicyTlsOf;
+use super::xbackend::XBackendTlsOf;
+use crate::base::memo::Query;
+use crate::base::view::View;
+use crate::references::policy_targets::{Target, effective_policy, mistargeted_policy};
+
+/// Query: the TLS settings for a backend's port, given by name. `None` if neither a policy nor the backend requires
+/// TLS, and an error if TLS is required but its settings cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct BackendTls {
+    pub(crate) backend: ObjectKey,
+    pub(crate) port: Option<Arc<str>>,
+}
+
+impl Query for BackendTls {
+    type Value = Option<Result<Arc<UpstreamTls>, Arc<str>>>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        let backend = &self.backend;
+        if backend.kind == Kind::Backend
+            && let Some(inline) = view.get(&InlineTlsOf { backend: backend.clone() }).as_ref()
+        {
+            return Some(inline.tls.clone().ok_or_else(|| unusable(backend)));
+        }
+        let of_policy = self.of_policy(view);
+        if backend.kind != Kind::XBackend {
+            return of_policy;
+        }
+        let own = view.get(&XBackendTlsOf { backend: backend.clone() });
+        if !own.errors.is_empty() {
+            return Some(Err(unusable(backend)));
+        }
+        of_policy.transpose().map(|of_policy| own.with_policy(of_policy)).transpose()
+    }
+}
+
+impl BackendTls {
+    /// The settings of the BackendTLSPolicy that applies.
+    fn of_policy(&self, view: &View<'_>) -> <Self as Query>::Value {
+        let backend = &self.backend;
+        let target = Target::new(backend.clone(), self.port.clone().filter(|port| !port.is_empty()));
+        let Some(policy) = effective_policy(view, Kind::BackendTlsPolicy, target) else {
+            // A policy whose targetRef is wrong may have been meant for any port, so ports without a policy get no
+            // traffic.
+            let policy = mistargeted_policy(view, Kind::BackendTlsPolicy, backend)?;
+            return Some(Err(format!("a target of {policy} names {backend} incorrectly").into()));
+        };
+        let resolved = view.get(&PolicyTlsOf { policy: policy.clone() });
+        Some(resolved.tls.clone().ok_or_else(|| unusable(&policy)))
+    }
+}
+
+fn unusable(source: &ObjectKey) -> Arc<str> {
+    format!("{source} requires TLS, but its settings cannot be used").into()
+}

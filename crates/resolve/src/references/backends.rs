@@ -1,0 +1,266 @@
+//! Resolves backendRefs to clusters and endpoints.
+
+mod endpoints;
+mod external;
+mod groups;
+mod hints;
+mod protocols;
+mod routing;
+mod service_cluster;
+mod services;
+mod slices;
+mod traffic_policy;
+mod url_hosts;
+mod xbackend;
+
+use std::sync::Arc;
+
+use portcullis_api::port::PortNumber;
+use portcullis_api::references::BackendRef;
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{
+    Cluster, ClusterKey, EndpointsKey, FailureReason, Origin, SessionPersistence, TrafficPolicy,
+    UpstreamProtocol, UpstreamTls, WeightedBackend,
+};
+
+use crate::base::causes::{
+    BACKEND_NOT_FOUND, Cause, DYNAMIC_RESOLVER_MISUSED, REF_NOT_PERMITTED, UNSUPPORTED_BACKEND_KIND,
+};
+use crate::base::memo::Query;
+use crate::base::origin::{namespace_or, origin};
+use crate::base::route_kinds::RouteProtocol;
+use crate::base::view::View;
+use crate::references::backend_tls::BackendTls;
+use crate::references::grants::{Referrer, is_exempt, is_waived_in_mesh, permits};
+
+pub(crate) use endpoints::{EndpointsOf, address, is_address_allowed, may_reach_blocked_addresses};
+pub(crate) use external::{describe_address, has_only_blocked_addresses};
+pub(crate) use groups::{can_group, group_cluster};
+pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};
+pub(crate) use service_cluster::ServiceCluster;
+pub(crate) use services::{cannot_check_l4_names, ingress_port};
+pub(crate) use slices::slice_outcome;
+pub(crate) use traffic_policy::BackendPolicyOf;
+pub(crate) use url_hosts::external_name_endpoints;
+pub(crate) use xbackend::{ResolvedXBackend, XBackendOf};
+
+/// The kinds that a backendRef may name.
+const BACKEND_KINDS: [Kind; 3] = [Kind::Service, Kind::Backend, Kind::XBackend];
+
+/// A usable backend, with the settings that belong to the rules that use it rather than to its cluster.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ResolvedBackend {
+    pub(crate) cluster: ClusterKey,
+    pub(crate) is_fallback: bool,
+    pub(crate) is_dynamic_resolver: bool,
+    pub(crate) session: Option<Arc<SessionPersistence>>,
+}
+
+/// Why a backendRef cannot be used. Its share of the traffic fails.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UnresolvedBackend {
+    pub(crate) cause: &'static Cause,
+    pub(crate) reason: FailureReason,
+    pub(crate) message: Arc<str>,
+}
+
+impl UnresolvedBackend {
+    pub(crate) fn new(cause: &'static Cause, message: String) -> UnresolvedBackend {
+        UnresolvedBackend { cause, reason: FailureReason::BackendInvalid, message: message.into() }
+    }
+
+    /// The backend requires TLS, but its TLS settings cannot be used.
+    fn unusable_tls(cause: &'static Cause, message: &str) -> UnresolvedBackend {
+        UnresolvedBackend { cause, reason: FailureReason::BackendGuarded, message: message.into() }
+    }
+}
+
+/// The error for a Backend or XBackend that the store does not have.
+fn missing(view: &View<'_>, key: &ObjectKey) -> UnresolvedBackend {
+    let problem = if view.admission_error(key).is_some() { "is invalid" } else { "does not exist" };
+    UnresolvedBackend::new(
+        &BACKEND_NOT_FOUND,
+        format!("{} {}/{} {problem}", key.kind, key.namespace, key.name),
+    )
+}
+
+/// Resolves a filter's backendRef. Returns the referenced object, even if it does not exist, and its cluster.
+pub(crate) fn resolve(
+    view: &View<'_>,
+    route: &ObjectKey,
+    reference: &BackendRef,
+) -> (Origin, Result<ClusterKey, UnresolvedBackend>) {
+    resolve_as(view, route, reference, RouteProtocol::of(route.kind))
+}
+
+/// Like [`resolve`], for a referrer whose kind does not determine the protocol, such as an EnvoyProxy.
+pub(crate) fn resolve_as(
+    view: &View<'_>,
+    route: &ObjectKey,
+    reference: &BackendRef,
+    route_protocol: RouteProtocol,
+) -> (Origin, Result<ClusterKey, UnresolvedBackend>) {
+    let (origin, resolved) = resolve_backend(view, route, reference, route_protocol);
+    // A client must choose neither the host nor the verified name of an authorization service, a mirror or a collector.
+    let cluster = resolved.and_then(|backend| {
+        if backend.is_dynamic_resolver {
+            let message = format!("{origin} is a DynamicResolver");
+            return Err(UnresolvedBackend::new(&DYNAMIC_RESOLVER_MISUSED, message));
+        }
+        if let Some(key) = backend_key(&origin) {
+            external::require_server_name(view, &key)?;
+        }
+        Ok(backend.cluster)
+    });
+    (origin, cluster)
+}
+
+/// Resolves a rule's backendRef. Returns the referenced object, even if it does not exist, and the backend.
+///
+/// The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target.
+pub(crate) fn resolve_backend(
+    view: &View<'_>,
+    route: &ObjectKey,
+    reference: &BackendRef,
+    route_protocol: RouteProtocol,
+) -> (Origin, Result<ResolvedBackend, UnresolvedBackend>) {
+    let namespace = namespace_or(reference.namespace.as_ref(), &route.namespace);
+    let (group, kind, name) = (reference.group.as_str(), reference.kind.as_str(), reference.name.as_str());
+    let backend_origin = Origin {
+        kind: reference.kind.shared(),
+        namespace: Arc::clone(&namespace),
+        name: reference.name.shared(),
+    };
+    let backend_kind = Kind::of(group, kind).filter(|kind| BACKEND_KINDS.contains(kind));
+    let is_permitted = permits(view, &Referrer::of(route), group, kind, &namespace, name)
+        || is_exempt(view, route)
+        || (backend_kind == Some(Kind::Service) && is_waived_in_mesh(view, route));
+    if !is_permitted {
+        let message =
+            format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant");
+        return (backend_origin, Err(UnresolvedBackend::new(&REF_NOT_PERMITTED, message)));
+    }
+    let Some(backend_kind) = backend_kind else {
+        let message = format!("{kind} {namespace}/{name} {}", unknown_kind(group, kind));
+        return (backend_origin, Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_KIND, message)));
+    };
+    let object = ObjectKey::new(backend_kind, namespace, reference.name.shared());
+    let port = reference.port.map(PortNumber::get);
+    (backend_origin, (*view.get(&ResolvedBackendOf { object, port, route_protocol })).clone())
+}
+
+/// Explains why a group and kind are not a backend, with a fix if they look like a supported kind.
+fn unknown_kind(group: &str, kind: &str) -> String {
+    let intended = BACKEND_KINDS.into_iter().find(|known| known.as_str().eq_ignore_ascii_case(kind));
+    match intended {
+        None => "is not a supported kind of backend".to_owned(),
+        Some(intended) if intended.group() == group => format!("has a misspelt kind: write kind: {intended}"),
+        Some(intended) if group.is_empty() => {
+            format!("is referred to without its group: add group: {}", intended.group())
+        }
+        Some(Kind::Service) => {
+            format!("is referred to with group {group}: for a Kubernetes Service, leave the group out")
+        }
+        Some(intended) => {
+            format!("is referred to with group {group}: only group {} is supported", intended.group())
+        }
+    }
+}
+
+/// Query: a backend's port, resolved for a route protocol.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct ResolvedBackendOf {
+    object: ObjectKey,
+    port: Option<u16>,
+    route_protocol: RouteProtocol,
+}
+
+impl Query for ResolvedBackendOf {
+    type Value = Result<ResolvedBackend, UnresolvedBackend>;
+
+    fn compute(&self, view: &View<'_>) -> Result<ResolvedBackend, UnresolvedBackend> {
+        let ResolvedBackendOf { object, port, route_protocol } = self;
+        // Only a Service has a choice of ports. The endpoints of the other kinds carry their own.
+        let (port, (protocol, session)) = match object.kind {
+            Kind::Service => {
+                let (port, protocol) = services::resolve(view, object, *port, *route_protocol)?;
+                (port, (protocol, None))
+            }
+            Kind::XBackend => (0, xbackend::resolve(view, object, *route_protocol)?),
+            _ => (0, (external::resolve(view, object, *route_protocol)?, None)),
+        };
+        let endpoints = EndpointsKey { origin: origin(object), port, transport: route_protocol.transport() };
+        Ok(ResolvedBackend {
+            cluster: ClusterKey::new(endpoints, protocol),
+            is_fallback: view.backend(object).is_some_and(|backend| backend.spec.fallback == Some(true)),
+            is_dynamic_resolver: external::is_dynamic_resolver(view, object),
+            session: session.or_else(|| traffic_policy::policy_of(view, object)?.session.clone()),
+        })
+    }
+}
+
+/// Query: a cluster's connection settings. For a variant, those of the plain cluster that it is derived from;
+/// for a group, those of its first member.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ClusterOf {
+    pub(crate) key: ClusterKey,
+}
+
+impl Query for ClusterOf {
+    type Value = Arc<Cluster>;
+
+    fn compute(&self, view: &View<'_>) -> Arc<Cluster> {
+        let first_member = groups::members(&self.key.endpoints).next();
+        let plain = first_member.map_or_else(
+            || routing::plain_key(&self.key),
+            |member| ClusterKey::new(member, self.key.protocol),
+        );
+        if plain != self.key {
+            return Arc::new(Cluster {
+                key: self.key.clone(),
+                ..Cluster::clone(&view.get(&ClusterOf { key: plain }))
+            });
+        }
+        let mut cluster = Cluster::new(self.key.clone(), url_hosts::tls(&self.key.endpoints.origin));
+        let Some(backend) = backend_key(&self.key.endpoints.origin) else { return Arc::new(cluster) };
+        cluster.tls = tls(view, &self.key, backend.clone());
+        cluster.is_dynamic_resolver = external::is_dynamic_resolver(view, &backend);
+        if matches!(self.key.protocol, UpstreamProtocol::Http1 | UpstreamProtocol::Http2)
+            && let Some(budget) =
+                traffic_policy::policy_of(view, &backend).and_then(|policy| policy.retry_budget)
+        {
+            cluster.policy =
+                Arc::new(TrafficPolicy { retry_budget: Some(budget), ..TrafficPolicy::default() });
+        }
+        Arc::new(cluster)
+    }
+}
+
+/// The object that a plain cluster belongs to.
+fn backend_key(Origin { kind, namespace, name }: &Origin) -> Option<ObjectKey> {
+    let kind = BACKEND_KINDS.into_iter().find(|known| known.as_str() == &**kind)?;
+    Some(ObjectKey::new(kind, namespace, Arc::clone(name)))
+}
+
+/// The TLS settings of a cluster. A backend whose required TLS cannot be used never becomes a cluster.
+fn tls(view: &View<'_>, key: &ClusterKey, backend: ObjectKey) -> Option<Arc<UpstreamTls>> {
+    let ClusterKey { endpoints, protocol, .. } = key;
+    if matches!(protocol, UpstreamProtocol::Tls | UpstreamProtocol::Udp) {
+        return None; // backend TLS does not apply (`RouteProtocol::allows_backend_tls`)
+    }
+    let query = if backend.kind == Kind::Service {
+        let service = view.service(&backend)?;
+        let port = services::find_port(&service, endpoints.port, endpoints.transport)?;
+        BackendTls { port: Some(port.name.as_deref().unwrap_or_default().into()), backend }
+    } else {
+        BackendTls { backend, port: None }
+    };
+    view.get(&query).as_ref().as_ref().and_then(|tls| tls.as_ref().ok()).cloned()
+}
+
+/// Makes fallbacks ordinary backends if there is nothing to fall back from.
+pub(crate) fn promote_sole_fallbacks(backends: &mut [WeightedBackend]) {
+    if backends.iter().all(|backend| backend.is_fallback || backend.weight == 0) {
+        backends.iter_mut().for_each(|backend| backend.is_fallback = false);
+    }
+}

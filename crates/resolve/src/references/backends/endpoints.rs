@@ -1,0 +1,221 @@
+//! The endpoints of backends. They depend only on the backend objects and EndpointSlices, so an endpoint change does
+//! not translate any route again.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use portcullis_api::backend::BackendEndpoint;
+use portcullis_api::intern::intern;
+use portcullis_api::k8s_openapi::api::core::v1::Service;
+use portcullis_api::k8s_openapi::api::discovery::v1::{EndpointConditions, EndpointSlice};
+use portcullis_api::service::cluster_ips;
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{
+    Endpoint, EndpointAddress, EndpointState, Endpoints, EndpointsKey, Hostname, Transport,
+};
+
+use super::hints::Distribution;
+use super::routing::{RATE_LIMIT_SERVICE, Routing};
+use super::services::{cannot_check_l4_names, find_port, uses_transport};
+use super::{groups, url_hosts};
+use crate::base::memo::Query;
+use crate::base::view::View;
+
+/// The `addressType` of an EndpointSlice with DNS names.
+const FQDN: &str = "FQDN";
+
+/// Query: the endpoints of a backend; none if it does not exist.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct EndpointsOf {
+    pub(crate) key: EndpointsKey,
+}
+
+impl Query for EndpointsOf {
+    type Value = Arc<Endpoints>;
+
+    fn compute(&self, view: &View<'_>) -> Arc<Endpoints> {
+        let origin = &self.key.origin;
+        let object = |kind| ObjectKey::new(kind, &origin.namespace, Arc::clone(&origin.name));
+        if &*origin.kind == RATE_LIMIT_SERVICE {
+            let endpoints = view
+                .engine()
+                .rate_limit_service
+                .iter()
+                .map(|service| Endpoint::ready(service.address.clone()));
+            return Arc::new(Endpoints { key: self.key.clone(), endpoints: endpoints.collect() });
+        }
+        let mut endpoints = match &*origin.kind {
+            "XBackend" => super::xbackend::endpoints(view, &object(Kind::XBackend)),
+            "Backend" => backend_endpoints(view, &object(Kind::Backend)),
+            url_hosts::HTTP | url_hosts::HTTPS => {
+                url_hosts::address(&self.key).map(Endpoint::ready).into_iter().collect()
+            }
+            groups::GROUP => groups::endpoints(view, &self.key),
+            _ => Routing::of(view, &self.key).map_or_else(Vec::new, |routing| {
+                service_endpoints(view, &object(Kind::Service), &self.key, routing)
+            }),
+        };
+        endpoints.retain(|endpoint| is_address_allowed(view, &endpoint.address));
+        // Ready sorts before draining, so that an address in both states is ready.
+        endpoints.sort();
+        endpoints.dedup_by(|later, earlier| later.address == earlier.address);
+        endpoints.shrink_to_fit();
+        Arc::new(Endpoints { key: self.key.clone(), endpoints })
+    }
+}
+
+/// Whether backends are allowed at this address. DNS names are checked later, after resolution.
+pub(crate) fn is_address_allowed(view: &View<'_>, address: &EndpointAddress) -> bool {
+    let scope = &view.engine().upstreams;
+    match address {
+        EndpointAddress::Socket(address) => scope.admits(address.ip()),
+        EndpointAddress::Name { .. } | EndpointAddress::AbsoluteName { .. } => true,
+        EndpointAddress::Unix(_) => scope.admits_unix(),
+    }
+}
+
+/// The endpoints in the Service's EndpointSlices, whether or not it is headless or has a selector. With
+/// `routingType: Service`, its cluster IPs instead, if it has any.
+fn service_endpoints(
+    view: &View<'_>,
+    key: &ObjectKey,
+    endpoints: &EndpointsKey,
+    routing: Routing,
+) -> Vec<Endpoint> {
+    let Some(service) = view.service(key) else { return Vec::new() };
+    let EndpointsKey { port, transport, .. } = *endpoints;
+    if routing == Routing::ClusterIp
+        && let cluster_endpoints = cluster_ip_endpoints(&service, port, transport)
+        && !cluster_endpoints.is_empty()
+    {
+        return cluster_endpoints;
+    }
+    // A slice is attached to its Service by the label `kubernetes.io/service-name`.
+    let slices = view.attached(Kind::EndpointSlice, key);
+    let slices = slices.iter().filter_map(|slice| view.endpoint_slice(slice));
+    slices.flat_map(|slice| slice_endpoints(&slice, &service, port, transport)).collect()
+}
+
+/// The cluster IPs of a Service. Headless Services have none.
+fn cluster_ip_endpoints(service: &Service, port: u16, transport: Transport) -> Vec<Endpoint> {
+    let addresses = cluster_ips(service).filter(|_| find_port(service, port, transport).is_some());
+    addresses.map(|ip| Endpoint::ready(EndpointAddress::Socket(SocketAddr::new(ip, port)))).collect()
+}
+
+/// A slice's port is matched to the Service's port by name, which may be empty on both.
+fn slice_endpoints(
+    slice: &EndpointSlice,
+    service: &Service,
+    port: u16,
+    transport: Transport,
+) -> Vec<Endpoint> {
+    let Some(service_port) = find_port(service, port, transport) else { return Vec::new() };
+    let name = service_port.name.as_deref().unwrap_or_default();
+    let ports = slice.ports.iter().flatten();
+    let mut numbers = ports
+        .filter(|port| port.name.as_deref().unwrap_or_default() == name)
+        .filter(|port| uses_transport(port.protocol.as_deref(), transport))
+        .filter_map(|port| u16::try_from(port.port?).ok().filter(|port| *port != 0));
+    numbers.next().map_or_else(Vec::new, |number| slice_endpoints_at(slice, service, number))
+}
+
+/// The addresses in a Service's EndpointSlices, all at one port, whichever ports the slices list.
+pub(super) fn endpoints_at_port(view: &View<'_>, key: &ObjectKey, port: u16) -> Vec<Endpoint> {
+    let Some(service) = view.service(key) else { return Vec::new() };
+    let slices = view.attached(Kind::EndpointSlice, key);
+    let slices = slices.iter().filter_map(|slice| view.endpoint_slice(slice));
+    slices.flat_map(|slice| slice_endpoints_at(&slice, &service, port)).collect()
+}
+
+fn slice_endpoints_at(slice: &EndpointSlice, service: &Service, number: u16) -> Vec<Endpoint> {
+    let distribution = Distribution::of(service);
+    let mut endpoints = Vec::new();
+    for endpoint in slice.endpoints.iter().flatten() {
+        let Some(state) = state(endpoint.conditions.as_ref()) else { continue };
+        let hints = distribution.hints(endpoint);
+        let addresses = endpoint.addresses.iter().filter_map(|address| slice_address(slice, address, number));
+        endpoints.extend(addresses.map(|address| Endpoint {
+            address,
+            state,
+            hints: hints.clone(),
+            zone: endpoint.zone.as_deref().filter(|zone| !zone.is_empty()).map(intern),
+            hostname: None,
+        }));
+    }
+    endpoints
+}
+
+/// An IP address is treated as one even in a slice of type FQDN, so that it is checked against the allowed
+/// networks.
+fn slice_address(slice: &EndpointSlice, address: &str, port: u16) -> Option<EndpointAddress> {
+    match address.parse::<IpAddr>() {
+        Ok(ip) => Some(EndpointAddress::Socket(SocketAddr::new(ip, port))),
+        Err(_) if slice.address_type == FQDN => EndpointAddress::from_dns_name(address, port),
+        Err(_) => None,
+    }
+}
+
+/// Query: whether a Service has an EndpointSlice of type FQDN. It is a separate query, so that other endpoint
+/// changes do not invalidate routes.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct HasFqdnSlice {
+    pub(super) service: ObjectKey,
+}
+
+impl Query for HasFqdnSlice {
+    type Value = bool;
+
+    fn compute(&self, view: &View<'_>) -> bool {
+        let slices = view.attached(Kind::EndpointSlice, &self.service);
+        slices.iter().filter_map(|slice| view.endpoint_slice(slice)).any(|slice| slice.address_type == FQDN)
+    }
+}
+
+/// Source: `EndpointConditions` field documentation: unset `ready` and `serving` count as true, unset `terminating`
+/// as false. An endpoint that is neither ready nor terminating gets no traffic, regardless of `serving`.
+fn state(conditions: Option<&EndpointConditions>) -> Option<EndpointState> {
+    let Some(conditions) = conditions else { return Some(EndpointState::Ready) };
+    if conditions.ready.unwrap_or(true) {
+        Some(EndpointState::Ready)
+    } else if conditions.serving.unwrap_or(true) && conditions.terminating == Some(true) {
+        Some(EndpointState::Draining)
+    } else {
+        None
+    }
+}
+
+fn backend_endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
+    let Some(backend) = view.backend(key) else { return Vec::new() };
+    let endpoint = |source: &BackendEndpoint| {
+        Some(Endpoint {
+            zone: source.zone.clone().filter(|zone| !zone.is_empty()),
+            hostname: source.hostname.as_ref().and_then(|hostname| Hostname::new(hostname.as_str())),
+            ..Endpoint::ready(address(source)?)
+        })
+    };
+    backend.spec.endpoints.iter().filter_map(endpoint).collect()
+}
+
+/// The address of a Backend's endpoint. `None` if its address or port is invalid.
+pub(crate) fn address(endpoint: &BackendEndpoint) -> Option<EndpointAddress> {
+    if let Some(ip) = &endpoint.ip {
+        let address = ip.address.as_str().parse().ok()?;
+        return (ip.port != 0).then(|| EndpointAddress::Socket(SocketAddr::new(address, ip.port)));
+    }
+    if let Some(fqdn) = &endpoint.fqdn {
+        return EndpointAddress::from_dns_name(fqdn.hostname.as_str(), fqdn.port).filter(|_| fqdn.port != 0);
+    }
+    endpoint.unix.as_ref().map(|unix| EndpointAddress::Unix(Arc::clone(&unix.path)))
+}
+
+/// Whether health checks could reach a blocked address through a DNS name, which Envoy does not check for them. As with
+/// L4 routes, only a Backend may have such names.
+pub(crate) fn may_reach_blocked_addresses(view: &View<'_>, key: &EndpointsKey) -> bool {
+    let has_names = || {
+        view.get(&EndpointsOf { key: key.clone() })
+            .endpoints
+            .iter()
+            .any(|endpoint| endpoint.address.dns_name().is_some())
+    };
+    cannot_check_l4_names(view) && &*key.origin.kind != Kind::Backend.as_str() && has_names()
+}

@@ -1,0 +1,91 @@
+//! `Backend` objects of gateway.envoyproxy.io.
+
+use portcullis_api::backend::{AppProtocol, Backend, BackendType};
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{EndpointAddress, UpstreamName, UpstreamProtocol};
+
+use super::endpoints::{address, is_address_allowed};
+use super::{UnresolvedBackend, missing, protocols};
+use crate::base::causes::{
+    BACKEND_ADDRESS_BLOCKED, BACKEND_TLS_UNUSABLE, DYNAMIC_RESOLVER_MISUSED, UNSUPPORTED_BACKEND_PROTOCOL,
+};
+use crate::base::route_kinds::RouteProtocol;
+use crate::base::view::View;
+use crate::references::backend_tls::BackendTls;
+
+/// The upstream protocol of a Backend, or why it cannot be used.
+pub(super) fn resolve(
+    view: &View<'_>,
+    key: &ObjectKey,
+    route_protocol: RouteProtocol,
+) -> Result<UpstreamProtocol, UnresolvedBackend> {
+    let name = format!("Backend {}/{}", key.namespace, key.name);
+    let Some(backend) = view.backend(key) else {
+        return Err(missing(view, key));
+    };
+    let names_host = route_protocol.is_http() || route_protocol == RouteProtocol::Passthrough;
+    if backend.spec.backend_type == BackendType::DynamicResolver && !names_host {
+        return Err(UnresolvedBackend::new(
+            &DYNAMIC_RESOLVER_MISUSED,
+            format!(
+                "{name} is a DynamicResolver, which must be the only backend of an HTTP, gRPC or TLS passthrough rule"
+            ),
+        ));
+    }
+    let tls = view.get(&BackendTls { backend: key.clone(), port: None });
+    if route_protocol.allows_backend_tls()
+        && let Some(Err(why)) = tls.as_ref()
+    {
+        return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why));
+    }
+    if route_protocol.allows_backend_tls() && !route_protocol.is_http() {
+        require_server_name(view, key)?;
+    }
+    if has_only_blocked_addresses(view, &backend) {
+        let message = format!("{name} has only blocked addresses");
+        return Err(UnresolvedBackend::new(&BACKEND_ADDRESS_BLOCKED, message));
+    }
+    protocols::for_backend(&backend.spec.app_protocols, route_protocol, tls.is_some()).map_err(|protocol| {
+        let lacks_tls = *protocol == AppProtocol::Wss && route_protocol == RouteProtocol::Http;
+        let remedy = if lacks_tls {
+            " without TLS: set spec.tls of the Backend, or attach a BackendTLSPolicy"
+        } else {
+            ""
+        };
+        let message = format!("{name} has appProtocol {protocol}, which this route cannot use{remedy}");
+        UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message)
+    })
+}
+
+/// Fails for a Backend whose certificate is verified for the host of each request.
+pub(super) fn require_server_name(view: &View<'_>, key: &ObjectKey) -> Result<(), UnresolvedBackend> {
+    if key.kind != Kind::Backend {
+        return Ok(());
+    }
+    let tls = view.get(&BackendTls { backend: key.clone(), port: None });
+    if let Some(Ok(tls)) = tls.as_ref()
+        && tls.server_name == UpstreamName::OfRequest
+    {
+        let message = format!("{key} has no server name to verify: set its spec.tls.sni");
+        return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, &message));
+    }
+    Ok(())
+}
+
+pub(super) fn is_dynamic_resolver(view: &View<'_>, key: &ObjectKey) -> bool {
+    key.kind == Kind::Backend
+        && view.backend(key).is_some_and(|backend| backend.spec.backend_type == BackendType::DynamicResolver)
+}
+
+pub(crate) fn has_only_blocked_addresses(view: &View<'_>, backend: &Backend) -> bool {
+    let mut addresses = backend.spec.endpoints.iter().filter_map(address).peekable();
+    addresses.peek().is_some() && addresses.all(|address| !is_address_allowed(view, &address))
+}
+
+pub(crate) fn describe_address(address: &EndpointAddress) -> String {
+    match address {
+        EndpointAddress::Socket(address) => format!("at {address}: it is a loopback or link-local address"),
+        EndpointAddress::Name { .. } | EndpointAddress::AbsoluteName { .. } => format!("at {address}"),
+        EndpointAddress::Unix(path) => format!("on the Unix socket {path}"),
+    }
+}

@@ -1,0 +1,75 @@
+//! `routingType`: whether traffic to a Service goes to its cluster IPs or to the addresses in its EndpointSlices.
+//!
+//! EnvoyProxies set the default, and a BackendTrafficPolicy can override it, so one Service may need both sets of
+//! endpoints. The [`EndpointsKey`] of the overriding set has the pseudo-kind `ClusterIP` or `EndpointSlice` in place of
+//! `Service`. The rate limit service has no object, so it has a pseudo-kind too.
+
+use std::sync::Arc;
+
+use portcullis_model::{ClusterKey, EndpointsKey, Origin, Transport, UpstreamProtocol};
+
+use crate::base::view::View;
+use crate::references::envoy_proxy::UsesClusterIps;
+
+const SERVICE: &str = "Service";
+pub(super) const RATE_LIMIT_SERVICE: &str = "RateLimitService";
+
+/// Where the addresses of a Service come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Routing {
+    /// Its cluster IPs, if it has any.
+    ClusterIp,
+    /// Its EndpointSlices.
+    EndpointSlice,
+}
+
+impl Routing {
+    /// The routing that the EnvoyProxies agree on.
+    fn of_process(view: &View<'_>) -> Routing {
+        if *view.get(&UsesClusterIps) { Routing::ClusterIp } else { Routing::EndpointSlice }
+    }
+
+    const fn kind(self) -> &'static str {
+        match self {
+            Routing::ClusterIp => "ClusterIP",
+            Routing::EndpointSlice => "EndpointSlice",
+        }
+    }
+
+    fn explicit(kind: &str) -> Option<Routing> {
+        [Routing::ClusterIp, Routing::EndpointSlice].into_iter().find(|routing| routing.kind() == kind)
+    }
+
+    /// The routing of a set of endpoints. `None` unless they are a Service's.
+    pub(super) fn of(view: &View<'_>, key: &EndpointsKey) -> Option<Routing> {
+        match &*key.origin.kind {
+            SERVICE => Some(Routing::of_process(view)),
+            kind => Routing::explicit(kind),
+        }
+    }
+}
+
+/// The endpoints of the same backend with this routing. Only a Service has a choice.
+pub(crate) fn with_routing(view: &View<'_>, key: &EndpointsKey, routing: Routing) -> EndpointsKey {
+    let mut key = key.clone();
+    if &*key.origin.kind == SERVICE && routing != Routing::of_process(view) {
+        key.origin.kind = routing.kind().into();
+    }
+    key
+}
+
+/// A cluster's key without what a policy adds to it: the variant name, and the pseudo-kind of a `routingType`.
+pub(super) fn plain_key(key: &ClusterKey) -> ClusterKey {
+    let mut plain = ClusterKey::new(key.endpoints.clone(), key.protocol);
+    if Routing::explicit(&key.endpoints.origin.kind).is_some() {
+        plain.endpoints.origin.kind = SERVICE.into();
+    }
+    plain
+}
+
+/// The cluster of [`Engine::rate_limit_service`](crate::Engine::rate_limit_service).
+pub(crate) fn rate_limit_cluster() -> ClusterKey {
+    let origin =
+        Origin { kind: RATE_LIMIT_SERVICE.into(), namespace: Arc::default(), name: "default".into() };
+    ClusterKey::new(EndpointsKey { origin, port: 0, transport: Transport::Tcp }, UpstreamProtocol::Http2)
+}

@@ -1,0 +1,81 @@
+//! The cluster of a service that a filter calls.
+
+use std::sync::Arc;
+
+use portcullis_api::port::PortNumber;
+use portcullis_api::references::BackendRef;
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_model::{ClusterKey, Origin};
+
+use super::resolve_as;
+use super::url_hosts::url_cluster;
+use crate::base::causes::REF_NOT_PERMITTED;
+use crate::base::route_kinds::RouteProtocol;
+use crate::base::validator::Validator;
+use crate::base::view::View;
+use crate::references::downloads::checked_url;
+
+/// A service that a filter calls.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ServiceCluster {
+    pub(crate) cluster: ClusterKey,
+    /// The object that the first reference names.
+    pub(crate) origin: Origin,
+    /// The port that it names.
+    pub(crate) port: Option<u16>,
+    /// The `:authority` of gRPC calls.
+    pub(crate) authority: Arc<str>,
+}
+
+impl ServiceCluster {
+    /// The backend that `referrer` names at `path`.
+    pub(crate) fn of_reference(
+        validator: &mut Validator<'_>,
+        path: &FieldPath,
+        referrer: &ObjectKey,
+        reference: &BackendRef,
+        protocol: RouteProtocol,
+    ) -> Option<ServiceCluster> {
+        let (origin, cluster) = resolve_as(validator.view, referrer, reference, protocol);
+        let cluster = match cluster {
+            Ok(cluster) => cluster,
+            Err(error) if *error.cause == REF_NOT_PERMITTED => {
+                validator.report(validator.causes.not_permitted, path, error.message);
+                return None;
+            }
+            Err(error) => return validator.invalid(path, error.message),
+        };
+        let port = reference.port.map(PortNumber::get);
+        Some(ServiceCluster {
+            cluster,
+            authority: authority(validator.view, &origin, port).into(),
+            origin,
+            port,
+        })
+    }
+
+    /// The host of a URL, whose certificate is verified with the system's CAs.
+    pub(crate) fn of_url(
+        validator: &mut Validator<'_>,
+        path: &FieldPath,
+        url: &str,
+    ) -> Option<ServiceCluster> {
+        let cluster = url_cluster(&checked_url(validator, path, url)?)
+            .or_else(|| validator.invalid(path, "the URL has no valid host and port"))?;
+        let (origin, port) = (cluster.endpoints.origin.clone(), cluster.endpoints.port);
+        let authority = format!("{}:{port}", origin.name).into();
+        Some(ServiceCluster { cluster, origin, port: Some(port), authority })
+    }
+}
+
+/// As in Envoy Gateway: a Backend's first DNS name, or else `name.namespace`, with the port of a Service.
+fn authority(view: &View<'_>, Origin { kind, namespace, name }: &Origin, port: Option<u16>) -> String {
+    if &**kind != Kind::Backend.as_str() {
+        return port
+            .map_or_else(|| format!("{name}.{namespace}"), |port| format!("{name}.{namespace}:{port}"));
+    }
+    let backend = view.backend(&ObjectKey::new(Kind::Backend, namespace, Arc::clone(name)));
+    let mut endpoints = backend.iter().flat_map(|backend| &backend.spec.endpoints);
+    let fqdn = endpoints.find_map(|endpoint| endpoint.fqdn.as_ref());
+    fqdn.map_or_else(|| format!("{name}.{namespace}"), |fqdn| format!("{}:{}", fqdn.hostname, fqdn.port))
+}

@@ -1,0 +1,154 @@
+//! Services as backends.
+
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+use portcullis_api::ingress::BackendPort;
+use portcullis_api::k8s_openapi::api::core::v1::{Service, ServicePort};
+use portcullis_api::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use portcullis_model::{Transport, UpstreamProtocol};
+
+use super::endpoints::HasFqdnSlice;
+use super::{UnresolvedBackend, protocols};
+use crate::base::causes::{
+    BACKEND_NOT_FOUND, BACKEND_TLS_UNUSABLE, SLICE_FQDN_BLOCKED, UNSUPPORTED_BACKEND_PROTOCOL,
+    UNSUPPORTED_BACKEND_TYPE,
+};
+use crate::base::route_kinds::RouteProtocol;
+use crate::base::view::View;
+use crate::references::backend_tls::BackendTls;
+
+/// The referenced Service port and its upstream protocol, or why it cannot be used.
+pub(super) fn resolve(
+    view: &View<'_>,
+    key: &ObjectKey,
+    port: Option<u16>,
+    route_protocol: RouteProtocol,
+) -> Result<(u16, UpstreamProtocol), UnresolvedBackend> {
+    let name = format!("Service {}/{}", key.namespace, key.name);
+    let service = usable(view, key, &name)?;
+    let Some(number) = port else {
+        return Err(UnresolvedBackend::new(
+            &BACKEND_NOT_FOUND,
+            format!("the reference to {name} has no port"),
+        ));
+    };
+    let transport = route_protocol.transport();
+    let Some(port) = find_port(&service, number, transport) else {
+        let expected = protocol_of(transport);
+        return Err(UnresolvedBackend::new(
+            &BACKEND_NOT_FOUND,
+            format!("{name} has no {expected} port {number}"),
+        ));
+    };
+    if !uses_transport(port.protocol.as_deref(), transport) {
+        let protocol = port.protocol.as_deref().unwrap_or(TCP);
+        return Err(UnresolvedBackend::new(
+            &UNSUPPORTED_BACKEND_PROTOCOL,
+            format!("port {number} of {name} is {protocol}"),
+        ));
+    }
+    if !route_protocol.is_http() && has_unchecked_names(view, key) {
+        let message = format!(
+            "{name} has an EndpointSlice of type FQDN, whose addresses the engine cannot check for this route"
+        );
+        return Err(UnresolvedBackend::new(&SLICE_FQDN_BLOCKED, message));
+    }
+    let port_name = port.name.as_deref().unwrap_or_default();
+    let tls = view.get(&BackendTls { backend: key.clone(), port: Some(port_name.into()) });
+    let app_protocol = port.app_protocol.as_deref().unwrap_or_default();
+    let Some(protocol) = protocols::for_service_port(app_protocol, route_protocol, tls.is_some()) else {
+        let message =
+            format!("port {number} of {name} has appProtocol {app_protocol}, which this route cannot use");
+        return Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message));
+    };
+    match tls.as_ref() {
+        Some(Err(why)) if route_protocol.allows_backend_tls() => {
+            Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why))
+        }
+        _ => Ok((number, protocol)),
+    }
+}
+
+/// The number of the port that an Ingress names. As in ingress-nginx, that may be its `targetPort`, and its `appProtocol`
+/// does not count.
+pub(crate) fn ingress_port(
+    view: &View<'_>,
+    key: &ObjectKey,
+    port: &BackendPort,
+) -> Result<u16, UnresolvedBackend> {
+    let name = format!("Service {}/{}", key.namespace, key.name);
+    let service = usable(view, key, &name)?;
+    let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
+    let mut ports = ports.filter(|port| uses_transport(port.protocol.as_deref(), Transport::Tcp));
+    let (target, text) = match port {
+        BackendPort::Number(number) => (IntOrString::Int((*number).into()), number.to_string()),
+        BackendPort::Name(name) => (IntOrString::String(name.to_string()), format!("{name:?}")),
+    };
+    let is_named = |port: &&ServicePort| match &target {
+        IntOrString::Int(number) => port.port == *number,
+        IntOrString::String(name) => port.name.as_ref() == Some(name),
+    };
+    let found = ports
+        .clone()
+        .find(is_named)
+        .or_else(|| ports.find(|port| port.target_port.as_ref() == Some(&target)));
+    let Some((port, number)) = found.and_then(|port| Some((port, u16::try_from(port.port).ok()?))) else {
+        return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, format!("{name} has no TCP port {text}")));
+    };
+    let port = Some(port.name.as_deref().unwrap_or_default().into());
+    match view.get(&BackendTls { backend: key.clone(), port }).as_ref() {
+        Some(Err(why)) => Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why)),
+        _ => Ok(number),
+    }
+}
+
+fn usable(view: &View<'_>, key: &ObjectKey, name: &str) -> Result<Arc<Service>, UnresolvedBackend> {
+    let Some(service) = view.service(key) else {
+        return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, format!("{name} does not exist")));
+    };
+    if is_external_name(&service) {
+        let message = format!("{name} is of type ExternalName, which is not supported");
+        return Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_TYPE, message));
+    }
+    Ok(service)
+}
+
+/// Whether an L4 route to the Service could reach a blocked address through a DNS name.
+fn has_unchecked_names(view: &View<'_>, service: &ObjectKey) -> bool {
+    cannot_check_l4_names(view) && *view.get(&HasFqdnSlice { service: service.clone() })
+}
+
+/// Whether some addresses are blocked, but the engine cannot check those of DNS names for L4 routes.
+pub(crate) fn cannot_check_l4_names(view: &View<'_>) -> bool {
+    let engine = view.engine();
+    !engine.capabilities.checks_l4_addresses && !engine.upstreams.admits_every_address()
+}
+
+pub(super) fn is_external_name(service: &Service) -> bool {
+    service.spec.as_ref().and_then(|spec| spec.type_.as_deref()) == Some("ExternalName")
+}
+
+/// The default `protocol` of a Service port.
+pub(super) const TCP: &str = "TCP";
+
+fn protocol_of(transport: Transport) -> &'static str {
+    match transport {
+        Transport::Tcp => TCP,
+        Transport::Udp => "UDP",
+    }
+}
+
+/// Whether the `protocol` of a port is this transport.
+pub(super) fn uses_transport(protocol: Option<&str>, transport: Transport) -> bool {
+    protocol.unwrap_or(TCP) == protocol_of(transport)
+}
+
+/// The port with this number. If there are several, the one that uses `transport`.
+pub(super) fn find_port(service: &Service, number: u16, transport: Transport) -> Option<&ServicePort> {
+    let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
+    let of_number = || ports.iter().filter(|port| port.port == i32::from(number));
+    of_number()
+        .find(|port| uses_transport(port.protocol.as_deref(), transport))
+        .or_else(|| of_number().next())
+}

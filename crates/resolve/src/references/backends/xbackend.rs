@@ -1,0 +1,229 @@
+//! XBackends: an external hostname, or pods by their labels.
+//!
+//! Pods are not watched. An `EndpointSelector` takes its addresses from the EndpointSlices of a Service in its
+//! namespace: one that has the same selector, or else the headless one that the controller creates for it.
+//!
+//! Source: `XBackend.spec` field documentation, GEP-4894.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use portcullis_api::xbackend::{EndpointSelector, XBackend, XBackendProtocol};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_model::{Endpoint, EndpointAddress, SessionPersistence, UpstreamProtocol};
+use portcullis_store::CONTROLLER_ANNOTATION;
+
+use super::endpoints::{HasFqdnSlice, endpoints_at_port};
+use super::services::{cannot_check_l4_names, is_external_name};
+use super::{UnresolvedBackend, missing, protocols};
+use crate::base::causes::{
+    BACKEND_ADDRESS_BLOCKED, BACKEND_TLS_UNUSABLE, UNSUPPORTED_BACKEND_PROTOCOL, XBACKEND_INVALID,
+    XBACKEND_NO_SERVICE,
+};
+use crate::base::engine::{Placement, Source};
+use crate::base::finding::Finding;
+use crate::base::memo::Query;
+use crate::base::route_kinds::RouteProtocol;
+use crate::base::view::View;
+use crate::references::backend_tls::BackendTls;
+use crate::references::sessions;
+
+/// Query: the settings of an XBackend other than TLS. `None` if it does not exist.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct XBackendOf {
+    pub(crate) key: ObjectKey,
+}
+
+#[derive(Debug, PartialEq)]
+pub(crate) struct ResolvedXBackend {
+    /// Its settings, or why it cannot be used.
+    settings: Result<XBackendSettings, Finding>,
+    pub(crate) notes: Vec<Finding>,
+}
+
+#[derive(Debug, PartialEq)]
+struct XBackendSettings {
+    source: EndpointSource,
+    session: Option<Arc<SessionPersistence>>,
+}
+
+#[derive(Debug, PartialEq)]
+enum EndpointSource {
+    Name(EndpointAddress),
+    /// The addresses in a Service's EndpointSlices, at this port.
+    Service(ObjectKey, u16),
+    /// None, until the controller has created a Service.
+    PendingService,
+}
+
+impl ResolvedXBackend {
+    pub(crate) fn error(&self) -> Option<&Finding> {
+        self.settings.as_ref().err()
+    }
+
+    /// Whether it waits for the controller to create its Service.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.settings.as_ref().is_ok_and(|settings| settings.source == EndpointSource::PendingService)
+    }
+}
+
+impl Query for XBackendOf {
+    type Value = Option<ResolvedXBackend>;
+
+    fn compute(&self, view: &View<'_>) -> Option<ResolvedXBackend> {
+        let backend = view.xbackend(&self.key)?;
+        let mut notes = Vec::new();
+        let settings = endpoint_source(view, &self.key, &backend).and_then(|source| {
+            let path = FieldPath::of("spec").field("sessionPersistence");
+            let session = backend.spec.session_persistence.as_ref();
+            let session =
+                session.map(|session| sessions::resolve(view, session, &self.key, &path, &mut notes));
+            Ok(XBackendSettings { source, session: session.transpose()?.map(Arc::new) })
+        });
+        Some(ResolvedXBackend { settings, notes })
+    }
+}
+
+fn endpoint_source(view: &View<'_>, key: &ObjectKey, backend: &XBackend) -> Result<EndpointSource, Finding> {
+    let spec = &backend.spec;
+    let path = |fields| FieldPath::of("spec").fields(fields);
+    let port = spec
+        .port
+        .number
+        .ok_or_else(|| Finding::new(&XBACKEND_INVALID, path("port"), "the port has no number"))?;
+    if let Some(selector) = &spec.endpoint_selector {
+        let services = view.get(&NamespaceServices { namespace: Arc::clone(&key.namespace) });
+        let engine = view.engine();
+        // Manifests that are checked for a cluster come from files, but are resolved for fleets.
+        let has_controller = engine.source != Source::Files || engine.placement == Placement::Fleets;
+        return match services.find(selector, backend.metadata.uid.as_deref()) {
+            Some(service) => Ok(EndpointSource::Service(service.clone(), port.get())),
+            None if has_controller => Ok(EndpointSource::PendingService),
+            None => {
+                let message =
+                    format!("no Service in {} has the same selector, so the pods are unknown", key.namespace);
+                Err(Finding::new(&XBACKEND_NO_SERVICE, path("endpointSelector"), message))
+            }
+        };
+    }
+    let hostname = spec.external_hostname.as_ref().map_or("", |external| external.hostname.as_str());
+    let address =
+        EndpointAddress::from_dns_name(hostname, port.get()).filter(|_| hostname.parse::<IpAddr>().is_err());
+    address.map(EndpointSource::Name).ok_or_else(|| {
+        Finding::new(
+            &XBACKEND_INVALID,
+            path("externalHostname.hostname"),
+            format!("{hostname:?} is not a DNS name"),
+        )
+    })
+}
+
+type Labels = BTreeMap<String, String>;
+
+/// Query: the Services of a namespace from which XBackends can take their endpoints.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct NamespaceServices {
+    namespace: Arc<str>,
+}
+
+#[derive(Debug, Default, PartialEq)]
+struct ServiceIndex {
+    /// For each selector, the first Service by name that has it, except those of XBackends.
+    by_selector: BTreeMap<Labels, ObjectKey>,
+    /// The Services that we created, by the uid of their XBackend.
+    by_owner: BTreeMap<String, ObjectKey>,
+}
+
+impl ServiceIndex {
+    /// An XBackend's own Service is used whatever its selector, so that no request fails while that is updated.
+    fn find(&self, selector: &EndpointSelector, uid: Option<&str>) -> Option<&ObjectKey> {
+        let labels = selector.match_labels.iter();
+        let labels: Labels =
+            labels.map(|(key, value)| (key.to_string(), value.as_str().to_owned())).collect();
+        self.by_selector.get(&labels).or_else(|| self.by_owner.get(uid?))
+    }
+}
+
+impl Query for NamespaceServices {
+    type Value = ServiceIndex;
+
+    fn compute(&self, view: &View<'_>) -> ServiceIndex {
+        let mut keys = view.in_namespace(Kind::Service, &self.namespace);
+        keys.sort();
+        let mut index = ServiceIndex::default();
+        for key in keys {
+            let Some(service) = view.service(&key).filter(|service| !is_external_name(service)) else {
+                continue;
+            };
+            let metadata = &service.metadata;
+            let owner = metadata
+                .owner_references
+                .iter()
+                .flatten()
+                .find(|owner| owner.kind == Kind::XBackend.as_str());
+            let controller = metadata.annotations.as_ref().and_then(|all| all.get(CONTROLLER_ANNOTATION));
+            if let Some((owner, controller)) = owner.zip(controller) {
+                if view.engine().owns(controller) {
+                    index.by_owner.entry(owner.uid.clone()).or_insert(key);
+                }
+            } else if let Some(selector) = service.spec.as_ref().and_then(|spec| spec.selector.clone()) {
+                index.by_selector.entry(selector).or_insert(key);
+            }
+        }
+        index
+    }
+}
+
+/// The upstream protocol and the session persistence of an XBackend, or why it cannot be used.
+pub(super) fn resolve(
+    view: &View<'_>,
+    key: &ObjectKey,
+    route_protocol: RouteProtocol,
+) -> Result<(UpstreamProtocol, Option<Arc<SessionPersistence>>), UnresolvedBackend> {
+    let name = format!("XBackend {}/{}", key.namespace, key.name);
+    let resolved = view.get(&XBackendOf { key: key.clone() });
+    let (Some(backend), Some(resolved)) = (view.xbackend(key), resolved.as_ref()) else {
+        return Err(missing(view, key));
+    };
+    let settings = (resolved.settings.as_ref())
+        .map_err(|error| UnresolvedBackend::new(error.cause, format!("{name}: {}", error.message)))?;
+    if !route_protocol.is_http() && cannot_check_l4_names(view) && has_names(view, &settings.source) {
+        let message = format!("{name} has DNS names, whose addresses the engine cannot check for this route");
+        return Err(UnresolvedBackend::new(&BACKEND_ADDRESS_BLOCKED, message));
+    }
+    if route_protocol.allows_backend_tls() {
+        match view.get(&BackendTls { backend: key.clone(), port: None }).as_ref() {
+            Some(Err(why)) => return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why)),
+            None if backend.spec.protocol == Some(XBackendProtocol::Wss) => {
+                let message = format!("{name} has protocol WSS, which needs spec.tls");
+                return Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message));
+            }
+            _ => {}
+        }
+    }
+    let protocol =
+        protocols::for_xbackend(backend.spec.protocol.as_ref(), route_protocol).map_err(|protocol| {
+            let message = format!("{name} has protocol {protocol}, which this route cannot use");
+            UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message)
+        });
+    Ok((protocol?, settings.session.clone()))
+}
+
+fn has_names(view: &View<'_>, source: &EndpointSource) -> bool {
+    match source {
+        EndpointSource::Name(_) => true,
+        EndpointSource::PendingService => false,
+        EndpointSource::Service(service, _) => *view.get(&HasFqdnSlice { service: service.clone() }),
+    }
+}
+
+pub(super) fn endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
+    let resolved = view.get(&XBackendOf { key: key.clone() });
+    let settings = resolved.as_ref().as_ref().and_then(|resolved| resolved.settings.as_ref().ok());
+    match settings.map(|settings| &settings.source) {
+        None | Some(EndpointSource::PendingService) => Vec::new(),
+        Some(EndpointSource::Name(address)) => vec![Endpoint::ready(address.clone())],
+        Some(EndpointSource::Service(service, port)) => endpoints_at_port(view, service, *port),
+    }
+}

@@ -1,0 +1,112 @@
+//! Client certificate validation (mTLS) on a Gateway's HTTPS listeners.
+
+use std::sync::Arc;
+
+use portcullis_api::gateway::{ClientValidation as ApiClientValidation, ClientValidationMode, FrontendTls};
+use portcullis_api::references::ObjectRef;
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_model::{CaBundle, CaSet, ClientMode, ClientValidation};
+
+use crate::base::causes::{
+    CLIENT_CA_NOT_PERMITTED, Cause, INVALID_CLIENT_CA_REF, UNSUPPORTED_CLIENT_CA_KIND,
+};
+use crate::base::finding::Finding;
+use crate::base::memo::Query;
+use crate::base::origin::namespace_or;
+use crate::base::view::View;
+use crate::references::ca_bundles::{self, CaBundleOf};
+use crate::references::grants::{Referrer, permits};
+
+/// Query: the client validation for the HTTPS listeners on a port, including those of ListenerSets. `None` if none
+/// is required. References always resolve from the Gateway's namespace and kind, wherever the listener is defined.
+///
+/// Source: `FrontendTLSConfig` field documentation: an entry of `perPort` replaces `default` whole.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ClientValidationOf {
+    pub(crate) gateway: ObjectKey,
+    pub(crate) port: u16,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct RequiredValidation {
+    /// The validation with the CAs that resolve. `None` if none does.
+    pub(crate) validation: Option<Arc<ClientValidation>>,
+    /// References that do not resolve.
+    pub(crate) unresolved: Vec<Finding>,
+}
+
+impl Query for ClientValidationOf {
+    type Value = Option<RequiredValidation>;
+
+    fn compute(&self, view: &View<'_>) -> Option<RequiredValidation> {
+        let gateway = view.gateway(&self.gateway)?;
+        let (configured, path) = configured(gateway.spec.tls.as_ref()?.frontend.as_ref()?, self.port)?;
+        let path = path.field("caCertificateRefs");
+        let referrer = Referrer::of(&self.gateway);
+        let mut unresolved = Vec::new();
+        let mut bundles = Vec::new();
+        for (index, reference) in configured.ca_certificate_refs.iter().enumerate() {
+            match bundle(view, &referrer, reference) {
+                Ok(bundle) => bundles.push(bundle),
+                Err((cause, message)) => unresolved.push(Finding::new(cause, path.index(index), message)),
+            }
+        }
+        let mode = mode(&configured.mode);
+        let validation = CaSet::new(bundles).map(|authorities| {
+            Arc::new(ClientValidation { mode, authorities: Arc::new(authorities), checks: Arc::default() })
+        });
+        Some(RequiredValidation { validation, unresolved })
+    }
+}
+
+/// The validation that applies to a port, and its field path.
+fn configured(frontend: &FrontendTls, port: u16) -> Option<(&ApiClientValidation, FieldPath)> {
+    let root = FieldPath::of("spec").fields("tls.frontend");
+    let on_port = frontend.per_port.iter().position(|entry| entry.port.get() == port);
+    let (tls, path) = match on_port.and_then(|index| Some((index, frontend.per_port.get(index)?))) {
+        Some((index, entry)) => (&entry.tls, root.field("perPort").index(index).field("tls")),
+        None => (&frontend.default, root.field("default")),
+    };
+    Some((tls.validation.as_ref()?, path.field("validation")))
+}
+
+/// An unknown mode is treated as the strictest.
+fn mode(configured: &ClientValidationMode) -> ClientMode {
+    match configured {
+        ClientValidationMode::AllowInsecureFallback => ClientMode::AllowInsecureFallback,
+        _ => ClientMode::AllowValidOnly,
+    }
+}
+
+/// Whether any port requests a client certificate but accepts clients without a valid one.
+pub(crate) fn is_insecure(frontend: &FrontendTls) -> bool {
+    let all = frontend.per_port.iter().map(|entry| &entry.tls).chain([&frontend.default]);
+    all.filter_map(|tls| tls.validation.as_ref())
+        .any(|validation| mode(&validation.mode) == ClientMode::AllowInsecureFallback)
+}
+
+/// The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target.
+/// Cluster-scoped objects need no grant.
+fn bundle(
+    view: &View<'_>,
+    referrer: &Referrer,
+    reference: &ObjectRef,
+) -> Result<Arc<CaBundle>, (&'static Cause, String)> {
+    let (group, kind, name) = (reference.group.as_str(), reference.kind.as_str(), reference.name.as_str());
+    let namespace = namespace_or(reference.namespace.as_ref(), &referrer.namespace);
+    let known = ca_bundles::kind_of(view, group, kind);
+    let is_namespaced = known.is_none_or(Kind::is_namespaced);
+    if is_namespaced && !permits(view, referrer, group, kind, &namespace, name) {
+        let message =
+            format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant");
+        return Err((&CLIENT_CA_NOT_PERMITTED, message));
+    }
+    let Some(known) = known else {
+        return Err((
+            &UNSUPPORTED_CLIENT_CA_KIND,
+            format!("{kind} {name} is not a kind that can hold CA certificates"),
+        ));
+    };
+    let object = ObjectKey::new(known, namespace, reference.name.shared());
+    (*view.get(&CaBundleOf { object })).clone().map_err(|why| (&INVALID_CLIENT_CA_REF, why))
+}

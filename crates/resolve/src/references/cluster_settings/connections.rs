@@ -1,0 +1,107 @@
+//! Connection settings: buffers, keepalive, HTTP/2, the PROXY protocol and DNS.
+
+use std::ops::RangeInclusive;
+
+use portcullis_api::FieldPath;
+use portcullis_api::cluster_settings::{ClusterSettings, Dns, DnsLookupFamily, connections as api};
+use portcullis_api::duration::Duration as ApiDuration;
+use portcullis_model::{
+    DnsFamily, DnsOptions, Http2Keepalive, Http2Options, Preconnect, ProxyProtocolVersion, TcpKeepalive,
+    UpstreamConnectionOptions,
+};
+
+use crate::base::validator::Validator;
+
+/// The sizes of a flow-control window, in bytes (RFC 9113 §6.9).
+const WINDOW_SIZES: RangeInclusive<u32> = 65_535..=2_147_483_647;
+
+/// `path` is that of the `ClusterSettings`.
+pub(super) fn options(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &ClusterSettings,
+) -> UpstreamConnectionOptions {
+    let timeouts = source.timeout.as_ref().and_then(|timeout| timeout.http.as_ref());
+    let connection = source.connection.as_ref();
+    let mut size = |field, size| validator.bytes(&path.field("connection").field(field), size, 0..=u32::MAX);
+    let preconnect = connection.and_then(|connection| connection.preconnect.as_ref());
+    UpstreamConnectionOptions {
+        idle_timeout: timeouts.and_then(|timeouts| timeouts.connection_idle_timeout).map(ApiDuration::get),
+        max_duration: timeouts.and_then(|timeouts| timeouts.max_connection_duration).map(ApiDuration::get),
+        max_requests: source.circuit_breaker.as_ref().and_then(|breaker| breaker.max_requests_per_connection),
+        buffer_bytes: size("bufferLimit", connection.and_then(|connection| connection.buffer_limit.as_ref())),
+        socket_buffer_bytes: size(
+            "socketBufferLimit",
+            connection.and_then(|connection| connection.socket_buffer_limit.as_ref()),
+        ),
+        preconnect: Preconnect {
+            per_endpoint_percent: preconnect.and_then(|preconnect| preconnect.per_endpoint_percent),
+            predictive_percent: preconnect.and_then(|preconnect| preconnect.predictive_percent),
+        },
+        tcp_keepalive: source
+            .tcp_keepalive
+            .as_ref()
+            .map(|source| tcp_keepalive(validator, &path.field("tcpKeepalive"), source)),
+        proxy_protocol: source.proxy_protocol.as_ref().and_then(|source| match &source.version {
+            api::ProxyProtocolVersion::V1 => Some(ProxyProtocolVersion::V1),
+            api::ProxyProtocolVersion::V2 => Some(ProxyProtocolVersion::V2),
+            api::ProxyProtocolVersion::Other(other) => {
+                validator.unknown(&path.fields("proxyProtocol.version"), other)
+            }
+        }),
+    }
+}
+
+pub(crate) fn tcp_keepalive(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::TcpKeepalive,
+) -> TcpKeepalive {
+    TcpKeepalive {
+        idle_time: source.idle_time.map(ApiDuration::get),
+        interval: source.interval.map(ApiDuration::get),
+        probes: validator.count(&path.field("probes"), source.probes),
+    }
+}
+
+pub(crate) fn http2(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::Http2Settings,
+) -> Http2Options {
+    let mut window = |field, size| validator.bytes(&path.field(field), size, WINDOW_SIZES);
+    Http2Options {
+        stream_window: window("initialStreamWindowSize", source.initial_stream_window_size.as_ref()),
+        connection_window: window(
+            "initialConnectionWindowSize",
+            source.initial_connection_window_size.as_ref(),
+        ),
+        max_streams: source.max_concurrent_streams,
+        close_on_invalid_message: source.on_invalid_message.as_deref().and_then(|action| match action {
+            "TerminateConnection" => Some(true),
+            "TerminateStream" => Some(false),
+            other => validator.unknown(&path.field("onInvalidMessage"), other),
+        }),
+        keepalive: source.connection_keepalive.as_ref().map(|keepalive| Http2Keepalive {
+            interval: keepalive.interval.map(ApiDuration::get),
+            jitter_percent: keepalive.interval_jitter,
+            idle_interval: keepalive.idle_interval.map(ApiDuration::get),
+            timeout: keepalive.timeout.map(ApiDuration::get),
+        }),
+    }
+}
+
+pub(super) fn dns(validator: &mut Validator<'_>, path: &FieldPath, source: &Dns) -> DnsOptions {
+    DnsOptions {
+        refresh_rate: validator.interval(&path.field("dnsRefreshRate"), source.dns_refresh_rate),
+        ignore_ttl: source.respect_dns_ttl == Some(false),
+        family: source.lookup_family.as_ref().and_then(|family| match family {
+            DnsLookupFamily::Ipv4 => Some(DnsFamily::Ipv4),
+            DnsLookupFamily::Ipv6 => Some(DnsFamily::Ipv6),
+            DnsLookupFamily::Ipv4Preferred => Some(DnsFamily::Ipv4Preferred),
+            DnsLookupFamily::Ipv6Preferred => Some(DnsFamily::Ipv6Preferred),
+            DnsLookupFamily::Ipv4AndIpv6 => Some(DnsFamily::Both),
+            DnsLookupFamily::Other(other) => validator.unknown(&path.field("lookupFamily"), other),
+        }),
+    }
+}

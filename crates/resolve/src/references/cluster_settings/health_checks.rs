@@ -1,0 +1,192 @@
+//! Active health checks and outlier detection. Admission fills in most of their defaults.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use portcullis_api::FieldPath;
+use portcullis_api::cluster_settings::health_check::{self as api, PayloadType, ProbeType};
+use portcullis_api::duration::Duration as ApiDuration;
+use portcullis_api::port::PortNumber;
+use portcullis_model::{
+    HealthCheck, HealthCheckLog, HealthEvent, HttpProbe, OutlierDetection, Probe, TrafficPolicy,
+};
+
+use super::percent;
+use crate::base::engine::Source;
+use crate::base::validator::Validator;
+
+const STANDARD_OUTPUT: &str = "/dev/stdout";
+/// The methods that Envoy can send in a health check.
+const METHODS: [&str; 8] = ["GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "TRACE", "PATCH"];
+
+pub(super) fn apply(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::HealthCheck,
+    policy: &mut TrafficPolicy,
+) {
+    policy.health_check =
+        source.active.as_ref().and_then(|source| active(validator, &path.field("active"), source));
+    policy.outlier_detection =
+        source.passive.as_ref().map(|source| passive(validator, &path.field("passive"), source));
+    policy.panic_threshold = source.panic_threshold.map(percent);
+}
+
+/// Sets the Host header of HTTP health checks of endpoints that have no hostname.
+pub(crate) fn set_default_host(policy: &mut TrafficPolicy, host: Arc<str>) {
+    if let Some(HealthCheck { probe: Probe::Http(probe), .. }) = &mut policy.health_check {
+        probe.default_host = host;
+    }
+}
+
+fn active(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::ActiveHealthCheck,
+) -> Option<HealthCheck> {
+    let probe = match &source.check_type {
+        ProbeType::Http => {
+            let path = path.field("http");
+            let source = validator.required(&path, source.http.as_ref())?;
+            Probe::Http(http_probe(validator, &path, source))
+        }
+        ProbeType::Tcp => {
+            let tcp = source.tcp.as_ref();
+            Probe::Tcp {
+                send: payload(validator, &path.fields("tcp.send"), tcp.and_then(|tcp| tcp.send.as_ref())),
+                receive: payload(
+                    validator,
+                    &path.fields("tcp.receive"),
+                    tcp.and_then(|tcp| tcp.receive.as_ref()),
+                ),
+            }
+        }
+        ProbeType::Grpc => Probe::Grpc {
+            service: source.grpc.as_ref().and_then(|grpc| grpc.service.clone()).unwrap_or_default(),
+        },
+        ProbeType::Other(other) => return validator.unknown(&path.field("type"), other),
+    };
+    Some(HealthCheck {
+        probe,
+        interval: validator
+            .interval(&path.field("interval"), source.interval)
+            .unwrap_or(Duration::from_secs(3)),
+        timeout: validator.period(&path.field("timeout"), source.timeout).unwrap_or(Duration::from_secs(1)),
+        initial_jitter: source.initial_jitter.map(ApiDuration::get),
+        healthy_threshold: source.healthy_threshold.unwrap_or(1),
+        unhealthy_threshold: source.unhealthy_threshold.unwrap_or(3),
+        port: source.overrides.as_ref().and_then(|overrides| overrides.port).map(PortNumber::get),
+        log: source
+            .health_check_log
+            .as_ref()
+            .map(|log| own_log(validator, &path.field("healthCheckLog"), log)),
+    })
+}
+
+fn http_probe(validator: &mut Validator<'_>, path: &FieldPath, source: &api::HttpProbe) -> HttpProbe {
+    let method = source.method.as_deref().unwrap_or("GET").to_ascii_uppercase();
+    if !METHODS.contains(&method.as_str()) {
+        validator.unknown::<()>(&path.field("method"), &method);
+    }
+    if !source.path.bytes().all(|byte| byte.is_ascii_graphic()) {
+        validator
+            .invalid::<()>(&path.field("path"), "spaces and characters beyond ASCII must be percent-encoded");
+    }
+    let statuses =
+        |statuses: &[u16]| statuses.iter().copied().collect::<BTreeSet<u16>>().into_iter().collect();
+    HttpProbe {
+        host: source.hostname.as_ref().map(|hostname| hostname.as_str().into()),
+        default_host: Arc::default(),
+        method: method.into(),
+        path: if source.path.starts_with('/') {
+            Arc::clone(&source.path)
+        } else {
+            format!("/{}", source.path).into()
+        },
+        body: payload(validator, &path.field("requestBody"), source.request_body.as_ref()),
+        expected_statuses: if source.expected_statuses.is_empty() {
+            vec![200]
+        } else {
+            statuses(&source.expected_statuses)
+        },
+        retriable_statuses: statuses(&source.retriable_statuses),
+        expected_body: payload(validator, &path.field("expectedResponse"), source.expected_response.as_ref()),
+    }
+}
+
+fn payload(validator: &mut Validator<'_>, path: &FieldPath, source: Option<&api::Payload>) -> Vec<u8> {
+    let bytes = source.and_then(|source| match &source.payload_type {
+        PayloadType::Text => source.text.as_ref().map(|text| text.as_bytes().to_vec()),
+        PayloadType::Binary => BASE64_STANDARD
+            .decode(source.binary.as_ref()?.as_bytes())
+            .map_or_else(|error| validator.invalid(&path.field("binary"), error), Some),
+        PayloadType::Other(other) => validator.unknown(&path.field("type"), other),
+    });
+    bytes.unwrap_or_default()
+}
+
+/// In a cluster, the owner of a route must not make a shared proxy append to a file of their choice.
+fn own_log(validator: &mut Validator<'_>, path: &FieldPath, source: &api::HealthCheckLog) -> HealthCheckLog {
+    let mut log = health_check_log(source);
+    let is_stream = |file: &Arc<str>| [STANDARD_OUTPUT, "/dev/stderr"].contains(&&**file);
+    if validator.view.engine().source != Source::Files && !log.files.iter().all(is_stream) {
+        let reason = "in a cluster only the EnvoyProxy's telemetry.healthCheckLog may name a file, so events go to standard output";
+        validator.ignored(&path.field("sinks"), reason);
+        log.files = vec![STANDARD_OUTPUT.into()];
+    }
+    log
+}
+
+/// Without `matches` every result is logged, and without `sinks` to standard output.
+pub(crate) fn health_check_log(source: &api::HealthCheckLog) -> HealthCheckLog {
+    let event = |event: &api::HealthEvent| match event {
+        api::HealthEvent::Failure => Some(HealthEvent::Failure),
+        api::HealthEvent::FailureSeriesStart => Some(HealthEvent::FailureSeriesStart),
+        api::HealthEvent::Success => Some(HealthEvent::Success),
+        api::HealthEvent::HealthyTransition => Some(HealthEvent::HealthyTransition),
+        api::HealthEvent::Other(_) => None,
+    };
+    let events: Vec<HealthEvent> = source.matches.iter().filter_map(event).collect();
+    let files: Vec<Arc<str>> =
+        source.sinks.iter().filter_map(|sink| Some(Arc::clone(&sink.file.as_ref()?.path))).collect();
+    HealthCheckLog {
+        events: if events.is_empty() { vec![HealthEvent::Failure, HealthEvent::Success] } else { events },
+        files: if files.is_empty() { vec![STANDARD_OUTPUT.into()] } else { files },
+    }
+}
+
+fn passive(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::PassiveHealthCheck,
+) -> OutlierDetection {
+    const DEFAULT_FAILURES: u32 = 5;
+    let local_path = path.field("consecutiveLocalOriginFailures");
+    let local_failures =
+        validator.count(&local_path, source.consecutive_local_origin_failures).unwrap_or(DEFAULT_FAILURES);
+    let splits = source.split_external_local_origin_errors == Some(true);
+    if !splits && local_failures != DEFAULT_FAILURES {
+        validator.ignored(&local_path, "it needs splitExternalLocalOriginErrors");
+    }
+    OutlierDetection {
+        interval: validator
+            .interval(&path.field("interval"), source.interval)
+            .unwrap_or(Duration::from_secs(3)),
+        base_ejection_time: validator
+            .period(&path.field("baseEjectionTime"), source.base_ejection_time)
+            .unwrap_or(Duration::from_secs(30)),
+        max_ejection_percent: source.max_ejection_percent.map_or(10, percent),
+        always_eject_one: source.always_eject_one_endpoint == Some(true),
+        consecutive_5xx: validator
+            .count(&path.field("consecutive5XxErrors"), source.consecutive_5xx_errors)
+            .unwrap_or(DEFAULT_FAILURES),
+        consecutive_gateway_errors: validator
+            .count(&path.field("consecutiveGatewayErrors"), source.consecutive_gateway_errors)
+            .unwrap_or(0),
+        consecutive_local_failures: splits.then_some(local_failures),
+        failure_percentage: source.failure_percentage_threshold.map(percent),
+    }
+}

@@ -1,0 +1,103 @@
+//! Content that policies name by URL.
+//!
+//! Resolution does no I/O. Reading a download's report from the store is the request for it: the controller fetches what
+//! [`Resolver::downloads`](crate::Resolver::downloads) lists, and reports the results.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use portcullis_api::FieldPath;
+use portcullis_model::{ModuleCode, Trust};
+use portcullis_store::{Content, DownloadOutcome, DownloadRequest, DownloadSource, ServerTrust};
+use url::{Host, Url};
+
+use crate::base::causes::{DOWNLOAD_FAILED, DOWNLOAD_PENDING, DOWNLOAD_SKIPPED};
+use crate::base::validator::Validator;
+
+/// A download that does not make its policy invalid.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Download<T = Arc<[u8]>> {
+    /// The content.
+    Done(T),
+    /// The command sends no requests. The caller uses a placeholder, which is never served.
+    Skipped,
+}
+
+/// The JSON object at a URL. `None` if the URL is invalid, or the download is pending or has failed.
+pub(crate) fn document(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    url: &str,
+    trust: &Trust,
+) -> Option<Download> {
+    let source = DownloadSource::Document(checked_url(validator, path, url)?);
+    let request = request(validator.namespace(), source, trust);
+    Some(match download(validator, path, request)? {
+        Download::Done(content) => Download::Done(Arc::clone(content.bytes())),
+        Download::Skipped => Download::Skipped,
+    })
+}
+
+/// The code of a Wasm module or a dynamic module. `None` if its download is pending or has failed.
+pub(crate) fn module_code(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    request: DownloadRequest,
+) -> Option<ModuleCode> {
+    Some(match download(validator, path, request)? {
+        Download::Done(content) => ModuleCode::new(Arc::clone(content.sha256()), Arc::clone(content.bytes())),
+        Download::Skipped => ModuleCode::not_downloaded(),
+    })
+}
+
+/// A request without checksum and credentials.
+pub(crate) fn request(namespace: Arc<str>, source: DownloadSource, trust: &Trust) -> DownloadRequest {
+    let trust = match trust {
+        Trust::System => ServerTrust::System,
+        Trust::Given(authorities) => ServerTrust::Given(authorities.all().map(|der| der.to_vec()).collect()),
+        Trust::Unchecked => ServerTrust::Unchecked,
+    };
+    DownloadRequest { namespace, source, sha256: None, trust, login: None, revision: None }
+}
+
+/// Asks for a download, and reports at `path` if there is no result.
+fn download(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    request: DownloadRequest,
+) -> Option<Download<Content>> {
+    let key = Arc::new(request);
+    let source = &key.source;
+    match validator.view.download(&key) {
+        Some(DownloadOutcome::Done(content)) => return Some(Download::Done(content.clone())),
+        Some(DownloadOutcome::Failed(error)) => {
+            validator.report(&DOWNLOAD_FAILED, path, format_args!("cannot download {source}: {error}"));
+        }
+        None if validator.view.engine().assume_bound => {
+            validator.report(&DOWNLOAD_SKIPPED, path, format_args!("{source} was not downloaded"));
+            return Some(Download::Skipped);
+        }
+        None => validator.report(&DOWNLOAD_PENDING, path, format_args!("{source} is being downloaded")),
+    }
+    None
+}
+
+/// An HTTP or HTTPS URL whose host is not a blocked address. Names are checked when they are resolved.
+pub(crate) fn checked_url(validator: &mut Validator<'_>, path: &FieldPath, text: &str) -> Option<Arc<str>> {
+    let Some(url) = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https")) else {
+        return validator.invalid(path, "must be an http or https URL");
+    };
+    if !url.username().is_empty() || url.password().is_some() {
+        return validator.invalid(path, "the URL must not have a user name or password");
+    }
+    let address: Option<IpAddr> = match url.host() {
+        Some(Host::Ipv4(address)) => Some(address.into()),
+        Some(Host::Ipv6(address)) => Some(address.into()),
+        Some(Host::Domain(_)) | None => None,
+    };
+    if let Some(address) = address.filter(|address| !validator.view.engine().upstreams.admits(*address)) {
+        return validator
+            .invalid(path, format_args!("{address} is blocked, unless --allow-backend allows it"));
+    }
+    Some(url.as_str().into())
+}

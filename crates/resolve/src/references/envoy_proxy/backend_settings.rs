@@ -1,0 +1,61 @@
+//! The `backendSettings` of an EnvoyProxy's telemetry collectors: load balancing, health checks, connection settings
+//! and so on.
+
+use std::sync::Arc;
+
+use portcullis_api::cluster_settings::ClusterSettings;
+use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_model::{Cluster, ClusterKey};
+
+use super::collectors::all_backend_settings;
+use super::settings::{ProxyConfig, ProxyConfigOf, SettingsOf};
+use crate::base::causes::{POLICY_FIELD_IGNORED, POLICY_INVALID};
+use crate::base::finding::Finding;
+use crate::base::validator::Validator;
+use crate::base::view::View;
+use crate::references::backends::ClusterOf;
+use crate::references::cluster_settings::service_settings;
+
+/// The settings of routed requests. Exporters have their own timeouts and retries.
+const REQUEST_FIELDS: [&str; 5] = [
+    "retry",
+    "timeout.http.requestTimeout",
+    "timeout.http.streamIdleTimeout",
+    "timeout.http.maxStreamDuration",
+    "loadBalancer.dynamicModule",
+];
+
+/// The clusters that a Gateway's telemetry goes to.
+pub(crate) fn collector_clusters(view: &View<'_>, gateway: &ObjectKey) -> Vec<Arc<Cluster>> {
+    let config = view.get(&ProxyConfigOf { gateway: gateway.clone() });
+    let cluster = |key: &ClusterKey| match config.as_ref() {
+        Ok(Some(config)) => collector_cluster(view, config, key),
+        // An XTelemetryPolicy needs no EnvoyProxy.
+        _ => Arc::clone(&*view.get(&ClusterOf { key: key.clone() })),
+    };
+    view.get(&SettingsOf { gateway: gateway.clone() }).collectors().map(cluster).collect()
+}
+
+/// The cluster of one of the collectors of a configuration.
+pub(super) fn collector_cluster(view: &View<'_>, config: &ProxyConfig, key: &ClusterKey) -> Arc<Cluster> {
+    let mut all = all_backend_settings(&config.spec);
+    match all.find(|settings| key.variant == Some(service_settings::variant(&config.proxy, settings))) {
+        Some(settings) => service_settings::cluster(view, key, settings),
+        None => Arc::clone(&view.get(&ClusterOf { key: key.clone() })),
+    }
+}
+
+/// Reports settings without effect. Invalid ones are only warnings too, since they affect nothing but telemetry.
+pub(super) fn findings(view: &View<'_>, path: &FieldPath, settings: &ClusterSettings) -> Vec<Finding> {
+    let mut validator = Validator::new(view);
+    service_settings::validate(&mut validator, path, settings, &REQUEST_FIELDS);
+    let as_warning = |finding: Finding| match *finding.cause == POLICY_INVALID {
+        true => Finding::new(
+            &POLICY_FIELD_IGNORED,
+            finding.path,
+            format!("{}, so no backendSettings apply", finding.message),
+        ),
+        false => finding,
+    };
+    validator.finish().into_iter().map(as_warning).collect()
+}

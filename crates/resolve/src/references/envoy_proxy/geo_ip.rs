@@ -1,0 +1,36 @@
+//! The MaxMind databases of an EnvoyProxy.
+
+use portcullis_api::ObjectKey;
+use portcullis_api::envoy_proxy::geo_ip::MaxMindDatabases;
+use portcullis_model::{GeoDatabase, GeoIpDatabases};
+
+use super::ProxyConfigOf;
+use crate::base::view::View;
+
+/// Those of a Gateway.
+pub(crate) fn geo_ip_databases(view: &View<'_>, gateway: &ObjectKey) -> GeoIpDatabases {
+    let Ok(Some(config)) = &*view.get(&ProxyConfigOf { gateway: gateway.clone() }) else {
+        return GeoIpDatabases::new();
+    };
+    config
+        .spec
+        .geo_ip
+        .as_ref()
+        .and_then(|geo_ip| geo_ip.provider.max_mind.as_ref())
+        .map(paths)
+        .unwrap_or_default()
+}
+
+fn paths(source: &MaxMindDatabases) -> GeoIpDatabases {
+    let sources = [
+        (GeoDatabase::City, &source.city),
+        (GeoDatabase::Country, &source.country),
+        (GeoDatabase::Asn, &source.asn),
+        (GeoDatabase::Isp, &source.isp),
+        (GeoDatabase::AnonymousIp, &source.anonymous_ip),
+    ];
+    sources
+        .into_iter()
+        .filter_map(|(kind, file)| Some((kind, file.as_ref()?.local.path.as_str().into())))
+        .collect()
+}

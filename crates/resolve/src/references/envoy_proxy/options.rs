@@ -1,0 +1,73 @@
+//! The proxy options of an EnvoyProxy: filter order, metrics, tracing and request IDs.
+
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+use portcullis_api::envoy_proxy::EnvoyProxySpec;
+use portcullis_api::envoy_proxy::telemetry::RequestIdTracing;
+use portcullis_model::{ListenerOptions, RequestIdUse, Statistics};
+
+use super::process::ProcessConfig;
+use super::settings::ProxyConfig;
+use super::{filter_order, metric_sinks, metrics, tracing};
+use crate::base::engine::{Capabilities, FieldEffect};
+use crate::base::finding::Finding;
+use crate::base::view::View;
+
+/// The options for the proxies that serve a Gateway. If those proxies serve other Gateways too, all must have the
+/// same settings, because listeners share filters and metrics.
+pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> Arc<ListenerOptions> {
+    let takes_effect = |field| match view.engine().capabilities.envoy_proxy.get(field) {
+        Some(FieldEffect::Takes) => true,
+        Some(FieldEffect::OfProcess) => view.get(&ProcessConfig).is_some(),
+        _ => false,
+    };
+    let (spec, mut listener_options) = (&config.spec, ListenerOptions::default());
+    // Each field checked here stands for all the fields in its block, because they have the same `FieldEffect`.
+    if takes_effect("filterOrder") {
+        listener_options.filter_order = filter_order::resolve(spec);
+    }
+    if takes_effect("telemetry.metrics.enableGRPCStats") {
+        listener_options.statistics = statistics(spec);
+    }
+    if takes_effect("telemetry.requestID") {
+        listener_options.request_id = request_id(spec).unwrap_or_default();
+    }
+    if takes_effect("telemetry.metrics.sinks") {
+        listener_options.exposition = metrics::exposition(spec);
+        listener_options.metric_sinks = metric_sinks::resolve(view, config);
+        listener_options.tracing = tracing::resolve(view, gateway, config);
+    }
+    Arc::new(listener_options)
+}
+
+fn statistics(spec: &EnvoyProxySpec) -> Statistics {
+    let metrics = spec.telemetry.as_ref().and_then(|telemetry| telemetry.metrics.as_ref());
+    let Some(metrics) = metrics else { return Statistics::default() };
+    Statistics {
+        hosts: metrics.enable_virtual_host_stats == Some(true),
+        endpoints: metrics.enable_per_endpoint_stats == Some(true),
+        sizes: metrics.enable_request_response_sizes_stats == Some(true),
+        calls: metrics.enable_grpc_stats == Some(true),
+    }
+}
+
+/// Whether the trace decision is packed into the request ID, and whether the ID is used for sampling. Source:
+/// `RequestIDSettings.tracing` field documentation.
+fn request_id(spec: &EnvoyProxySpec) -> Option<RequestIdUse> {
+    let configured = spec.telemetry.as_ref()?.request_id.as_ref()?;
+    let (packs, samples) = match configured.tracing.as_ref()? {
+        RequestIdTracing::PackAndSample => (true, true),
+        RequestIdTracing::Pack => (true, false),
+        RequestIdTracing::Sample => (false, true),
+        RequestIdTracing::Disable => (false, false),
+        RequestIdTracing::Other(_) => return None,
+    };
+    Some(RequestIdUse { packs, samples })
+}
+
+/// Reports invalid options, and those without effect.
+pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Finding> {
+    let order = filter_order::finding(spec);
+    order.into_iter().chain(metrics::findings(spec, engine)).chain(tracing::findings(spec, engine)).collect()
+}

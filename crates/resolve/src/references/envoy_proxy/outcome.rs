@@ -1,0 +1,293 @@
+//! Validation and status of an EnvoyProxy.
+
+use portcullis_api::envoy_proxy::{EnvoyProxyAncestor, EnvoyProxySpec, EnvoyProxyStatus, RoutingType};
+use portcullis_api::gateway::Gateway;
+use portcullis_api::gateway_class::GatewayClass;
+use portcullis_api::references::ParentRef;
+use portcullis_api::status::Condition;
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+
+use super::process::ProcessConfig;
+use super::{access_logs, arguments, bootstrap, collectors, fields, logging, options, upstream_tls};
+use crate::base::causes::{
+    Cause, ENVOY_PROXY_UNUSED, FIELD_ALWAYS_IN_EFFECT, FIELD_DEPRECATED, FIELD_IGNORED_BY_ENGINE,
+    FIELD_NEEDS_DEDICATED_PROXY, FIELD_NEEDS_GATEWAY_CLASS, FIELD_NEEDS_OTHER_ENGINE,
+    FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE,
+};
+use crate::base::engine::{FieldEffect, Placement};
+use crate::base::finding::{Conditions, Finding, condition, messages};
+use crate::base::memo::Query;
+use crate::base::origin::ancestor_reference;
+use crate::base::outcome::{Outcome, Status};
+use crate::base::view::View;
+use crate::references::gateway_classes::{Class, is_for_other_controller};
+
+/// Query: validates an EnvoyProxy for the engine. `for_other_controller` is true if the referring class names
+/// another controller.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ProxyValidationOf {
+    pub(crate) proxy: ObjectKey,
+    pub(crate) for_other_controller: bool,
+}
+
+/// The result of validating an EnvoyProxy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ProxyValidation {
+    /// It does not exist.
+    Missing,
+    /// Admission rejected it.
+    Rejected,
+    /// Admission accepted it.
+    Admitted {
+        /// Why it cannot be used.
+        errors: Vec<Finding>,
+        /// Fields that have no effect, or an unexpected one.
+        notes: Vec<Finding>,
+    },
+}
+
+impl Query for ProxyValidationOf {
+    type Value = ProxyValidation;
+
+    fn compute(&self, view: &View<'_>) -> ProxyValidation {
+        let Some(proxy) = view.envoy_proxy(&self.proxy) else {
+            let is_rejected = view.admission_error(&self.proxy).is_some();
+            return if is_rejected { ProxyValidation::Rejected } else { ProxyValidation::Missing };
+        };
+        let effects = &view.engine().capabilities.envoy_proxy;
+        let mut findings: Vec<Finding> = fields::configured(&proxy.spec)
+            .into_iter()
+            .filter_map(|(field, path)| {
+                let effect = effects.get(field).copied().unwrap_or(FieldEffect::NotYet);
+                field_finding(effect, self.for_other_controller, path)
+            })
+            .collect();
+        findings.extend(invalid_values(&self.proxy, &proxy.spec));
+        if matches!(effects.get("extraArgs"), Some(FieldEffect::Takes | FieldEffect::OfProcess)) {
+            findings.extend(arguments::findings(&proxy.spec));
+        }
+        if view.engine().placement == Placement::Fleets {
+            findings.extend(container_ports(&proxy.spec));
+            findings.extend(arguments::concurrency(&proxy.spec));
+        }
+        findings.extend(bootstrap::findings(&proxy.spec, view.engine().capabilities.bootstrap));
+        findings.extend(access_logs::findings(&proxy.spec, &view.engine().capabilities));
+        findings.extend(collectors::header_findings(&proxy.spec));
+        findings.extend(logging::findings(&proxy.spec, effects));
+        findings.extend(upstream_tls::findings(&proxy.spec, &view.engine().capabilities));
+        findings.extend(options::findings(&proxy.spec, &view.engine().capabilities));
+        findings.extend(fields::deprecated(&proxy.spec).into_iter().map(|(path, replacement)| {
+            let message = format!("{path} is deprecated in favour of {replacement}");
+            Finding::new(&FIELD_DEPRECATED, path, message)
+        }));
+        // The findings with the condition reason `InvalidParameters` are the errors.
+        let (errors, notes) = findings
+            .into_iter()
+            .partition(|finding| finding.cause.reason == INVALID_ENVOY_PROXY_VALUE.reason);
+        ProxyValidation::Admitted { errors, notes }
+    }
+}
+
+/// The finding for a field that is set, if it does not simply take effect.
+fn field_finding(effect: FieldEffect, for_other_controller: bool, path: FieldPath) -> Option<Finding> {
+    let (cause, what): (&'static Cause, _) = match effect {
+        FieldEffect::Takes | FieldEffect::OfProcess => return None,
+        FieldEffect::OtherEngine if for_other_controller => {
+            (&FIELD_IGNORED_BY_ENGINE, "has no effect on this engine")
+        }
+        FieldEffect::OtherEngine => (&FIELD_NEEDS_OTHER_ENGINE, "is not supported by this engine"),
+        FieldEffect::NotYet | FieldEffect::ForPolicies => (&FIELD_NOT_SUPPORTED_YET, "has no effect yet"),
+        FieldEffect::ForFleets => {
+            (&FIELD_NEEDS_DEDICATED_PROXY, "has no effect: this proxy serves all Gateways in one process")
+        }
+        FieldEffect::Always => (&FIELD_ALWAYS_IN_EFFECT, "makes no difference: this engine always does it"),
+    };
+    let message = format!("{path} {what}");
+    Some(Finding::new(cause, path, message))
+}
+
+/// Containers always listen on the listeners' own ports. That needs no privileges, so ports are never remapped.
+fn container_ports(spec: &EnvoyProxySpec) -> Option<Finding> {
+    const FIELD: &str = "provider.kubernetes.useListenerPortAsContainerPort";
+    let settings = spec.provider.as_ref()?.kubernetes.as_ref()?;
+    (settings.use_listener_port_as_container_port == Some(false)).then(|| {
+        let message =
+            format!("spec.{FIELD}: false has no effect: containers always listen on the ports of listeners");
+        Finding::new(&FIELD_ALWAYS_IN_EFFECT, FieldPath::of("spec").fields(FIELD), message)
+    })
+}
+
+/// Reports values that the CRD accepts but that are invalid.
+fn invalid_values(key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let path = FieldPath::of("spec");
+    if let Some(RoutingType::Other(value)) = &spec.routing_type {
+        let message = format!("spec.routingType must be Service or Endpoint, not {value:?}");
+        findings.push(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path.field("routingType"), message));
+    }
+    let certificate = spec.backend_tls.as_ref().and_then(|tls| tls.client_certificate_ref.as_ref());
+    if let Some(namespace) = certificate.and_then(|certificate| certificate.namespace.as_ref())
+        && namespace.as_str() != &*key.namespace
+    {
+        let message = "spec.backendTLS.clientCertificateRef must be in the EnvoyProxy's own namespace";
+        findings.push(Finding::new(
+            &INVALID_ENVOY_PROXY_VALUE,
+            path.fields("backendTLS.clientCertificateRef"),
+            message,
+        ));
+    }
+    findings
+}
+
+/// The status of an EnvoyProxy, with an entry for each managed GatewayClass and Gateway that uses it.
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(proxy) = view.envoy_proxy(key) else { return Outcome::default() };
+    let users = users(view, key);
+    let generation = proxy.metadata.generation.unwrap_or(1);
+    let (mut ancestors, mut findings) = (Vec::new(), Vec::new());
+    for user in &users {
+        let validation = view
+            .get(&ProxyValidationOf { proxy: key.clone(), for_other_controller: user.for_other_controller });
+        let ProxyValidation::Admitted { errors, notes } = validation.as_ref() else { continue };
+        let conditions = conditions(generation, errors, notes);
+        ancestors.extend(
+            user.reference.clone().map(|ancestor_ref| EnvoyProxyAncestor { ancestor_ref, conditions }),
+        );
+        findings.extend(errors.iter().chain(notes).cloned());
+        findings.extend(class_only_fields(&proxy.spec, &user.key));
+    }
+    if !users.is_empty() {
+        findings.extend(process_wide_fields(view, key, &proxy.spec));
+        // Resolving a backend can read the process-wide settings, which depend on validation. Checking backends
+        // here, and not during validation, avoids a cycle.
+        findings.extend(collectors::findings(view, key, &proxy.spec));
+    }
+    if users.is_empty() {
+        findings.push(Finding::from_cause(&ENVOY_PROXY_UNUSED, FieldPath::ROOT));
+    }
+    ancestors.extend(stale_ancestors(view, key, &users));
+    let status = (!ancestors.is_empty()).then_some(Status::EnvoyProxy(EnvoyProxyStatus { ancestors }));
+    Outcome::new(key, status, &findings)
+}
+
+/// Reports fields that take effect only on a GatewayClass.
+fn class_only_fields(spec: &EnvoyProxySpec, user: &ObjectKey) -> Option<Finding> {
+    let without_effect = user.kind == Kind::Gateway && spec.merge_gateways == Some(true);
+    without_effect.then(|| {
+        let message = format!("spec.mergeGateways has no effect on {user}: set it on the GatewayClass");
+        Finding::new(&FIELD_NEEDS_GATEWAY_CLASS, FieldPath::of("spec").field("mergeGateways"), message)
+    })
+}
+
+/// Reports process-wide fields if the EnvoyProxy does not apply to all Gateways of the process.
+fn process_wide_fields(view: &View<'_>, key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
+    let effects = &view.engine().capabilities.envoy_proxy;
+    let mut process_wide = fields::configured(spec);
+    process_wide.retain(|(field, _)| effects.get(field) == Some(&FieldEffect::OfProcess));
+    if process_wide.is_empty() {
+        return Vec::new();
+    }
+    let process_config = view.get(&ProcessConfig);
+    if process_config.as_ref().as_ref().is_some_and(|config| config.is_derived_from(key)) {
+        return Vec::new();
+    }
+    let finding = |(_, path): (&str, FieldPath)| {
+        let message = format!(
+            "{path} has no effect: it is process-wide, and the Gateways of this process have different settings"
+        );
+        Finding::new(&FIELD_NEEDS_DEDICATED_PROXY, path, message)
+    };
+    process_wide.into_iter().map(finding).collect()
+}
+
+fn conditions(generation: i64, errors: &[Finding], notes: &[Finding]) -> Vec<Condition> {
+    let mut conditions = Conditions::for_generation(generation);
+    conditions.set_true_unless(condition::ACCEPTED, "Accepted", "the EnvoyProxy is in use", errors);
+    let deprecated: Vec<&Finding> =
+        notes.iter().filter(|finding| finding.cause == &FIELD_DEPRECATED).collect();
+    if !deprecated.is_empty() {
+        let message = messages(deprecated.iter().copied());
+        conditions.set_true(condition::WARNING, FIELD_DEPRECATED.reason, message);
+    }
+    conditions.finish()
+}
+
+/// The status of an EnvoyProxy that admission rejected.
+pub(crate) fn rejected_status(
+    view: &View<'_>,
+    key: &ObjectKey,
+    conditions: &[Condition],
+) -> EnvoyProxyStatus {
+    let references = users(view, key).into_iter().filter_map(|user| user.reference);
+    let ancestors = references
+        .map(|ancestor_ref| EnvoyProxyAncestor { ancestor_ref, conditions: conditions.to_vec() })
+        .collect();
+    EnvoyProxyStatus { ancestors }
+}
+
+/// A managed GatewayClass or Gateway that refers to an EnvoyProxy.
+struct ProxyUser {
+    key: ObjectKey,
+    reference: Option<ParentRef>,
+    for_other_controller: bool,
+}
+
+/// The managed GatewayClasses and Gateways that refer to an EnvoyProxy.
+fn users(view: &View<'_>, proxy: &ObjectKey) -> Vec<ProxyUser> {
+    let classes = view.referring(Kind::GatewayClass, proxy).into_iter().filter_map(|key| {
+        let class = view.gateway_class(&key)?;
+        let for_other_controller = for_other_controller_if_managed(view, &class)?;
+        Some(ProxyUser { reference: ancestor_reference(&key), key, for_other_controller })
+    });
+    let mut users: Vec<ProxyUser> = classes.collect();
+    users.extend(view.referring(Kind::Gateway, proxy).into_iter().filter_map(|key| {
+        let gateway = view.gateway(&key).filter(|gateway| has_parameters_ref(gateway))?;
+        let class = view.get(&Class { name: gateway.spec.gateway_class_name.shared() });
+        let for_other_controller = class.as_ref().as_ref()?.for_other_controller;
+        Some(ProxyUser { reference: ancestor_reference(&key), key, for_other_controller })
+    }));
+    users
+}
+
+/// Whether a managed class was written for another controller. `None` if we do not manage the class.
+fn for_other_controller_if_managed(view: &View<'_>, class: &GatewayClass) -> Option<bool> {
+    let is_managed = view.engine().owns(class.spec.controller_name.as_str());
+    is_managed.then(|| is_for_other_controller(view, class))
+}
+
+fn has_parameters_ref(gateway: &Gateway) -> bool {
+    gateway.spec.infrastructure.as_ref().is_some_and(|infrastructure| infrastructure.parameters_ref.is_some())
+}
+
+/// Entries for objects that no longer use the EnvoyProxy. They have no conditions, which tells the status writer to
+/// remove them. Entries have no controllerName, so one whose object exists but is not managed by us is assumed to
+/// be another controller's and is left alone.
+fn stale_ancestors(view: &View<'_>, proxy: &ObjectKey, users: &[ProxyUser]) -> Vec<EnvoyProxyAncestor> {
+    let entries = view.ancestors(proxy).iter().filter_map(|entry| entry.ancestor.clone());
+    let mut stale: Vec<ObjectKey> = entries
+        .map(|ancestor| match ancestor.kind {
+            Kind::GatewayClass => ObjectKey::new(ancestor.kind, "", &*ancestor.name),
+            _ => ancestor,
+        })
+        .filter(|ancestor| users.iter().all(|user| user.key != *ancestor))
+        .filter(|ancestor| !is_managed_elsewhere(view, ancestor))
+        .collect();
+    stale.dedup();
+    let entry = |ancestor: &ObjectKey| {
+        ancestor_reference(ancestor)
+            .map(|ancestor_ref| EnvoyProxyAncestor { ancestor_ref, conditions: Vec::new() })
+    };
+    stale.iter().filter_map(entry).collect()
+}
+
+fn is_managed_elsewhere(view: &View<'_>, ancestor: &ObjectKey) -> bool {
+    match ancestor.kind {
+        Kind::GatewayClass => view
+            .gateway_class(ancestor)
+            .is_some_and(|class| for_other_controller_if_managed(view, &class).is_none()),
+        Kind::Gateway => view.gateway(ancestor).is_some_and(|gateway| {
+            view.get(&Class { name: gateway.spec.gateway_class_name.shared() }).is_none()
+        }),
+        _ => true,
+    }
+}

@@ -1,0 +1,248 @@
+//! Resolves HTTP filters to the model's filters, for HTTPRoute and GRPCRoute rules, their backendRefs, and listeners.
+//!
+//! Each filter has a module with a [`FilterDefinition`] and one line in [`Filters::resolve_one`]. What all filters have
+//! in common is checked here: that the filter is allowed where it is used, and that the engine supports it.
+
+mod combination;
+mod cors;
+pub(crate) mod extension_ref;
+pub(crate) mod external_auth;
+mod headers;
+mod mirror;
+mod redirect;
+mod url_rewrite;
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use portcullis_api::http_filter::{HttpFilter, HttpFilterType};
+use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_model::{
+    CookieMatch, CustomResponse, FailureReason, Filter, FilterKind, PathRewrite, Redirect,
+};
+
+use crate::base::causes::{Cause, INCOMPATIBLE_RULE_FILTERS, UNSUPPORTED_RULE_VALUE};
+use crate::base::engine::Capabilities;
+use crate::base::finding::Finding;
+use crate::base::view::View;
+use crate::references::backends::UnresolvedBackend;
+use crate::references::http_route_filter::RouteFilter;
+pub(crate) use combination::rewrite_conflict;
+
+/// Where in a route a list of filters is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    Rule,
+    Backend,
+}
+
+/// How to resolve a filter whose configuration has type `C`.
+struct FilterDefinition<C> {
+    /// The field of `HTTPRouteFilter` that holds the configuration.
+    field: &'static str,
+    /// Where the filter is supported.
+    scopes: &'static [Scope],
+    resolve: fn(&mut Context<'_>, &C) -> Result<Step, FilterError>,
+}
+
+/// What a filter resolves to.
+enum Step {
+    Filter(Filter),
+    /// A redirect is the rule's action and not part of its filter chain.
+    Redirect(Redirect),
+    /// An HTTPRouteFilter, which may have several parts.
+    RouteFilter(Arc<RouteFilter>),
+}
+
+/// Why a filter cannot be used. The variant decides what happens to the traffic.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FilterError {
+    /// The filter is invalid or unsupported, and so is its rule.
+    #[error("{1}")]
+    Invalid(&'static Cause, String),
+    /// It refers to an object that cannot be resolved. Its requests fail.
+    #[error("{1}")]
+    Unresolved(&'static Cause, String),
+    /// A backend that it depends on cannot be used. Its requests fail.
+    #[error("{}", .0.message)]
+    RequiredBackend(UnresolvedBackend),
+    /// A backend that requests do not depend on cannot be used. The filter is skipped.
+    #[error("{}", .0.message)]
+    OptionalBackend(UnresolvedBackend),
+}
+
+impl FilterError {
+    /// An invalid or unsupported value.
+    fn value(message: String) -> FilterError {
+        FilterError::Invalid(&UNSUPPORTED_RULE_VALUE, message)
+    }
+}
+
+/// What a filter's module can read and report.
+struct Context<'a> {
+    view: &'a View<'a>,
+    /// The object that has the filter. References resolve from its kind and namespace.
+    owner: &'a ObjectKey,
+    scope: Scope,
+    filter_type: &'a HttpFilterType,
+    /// The path of the filter in its list.
+    path: FieldPath,
+    /// The [`FilterDefinition::field`] of the filter.
+    field: &'static str,
+    notes: &'a mut Vec<Finding>,
+}
+
+impl Context<'_> {
+    fn resolve<C>(
+        &mut self,
+        definition: &FilterDefinition<C>,
+        config: Option<&C>,
+    ) -> Result<Step, FilterError> {
+        if !definition.scopes.contains(&self.scope) {
+            return Err(self.unsupported());
+        }
+        let missing = || FilterError::value(format!("filter {} has no configuration", self.filter_type));
+        let config = config.ok_or_else(missing)?;
+        self.field = definition.field;
+        let step = (definition.resolve)(self, config)?;
+        if let Step::Filter(filter) = &step {
+            check_supported(&self.view.engine().capabilities, filter.kind(), self.filter_type)?;
+        }
+        Ok(step)
+    }
+
+    fn unsupported(&self) -> FilterError {
+        let place = if self.scope == Scope::Backend { " on a backend" } else { "" };
+        FilterError::value(format!("filter {} is not supported{place}", self.filter_type))
+    }
+
+    /// Reports something about the filter's configuration that does not make it invalid.
+    fn note(&mut self, cause: &'static Cause, message: String) {
+        self.notes.push(Finding::new(cause, self.path.field(self.field), message));
+    }
+}
+
+/// Fails for a filter that the engine does not implement, so that it never reaches the model. `name` is for the message.
+pub(crate) fn check_supported(
+    engine: &Capabilities,
+    kind: FilterKind,
+    name: &dyn Display,
+) -> Result<(), FilterError> {
+    match engine.filters.contains(kind) {
+        true => Ok(()),
+        false => Err(FilterError::value(format!("filter {name} is not supported by this engine"))),
+    }
+}
+
+/// The resolved filters of a rule or backendRef.
+#[derive(Debug, Default)]
+pub(crate) struct Filters {
+    pub(crate) filters: Vec<Filter>,
+    pub(crate) redirect: Option<Redirect>,
+    /// The direct responses. A valid rule has at most one.
+    pub(crate) responses: Vec<CustomResponse>,
+    /// The `matches` of each HTTPRouteFilter that has any. A valid rule has at most one such filter.
+    pub(crate) cookie_matches: Vec<Vec<Vec<CookieMatch>>>,
+    /// Errors that make the rule invalid.
+    pub(crate) invalid: Vec<Finding>,
+    /// Filters that refer to an object that cannot be resolved.
+    pub(crate) unresolved: Vec<Finding>,
+    /// Filters that are skipped because their backend cannot be used.
+    pub(crate) dropped: Vec<Finding>,
+    /// Required backends that cannot be used. Every request fails.
+    pub(crate) unavailable: Vec<(Finding, FailureReason)>,
+    /// Warnings and informational findings.
+    pub(crate) notes: Vec<Finding>,
+}
+
+impl Filters {
+    /// Resolves the list of filters at `path` in `route`.
+    pub(crate) fn resolve(
+        view: &View<'_>,
+        route: &ObjectKey,
+        source: &[HttpFilter],
+        scope: Scope,
+        path: &FieldPath,
+    ) -> Filters {
+        let mut resolved = Filters::default();
+        for (index, filter) in source.iter().enumerate() {
+            let (filter_type, notes) = (&filter.filter_type, &mut resolved.notes);
+            let mut ctx =
+                Context { view, owner: route, scope, filter_type, path: path.index(index), field: "", notes };
+            let result = Self::resolve_one(&mut ctx, filter);
+            let Context { path, field, .. } = ctx;
+            resolved.record(result, path, field);
+        }
+        let conflicts = combination::conflicts(&resolved);
+        resolved
+            .invalid
+            .extend(conflicts.map(|why| Finding::new(&INCOMPATIBLE_RULE_FILTERS, path.clone(), why)));
+        resolved
+    }
+
+    /// The registry of filters.
+    fn resolve_one(ctx: &mut Context<'_>, filter: &HttpFilter) -> Result<Step, FilterError> {
+        use HttpFilterType as Type;
+        match &filter.filter_type {
+            Type::RequestHeaderModifier => {
+                ctx.resolve(&headers::REQUEST_FILTER, filter.request_header_modifier.as_ref())
+            }
+            Type::ResponseHeaderModifier => {
+                ctx.resolve(&headers::RESPONSE_FILTER, filter.response_header_modifier.as_ref())
+            }
+            Type::UrlRewrite => ctx.resolve(&url_rewrite::FILTER, filter.url_rewrite.as_ref()),
+            Type::RequestRedirect => ctx.resolve(&redirect::FILTER, filter.request_redirect.as_ref()),
+            Type::RequestMirror => ctx.resolve(&mirror::FILTER, filter.request_mirror.as_ref()),
+            Type::Cors => ctx.resolve(&cors::FILTER, filter.cors.as_ref()),
+            Type::ExternalAuth => ctx.resolve(&external_auth::FILTER, filter.external_auth.as_ref()),
+            Type::ExtensionRef => ctx.resolve(&extension_ref::FILTER, filter.extension_ref.as_ref()),
+            Type::Other(_) => Err(ctx.unsupported()),
+        }
+    }
+
+    fn record(&mut self, result: Result<Step, FilterError>, path: FieldPath, field: &'static str) {
+        let backend_ref = || path.field(field).field("backendRef");
+        match result {
+            Ok(Step::Filter(filter)) => self.filters.push(filter),
+            Ok(Step::Redirect(redirect)) => self.redirect = Some(redirect),
+            Ok(Step::RouteFilter(filter)) => self.add_route_filter(&filter),
+            Err(FilterError::Invalid(cause, message)) => {
+                self.invalid.push(Finding::new(cause, path, message));
+            }
+            Err(FilterError::Unresolved(cause, message)) => {
+                self.unresolved.push(Finding::new(cause, path, message));
+            }
+            Err(FilterError::RequiredBackend(UnresolvedBackend { cause, reason, message })) => {
+                self.unavailable.push((Finding::new(cause, backend_ref(), message), reason));
+            }
+            Err(FilterError::OptionalBackend(UnresolvedBackend { cause, message, .. })) => {
+                self.dropped.push(Finding::new(cause, backend_ref(), message));
+            }
+        }
+    }
+
+    fn add_route_filter(&mut self, filter: &RouteFilter) {
+        self.filters.extend(filter.rewrite.clone().map(Box::new).map(Filter::DynamicRewrite));
+        self.filters.extend(filter.credential.clone().map(Filter::Credential));
+        self.responses.extend(filter.response.clone());
+        if !filter.matches.is_empty() {
+            self.cookie_matches.push(filter.matches.clone());
+        }
+    }
+
+    /// Whether a rewrite or redirect replaces the matched path prefix.
+    pub(crate) fn replaces_prefix(&self) -> bool {
+        self.redirect.as_ref().is_some_and(|redirect| is_prefix(redirect.path.as_ref()))
+            || replaces_prefix(&self.filters)
+    }
+}
+
+/// Whether a rewrite replaces the matched path prefix.
+pub(crate) fn replaces_prefix(filters: &[Filter]) -> bool {
+    let replaces = |filter: &Filter| matches!(filter, Filter::Rewrite(one) if is_prefix(one.path.as_ref()));
+    filters.iter().any(replaces)
+}
+
+fn is_prefix(path: Option<&PathRewrite>) -> bool {
+    matches!(path, Some(PathRewrite::Prefix(_)))
+}

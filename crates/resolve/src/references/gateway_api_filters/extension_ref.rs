@@ -1,0 +1,47 @@
+//! The ExtensionRef filter. On rules and backendRefs it may name an HTTPRouteFilter. Any other use fails closed.
+
+use std::sync::Arc;
+
+use portcullis_api::references::LocalObjectRef;
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::FilterKind;
+
+use super::{Context, FilterDefinition, FilterError, Scope, Step, check_supported};
+use crate::base::causes::{ROUTE_FILTER_NOT_FOUND, ROUTE_FILTER_UNUSABLE, UNSUPPORTED_EXTENSION_REF};
+use crate::base::view::View;
+use crate::references::http_route_filter::{RouteFilter, RouteFilterOf};
+
+pub(super) const FILTER: FilterDefinition<LocalObjectRef> =
+    FilterDefinition { field: "extensionRef", scopes: &[Scope::Rule, Scope::Backend], resolve };
+
+fn resolve(ctx: &mut Context<'_>, reference: &LocalObjectRef) -> Result<Step, FilterError> {
+    if Kind::of(reference.group.as_str(), reference.kind.as_str()) != Some(Kind::HttpRouteFilter) {
+        return Err(unsupported(reference));
+    }
+    let key = ObjectKey::new(Kind::HttpRouteFilter, &ctx.owner.namespace, reference.name.shared());
+    let filter = route_filter(ctx.view, &key)?;
+    if ctx.scope == Scope::Backend && (filter.response.is_some() || !filter.matches.is_empty()) {
+        let message = format!("{key} has directResponse or matches, which are not supported on a backend");
+        return Err(FilterError::value(message));
+    }
+    let rewrite = filter.rewrite.as_ref().map(|_| FilterKind::DynamicRewrite);
+    let credential = filter.credential.as_ref().map(|_| FilterKind::Credential);
+    for kind in rewrite.into_iter().chain(credential) {
+        check_supported(&ctx.view.engine().capabilities, kind, &key)?;
+    }
+    Ok(Step::RouteFilter(filter))
+}
+
+fn route_filter(view: &View<'_>, key: &ObjectKey) -> Result<Arc<RouteFilter>, FilterError> {
+    let unusable = |why: &str| FilterError::Unresolved(&ROUTE_FILTER_UNUSABLE, format!("{key}: {why}"));
+    match view.get(&RouteFilterOf { key: key.clone() }).as_ref() {
+        Some(resolved) => resolved.filter.clone().map_err(|why| unusable(&why)),
+        None if view.admission_error(key).is_some() => Err(unusable("the object is invalid")),
+        None => Err(FilterError::Unresolved(&ROUTE_FILTER_NOT_FOUND, format!("{key} does not exist"))),
+    }
+}
+
+pub(crate) fn unsupported(reference: &LocalObjectRef) -> FilterError {
+    let message = format!("ExtensionRef: {} {} has an unsupported kind", reference.kind, reference.name);
+    FilterError::Unresolved(&UNSUPPORTED_EXTENSION_REF, message)
+}

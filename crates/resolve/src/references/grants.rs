@@ -1,0 +1,101 @@
+//! References into another namespace, and the ReferenceGrants that permit them.
+
+use std::sync::Arc;
+
+use portcullis_api::reference_grant::ReferenceGrantSpec;
+use portcullis_api::references::ParentRef;
+use portcullis_api::{Kind, ObjectKey};
+
+use crate::base::engine::ENVOY_GATEWAY_CONTROLLER;
+use crate::base::memo::Query;
+use crate::base::view::View;
+
+/// The kind and namespace of an object that holds a reference.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Referrer {
+    pub(crate) kind: Kind,
+    pub(crate) namespace: Arc<str>,
+}
+
+impl Referrer {
+    pub(crate) fn of(key: &ObjectKey) -> Referrer {
+        Referrer { kind: key.kind, namespace: Arc::clone(&key.namespace) }
+    }
+}
+
+/// Whether objects of one kind and namespace may refer to an object. Within a namespace they always may.
+///
+/// Call this before looking the object up, so that a denial never reveals whether the object exists.
+pub(crate) fn permits(
+    view: &View<'_>,
+    from: &Referrer,
+    group: &str,
+    kind: &str,
+    namespace: &str,
+    name: &str,
+) -> bool {
+    from.namespace.as_ref() == namespace
+        || view
+            .get(&Grants { namespace: namespace.into() })
+            .iter()
+            .any(|grant| admits(grant, from, group, kind, name))
+}
+
+/// Whether an object is the EnvoyProxy of a class of Envoy Gateway, where its telemetry backends need no grant. Only the
+/// cluster's operator can make it that.
+pub(crate) fn is_exempt(view: &View<'_>, referrer: &ObjectKey) -> bool {
+    referrer.kind == Kind::EnvoyProxy
+        && view
+            .referring(Kind::GatewayClass, referrer)
+            .into_iter()
+            .filter_map(|key| view.gateway_class(&key))
+            .any(|class| class.spec.controller_name.as_str() == ENVOY_GATEWAY_CONTROLLER)
+}
+
+/// Whether a route may refer to Services of any namespace, because all of its parents are Services: its requests leave from
+/// the client's pod, which could connect there itself.
+///
+/// Source: GEP-1294, "Namespace boundaries".
+pub(crate) fn is_waived_in_mesh(view: &View<'_>, route: &ObjectKey) -> bool {
+    let Some((mesh, object)) = view.engine().mesh.and_then(|mesh| Some((mesh, view.object(route)?))) else {
+        return false;
+    };
+    let is_waived = |parent: &ParentRef| {
+        let is_consumer =
+            parent.namespace.as_ref().is_some_and(|namespace| namespace.as_str() != &*route.namespace);
+        Kind::of(parent.group.as_str(), parent.kind.as_str()) == Some(Kind::Service)
+            && (is_consumer || !mesh.requires_grants)
+    };
+    let parents = object.route_parents().unwrap_or_default();
+    !parents.is_empty() && !object.uses_default_gateways() && parents.iter().all(is_waived)
+}
+
+/// Source: ReferenceGrantSpec field documentation: grants add up, every `from` may refer to every `to`, and a
+/// `to` without name means all objects of its kind.
+fn admits(grant: &ReferenceGrantSpec, from: &Referrer, group: &str, kind: &str, name: &str) -> bool {
+    let from_fits = grant.from.iter().any(|entry| {
+        Kind::of(entry.group.as_str(), entry.kind.as_str()) == Some(from.kind)
+            && entry.namespace.as_str() == &*from.namespace
+    });
+    from_fits
+        && grant.to.iter().any(|entry| {
+            entry.group.as_str() == group
+                && entry.kind.as_str() == kind
+                && entry.name.as_ref().is_none_or(|permitted| permitted.as_str() == name)
+        })
+}
+
+/// Query: the grants of a namespace.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Grants {
+    namespace: Arc<str>,
+}
+
+impl Query for Grants {
+    type Value = Vec<ReferenceGrantSpec>;
+
+    fn compute(&self, view: &View<'_>) -> Vec<ReferenceGrantSpec> {
+        let keys = view.in_namespace(Kind::ReferenceGrant, &self.namespace);
+        keys.iter().filter_map(|key| view.reference_grant(key)).map(|grant| grant.spec.clone()).collect()
+    }
+}

@@ -1,0 +1,49 @@
+//! Reads the values of Secrets and ConfigMaps. The caller has checked that the reference is permitted.
+
+use std::collections::BTreeMap;
+
+use portcullis_api::{FieldPath, Object, ObjectKey};
+
+use crate::base::validator::Validator;
+
+/// The values of a Secret or ConfigMap, by key.
+pub(crate) type ObjectData = BTreeMap<String, Vec<u8>>;
+
+/// All values of the object that the field at `path` refers to.
+pub(crate) fn read(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    object: &ObjectKey,
+) -> Option<ObjectData> {
+    match validator.view.object(object) {
+        Some(Object::Secret(secret)) => {
+            Some(secret.data.iter().map(|(key, value)| (key.to_string(), value.expose().to_vec())).collect())
+        }
+        Some(Object::ConfigMap(map)) => {
+            let texts = map.data.iter().flatten().map(|(key, text)| (key, text.as_bytes()));
+            let bytes = map.binary_data.iter().flatten().map(|(key, bytes)| (key, bytes.0.as_slice()));
+            Some(texts.chain(bytes).map(|(key, value)| (key.clone(), value.to_vec())).collect())
+        }
+        _ => validator.invalid(path, format_args!("{object} does not exist")),
+    }
+}
+
+/// The value of a key, which must not be empty.
+pub(crate) fn value(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    object: &ObjectKey,
+    key: &str,
+) -> Option<Vec<u8>> {
+    let value = read(validator, path, object)?.remove(key).filter(|value| !value.is_empty());
+    value.or_else(|| missing_key(validator, path, object, key))
+}
+
+pub(crate) fn missing_key<T>(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    object: &ObjectKey,
+    key: &str,
+) -> Option<T> {
+    validator.invalid(path, format_args!("{object} has no value under the key {key}"))
+}

@@ -1,0 +1,49 @@
+//! Which policy of a kind applies to a target.
+//!
+//! Source: GEP-713, "Conflict resolution"; `BackendTLSPolicySpec.targetRefs` field documentation.
+
+use portcullis_api::k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use portcullis_api::{Kind, ObjectKey};
+
+use super::{Target, attachments};
+use crate::base::age::CreationOrder;
+use crate::base::memo::Query;
+use crate::base::view::View;
+
+/// The policy that applies to a target. A policy on the section takes precedence over one on the whole object.
+pub(crate) fn effective_policy(view: &View<'_>, kind: Kind, target: Target) -> Option<ObjectKey> {
+    let on_section = target.section.as_ref().and_then(|_| winner(view, kind, target.clone()));
+    on_section.or_else(|| winner(view, kind, Target { section: None, ..target }))
+}
+
+/// Of the policies on exactly this target, the oldest, then the first by `namespace/name`. The others are `Conflicted`.
+/// An invalid or rejected policy can win too.
+pub(crate) fn winner(view: &View<'_>, kind: Kind, target: Target) -> Option<ObjectKey> {
+    Option::clone(&view.get(&Winner { kind, target }))
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Winner {
+    kind: Kind,
+    target: Target,
+}
+
+impl Query for Winner {
+    type Value = Option<ObjectKey>;
+
+    fn compute(&self, view: &View<'_>) -> Option<ObjectKey> {
+        let attached = attachments(view, self.kind, &self.target.object);
+        let candidates = attached.iter().filter(|attachment| attachment.section == self.target.section);
+        candidates.map(|attachment| creation_order(view, &attachment.policy)).min().map(|oldest| oldest.key)
+    }
+}
+
+pub(crate) fn creation_order(view: &View<'_>, policy: &ObjectKey) -> CreationOrder {
+    if let Some(admitted) = view.object(policy) {
+        return CreationOrder::new(policy, admitted.metadata());
+    }
+    let written = view.admission_error(policy).and_then(|rejection| rejection.written.get("metadata"));
+    let metadata: Option<ObjectMeta> =
+        written.and_then(|written| serde_json::from_value(written.clone()).ok());
+    CreationOrder::new(policy, &metadata.unwrap_or_default())
+}

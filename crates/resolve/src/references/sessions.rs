@@ -1,0 +1,90 @@
+//! Session persistence, as a route rule, an XBackend or an XBackendTrafficPolicy configures it.
+//!
+//! Source: `SessionPersistence` field documentation, GEP-1619.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use portcullis_api::FieldPath;
+use portcullis_api::duration::Duration;
+use portcullis_api::session_persistence::{self as api, CookieLifetime, SessionPersistenceType};
+use portcullis_model::{HeaderName, SessionCarrier, SessionPersistence};
+
+use crate::base::causes::{SESSION_FIELD_NO_EFFECT, SESSION_INVALID};
+use crate::base::finding::Finding;
+use crate::base::view::View;
+
+/// The header of a session that names none, which Gateway API allowed until v1.6.
+const DEFAULT_HEADER: &str = "x-portcullis-session";
+
+/// Resolves the `sessionPersistence` at `path`, and adds warnings to `notes`. A cookie without a name gets one that is
+/// derived from `owner`, so that it is the same on all proxies and differs between owners.
+pub(crate) fn resolve(
+    view: &View<'_>,
+    source: &api::SessionPersistence,
+    owner: &dyn Display,
+    path: &FieldPath,
+    notes: &mut Vec<Finding>,
+) -> Result<SessionPersistence, Finding> {
+    let invalid =
+        |(field, message): (&str, String)| Finding::new(&SESSION_INVALID, path.fields(field), message);
+    let absolute_timeout = source.absolute_timeout.filter(|timeout| !timeout.is_zero()).map(Duration::get);
+    let carrier = match &source.persistence_type {
+        SessionPersistenceType::Cookie => cookie(source.cookie.as_ref(), owner, absolute_timeout.is_some()),
+        SessionPersistenceType::Header => header(source.header.as_ref()),
+        SessionPersistenceType::Other(other) => {
+            Err(("type", format!("session type {other} is not supported")))
+        }
+    };
+    let carrier = carrier.map_err(invalid)?;
+    if absolute_timeout.is_some()
+        && matches!(carrier, SessionCarrier::Header(_))
+        && !view.engine().capabilities.expires_header_sessions
+    {
+        let message = "absoluteTimeout has no effect: Envoy's header sessions do not expire";
+        notes.push(Finding::new(&SESSION_FIELD_NO_EFFECT, path.field("absoluteTimeout"), message));
+    }
+    Ok(SessionPersistence { carrier, absolute_timeout })
+}
+
+/// The field that is wrong, and why.
+type CarrierError = (&'static str, String);
+
+fn cookie(
+    source: Option<&api::SessionCookie>,
+    owner: &dyn Display,
+    expires: bool,
+) -> Result<SessionCarrier, CarrierError> {
+    let path = source.map_or_else(|| Arc::from("/"), |cookie| Arc::clone(&cookie.path));
+    // RFC 6265 §4.1.1 and §5.2.4.
+    if !path.starts_with('/') || !path.bytes().all(|byte| byte.is_ascii_graphic() && byte != b';') {
+        let message =
+            format!("the cookie path {path:?} must begin with / and have only visible ASCII other than ;");
+        return Err(("cookie.path", message));
+    }
+    let name = source
+        .and_then(|cookie| cookie.name.as_ref())
+        .map_or_else(|| cookie_name(owner), portcullis_api::header::HeaderName::shared);
+    let permanent = expires && source.is_some_and(|cookie| cookie.lifetime_type == CookieLifetime::Permanent);
+    Ok(SessionCarrier::Cookie { name, path, permanent })
+}
+
+fn cookie_name(owner: &dyn Display) -> Arc<str> {
+    format!("session-{:08x}", stable_hash(&owner.to_string())).into()
+}
+
+/// FNV-1a rather than the standard library's hash, because the names of cookies must not change between releases.
+pub(crate) fn stable_hash(text: &str) -> u32 {
+    const OFFSET_BASIS: u32 = 0x811c_9dc5;
+    const PRIME: u32 = 0x0100_0193;
+    text.bytes().fold(OFFSET_BASIS, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(PRIME))
+}
+
+fn header(source: Option<&api::SessionHeader>) -> Result<SessionCarrier, CarrierError> {
+    let name = source.map_or(DEFAULT_HEADER, |header| header.name.as_str());
+    let header =
+        HeaderName::new(name).filter(|name| !name.is_hop_by_hop_or_framing() && name.as_str() != "host");
+    header
+        .map(SessionCarrier::Header)
+        .ok_or_else(|| ("header.name", format!("the header {name} cannot carry a session")))
+}

@@ -1,0 +1,177 @@
+//! XTelemetryPolicy: tracing for a Gateway. It replaces the tracing of the Gateway's EnvoyProxy.
+//!
+//! Source: the `XTelemetryPolicy` field documentation. An invalid policy leaves tracing as it was, and affects no traffic.
+
+use std::sync::Arc;
+
+use portcullis_api::http_filter::Fraction;
+use portcullis_api::references::BackendRef;
+use portcullis_api::xtelemetry_policy::{
+    AttributeSource, SpanAttribute, TelemetryMode, TraceCollector, TracingConfig, XTelemetryPolicySpec,
+};
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
+use portcullis_model::{
+    ClusterKey, FormatString, Sampler, SamplingFraction, SpanNames, Tag, Tracer, Tracing,
+};
+
+use crate::base::route_kinds::RouteProtocol;
+use crate::base::validator::Validator;
+use crate::base::view::View;
+use crate::references::backends;
+use crate::references::policy_targets::{Target, winner};
+
+/// The attributes of OpenTelemetry's semantic conventions that a span can copy, each with its command operator.
+const STANDARD_ATTRIBUTES: [(&str, &str); 9] = [
+    ("client.address", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
+    ("client.port", "%DOWNSTREAM_REMOTE_PORT%"),
+    ("http.request.body.size", "%BYTES_RECEIVED%"),
+    ("http.request.method", "%REQ(:METHOD)%"),
+    ("http.response.body.size", "%BYTES_SENT%"),
+    ("http.response.status_code", "%RESPONSE_CODE%"),
+    ("server.address", "%REQ(:AUTHORITY)%"),
+    ("url.scheme", "%REQ(:SCHEME)%"),
+    ("user_agent.original", "%REQ(USER-AGENT)%"),
+];
+
+/// What a policy does to the tracing of a Gateway.
+pub(crate) enum TracingOverride {
+    Disable,
+    Replace(Box<Tracing>),
+}
+
+/// The effect of a Gateway's policy. `None` if it has none, or leaves tracing to the implementation.
+pub(crate) fn tracing_override(view: &View<'_>, gateway: &ObjectKey) -> Option<TracingOverride> {
+    let policy = winner(view, Kind::XTelemetryPolicy, Target::new(gateway.clone(), None))?;
+    let mut validator = Validator::new(view);
+    resolve(&mut validator, &policy, gateway).filter(|_| !validator.has_errors())
+}
+
+/// The effect of the policy `key` on a Gateway.
+pub(crate) fn resolve(
+    validator: &mut Validator<'_>,
+    key: &ObjectKey,
+    gateway: &ObjectKey,
+) -> Option<TracingOverride> {
+    let Some(Object::XTelemetryPolicy(policy)) = validator.view.object(key) else { return None };
+    let XTelemetryPolicySpec { target_refs: _, tracing } = &policy.spec;
+    let (source, path) = (tracing.as_ref()?, FieldPath::of("spec").field("tracing"));
+    match &source.mode {
+        TelemetryMode::Enabled => {}
+        TelemetryMode::Disabled => return Some(TracingOverride::Disable),
+        TelemetryMode::ImplementationDefault => return None,
+        TelemetryMode::Other(other) => return validator.unknown(&path.field("mode"), other),
+    }
+    let provider = validator.required(&path.field("provider"), source.provider.as_ref())?;
+    let headers =
+        validator.each(&path.fields("provider.headers"), &provider.headers, |validator, path, header| {
+            let name = validator.header_name(path, header.name.as_str())?;
+            if name.is_hop_by_hop_or_framing() || name.as_str() == "host" {
+                return validator.invalid(path, format_args!("only the proxy sets {}", name.as_str()));
+            }
+            validator.header_value(path, header.value.as_str())?;
+            Some((name, Arc::from(header.value.as_str().trim_ascii())))
+        });
+    let sampling = sampling(validator, &path, source)?;
+    let span_name =
+        source.span_name.as_ref().and_then(|name| FormatString::new(&name.as_str().replace('%', "%%")).ok());
+    Some(TracingOverride::Replace(Box::new(Tracing {
+        collector: collector(validator, &path.fields("provider.backendRef"), key, provider)?,
+        tracer: Tracer::OpenTelemetry {
+            headers,
+            attributes: std::collections::BTreeMap::new(),
+            sampler: sampling.sampler,
+        },
+        service_name: source.service_name.as_ref().map_or_else(
+            || format!("{}.{}", gateway.name, gateway.namespace).into(),
+            |name| name.as_str().into(),
+        ),
+        client_share: SamplingFraction::NONE,
+        random_share: sampling.random,
+        overall_share: sampling.overall,
+        tags: validator.each(&path.field("attributes"), &source.attributes, tag).into_iter().collect(),
+        span_names: span_name.map(|name| SpanNames { request: name.clone(), attempt: name }),
+    })))
+}
+
+fn collector(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    policy: &ObjectKey,
+    provider: &TraceCollector,
+) -> Option<ClusterKey> {
+    let source = provider.backend_ref.clone();
+    let reference = BackendRef {
+        group: source.group,
+        kind: source.kind,
+        name: source.name,
+        namespace: source.namespace,
+        port: source.port,
+        weight: 1,
+    };
+    let (_, cluster) = backends::resolve_as(validator.view, policy, &reference, RouteProtocol::Grpc);
+    cluster.map_or_else(|error| validator.invalid(path, error.message), Some)
+}
+
+/// The sampling settings of [`Tracing`].
+struct Sampling {
+    random: SamplingFraction,
+    overall: SamplingFraction,
+    sampler: Option<Sampler>,
+}
+
+fn sampling(validator: &mut Validator<'_>, path: &FieldPath, source: &TracingConfig) -> Option<Sampling> {
+    let new_traces = fraction(validator, &path.field("samplingRate"), source.sampling_rate.as_ref())?;
+    let parent = source.parent_based_sampling.as_ref();
+    if parent.is_some_and(|parent| parent.mode == TelemetryMode::Disabled) {
+        let sampler = Some(Sampler::ByTraceId(new_traces));
+        return Some(Sampling { random: SamplingFraction::ALL, overall: SamplingFraction::ALL, sampler });
+    }
+    let parent_rate = parent.and_then(|parent| parent.sampling_rate.as_ref());
+    let overall = fraction(validator, &path.fields("parentBasedSampling.samplingRate"), parent_rate)?;
+    if overall == SamplingFraction::ALL {
+        return Some(Sampling { random: new_traces, overall, sampler: None });
+    }
+    // The overall fraction also thins out new traces, so more of them are started.
+    if new_traces.percent() > overall.percent() {
+        validator.ignored(&path.field("samplingRate"), "it is capped by parentBasedSampling.samplingRate");
+    }
+    const MILLION: u32 = 1_000_000;
+    let millionths = (new_traces.percent() / overall.percent()).min(1.0) * f64::from(MILLION);
+    Some(Sampling { random: SamplingFraction::new(millionths as u32, MILLION)?, overall, sampler: None })
+}
+
+/// An absent fraction is all.
+fn fraction(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: Option<&Fraction>,
+) -> Option<SamplingFraction> {
+    let Some(source) = source else { return Some(SamplingFraction::ALL) };
+    SamplingFraction::new(source.numerator, source.denominator)
+        .or_else(|| validator.invalid(path, "it must be between 0 and 1"))
+}
+
+fn tag(validator: &mut Validator<'_>, path: &FieldPath, source: &SpanAttribute) -> Option<(Arc<str>, Tag)> {
+    let value = match &source.source_type {
+        AttributeSource::Literal => {
+            Tag::Literal(validator.required(&path.field("literalValue"), source.literal_value.clone())?)
+        }
+        AttributeSource::Header => {
+            let path = path.field("headerName");
+            let name = validator.required(&path, source.header_name.as_ref())?;
+            Tag::Header(validator.header_name(&path, name.as_str())?, Arc::default())
+        }
+        AttributeSource::Attribute => {
+            let path = path.field("attributeKey");
+            let key = validator.required(&path, source.attribute_key.as_ref())?.as_str();
+            let Some((_, operator)) = STANDARD_ATTRIBUTES.iter().find(|(name, _)| *name == key) else {
+                let known = STANDARD_ATTRIBUTES.map(|(name, _)| name).join(", ");
+                validator.ignored(&path, format_args!("the supported attributes are {known}"));
+                return None;
+            };
+            Tag::Formatted(validator.format_string(&path, operator)?)
+        }
+        AttributeSource::Other(other) => return validator.unknown(&path.field("sourceType"), other),
+    };
+    Some((source.name.as_str().into(), value))
+}
