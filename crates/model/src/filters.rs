@@ -88,7 +88,7 @@ pub use session::{SessionCarrier, SessionPersistence};
 pub use wasm::WasmModule;
 
 use self::table::filter_table;
-use crate::{ClusterKey, Hostname};
+use crate::{ClusterKey, Hostname, ProtectionCategory};
 
 // `table.rs` describes the columns. New filters go at the end.
 filter_table! {
@@ -120,7 +120,7 @@ filter_table! {
     /// Has an external service authorize the request.
     Auth(ExternalAuth) {
         name: "auth", stage: chain(70, "ext_authz"), policy_field: Some("extAuth"),
-        protection: Some(Auth), optional: false,
+        protection: Some(Authentication), optional: false,
     }
     /// Compresses response bodies. At most one per rule, and none on a backend.
     Compression(Compression) {
@@ -175,27 +175,27 @@ filter_table! {
     /// Rejects mutating requests from other origins.
     Csrf(Arc<CsrfProtection>) {
         name: "csrf", stage: chain(50, "csrf"), policy_field: Some("csrf"),
-        protection: Some(RequestCheck), optional: false,
+        protection: Some(CsrfCheck), optional: false,
     }
     /// Requires an API key.
     ApiKeyAuth(Arc<ApiKeyAuthentication>) {
         name: "apiKeyAuth", stage: chain(80, "api_key_auth"), policy_field: Some("apiKeyAuth"),
-        protection: Some(Auth), optional: false,
+        protection: Some(Authentication), optional: false,
     }
     /// Requires a user name and password.
     BasicAuth(Arc<BasicAuthentication>) {
         name: "basicAuth", stage: chain(90, "basic_auth"), policy_field: Some("basicAuth"),
-        protection: Some(Auth), optional: false,
+        protection: Some(Authentication), optional: false,
     }
     /// Requires a login with an OpenID Connect provider.
     Oidc(Arc<OidcAuthentication>) {
         name: "oidc", stage: chain(100, "oauth2"), policy_field: Some("oidc"),
-        protection: Some(Auth), optional: false,
+        protection: Some(Authentication), optional: false,
     }
     /// Requires a JSON Web Token.
     Jwt(Arc<JwtAuthentication>) {
         name: "jwt", stage: chain(110, "jwt_authn"), policy_field: Some("jwt"),
-        protection: Some(Auth), optional: false,
+        protection: Some(Authentication), optional: false,
     }
     /// Runs a Lua script.
     Lua(Arc<LuaScript>) {
@@ -220,7 +220,7 @@ filter_table! {
     /// Allows or denies the request by rules.
     Authorization(Arc<AuthorizationRules>) {
         name: "authorization", stage: chain(190, "rbac"), policy_field: Some("authorization"),
-        protection: Some(Auth), optional: false,
+        protection: Some(Authorization), optional: false,
     }
     /// Limits the size of the request body.
     BodyLimit(BodyLimit) {
@@ -230,17 +230,17 @@ filter_table! {
     /// Limits the rate of each client's requests, before they are authenticated.
     ClientRateLimit(Arc<ClientRateLimit>) {
         name: "clientRateLimit", stage: chain(64, "client_ratelimit"), policy_field: None,
-        protection: Some(RequestCheck), optional: false,
+        protection: Some(RateLimit), optional: false,
     }
     /// Allows or denies the request by the client's address, before it is authenticated.
     AddressFilter(Arc<AuthorizationRules>) {
         name: "addressFilter", stage: chain(66, "address_filter"), policy_field: None,
-        protection: Some(Auth), optional: false,
+        protection: Some(Authorization), optional: false,
     }
     /// Has a URL authorize the request. It follows the policies' authorization, which must not trust the headers that it sets.
     ForwardAuth(Arc<ForwardAuth>) {
         name: "forwardAuth", stage: chain(290, "forward_auth"), policy_field: None,
-        protection: Some(Auth), optional: false,
+        protection: Some(Authentication), optional: false,
     }
     /// Sets request headers to values that depend on the request.
     ProxyHeaders(Arc<ProxyHeaders>) {
@@ -250,7 +250,7 @@ filter_table! {
     /// Runs the directives of snippets, after the policies' checks.
     Directives(Arc<Directives>) {
         name: "directives", stage: chain(280, "directives"), policy_field: None,
-        protection: Some(RequestCheck), optional: false,
+        protection: Some(Snippet), optional: false,
     }
     /// Replaces some responses with those of a service or a named location.
     ErrorPages(Arc<ErrorPages>) {
@@ -260,26 +260,16 @@ filter_table! {
     /// Requires a client certificate for the request's host.
     ClientCertificate(Arc<ClientCertificateCheck>) {
         name: "clientCertificate", stage: chain(61, "client_certificate"), policy_field: None,
-        protection: Some(Auth), optional: false,
+        protection: Some(ClientCertificate), optional: false,
     }
     /// Limits each client's concurrent requests.
     ClientConcurrencyLimit(Arc<ClientConcurrencyLimit>) {
         name: "clientConcurrencyLimit", stage: chain(65, "client_concurrency_limit"), policy_field: None,
-        protection: Some(RequestCheck), optional: false,
+        protection: Some(RateLimit), optional: false,
     }
 }
 
 impl Filter {
-    /// Whether it decides who has access: it is a protection other than a rate limit, and may deny a request.
-    pub(crate) fn is_access_control(&self) -> bool {
-        match self {
-            Filter::Authorization(rules) | Filter::AddressFilter(rules) => rules.restricts_access(),
-            Filter::Csrf(csrf) => csrf.is_enforced(),
-            Filter::Directives(directives) => directives.may_protect(),
-            _ => self.kind().is_access_control(),
-        }
-    }
-
     /// The common prefix of the paths of the policy fields that configure it. `None` if it comes from no policy.
     #[must_use]
     pub fn policy_field(&self) -> Option<&'static str> {

@@ -95,7 +95,9 @@ pub use path::{PathError, ReplacementPath, canonical_path};
 pub use path_variants::{MAX_PATH_VARIANTS, TooManyVariants, path_variants};
 pub use pattern::{Pattern, PatternError, Substitution};
 pub use pem::PemError;
-pub use protection::Protection;
+pub use protection::{
+    Access, Protection, ProtectionCategory, ProtectionComparer, ProtectionLoss, Protections, Reach,
+};
 pub use reason::Reason;
 pub use retry::{Retry, RetryOptions, RetryTrigger};
 pub use route::{Action, Failure, FailureReason, Forward, Route, Rule, Target, Timeouts, WeightedBackend};

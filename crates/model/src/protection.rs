@@ -1,147 +1,37 @@
-//! Which rules have a protection (access control or a rate limit), and of which kind.
+//! What protects a backend, and whether one protection is weaker than another. Every crate asks here.
 //!
-//! This serves the check against path normalization bypasses: a request is rejected if a backend may read its path as
-//! that of a rule with a protection that the request's own rule lacks ([`Rule::lacks_protection_of`]), or as one
-//! that its own rule's authorization is stricter for ([`AuthorizationRules::is_stricter_for`]). The recovery
-//! from rules that Envoy rejects also asks whether they have access control.
+//! The table of filters gives each a [`ProtectionCategory`], or none. The questions, from the widest to the narrowest:
+//!
+//! | question | answer | for |
+//! |---|---|---|
+//! | Is it a protection, even one that is turned off? | [`Filter::protection_category`] | listing changes |
+//! | May it matter that a request skips it? | [`Rule::protections`] | the engines, which fail closed |
+//! | Does it stop requests? | [`Filter::enforced_category`], [`Protections`] | finding what is lost |
+//! | Does it decide who has access? | [`Filter::is_guard`], [`Protections::access`] | `guardedBy`, exposed backends |
+//!
+//! A protection is *weaker* if it clearly lets a request pass that it used to stop, or lets a client choose a header that
+//! the backend trusts: see [`ProtectionComparer`]. A further user, key or CA, or a higher limit, is not.
+//!
+//! [`Filter::protection_category`]: crate::Filter::protection_category
+//! [`Filter::enforced_category`]: crate::Filter::enforced_category
+//! [`Filter::is_guard`]: crate::Filter::is_guard
+//! [`Rule::protections`]: crate::Rule::protections
 
-use crate::{
-    Action, AuthorizationRules, ExternalAuth, FailureReason, Filter, Invertible, Listener, PathMatch,
-    RateLimitRule, Rule,
-};
+mod authorization;
+mod backend_tls;
+mod category;
+mod client_address;
+mod client_certificates;
+mod comparison;
+mod filters;
+mod identity_headers;
+mod rate_limits;
+mod rules;
+mod set;
+mod settings;
+mod snippets;
 
-/// Something that restricts which of a rule's requests reach its backends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protection<'r> {
-    /// No request passes: the rule is invalid, a filter or policy of it cannot be enforced, or its direct response is an
-    /// error.
-    Closed,
-    /// This service authorizes each request. Filters that differ in any setting are different protections.
-    ExternalAuth(&'r ExternalAuth),
-    /// A filter of a SecurityPolicy, or an extension, which may be a guard too. Filters that differ in any setting are
-    /// different protections.
-    Filter(&'r Filter),
-    /// A local or global rate limit that is enforced. It is the same protection on all rules under its policy.
-    RateLimit {
-        /// The limit.
-        limit: &'r RateLimitRule,
-        /// A condition that the paths it counts must meet. A limit with several is listed once for each.
-        paths: Option<Invertible<&'r PathMatch>>,
-    },
-}
-
-impl Protection<'_> {
-    /// Whether it applies to requests with this canonical path.
-    fn covers(&self, path: &str) -> bool {
-        match self {
-            Protection::RateLimit { paths: Some(paths), .. } => paths.condition.matches(path) != paths.invert,
-            Protection::RateLimit { paths: None, .. }
-            | Protection::Closed
-            | Protection::ExternalAuth(_)
-            | Protection::Filter(_) => true,
-        }
-    }
-}
-
-impl Rule {
-    /// The protections of the rule and of its backends. Both engines and `explain` take them from here.
-    pub fn protections(&self) -> impl Iterator<Item = Protection<'_>> {
-        self.access_controls().chain(self.filters.iter().flat_map(rate_limits))
-    }
-
-    /// The protections that decide who has access: all but rate limits.
-    pub fn access_controls(&self) -> impl Iterator<Item = Protection<'_>> {
-        let backends = self.backends();
-        let filters = self.filters.iter().chain(backends.iter().flat_map(|backend| &backend.filters));
-        let from_filters = filters.filter_map(|filter| match filter {
-            Filter::Auth(auth) => Some(Protection::ExternalAuth(auth)),
-            _ => filter.is_access_control().then_some(Protection::Filter(filter)),
-        });
-        self.denies_every_request().then_some(Protection::Closed).into_iter().chain(from_filters)
-    }
-
-    /// Whether it has any protection.
-    #[must_use]
-    pub fn is_protected(&self) -> bool {
-        self.protections().next().is_some()
-    }
-
-    /// Whether it has a protection other than a rate limit.
-    #[must_use]
-    pub fn has_access_control(&self) -> bool {
-        self.access_controls().next().is_some()
-    }
-
-    /// Whether a request for `path` on this rule lacks a protection that one for `other_path` has on the `other` rule,
-    /// which may be the same. Never true for a rule that denies every request. Only forwarded requests need a rate limit.
-    #[must_use]
-    pub fn lacks_protection_of(&self, path: &str, other: &Rule, other_path: &str) -> bool {
-        let forwards = matches!(self.action, Action::Forward(_));
-        let is_required = |protection: &Protection<'_>| {
-            (forwards || !matches!(protection, Protection::RateLimit { .. })) && protection.covers(other_path)
-        };
-        let is_present =
-            |required: Protection<'_>| required.covers(path) && self.protections().any(|own| own == required);
-        !self.denies_every_request() && !other.protections().filter(is_required).all(is_present)
-    }
-
-    /// Its authorization rules, which may treat the paths of this one rule differently.
-    #[must_use]
-    pub fn authorization(&self) -> Option<&AuthorizationRules> {
-        self.filters.iter().find_map(|filter| match filter {
-            Filter::Authorization(rules) if !rules.allows_everything() => Some(&**rules),
-            _ => None,
-        })
-    }
-
-    fn denies_every_request(&self) -> bool {
-        let failure = match &self.action {
-            Action::Fail(failure) => failure,
-            // The usual way to block a path.
-            Action::Respond(response) => return response.status.is_some_and(|status| status >= 400),
-            Action::Forward(_) | Action::Redirect(_) => return false,
-        };
-        match failure.reason {
-            // A backend error fails the whole rule only if that backend is a filter's service, such as an
-            // authorization service. The filter is then missing from the rule.
-            FailureReason::RuleInvalid
-            | FailureReason::FilterUnresolved
-            | FailureReason::BackendInvalid
-            | FailureReason::BackendGuarded => true,
-            FailureReason::NoBackends | FailureReason::ZeroWeight | FailureReason::NoRule => false,
-        }
-    }
-}
-
-/// The enforced rate limits of a filter.
-fn rate_limits(filter: &Filter) -> impl Iterator<Item = Protection<'_>> {
-    let (local, global) = match filter {
-        Filter::LocalRateLimit(local) => (&local.rules[..], &[][..]),
-        Filter::GlobalRateLimit(global) => (&[][..], &global.rules[..]),
-        _ => Default::default(),
-    };
-    // The local rule without a selector does not count the paths that another rule selects.
-    let defaults = local.iter().filter(|limit| limit.selector.is_empty());
-    let remainders = defaults.flat_map(move |limit| {
-        let outside = |paths: Invertible<_>| Some(Invertible { invert: !paths.invert, ..paths });
-        local.iter().filter_map(selected_paths).map(move |paths| (limit, outside(paths)))
-    });
-    let limits = local.iter().chain(global.iter().map(|rule| &rule.limit));
-    (limits.map(|limit| (limit, selected_paths(limit))).chain(remainders))
-        .filter(|(limit, _)| !limit.shadow_mode)
-        .map(|(limit, paths)| Protection::RateLimit { limit, paths })
-}
-
-fn selected_paths(limit: &RateLimitRule) -> Option<Invertible<&PathMatch>> {
-    let Invertible { condition, invert } = limit.selector.path.as_ref()?;
-    Some(Invertible { condition, invert: *invert })
-}
-
-impl Listener {
-    /// Whether any rule of its HTTPRoutes and GRPCRoutes is protected. Visits every rule.
-    #[must_use]
-    pub fn has_protected_rules(&self) -> bool {
-        let routes = self.routes.iter().chain(&self.grpc_routes);
-        routes.flat_map(|route| &route.rules).any(|rule| rule.is_protected())
-    }
-}
+pub use category::ProtectionCategory;
+pub use comparison::{ProtectionComparer, ProtectionLoss};
+pub use rules::Protection;
+pub use set::{Access, Protections, Reach};

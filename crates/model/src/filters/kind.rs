@@ -26,8 +26,8 @@ impl FilterKind {
         FilterKind::VARIANTS.iter().copied().find(|kind| kind.name() == name)
     }
 
-    /// Whether it is a protection other than a rate limit.
-    pub(super) const fn is_access_control(self) -> bool {
+    /// Whether it is a protection other than a policy's rate limit.
+    pub(crate) const fn is_access_control(self) -> bool {
         !matches!(self.protection(), None | Some(ProtectionKind::RateLimit))
     }
 }

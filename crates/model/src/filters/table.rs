@@ -6,7 +6,7 @@
 /// - `stage`: `router()` for the router's step, or else `chain(rank, "name")`. By default, filters run in ascending rank.
 ///   The name is that of Envoy's filter, after `envoy.filters.http.`.
 /// - `policy_field`: the common prefix of the paths of the policy fields that configure it.
-/// - `protection`: its [`ProtectionKind`](super::ProtectionKind), if it restricts which requests reach the backend.
+/// - `protection`: its [`ProtectionCategory`](crate::ProtectionCategory), if it restricts which requests reach the backend.
 /// - `optional`: whether a proxy that lacks it may serve the rule without it. If not, that proxy responds with 500.
 macro_rules! filter_table {
     ($(
@@ -60,11 +60,11 @@ macro_rules! filter_table {
                 }
             }
 
-            /// How it restricts which requests reach the backend, if it does.
+            /// Its category, if it can restrict which requests reach the backend.
             #[inline]
             #[must_use]
-            pub const fn protection(self) -> Option<ProtectionKind> {
-                use ProtectionKind::*;
+            pub const fn protection_category(self) -> Option<ProtectionCategory> {
+                use ProtectionCategory::*;
                 match self {
                     $(Self::$kind => $protection,)+
                 }

@@ -1,0 +1,96 @@
+//! TLS to backends as a protection.
+
+use crate::{ListenerProtocol, Model, Origin, Trust, WeightedBackend};
+
+/// How the backends of a rule or route are reached.
+#[derive(Clone, Debug, Default)]
+pub(super) struct BackendConnections {
+    stream: ClientStream,
+    /// The backends that get traffic.
+    backends: Vec<(Origin, Encryption)>,
+}
+
+/// What the proxy does with a client's bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum ClientStream {
+    /// It decrypts or parses them.
+    #[default]
+    Read,
+    /// It forwards them unchanged, whether they are TLS or not.
+    Unchanged,
+    /// They are TLS, which the backend terminates.
+    TlsPassthrough,
+}
+
+/// From the worst to the best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Encryption {
+    Plaintext,
+    Unverified,
+    Verified,
+}
+
+impl ClientStream {
+    pub(super) fn of(protocol: &ListenerProtocol) -> ClientStream {
+        match protocol {
+            ListenerProtocol::Http
+            | ListenerProtocol::Https(_)
+            | ListenerProtocol::Http3(_)
+            | ListenerProtocol::TlsTerminate(..) => ClientStream::Read,
+            ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_) => ClientStream::Unchanged,
+            ListenerProtocol::TlsPassthrough(_) => ClientStream::TlsPassthrough,
+        }
+    }
+}
+
+impl BackendConnections {
+    pub(super) fn new(stream: ClientStream) -> BackendConnections {
+        BackendConnections { stream, backends: Vec::new() }
+    }
+
+    pub(super) fn read(&mut self, backends: &[WeightedBackend], model: &Model) {
+        for backend in backends.iter().filter(|backend| backend.weight > 0) {
+            let Some(cluster) = backend.cluster().and_then(|key| model.clusters.get(key)) else { continue };
+            let encryption = match &cluster.tls {
+                // The client verifies the backend itself.
+                _ if self.stream == ClientStream::TlsPassthrough => Encryption::Verified,
+                None => Encryption::Plaintext,
+                Some(tls) if tls.trust == Trust::Unchecked => Encryption::Unverified,
+                Some(_) => Encryption::Verified,
+            };
+            self.backends.push((backend.origin.clone(), encryption));
+        }
+    }
+
+    pub(super) fn are_encrypted(&self) -> bool {
+        !self.backends.is_empty() && !self.any_is(Encryption::Plaintext)
+    }
+
+    /// Whether all backends had TLS and no longer have, or one that stays has lost it.
+    pub(super) fn lose_tls_of(&self, old: &BackendConnections) -> bool {
+        if old.stream == ClientStream::TlsPassthrough && self.stream == ClientStream::Unchanged {
+            return false;
+        }
+        (old.are_encrypted() && !self.are_encrypted()) || self.has_become(Encryption::Plaintext, old)
+    }
+
+    /// Whether a backend is not verified although all were, or although it was.
+    pub(super) fn verify_less_than(&self, old: &BackendConnections) -> bool {
+        let all_were_verified = old.are_encrypted() && !old.any_is(Encryption::Unverified);
+        (all_were_verified && self.any_is(Encryption::Unverified))
+            || self.has_become(Encryption::Unverified, old)
+    }
+
+    fn any_is(&self, encryption: Encryption) -> bool {
+        self.backends.iter().any(|(_, own)| *own == encryption)
+    }
+
+    /// Whether a backend has this encryption that had a better one on all its ports.
+    fn has_become(&self, encryption: Encryption, old: &BackendConnections) -> bool {
+        let was_better = |origin: &Origin| {
+            let mut earlier = old.backends.iter().filter(|(other, _)| other == origin).peekable();
+            earlier.peek().is_some() && earlier.all(|(_, before)| *before > encryption)
+        };
+        self.backends.iter().any(|(origin, own)| *own == encryption && was_better(origin))
+    }
+}

@@ -1,0 +1,100 @@
+//! The categories of protections.
+
+use std::fmt;
+
+use serde::{Serialize, Serializer};
+
+use crate::{FilterKind, ProtectionKind};
+
+/// What a protection does. One can take the place of another of its category, as OIDC can that of a password.
+///
+/// Categories sort by their names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum ProtectionCategory {
+    /// Rejects mutating requests from other origins.
+    CsrfCheck,
+    /// Redirects plaintext requests to HTTPS.
+    HttpsRedirect,
+    /// Requires a password, key, token or login, or the consent of a service.
+    Authentication,
+    /// Allows or denies by rules, such as a list of addresses.
+    Authorization,
+    /// TLS to every backend.
+    BackendTls,
+    /// Requires a client certificate.
+    ClientCertificate,
+    /// Lets no request pass: a direct response with an error, or a protection that cannot be enforced.
+    Denial,
+    /// Authorization denies what no rule allows. This can be lost while authorization stays.
+    DenialByDefault,
+    /// A user's code, which may deny requests.
+    Extension,
+    /// Limits the rate or the number of requests.
+    RateLimit,
+    /// Directives of nginx that may keep a request or a header from the backend.
+    Snippet,
+}
+
+impl ProtectionCategory {
+    /// Its name in the output of `diff` and on the dashboard. It never changes.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::CsrfCheck => "CSRF check",
+            Self::HttpsRedirect => "HTTPS redirect",
+            Self::Authentication => "authentication",
+            Self::Authorization => "authorization",
+            Self::BackendTls => "backend TLS",
+            Self::ClientCertificate => "client certificate",
+            Self::Denial => "denial",
+            Self::DenialByDefault => "denial by default",
+            Self::Extension => "extension",
+            Self::RateLimit => "rate limit",
+            Self::Snippet => "snippet",
+        }
+    }
+
+    /// Whether it decides who has access. Any client can pass the others, by sending the right request slowly enough.
+    #[must_use]
+    pub const fn decides_access(self) -> bool {
+        match self {
+            Self::Authentication
+            | Self::Authorization
+            | Self::ClientCertificate
+            | Self::Denial
+            | Self::DenialByDefault
+            | Self::Extension => true,
+            Self::CsrfCheck | Self::HttpsRedirect | Self::BackendTls | Self::RateLimit | Self::Snippet => {
+                false
+            }
+        }
+    }
+}
+
+impl fmt::Display for ProtectionCategory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+impl Serialize for ProtectionCategory {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(self.as_str())
+    }
+}
+
+impl FilterKind {
+    /// How it restricts which requests reach the backend, if it does. This is its category, as metrics group it.
+    #[inline]
+    #[must_use]
+    pub const fn protection(self) -> Option<ProtectionKind> {
+        match self.protection_category() {
+            None => None,
+            Some(ProtectionCategory::Extension) => Some(ProtectionKind::Extension),
+            Some(ProtectionCategory::RateLimit) if self.is_optional() => Some(ProtectionKind::RateLimit),
+            Some(category) if category.decides_access() => Some(ProtectionKind::Auth),
+            Some(_) => Some(ProtectionKind::RequestCheck),
+        }
+    }
+}

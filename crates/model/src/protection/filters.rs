@@ -1,0 +1,80 @@
+//! How far one filter protects.
+
+use super::{ProtectionCategory, client_certificates, rate_limits};
+use crate::{Filter, JwtRequirement};
+
+impl Filter {
+    /// Its category if it is a protection, even an optional one or one in shadow mode.
+    #[must_use]
+    pub fn protection_category(&self) -> Option<ProtectionCategory> {
+        match self {
+            Filter::Directives(directives) if !directives.may_protect() => None,
+            _ => self.kind().protection_category(),
+        }
+    }
+
+    /// Whether it is a protection that no proxy may go without. That includes optional authentication, which keeps a
+    /// client's own identity headers from the backend.
+    #[must_use]
+    pub fn is_access_control(&self) -> bool {
+        match self {
+            Filter::Authorization(rules) | Filter::AddressFilter(rules) => rules.restricts_access(),
+            Filter::Csrf(csrf) => csrf.is_enforced(),
+            Filter::Directives(directives) => directives.may_protect(),
+            _ => self.kind().is_access_control(),
+        }
+    }
+
+    /// Its category, unless its settings let every request pass.
+    #[must_use]
+    pub fn enforced_category(&self) -> Option<ProtectionCategory> {
+        let is_enforced = match self {
+            Filter::Authorization(_) | Filter::AddressFilter(_) | Filter::Csrf(_) | Filter::Directives(_) => {
+                self.is_access_control()
+            }
+            Filter::Jwt(jwt) => jwt.requirement == JwtRequirement::Required,
+            Filter::ExtProc(processor) => !processor.shadow_mode,
+            Filter::LocalRateLimit(_)
+            | Filter::GlobalRateLimit(_)
+            | Filter::ClientRateLimit(_)
+            | Filter::ClientConcurrencyLimit(_) => rate_limits::is_enforced(self),
+            // With an optional client certificate the backend decides, by the verdict that the filter sends it.
+            Filter::ClientCertificate(_)
+            | Filter::Auth(_)
+            | Filter::ApiKeyAuth(_)
+            | Filter::BasicAuth(_)
+            | Filter::Oidc(_)
+            | Filter::ForwardAuth(_)
+            | Filter::Lua(_)
+            | Filter::Wasm(_)
+            | Filter::DynamicModule(_) => true,
+            Filter::RequestHeaders(_)
+            | Filter::ResponseHeaders(_)
+            | Filter::Rewrite(_)
+            | Filter::Cors(_)
+            | Filter::Mirror(_)
+            | Filter::Compression(_)
+            | Filter::ResponseOverride(_)
+            | Filter::Fault(_)
+            | Filter::Session(_)
+            | Filter::RequestBuffer(_)
+            | Filter::BandwidthLimit(_)
+            | Filter::Credential(_)
+            | Filter::DynamicRewrite(_)
+            | Filter::BodyLimit(_)
+            | Filter::ProxyHeaders(_)
+            | Filter::ErrorPages(_) => false,
+        };
+        self.kind().protection_category().filter(|_| is_enforced)
+    }
+
+    /// Whether it decides who has access: there are clients that cannot pass it.
+    #[must_use]
+    pub fn is_guard(&self) -> bool {
+        match self {
+            Filter::Authorization(rules) | Filter::AddressFilter(rules) => rules.denies_some_client(),
+            Filter::ClientCertificate(check) => client_certificates::is_required(check),
+            _ => self.enforced_category().is_some_and(ProtectionCategory::decides_access),
+        }
+    }
+}

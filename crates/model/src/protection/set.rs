@@ -1,0 +1,223 @@
+//! All that a request or a connection must pass.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::backend_tls::{BackendConnections, ClientStream};
+use super::{ProtectionCategory, snippets};
+use crate::{
+    Action, AuthorizationRules, ClientMode, ClientOptions, ClientValidation, Filter, FilterKinds,
+    HostPattern, L4Route, Listener, ListenerFilters, ListenerProtocol, Model, Rule, WeightedBackend,
+};
+
+/// The protections that a request or a connection must pass. The default is that of a request which no rule takes.
+///
+/// [`ProtectionComparer`](super::ProtectionComparer) tells whether one set is weaker than another.
+#[derive(Clone, Debug, Default)]
+pub struct Protections {
+    /// Those of the listener and the rule, also the ones that protect nothing: they may replace a client's headers.
+    pub(super) filters: Vec<Filter>,
+    /// The listener's validation of client certificates.
+    pub(super) validation: Option<Arc<ClientValidation>>,
+    /// That of the request's host.
+    pub(super) host_validation: Option<Arc<ClientValidation>>,
+    pub(super) client: Option<Arc<ClientOptions>>,
+    pub(super) backends: BackendConnections,
+    pub(super) reach: Reach,
+    /// The guards of the rule that a denial is an exception from.
+    pub(super) usual_guards: FilterKinds,
+    pub(super) forwards: bool,
+    is_closed: bool,
+    is_denial: bool,
+    redirects_to_https: bool,
+}
+
+/// What a request gets if it passes its protections.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Reach {
+    /// An error or a redirect. It needs no protection.
+    #[default]
+    Nothing,
+    /// An error, only because its backends are missing or unusable. A later change can mend that.
+    MissingBackend,
+    /// A backend, or the content of a direct response.
+    Content,
+}
+
+/// Who has access, from the most clients to the fewest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Access {
+    /// Everyone.
+    Open,
+    /// Everyone but those whom a deny list, a snippet or an extension rejects.
+    Filtered,
+    /// Only clients with a credential, or on an allow list.
+    KnownClients,
+    /// Nobody.
+    Closed,
+}
+
+impl Protections {
+    /// Those of the requests that `rule` takes on `listener`, without [backend TLS](Self::with_backend_tls).
+    #[must_use]
+    pub fn of_request(listener: &Listener, rule: &Rule) -> Protections {
+        let mut protections = Protections::of_listener(listener);
+        match &listener.filters {
+            ListenerFilters::Ask(auths) => {
+                protections.filters.extend(auths.iter().cloned().map(Filter::Auth))
+            }
+            ListenerFilters::Fail(_) => protections.add_denial(),
+        }
+        protections.filters.extend(rule.filters.iter().chain(common_filters(rule.backends())).cloned());
+        protections.is_closed |= rule.denies_every_request();
+        protections.is_denial |= rule.is_denial();
+        protections.forwards = matches!(rule.action, Action::Forward(_));
+        protections.reach = match &rule.action {
+            _ if protections.is_closed => Reach::Nothing,
+            Action::Forward(forward) => reach_of(&forward.backends),
+            Action::Respond(_) => Reach::Content,
+            Action::Redirect(_) | Action::Fail(_) => Reach::Nothing,
+        };
+        if let (Action::Redirect(redirect), ListenerProtocol::Http) = (&rule.action, &listener.protocol) {
+            protections.redirects_to_https = redirect.scheme.as_deref() == Some("https");
+        }
+        protections
+    }
+
+    /// Those of the connections that `route` takes on `listener`, without [backend TLS](Self::with_backend_tls).
+    #[must_use]
+    pub fn of_connection(listener: &Listener, route: &L4Route) -> Protections {
+        let mut protections = Protections::of_listener(listener);
+        protections.filters.extend(route.authorization.clone().map(Filter::Authorization));
+        protections.forwards = true;
+        protections.reach = reach_of(&route.backends);
+        protections
+    }
+
+    fn of_listener(listener: &Listener) -> Protections {
+        Protections {
+            validation: listener.protocol.tls().and_then(|tls| tls.clients.clone()),
+            client: Some(Arc::clone(&listener.client)),
+            backends: BackendConnections::new(ClientStream::of(&listener.protocol)),
+            ..Protections::default()
+        }
+    }
+
+    /// With the TLS to the backends of the rule or route, whose clusters are in `model`.
+    #[must_use]
+    pub fn with_backend_tls(mut self, backends: &[WeightedBackend], model: &Model) -> Protections {
+        self.backends.read(backends, model);
+        self
+    }
+
+    /// With the checks of client certificates that `listener` has for one host, such as its revocation lists.
+    #[must_use]
+    pub fn with_host(mut self, listener: &Listener, host: &HostPattern) -> Protections {
+        let Some(tls) = listener.protocol.tls() else { return self };
+        self.host_validation = host.covering().find_map(|pattern| tls.by_host.get(&pattern)?.clients.clone());
+        self
+    }
+
+    /// Sets what one request gets, where tracing it tells more than its rule does.
+    pub fn set_reach(&mut self, reach: Reach) {
+        self.reach = reach;
+    }
+
+    /// Records that one request is redirected from HTTP to HTTPS, as by a snippet.
+    pub fn add_https_redirect(&mut self) {
+        self.redirects_to_https = true;
+    }
+
+    /// Records that one request is denied whoever sends it, as by a snippet.
+    pub fn add_denial(&mut self) {
+        self.is_closed = true;
+        self.is_denial = true;
+    }
+
+    /// Records that the denial is an exception from `rule`, which would otherwise take the request. The guards that this
+    /// rule has anyway do not make up for the denial.
+    pub fn set_exception_from(&mut self, rule: &Rule) {
+        self.usual_guards = guard_kinds(&rule.filters);
+    }
+
+    /// Whether it has a protection of this category that is enforced.
+    #[must_use]
+    pub fn has(&self, category: ProtectionCategory) -> bool {
+        self.categories().contains(&category)
+    }
+
+    /// The categories of the protections that are enforced.
+    #[must_use]
+    pub fn categories(&self) -> BTreeSet<ProtectionCategory> {
+        let others = [
+            (ProtectionCategory::ClientCertificate, self.listener_requires_certificate()),
+            (
+                ProtectionCategory::DenialByDefault,
+                self.authorization().any(|rules| rules.denies_by_default()),
+            ),
+            (ProtectionCategory::Denial, self.is_denial),
+            (ProtectionCategory::HttpsRedirect, self.redirects_to_https),
+            (ProtectionCategory::BackendTls, self.backends.are_encrypted()),
+        ];
+        let present = others.into_iter().filter(|(_, is_present)| *is_present).map(|(category, _)| category);
+        self.filters.iter().filter_map(Filter::enforced_category).chain(present).collect()
+    }
+
+    /// Who has access.
+    #[must_use]
+    pub fn access(&self) -> Access {
+        if self.is_closed {
+            Access::Closed
+        } else if self.listener_requires_certificate() {
+            Access::KnownClients
+        } else {
+            self.filters.iter().map(access_through).max().unwrap_or(Access::Open)
+        }
+    }
+
+    /// Whether any client is kept out. Rate limits, CSRF checks and TLS keep out nobody.
+    #[must_use]
+    pub fn restricts_access(&self) -> bool {
+        self.access() != Access::Open
+    }
+
+    pub(super) fn listener_requires_certificate(&self) -> bool {
+        self.validation.as_ref().is_some_and(|validation| validation.mode == ClientMode::AllowValidOnly)
+    }
+
+    /// The sets of rules that must all allow the request.
+    pub(super) fn authorization(&self) -> impl Iterator<Item = &Arc<AuthorizationRules>> {
+        self.filters.iter().filter_map(|filter| match filter {
+            Filter::Authorization(rules) | Filter::AddressFilter(rules) => Some(rules),
+            _ => None,
+        })
+    }
+}
+
+pub(super) fn guard_kinds(filters: &[Filter]) -> FilterKinds {
+    filters.iter().filter(|filter| filter.is_guard()).map(Filter::kind).collect()
+}
+
+fn access_through(filter: &Filter) -> Access {
+    match filter {
+        Filter::Directives(directives) if snippets::has_denial(directives) => Access::Filtered,
+        _ if !filter.is_guard() => Access::Open,
+        Filter::Authorization(rules) | Filter::AddressFilter(rules) if !rules.allows_only_known_clients() => {
+            Access::Filtered
+        }
+        _ if filter.protection_category() == Some(ProtectionCategory::Extension) => Access::Filtered,
+        _ => Access::KnownClients,
+    }
+}
+
+fn reach_of(backends: &[WeightedBackend]) -> Reach {
+    let is_usable = |backend: &WeightedBackend| backend.weight > 0 && backend.cluster().is_some();
+    if backends.iter().any(is_usable) { Reach::Content } else { Reach::MissingBackend }
+}
+
+/// The filters that a request passes whichever backend it goes to.
+fn common_filters(backends: &[WeightedBackend]) -> impl Iterator<Item = &Filter> {
+    let serving = || backends.iter().filter(|backend| backend.weight > 0);
+    let of_first = serving().take(1).flat_map(|backend| &backend.filters);
+    of_first.filter(move |filter| serving().all(|backend| backend.filters.contains(filter)))
+}

@@ -1,0 +1,199 @@
+//! Which settings of one filter make it weaker.
+//!
+//! Every field is named, so that a new one has to be decided. `_` marks one whose change is not clearly weaker, or that a
+//! sibling module compares.
+
+use super::client_address::covers;
+use crate::{
+    ApiKeyAuthentication, BasicAuthentication, BodySendMode, ClientConcurrencyLimit, ClientRateLimit,
+    CsrfProtection, ExtAuthOptions, ExternalAuth, ExternalProcessor, Filter, ForwardAuth, GlobalRateLimit,
+    JwtAuthentication, JwtProvider, JwtRequirement, OidcAuthentication, WasmModule,
+};
+
+/// Whether `new`, a filter of the same kind, lets a request pass that `old` stops.
+pub(super) fn is_weaker(old: &Filter, new: &Filter) -> bool {
+    match (old, new) {
+        (Filter::Auth(old), Filter::Auth(new)) => fails_open(new) && !fails_open(old),
+        (Filter::Jwt(old), Filter::Jwt(new)) => jwt(old, new),
+        (Filter::Oidc(old), Filter::Oidc(new)) => oidc(old, new),
+        (Filter::Csrf(old), Filter::Csrf(new)) => csrf(old, new),
+        (Filter::ExtProc(old), Filter::ExtProc(new)) => processor(old, new),
+        (Filter::Wasm(old), Filter::Wasm(new)) => wasm(old, new),
+        (Filter::GlobalRateLimit(old), Filter::GlobalRateLimit(new)) => {
+            let GlobalRateLimit { fail_closed, cluster: _, timeout: _, rules: _ } = &**new;
+            old.fail_closed && !fail_closed
+        }
+        (Filter::ClientRateLimit(old), Filter::ClientRateLimit(new)) => {
+            let ClientRateLimit { exempt, owner: _, requests: _, unit: _, burst: _, status: _ } = &**new;
+            !covers(old.exempt.as_slice(), exempt.as_slice())
+        }
+        (Filter::ClientConcurrencyLimit(old), Filter::ClientConcurrencyLimit(new)) => {
+            let ClientConcurrencyLimit { exempt, owner: _, requests: _, status: _ } = &**new;
+            !covers(old.exempt.as_slice(), exempt.as_slice())
+        }
+        (_, Filter::BasicAuth(new)) => {
+            let BasicAuthentication { secret: _, users: _, username_header: _ } = &**new;
+            false
+        }
+        (_, Filter::ApiKeyAuth(new)) => {
+            let ApiKeyAuthentication { secrets: _, keys: _, sources: _, client_id_header: _, sanitize: _ } =
+                &**new;
+            false
+        }
+        (_, Filter::ForwardAuth(new)) => {
+            let ForwardAuth {
+                cluster: _,
+                authority: _,
+                method: _,
+                target: _,
+                headers: _,
+                response_headers: _,
+                variables: _,
+                sign_in: _,
+            } = &**new;
+            false
+        }
+        // Sibling modules compare rules, limits, certificates and snippets. What a user's code does is unknown.
+        _ => false,
+    }
+}
+
+fn fails_open(auth: &ExternalAuth) -> bool {
+    let ExternalAuth {
+        options,
+        origin: _,
+        port: _,
+        cluster: _,
+        protocol: _,
+        request_headers: _,
+        body_limit: _,
+    } = auth;
+    let Some(options) = options else { return false };
+    let ExtAuthOptions {
+        fail_open,
+        timeout: _,
+        status_on_error: _,
+        recompute_route: _,
+        path_override: _,
+        authority: _,
+        context_extensions: _,
+        route_metadata: _,
+        retry: _,
+    } = &**options;
+    *fail_open
+}
+
+fn jwt(old: &JwtAuthentication, new: &JwtAuthentication) -> bool {
+    let JwtAuthentication { providers, requirement, policy: _ } = new;
+    let leniency = |requirement| match requirement {
+        JwtRequirement::Required => 0,
+        JwtRequirement::Optional => 1,
+        JwtRequirement::FailOpen => 2,
+    };
+    let checks_less = |provider: &JwtProvider| {
+        let named = old.providers.iter().find(|old| old.name == provider.name);
+        let earlier = named.or_else(|| old.providers.iter().find(|old| old.jwks == provider.jwks));
+        earlier.is_some_and(|earlier| jwt_provider(earlier, provider))
+    };
+    leniency(*requirement) > leniency(old.requirement) || providers.iter().any(checks_less)
+}
+
+fn jwt_provider(old: &JwtProvider, new: &JwtProvider) -> bool {
+    let JwtProvider {
+        issuer,
+        audiences,
+        name: _,
+        jwks: _,
+        locations: _,
+        claim_headers: _,
+        recompute_route: _,
+    } = new;
+    let ignores_issuer = old.issuer.is_some() && issuer.is_none();
+    let ignores_audience = !old.audiences.is_empty() && audiences.is_empty();
+    ignores_issuer || ignores_audience
+}
+
+fn oidc(old: &OidcAuthentication, new: &OidcAuthentication) -> bool {
+    let OidcAuthentication {
+        pass_through,
+        policy: _,
+        provider: _,
+        client_id: _,
+        client_secret: _,
+        scopes: _,
+        resources: _,
+        redirect_url: _,
+        callback_path: _,
+        logout_path: _,
+        cookies: _,
+        default_token_ttl: _,
+        refresh_token_ttl: _,
+        login_ttl: _,
+        forward_access_token: _,
+        id_token_header: _,
+        deny_redirect: _,
+    } = new;
+    old.pass_through.is_empty() && !pass_through.is_empty()
+}
+
+fn csrf(old: &CsrfProtection, new: &CsrfProtection) -> bool {
+    let CsrfProtection { shadow_share, additional_origins: _ } = new;
+    let allows_any_origin =
+        |csrf: &CsrfProtection| csrf.additional_origins.iter().any(|glob| glob.as_str() == "*");
+    shadow_share.percent() > old.shadow_share.percent() || (allows_any_origin(new) && !allows_any_origin(old))
+}
+
+fn processor(old: &ExternalProcessor, new: &ExternalProcessor) -> bool {
+    let ExternalProcessor {
+        fail_open,
+        request: _,
+        shadow_mode: _,
+        origin: _,
+        cluster: _,
+        authority: _,
+        response: _,
+        allow_mode_override: _,
+        message_timeout: _,
+        status_on_error: _,
+        accessible_namespaces: _,
+        writable_namespaces: _,
+    } = new;
+    let is_skipped_on_failure = *fail_open && !old.fail_open;
+    !old.shadow_mode && (is_skipped_on_failure || RequestPart::seen_by(new) < RequestPart::seen_by(old))
+}
+
+/// How much of a request an external processor can check.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum RequestPart {
+    Nothing,
+    Headers,
+    StartOfBody,
+    All,
+}
+
+impl RequestPart {
+    fn seen_by(processor: &ExternalProcessor) -> RequestPart {
+        let Some(request) = &processor.request else { return RequestPart::Nothing };
+        match request.body {
+            None => RequestPart::Headers,
+            Some(BodySendMode::BufferedPartial) => RequestPart::StartOfBody,
+            Some(BodySendMode::Streamed | BodySendMode::Buffered | BodySendMode::FullDuplexStreamed) => {
+                RequestPart::All
+            }
+        }
+    }
+}
+
+fn wasm(old: &WasmModule, new: &WasmModule) -> bool {
+    let WasmModule {
+        fail_open,
+        policy: _,
+        name: _,
+        root_id: _,
+        code: _,
+        config: _,
+        host_env_keys: _,
+        is_isolated: _,
+    } = new;
+    *fail_open && !old.fail_open
+}
