@@ -84,7 +84,10 @@ pub use header_mutations::HeaderMutations;
 pub use hostname::{HostPattern, HostRank, Hostname};
 pub use key_type::KeyType;
 pub use l4_route::{L4Route, L4Routes, Transport};
-pub use listener::{ACME_TLS_ALPN, Listener, ListenerChange, ListenerId, ListenerProtocol, Port, RouteOrder};
+pub use listener::{
+    ACME_TLS_ALPN, ConsumerNamespace, Listener, ListenerChange, ListenerId, ListenerProtocol, Port,
+    RouteOrder,
+};
 pub use listener_options::{
     Exposition, ListenerOptions, LogService, LogServiceKind, MetricSink, RequestIdUse, Sampler,
     SamplingFraction, SpanNames, Statistics, Tag, Tracer, Tracing, XdsPatch, XdsPatchSet,

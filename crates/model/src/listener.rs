@@ -15,11 +15,12 @@ use crate::{
 /// The ALPN protocol of the TLS-ALPN-01 challenge (RFC 8737 §6.2).
 pub const ACME_TLS_ALPN: &str = "acme-tls/1";
 
-/// The listeners that share one address, port and transport. They differ in protocol or hostname.
+/// The listeners that share one address, port and transport. They differ in protocol or hostname, or in the mesh in
+/// their consumer namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Port {
-    /// All accepted listeners of the port, in merged order. No two share protocol and hostname. A UDP port with an
+    /// All accepted listeners of the port, in merged order. A UDP port with an
     /// HTTP/3 listener also has the listeners of the TCP port with that number, so that broader listeners cannot
     /// take over their hosts.
     pub listeners: SharedList<Listener>,
@@ -84,6 +85,22 @@ impl Port {
             .map(|listener| &listener.client)
     }
 
+    /// In the mesh, the listener for the pods of a namespace: that of its consumer routes, or else that of the producer
+    /// routes (GEP-1294).
+    #[must_use]
+    pub fn mesh_listener(&self, namespace: &str) -> Option<&Arc<Listener>> {
+        let is_for_namespace = |listener: &&Arc<Listener>| {
+            listener.consumer_namespace.as_ref().is_some_and(|consumer| consumer.as_str() == namespace)
+        };
+        self.listeners.iter().find(is_for_namespace).or_else(|| self.producer_listener())
+    }
+
+    /// In the mesh, the listener with the routes of the Service's own namespace.
+    #[must_use]
+    pub fn producer_listener(&self) -> Option<&Arc<Listener>> {
+        self.listeners.iter().find(|listener| listener.consumer_namespace.is_none())
+    }
+
     /// Whether HTTP/3 is served at this port number.
     #[must_use]
     pub fn serves_http3(&self) -> bool {
@@ -102,6 +119,9 @@ pub struct Listener {
     pub port: u16,
     /// The hosts that it matches.
     pub hostname: HostPattern,
+    /// In the mesh, the namespace whose pods it serves. `None` for a Service's producer routes, and outside the mesh.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consumer_namespace: Option<ConsumerNamespace>,
     /// Its protocol.
     pub protocol: ListenerProtocol,
     /// The certificate of a pending TLS-ALPN-01 challenge, for TCP clients that offer the ALPN protocol [`ACME_TLS_ALPN`].
@@ -130,6 +150,36 @@ pub struct Listener {
     /// The attached GRPCRoutes, in no particular order. Only gRPC calls are matched against them, before the
     /// HTTPRoutes.
     pub grpc_routes: SharedList<Route>,
+}
+
+impl Listener {
+    /// The value of `hostname` in the wire format and in `translate`'s JSON, where readers of 0.2.0 expect a consumer
+    /// namespace.
+    #[must_use]
+    pub fn hostname_or_consumer(&self) -> HostPattern {
+        match &self.consumer_namespace {
+            Some(namespace) => HostPattern::parse(namespace.as_str()),
+            None => self.hostname.clone(),
+        }
+    }
+}
+
+/// A namespace that has routes for a Service of another namespace. They serve only its own pods (GEP-1294).
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+pub struct ConsumerNamespace(Arc<str>);
+
+impl ConsumerNamespace {
+    /// The namespace with this name.
+    #[must_use]
+    pub fn new(name: impl Into<Arc<str>>) -> ConsumerNamespace {
+        ConsumerNamespace(name.into())
+    }
+
+    /// Its name.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
 }
 
 /// The precedence between two matches of the same request under one hostname.

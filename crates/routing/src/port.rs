@@ -59,8 +59,8 @@ pub struct PortTable<T> {
     port: Port,
     tables: ByListener<Arc<ListenerTable<T>>>,
     hosts: HostMap<HostListeners<T>>,
-    /// Whether two listeners have the same hostname and scheme. Resolution never produces that, but a proxy that
-    /// receives its listeners one by one may see it briefly.
+    /// Whether two listeners have the same hostname and scheme. A proxy that receives its listeners one by one may
+    /// see that briefly. In the mesh it is usual, but there each pod is served from a table with only its own listener.
     has_conflict: bool,
 }
 

@@ -14,6 +14,7 @@ use portcullis_testkit::ListenerBuilder;
 mod backend_tls;
 mod external_auth;
 mod first_release;
+mod mesh;
 mod proxy_protocol;
 
 use super::NativeTranslator;

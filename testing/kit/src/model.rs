@@ -24,6 +24,7 @@ impl ListenerBuilder {
             id: ListenerId { gateway: gateway.clone(), owner: gateway, name: name.into() },
             port: 80,
             hostname: HostPattern::Any,
+            consumer_namespace: None,
             protocol: ListenerProtocol::Http,
             filters: ListenerFilters::default(),
             client_certificate: None,

@@ -2,7 +2,7 @@
 
 use portcullis_api::ObjectKey;
 use portcullis_api::status::{Condition, ConditionStatus};
-use portcullis_model::{HostPattern, Listener, ListenerProtocol};
+use portcullis_model::{ConsumerNamespace, HostPattern, Listener, ListenerProtocol};
 use portcullis_resolve::{Resolved, Status};
 use portcullis_store::Store;
 
@@ -64,14 +64,16 @@ fn indistinct_listeners(resolved: &Resolved) -> Vec<String> {
 enum SelectedBy<'a> {
     Host(&'a HostPattern),
     ServerName(&'a HostPattern),
-    ClientNamespace(&'a HostPattern),
+    ClientNamespace(Option<&'a ConsumerNamespace>),
     PortOnly,
 }
 
 impl SelectedBy<'_> {
     fn of(listener: &Listener) -> SelectedBy<'_> {
         match listener.protocol {
-            _ if &*listener.id.owner.kind == "Service" => SelectedBy::ClientNamespace(&listener.hostname),
+            _ if &*listener.id.owner.kind == "Service" => {
+                SelectedBy::ClientNamespace(listener.consumer_namespace.as_ref())
+            }
             ListenerProtocol::Http => SelectedBy::Host(&listener.hostname),
             ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_) => SelectedBy::PortOnly,
             _ => SelectedBy::ServerName(&listener.hostname),

@@ -13,14 +13,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use portcullis_ads::{ReceivedResource, RejectedResource};
 use portcullis_mesh_agent::{AgentClient, AgentEvent};
-use portcullis_model::{HostPattern, Model};
+use portcullis_model::{ConsumerNamespace, Model};
 use portcullis_proxy::{MeshPod, PodSockets, ProxyHandle};
 use portcullis_telemetry::{MeshReport, PodState, ReportedPod};
 use portcullis_wire::EnrolledPod;
 use tokio::sync::mpsc::UnboundedReceiver;
 
-/// The addresses of the frontends that serve all clients (`Any`), and of those that serve a namespace.
-type Frontends = BTreeMap<HostPattern, BTreeSet<SocketAddr>>;
+/// The addresses of the frontends that serve all clients (`None`), and of those that serve a namespace.
+type Frontends = BTreeMap<Option<ConsumerNamespace>, BTreeSet<SocketAddr>>;
 
 /// The pods that the controller has named, by UID.
 #[derive(Clone, Default)]
@@ -109,7 +109,7 @@ fn frontends(model: &Model) -> Frontends {
     for (address, port) in &model.ports {
         for listener in &port.listeners {
             frontends
-                .entry(listener.hostname.clone())
+                .entry(listener.consumer_namespace.clone())
                 .or_default()
                 .insert(SocketAddr::new(address.ip, address.port));
         }
@@ -122,10 +122,11 @@ fn frontends_by_pod(
     pods: &BTreeMap<Arc<str>, ReportedPod>,
     frontends: &Frontends,
 ) -> BTreeMap<Arc<str>, Arc<BTreeSet<SocketAddr>>> {
-    let common = Arc::new(frontends.get(&HostPattern::Any).cloned().unwrap_or_default());
+    let common = Arc::new(frontends.get(&None).cloned().unwrap_or_default());
     let mut by_namespace = BTreeMap::new();
     let mut of_namespace = |namespace: &Arc<str>| {
-        let own = || frontends.get(&HostPattern::parse(namespace)).map(|own| Arc::new(own | &*common));
+        let consumer = Some(ConsumerNamespace::new(Arc::clone(namespace)));
+        let own = || frontends.get(&consumer).map(|own| Arc::new(own | &*common));
         Arc::clone(
             by_namespace
                 .entry(Arc::clone(namespace))
@@ -184,9 +185,10 @@ mod tests {
     #[test]
     fn a_pod_gets_the_frontends_of_producers_and_of_its_own_namespace() {
         let address = |port| SocketAddr::from(([10, 96, 0, 1], port));
-        let frontends = [("", 80), ("web", 81), ("batch", 82)];
-        let frontends =
-            frontends.map(|(namespace, port)| (HostPattern::parse(namespace), [address(port)].into())).into();
+        let frontends = [(None, 80), (Some("web"), 81), (Some("batch"), 82)];
+        let frontends = frontends
+            .map(|(namespace, port)| (namespace.map(ConsumerNamespace::new), [address(port)].into()))
+            .into();
         let pod = |namespace: &str| {
             (
                 namespace.into(),

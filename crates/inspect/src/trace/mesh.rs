@@ -9,9 +9,7 @@ use portcullis_api::k8s_openapi::api::core::v1::Service;
 use portcullis_api::service::cluster_ips;
 use portcullis_api::{FieldPath, Kind, Object as StoredObject, ObjectKey};
 use portcullis_files::SourceMap;
-use portcullis_model::{
-    BindAddress, HostPattern, Listener, ListenerProtocol, Model, Port, Reason, Transport,
-};
+use portcullis_model::{BindAddress, Listener, ListenerProtocol, Model, Port, Reason, Transport};
 use portcullis_resolve::{MESH_LABEL, is_enrolled, mesh_fleet};
 use portcullis_store::Store;
 use serde::Serialize;
@@ -140,9 +138,9 @@ impl<'a> Mesh<'a> {
             None => Err(format!("the port has no route for namespace {client}")),
             Some(listener) => Ok(listener),
         };
-        let group = listener.as_ref().ok().map(|listener| match listener.hostname {
-            HostPattern::Any => RouteGroup::Producer,
-            _ => RouteGroup::Consumer,
+        let group = listener.as_ref().ok().map(|listener| match listener.consumer_namespace {
+            None => RouteGroup::Producer,
+            Some(_) => RouteGroup::Consumer,
         });
         let shadowed = replaced.filter(|_| group.is_some()).map(routes).unwrap_or_default();
         Ok(Call { view: MeshView { client: client.to_owned(), service, port, group, shadowed }, listener })
@@ -191,18 +189,17 @@ pub(crate) fn listeners_for<'m>(
     frontend: &'m Port,
     client: &str,
 ) -> (Option<&'m Listener>, Option<&'m Listener>) {
-    let with_host = |hostname: HostPattern| {
-        frontend.listeners.iter().find(|listener| listener.hostname == hostname).map(Arc::as_ref)
-    };
-    let (consumer, producer) = (with_host(HostPattern::parse(client)), with_host(HostPattern::Any));
-    (consumer.or(producer), consumer.and(producer))
+    let serving = frontend.mesh_listener(client);
+    let is_consumer = serving.is_some_and(|listener| listener.consumer_namespace.is_some());
+    let replaced = frontend.producer_listener().filter(|_| is_consumer);
+    (serving.map(Arc::as_ref), replaced.map(Arc::as_ref))
 }
 
-/// A model with only this listener of a frontend, for every address and host.
+/// A model with only this listener of a frontend, for every address and client.
 pub(crate) fn model_of(model: &Model, listener: &Listener) -> Model {
     let address = BindAddress::tcp(Ipv6Addr::UNSPECIFIED.into(), listener.port);
     let listeners =
-        [Arc::new(Listener { hostname: HostPattern::Any, ..listener.clone() })].into_iter().collect();
+        [Arc::new(Listener { consumer_namespace: None, ..listener.clone() })].into_iter().collect();
     Model { ports: [(address, Arc::new(Port { listeners }))].into(), fleets: Arc::default(), ..model.clone() }
 }
 

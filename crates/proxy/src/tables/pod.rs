@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
-use portcullis_model::{BindAddress, HostPattern, Listener, Locality, Model, Port};
+use portcullis_model::{BindAddress, Listener, Locality, Model, Port};
 
 use super::{Builder, Config, ServedPort};
 use crate::upstream::Cluster;
@@ -139,11 +139,11 @@ impl PodTables {
 
 impl UsedFrontend {
     fn new(port: &Arc<Port>, namespace: &str) -> Option<UsedFrontend> {
-        let listener = listener_for(port, namespace)?;
+        let listener = port.mesh_listener(namespace)?;
         Some(UsedFrontend {
             frontend: Rc::default(),
             source: (Arc::clone(port), Arc::clone(listener)),
-            port: port_for_any_host(listener),
+            port: port_with(listener),
             last_connection: 0,
         })
     }
@@ -156,9 +156,9 @@ impl UsedFrontend {
         }
         let has_same_protocol =
             |new: &&Arc<Listener>| new.protocol.as_str() == old_listener.protocol.as_str();
-        let Some(listener) = listener_for(port, namespace).filter(has_same_protocol) else { return false };
+        let Some(listener) = port.mesh_listener(namespace).filter(has_same_protocol) else { return false };
         if !Arc::ptr_eq(listener, old_listener) {
-            self.port = port_for_any_host(listener);
+            self.port = port_with(listener);
         }
         self.source = (Arc::clone(port), Arc::clone(listener));
         true
@@ -169,15 +169,6 @@ impl UsedFrontend {
     }
 }
 
-/// The listener with a namespace's consumer routes, or else the one with the producer routes (GEP-1294).
-fn listener_for<'p>(port: &'p Port, namespace: &str) -> Option<&'p Arc<Listener>> {
-    let consumer = port.listeners.iter().find(
-        |listener| matches!(&listener.hostname, HostPattern::Exact(name) if name.as_str() == namespace),
-    );
-    consumer.or_else(|| port.listeners.iter().find(|listener| listener.hostname == HostPattern::Any))
-}
-
-fn port_for_any_host(listener: &Listener) -> Arc<Port> {
-    let listener = Listener { hostname: HostPattern::Any, ..listener.clone() };
-    Arc::new(Port { listeners: vec![Arc::new(listener)].into() })
+fn port_with(listener: &Arc<Listener>) -> Arc<Port> {
+    Arc::new(Port { listeners: vec![Arc::clone(listener)].into() })
 }

@@ -7,7 +7,9 @@ mod network;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use portcullis_model::{BindAddress, EndpointAddress, ListenerProtocol, Model};
+use portcullis_model::{
+    BindAddress, ConsumerNamespace, EndpointAddress, HostPattern, Listener, ListenerProtocol, Model, Port,
+};
 use portcullis_proxy::{AccessLogFormat, AccessLogOptions, ProxyOptions};
 
 use self::network::{Pod, in_namespace};
@@ -23,10 +25,18 @@ const ENDPOINT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 2, 0, 
 
 const REQUEST: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
+/// The listener for the consumer namespace that a test gives as the hostname.
+fn for_consumer(listener: &Arc<Listener>) -> Arc<Listener> {
+    let HostPattern::Exact(namespace) = &listener.hostname else { return Arc::clone(listener) };
+    let consumer_namespace = Some(ConsumerNamespace::new(namespace.as_str()));
+    Arc::new(Listener { hostname: HostPattern::Any, consumer_namespace, ..Listener::clone(listener) })
+}
+
 /// The model with its one port at both frontends.
 fn at_frontends(model: &Model) -> Arc<Model> {
-    let port = model.ports.values().next().unwrap();
-    let ports = [FRONTEND, FRONTEND_V6].map(|to| (BindAddress::tcp(to.ip(), to.port()), Arc::clone(port)));
+    let listeners = &model.ports.values().next().unwrap().listeners;
+    let port = Arc::new(Port { listeners: listeners.iter().map(for_consumer).collect() });
+    let ports = [FRONTEND, FRONTEND_V6].map(|to| (BindAddress::tcp(to.ip(), to.port()), Arc::clone(&port)));
     Arc::new(Model { ports: ports.into(), ..model.clone() })
 }
 

@@ -14,7 +14,7 @@ use portcullis_model::{
 };
 
 use crate::assembly::attached_routes::{ListenerRoutes, RoutedListeners};
-use crate::attachment::mesh::ListenerName;
+use crate::attachment::mesh::{consumer_namespace, port_of_listener};
 use crate::attachment::routes::ServedRoute;
 use crate::base::memo::Query;
 use crate::base::origin::origin;
@@ -89,8 +89,10 @@ impl Query for FrontendListener {
     type Value = Option<Arc<Listener>>;
 
     fn compute(&self, view: &View<'_>) -> Option<Arc<Listener>> {
-        let ListenerName { port, consumer } = ListenerName::parse(&self.0.name)?;
+        let port = port_of_listener(&self.0.name)?;
         let (attached, service) = (view.get(&self.0), origin(&self.0.owner));
+        // The routes of one listener are all of one namespace.
+        let consumer_namespace = consumer_namespace(&self.0.owner, &attached.any_origin()?.namespace);
         let none = SharedList::default;
         let (protocol, routes, grpc_routes) = match Option::as_ref(&view.get(&WinnerOf(self.0.clone())))? {
             Winner::GrpcRoutes => (ListenerProtocol::Http, none(), attached.grpc.clone()),
@@ -103,7 +105,8 @@ impl Query for FrontendListener {
         Some(Arc::new(Listener {
             id: ListenerId { gateway: service.clone(), owner: service, name: Arc::clone(&self.0.name) },
             port,
-            hostname: consumer.map_or(HostPattern::Any, HostPattern::parse),
+            hostname: HostPattern::Any,
+            consumer_namespace,
             protocol,
             acme_challenge: None,
             filters: ListenerFilters::default(),

@@ -151,6 +151,7 @@ impl Query for ServedListener {
             port: listener.port,
             hostname: listener.hostname.clone(),
             protocol,
+            consumer_namespace: None,
             acme_challenge: tls.acme_challenge.clone(),
             filters,
             client_certificate: client_certificate

@@ -12,7 +12,7 @@ use portcullis_api::k8s_openapi::api::core::v1::{Namespace, Service, ServicePort
 use portcullis_api::references::ParentRef;
 use portcullis_api::status::ControllerName;
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::Origin;
+use portcullis_model::{ConsumerNamespace, Origin};
 
 use crate::base::causes::{
     Cause, MESH_PARENT_NOT_FOUND, MESH_PARENT_UNSUPPORTED, MESH_ROUTE_KIND_UNSUPPORTED, MESH_TOO_MANY_PORTS,
@@ -53,8 +53,9 @@ pub const MESH_FEATURES: [&str; 18] = [
 
 /// The name of the mesh's proxies among the [fleets](portcullis_model::Model::fleets).
 ///
-/// Its ports are the frontends, by cluster IP. In each, the client's namespace takes the place of the host in selecting the
-/// listener. A Service without a cluster IP, as in most files, has an address in 100::/64.
+/// Its ports are the frontends, by cluster IP. In each, the client's namespace
+/// [selects the listener](portcullis_model::Port::mesh_listener). A Service without a cluster IP, as in most files,
+/// has an address in 100::/64.
 #[must_use]
 pub fn mesh_fleet() -> Origin {
     Origin { kind: "XMesh".into(), namespace: Arc::default(), name: "portcullis".into() }
@@ -71,24 +72,25 @@ pub fn is_enrolled(namespace: &Namespace) -> bool {
         .is_some_and(|value| value == "enabled")
 }
 
-/// The name of a frontend's listener: `80` for producer routes, or `80.shop` for the consumer routes of a namespace.
-pub(crate) struct ListenerName<'n> {
-    pub(crate) port: u16,
-    pub(crate) consumer: Option<&'n str>,
+/// A route's namespace, if that makes it a consumer route of the Service.
+pub(crate) fn consumer_namespace(
+    service: &ObjectKey,
+    route_namespace: &Arc<str>,
+) -> Option<ConsumerNamespace> {
+    (*route_namespace != service.namespace).then(|| ConsumerNamespace::new(Arc::clone(route_namespace)))
 }
 
-impl ListenerName<'_> {
-    pub(crate) fn parse(name: &str) -> Option<ListenerName<'_>> {
-        let (port, consumer) =
-            name.split_once('.').map_or((name, None), |(port, consumer)| (port, Some(consumer)));
-        Some(ListenerName { port: port.parse().ok()?, consumer })
+/// The name of a frontend's listener: `80` for producer routes, or `80.shop` for the consumer routes of a namespace.
+fn listener_name(port: u16, consumer: Option<&ConsumerNamespace>) -> Arc<str> {
+    match consumer {
+        Some(namespace) => format!("{port}.{}", namespace.as_str()).into(),
+        None => port.to_string().into(),
     }
+}
 
-    fn text(&self) -> Arc<str> {
-        self.consumer
-            .map_or_else(|| self.port.to_string(), |consumer| format!("{}.{consumer}", self.port))
-            .into()
-    }
+/// The port in a [`listener_name`]. Routes attach to listeners by name alone.
+pub(crate) fn port_of_listener(name: &str) -> Option<u16> {
+    name.split('.').next()?.parse().ok()
 }
 
 /// The controller that the statuses for Service parents name. `None` if the mesh is off.
@@ -111,9 +113,9 @@ pub(crate) fn listeners(
     if !has_cluster_ip(&service) {
         return Err(&MESH_PARENT_UNSUPPORTED);
     }
-    let consumer = (route.namespace != key.namespace).then_some(&*route.namespace);
+    let consumer = consumer_namespace(key, &route.namespace);
     let ports = named_ports(&service, reference).filter_map(|port| u16::try_from(port.port).ok());
-    let names: Vec<Arc<str>> = ports.map(|port| ListenerName { port, consumer }.text()).collect();
+    let names: Vec<Arc<str>> = ports.map(|port| listener_name(port, consumer.as_ref())).collect();
     match names.len() {
         0 => Err(&MESH_PARENT_NOT_FOUND),
         1..=MAX_MESH_PORTS => Ok(names),

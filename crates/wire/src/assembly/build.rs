@@ -152,7 +152,8 @@ impl<'a> Builder<'a> {
         Ok(Listener {
             id: body.id(),
             port: body.port,
-            hostname: body.hostname.clone(),
+            hostname: body.hostname(),
+            consumer_namespace: body.consumer_namespace(),
             protocol,
             filters: self.filters(&body.filters)?,
             client_certificate: self.certificate(body.client_certificate.as_ref())?,

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use portcullis_model::{
-    AccessLog, CertificateChecks, ClientMode, ClientOptions, ClientValidation, HostPattern, Listener,
-    ListenerFilters, ListenerId, ListenerOptions, ListenerProtocol, Origin, RouteOrder, TlsServer,
+    AccessLog, CertificateChecks, ClientMode, ClientOptions, ClientValidation, ConsumerNamespace,
+    HostPattern, Listener, ListenerFilters, ListenerId, ListenerOptions, ListenerProtocol, Origin,
+    RouteOrder, TlsServer,
 };
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +20,8 @@ pub(crate) struct ListenerBody {
     owner: Origin,
     name: Arc<str>,
     pub(crate) port: u16,
-    pub(crate) hostname: HostPattern,
+    /// For a listener of the mesh, its consumer namespace, as every release with a mesh reads and writes it.
+    hostname: HostPattern,
     pub(crate) protocol: ProtocolBody,
     pub(crate) filters: ListenerFilters,
     pub(crate) client_certificate: Option<Reference>,
@@ -81,7 +83,7 @@ impl ListenerBody {
             owner,
             name,
             port: listener.port,
-            hostname: listener.hostname.clone(),
+            hostname: listener.hostname_or_consumer(),
             protocol: ProtocolBody::from_model(&listener.protocol),
             filters: listener.filters.clone(),
             client_certificate: client_certificate
@@ -92,6 +94,21 @@ impl ListenerBody {
             tuning: Arc::clone(&listener.tuning),
             client: unless_default(&listener.client),
         }
+    }
+
+    pub(crate) fn hostname(&self) -> HostPattern {
+        if self.is_of_mesh() { HostPattern::Any } else { self.hostname.clone() }
+    }
+
+    pub(crate) fn consumer_namespace(&self) -> Option<ConsumerNamespace> {
+        match &self.hostname {
+            HostPattern::Exact(name) if self.is_of_mesh() => Some(ConsumerNamespace::new(name.as_str())),
+            _ => None,
+        }
+    }
+
+    fn is_of_mesh(&self) -> bool {
+        &*self.owner.kind == "Service"
     }
 
     pub(crate) fn id(&self) -> ListenerId {

@@ -33,7 +33,7 @@ struct OldCluster {
     tls: OldTls,
 }
 
-fn sent(model: &Model, kind: ResourceType, proxy: ProxySupport) -> Vec<ReceivedResource> {
+pub(super) fn sent(model: &Model, kind: ResourceType, proxy: ProxySupport) -> Vec<ReceivedResource> {
     let mut translator = NativeTranslator::new();
     let resources = translator.update(&Arc::new(model.clone())).of(kind).filter(|one| one.is_sent_to(proxy));
     let resources = resources.map(|one| Arc::clone(one).adapted_to(proxy));

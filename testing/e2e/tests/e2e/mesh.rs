@@ -82,6 +82,19 @@ fn a_service_parent_is_resolved_only_with_the_option() {
 }
 
 #[test]
+fn translate_gives_a_consumer_namespace_as_the_hostname_too() {
+    let (_, output) = portcullis(&folder(), "translate cart.yaml --mesh --to model -o json");
+    let model: serde_json::Value = serde_json::from_str(&output).unwrap();
+    let fleets = model["fleets"].as_object().unwrap().values();
+    let ports = fleets.flat_map(|ports| ports.as_object().unwrap().values());
+    let listeners = ports.flat_map(|port| port["listeners"].as_array().unwrap());
+    let consumers: Vec<_> = listeners
+        .filter_map(|listener| Some(json!([listener.get("consumerNamespace")?, listener["hostname"]])))
+        .collect();
+    assert_eq!(consumers, [json!(["batch", "batch"])]);
+}
+
+#[test]
 fn the_client_selects_the_group_of_routes_or_is_not_intercepted() {
     let folder = folder();
     fs::write(folder.path().join("others.yaml"), OTHER_CLIENTS).unwrap();

@@ -37,6 +37,12 @@ impl AttachedRoutes {
         self.l4.values().filter_map(select).cloned().collect()
     }
 
+    /// One of the routes, if there is any.
+    pub(crate) fn any_origin(&self) -> Option<&Origin> {
+        let http_or_grpc = self.http.first().or(self.grpc.first()).map(|route| &route.origin);
+        http_or_grpc.or_else(|| self.l4.values().next().map(ServedRoute::origin))
+    }
+
     fn len(&self) -> usize {
         self.http.len() + self.grpc.len() + self.l4.len()
     }

@@ -8,7 +8,7 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 
 use crate::assembly::attached_routes::ListenerRoutes;
 use crate::assembly::mesh_frontends::{Winner, WinnerOf};
-use crate::attachment::mesh::{HasClients, ListenerName, named_ports};
+use crate::attachment::mesh::{HasClients, named_ports, port_of_listener};
 use crate::attachment::route_attachment::Attachment;
 use crate::attachment::routes::CommonRouteSpec;
 use crate::base::causes::{
@@ -49,7 +49,7 @@ impl ServiceParent<'_> {
                 Winner::HttpRoutes => "an HTTPRoute".to_owned(),
                 Winner::L4Route(route) => route.to_string(),
             };
-            Some(format!("{winner} takes port {}", ListenerName::parse(name)?.port))
+            Some(format!("{winner} takes port {}", port_of_listener(name)?))
         };
         let losses: Vec<String> = listeners.iter().filter_map(loss).collect();
         let cause = if losses.len() == listeners.len() {
