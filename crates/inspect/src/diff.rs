@@ -4,41 +4,61 @@
 //! their differences are reported. The samples are chosen so that every pair of an old and a new rule that can get the same
 //! request gets one, unless both rules are unchanged.
 //!
-//! Read in this order: `input` (the two configurations), `entries` (which ports are compared), `matches` (what has changed in
-//! one), `samples` and `classes` (the requests), `changes` (their differences), `renames` (those that do not count), `weakening`
-//! (those that count as a lost protection), `output`.
+//! Read in this order: `input` (the two configurations), `entries` (which ports are compared), `changes` (the samples),
+//! `treatment` (what one side does with one), `verdict` (its groups, from `weakening`, `outages` and `exposure`), `settings`
+//! (its typed values, compared with `values` and `renames`), `undecided` (what is too costly to sample), `groups`, `output`.
 
 mod changes;
-pub(crate) mod effect;
 mod entries;
+mod exposure;
+mod groups;
 mod input;
+mod outages;
 mod output;
 mod renames;
+mod settings;
 #[cfg(test)]
 mod tests;
+mod treatment;
+mod undecided;
+mod values;
+mod verdict;
 mod weakening;
 
 use serde::Serialize;
 
 use crate::samples::{Both, Matches, Side};
 use changes::Collector;
+pub use groups::Group;
 pub use input::{Configuration, Input};
+use outages::Outage;
 
 /// The changes from one configuration to another. It serializes to the output of `diff -o json`, whose keys are a stable
 /// interface.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Diff {
-    /// Lost protections first.
+    /// In the order of their groups.
     changes: Vec<Change>,
     /// The rules for which not every request could be examined.
-    may_change: Vec<Source>,
+    may_change: Vec<UndecidedRule>,
+}
+
+#[derive(Debug, Serialize)]
+struct UndecidedRule {
+    #[serde(flatten)]
+    source: Source,
+    /// Whether it has a protection, or may take requests from a rule that has one.
+    #[serde(rename = "protected")]
+    is_protected: bool,
 }
 
 /// The requests that change in the same way.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Change {
+    /// The one under which it is listed.
+    group: Group,
     #[serde(flatten)]
     difference: Difference,
     requests: Vec<Requests>,
@@ -53,6 +73,13 @@ struct Difference {
     /// The kinds that stay, but let more requests pass.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     weakened_protections: Vec<&'static str>,
+    /// The kinds whose settings differ in any other way.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    changed_protections: Vec<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outage: Option<Outage>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    exposed_backends: Vec<String>,
     /// What held before, and no longer does.
     old: Vec<Statement>,
     new: Vec<Statement>,
@@ -127,9 +154,20 @@ impl Diff {
         collector.finish()
     }
 
-    /// Whether a request no longer has to pass a kind of protection, or only a clearly weaker form of it.
+    /// Whether a request no longer has to pass a kind of protection, or only a clearly weaker form of it; or that could not
+    /// be ruled out.
     pub fn loses_protection(&self) -> bool {
-        self.changes.iter().any(|change| change.difference.kind == ChangeKind::LostProtection)
+        self.has(Group::LostProtection) || self.may_change.iter().any(|rule| rule.is_protected)
+    }
+
+    /// Whether a change belongs to this group, even if it is listed under a more serious one.
+    pub fn has(&self, group: Group) -> bool {
+        self.changes.iter().any(|change| change.difference.is_in(group))
+    }
+
+    /// Whether there are changed rules for which not every request could be examined.
+    pub fn is_incomplete(&self) -> bool {
+        !self.may_change.is_empty()
     }
 
     /// Whether no request changes, and none may.

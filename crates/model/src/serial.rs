@@ -12,8 +12,8 @@ use serde::{Serialize, Serializer};
 
 use crate::{
     Age, Alpn, BindAddress, CaBundle, CaSet, CelCondition, Certificate, CipherSuite, ClusterKey, Curve,
-    EndpointAddress, EndpointsKey, FormatString, HeaderValue, HostPattern, ListenerId, LogSubject, Model,
-    NamedTlsValue, Origin, OriginPattern, Pattern, Ports, SignatureScheme, Transport,
+    EndpointAddress, EndpointsKey, FormatString, HeaderValue, HostPattern, Listener, ListenerId, LogSubject,
+    Model, NamedTlsValue, Origin, OriginPattern, Pattern, Port, Ports, SignatureScheme, Transport,
 };
 
 /// The placeholder for a private key or a credential.
@@ -42,16 +42,20 @@ macro_rules! as_displayed {
     )*};
 }
 
-as_displayed!(
-    HostPattern,
-    OriginPattern,
-    Origin,
-    ListenerId,
-    ClusterKey,
-    EndpointsKey,
-    Transport,
-    LogSubject
-);
+as_displayed!(HostPattern, OriginPattern, ListenerId, EndpointsKey, Transport, LogSubject);
+
+/// Text in a newtype with the type's name. Formats omit that name; `diff` recognizes the names of objects by it.
+macro_rules! as_named_text {
+    ($($kind:ident),*) => {$(
+        impl Serialize for $kind {
+            fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+                to.serialize_newtype_struct(stringify!($kind), &format_args!("{self}"))
+            }
+        }
+    )*};
+}
+
+as_named_text!(Origin, ClusterKey);
 
 macro_rules! as_text {
     ($($kind:ty),*) => {$(
@@ -91,7 +95,13 @@ impl Serialize for Age {
 }
 
 impl Serialize for Certificate {
+    /// Only the form for programs has the chain and the OCSP response. Neither has the key.
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        if !to.is_human_readable() {
+            let key = self.certified_key();
+            let chain: Vec<&[u8]> = key.cert.iter().map(AsRef::as_ref).collect();
+            return (self.origin(), chain, &key.ocsp).serialize(to);
+        }
         let mut fields = to.serialize_struct("Certificate", 4)?;
         fields.serialize_field("origin", self.origin())?;
         fields.serialize_field("names", self.names())?;
@@ -102,15 +112,19 @@ impl Serialize for Certificate {
 }
 
 impl Serialize for CaBundle {
+    /// The object that the certificates come from. The form for programs has them too.
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        self.origin().serialize(to)
+        if to.is_human_readable() {
+            return self.origin().serialize(to);
+        }
+        let certificates: Vec<&[u8]> = self.certificates().map(AsRef::as_ref).collect();
+        (self.origin(), certificates).serialize(to)
     }
 }
 
 impl Serialize for CaSet {
-    /// The objects that the certificates come from.
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_seq(self.origins())
+        to.collect_seq(self.bundles())
     }
 }
 
@@ -126,9 +140,20 @@ impl Serialize for Model {
     }
 }
 
-fn by_address(ports: &Ports) -> BTreeMap<String, &Arc<crate::Port>> {
+fn by_address(ports: &Ports) -> BTreeMap<String, Arc<Port>> {
     let name = |address: &BindAddress| {
         format!("{}/{}", std::net::SocketAddr::new(address.ip, address.port), address.transport)
     };
-    ports.iter().map(|(address, port)| (name(address), port)).collect()
+    ports.iter().map(|(address, port)| (name(address), with_consumers_as_hostnames(port))).collect()
+}
+
+/// A port as it is written: see [`Listener::hostname_or_consumer`].
+fn with_consumers_as_hostnames(port: &Arc<Port>) -> Arc<Port> {
+    if port.listeners.iter().all(|listener| listener.consumer_namespace.is_none()) {
+        return Arc::clone(port);
+    }
+    let listeners = port.listeners.iter().map(|listener| {
+        Arc::new(Listener { hostname: listener.hostname_or_consumer(), ..Listener::clone(listener) })
+    });
+    Arc::new(Port { listeners: listeners.collect() })
 }

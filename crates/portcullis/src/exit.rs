@@ -19,6 +19,8 @@ pub(crate) enum Outcome {
     Errors,
     /// A comparison found a lost protection.
     LostProtection,
+    /// A comparison found a change in a group that `--fail-on` names.
+    SelectedChange,
 }
 
 /// The exit code for errors in the input, and for runtime failures.
@@ -26,6 +28,7 @@ const FAILURE: u8 = 1;
 /// The exit code for usage errors, the same as clap's.
 const USAGE: u8 = 2;
 const LOST_PROTECTION: u8 = 3;
+const SELECTED_CHANGE: u8 = 4;
 
 /// Prints a fatal error to standard error, flushes the log and returns the exit code.
 pub(crate) fn code(result: Result<Outcome, FatalError>) -> ExitCode {
@@ -33,6 +36,7 @@ pub(crate) fn code(result: Result<Outcome, FatalError>) -> ExitCode {
         Ok(Outcome::Clean) => ExitCode::SUCCESS,
         Ok(Outcome::Errors) => ExitCode::from(FAILURE),
         Ok(Outcome::LostProtection) => ExitCode::from(LOST_PROTECTION),
+        Ok(Outcome::SelectedChange) => ExitCode::from(SELECTED_CHANGE),
         Err(failure) => {
             let paint = Paint::stderr();
             logs::print_error(&format!("{}: {}\n", paint.error("error"), escape::line(&failure.to_string())));

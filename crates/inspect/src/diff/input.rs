@@ -1,6 +1,6 @@
 //! Reads one side of a comparison: files, standard input, a git revision or a cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use portcullis_cluster::ConnectOptions;
 use portcullis_controller_core::{FatalError, object_key};
 use portcullis_files::rules::MISSING;
 use portcullis_model::{Endpoint, EndpointsKey, Model, Origin, Transport};
-use portcullis_store::{Bucket, Change};
+use portcullis_store::{Bucket, Change, each_target};
 use tempfile::TempDir;
 
 use super::{Side, Source};
@@ -121,8 +121,13 @@ impl Configuration {
             mesh: Some(portcullis_resolve::MeshOptions::default()),
             ..ServingOptions::default()
         };
-        let offline =
-            Offline::from_loaded(loaded, options, |_| portcullis_resolve::Engine::native_from_files());
+        Self::of_files(Offline::from_loaded(loaded, options, |_| {
+            portcullis_resolve::Engine::native_from_files()
+        }))
+    }
+
+    #[cfg(test)]
+    pub(super) fn of_files(offline: Offline) -> Configuration {
         Configuration {
             offline,
             is_for_cluster: false,
@@ -130,6 +135,18 @@ impl Configuration {
             checkout: None,
             assumed: BTreeSet::new(),
         }
+    }
+
+    #[cfg(test)]
+    pub(super) fn offline(&self) -> &Offline {
+        &self.offline
+    }
+
+    /// Changes an object without reading the others again.
+    #[cfg(test)]
+    pub(super) fn apply(&mut self, change: Change) {
+        let changes = self.offline.store.apply([change]);
+        self.offline.resolver.update(&self.offline.store, &changes);
     }
 
     /// Supplies the Secrets that a side refers to and lacks because they are kept out of git: from the other side if that is a
@@ -141,7 +158,6 @@ impl Configuration {
     /// # Errors
     /// If no placeholder certificate can be generated.
     pub fn supply_secrets(sides: &mut [Configuration; 2]) -> Result<BTreeSet<String>, FatalError> {
-        let mut supplied: BTreeMap<ObjectKey, Object> = BTreeMap::new();
         let (mut names, mut additions) = (BTreeSet::new(), [Vec::new(), Vec::new()]);
         let [old, new] = &*sides;
         for ((own, other), added) in [(old, new), (new, old)].into_iter().zip(&mut additions) {
@@ -155,8 +171,7 @@ impl Configuration {
                         None => (placeholder, false),
                     };
                 names.extend((is_real || !own.is_for_cluster).then(|| key.to_string()));
-                // Each placeholder has a new key pair, so both sides get the same one.
-                added.push((supplied.entry(key).or_insert(secret).clone(), is_real));
+                added.push((secret, is_real));
             }
         }
         for (Configuration { offline, assumed, .. }, added) in sides.iter_mut().zip(additions) {
@@ -212,7 +227,7 @@ impl Configuration {
     }
 
     /// In a cluster the endpoints of Services come and go, so there they are left out.
-    fn compares_endpoints(&self, backend: &Origin) -> bool {
+    pub(super) fn compares_endpoints(&self, backend: &Origin) -> bool {
         !self.is_for_cluster || *backend.kind != *Kind::Service.as_str()
     }
 
@@ -248,6 +263,17 @@ impl Configuration {
             _ => self.is_cluster || self.offline.sources.locate(key, &FieldPath::ROOT).is_some(),
         };
         self.offline.store.get(&object_key(object).filter(is_defined)?)
+    }
+
+    /// The Secrets and ConfigMaps that a policy refers to.
+    pub(super) fn data_objects(&self, policy: &Origin) -> Vec<Origin> {
+        let mut found = Vec::new();
+        if let Some(policy) = object_key(policy).and_then(|key| self.offline.store.get(&key)) {
+            each_target(policy, &mut |target| {
+                found.extend(matches!(target.kind, Kind::Secret | Kind::ConfigMap).then(|| origin(&target)));
+            });
+        }
+        found
     }
 
     pub(super) fn compared_model(&self) -> Model {

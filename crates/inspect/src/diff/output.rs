@@ -6,10 +6,10 @@ use std::fmt::{self, Display, Write};
 
 use portcullis_telemetry::escape;
 
-use super::{Change, ChangeKind, Diff, Difference, Requests, Sample, Side, Source, Statement};
+use super::{Change, Diff, Difference, Group, Requests, Sample, Side, Source, Statement};
 use crate::render::{Paint, shell_word};
 
-/// How many changes of a kind are shown, other than lost protections. JSON has all.
+/// How many changes of a group are shown, unless it is a serious one. JSON has all.
 const MAX_CHANGES: usize = 25;
 /// How many rules a change names.
 const MAX_REQUESTS: usize = 10;
@@ -17,18 +17,25 @@ const MAX_REQUESTS: usize = 10;
 const MAX_MARKDOWN_BYTES: usize = 60_000;
 
 const UNDECIDED: &str = "May change: not every request that these match could be examined";
+const UNDECIDED_PROTECTED: &str =
+    "May change a protection: not every request that these match could be examined";
 
-/// A heading, and lines that each begin with `-`, `+` or a space.
-type Section = (ChangeKind, String, Vec<String>);
+struct Section {
+    heading: String,
+    is_serious: bool,
+    /// Each begins with `-`, `+` or a space.
+    lines: Vec<String>,
+}
 
 impl Diff {
     /// For a terminal. Empty if nothing changes.
     pub fn text(&self, paint: Paint) -> String {
         let mut text = String::new();
-        for (kind, heading, lines) in self.sections() {
-            let _ = match kind {
-                ChangeKind::LostProtection => writeln!(text, "{}", paint.error(heading)),
-                _ => writeln!(text, "{}", paint.strong(heading)),
+        for Section { heading, is_serious, lines } in self.sections() {
+            let _ = if is_serious {
+                writeln!(text, "{}", paint.error(heading))
+            } else {
+                writeln!(text, "{}", paint.strong(heading))
             };
             for line in &lines {
                 let _ = writeln!(text, "  {}", escape::line(line));
@@ -41,9 +48,9 @@ impl Diff {
     /// For a comment on a pull request. Users' text is only in code blocks, where no line of it can begin with a fence.
     pub fn markdown(&self) -> String {
         let mut text = format!("**{}**\n", self.summary());
-        for (kind, heading, lines) in self.sections() {
+        for Section { heading, is_serious, lines } in self.sections() {
             let lines: Vec<_> = lines.iter().map(|line| escape::line(line)).collect();
-            let mark = if kind == ChangeKind::LostProtection { "⚠️ " } else { "" };
+            let mark = if is_serious { "⚠️ " } else { "" };
             let block = if lines.is_empty() {
                 String::new()
             } else {
@@ -58,13 +65,11 @@ impl Diff {
     }
 
     fn summary(&self) -> String {
-        let count = |kind| self.of_kind(kind).map(|change| change.requests.len()).sum::<usize>();
-        let counts = KINDS
-            .map(|(kind, _, summary)| (count(kind), summary))
-            .into_iter()
-            .chain([(self.may_change.len(), "may change")]);
-        let parts: Vec<String> =
-            counts.filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count} {what}")).collect();
+        let matches = |group| self.listed_under(group).map(|change| change.requests.len()).sum::<usize>();
+        let mut counts: Vec<(usize, &str)> = Group::ALL.map(|group| (matches(group), group.summary())).into();
+        counts.push((self.may_change.len(), "may change"));
+        counts.retain(|(count, _)| *count > 0);
+        let parts: Vec<String> = counts.iter().map(|(count, what)| format!("{count} {what}")).collect();
         if parts.is_empty() {
             "No request changes.".to_owned()
         } else {
@@ -72,43 +77,48 @@ impl Diff {
         }
     }
 
-    fn of_kind(&self, kind: ChangeKind) -> impl Iterator<Item = &Change> {
-        self.changes.iter().filter(move |change| change.difference.kind == kind)
+    fn listed_under(&self, group: Group) -> impl Iterator<Item = &Change> {
+        self.changes.iter().filter(move |change| change.group == group)
     }
 
     fn sections(&self) -> Vec<Section> {
         let mut sections = Vec::new();
-        for (kind, heading, _) in KINDS {
-            let limit = if kind == ChangeKind::LostProtection { usize::MAX } else { MAX_CHANGES };
-            let mut changes: Vec<&Change> = self.of_kind(kind).collect();
-            changes.sort_by_key(|change| Reverse(change.requests.len()));
-            let first =
-                changes.first().filter(|_| kind == ChangeKind::Changed).map(|change| &change.difference);
-            for (index, change) in changes.iter().take(limit).enumerate() {
-                sections.push(section(change, heading, first.filter(|_| index > 0)));
+        for group in Group::ALL {
+            sections.extend(self.sections_of(group));
+            if group == Group::LostProtection {
+                sections.extend(self.undecided_section(true));
             }
-            let omitted = self.of_kind(kind).skip(limit).count();
-            sections.extend(
-                (omitted > 0)
-                    .then(|| (kind, format!("{heading}: {omitted} more, which -o json has"), Vec::new())),
-            );
         }
-        if !self.may_change.is_empty() {
-            let lines =
-                limited(self.may_change.iter().map(|source| vec![format!("  {source}")]), MAX_CHANGES);
-            sections.push((ChangeKind::Changed, UNDECIDED.to_owned(), lines));
+        sections.extend(self.undecided_section(false));
+        sections
+    }
+
+    fn sections_of(&self, group: Group) -> Vec<Section> {
+        let is_serious = group.is_serious();
+        let limit = if is_serious { usize::MAX } else { MAX_CHANGES };
+        let mut changes: Vec<&Change> = self.listed_under(group).collect();
+        changes.sort_by_key(|change| Reverse(change.requests.len()));
+        let first = changes.first().filter(|_| group == Group::Changed).map(|change| &change.difference);
+        let mut sections = Vec::new();
+        for (index, change) in changes.iter().take(limit).enumerate() {
+            let lines = lines(change, first.filter(|_| index > 0));
+            sections.push(Section { heading: change.difference.heading(), is_serious, lines });
+        }
+        if changes.len() > limit {
+            let heading = format!("{}: {} more, which -o json has", group.heading(), changes.len() - limit);
+            sections.push(Section { heading, is_serious, lines: Vec::new() });
         }
         sections
     }
-}
 
-/// Each with its heading, and its words in the summary.
-const KINDS: [(ChangeKind, &str, &str); 4] = [
-    (ChangeKind::LostProtection, "Protection lost", "with a lost protection"),
-    (ChangeKind::Removed, "No longer served", "no longer served"),
-    (ChangeKind::Changed, "Changed", "changed"),
-    (ChangeKind::Added, "Newly served", "newly served"),
-];
+    fn undecided_section(&self, is_protected: bool) -> Option<Section> {
+        let rules = self.may_change.iter().filter(|rule| rule.is_protected == is_protected);
+        let rules: Vec<Vec<String>> = rules.map(|rule| vec![format!("  {}", rule.source)]).collect();
+        let heading = if is_protected { UNDECIDED_PROTECTED } else { UNDECIDED };
+        let lines = limited(rules.into_iter(), MAX_CHANGES);
+        (!lines.is_empty()).then(|| Section { heading: heading.to_owned(), is_serious: is_protected, lines })
+    }
+}
 
 /// The lines of the statements about some aspects.
 fn statements(difference: &Difference, is_shown: impl Fn(&str) -> bool) -> Vec<String> {
@@ -131,20 +141,19 @@ fn abridged_statements(difference: &Difference, first: Option<&Difference>) -> V
     lines
 }
 
-fn section(Change { difference, requests }: &Change, heading: &str, first: Option<&Difference>) -> Section {
-    let weakened = difference.weakened_protections.iter().map(|kind| format!("{kind} (weakened)"));
-    let lost: Vec<String> =
-        difference.lost_protections.iter().map(|&kind| kind.to_owned()).chain(weakened).collect();
-    let heading =
-        if lost.is_empty() { heading.to_owned() } else { format!("{heading}: {}", lost.join(", ")) };
-    let lines = |Requests { scope, sample, sources }: &Requests| {
-        [format!("  {scope}"), format!("    such as {sample}")]
-            .into_iter()
-            .chain(sources.iter().map(|it| format!("    {it}")))
-            .collect()
-    };
-    let lines = [abridged_statements(difference, first), limited(requests.iter().map(lines), MAX_REQUESTS)];
-    (difference.kind, heading, lines.concat())
+fn lines(Change { difference, requests, .. }: &Change, first: Option<&Difference>) -> Vec<String> {
+    let exposed = difference.exposed_backends.iter();
+    let mut lines: Vec<String> =
+        exposed.map(|name| format!("  {name} had stricter access control")).collect();
+    lines.extend(abridged_statements(difference, first));
+    lines.extend(limited(requests.iter().map(request_lines), MAX_REQUESTS));
+    lines
+}
+
+fn request_lines(Requests { scope, sample, sources }: &Requests) -> Vec<String> {
+    let mut lines = vec![format!("  {scope}"), format!("    such as {sample}")];
+    lines.extend(sources.iter().map(|source| format!("    {source}")));
+    lines
 }
 
 fn limited(groups: impl ExactSizeIterator<Item = Vec<String>>, limit: usize) -> Vec<String> {

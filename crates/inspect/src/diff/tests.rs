@@ -1,3 +1,8 @@
+mod every_field;
+mod groups;
+mod protections;
+mod settings;
+
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
@@ -81,7 +86,7 @@ fn changes(old: &[Value], new: &[Value]) -> Vec<String> {
     diff.changes
         .iter()
         .flat_map(of_change)
-        .chain(diff.may_change.iter().map(|source| format!("May {}", source.object)))
+        .chain(diff.may_change.iter().map(|rule| format!("May {}", rule.source.object)))
         .collect()
 }
 
@@ -328,12 +333,13 @@ fn authorization_is_weakened_if_it_allows_a_request_that_it_denied() {
     let policy = |default: &str, rules: &[Value]| {
         secured("a", json!({"authorization": {"defaultAction": default, "rules": rules}}))
     };
-    let (weakened, changed) = ("Protection lost: authorization (weakened)", "Changed");
+    let weakened = "Protection lost: authorization (weakened)";
+    let changed = "Protection changed: authorization";
     for (default, old, new, expected) in [
         ("Deny", vec![office()], vec![from("Allow", &["10.0.0.0/15"])], weakened),
         ("Deny", vec![office()], vec![from("Allow", &["10.0.0.0/16", "::/0"])], weakened),
         ("Deny", vec![office()], vec![from("Allow", &["10.0.0.0/17"])], changed),
-        ("Deny", vec![office()], vec![from("Allow", &["10.0.0.0/17", "10.0.128.0/17"])], changed),
+        ("Deny", vec![office()], vec![from("Allow", &["10.0.0.0/17", "10.0.128.0/17"])], ""),
         (
             "Deny",
             vec![office()],
@@ -386,11 +392,14 @@ fn authentication_is_weakened_by_checking_less_and_not_by_a_further_user() {
         let new = site(ANN, pointer, value);
         assert_eq!(
             [heading(&old, &new), heading(&new, &old)],
-            ["Protection lost: authentication (weakened)", "Changed"],
+            ["Protection lost: authentication (weakened)", "Protection changed: authentication"],
             "{pointer}"
         );
     }
-    assert_eq!(heading(&old, &site(&format!("{ANN}\n{BOB}"), "/jwt/optional", json!(false))), "Changed");
+    assert_eq!(
+        heading(&old, &site(&format!("{ANN}\n{BOB}"), "/jwt/optional", json!(false))),
+        "Protection changed: authentication"
+    );
 }
 
 /// The route `r`, and its EnvoyExtensionPolicy with these fields.
@@ -425,7 +434,7 @@ fn each_redacted_field_that_changes_is_named() {
     assert_eq!(
         text.lines().take(4).collect::<Vec<_>>(),
         [
-            "Changed",
+            "Protection changed: extension",
             "  + changed: the Lua script",
             "  + changed: the configuration of a Wasm module",
             "    path prefix /",
@@ -462,20 +471,12 @@ fn a_change_of_a_redacted_field_is_named_without_its_value() {
             json!({"extAuth": {"grpc": {"backendRefs": [service]}, "contextExtensions": [extension]}}),
         )
     };
-    let copied = |name: &str| {
-        let http = json!({"allowedResponseHeaders": [name]});
-        let auth = json!({"protocol": "HTTP", "backendRef": {"name": "b", "port": 80}, "http": http});
-        let mut route = route("r", &[], &[(prefix("/"), "a")]);
-        route["spec"]["rules"][0]["filters"] = json!([{"type": "ExternalAuth", "externalAuth": auth}]);
-        vec![route]
-    };
     let script = |value: &str| extended(json!({"lua": [lua(value)]}));
     let second_script = |value: &str| extended(json!({"lua": [lua("first"), lua(value)]}));
     for ([old, new], expected) in [
         (["one", "two"].map(header), "the headers or expressions of authorization rules"),
         (["one", "two"].map(keys), "the keys of a JWT provider, or their URL"),
         (["one", "two"].map(context), "the context extensions of external authorization"),
-        (["one", "two"].map(copied), "the allowedResponseHeaders of ExternalAuth"),
         (["one", "two"].map(script), "the Lua script"),
         (["one", "two"].map(second_script), "the Lua script"),
     ] {
@@ -500,7 +501,7 @@ fn backend_tls_is_weakened_without_verification() {
     );
     assert_eq!(
         [heading(&verified, &unverified), heading(&unverified, &verified)],
-        ["Protection lost: backend TLS (weakened)", "Changed"]
+        ["Protection lost: backend TLS (weakened)", "Protection changed: backend TLS"]
     );
 }
 
@@ -640,9 +641,9 @@ fn no_changed_request_is_missed_and_every_sample_differs() {
         let old = build(old_gateway, routes);
         let (diff, explainers) =
             (Diff::between(&old, &new), [Explainer::new(old.model()), Explainer::new(new.model())]);
-        prop_assert_eq!(&diff.may_change, &[]);
+        prop_assert!(!diff.is_incomplete(), "{diff:?}");
         let mut reported = BTreeSet::new();
-        for Change { difference, requests } in &diff.changes {
+        for Change { difference, requests, .. } in &diff.changes {
             for Requests { sample, .. } in requests {
                 let query =
                     RequestQuery::new(sample.method.as_ref().unwrap(), &sample.url, &sample.headers).unwrap();

@@ -27,11 +27,32 @@ impl<T> Both<T> {
         Both { old: function(&self.old), new: function(&self.new) }
     }
 
+    pub(crate) fn map_with_side<'s, U>(&'s self, mut function: impl FnMut(Side, &'s T) -> U) -> Both<U> {
+        Both { old: function(Side::Old, &self.old), new: function(Side::New, &self.new) }
+    }
+
+    pub(crate) fn get_mut(&mut self, side: Side) -> &mut T {
+        if side == Side::Old { &mut self.old } else { &mut self.new }
+    }
+
     pub(crate) fn sides(&self) -> [(Side, &T); 2] {
         [(Side::Old, &self.old), (Side::New, &self.new)]
     }
 
     pub(crate) fn get(&self, side: Side) -> &T {
         if side == Side::Old { &self.old } else { &self.new }
+    }
+}
+
+impl<T: Clone> Both<T> {
+    pub(crate) fn same(value: T) -> Both<T> {
+        Both { old: value.clone(), new: value }
+    }
+}
+
+impl<T: Copy> Both<Option<T>> {
+    /// `None` unless each side has a value.
+    pub(crate) fn both(&self) -> Option<Both<T>> {
+        Some(Both { old: self.old?, new: self.new? })
     }
 }

@@ -7,7 +7,7 @@ use std::thread;
 use clap::{Args, ValueEnum};
 use portcullis_cluster::ConnectOptions;
 use portcullis_controller::FatalError;
-use portcullis_inspect::diff::{self, Configuration, Input};
+use portcullis_inspect::diff::{self, Configuration, Group, Input};
 use portcullis_inspect::render::{Paint, diagnostics_text};
 
 use super::check::Target;
@@ -22,11 +22,12 @@ use crate::{output, progress};
   git:REVISION[:PATH]  a path in a git revision (default: the other side's path)
   cluster:[CONTEXT]    the cluster of a kubeconfig context (default: the current one)
 
-Exit code: 0 compared, 1 NEW has objects that cannot be loaded, 2 usage error, 3 a protection is lost or weakened.
+Exit code: 0 compared, 1 NEW has objects that cannot be loaded, 2 usage error, 3 a protection is lost or weakened
+(or may be), 4 a group of --fail-on has a change.
 
 Examples:
   portcullis diff git:main gateway/
-  portcullis diff --for cluster git:origin/main clusters/prod -o markdown
+  portcullis diff --for cluster git:origin/main clusters/prod --fail-on changed-protection,outage,exposed-backend
   kubectl kustomize overlays/prod | portcullis diff cluster:prod -")]
 pub(crate) struct Diff {
     /// The configuration before the change
@@ -44,6 +45,9 @@ pub(crate) struct Diff {
     kubeconfig: Option<PathBuf>,
     #[command(flatten)]
     controller_names: ControllerNames,
+    /// Also exit with 4 for changes in these groups
+    #[arg(long, value_name = "GROUP", value_delimiter = ',')]
+    fail_on: Vec<FailOn>,
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     output: Format,
@@ -56,6 +60,31 @@ enum Format {
     Text,
     Markdown,
     Json,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum FailOn {
+    ChangedProtection,
+    Outage,
+    ExposedBackend,
+    Removed,
+    Changed,
+    Added,
+    MayChange,
+}
+
+impl FailOn {
+    fn applies_to(self, diff: &diff::Diff) -> bool {
+        match self {
+            FailOn::ChangedProtection => diff.has(Group::ChangedProtection),
+            FailOn::Outage => diff.has(Group::Outage),
+            FailOn::ExposedBackend => diff.has(Group::ExposedBackend),
+            FailOn::Removed => diff.has(Group::Removed),
+            FailOn::Changed => diff.has(Group::Changed),
+            FailOn::Added => diff.has(Group::Added),
+            FailOn::MayChange => diff.is_incomplete(),
+        }
+    }
 }
 
 impl Diff {
@@ -83,10 +112,14 @@ impl Diff {
                 output::print_error(&format!("note: {note}: {}\n", names.join(", ")));
             }
         }
-        Ok(match (errors.is_empty(), diff.loses_protection()) {
-            (false, _) => Outcome::Errors,
-            (true, true) => Outcome::LostProtection,
-            (true, false) => Outcome::Clean,
+        Ok(if !errors.is_empty() {
+            Outcome::Errors
+        } else if diff.loses_protection() {
+            Outcome::LostProtection
+        } else if self.fail_on.iter().any(|group| group.applies_to(&diff)) {
+            Outcome::SelectedChange
+        } else {
+            Outcome::Clean
         })
     }
 

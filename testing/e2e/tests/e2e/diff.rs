@@ -76,7 +76,12 @@ fn exit_codes_tell_changes_from_lost_protections_and_bad_input() {
     for ((from, to), line, code, expected) in [
         (("", ""), "git:HEAD edge", 0, ""),
         (("", ""), "git:HEAD:edge git:HEAD -o markdown", 0, "**No request changes.**"),
-        (RENAMED_ROUTE, "edge git:HEAD", 0, "Changed"),
+        (RENAMED_ROUTE, "edge git:HEAD", 0, "Protection changed: authentication"),
+        (RENAMED_ROUTE, "edge git:HEAD --fail-on outage,exposed-backend", 0, "Protection changed"),
+        (RENAMED_ROUTE, "edge git:HEAD --fail-on outage,changed-protection", 4, "Protection changed"),
+        (RENAMED_ROUTE, "git:HEAD edge --fail-on changed", 3, "Protection lost"),
+        (("backendRefs:", "backendRef:"), "git:HEAD edge", 0, "Outage: the rule or a backend is invalid"),
+        (("backendRefs:", "backendRef:"), "git:HEAD edge --fail-on outage", 4, "with an outage"),
         (RENAMED_ROUTE, "git:HEAD edge --for cluster -o markdown", 3, "Protection lost: authentication"),
         (broken, "git:HEAD edge", 1, "edge/gateway.yaml"),
         (("", ""), "git:nothing edge", 2, "cannot read edge in nothing"),

@@ -1,0 +1,134 @@
+//! Requests that worked and now fail, although nobody has removed their route.
+
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+
+use portcullis_model::{Action, FailureReason, Model, Origin, Target, WeightedBackend};
+use serde::Serialize;
+
+use super::treatment::{RequestResult, Treatment};
+use super::{Both, Configuration};
+
+/// How requests fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Outage {
+    /// No listener takes them any more.
+    NoListener,
+    /// Their route still exists, but no listener serves it.
+    RouteNotServed,
+    /// Their rule or a backend of it is invalid.
+    ErrorResponse,
+    NoEndpoints,
+    /// The certificate no longer has their host's name.
+    WrongCertificate,
+}
+
+impl Outage {
+    pub(super) fn words(self) -> &'static str {
+        match self {
+            Outage::NoListener => "no listener serves the route",
+            Outage::RouteNotServed => "the route is no longer served",
+            Outage::ErrorResponse => "the rule or a backend is invalid",
+            Outage::NoEndpoints => "a backend has no endpoints",
+            Outage::WrongCertificate => "the certificate is not for the host",
+        }
+    }
+}
+
+pub(super) struct Outages<'c> {
+    configurations: Both<&'c Configuration>,
+    /// The routes that any listener of the new configuration has, found at first use.
+    served_routes: OnceCell<BTreeSet<&'c Origin>>,
+}
+
+/// The shares of a rule's requests that fail, from 0 to 1.
+#[derive(Default)]
+struct Failures {
+    invalid: f64,
+    /// Includes the invalid ones.
+    unavailable: f64,
+}
+
+impl<'c> Outages<'c> {
+    pub(super) fn new(configurations: Both<&'c Configuration>) -> Outages<'c> {
+        Outages { configurations, served_routes: OnceCell::new() }
+    }
+
+    pub(super) fn of(&self, treatments: &Both<Treatment<'_>>) -> Option<Outage> {
+        let Both { old, new } = treatments;
+        let failures = treatments.map_with_side(|side, it| Failures::of(it, self.configurations.get(side)));
+        let route = &old.winner.as_ref()?.route;
+        let is_error = matches!(old.result?, RequestResult::Response { status: 400.., .. });
+        if is_error {
+            return None;
+        }
+        let names_server = treatments
+            .map(|it| it.tls.and_then(|tls| tls.certificate.as_ref()).filter(|it| it.names_server).is_some());
+        if new.result.is_none() {
+            self.of_unserved(route, new)
+        } else if failures.new.invalid > failures.old.invalid {
+            Some(Outage::ErrorResponse)
+        } else if failures.new.unavailable > failures.old.unavailable {
+            Some(Outage::NoEndpoints)
+        } else if names_server.old && !names_server.new && self.has_known_certificate(new) {
+            Some(Outage::WrongCertificate)
+        } else {
+            None
+        }
+    }
+
+    /// A route that is deleted, or that now matches other requests, is taken as meant.
+    fn of_unserved(&self, route: &Origin, new: &Treatment<'_>) -> Option<Outage> {
+        self.configurations.new.defined(route)?;
+        if new.is_refused {
+            return Some(Outage::NoListener);
+        }
+        let served = self.served_routes.get_or_init(|| served_routes(self.configurations.new.model()));
+        (!served.contains(route)).then_some(Outage::RouteNotServed)
+    }
+
+    /// A placeholder has no names.
+    fn has_known_certificate(&self, new: &Treatment<'_>) -> bool {
+        let certificate = new.tls.and_then(|tls| tls.certificate.as_ref());
+        certificate.is_some_and(|it| !self.configurations.new.is_assumed(&it.object.origin()))
+    }
+}
+
+impl Failures {
+    fn of(treatment: &Treatment<'_>, configuration: &Configuration) -> Failures {
+        if let Some(Action::Fail(failure)) = treatment.rule.map(|rule| &rule.action) {
+            let share = if failure.reason == FailureReason::NoRule { 0.0 } else { 1.0 };
+            return Failures { invalid: share, unavailable: share };
+        }
+        let backends = || treatment.backends().iter().filter(|backend| !backend.is_fallback);
+        let total: f64 = backends().map(|backend| f64::from(backend.weight)).sum();
+        let share = |fails: &dyn Fn(&WeightedBackend) -> bool| {
+            backends().filter(|backend| fails(backend)).map(|backend| f64::from(backend.weight)).sum::<f64>()
+                / total.max(1.0)
+        };
+        let is_invalid = |backend: &WeightedBackend| matches!(backend.target, Target::Fail(_));
+        let is_unavailable = |backend: &WeightedBackend| {
+            is_invalid(backend) || lacks_endpoints(backend, treatment.model, configuration)
+        };
+        Failures { invalid: share(&is_invalid), unavailable: share(&is_unavailable) }
+    }
+}
+
+fn lacks_endpoints(backend: &WeightedBackend, model: &Model, configuration: &Configuration) -> bool {
+    let Some(cluster) = backend.cluster().and_then(|key| model.clusters.get(key)) else { return false };
+    let endpoints = model.endpoints.get(&cluster.key.endpoints);
+    configuration.compares_endpoints(&backend.origin)
+        && !cluster.is_dynamic_resolver
+        && endpoints.is_none_or(|it| it.endpoints.is_empty())
+}
+
+fn served_routes(model: &Model) -> BTreeSet<&Origin> {
+    let ports = model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values()));
+    let mut routes = BTreeSet::new();
+    for listener in ports.flat_map(|port| &port.listeners) {
+        routes.extend(listener.routes.iter().chain(&listener.grpc_routes).map(|route| &route.origin));
+        routes.extend(listener.protocol.l4_routes().iter().map(|route| &route.origin));
+    }
+    routes
+}

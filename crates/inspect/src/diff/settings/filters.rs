@@ -1,0 +1,118 @@
+//! The filters of listeners, rules and backends.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portcullis_model::{
+    Filter, FilterKind, ListenerFilters, OidcAuthentication, OidcCookieNames, RewriteUrl,
+};
+
+use super::{Both, Comparison, Side};
+use crate::trace::filter_view;
+
+impl Comparison<'_, '_> {
+    pub(super) fn rule_filters(&mut self) {
+        let of_listeners: Both<Vec<Filter>> =
+            self.treatments.map(|it| match it.listener.map(|it| &it.filters) {
+                Some(ListenerFilters::Ask(auths)) => auths.iter().cloned().map(Filter::Auth).collect(),
+                // A listener that fails serves no request.
+                Some(ListenerFilters::Fail(_)) | None => Vec::new(),
+            });
+        let of_listeners: Both<Vec<&Filter>> = of_listeners.map(|filters| filters.iter().collect());
+        self.filters(&of_listeners.map(Vec::as_slice), &Both::same(", before routing".to_owned()));
+        let of_rules = self.treatments.map(|it| {
+            let chain = it.listener.zip(it.rule).map(|(listener, rule)| listener.filter_chain(rule, None));
+            chain.map(|chain| chain.rule).unwrap_or_default()
+        });
+        self.filters(&of_rules.map(Vec::as_slice), &Both::default());
+    }
+
+    /// Compares two chains. Filters of one kind, such as several scripts, are paired in order. `suffix` says where they run.
+    pub(super) fn filters(&mut self, chains: &Both<&[&Filter]>, suffix: &Both<String>) {
+        self.headers(chains, suffix);
+        let all = chains.old.iter().chain(chains.new).filter(|filter| is_compared_whole(filter));
+        let kinds: BTreeSet<FilterKind> = all.map(|filter| filter.kind()).collect();
+        for kind in kinds {
+            let of_kind: Both<Vec<&Filter>> =
+                chains.map(|chain| chain.iter().copied().filter(|filter| filter.kind() == kind).collect());
+            for index in 0..of_kind.old.len().max(of_kind.new.len()) {
+                let pair = of_kind.map(|filters| filters.get(index).copied());
+                let category = pair.new.into_iter().chain(pair.old).find_map(Filter::protection_category);
+                self.of_protection(category, |this| this.filter(kind, pair, suffix));
+            }
+        }
+    }
+
+    fn filter(&mut self, kind: FilterKind, pair: Both<Option<&Filter>>, suffix: &Both<String>) {
+        let Some(filters) = pair.both() else {
+            for (side, filter) in pair.sides() {
+                filter.iter().for_each(|filter| self.describe(side, filter, suffix.get(side)));
+            }
+            return;
+        };
+        self.fields(aspect(kind), "", &filters.map(|filter| comparable(filter)));
+        let services = filters.map(|filter| filter.clusters());
+        self.services(aspect(kind), &format!("the service of {kind}"), &services);
+    }
+
+    /// States a filter that only one side has, and the fields of the policy that configure it.
+    fn describe(&mut self, side: Side, filter: &Filter, suffix: &str) {
+        let treatment = self.treatments.get(side);
+        let words = match (filter, treatment.request) {
+            // Its name is that of its policy.
+            (Filter::Lua(_), _) => "runs a Lua script".to_owned(),
+            (Filter::DynamicRewrite(_), _) => {
+                "rewrites the host or path, depending on the request".to_owned()
+            }
+            (_, Some((query, _))) => filter_view(filter, query).to_string(),
+            (_, None) => filter.kind().to_string(),
+        };
+        self.state(side, aspect(filter.kind()), words + suffix);
+        let Some(prefix) = filter.policy_field() else { return };
+        let fields = treatment.policies().flat_map(|policy| &policy.fields);
+        for field in fields.filter(|field| field.path.starts_with(prefix)) {
+            self.state(side, "policy", format!("{} {}: {}", field.origin.kind, field.path, field.value));
+        }
+    }
+}
+
+/// The others are compared by their effect, which can be written in several ways.
+fn is_compared_whole(filter: &Filter) -> bool {
+    !matches!(
+        filter,
+        // In `headers`.
+        Filter::RequestHeaders(_) | Filter::ResponseHeaders(_) | Filter::ProxyHeaders(_)
+        // In `authorization`.
+        | Filter::Authorization(_) | Filter::AddressFilter(_)
+        // In `backends`, by the host and path that each gets.
+        | Filter::Rewrite(RewriteUrl { hostname: _, path: _ })
+    )
+}
+
+fn aspect(kind: FilterKind) -> &'static str {
+    match kind {
+        FilterKind::BodyLimit => "body limit",
+        FilterKind::Compression => "compression",
+        _ => "filter",
+    }
+}
+
+/// The filter without what differs between a file and the same object in a cluster.
+fn comparable(filter: &Filter) -> Cow<'_, Filter> {
+    let Filter::Oidc(oidc) = filter else { return Cow::Borrowed(filter) };
+    let mut oidc = OidcAuthentication::clone(oidc);
+    // The default names of its cookies end in a hash of the policy's UID.
+    let written = oidc.cookies.names;
+    let suffix = written.hmac.rsplit('-').next().unwrap_or_default();
+    let defaults = OidcCookieNames::with_suffix(suffix);
+    let mut names = OidcCookieNames::with_suffix("HASH");
+    if written.access_token != defaults.access_token {
+        names.access_token = written.access_token;
+    }
+    if written.id_token != defaults.id_token {
+        names.id_token = written.id_token;
+    }
+    oidc.cookies.names = names;
+    Cow::Owned(Filter::Oidc(Arc::new(oidc)))
+}

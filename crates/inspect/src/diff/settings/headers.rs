@@ -1,0 +1,128 @@
+//! What happens to each header, however its changes are divided among filters.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portcullis_model::{
+    Filter, HeaderModifier, HeaderName, HeaderValue, ProxyHeaders, Template, TemplatePart,
+};
+
+use super::{Both, Comparison};
+use crate::diff::treatment::Treatment;
+
+/// One change of a header.
+#[derive(PartialEq)]
+enum Edit<'m> {
+    Remove,
+    Set(Text<'m>),
+    Add(Text<'m>),
+}
+
+#[derive(PartialEq)]
+enum Text<'m> {
+    Literal(Vec<u8>),
+    /// It has command operators that are expanded.
+    Format(&'m [u8]),
+    Template(&'m Template),
+}
+
+/// The edits of each header, in order.
+#[derive(Default)]
+struct Edits<'m>(BTreeMap<&'m str, Vec<Edit<'m>>>);
+
+#[derive(Default)]
+struct Messages<'m> {
+    request: Edits<'m>,
+    response: Edits<'m>,
+}
+
+impl Comparison<'_, '_> {
+    /// `suffix` follows each statement.
+    pub(super) fn headers(&mut self, filters: &Both<&[&Filter]>, suffix: &Both<String>) {
+        let messages =
+            filters.map_with_side(|side, filters| Messages::of(filters, self.treatments.get(side)));
+        self.edits("request header", messages.map(|it| &it.request), suffix);
+        self.edits("response header", messages.map(|it| &it.response), suffix);
+    }
+
+    fn edits(&mut self, aspect: &'static str, edits: Both<&Edits<'_>>, suffix: &Both<String>) {
+        let names: BTreeSet<&str> = edits.old.0.keys().chain(edits.new.0.keys()).copied().collect();
+        for name in names {
+            self.worded(aspect, &edits.map(|edits| edits.0.get(name)), |side, edits| {
+                let steps: Vec<String> = edits.iter().map(|edit| edit.words(name)).collect();
+                steps.join(", then ") + suffix.get(side)
+            });
+        }
+    }
+}
+
+impl<'m> Messages<'m> {
+    fn of(filters: &[&'m Filter], treatment: &Treatment<'_>) -> Messages<'m> {
+        let options = treatment.rule.and_then(|rule| rule.options.as_ref());
+        let expands_operators = options.is_some_and(|options| options.expands_header_operators);
+        let scheme = treatment.request.map_or("", |(_, explanation)| explanation.request.scheme);
+        let mut messages = Messages::default();
+        for filter in filters {
+            match filter {
+                Filter::RequestHeaders(modifier) => messages.request.apply(modifier, expands_operators),
+                Filter::ResponseHeaders(modifier) => messages.response.apply(modifier, expands_operators),
+                Filter::ProxyHeaders(headers) => messages.request.apply_templates(headers, scheme),
+                _ => {}
+            }
+        }
+        messages
+    }
+}
+
+impl<'m> Edits<'m> {
+    fn replace(&mut self, name: &'m HeaderName, edit: Edit<'m>) {
+        self.0.insert(name.as_str(), vec![edit]);
+    }
+
+    fn apply(&mut self, HeaderModifier { set, add, remove }: &'m HeaderModifier, expands_operators: bool) {
+        let text = |value: &'m HeaderValue| {
+            if expands_operators && HeaderModifier::format(value).is_some() {
+                Text::Format(value.as_bytes())
+            } else {
+                Text::Literal(value.as_bytes().to_vec())
+            }
+        };
+        for (name, value) in set {
+            self.replace(name, Edit::Set(text(value)));
+        }
+        for (name, value) in add {
+            self.0.entry(name.as_str()).or_default().push(Edit::Add(text(value)));
+        }
+        for name in remove {
+            self.replace(name, Edit::Remove);
+        }
+    }
+
+    fn apply_templates(&mut self, ProxyHeaders(headers): &'m ProxyHeaders, scheme: &str) {
+        for (name, template) in headers {
+            // The proxy has set that header by then.
+            let is_scheme = matches!(&template.0[..], [TemplatePart::Header(name)] if name.as_str() == "x-forwarded-proto");
+            let edit = match template.to_text() {
+                Some(text) if text.is_empty() => Edit::Remove,
+                Some(text) => Edit::Set(Text::Literal(text.into_bytes())),
+                None if is_scheme => Edit::Set(Text::Literal(scheme.into())),
+                None => Edit::Set(Text::Template(template)),
+            };
+            self.replace(name, edit);
+        }
+    }
+}
+
+impl Edit<'_> {
+    fn words(&self, name: &str) -> String {
+        let (verb, text) = match self {
+            Edit::Remove => return format!("remove {name}"),
+            Edit::Set(text) => ("set", text),
+            Edit::Add(text) => ("add", text),
+        };
+        match text {
+            Text::Literal(bytes) => format!("{verb} {name}: {}", String::from_utf8_lossy(bytes)),
+            Text::Format(bytes) => format!("{verb} {name}: {}", String::from_utf8_lossy(bytes)),
+            Text::Template(template) => format!("{verb} {name}: {template}"),
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! The settings of an HTTP rule.
+
+use std::time::Duration;
+
+use portcullis_model::{Action, CustomResponse, Forward, Retry, Rule, RuleOptions, Timeouts};
+
+use super::Comparison;
+use crate::trace::{duration, retry_view, words};
+
+/// The parts of a rule that are compared here. A side without a rule has the default.
+#[derive(Default)]
+struct Parts<'r> {
+    response: Option<&'r CustomResponse>,
+    request_timeout: Option<Duration>,
+    attempt_timeout: Option<Duration>,
+    retry: Option<&'r Retry>,
+    options: Option<&'r RuleOptions>,
+}
+
+impl Parts<'_> {
+    fn of(rule: &Rule) -> Parts<'_> {
+        // `id` and `matches` select the rule, and `filters` has its own module.
+        let Rule { id: _, matches: _, filters: _, action, timeouts, retry, options } = rule;
+        let Timeouts { request, backend_request } = *timeouts;
+        let response = match action {
+            Action::Respond(response) => Some(&**response),
+            // Backends have their own module. The result shows all of a redirect or failure.
+            Action::Forward(Forward { backends: _ }) | Action::Redirect(_) | Action::Fail(_) => None,
+        };
+        Parts {
+            response,
+            request_timeout: request,
+            attempt_timeout: backend_request,
+            retry: retry.as_deref(),
+            options: options.as_deref(),
+        }
+    }
+}
+
+impl Comparison<'_, '_> {
+    pub(super) fn rule(&mut self) {
+        let parts = self.treatments.map(|it| it.rule.map(Parts::of).unwrap_or_default());
+        let no_options = RuleOptions::default();
+        let options = parts.map(|parts| parts.options.unwrap_or(&no_options));
+        for (times, meaning) in [
+            (parts.map(|parts| parts.request_timeout), "in total"),
+            (parts.map(|parts| parts.attempt_timeout), "per attempt"),
+            (options.map(|options| options.stream_idle_timeout), "without data"),
+        ] {
+            self.worded("timeout", &times, |_, time| format!("{} {meaning}", duration(*time)));
+        }
+        let retries = parts.map(|parts| parts.retry);
+        match retries.both() {
+            Some(retries) => self.fields("retries", "", &retries),
+            None => self.worded("retries", &retries, |_, retry| words::retry(&retry_view(retry))),
+        }
+        if let Some(responses) = parts.map(|parts| parts.response).both() {
+            self.fields("direct response", "", &responses);
+        }
+        self.fields("rule", "", &options);
+        self.rule_filters();
+    }
+}

@@ -1,0 +1,121 @@
+//! Outages, newly exposed backends, and rules that cannot be examined.
+
+use super::settings::{certificate, https_gateway};
+use super::*;
+
+fn site(backend: &str) -> Value {
+    route("r", &["x.test"], &[(prefix("/"), backend)])
+}
+
+fn with(mut object: Value, pointer: &str, value: Value) -> Value {
+    *object.pointer_mut(pointer).unwrap() = value;
+    object
+}
+
+fn endpoints(service: &str, address: &str) -> Value {
+    json!({
+        "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+        "metadata": {"name": service, "labels": {"kubernetes.io/service-name": service}},
+        "ports": [{"port": 80}], "endpoints": [{"addresses": [address]}],
+    })
+}
+
+#[test]
+fn requests_that_fail_while_their_route_exists_are_an_outage() {
+    let http = gateway("gw", &json!([{"name": "http", "port": 80, "protocol": "HTTP"}]));
+    let half_missing = json!([{"name": "a", "port": 80}, {"name": "missing", "port": 80}]);
+    let invalid = "Outage: the rule or a backend is invalid";
+    for (new, expected) in [
+        (
+            vec![site("a"), with(http, "/spec/gatewayClassName", json!("deleted"))],
+            "Outage: no listener serves the route",
+        ),
+        (
+            vec![with(site("a"), "/spec/parentRefs/0/name", json!("typo"))],
+            "Outage: the route is no longer served",
+        ),
+        (vec![with(site("a"), "/spec/rules/0/backendRefs", json!([]))], invalid),
+        (vec![with(site("a"), "/spec/rules/0/backendRefs", half_missing)], invalid),
+        (vec![site("missing")], invalid),
+        (secured("a", json!({"basicAuth": {"users": {"name": "missing"}}})), invalid),
+        (vec![site("b")], "Outage: a backend has no endpoints"),
+        (vec![site("c"), endpoints("c", "10.1.0.2")], "Changed"),
+        (vec![with(site("a"), "/spec/hostnames/0", json!("y.test"))], "No longer served"),
+        (vec![], "No longer served"),
+    ] {
+        let slice = [endpoints("a", "10.1.0.1")];
+        assert_eq!(
+            heading(&[&[site("a")][..], &slice].concat(), &[&new[..], &slice].concat()),
+            expected,
+            "{new:?}"
+        );
+    }
+    assert_eq!(heading(&[site("missing")], &[site("absent")]), "Changed");
+}
+
+#[test]
+fn a_host_that_gets_the_default_certificate_has_an_outage() {
+    let shared = [certificate("default", "y.test"), certificate("own", "x.test"), site("a")];
+    let served = |secrets| [&shared[..], &[https_gateway(secrets)]].concat();
+    let [own, default] = [served(&["default", "own"]), served(&["default"])];
+    assert_eq!(heading(&own, &default), "Outage: the certificate is not for the host");
+    assert_eq!(heading(&default, &own), "Changed");
+}
+
+#[test]
+fn a_backend_that_was_only_behind_a_protection_is_newly_exposed() {
+    let other = |host: &str, backend: &str| route("other", &[host], &[(prefix("/open"), backend)]);
+    let pods = |name: &str| {
+        object("v1", "Service", name, json!({"selector": {"app": "x"}, "ports": [{"port": 80}]}))
+    };
+    let exposed = "Newly exposed backend";
+    for (backend, kept, added, expected) in [
+        ("a", vec![], vec![other("y.test", "a")], exposed),
+        ("a", vec![], vec![other("y.test", "b")], "Newly served"),
+        ("a", vec![], vec![other("y.test", "a"), guard("q", "other")], "Newly served"),
+        (
+            "a",
+            vec![route("open", &["z.test"], &[(prefix("/"), "a")])],
+            vec![other("y.test", "a")],
+            "Newly served",
+        ),
+        (
+            "a",
+            vec![endpoints("a", "10.1.0.1")],
+            vec![other("y.test", "b"), endpoints("b", "10.1.0.1")],
+            exposed,
+        ),
+        ("x", vec![pods("x")], vec![other("y.test", "y"), pods("y")], exposed),
+    ] {
+        let old = [vec![site(backend), guard("p", "r")], kept].concat();
+        assert_eq!(heading(&old, &[&old[..], &added].concat()), expected, "{added:?}");
+    }
+}
+
+#[test]
+fn a_change_keeps_its_released_kind_beside_its_group() {
+    let old = [site("a"), guard("p", "r")];
+    let new = [&old[..], &[route("other", &["y.test"], &[(prefix("/"), "a")])]].concat();
+    let diff = Diff::between(&configuration(&old), &configuration(&new));
+    let change = serde_json::to_value(&diff).unwrap()["changes"][0].take();
+    assert_eq!(
+        [&change["kind"], &change["group"], &change["exposedBackends"]],
+        [&json!("added"), &json!("exposedBackend"), &json!(["Service default/a:80"])]
+    );
+    let groups: Vec<Group> = Group::ALL.into_iter().filter(|group| diff.has(*group)).collect();
+    assert_eq!((groups, diff.loses_protection()), (vec![Group::ExposedBackend, Group::Added], false));
+}
+
+#[test]
+fn a_rule_that_cannot_be_examined_beside_a_protected_one_may_lose_its_protection() {
+    let costly = route("costly", &["x.test"], &[(regex("/[ab]*a[ab]{20}"), "b")]);
+    for (host, is_guarded, expected) in
+        [("x.test", true, true), ("x.test", false, false), ("y.test", true, false)]
+    {
+        let mut old = vec![route("r", &[host], &[(prefix("/b"), "a")])];
+        old.extend(is_guarded.then(|| guard("p", "r")));
+        let new = [&old[..], std::slice::from_ref(&costly)].concat();
+        let diff = Diff::between(&configuration(&old), &configuration(&new));
+        assert_eq!((diff.may_change.len(), diff.loses_protection()), (1, expected), "{host} {is_guarded}");
+    }
+}

@@ -1,0 +1,60 @@
+//! The changed rules for which not every request could be examined, and whether a protection may depend on them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portcullis_model::Protections;
+
+use super::{Both, Configuration, Source, UndecidedRule};
+use crate::samples::{Item, Paths};
+
+pub(super) struct UndecidedRules<'c> {
+    configurations: Both<&'c Configuration>,
+    is_protected: BTreeMap<Source, bool>,
+}
+
+impl<'c> UndecidedRules<'c> {
+    pub(super) fn new(configurations: Both<&'c Configuration>) -> UndecidedRules<'c> {
+        UndecidedRules { configurations, is_protected: BTreeMap::new() }
+    }
+
+    /// `neighbours` are all items for the same hosts, from which an undecided one may take requests. They include it.
+    pub(super) fn add<'i, 'm: 'i>(
+        &mut self,
+        undecided: impl Iterator<Item = &'i Item<'m>>,
+        neighbours: impl Iterator<Item = &'i Item<'m>>,
+    ) {
+        let protected: BTreeSet<String> = neighbours.filter(|item| has_protection(item)).map(stem).collect();
+        for item in undecided {
+            let configuration = self.configurations.get(item.side);
+            let source = match item.matched {
+                Some((rule, _)) => configuration.source(item.side, &rule.id.route, Some(rule.id.index)),
+                None => configuration.source(item.side, &item.listener.id.owner, None),
+            };
+            *self.is_protected.entry(source).or_default() |= overlaps(&stem(item), &protected);
+        }
+    }
+
+    pub(super) fn finish(self) -> Vec<UndecidedRule> {
+        self.is_protected
+            .into_iter()
+            .map(|(source, is_protected)| UndecidedRule { source, is_protected })
+            .collect()
+    }
+}
+
+fn has_protection(item: &Item<'_>) -> bool {
+    item.matched
+        .is_some_and(|(rule, _)| !Protections::of_request(item.listener, rule).categories().is_empty())
+}
+
+/// A text that all paths of an item start with.
+fn stem(item: &Item<'_>) -> String {
+    item.matched.map(|(_, matched)| Paths::of(&matched.path).stem()).unwrap_or_default()
+}
+
+/// Whether a path can start both with `stem` and with one of the others.
+fn overlaps(stem: &str, others: &BTreeSet<String>) -> bool {
+    let mut prefixes = (0..=stem.len()).filter_map(|length| stem.get(..length));
+    prefixes.any(|prefix| others.contains(prefix))
+        || others.range(stem.to_owned()..).next().is_some_and(|longer| longer.starts_with(stem))
+}

@@ -1,0 +1,104 @@
+//! The fields of the model that are not simply compared and shown. A field without a mark is both.
+//!
+//! Two types are left out wherever they occur, because they only name objects: `Origin` and `ClusterKey`. What an object
+//! contains is in the model beside its name, and `settings::backends` compares what a key stands for.
+
+/// How a field, or the content of a variant, is treated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mark {
+    /// It makes no difference to a request that has reached its rule.
+    LeftOut,
+    /// A module of `settings` compares it.
+    Separate,
+    /// It is compared, but a change is reported only by this name.
+    Hidden(&'static str, Provider),
+}
+
+/// What can hold a hidden value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::diff) enum Provider {
+    /// The route or policy itself.
+    Inline,
+    /// A Secret or ConfigMap, whose content may be unknown.
+    Object,
+    /// Either of them.
+    Either,
+}
+
+use Mark::{Hidden, LeftOut, Separate};
+use Provider::{Either, Inline, Object};
+
+/// Each with the name of a type, and the serialized name of its field or variant.
+pub(super) const MARKS: &[(&str, &str, Mark)] = &[
+    // They select the rule. The samples find the requests that get another.
+    ("Listener", "hostname", LeftOut),
+    ("Listener", "consumerNamespace", LeftOut),
+    ("Listener", "routeOrder", LeftOut),
+    ("Listener", "routes", LeftOut),
+    ("Listener", "grpcRoutes", LeftOut),
+    ("RuleOptions", "pathRank", LeftOut),
+    // They say which objects the settings come from.
+    ("Listener", "id", LeftOut),
+    ("ClientOptions", "effectivePolicy", LeftOut),
+    ("RuleOptions", "effectivePolicy", LeftOut),
+    ("RuleOptions", "filterPolicies", LeftOut),
+    ("Failure", "message", LeftOut),
+    ("RateLimitRule", "index", LeftOut),
+    ("LuaScript", "name", LeftOut),
+    ("WasmModule", "name", LeftOut),
+    // They are derived from the name of a service, which is compared by its endpoints.
+    ("ExternalAuth", "port", LeftOut),
+    ("ExtAuthOptions", "authority", LeftOut),
+    ("ExternalProcessor", "authority", LeftOut),
+    ("Mirror", "port", LeftOut),
+    // They are state of a running installation.
+    ("Listener", "acmeChallenge", LeftOut),
+    ("OidcCookies", "key", LeftOut),
+    // Equal effects can be written in several ways, or they have words of their own.
+    ("Listener", "protocol", Separate),
+    ("Listener", "filters", Separate),
+    ("RuleOptions", "streamIdleTimeout", Separate),
+    ("RuleOptions", "expandsHeaderOperators", Separate),
+    ("Cluster", "tls", Separate),
+    // They may hold credentials or code.
+    ("BasicAuthentication", "users", Hidden("the users or their passwords", Object)),
+    ("ApiKeyAuthentication", "keys", Hidden("the API keys", Object)),
+    ("CredentialInjection", "credential", Hidden("the injected credential", Object)),
+    ("OidcAuthentication", "clientSecret", Hidden("the OIDC client secret", Object)),
+    ("ClientValidation", "authorities", Hidden("the CAs of clients", Object)),
+    ("CertificateChecks", "crls", Hidden("the certificate revocation lists", Object)),
+    ("Trust", "given", Hidden("the CAs of a backend", Object)),
+    ("UpstreamTls", "identity", Hidden("the client certificate for a backend", Object)),
+    ("Listener", "clientCertificate", Hidden("the client certificate for backends", Object)),
+    ("JwksSource", "local", Hidden(JWT_KEYS, Either)),
+    ("RemoteJwks", "target", Hidden(JWT_KEYS, Inline)),
+    ("ContextValue", "text", Hidden(CONTEXT_EXTENSIONS, Either)),
+    ("ContextValue", "value", Hidden(CONTEXT_EXTENSIONS, Object)),
+    ("AuthorizationRule", "headers", Hidden(AUTHORIZATION_CONDITIONS, Inline)),
+    ("AuthorizationRule", "cel", Hidden(AUTHORIZATION_CONDITIONS, Inline)),
+    ("LuaScript", "source", Hidden("the Lua script", Either)),
+    ("LuaScript", "context", Hidden("the Lua script", Inline)),
+    ("WasmModule", "config", Hidden("the configuration of a Wasm module", Inline)),
+    ("DynamicModuleFilter", "config", Hidden(MODULE_CONFIGURATION, Inline)),
+    ("LoadBalancerModule", "config", Hidden(MODULE_CONFIGURATION, Inline)),
+    ("Directives", "server", Hidden(DIRECTIVES, Inline)),
+    ("Directives", "location", Hidden(DIRECTIVES, Inline)),
+    ("ErrorPage", "directives", Hidden(DIRECTIVES, Inline)),
+    ("CustomResponse", "body", Hidden("the body of a response", Either)),
+    ("Tracer", "headers", Hidden(COLLECTOR_HEADERS, Inline)),
+    ("MetricSink", "headers", Hidden(COLLECTOR_HEADERS, Inline)),
+    ("LogServiceKind", "headers", Hidden(COLLECTOR_HEADERS, Inline)),
+];
+
+const JWT_KEYS: &str = "the keys of a JWT provider, or their URL";
+const CONTEXT_EXTENSIONS: &str = "the context extensions of external authorization";
+const AUTHORIZATION_CONDITIONS: &str = "the headers or expressions of authorization rules";
+const MODULE_CONFIGURATION: &str = "the configuration of a dynamic module";
+const DIRECTIVES: &str = "the directives";
+const COLLECTOR_HEADERS: &str = "the headers for a telemetry collector";
+
+/// The mark of a type's field or variant.
+pub(super) fn of(type_name: &str, name: &str) -> Option<Mark> {
+    let found = MARKS.iter().find(|(marked_type, marked, _)| *marked == name && *marked_type == type_name);
+    found.map(|(_, _, mark)| *mark)
+}

@@ -1,0 +1,340 @@
+//! Builds the tree of a value, and applies the marks.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::{Debug, Display};
+
+use portcullis_api::Kind;
+use portcullis_model::Origin;
+use serde::de::value::{Error, StrDeserializer};
+use serde::{Deserialize, Serialize, Serializer, ser};
+
+use super::marks::{self, Mark};
+use super::{Hidden, Value};
+
+/// The kinds of objects whose data the model holds.
+const DATA_KINDS: [Kind; 3] = [Kind::Secret, Kind::ConfigMap, Kind::ClusterTrustBundle];
+
+/// Which of the model's two serialized forms a tree has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::diff) enum Form {
+    /// The one for programs, which is complete.
+    Exact,
+    /// The one for people, in which credentials are redacted. Hidden values are exact here too.
+    Readable,
+}
+
+/// The tree of a value.
+///
+/// # Errors
+/// If the value's own serialization fails.
+pub(in crate::diff) fn tree(value: &impl Serialize, form: Form) -> Result<Value, Error> {
+    value.serialize(Builder { form, objects: &RefCell::default() })
+}
+
+#[derive(Clone, Copy)]
+struct Builder<'b> {
+    form: Form,
+    /// The objects with data that have been named so far.
+    objects: &'b RefCell<Vec<Origin>>,
+}
+
+/// A list that is being built.
+struct Items<'b> {
+    builder: Builder<'b>,
+    items: Vec<Value>,
+}
+
+/// A struct, tuple or map that is being built.
+struct Fields<'b> {
+    builder: Builder<'b>,
+    type_name: &'static str,
+    variant: Option<&'static str>,
+    fields: BTreeMap<String, Value>,
+    /// The key of a map's next entry.
+    key: String,
+    /// The number of a tuple's elements so far.
+    length: usize,
+    /// How many objects had been named before it.
+    earlier_objects: usize,
+}
+
+impl<'b> Builder<'b> {
+    /// The value of a field, or the content of a variant.
+    fn marked<T: Serialize + ?Sized>(self, type_name: &str, name: &str, value: &T) -> Result<Value, Error> {
+        match marks::of(type_name, name) {
+            None => value.serialize(self),
+            Some(Mark::LeftOut | Mark::Separate) => Ok(Value::Absent),
+            Some(Mark::Hidden(name, provider)) => {
+                let objects = RefCell::default();
+                let content = value.serialize(Builder { form: Form::Exact, objects: &objects })?;
+                if content == Value::Absent || content == Value::List(Vec::new()) {
+                    return Ok(Value::Absent);
+                }
+                let objects = objects.into_inner().into_iter().collect();
+                Ok(Value::Hidden(Box::new(Hidden { name, content, provider, objects })))
+            }
+        }
+    }
+
+    fn fields(self, type_name: &'static str, variant: Option<&'static str>) -> Fields<'b> {
+        let earlier_objects = self.objects.borrow().len();
+        Fields {
+            builder: self,
+            type_name,
+            variant,
+            fields: BTreeMap::new(),
+            key: String::new(),
+            length: 0,
+            earlier_objects,
+        }
+    }
+
+    fn record_object<T: Serialize + ?Sized>(self, name: &T) -> Result<(), Error> {
+        let name = serde_json::to_value(name).map_err(ser::Error::custom)?;
+        let object = Origin::deserialize(StrDeserializer::<Error>::new(name.as_str().unwrap_or_default()))?;
+        if DATA_KINDS.iter().any(|kind| *object.kind == *kind.as_str()) {
+            self.objects.borrow_mut().push(object);
+        }
+        Ok(())
+    }
+}
+
+fn plain(value: impl Display) -> Value {
+    Value::Scalar(value.to_string())
+}
+
+fn quoted(value: impl Debug) -> Value {
+    Value::Scalar(format!("{value:?}"))
+}
+
+fn in_variant(variant: &str, content: Value) -> Value {
+    match content {
+        Value::Absent => plain(variant),
+        content => Value::Fields([(variant.to_owned(), content)].into()),
+    }
+}
+
+macro_rules! scalars {
+    ($($method:ident: $type:ty),*) => {$(
+        fn $method(self, value: $type) -> Result<Value, Error> {
+            Ok(quoted(value))
+        }
+    )*};
+}
+
+impl<'b> Serializer for Builder<'b> {
+    type Ok = Value;
+    type Error = Error;
+    type SerializeSeq = Items<'b>;
+    type SerializeTuple = Fields<'b>;
+    type SerializeTupleStruct = Fields<'b>;
+    type SerializeTupleVariant = Fields<'b>;
+    type SerializeMap = Fields<'b>;
+    type SerializeStruct = Fields<'b>;
+    type SerializeStructVariant = Fields<'b>;
+
+    scalars!(
+        serialize_bool: bool, serialize_char: char, serialize_str: &str, serialize_bytes: &[u8],
+        serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64,
+        serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64,
+        serialize_f32: f32, serialize_f64: f64
+    );
+
+    fn is_human_readable(&self) -> bool {
+        self.form == Form::Readable
+    }
+
+    fn serialize_none(self) -> Result<Value, Error> {
+        Ok(Value::Absent)
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<Value, Error> {
+        value.serialize(self)
+    }
+
+    fn serialize_unit(self) -> Result<Value, Error> {
+        Ok(plain("null"))
+    }
+
+    fn serialize_unit_struct(self, name: &'static str) -> Result<Value, Error> {
+        Ok(plain(name))
+    }
+
+    fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Result<Value, Error> {
+        Ok(plain(variant))
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(
+        self,
+        name: &'static str,
+        value: &T,
+    ) -> Result<Value, Error> {
+        match name {
+            "Origin" => self.record_object(value).map(|()| Value::Absent),
+            "ClusterKey" => Ok(Value::Absent),
+            _ => value.serialize(self),
+        }
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        name: &'static str,
+        _: u32,
+        variant: &'static str,
+        value: &T,
+    ) -> Result<Value, Error> {
+        Ok(in_variant(variant, self.marked(name, variant, value)?))
+    }
+
+    fn serialize_seq(self, _: Option<usize>) -> Result<Items<'b>, Error> {
+        Ok(Items { builder: self, items: Vec::new() })
+    }
+
+    fn serialize_tuple(self, _: usize) -> Result<Fields<'b>, Error> {
+        Ok(self.fields("", None))
+    }
+
+    fn serialize_tuple_struct(self, name: &'static str, _: usize) -> Result<Fields<'b>, Error> {
+        Ok(self.fields(name, None))
+    }
+
+    fn serialize_tuple_variant(
+        self,
+        name: &'static str,
+        _: u32,
+        variant: &'static str,
+        _: usize,
+    ) -> Result<Fields<'b>, Error> {
+        Ok(self.fields(name, Some(variant)))
+    }
+
+    fn serialize_map(self, _: Option<usize>) -> Result<Fields<'b>, Error> {
+        Ok(self.fields("", None))
+    }
+
+    fn serialize_struct(self, name: &'static str, _: usize) -> Result<Fields<'b>, Error> {
+        Ok(self.fields(name, None))
+    }
+
+    fn serialize_struct_variant(
+        self,
+        name: &'static str,
+        _: u32,
+        variant: &'static str,
+        _: usize,
+    ) -> Result<Fields<'b>, Error> {
+        Ok(self.fields(name, Some(variant)))
+    }
+}
+
+impl ser::SerializeSeq for Items<'_> {
+    type Ok = Value;
+    type Error = Error;
+
+    fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        self.items.push(value.serialize(self.builder)?);
+        Ok(())
+    }
+
+    fn end(self) -> Result<Value, Error> {
+        let has_only_names = !self.items.is_empty() && self.items.iter().all(|item| *item == Value::Absent);
+        Ok(if has_only_names { Value::Absent } else { Value::List(self.items) })
+    }
+}
+
+impl Fields<'_> {
+    fn add<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result<(), Error> {
+        let value = self.builder.marked(self.type_name, name, value)?;
+        if value != Value::Absent {
+            self.fields.insert(name.to_owned(), value);
+        }
+        Ok(())
+    }
+
+    fn add_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        let position = self.length;
+        self.length += 1;
+        self.add(&position.to_string(), value)
+    }
+
+    /// A hidden field that names no object itself is read from those that the other fields name.
+    fn finish(mut self) -> Value {
+        let named: BTreeSet<Origin> =
+            self.builder.objects.borrow_mut().split_off(self.earlier_objects).into_iter().collect();
+        let mut is_claimed = false;
+        for value in self.fields.values_mut() {
+            if let Value::Hidden(hidden) = value
+                && hidden.objects.is_empty()
+            {
+                hidden.objects.clone_from(&named);
+                is_claimed = true;
+            }
+        }
+        if !is_claimed {
+            self.builder.objects.borrow_mut().extend(named);
+        }
+        match self.variant {
+            Some(variant) => in_variant(variant, Value::Fields(self.fields)),
+            None => Value::Fields(self.fields),
+        }
+    }
+}
+
+macro_rules! tuples {
+    ($($trait:ident: $method:ident),*) => {$(
+        impl ser::$trait for Fields<'_> {
+            type Ok = Value;
+            type Error = Error;
+
+            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+                self.add_element(value)
+            }
+
+            fn end(self) -> Result<Value, Error> {
+                Ok(self.finish())
+            }
+        }
+    )*};
+}
+
+tuples!(SerializeTuple: serialize_element, SerializeTupleStruct: serialize_field, SerializeTupleVariant: serialize_field);
+
+macro_rules! structs {
+    ($($trait:ident),*) => {$(
+        impl ser::$trait for Fields<'_> {
+            type Ok = Value;
+            type Error = Error;
+
+            fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Error> {
+                self.add(name, value)
+            }
+
+            fn end(self) -> Result<Value, Error> {
+                Ok(self.finish())
+            }
+        }
+    )*};
+}
+
+structs!(SerializeStruct, SerializeStructVariant);
+
+impl ser::SerializeMap for Fields<'_> {
+    type Ok = Value;
+    type Error = Error;
+
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
+        let key = serde_json::to_value(key).map_err(ser::Error::custom)?;
+        self.key = key.as_str().map_or_else(|| key.to_string(), str::to_owned);
+        Ok(())
+    }
+
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        let key = std::mem::take(&mut self.key);
+        self.add(&key, value)
+    }
+
+    fn end(self) -> Result<Value, Error> {
+        Ok(self.finish())
+    }
+}

@@ -1,0 +1,101 @@
+//! Judges one sample: what differs for it, and in which groups that belongs.
+
+use portcullis_model::{ProtectionCategory, ProtectionLoss};
+
+use super::exposure::Exposure;
+use super::outages::Outages;
+use super::settings::SettingChanges;
+use super::treatment::Treatment;
+use super::weakening::Weakenings;
+use super::{Both, ChangeKind, Configuration, Difference, Side, Source};
+
+pub(super) struct Judge<'c> {
+    configurations: Both<&'c Configuration>,
+    weakenings: Weakenings,
+    outages: Outages<'c>,
+    exposure: Exposure<'c>,
+}
+
+/// A difference, and the settings that make it.
+pub(super) struct Verdict {
+    pub(super) difference: Difference,
+    settings: SettingChanges,
+}
+
+impl<'c> Judge<'c> {
+    pub(super) fn new(configurations: Both<&'c Configuration>) -> Judge<'c> {
+        Judge {
+            configurations,
+            weakenings: Weakenings::default(),
+            outages: Outages::new(configurations),
+            exposure: Exposure::new(configurations),
+        }
+    }
+
+    /// `None` if nothing differs. Calls to Services expose nothing, since pods can reach each other anyway.
+    pub(super) fn verdict(&mut self, treatments: &Both<Treatment<'_>>, is_call: bool) -> Option<Verdict> {
+        let mut settings = SettingChanges::between(treatments, self.configurations);
+        let loss = self.weakenings.loss(treatments);
+        let kind = match treatments.map(|it| it.result) {
+            _ if !loss.is_empty() => ChangeKind::LostProtection,
+            _ if settings.is_empty() => return None,
+            Both { new: None, .. } => ChangeKind::Removed,
+            Both { old: None, .. } => ChangeKind::Added,
+            _ => ChangeKind::Changed,
+        };
+        let new = &treatments.new;
+        let may_expose = !is_call && loss.is_empty() && !new.backends().is_empty();
+        let exposed_backends = if may_expose {
+            self.exposure.exposed(new.backends(), new.protections.access())
+        } else {
+            Vec::new()
+        };
+        let statements = std::mem::take(&mut settings.statements);
+        let difference = Difference {
+            kind,
+            changed_protections: changed_protections(&settings, &loss, treatments),
+            lost_protections: loss.lost.iter().map(|category| category.as_str()).collect(),
+            weakened_protections: loss.weakened.iter().map(|category| category.as_str()).collect(),
+            outage: self.outages.of(treatments),
+            exposed_backends,
+            old: statements.old.into_iter().collect(),
+            new: statements.new.into_iter().chain(std::mem::take(&mut settings.hidden)).collect(),
+        };
+        Some(Verdict { difference, settings })
+    }
+
+    /// The rule on each side that has one, and the authors of what differs.
+    pub(super) fn sources(&self, treatments: &Both<Treatment<'_>>, verdict: &Verdict) -> Vec<Source> {
+        let rules = treatments.map(|it| it.winner.as_ref().map(|winner| (&winner.route, winner.rule)));
+        let mut sources = Vec::new();
+        for (side, rule) in rules.sides() {
+            let configuration = self.configurations.get(side);
+            if side == Side::New || rules.old != rules.new {
+                sources.extend(rule.map(|(route, index)| configuration.source(side, route, Some(index))));
+            }
+            if verdict.difference.kind != ChangeKind::Removed {
+                let authors = verdict.settings.authors.get(side);
+                sources.extend(authors.iter().map(|author| configuration.source(side, author, None)));
+            }
+        }
+        sources
+    }
+}
+
+/// Those that are neither lost nor weakened. They do not matter for a request that is new, or that now reaches nothing.
+fn changed_protections(
+    settings: &SettingChanges,
+    loss: &ProtectionLoss,
+    Both { old, new }: &Both<Treatment<'_>>,
+) -> Vec<&'static str> {
+    if old.result.is_none() || (new.backends().is_empty() && !new.is_allowed()) {
+        return Vec::new();
+    }
+    let mut changed = settings.protections.clone();
+    changed.retain(|category| !loss.lost.contains(category) && !loss.weakened.contains(category));
+    // Denial by default is a form of authorization.
+    if loss.lost.contains(&ProtectionCategory::DenialByDefault) {
+        changed.remove(&ProtectionCategory::Authorization);
+    }
+    changed.into_iter().map(ProtectionCategory::as_str).collect()
+}
