@@ -207,6 +207,11 @@ impl Overview {
             .collect()
     }
 
+    /// The diagnostics of the files, and of the process's other reads and writes.
+    pub(crate) fn admission(&self) -> &[portcullis_api::Diagnostic] {
+        &self.configuration.snapshot.admission
+    }
+
     pub(crate) fn resolved(&self) -> &portcullis_resolve::Resolved {
         &self.configuration.snapshot.resolved
     }

@@ -4,13 +4,16 @@ use std::io::{self, Read};
 use std::net::SocketAddr;
 
 use portcullis_controller_core::{FatalError, conditions};
+use portcullis_files::rules::{IO_FAILING, NOT_WATCHED, UNREADABLE};
 use serde_json::Value;
 
 use crate::EffectivePolicies;
 use crate::admin::{ADDRESS_HINT, AdminResponse};
 use crate::explain::Query;
 use crate::overview::Overview;
-use crate::render::{Paint, status_table, statuses_json_with_policies, statuses_text_with_policies};
+use crate::render::{
+    Paint, diagnostics_text, status_table, statuses_json_with_policies, statuses_text_with_policies,
+};
 
 /// A view that the admin address serves. Its parameter `format` is `json`, or `text` or `table` for a JSON string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +29,9 @@ impl RunningView {
     pub const STATUS_PATH: &str = "/ui/status.json";
     /// Where [`Explain`](Self::Explain) is.
     pub const EXPLAIN_PATH: &str = "/ui/explain.json";
+    /// The `format` of [`Status`](Self::Status) that gives the reads, writes and watches that are being retried, as a JSON
+    /// string. Earlier releases respond with the statuses, which are no string.
+    pub const IO_FAILURES_FORMAT: &str = "io-failures";
 
     /// Asks the process with this admin address.
     ///
@@ -56,8 +62,15 @@ impl Overview {
         match format {
             "table" => status_table(&items, self, Paint::PLAIN).into(),
             "text" => statuses_text_with_policies(&items, &policies(), Paint::PLAIN).into(),
+            RunningView::IO_FAILURES_FORMAT => self.io_failures_text().into(),
             _ => statuses_json_with_policies(&items, &policies()),
         }
+    }
+
+    fn io_failures_text(&self) -> String {
+        let rules = [&IO_FAILING, &UNREADABLE, &NOT_WATCHED];
+        let failures = self.admission().iter().filter(|found| rules.contains(&found.rule));
+        diagnostics_text(&Vec::from_iter(failures.cloned()), Paint::PLAIN)
     }
 
     /// The body of [`RunningView::Explain`].

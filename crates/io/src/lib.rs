@@ -4,7 +4,7 @@
 //! metrics, the dashboard and `/readyz` read the process's [`failures()`].
 //!
 //! Read in this order: [`Operation`] (what can fail), [`Retry`], [`Failure`], [`RetriedLoad`] (a value that is read once, such as
-//! the [`system_roots()`]). [`MemoryMeter`] reads the limits that the system sets on the process's memory.
+//! the [`system_roots()`]), [`start_thread`]. [`MemoryMeter`] reads the limits that the system sets on the process's memory.
 #![forbid(unsafe_code)]
 
 mod errors;
@@ -14,6 +14,7 @@ mod memory;
 mod operation;
 mod retry;
 mod system_roots;
+mod threads;
 
 pub use errors::{is_absent, is_exhaustion};
 pub use failures::{Failure, FailureChanges, failures};
@@ -22,3 +23,4 @@ pub use memory::MemoryMeter;
 pub use operation::Operation;
 pub use retry::Retry;
 pub use system_roots::system_roots;
+pub use threads::{retry_thread_starts, start_thread};

@@ -42,6 +42,8 @@ operations! {
     OpenLog = "open_log": "open a log file";
     /// Writing to such a log.
     WriteLog = "write_log": "write to a log file";
+    /// Starting the thread that writes such a log.
+    StartLogWriter = "start_log_writer": "start the writer of a log file";
     /// Reading the CAs of the operating system.
     ReadSystemRoots = "read_system_cas": "read the system's CA certificates";
     /// Reading `/etc/resolv.conf` and `/etc/hosts`.
@@ -62,12 +64,14 @@ operations! {
     ReadSavedConfiguration = "read_saved_configuration": "read the saved configuration";
     /// Writing it.
     SaveConfiguration = "save_configuration": "save the configuration";
-    /// Creating the runtime of active health checks.
+    /// Creating the thread and the runtime of active health checks.
     StartHealthChecks = "start_health_checks": "start the health checker";
     /// Posting to the local Envoy's admin socket.
     ControlEnvoy = "control_envoy": "send a command to Envoy";
     /// Binding the socket at which a mesh agent's successor takes over.
     ListenForHandover = "listen_for_handover": "listen for a handover";
+    /// Accepting a mesh agent's proxy or successor.
+    AcceptAgentConnection = "accept_agent_connection": "accept a connection";
 }
 
 impl Operation {

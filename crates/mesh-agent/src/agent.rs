@@ -1,6 +1,7 @@
 //! The agent's threads. The main loop does all slow work, and each proxy connection has a thread that creates sockets,
 //! so that those never wait for an enrolment. Neither is the runtime's, since both change their network namespace.
 
+mod acceptor;
 mod handover;
 mod main_loop;
 mod pods;

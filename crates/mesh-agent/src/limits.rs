@@ -30,7 +30,7 @@ pub(crate) const PROXY_GRACE_PERIOD: Duration = Duration::from_secs(5);
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the agent waits for its peer to read or, in a handover, to write.
 pub(crate) const PEER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause after a failure to connect or accept.
+/// The pause after a failure to connect.
 pub(crate) const RECONNECT_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a terminating agent serves a draining proxy. The pod's grace period usually ends first.
 pub(crate) const MAX_DRAIN: Duration = Duration::from_secs(300);

@@ -399,7 +399,7 @@ fn datagram_sockets(
     Ok((sockets, local))
 }
 
-/// The control thread: it serves the admin endpoint and retries failed binds.
+/// The control thread: it serves the admin endpoint, and retries failed binds and thread starts.
 pub(crate) struct ControlThread {
     stop: Option<oneshot::Sender<()>>,
     close_admin: Mutex<Option<oneshot::Sender<()>>>,
@@ -420,6 +420,7 @@ impl ControlThread {
                 tokio::select! {
                     _ = stopped => {}
                     () = retry(&control) => {}
+                    () = portcullis_io::retry_thread_starts() => {}
                     () = control.shared.overload.monitor() => {}
                     () = traffic::prune_periodically(&control.shared) => {}
                 }

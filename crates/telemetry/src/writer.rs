@@ -14,6 +14,8 @@ use std::sync::mpsc::channel;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
+use portcullis_io::{Operation, Retry};
+
 pub use self::destination::Destination;
 use self::destination::Output;
 use self::losses::Losses;
@@ -21,6 +23,8 @@ use self::queue::{Batch, LineQueue};
 
 /// How long a busy access log collects lines before it writes them. A line after a pause is written at once.
 const ACCESS_LOG_DELAY: Duration = Duration::from_millis(20);
+
+const THREAD_NAME: &str = "log-writer";
 
 thread_local! {
     /// The buffer in which this thread formats its lines.
@@ -69,11 +73,23 @@ impl LogWriter {
         LogWriter::start(Output::new(destination), losses, capacity, ACCESS_LOG_DELAY)
     }
 
-    fn start(output: Output, losses: Losses, capacity: usize, delay: Duration) -> io::Result<LogWriter> {
-        let (queue, closed) = (LineQueue::new(capacity), AtomicBool::new(false));
-        let shared = Arc::new(WriterState { output, losses, queue, closed });
+    /// Like [`LogWriter::access_log`], for a process that is already running. If the thread cannot be started, lines are
+    /// queued until [`portcullis_io::retry_thread_starts`] has started it.
+    #[must_use]
+    pub fn retried_access_log(path: &Path, capacity: usize, lost: &Arc<AtomicU64>) -> LogWriter {
+        let destination = Destination::of(Some(path));
+        let losses = Losses::for_access_log(&destination, lost);
+        let retry = Retry::new(Operation::StartLogWriter, &destination);
+        let shared = WriterState::new(Output::new(destination), losses, capacity);
         let thread = Arc::clone(&shared);
-        std::thread::Builder::new().name("log-writer".into()).spawn(move || thread.write_queued(delay))?;
+        portcullis_io::start_thread(THREAD_NAME, retry, move || thread.write_queued(ACCESS_LOG_DELAY));
+        LogWriter { shared }
+    }
+
+    fn start(output: Output, losses: Losses, capacity: usize, delay: Duration) -> io::Result<LogWriter> {
+        let shared = WriterState::new(output, losses, capacity);
+        let thread = Arc::clone(&shared);
+        std::thread::Builder::new().name(THREAD_NAME.into()).spawn(move || thread.write_queued(delay))?;
         Ok(LogWriter { shared })
     }
 
@@ -130,6 +146,15 @@ pub(crate) fn process_log_lost() -> u64 {
 }
 
 impl WriterState {
+    fn new(output: Output, losses: Losses, capacity: usize) -> Arc<WriterState> {
+        Arc::new(WriterState {
+            output,
+            losses,
+            queue: LineQueue::new(capacity),
+            closed: AtomicBool::new(false),
+        })
+    }
+
     /// Writes what is queued, until the writer is dropped.
     fn write_queued(&self, delay: Duration) {
         while let Some(work) = self.queue.take(delay, self.output.retry_due()) {

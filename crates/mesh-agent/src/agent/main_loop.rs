@@ -9,13 +9,14 @@ use std::time::Instant;
 
 use portcullis_io::{Operation, Retry};
 
+use super::acceptor::Acceptor;
 use super::handover::{self, Takeover};
 use super::pods::Pods;
 use super::session::{Notifier, Session};
 use super::signals::Signals;
-use crate::limits::{MAX_DRAIN, PROXY_GRACE_PERIOD, RECONNECT_INTERVAL};
+use crate::limits::{MAX_DRAIN, PROXY_GRACE_PERIOD};
 use crate::pod::Node;
-use crate::protocol::{Channel, Listener, Response};
+use crate::protocol::{Channel, Response};
 use crate::{AgentError, AgentOptions};
 
 const HANDOVER_SOCKET: &str = "handover.sock";
@@ -24,7 +25,7 @@ enum Role {
     /// Takes over as soon as its proxy serves.
     Standby,
     Active {
-        successors: Option<Listener>,
+        successors: Option<Acceptor>,
         _predecessor: Option<Channel>,
     },
     HandedOver {
@@ -48,7 +49,9 @@ pub(super) struct MainLoop {
     session: Option<Session>,
     role: Role,
     proxy: ProxyState,
-    proxies: Listener,
+    proxies: Acceptor,
+    /// Only reports: the proxy's next connection is the retry.
+    starting_session: Retry,
     handover_socket: PathBuf,
     /// When to bind that socket again. Without it, an upgrade resets connections.
     listening: Retry,
@@ -71,7 +74,8 @@ impl MainLoop {
             session: None,
             role: Role::Standby,
             proxy: ProxyState::Absent { since: Instant::now() },
-            proxies: Listener::bind(socket, 0o666).map_err(|cause| create(socket, cause))?,
+            proxies: Acceptor::bind(socket, 0o666).map_err(|cause| create(socket, cause))?,
+            starting_session: Retry::new(Operation::AcceptAgentConnection, socket.display()),
             handover_socket: handover.join(HANDOVER_SOCKET),
             listening: Retry::new(Operation::ListenForHandover, handover.join(HANDOVER_SOCKET).display()),
             signals,
@@ -88,19 +92,26 @@ impl MainLoop {
             self.accept_proxy();
             self.update_role();
             let next_check = self.pods.remove_ended();
-            let deadline =
-                self.reconcile().into_iter().chain(self.listening.due()).fold(next_check, Instant::min);
+            let deadline = self.reconcile().map_or(next_check, |due| due.min(next_check));
             if is_release_requested && let Some(session) = &self.session {
                 session.notifier().send(&Response::Released, &[]);
             }
-            let mut descriptors = vec![self.proxies.as_fd()];
-            match &self.role {
-                Role::Active { successors: Some(listener), .. } => descriptors.push(listener.as_fd()),
-                Role::HandedOver { successor } => descriptors.push(successor.as_fd()),
-                _ => {}
-            }
-            self.signals.wait(&descriptors, deadline).map_err(AgentError::MainLoop)?;
+            self.wait(deadline)?;
         }
+    }
+
+    /// Waits for an event or a retry, but not past the deadline.
+    fn wait(&self, deadline: Instant) -> Result<(), AgentError> {
+        let mut acceptors = vec![&self.proxies];
+        let mut descriptors = Vec::new();
+        match &self.role {
+            Role::Active { successors: Some(acceptor), .. } => acceptors.push(acceptor),
+            Role::HandedOver { successor } => descriptors.push(successor.as_fd()),
+            _ => {}
+        }
+        descriptors.extend(acceptors.iter().copied().filter_map(Acceptor::descriptor));
+        let retries = acceptors.into_iter().filter_map(Acceptor::paused_until).chain(self.listening.due());
+        self.signals.wait(&descriptors, retries.fold(deadline, Instant::min)).map_err(AgentError::MainLoop)
     }
 
     /// Returns whether the proxy waits for [`Response::Released`].
@@ -142,24 +153,23 @@ impl MainLoop {
     }
 
     fn accept_proxy(&mut self) {
-        let Some(channel) = accept(&self.proxies) else { return };
+        let Some(channel) = self.proxies.accept() else { return };
         if self.session.is_some() {
             return tracing::debug!("refused a second proxy");
         }
-        match Session::start(channel, self.pods.namespaces.clone(), self.signals.clone()) {
-            Ok(session) => {
-                tracing::info!("the proxy connected");
-                self.pods.set_notifier(session.notifier());
-                self.session = Some(session);
-            }
-            Err(error) => tracing::warn!(%error, "cannot serve the proxy"),
+        let started = Session::start(channel, self.pods.namespaces.clone(), self.signals.clone());
+        self.starting_session.record(&started);
+        if let Ok(session) = started {
+            tracing::info!("the proxy connected");
+            self.pods.set_notifier(session.notifier());
+            self.session = Some(session);
         }
     }
 
     fn update_role(&mut self) {
-        match &self.role {
-            Role::Active { successors: Some(listener), .. } => {
-                if let Some(successor) = accept(listener) {
+        match &mut self.role {
+            Role::Active { successors: Some(acceptor), .. } => {
+                if let Some(successor) = acceptor.accept() {
                     self.hand_over(successor);
                 }
             }
@@ -180,9 +190,9 @@ impl MainLoop {
 
     fn listen_for_successors(&mut self) {
         if let Role::Active { successors, .. } = &mut self.role {
-            let listener = Listener::bind(&self.handover_socket, 0o600);
-            self.listening.record(&listener);
-            *successors = listener.ok();
+            let acceptor = Acceptor::bind(&self.handover_socket, 0o600);
+            self.listening.record(&acceptor);
+            *successors = acceptor.ok();
         }
     }
 
@@ -230,13 +240,4 @@ impl MainLoop {
         }
         None
     }
-}
-
-fn accept(listener: &Listener) -> Option<Channel> {
-    listener.accept().unwrap_or_else(|error| {
-        tracing::warn!(%error, "cannot accept a connection");
-        // The listener stays readable.
-        std::thread::sleep(RECONNECT_INTERVAL);
-        None
-    })
 }

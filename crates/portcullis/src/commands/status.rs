@@ -93,6 +93,9 @@ impl Status {
             );
         }
         print_notes(&offline, running.as_ref(), format);
+        if let Some(admin) = self.admin {
+            print_io_failures(admin);
+        }
         if paths.is_empty() && offline.resolver.engine().mesh.is_some() {
             self.print_mesh_nodes(format)?;
         }
@@ -108,6 +111,9 @@ impl Status {
             Format::Json => output::print_json(&fetch("json")?)?,
             Format::Yaml => output::print_yaml(&fetch("json")?)?,
         }
+        if format != Format::Table {
+            print_io_failures(admin);
+        }
         Ok(Outcome::Clean)
     }
 
@@ -119,6 +125,13 @@ impl Status {
             Format::Json | Format::Yaml => output::print_error(&text),
         }
         Ok(())
+    }
+}
+
+/// Says on standard error what a running process fails to read or write. One without a dashboard does not tell.
+fn print_io_failures(admin: SocketAddr) {
+    if let Ok(failures) = RunningView::Status.fetch(admin, &[("format", RunningView::IO_FAILURES_FORMAT)]) {
+        output::print_error(failures.as_str().unwrap_or_default());
     }
 }
 

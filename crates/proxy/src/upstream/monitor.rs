@@ -123,21 +123,20 @@ fn spawn(
 ) -> oneshot::Sender<()> {
     let (stop, stopped) = oneshot::channel();
     let jobs = services.monitor_thread.0.get_or_init(|| start_thread(services));
-    let _ = jobs.send((Box::new(task), stopped)); // a thread that could not start has logged that
+    let _ = jobs.send((Box::new(task), stopped)); // it waits there until the thread has started
     stop
 }
 
 fn start_thread(services: &UpstreamServices) -> mpsc::UnboundedSender<Job> {
     let (jobs, received) = mpsc::unbounded_channel();
     let (dns, addresses) = (Arc::clone(&services.dns), services.addresses.clone());
-    let log_error = |error: std::io::Error| tracing::error!(%error, "cannot start the health checker");
     let body = move || {
         let client = ProbeClient { dns, addresses, checks: Throttle::new(TaskLimit::HEALTH_CHECKS) };
         if let Some(runtime) = build_runtime(&received) {
             runtime.block_on(run_jobs(Rc::new(client), received));
         }
     };
-    std::thread::Builder::new().name("health-checks".into()).spawn(body).map_or_else(log_error, drop);
+    portcullis_io::start_thread("health-checks", Retry::new(Operation::StartHealthChecks, ""), body);
     jobs
 }
 

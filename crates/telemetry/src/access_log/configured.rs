@@ -52,8 +52,8 @@ impl ConfiguredLogs {
         let mut files = HashMap::new();
         for path in logs.iter().flat_map(|log| &log.files) {
             if !files.contains_key(path) {
-                let writer = before.get(path).cloned().or_else(|| self.start(path));
-                files.extend(writer.map(|writer| (Arc::clone(path), writer)));
+                let writer = before.get(path).cloned().unwrap_or_else(|| self.start(path));
+                files.insert(Arc::clone(path), writer);
             }
         }
         if !(files.is_empty() && before.is_empty()) {
@@ -62,11 +62,10 @@ impl ConfiguredLogs {
     }
 
     /// A file that cannot be opened still gets a writer, which counts lost lines and retries.
-    fn start(&self, path: &str) -> Option<Arc<LogWriter>> {
-        let log = |error: &io::Error| tracing::error!(%path, %error, "cannot open an access log");
-        let writer = self.writer(Some(Path::new(path))).inspect_err(log).ok()?;
+    fn start(&self, path: &str) -> Arc<LogWriter> {
+        let writer = LogWriter::retried_access_log(Path::new(path), self.queue_bytes, &self.lost);
         let _ = writer.reopen(); // it reports its own failure
-        Some(Arc::new(writer))
+        Arc::new(writer)
     }
 
     /// Reopens all files after rotation. Returns false if there are none.

@@ -24,9 +24,31 @@ pub(crate) struct Exhaustion {
 
 impl Exhaustion {
     pub(crate) fn of(process: &Portcullis) -> Exhaustion {
+        Exhaustion::beyond(process, 3)
+    }
+
+    /// Begins just after the native proxy has read its limit. Five seconds later it reads that again, and then sheds every
+    /// request and idle connection.
+    pub(crate) fn unnoticed(process: &Portcullis) -> Exhaustion {
+        let exhaustion = Exhaustion::noticed_beyond(process, 1000);
+        prlimit(&exhaustion.pid, &["--nofile=3:"]);
+        exhaustion
+    }
+
+    /// Lowers the limit, and waits until the native proxy knows it.
+    pub(crate) fn noticed_beyond(process: &Portcullis, descriptors: usize) -> Exhaustion {
+        let exhaustion = Exhaustion::beyond(process, descriptors);
+        let metric = format!("portcullis_descriptors_limit {descriptors}\n");
+        wait_for("the limit is read", || {
+            process.admin_get("/metrics").is_some_and(|response| response.text().contains(&metric))
+        });
+        exhaustion
+    }
+
+    fn beyond(process: &Portcullis, descriptors: usize) -> Exhaustion {
         let pid = process.pid().to_string();
         let limit = prlimit(&pid, &["--nofile", "--output=SOFT", "--noheadings"]);
-        prlimit(&pid, &["--nofile=3:"]);
+        prlimit(&pid, &[&format!("--nofile={descriptors}:")]);
         Exhaustion { pid, limit }
     }
 }
@@ -71,6 +93,12 @@ pub(crate) fn wait_for_status(process: &Portcullis, text: &str, is_shown: bool) 
         let table = String::from_utf8_lossy(&output.stdout).into_owned();
         if output.status.success() && table.contains(text) == is_shown { Ok(()) } else { Err(table) }
     });
+}
+
+/// What `status` with these arguments prints on standard output and standard error.
+fn status(process: &Portcullis, arguments: &[&str]) -> [String; 2] {
+    let output = program::output([&["status", "--admin", &process.admin.to_string()], arguments].concat());
+    [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap())
 }
 
 /// A connection that the process has accepted.
@@ -197,6 +225,10 @@ fn a_proxy_that_can_still_serve_stays_ready_and_says_what_it_cannot_read() {
         (ready.status, &*ready.text()),
         (200, "ok, but cannot read the manifests: Input/output error (os error 5)\n")
     );
+    wait_for("status names the file", || {
+        let [_, errors] = status(&site.process, &["-ojson"]);
+        errors.contains("error[PC0101]") && errors.contains("broken.yaml")
+    });
 }
 
 #[test]
@@ -261,9 +293,17 @@ fn the_systems_cas_are_read_until_that_succeeds() {
     assert_ne!(http::get(site.address, "a.test", "/b").unwrap().status, 200);
     wait_for_failures(&site.process, &["read_system_cas"]);
     wait_for_status(&site.process, "PC0128 cannot read the system's CA certificates", true);
+    let served = site.path("");
+    for arguments in [&["-otext"][..], &["-ojson"], &["-oyaml"], &["-otable", served.to_str().unwrap()]] {
+        let [output, errors] = status(&site.process, arguments);
+        assert!(!output.contains("PC0128"), "{output}");
+        let expected = "error[PC0128]: cannot read the system's CA certificates";
+        assert_eq!(errors.matches(expected).count(), 1, "{arguments:?}: {errors}");
+    }
 
     replace(&bundle, &ca.pem());
     wait_for_status(&site.process, "PC0128", false);
+    assert_eq!(status(&site.process, &["-ojson"])[1], "");
     site.wait_for_response("/b", 200);
 }
 
@@ -278,7 +318,7 @@ fn the_dns_configuration_is_read_until_that_succeeds() {
     let rule = "{matches: [{path: {value: /b}}], backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: b}]}";
     let site = Site::start(&[("b.yaml", &(backend + &route_with_rules("b", rule)))], &[]);
     let mut client = accepted(site.address);
-    let exhaustion = Exhaustion::of(&site.process);
+    let exhaustion = Exhaustion::unnoticed(&site.process);
     assert_eq!(client.get("a.test", "/b").unwrap().status, 503);
     site.wait_for_log(&["WARN cannot read the system's DNS configuration", "Too many open files"]);
     drop(exhaustion);

@@ -39,22 +39,20 @@ impl HealthLogs {
     }
 
     pub(super) fn open(&self, log: &HealthCheckLog, cluster: &ClusterKey) -> EventLog {
-        let writers = log.files.iter().filter_map(|path| self.writer(path)).collect();
+        let writers = log.files.iter().map(|path| self.writer(path)).collect();
         EventLog { cluster: cluster.clone(), events: log.events.clone(), writers }
     }
 
-    fn writer(&self, path: &Arc<str>) -> Option<Arc<LogWriter>> {
+    fn writer(&self, path: &Arc<str>) -> Arc<LogWriter> {
         let mut writers = self.writers();
         if let Some(writer) = writers.get(path).and_then(Weak::upgrade) {
-            return Some(writer);
+            return writer;
         }
-        let started = LogWriter::access_log(Some(Path::new(&**path)), self.queue_bytes, &self.lost);
-        let started =
-            started.inspect_err(|error| tracing::error!(%path, %error, "cannot open a health check log"));
-        let writer = Arc::new(started.ok()?);
+        let writer =
+            Arc::new(LogWriter::retried_access_log(Path::new(&**path), self.queue_bytes, &self.lost));
         writers.retain(|_, other| other.strong_count() > 0);
         writers.insert(Arc::clone(path), Arc::downgrade(&writer));
-        Some(writer)
+        writer
     }
 
     /// Reopens all files after rotation. Returns false if there are none.

@@ -1,0 +1,63 @@
+//! Accepts the connections of a listener, and pauses after a failure.
+
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::path::Path;
+use std::time::Instant;
+
+use portcullis_io::{Operation, Retry};
+
+use crate::protocol::{Channel, Listener};
+
+pub(super) struct Acceptor {
+    listener: Listener,
+    retry: Retry,
+}
+
+impl Acceptor {
+    pub(super) fn bind(path: &Path, mode: u32) -> io::Result<Self> {
+        let listener = Listener::bind(path, mode)?;
+        Ok(Self { listener, retry: Retry::new(Operation::AcceptAgentConnection, path.display()) })
+    }
+
+    /// A waiting connection, unless accepting is paused.
+    pub(super) fn accept(&mut self) -> Option<Channel> {
+        if self.paused_until().is_some() && !self.retry.is_due() {
+            return None;
+        }
+        let accepted = self.listener.accept();
+        self.retry.record(&accepted);
+        accepted.ok().flatten()
+    }
+
+    pub(super) fn paused_until(&self) -> Option<Instant> {
+        self.retry.due()
+    }
+
+    /// What to wait on for a connection. Nothing during a pause, because the listener stays readable.
+    pub(super) fn descriptor(&self) -> Option<BorrowedFd<'_>> {
+        self.paused_until().is_none().then(|| self.listener.as_fd())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use socket2::{Domain, SockAddr, Socket, Type};
+
+    use super::*;
+
+    #[test]
+    fn after_a_failure_the_listener_is_not_waited_on_until_a_retry_succeeds() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("socket");
+        let mut acceptor = Acceptor::bind(&path, 0o600).unwrap();
+        let client = Socket::new(Domain::UNIX, Type::SEQPACKET, None).unwrap();
+        client.connect(&SockAddr::unix(&path).unwrap()).unwrap();
+        acceptor.retry.failed("no descriptor");
+        assert!(acceptor.descriptor().is_none());
+        acceptor.retry.sleep();
+        assert!(acceptor.accept().is_some());
+        assert!(acceptor.descriptor().is_some());
+        assert_eq!(acceptor.paused_until(), None);
+    }
+}
