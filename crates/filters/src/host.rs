@@ -241,6 +241,11 @@ pub trait StreamingCall {
     /// The next bytes of the service's messages. `None` once it has ended the call with status OK.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, CallFailed>>;
 
+    /// Whether the proxy's own overload is why the call has failed, or is late.
+    fn is_shed(&self) -> bool {
+        false
+    }
+
     /// Resets the call, and logs that as a failure of the service.
     fn abort(self: Box<Self>, reason: Reason);
 }

@@ -35,7 +35,8 @@ mod subrequest_client;
 mod upgrades;
 pub(crate) mod websocket;
 
-use std::pin::pin;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -197,6 +198,17 @@ pub(crate) async fn run<D: Downstream>(
         }
         exchange.follow_redirect();
     }
+}
+
+/// Runs a step of a request, unless the client disconnects first.
+fn until_disconnected<T>(
+    down: &mut impl Downstream,
+    mut step: Pin<&mut impl Future<Output = T>>,
+) -> impl Future<Output = Result<T, ProxyError>> {
+    poll_fn(move |cx| match down.poll_disconnected(cx) {
+        Poll::Ready(client_closed) => Poll::Ready(Err(client_closed)),
+        Poll::Pending => step.as_mut().poll(cx).map(Ok),
+    })
 }
 
 /// An error, and the status to respond with.

@@ -208,7 +208,7 @@ impl ProcessorCall {
             {
                 let Some(timeout) = timeout else { return Poll::Pending };
                 ready!(self.state(direction).poll_timeout(cx, timeout));
-                self.fail(Reason::ExtProcTimeout)?;
+                self.fail_without_reply(Reason::ExtProcTimeout)?;
             } else if self.state(direction).replies.is_empty() && self.has_replies() {
                 cx.waker().wake_by_ref(); // the other direction may already have been polled
             }
@@ -219,6 +219,15 @@ impl ProcessorCall {
     pub(super) fn fail(&mut self, reason: Reason) -> Result<(), Stop> {
         let error = self.reject(reason);
         if self.config.fail_open { Ok(()) } else { Err(error) }
+    }
+
+    /// Like [`Self::fail`], unless the proxy's overload is the cause: other requests must not make this one skip the processor.
+    fn fail_without_reply(&mut self, reason: Reason) -> Result<(), Stop> {
+        if self.stream.as_ref().is_some_and(|stream| stream.is_shed()) {
+            self.abort(Reason::Overloaded);
+            return Err(Stop::Error { status: 503, reason: Reason::Overloaded });
+        }
+        self.fail(reason)
     }
 
     /// Ends the call after a failure that the request cannot survive, such as half of a mutation.
@@ -262,7 +271,7 @@ impl ProcessorCall {
                 Ok(None) => match ready!(stream.poll_receive(cx)) {
                     Ok(Some(data)) => self.receive(&data)?,
                     Ok(None) if self.input.is_empty() => self.stream = None,
-                    Ok(None) | Err(CallFailed) => self.fail(Reason::ExtProcFailed)?,
+                    Ok(None) | Err(CallFailed) => self.fail_without_reply(Reason::ExtProcFailed)?,
                 },
                 Err(_) => self.fail(Reason::ExtProcFailed)?,
             }

@@ -3,9 +3,10 @@
 use portcullis_http1::Framing;
 use portcullis_model::Origin;
 
-use super::{Downstream, Exchange};
+use super::{Downstream, Exchange, RequestError};
 use crate::error::ProxyError;
-use crate::overload::{Admission, RequestCost};
+use crate::overload::{Admission, Descriptors, RequestCost};
+use crate::reason::Reason;
 
 impl<D: Downstream> Exchange<'_, D> {
     /// Counts the request against a route, in place of any earlier one. Fails if that route may not grow.
@@ -29,5 +30,14 @@ impl<D: Downstream> Exchange<'_, D> {
     /// For [`cancellable`](crate::overload::cancellable).
     pub(super) fn cancelled(&self) -> Option<impl Future<Output = ProxyError> + Unpin + use<D>> {
         self.admission.as_ref().map(Admission::cancelled)
+    }
+}
+
+impl RequestError {
+    /// Whether a filter's call failed for the proxy's own overload. That is no failure of the service, so `failOpen` must not
+    /// let the request pass. A call's timeout may be shorter than the wait for a descriptor.
+    pub(super) fn is_overload(&self) -> bool {
+        let is_timeout = self.status == 504;
+        self.error.reason == Reason::Overloaded || (is_timeout && Descriptors::delay_connections())
     }
 }

@@ -7,7 +7,6 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
-use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use portcullis_filters::RouterStep;
@@ -20,7 +19,9 @@ use super::deadlines::Deadlines;
 use super::endpoint::{Endpoint, Http1, Http2};
 use super::operators::modify_request;
 use super::relay::{Relay, RelayOutcome};
-use super::{ConnectionContext, Downstream, Exchange, ExchangeOutcome, Outgoing, RequestError};
+use super::{
+    ConnectionContext, Downstream, Exchange, ExchangeOutcome, Outgoing, RequestError, until_disconnected,
+};
 use crate::batching::{self, IoPolled};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Replay, Stage};
@@ -338,15 +339,11 @@ async fn reserve<D: Downstream>(
     let deadline = deadlines.first().into_iter().chain(idle).min_by_key(|(at, _)| *at);
     deadline.map_or_else(|| ctx.timer.clear(), |(at, _)| ctx.timer.set_at(at));
     let policy = attempts.picker.policy().map(Rc::as_ref);
-    let mut reserving = pin!(ctx.worker.pools.reserve(endpoint, attempts.requirement, policy));
-    let reserved = poll_fn(|cx| match down.poll_disconnected(cx) {
-        Poll::Ready(client_closed) => Poll::Ready(Err(client_closed)),
-        Poll::Pending => reserving.as_mut().poll(cx),
-    });
-    let reserved = with_timeout(ctx.timer, reserved).await;
+    let reserving = pin!(ctx.worker.pools.reserve(endpoint, attempts.requirement, policy));
+    let reserved = with_timeout(ctx.timer, until_disconnected(down, reserving)).await;
     ctx.timer.clear();
     let reason = deadline.map_or(Reason::RequestTimeout, |(_, reason)| reason);
-    reserved.unwrap_or(Err(ProxyError::upstream(Stage::Connect, Replay::NothingSent, reason)))
+    reserved.unwrap_or(Err(ProxyError::upstream(Stage::Connect, Replay::NothingSent, reason)))?
 }
 
 /// Connects to an endpoint, unless the client disconnects first.
@@ -368,12 +365,8 @@ async fn connect<D: Downstream>(
     let time_left = deadlines.first().map(|(at, _)| at.saturating_duration_since(Instant::now()));
     let timeout = time_left.map_or(limit, |time_left| time_left.min(limit)).max(Duration::from_millis(1));
     ctx.worker.metrics.upstream_connects.add(1);
-    let mut connecting = pin!(ctx.worker.pools.connect(endpoint, requirement, permit, ctx.timer, timeout));
-    let connected = poll_fn(|cx| match down.poll_disconnected(cx) {
-        Poll::Ready(client_closed) => Poll::Ready(Err(client_closed)),
-        Poll::Pending => connecting.as_mut().poll(cx),
-    });
-    connected.await.map_err(|error| {
+    let connecting = pin!(ctx.worker.pools.connect(endpoint, requirement, permit, ctx.timer, timeout));
+    until_disconnected(down, connecting).await.flatten().map_err(|error| {
         if error.is_client_fault() {
             return error;
         }

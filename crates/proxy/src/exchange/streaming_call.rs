@@ -9,7 +9,7 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,6 +18,7 @@ use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead, Versio
 
 use super::{Client, ConnectionContext, Downstream, Exchange, Outgoing};
 use crate::error::ProxyError;
+use crate::overload::Descriptors;
 use crate::reason::Reason;
 use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
 use crate::telemetry::Record;
@@ -47,6 +48,8 @@ struct CallState {
     aborted: Option<Reason>,
     /// Set when the service has ended the call, or cannot be reached.
     outcome: Option<Result<(), CallFailed>>,
+    /// It has failed for the proxy's own overload.
+    is_shed: bool,
     request_waker: Option<Waker>,
     task_waker: Option<Waker>,
 }
@@ -125,6 +128,11 @@ impl StreamingCall for CallHandle {
         }
     }
 
+    fn is_shed(&self) -> bool {
+        let state = self.state.borrow();
+        if state.outcome.is_some() { state.is_shed } else { Descriptors::delay_connections() }
+    }
+
     fn abort(self: Box<Self>, reason: Reason) {
         self.state.borrow_mut().aborted = Some(reason);
     }
@@ -153,16 +161,20 @@ async fn run(worker: &Rc<Worker>, backend: &Backend, head: RequestHead, state: &
         let mut forwarding = pin!(exchange.forward(&policy, backend, None));
         let mut is_closing = false;
         let ended = poll_fn(|cx| {
-            let mut state = state.borrow_mut();
-            state.task_waker = Some(cx.waker().clone());
-            if state.is_closed && !std::mem::replace(&mut is_closing, true) {
+            let mut current = state.borrow_mut();
+            current.task_waker = Some(cx.waker().clone());
+            if current.is_closed && !std::mem::replace(&mut is_closing, true) {
                 close_timer.set(CLOSE_TIMEOUT);
             }
-            if state.aborted.is_some() || (is_closing && close_timer.poll_expired(cx).is_ready()) {
+            if current.aborted.is_some() || (is_closing && close_timer.poll_expired(cx).is_ready()) {
                 return Poll::Ready(false);
             }
-            drop(state);
-            forwarding.as_mut().poll(cx).map(|forwarded| forwarded.is_ok())
+            drop(current);
+            let forwarded = ready!(forwarding.as_mut().poll(cx));
+            if let Err(error) = &forwarded {
+                state.borrow_mut().is_shed = error.is_overload();
+            }
+            Poll::Ready(forwarded.is_ok())
         });
         ended.await
     };

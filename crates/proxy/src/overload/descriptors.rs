@@ -1,10 +1,12 @@
 //! Counts the file descriptors of the process. Like its limit, the counts are those of the whole process.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::process::{Resource, getrlimit};
 
+use super::lock;
 use super::pressure::{DESCRIPTORS_FOR_TRAFFIC, share};
 
 /// With more sockets than this, listing all descriptors takes too long, and the others hardly matter.
@@ -15,9 +17,14 @@ const MAX_LISTED_SOCKETS: usize = 1024;
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 const ROOM_CHECKS: usize = 100;
 
+/// How long after a connection has waited for a descriptor a timeout is put down to that.
+const WAIT_AFTERMATH: Duration = Duration::from_secs(1);
+
 static SOCKETS: AtomicUsize = AtomicUsize::new(0);
 static OTHERS: AtomicUsize = AtomicUsize::new(0);
 static LIMIT: AtomicUsize = AtomicUsize::new(usize::MAX);
+/// When a connection to an endpoint last found no descriptor.
+static LAST_WAIT: Mutex<Option<Instant>> = Mutex::new(None);
 
 /// The descriptors of the process at one moment.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +54,18 @@ impl Descriptors {
     pub(crate) fn capacity(self) -> usize {
         self.limit.saturating_sub(self.others)
     }
+
+    /// Whether a connection to an endpoint may take one.
+    fn has_room(self) -> bool {
+        self.sockets < share(self.capacity(), DESCRIPTORS_FOR_TRAFFIC)
+    }
+
+    /// Whether connections to endpoints wait for a descriptor, or just have. A timeout then says nothing about an endpoint.
+    #[cold]
+    pub(crate) fn delay_connections() -> bool {
+        let last_wait = *lock(&LAST_WAIT);
+        !Descriptors::now().has_room() || last_wait.is_some_and(|at| at.elapsed() < WAIT_AFTERMATH)
+    }
 }
 
 /// Counts a socket to a client or an endpoint until it is dropped.
@@ -64,10 +83,10 @@ impl CountedSocket {
     /// kept for the admin address and the configuration.
     pub(crate) async fn reserve() -> Option<CountedSocket> {
         for _ in 0..ROOM_CHECKS {
-            let descriptors = Descriptors::now();
-            if descriptors.sockets < share(descriptors.capacity(), DESCRIPTORS_FOR_TRAFFIC) {
+            if Descriptors::now().has_room() {
                 return Some(CountedSocket::new());
             }
+            note_wait();
             // Boxed, so that connecting does not pay for the size of this future.
             Box::pin(tokio::time::sleep(ROOM_CHECK_INTERVAL)).await;
         }
@@ -79,6 +98,11 @@ impl Drop for CountedSocket {
     fn drop(&mut self) {
         SOCKETS.fetch_sub(1, Ordering::Relaxed);
     }
+}
+
+#[cold]
+fn note_wait() {
+    *lock(&LAST_WAIT) = Some(Instant::now());
 }
 
 /// Reads the limit, and counts the descriptors that are no [`CountedSocket`].

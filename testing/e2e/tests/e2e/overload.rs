@@ -1,23 +1,26 @@
 //! Near its limit of descriptors or memory, the native proxy sheds the load of the heaviest users and serves the others.
 
+mod fail_open;
+
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use portcullis_e2e::files::{replace, wait_for_line};
 use portcullis_e2e::http::{self, Connection};
-use portcullis_e2e::manifests::{gateway, http_gateway, prefix, route, secured_route, service};
+use portcullis_e2e::manifests::{gateway, prefix, service};
 use portcullis_e2e::{Backend, Portcullis, ports, program};
 use portcullis_testkit::{backend, wait_for};
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
-use crate::io_retries::Exhaustion;
-
 const DESCRIPTORS: usize = 256;
 const FEW_DESCRIPTORS: &str = "--nofile=256";
+/// The requests that a route may hold alone. Each takes two descriptors.
+const SHARE: Range<usize> = DESCRIPTORS / 4..DESCRIPTORS * 4 / 10;
 
 /// A backend that never responds.
 struct Hanging {
@@ -175,23 +178,44 @@ fn wait_for_outcomes(clients: &[TcpStream], backend: &Hanging) -> usize {
     })
 }
 
+/// Waits until a route holds its [`SHARE`], and the rest of `total` has been shed. The sum alone can be right by chance,
+/// while the backend still counts a cancelled request and another is unread.
+#[track_caller]
+fn wait_for_share(backend: &Hanging, total: usize, count_shed: impl Fn() -> Vec<usize>) -> usize {
+    wait_for("the route holds its share, and the rest is shed", || {
+        let shed = count_shed();
+        let forwarded = backend.connections();
+        if SHARE.contains(&forwarded) && shed.iter().all(|shed| shed + forwarded == total) {
+            Ok(forwarded)
+        } else {
+            Err(format!("{shed:?} shed and {forwarded} forwarded"))
+        }
+    })
+}
+
 #[test]
 fn a_hanging_route_gets_503_beyond_its_share_of_the_descriptors_and_the_others_are_served() {
     let site = Site::start(FEW_DESCRIPTORS, &[]);
     let clients = site.send(DESCRIPTORS * 2, "/first");
-    let forwarded = wait_for_outcomes(&clients, &site.first);
-    assert!((DESCRIPTORS / 4..DESCRIPTORS * 4 / 10).contains(&forwarded), "each takes two: {forwarded}");
+    let count_shed = || {
+        vec![
+            rejected(&clients),
+            site.actions("descriptors", "reject_request") + site.actions("descriptors", "cancel_request"),
+            site.metric("portcullis_requests_total{reason=\"overloaded\"}"),
+        ]
+    };
+    wait_for_share(&site.first, clients.len(), count_shed);
     site.assert_others_are_served();
-    let shed = site.actions("descriptors", "reject_request") + site.actions("descriptors", "cancel_request");
-    assert_eq!(shed, clients.len() - forwarded);
-    assert_eq!(site.metric("portcullis_requests_total{reason=\"overloaded\"}"), shed);
+    wait_for_share(&site.first, clients.len(), count_shed);
     assert_eq!(site.metric("portcullis_descriptors_limit"), DESCRIPTORS);
     wait_for_line(&site.log(), &["WARN", "shedding load", "resource=\"descriptors\""]);
 
     drop(clients);
-    wait_for("the clients that left are released", || site.first.connections() == 0);
-    let clients = site.send(10, "/first");
-    assert_eq!(wait_for_outcomes(&clients, &site.first), 10);
+    // A worker that held few of the requests raises its cap gradually.
+    wait_for("the route is served again", || {
+        wait_for("the clients that left are released", || site.first.connections() == 0);
+        wait_for_outcomes(&site.send(10, "/first"), &site.first) == 10
+    });
     wait_for_line(&site.log(), &["load shedding has ended"]);
 }
 
@@ -199,7 +223,7 @@ fn a_hanging_route_gets_503_beyond_its_share_of_the_descriptors_and_the_others_a
 fn a_second_hanging_namespace_gets_its_share_from_the_first() {
     let site = Site::start(FEW_DESCRIPTORS, &[]);
     let first = site.send(DESCRIPTORS, "/first");
-    let alone = wait_for_outcomes(&first, &site.first);
+    let alone = wait_for_share(&site.first, first.len(), || vec![rejected(&first)]);
     let mut second = Vec::new();
     for _ in 0..DESCRIPTORS / 8 {
         second.extend(site.send(4, "/second"));
@@ -223,12 +247,8 @@ async fn the_connections_of_http2_clients_count_against_their_route() {
         clients.push((client.send_request(request, true).unwrap(), client));
     }
     let checks = tokio::task::spawn_blocking(move || {
-        wait_for("every request is rejected or forwarded", || {
-            site.metric("portcullis_requests_total{reason=\"overloaded\"}") + site.first.connections()
-                == DESCRIPTORS
-        });
-        let forwarded = site.first.connections();
-        assert!((DESCRIPTORS / 4..DESCRIPTORS * 4 / 10).contains(&forwarded), "{forwarded}");
+        let count_shed = || vec![site.metric("portcullis_requests_total{reason=\"overloaded\"}")];
+        wait_for_share(&site.first, DESCRIPTORS, count_shed);
         site.assert_others_are_served();
     });
     checks.await.unwrap();
@@ -238,11 +258,9 @@ async fn the_connections_of_http2_clients_count_against_their_route() {
 fn a_tcp_route_is_kept_to_its_share_of_the_descriptors() {
     let site = Site::start(FEW_DESCRIPTORS, &[]);
     let clients: Vec<_> = (0..DESCRIPTORS * 2).map(|_| TcpStream::connect(site.tcp).unwrap()).collect();
-    wait_for("every connection is closed or forwarded", || {
-        let closed = site.metric("portcullis_sessions_total{protocol=\"tcp\",reason=\"overloaded\"}");
-        closed + site.first.connections() == clients.len()
-    });
-    assert!((DESCRIPTORS / 4..DESCRIPTORS * 4 / 10).contains(&site.first.connections()));
+    let count_closed =
+        || vec![site.metric("portcullis_sessions_total{protocol=\"tcp\",reason=\"overloaded\"}")];
+    wait_for_share(&site.first, clients.len(), count_closed);
     site.assert_others_are_served();
 }
 
@@ -295,25 +313,4 @@ async fn waiting_requests_with_large_headers_stay_within_each_kind_of_memory_lim
         wait_for("the requests are released", || site.first.connections() == 0);
         wait_for("the memory is freed", || site.metric("portcullis_memory_used_bytes") < allowed / 2);
     }
-}
-
-#[test]
-fn fail_open_does_not_pass_a_request_whose_check_the_proxy_has_no_descriptor_for() {
-    let folder = tempfile::tempdir().unwrap();
-    let port = ports::free();
-    let app = Backend::named("app");
-    let authorizer = Hanging::start();
-    let manifests = [
-        http_gateway(port),
-        service("app", app.address.port()) + &service("auth", authorizer.port),
-        route("open", ""),
-        secured_route("guarded", "extAuth: {failOpen: true, http: {backendRefs: [{name: auth, port: 80}]}}"),
-    ];
-    replace(&folder.path().join("site.yaml"), &manifests.concat());
-    let process = Portcullis::run(folder.path(), ["--workers=1"]);
-    let mut client = Connection::open(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).unwrap();
-    assert_eq!(client.get("a.test", "/open").unwrap().status, 200); // leaves a pooled connection to the backend
-    let _exhaustion = Exhaustion::of(&process);
-    assert_eq!(client.get("a.test", "/open").unwrap().status, 200);
-    assert_eq!(client.get("a.test", "/guarded").unwrap().status, 503);
 }

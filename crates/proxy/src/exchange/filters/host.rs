@@ -23,7 +23,7 @@ use crate::error::ProxyError;
 use crate::exchange::reroute::rematch;
 use crate::exchange::route::RouteMatch;
 use crate::exchange::streaming_call::CallHandle;
-use crate::exchange::{Downstream, Exchange, RequestError};
+use crate::exchange::{Downstream, Exchange, RequestError, until_disconnected};
 use crate::reason::Reason;
 use crate::shared::Phase;
 use crate::timer::Timer;
@@ -159,12 +159,8 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     async fn wait_for<T>(&mut self, future: impl Future<Output = T>) -> Result<T, Stop> {
-        let mut future = pin!(future);
-        let output = poll_fn(|cx| match self.exchange.down.poll_disconnected(cx) {
-            Poll::Ready(client_closed) => Poll::Ready(Err(client_closed)),
-            Poll::Pending => future.as_mut().poll(cx).map(Ok),
-        });
-        output.await.map_err(|error| self.client_failed(error))
+        let output = until_disconnected(self.exchange.down, pin!(future)).await;
+        output.map_err(|error| self.client_failed(error))
     }
 
     async fn run_blocking<T: Send + 'static>(
@@ -223,12 +219,13 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     async fn send(&mut self, subrequest: Subrequest) -> Result<Subresponse, Stop> {
         let reason = subrequest.failure_reason;
         // Boxed, so that filters that send nothing do not pay for the size of this future.
-        Box::pin(subrequest::forward(self, subrequest)).await.map_err(|RequestError { error, status }| {
-            // The proxy's own overload is no failure of the service, so `failOpen` must not let the request pass.
-            if error.is_client_fault() || error.reason == Reason::Overloaded {
-                self.client_failed(error)
+        Box::pin(subrequest::forward(self, subrequest)).await.map_err(|failure| {
+            if failure.error.is_client_fault() {
+                self.client_failed(failure.error)
+            } else if failure.is_overload() {
+                self.client_failed(ProxyError::OVERLOADED)
             } else {
-                Stop::Error { status, reason }
+                Stop::Error { status: failure.status, reason }
             }
         })
     }
