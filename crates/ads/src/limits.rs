@@ -10,7 +10,8 @@ pub(crate) const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const BIND_RETRY: Duration = Duration::from_secs(5);
 
 /// The first and the longest delay before a listener is sent again with an access log that Envoy could not open. It doubles,
-/// because Envoy logs each rejection.
+/// because Envoy logs each rejection. For that reason it is longer than the delays of this process's own I/O, and the failure is
+/// that proxy's alone.
 pub(crate) const LOG_FILE_RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
 /// Unacknowledged responses that are tracked per type. Only endpoints, which wait for nothing, reach more than a

@@ -98,26 +98,15 @@ pub fn objects_with_defaults(
     defaults: &FleetDefaults,
 ) -> Result<Vec<Manifest>, Vec<SettingsError>> {
     let fleet = &defaults.apply(fleet).map_err(|error| vec![error])?;
-    let manifests = build_manifests(fleet, inputs, defaults)?;
-    match memory_limit::fitted_inputs(inputs, &manifests) {
-        Some(inputs) => build_manifests(fleet, &inputs, defaults),
-        None => Ok(manifests),
-    }
-}
-
-/// The objects of a fleet whose settings already have the defaults.
-fn build_manifests(
-    fleet: &Fleet,
-    inputs: &PodInputs,
-    defaults: &FleetDefaults,
-) -> Result<Vec<Manifest>, Vec<SettingsError>> {
     let network = defaults.network.after_patch(fleet);
     let mut builder = manifest::ManifestBuilder::default();
     dependencies::add(fleet, inputs, &mut builder);
     service::add(fleet, &mut builder);
     workload::add(fleet, inputs, network, &mut builder);
     scaling::add(fleet, &mut builder);
-    builder.finish(fleet)
+    let mut manifests = builder.finish(fleet)?;
+    memory_limit::fit_bootstrap(&inputs.program, &mut manifests);
+    Ok(manifests)
 }
 
 impl Fleet {

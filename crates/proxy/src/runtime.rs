@@ -209,6 +209,8 @@ async fn close_wanted(worker: Rc<Worker>, pods: Rc<Pods>) {
 async fn manage_overload(worker: Rc<Worker>, pods: Rc<Pods>) {
     loop {
         worker.overload.wait().await;
+        // First, so that the evaluation does not measure spare buffers as used. It ends the next wait at once, so the
+        // buffers follow its result too.
         worker.adapt_buffers();
         worker.overload.evaluate_if_due();
         if worker.overload.is_short_of_connections() {

@@ -2,25 +2,42 @@
 
 use serde_json::Value;
 
-use super::{Envoy, Manifest, PodInputs, Program};
+use super::pods::{BOOTSTRAP_ANNOTATION, bootstrap_digest};
+use super::program::BOOTSTRAP;
+use super::{Manifest, Program};
 use crate::bootstrap::{ResourceLimits, apply_limits};
 use crate::host::MAX_CONNECTIONS;
 
-/// The inputs with a bootstrap for the limit in these manifests. `None` if it needs no change.
+/// Replaces the bootstrap in these manifests, and its digest, with one for their memory limit.
 ///
 /// The limit is read from the finished workload, because defaults, settings and a patch can all set it.
-pub(super) fn fitted_inputs(inputs: &PodInputs, manifests: &[Manifest]) -> Option<PodInputs> {
-    let Program::Envoy(envoy) = &inputs.program else { return None };
-    let original: Value = serde_json::from_str(&envoy.bootstrap).ok()?;
-    let memory_bytes = container_limit(manifests, inputs.program.container());
+pub(super) fn fit_bootstrap(program: &Program, manifests: &mut [Manifest]) {
+    let Program::Envoy(envoy) = program else { return };
+    let memory_bytes = container_limit(manifests, program.container());
+    let Some(fitted) = fitted_bootstrap(&envoy.bootstrap, memory_bytes) else { return };
+    for Manifest { body, .. } in manifests {
+        if let Some(file) = entry(body, "/data", BOOTSTRAP.1) {
+            *file = fitted.as_str().into();
+        }
+        // A patch may have replaced the digest.
+        let digest = entry(body, "/spec/template/metadata/annotations", BOOTSTRAP_ANNOTATION);
+        if let Some(digest) = digest.filter(|digest| **digest == bootstrap_digest(&envoy.bootstrap)) {
+            *digest = bootstrap_digest(&fitted).into();
+        }
+    }
+}
+
+fn entry<'v>(body: &'v mut Value, map_pointer: &str, key: &str) -> Option<&'v mut Value> {
+    body.pointer_mut(map_pointer)?.get_mut(key)
+}
+
+/// `None` if the bootstrap needs no change.
+fn fitted_bootstrap(text: &str, memory_bytes: Option<u64>) -> Option<String> {
+    let original: Value = serde_json::from_str(text).ok()?;
     let mut bootstrap = original.clone();
     // A pod's descriptor limit is not in its spec. Container runtimes allow far more than the connections need.
     apply_limits(&mut bootstrap, MAX_CONNECTIONS, ResourceLimits { memory_bytes, descriptors: None });
-    if bootstrap == original {
-        return None;
-    }
-    let envoy = Envoy { bootstrap: bootstrap.to_string(), ..envoy.clone() };
-    Some(PodInputs { program: Program::Envoy(envoy), ..inputs.clone() })
+    (bootstrap != original).then(|| bootstrap.to_string())
 }
 
 fn container_limit(manifests: &[Manifest], name: &str) -> Option<u64> {
@@ -37,6 +54,8 @@ fn container_limit(manifests: &[Manifest], name: &str) -> Option<u64> {
 }
 
 /// The value of a Kubernetes quantity such as `1.5Gi` or `5e8`, rounded down. `None` if it is malformed or too large.
+///
+/// The `ByteQuantity` of policies has a narrower syntax: no fraction, sign, exponent or `m`.
 fn quantity_bytes(quantity: &str) -> Option<u64> {
     let quantity = quantity.strip_prefix('+').unwrap_or(quantity);
     let suffix = quantity.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
@@ -66,6 +85,8 @@ fn unit(suffix: &str) -> Option<(u128, i32)> {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
     #[test]
@@ -84,6 +105,28 @@ mod tests {
         ];
         for (quantity, expected) in cases {
             assert_eq!(quantity_bytes(quantity), expected, "{quantity}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn the_forms_of_one_number_agree(whole in 0..1u64 << 32, thousandths in 0..1000u64) {
+            let bytes = whole * 1000 + thousandths;
+            for quantity in [
+                format!("{whole}.{thousandths:03}k"),
+                format!("+{whole}.{thousandths:03}e3"),
+                format!("{bytes}999m"),
+                format!("{bytes}9E-1"),
+            ] {
+                prop_assert_eq!(quantity_bytes(&quantity), Some(bytes), "{}", quantity);
+            }
+            prop_assert_eq!(quantity_bytes(&format!("{whole}.5Mi")), Some((whole << 20) + (1 << 19)));
+        }
+
+        #[test]
+        fn no_text_overflows(quantity in "[+-]?[0-9]{0,45}(\\.[0-9]{0,45})?([eE][+-]?[0-9]{0,11}|[KMGTPE]i?|.{0,2})") {
+            let bytes = quantity_bytes(&quantity);
+            prop_assert!(bytes.is_none() || !quantity.starts_with('-'));
         }
     }
 }

@@ -19,6 +19,8 @@ const GROUP_READABLE: u32 = 0o440;
 const WORLD_READABLE: u32 = 0o444;
 /// The annotation that lists the local volumes which the cluster autoscaler may discard when it removes a node.
 const SAFE_TO_EVICT_VOLUMES: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
+/// The annotation with the [`bootstrap_digest`]. Envoy reads its bootstrap only at startup, so a change must restart the pods.
+pub(super) const BOOTSTRAP_ANNOTATION: &str = "portcullis.dev/bootstrap";
 /// The label that differs from node to node.
 const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 
@@ -33,6 +35,10 @@ pub(super) const RUN_VOLUME: &str = "portcullis-run";
 /// The native proxy's saved state.
 pub(super) const STATE_VOLUME: &str = "portcullis-state";
 
+pub(super) fn bootstrap_digest(bootstrap: &str) -> String {
+    names::digest(bootstrap.as_bytes(), 8)
+}
+
 /// The pod template.
 pub(super) fn template(
     fleet: &Fleet,
@@ -46,9 +52,7 @@ pub(super) fn template(
     annotations.insert(SAFE_TO_EVICT_VOLUMES.to_owned(), empty_dir_names(fleet, inputs).into());
     annotations.extend(settings.map(|settings| super::json_map(&settings.annotations)).unwrap_or_default());
     if let Program::Envoy(envoy) = &inputs.program {
-        // Envoy reads its bootstrap only at startup, so a change must restart the pods.
-        let digest = names::digest(envoy.bootstrap.as_bytes(), 8);
-        annotations.insert("portcullis.dev/bootstrap".to_owned(), digest.into());
+        annotations.insert(BOOTSTRAP_ANNOTATION.to_owned(), bootstrap_digest(&envoy.bootstrap).into());
     }
     let metadata = json!({
         "labels": metadata::labels(fleet, Some(&labels)),

@@ -128,6 +128,9 @@ fn envoys_heap_follows_the_memory_limit_of_its_container() {
         let bootstrap: Value = serde_json::from_str(text.unwrap()).unwrap();
         let monitor = &bootstrap["overload_manager"]["resource_monitors"][1];
         assert_eq!(monitor["typed_config"]["max_heap_size_bytes"].as_u64(), expected, "{spec}");
+        let annotation = "/spec/template/metadata/annotations/portcullis.dev~1bootstrap";
+        let digest = manifests.iter().find_map(|manifest| manifest.body.pointer(annotation)?.as_str());
+        assert_eq!(digest.unwrap(), portcullis_fleet::cluster::digest(text.unwrap().as_bytes(), 8), "{spec}");
     }
 }
 

@@ -37,6 +37,8 @@ fn parse(value: &[u8]) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
     #[test]
@@ -55,6 +57,32 @@ mod tests {
             ("", None),
         ] {
             assert_eq!(parse(value.as_bytes()), expected, "{value}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_count_is_multiplied_by_its_unit(count in 0..100_000_000u64, unit in 0..6usize) {
+            let units = [
+                ('n', 1),
+                ('u', 1_000),
+                ('m', 1_000_000),
+                ('S', 1_000_000_000),
+                ('M', 60_000_000_000),
+                ('H', 3_600_000_000_000),
+            ];
+            let (letter, nanos) = units[unit];
+            let parsed = parse(format!("{count}{letter}").as_bytes());
+            prop_assert_eq!(parsed.map(|timeout| timeout.as_nanos()), Some(u128::from(count) * nanos));
+        }
+
+        #[test]
+        fn other_bytes_are_no_timeout(
+            value in proptest::string::bytes_regex("(?s-u)[0-9]{0,24}.{0,2}[HMSmun]?").unwrap()
+        ) {
+            let digits = value.iter().take_while(|byte| byte.is_ascii_digit()).count();
+            let has_unit = matches!(&value[digits..], [b'H' | b'M' | b'S' | b'm' | b'u' | b'n']);
+            prop_assert_eq!(parse(&value).is_some(), (1..=8).contains(&digits) && has_unit);
         }
     }
 }
