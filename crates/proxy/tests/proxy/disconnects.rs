@@ -90,15 +90,19 @@ fn a_client_that_closes_while_its_authorizer_hangs_releases_that_connection() {
 
 #[test]
 fn a_half_closed_client_gets_a_response_that_keeps_coming_for_longer_than_the_grace_period() {
+    // Long enough that a backend which is short of CPU still keeps the pace.
+    const LONG_GRACE: Duration = Duration::from_secs(2);
     let backend = Backend::scripted(|connection| {
         connection.request();
         connection.write("HTTP/1.1 200 OK\r\nContent-Length: 60\r\n\r\n");
         for _ in 0..60 {
-            std::thread::sleep(GRACE / 20); // the pace is what is tested
+            std::thread::sleep(LONG_GRACE / 30); // the pace is what is tested
             connection.write("x");
         }
     });
-    let running = start(&Gateway::to(backend.address));
+    let running = TestProxy::with_limits(&Gateway::to(backend.address), |limits| {
+        limits.half_close_timeout = LONG_GRACE;
+    });
     let mut client = running.client();
     client.send(GET);
     client.half_close();

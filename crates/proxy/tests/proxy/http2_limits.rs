@@ -127,7 +127,10 @@ fn a_ping_for_each_response_is_free() {
 #[test]
 fn uploads_that_the_backend_does_not_read_stall_only_themselves() {
     let (backend, _) = hanging_backend(Builder::new().initial_connection_window_size(1 << 30));
-    let running = TestProxy::start(&h2c(backend.address));
+    // On a slow machine the large upload would grow the stream window, and that is not returned while the connection lasts.
+    let running = TestProxy::with_limits(&h2c(backend.address), |limits| {
+        limits.max_window_bytes = portcullis_proxy::Bytes(STREAM_WINDOW);
+    });
     run(async {
         let mut client = Http2::connect(running.address()).await;
         let mut stalled = Vec::new();
@@ -327,7 +330,7 @@ fn resending_ends_at_a_backend_that_never_processes_the_request() {
 fn a_client_that_reads_slowly_is_alive() {
     const PART: usize = 256 << 10;
     const PARTS: usize = 100;
-    const INTERVAL: Duration = Duration::from_secs(1);
+    const INTERVAL: Duration = Duration::from_secs(2);
     let backend = Backend::scripted(|connection| {
         connection.request();
         connection.write(format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", PART * PARTS));

@@ -56,6 +56,7 @@ fn a_saved_configuration_is_served_once_it_can_be_read() {
     controller.publish(FLEET, &site(port, &backend));
     let mut proxy = files.start(address);
     proxy.wait_until_ready();
+    wait_for("the configuration is saved", || files.cache().exists());
     proxy.terminate();
     assert_eq!(proxy.wait(), Some(0));
     controller.kill();
