@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Match, Route, RouteOrder, Rule};
+use portcullis_model::{Match, PathMatch, Route, RouteOrder, Rule};
 
 use crate::paths::PathKey;
 use crate::precedence::{Rank, Specificity};
+use crate::predicates::failed_predicate;
+use crate::{HeaderSource, Request};
 
 /// A match with its rule and route.
 #[derive(Clone, Copy, Debug)]
@@ -18,6 +20,17 @@ pub struct Ordered<'r> {
     pub matched: &'r Match,
     /// The index of the match within the rule.
     pub match_index: usize,
+}
+
+impl Ordered<'_> {
+    /// Whether it matches a request, whatever its host. Only a gRPC call matches a GRPCRoute.
+    #[must_use]
+    pub fn matches<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> bool {
+        let is_of_kind = !matches!(self.matched.path, PathMatch::Call(_)) || request.is_call();
+        is_of_kind
+            && failed_predicate(self.matched, request).is_none()
+            && self.matched.path.matches(request.path)
+    }
 }
 
 /// Sorts the matches of routes that share a hostname. The first one that matches a request is the one that a table

@@ -7,14 +7,14 @@ use smallvec::SmallVec;
 
 use crate::candidate::Candidate;
 use crate::precedence::Rank;
-use crate::prefilter::{NGRAM_LEN, Prefilter, first_bytes};
+use crate::prefilter::{Prefilter, first_bytes, ngrams};
 use crate::ranked::{self, Buckets, MAX_LINEAR_SCAN, Ranked};
 use crate::{HeaderSource, Request};
 
 /// Regular expression matches, each stored in exactly one list. One is evaluated only if the path contains its
 /// literals.
 pub(crate) struct Patterns<T> {
-    /// The first few, and those without a literal of [`NGRAM_LEN`] bytes. They are scanned linearly.
+    /// The first few, and those without a literal as long as an n-gram. They are scanned linearly.
     linear: Vec<Arc<PrefilteredMatch<T>>>,
     /// The others, each under the n-gram of its literals that had the fewest patterns when it was inserted. Unlike
     /// an automaton over all literals, this index can be updated incrementally.
@@ -75,7 +75,7 @@ impl<T> Patterns<T> {
 
     /// The lists for a path's n-grams, deduplicated so that a repetitive path does not take quadratic time.
     fn lists_for(&self, path: &[u8]) -> SmallVec<[&[Arc<PrefilteredMatch<T>>]; 32]> {
-        let lists = path.windows(NGRAM_LEN).map(|ngram| self.by_ngram.get(ngram));
+        let lists = ngrams(path).map(|ngram| self.by_ngram.get(&ngram));
         let mut lists: SmallVec<[_; 32]> = lists.filter(|list| !list.is_empty()).collect();
         lists.sort_unstable_by_key(|list| list.as_ptr());
         lists.dedup_by_key(|list| list.as_ptr());
@@ -90,7 +90,7 @@ impl<T> Patterns<T> {
         });
         let rarest = new.prefilter.ngrams().min_by_key(|ngram| self.by_ngram.get(ngram).len());
         match rarest.filter(|_| self.linear.len() >= MAX_LINEAR_SCAN) {
-            Some(ngram) => self.by_ngram.insert(ngram, Arc::clone(&new)),
+            Some(ngram) => self.by_ngram.insert(&ngram, new),
             None => ranked::insert(&mut self.linear, new),
         }
     }
@@ -98,7 +98,7 @@ impl<T> Patterns<T> {
     /// Removes a route's pattern. Returns whether no pattern is left.
     pub(crate) fn remove(&mut self, pattern: &Pattern, route: &Arc<Route>) -> bool {
         self.linear.retain(|one| !one.belongs_to(route));
-        Prefilter::new(pattern).ngrams().for_each(|ngram| self.by_ngram.remove(ngram, route));
+        Prefilter::new(pattern).ngrams().for_each(|ngram| self.by_ngram.remove(&ngram, route));
         self.linear.is_empty() && self.by_ngram.is_empty()
     }
 

@@ -3,10 +3,21 @@
 use portcullis_model::Pattern;
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::literal::{ExtractKind, Extractor};
-use regex_syntax::hir::{Hir, HirKind};
+use regex_syntax::hir::{Class, Hir, HirKind};
 
 /// The length in bytes of the n-grams that index patterns. It is enough to distinguish thousands.
-pub(crate) const NGRAM_LEN: usize = 4;
+const NGRAM_LEN: usize = 4;
+
+/// A key of the index. Both cases of a letter give the same, since the expressions of Ingresses ignore case.
+pub(crate) type Ngram = [u8; NGRAM_LEN];
+
+/// The n-grams of a text, in order.
+pub(crate) fn ngrams(text: &[u8]) -> impl DoubleEndedIterator<Item = Ngram> {
+    // The bit of lower case also merges some other bytes, which only adds candidates.
+    const LOWER_CASE: u32 = 0x2020_2020;
+    let windows = text.windows(NGRAM_LEN).filter_map(|window| Ngram::try_from(window).ok());
+    windows.map(|window| (u32::from_ne_bytes(window) | LOWER_CASE).to_ne_bytes())
+}
 
 /// The literals that a path must contain for a pattern to be worth evaluating.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,6 +29,8 @@ pub(crate) struct Prefilter {
     suffix: Box<[u8]>,
     /// A literal in the middle.
     inner: Box<[u8]>,
+    /// The longest literal in any case. It is only for the index.
+    caseless: Box<[u8]>,
 }
 
 impl Prefilter {
@@ -33,16 +46,20 @@ impl Prefilter {
         let inner = Some(longest_inner(&hir)).filter(|inner| {
             !contains(&prefix, inner) && !contains(&suffix, inner) // otherwise it would be searched for twice
         });
-        let (head, mask) = (first_bytes(&prefix), first_bytes(&vec![u8::MAX; prefix.len()]));
-        Prefilter { head, mask, prefix, suffix, inner: inner.unwrap_or_default().into() }
+        Prefilter {
+            head: first_bytes(&prefix),
+            mask: first_bytes(&vec![u8::MAX; prefix.len()]),
+            prefix,
+            suffix,
+            inner: inner.unwrap_or_default().into(),
+            caseless: longest_caseless(&hir).into(),
+        }
     }
 
     /// The n-grams that occur in every matching path, last first, because paths tend to share their beginnings.
-    pub(crate) fn ngrams(&self) -> impl Iterator<Item = &[u8]> {
-        [&self.prefix, &self.inner, &self.suffix]
-            .into_iter()
-            .flat_map(|literal| literal.windows(NGRAM_LEN))
-            .rev()
+    pub(crate) fn ngrams(&self) -> impl Iterator<Item = Ngram> {
+        let literals = [&self.caseless, &self.prefix, &self.inner, &self.suffix];
+        literals.into_iter().flat_map(|literal| ngrams(literal)).rev()
     }
 
     /// Whether the pattern may match a path that begins with these [`first_bytes`].
@@ -77,6 +94,32 @@ fn longest_inner(hir: &Hir) -> &[u8] {
     }
 }
 
+/// Like [`longest_inner`], but a letter may be in either case.
+fn longest_caseless(hir: &Hir) -> Vec<u8> {
+    let mut literals = vec![Vec::new()];
+    push_caseless(hir, &mut literals);
+    literals.into_iter().max_by_key(Vec::len).unwrap_or_default()
+}
+
+/// Continues the last literal, or starts another after what is not literal.
+fn push_caseless(hir: &Hir, literals: &mut Vec<Vec<u8>>) {
+    let bytes = match hir.kind() {
+        HirKind::Capture(capture) => return push_caseless(&capture.sub, literals),
+        HirKind::Concat(parts) => return parts.iter().for_each(|part| push_caseless(part, literals)),
+        HirKind::Literal(literal) => Some(literal.0.to_vec()),
+        HirKind::Class(Class::Bytes(class)) => {
+            let mut bytes = class.iter().flat_map(|range| range.start()..=range.end());
+            let first = bytes.next();
+            first.filter(|first| bytes.all(|other| other.eq_ignore_ascii_case(first))).map(|byte| vec![byte])
+        }
+        _ => None,
+    };
+    match (bytes, literals.last_mut()) {
+        (Some(bytes), Some(last)) => last.extend(bytes),
+        _ => literals.push(Vec::new()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -96,6 +139,15 @@ mod tests {
         assert_eq!(literals("/foo|"), ["", "", ""]);
         assert_eq!(literals("(?i)/foo"), ["/", "", ""]);
         assert_eq!(literals("/x{0}y?"), ["/", "", ""]);
+    }
+
+    #[test]
+    fn a_pattern_that_ignores_case_has_the_ngrams_of_its_paths_in_any_case() {
+        let of = |pattern| Prefilter::new(&Pattern::new(pattern).unwrap()).ngrams().collect::<Vec<_>>();
+        assert_eq!(of("(?i)(?:/App1(/|$)(.*)).*"), [*b"app1", *b"/app"]);
+        assert_eq!(of("(?i)/v[0-9]+/(shop)s?"), [*b"shop", *b"/sho"]);
+        assert_eq!(of("(?i)/(cart|shop)"), [*b"none"; 0]);
+        assert_eq!(ngrams(b"/aPP1").collect::<Vec<_>>(), [*b"/app", *b"app1"]);
     }
 
     #[test]

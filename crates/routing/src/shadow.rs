@@ -85,8 +85,8 @@ fn shadowed_by(candidate: &Candidate<()>, by: &Candidate<()>) -> Shadowed {
 #[derive(Default)]
 struct HigherRanked<'t> {
     equal: HashMap<MatchKey, &'t Candidate<()>, RandomState>,
-    /// Regular expressions that match every path beginning with a literal.
-    catch_all: Vec<(&'t str, &'t Candidate<()>)>,
+    /// Regular expressions that match every path beginning with a literal, by that literal.
+    catch_all: HashMap<&'t str, Vec<&'t Candidate<()>>, RandomState>,
 }
 
 impl<'t> HigherRanked<'t> {
@@ -94,10 +94,17 @@ impl<'t> HigherRanked<'t> {
     fn find_shadowing(&self, candidate: &Candidate<()>) -> Option<&'t Candidate<()>> {
         let matched = candidate.matched()?;
         let equal = || self.equal.get(&MatchKey::new(matched)).copied();
-        let found = equal().or_else(|| {
-            self.catch_all.iter().find(|catch_all| covers(catch_all, matched)).map(|(_, one)| *one)
-        });
+        let found = equal().or_else(|| self.find_catch_all(matched));
         found.filter(|by| !Arc::ptr_eq(&by.entry.rule, &candidate.entry.rule))
+    }
+
+    /// The first `/literal.*` expression that matches every request that a prefix match does.
+    fn find_catch_all(&self, matched: &Match) -> Option<&'t Candidate<()>> {
+        let PathKey::Prefix(prefix) = PathKey::new(&matched.path) else { return None };
+        let start = if prefix.is_empty() { "/" } else { &prefix };
+        let by_literal = (0..=start.len()).filter_map(|length| self.catch_all.get(start.get(..length)?));
+        let covering = by_literal.filter_map(|list| list.iter().find(|one| requires_no_more(one, matched)));
+        covering.copied().min_by(|one, two| one.rank().cmp(&two.rank()))
     }
 
     fn add(&mut self, candidate: &'t Candidate<()>) {
@@ -107,20 +114,16 @@ impl<'t> HigherRanked<'t> {
             let literal = pattern.as_str().strip_suffix(".*");
             let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/-_~%".contains(&byte);
             if let Some(literal) = literal.filter(|literal| literal.bytes().all(is_plain)) {
-                self.catch_all.push((literal, candidate));
+                self.catch_all.entry(literal).or_default().push(candidate);
             }
         }
     }
 }
 
-/// Whether a `/literal.*` expression matches every request that a prefix match does.
-fn covers((literal, candidate): &(&str, &Candidate<()>), matched: &Match) -> bool {
-    let PathKey::Prefix(prefix) = PathKey::new(&matched.path) else { return false };
+/// Whether a match has every predicate of a candidate, apart from the path.
+fn requires_no_more(candidate: &Candidate<()>, matched: &Match) -> bool {
     let Some(catch_all) = candidate.matched() else { return false };
-    let is_under_literal =
-        if prefix.is_empty() { "/".starts_with(literal) } else { prefix.starts_with(literal) };
-    is_under_literal
-        && (catch_all.method.is_none() || catch_all.method == matched.method)
+    (catch_all.method.is_none() || catch_all.method == matched.method)
         && catch_all.headers.iter().all(|header| matched.headers.contains(header))
         && catch_all.cookies.iter().all(|cookie| matched.cookies.contains(cookie))
         && catch_all.query.iter().all(|query| matched.query.contains(query))
