@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Protection, Rule, TooManyVariants, path_variants};
+use portcullis_model::{Rule, TooManyVariants, path_variants};
 
 use crate::{HeaderSource, ListenerTable, Request};
 
@@ -57,7 +57,7 @@ impl<T> ListenerTable<T> {
         matched: &Rule,
     ) -> Result<(), AmbiguousPath> {
         let variants = match path_variants(request.path) {
-            Err(_) if matched.protections().any(|one| one == Protection::Closed) => return Ok(()),
+            Err(_) if matched.denies_every_request() => return Ok(()),
             variants => variants?,
         };
         for variant in variants {

@@ -97,7 +97,22 @@ impl Rule {
     /// Whether no request passes: see [`Protection::Closed`].
     #[must_use]
     pub fn denies_every_request(&self) -> bool {
-        let failure = match &self.action {
+        self.action.denies_every_request()
+    }
+
+    /// Whether it denies every request on purpose, or in place of a protection. Mending an invalid rule loses nothing.
+    pub(super) fn is_denial(&self) -> bool {
+        let is_invalid =
+            matches!(&self.action, Action::Fail(failure) if failure.reason == FailureReason::RuleInvalid);
+        self.denies_every_request() && !is_invalid
+    }
+}
+
+impl Action {
+    /// Whether no request passes: see [`Protection::Closed`].
+    #[must_use]
+    pub fn denies_every_request(&self) -> bool {
+        let failure = match self {
             Action::Fail(failure) => failure,
             // The usual way to block a path.
             Action::Respond(response) => return response.status.is_some_and(|status| status >= 400),
@@ -112,13 +127,6 @@ impl Rule {
             | FailureReason::BackendGuarded => true,
             FailureReason::NoBackends | FailureReason::ZeroWeight | FailureReason::NoRule => false,
         }
-    }
-
-    /// Whether it denies every request on purpose, or in place of a protection. Mending an invalid rule loses nothing.
-    pub(super) fn is_denial(&self) -> bool {
-        let is_invalid =
-            matches!(&self.action, Action::Fail(failure) if failure.reason == FailureReason::RuleInvalid);
-        self.denies_every_request() && !is_invalid
     }
 }
 

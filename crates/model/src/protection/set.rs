@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::ProtectionCategory;
 use super::backend_tls::{BackendConnections, ClientStream};
-use super::{ProtectionCategory, snippets};
 use crate::{
     Action, AuthorizationRules, ClientMode, ClientOptions, ClientValidation, Filter, FilterKinds,
     HostPattern, L4Route, Listener, ListenerFilters, ListenerProtocol, Model, Rule, WeightedBackend,
@@ -200,7 +200,7 @@ pub(super) fn guard_kinds(filters: &[Filter]) -> FilterKinds {
 
 fn access_through(filter: &Filter) -> Access {
     match filter {
-        Filter::Directives(directives) if snippets::has_denial(directives) => Access::Filtered,
+        Filter::Directives(directives) if directives.has_denial() => Access::Filtered,
         _ if !filter.is_guard() => Access::Open,
         Filter::Authorization(rules) | Filter::AddressFilter(rules) if !rules.allows_only_known_clients() => {
             Access::Filtered

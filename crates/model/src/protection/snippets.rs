@@ -62,8 +62,12 @@ fn denials_of(filters: &[Filter]) -> Vec<Denial<'_>> {
     found
 }
 
-pub(super) fn has_denial(directives: &Directives) -> bool {
-    !denials(directives).is_empty()
+impl Directives {
+    /// Whether they respond to some requests with an error. That is narrower than [`may_protect`](Self::may_protect).
+    #[must_use]
+    pub fn has_denial(&self) -> bool {
+        !denials(self).is_empty()
+    }
 }
 
 /// Whether a denial depends on the client's address, or may depend on its location.
