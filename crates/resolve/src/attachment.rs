@@ -1,8 +1,12 @@
 //! Layer 3: listeners, routes, and which routes and policies attach to which listeners.
 //!
-//! - Parents: [`acme`], [`gateways`], [`listener_sets`], [`listeners`], [`mesh`]
-//! - Routes: [`grpc_routes`], [`http_routes`], [`ingress`], [`l4_routes`], [`route_attachment`], [`routes`]
-//! - What all policy kinds share: [`policy_attachment`]
+//! Each module builds on those before it:
+//!
+//! - Parents: [`gateways`], [`mesh`]
+//! - Which policy applies: [`policy_hierarchy`]
+//! - Listeners: [`listeners`], [`listener_acceptance`], [`acme`]
+//! - What attaches where: [`route_attachment`], [`policy_attachment`]
+//! - What routes mean: [`routes`], [`http_routes`], [`grpc_routes`], [`l4_routes`], [`ingress`], [`route_resolution`]
 
 pub(crate) mod acme;
 pub(crate) mod gateways;
@@ -10,9 +14,11 @@ pub(crate) mod grpc_routes;
 pub(crate) mod http_routes;
 pub(crate) mod ingress;
 pub(crate) mod l4_routes;
-pub(crate) mod listener_sets;
+pub(crate) mod listener_acceptance;
 pub(crate) mod listeners;
 pub(crate) mod mesh;
 pub(crate) mod policy_attachment;
+pub(crate) mod policy_hierarchy;
 pub(crate) mod route_attachment;
+pub(crate) mod route_resolution;
 pub(crate) mod routes;

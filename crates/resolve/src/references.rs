@@ -2,10 +2,11 @@
 //!
 //! - What may be referred to: [`grants`], [`namespaces`], [`policy_targets`]
 //! - Secrets and other data: [`ca_bundles`], [`certificates`], [`client_validation`], [`downloads`], [`object_data`]
-//! - Backends: [`backend_tls`], [`backends`], [`cluster_settings`], [`sessions`]
+//! - Backends: [`backend_addresses`], [`backend_tls`], [`backends`], [`cluster_settings`], [`sessions`]
 //! - The parameters of a Gateway: [`envoy_proxy`], [`gateway_classes`], [`telemetry_policy`]
 //! - Filters: [`custom_response`], [`filter_builders`], [`gateway_api_filters`], [`http_route_filter`]
 
+pub(crate) mod backend_addresses;
 pub(crate) mod backend_tls;
 pub(crate) mod backends;
 pub(crate) mod ca_bundles;

@@ -12,7 +12,8 @@ use portcullis_api::ObjectKey;
 use portcullis_model::Cluster;
 
 use crate::attachment::route_attachment::{Attachment, Attachments};
-use crate::attachment::routes::{ResolvedRoute, ResolvedRouteOf, ServedRoute};
+use crate::attachment::route_resolution::ResolvedRouteOf;
+use crate::attachment::routes::{ResolvedRoute, ServedRoute};
 use crate::base::memo::Query;
 use crate::base::recent::Recent;
 use crate::base::view::View;

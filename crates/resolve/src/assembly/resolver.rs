@@ -4,6 +4,7 @@
 //! result is a memoised query that is *pinned*, so an update reruns only those that a change can affect.
 
 mod backends;
+mod listener_clusters;
 mod object_result;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -27,11 +27,10 @@ use portcullis_model::{
 use crate::assembly::attached_routes::ListenerRoutes;
 use crate::assembly::mesh_frontends::AllFrontends;
 use crate::attachment::acme::http_challenges;
-use crate::attachment::gateways::{ClientCertificate, FleetOf, GroupOf, IsServed};
+use crate::attachment::gateways::{ClientCertificate, FleetOf, GroupOf};
 use crate::attachment::ingress::{default_tracing, gateway_defaults};
-use crate::attachment::listeners::{
-    Decisions, DeclaredListener, DeclaredListeners, FiltersOf, supports_filters,
-};
+use crate::attachment::listener_acceptance::{Decisions, IsServed};
+use crate::attachment::listeners::{DeclaredListener, DeclaredListeners, FiltersOf, supports_filters};
 use crate::attachment::mesh::mesh_fleet;
 use crate::attachment::policy_attachment::{PolicyBlock, UnappliedPolicies, blocks_on_listener};
 use crate::attachment::routes::ServedRoute;

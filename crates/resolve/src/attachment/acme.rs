@@ -13,8 +13,9 @@ use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 use portcullis_model::{Certificate, HostPattern, Origin};
 use portcullis_store::{AcmeChallenge, AcmeRequest, AcmeState, ExternalAccount, KeyedChain, ServerTrust};
 
-use crate::attachment::gateways::is_eligible;
-use crate::attachment::listeners::{Decision, Decisions, DeclaredListener, DeclaredListeners, parent_of};
+use crate::attachment::gateways::{is_eligible, parent_of};
+use crate::attachment::listener_acceptance::{Decision, Decisions};
+use crate::attachment::listeners::{DeclaredListener, DeclaredListeners};
 use crate::base::causes::{
     ACME_FAILED, ACME_IN_CLUSTER, ACME_LACKS_HTTP_LISTENER, ACME_LISTENER_UNFIT, ACME_PENDING,
     ACME_RENEWAL_FAILED, ACME_SKIPPED, Cause,

@@ -7,13 +7,13 @@ mod fleet_settings;
 mod groups;
 
 use portcullis_api::gateway::Gateway;
-use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 
-use crate::attachment::listeners::{Decision, Decisions};
 use crate::base::age::CreationOrder;
 use crate::base::causes::INVALID_GATEWAY_PARAMETERS;
 use crate::base::finding::Finding;
 use crate::base::memo::Query;
+use crate::base::origin::namespace_or;
 use crate::base::view::View;
 use crate::references::envoy_proxy::{self, ProxyConfigOf};
 use crate::references::gateway_classes::{Class, ManagedClass};
@@ -83,19 +83,18 @@ impl GatewayInfo {
     }
 }
 
-/// Query: whether a Gateway is served once it has an address: it is eligible and one of its own listeners is
-/// accepted. Only then can ListenerSets attach.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct IsServed {
-    pub(crate) gateway: ObjectKey,
-}
-
-impl Query for IsServed {
-    type Value = bool;
-
-    fn compute(&self, view: &View<'_>) -> bool {
-        is_eligible(view, &self.gateway)
-            && view.get(&Decisions { owner: self.gateway.clone() }).contains(&Decision::Accepted)
+/// The Gateway itself, or the Gateway in a ListenerSet's `parentRef`.
+pub(crate) fn parent_of(view: &View<'_>, owner: &ObjectKey) -> Option<ObjectKey> {
+    match owner.kind {
+        Kind::Gateway => Some(owner.clone()),
+        Kind::ListenerSet => {
+            let set = view.listener_set(owner)?;
+            let parent = &set.spec.parent_ref;
+            let kind = Kind::of(parent.group.as_str(), parent.kind.as_str())?;
+            let namespace = namespace_or(parent.namespace.as_ref(), &owner.namespace);
+            (kind == Kind::Gateway).then(|| ObjectKey::new(kind, namespace, parent.name.shared()))
+        }
+        _ => None,
     }
 }
 

@@ -8,11 +8,10 @@ mod widening;
 use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
-use portcullis_model::{ClusterKey, PathMatch, Route};
+use portcullis_model::{PathMatch, Route};
 
-use crate::attachment::routes::{
-    CommonRouteSpec, ResolvedRoute, RouteBlock, ServedRoute, summarize_rule_errors,
-};
+use crate::attachment::route_attachment::CommonRouteSpec;
+use crate::attachment::routes::{ResolvedRoute, RouteBlock, ServedRoute, summarize_rule_errors};
 use crate::base::age::age;
 use crate::base::finding::Finding;
 use crate::base::origin::origin;
@@ -67,9 +66,4 @@ pub(crate) fn resolve<R>(
         unresolved: rules.iter().flat_map(|rule| rule.unresolved.iter().cloned()).collect(),
         findings,
     })
-}
-
-/// The clusters that a route uses. May contain duplicates.
-pub(crate) fn clusters(route: &Route) -> impl Iterator<Item = ClusterKey> {
-    route.rules.iter().flat_map(|rule| rule.clusters()).cloned()
 }

@@ -7,7 +7,8 @@ use portcullis_api::references::BackendRef;
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{Failure, L4Route, Target, WeightedBackend};
 
-use crate::attachment::routes::{CommonRouteSpec, ResolvedRoute, RouteBlock, ServedRoute};
+use crate::attachment::route_attachment::CommonRouteSpec;
+use crate::attachment::routes::{ResolvedRoute, RouteBlock, ServedRoute};
 use crate::base::age::age;
 use crate::base::causes::{
     BACKEND_FALLBACK_NO_EFFECT, DYNAMIC_RESOLVER_MISUSED, L4_RULE_IGNORED, L4_ZERO_WEIGHT,

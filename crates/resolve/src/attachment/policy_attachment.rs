@@ -3,8 +3,8 @@
 //!
 //! [`ancestors`] gives a policy's status entries, and [`ancestor_limit`] is Gateway API's rule for those that do not fit.
 //!
-//! For Envoy Gateway's kinds, [`hierarchy`] decides among the policies of a rule, route, listener and Gateway. The result
-//! is a [`stack`], which is applied at a [`route_place`] and recorded by [`mod@provenance`]. [`status`] writes their
+//! For Envoy Gateway's kinds, [`policy_hierarchy`](crate::attachment::policy_hierarchy) decides among the policies of a rule,
+//! route, listener and Gateway. The result is a [`stack`], which is recorded by [`mod@provenance`]. [`status`] writes their
 //! conditions, from [`target_state`] and [`overrides`], and [`replaced_settings`] warns about what a policy takes away from a
 //! wider one.
 //!
@@ -15,11 +15,9 @@ mod ancestor_limit;
 mod ancestors;
 mod blocks;
 mod covered_listeners;
-mod hierarchy;
 mod overrides;
 mod provenance;
 mod replaced_settings;
-mod route_place;
 mod stack;
 mod status;
 mod target_state;
@@ -27,12 +25,7 @@ mod target_state;
 pub(crate) use ancestor_limit::{UnappliedPolicies, enforced_status};
 pub(crate) use ancestors::{ancestors_of, capacity, is_backend_used, xbackend_status};
 pub(crate) use blocks::{PolicyBlock, blocks_on, blocks_on_listener, report_blocks};
-pub(crate) use covered_listeners::{CoveredListener, covered_listeners};
-pub(crate) use hierarchy::{
-    AppliedPolicy, AttachedPolicy, ROUTE_POLICY_KINDS, any_exists, l4_protocol, listener_owners,
-    listener_policies,
-};
+pub(crate) use covered_listeners::{CoveredListener, covered_listeners, l4_protocol};
 pub(crate) use provenance::{provenance, settings};
-pub(crate) use route_place::{PolicyEffects, RoutePlace, RulePolicies};
 pub(crate) use stack::{PolicyStack, merge_error};
 pub(crate) use status::{PolicyUse, policy_outcome};

@@ -1,7 +1,9 @@
 //! Which routes attach to which listeners.
 
 mod default_gateways;
+mod ingress_classes;
 mod parent;
+mod route_spec;
 
 use std::sync::Arc;
 
@@ -11,17 +13,17 @@ use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::HostPattern;
 
 use crate::attachment::gateways::ManagedGateway;
-use crate::attachment::ingress::ingress_class;
 use crate::attachment::mesh;
-use crate::attachment::routes::CommonRouteSpec;
 use crate::base::causes::{Cause, ROUTE_NO_MATCHING_HOSTNAME, ROUTE_NO_MATCHING_PARENT, ROUTE_NOT_ALLOWED};
 use crate::base::memo::Query;
 use crate::base::origin::ancestor_reference;
 use crate::base::view::View;
 use crate::references::namespaces::AllowedNamespaces;
 
-pub(crate) use default_gateways::{is_default_gateway, with_default_gateways};
+pub(crate) use default_gateways::is_default_gateway;
+pub(crate) use ingress_classes::{GatewayOfClass, default_class};
 pub(crate) use parent::RouteParent;
+pub(crate) use route_spec::CommonRouteSpec;
 
 /// Query: the listeners that a parent offers to routes. `None` if it is missing, rejected or managed by another controller.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -146,12 +148,11 @@ pub(crate) fn service_attachment(
 /// An Ingress attaches to the Gateway of its class, as if it had a parentRef for it.
 pub(crate) fn ingress_attachment(view: &View<'_>, key: &ObjectKey) -> Option<Attachment> {
     let ingress = view.ingress(key)?;
-    let class = ingress_class(view, &ingress)?;
-    let found = view.get(&AttachPoints { parent: RouteParent::new(class.gateway.clone())? });
+    let gateway = Option::clone(&view.get(&GatewayOfClass { class: ingress.class_key() }))?;
+    let found = view.get(&AttachPoints { parent: RouteParent::new(gateway.clone())? });
     let ParentListeners { parent, controller, attach_points } = found.as_ref().as_ref()?;
     let hostnames: Vec<HostPattern> = ingress.hosts().iter().map(|host| HostPattern::parse(host)).collect();
-    let listeners =
-        matching_listeners(view, attach_points, &ancestor_reference(&class.gateway)?, key, &hostnames);
+    let listeners = matching_listeners(view, attach_points, &ancestor_reference(&gateway)?, key, &hostnames);
     Some(Attachment { index: 0, parent: parent.clone(), controller: controller.clone(), listeners })
 }
 

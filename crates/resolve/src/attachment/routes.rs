@@ -1,9 +1,9 @@
-//! Resolution common to all route kinds.
+//! What routes of all kinds are resolved to.
 
 mod blocked;
-mod common;
+mod ingress_routes;
 mod resolved;
 
 pub(crate) use blocked::RouteBlock;
-pub(crate) use common::CommonRouteSpec;
-pub(crate) use resolved::{ResolvedRoute, ResolvedRouteOf, ServedRoute, summarize_rule_errors};
+pub(crate) use ingress_routes::{HostRoute, IngressRoutes};
+pub(crate) use resolved::{ResolvedRoute, ServedRoute, summarize_rule_errors};

@@ -1,6 +1,6 @@
 //! What differs between the kinds of route.
 //!
-//! A new kind also needs a module that resolves its rules, named in [`ResolvedRouteOf`](crate::attachment::routes::ResolvedRouteOf).
+//! A new kind also needs a module that resolves its rules, named in [`ResolvedRouteOf`](crate::attachment::route_resolution::ResolvedRouteOf).
 
 use std::sync::Arc;
 

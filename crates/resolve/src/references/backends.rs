@@ -33,7 +33,7 @@ use crate::base::view::View;
 use crate::references::backend_tls::BackendTls;
 use crate::references::grants::{Referrer, is_exempt, is_waived_in_mesh, permits};
 
-pub(crate) use endpoints::{EndpointsOf, address, is_address_allowed, may_reach_blocked_addresses};
+pub(crate) use endpoints::{EndpointsOf, is_address_allowed, may_reach_blocked_addresses};
 pub(crate) use external::{describe_address, has_only_blocked_addresses};
 pub(crate) use groups::{can_group, group_cluster};
 pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};

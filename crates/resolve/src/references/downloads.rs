@@ -3,6 +3,7 @@
 //! Resolution does no I/O. Reading a download's report from the store is the request for it: the controller fetches what
 //! [`Resolver::downloads`](crate::Resolver::downloads) lists, and reports the results.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -44,10 +45,19 @@ pub(crate) fn module_code(
     path: &FieldPath,
     request: DownloadRequest,
 ) -> Option<ModuleCode> {
-    Some(match download(validator, path, request)? {
+    Some(match download(validator, path, request.clone())? {
         Download::Done(content) => ModuleCode::new(Arc::clone(content.sha256()), Arc::clone(content.bytes())),
-        Download::Skipped => ModuleCode::not_downloaded(),
+        Download::Skipped => placeholder(&request),
     })
+}
+
+/// Stands for code that is not downloaded. Its name differs if the code may, so that two models do not look the same.
+fn placeholder(request: &DownloadRequest) -> ModuleCode {
+    let DownloadRequest { source, sha256, trust, namespace: _, login: _, revision: _ } = request;
+    let mut hasher = DefaultHasher::new();
+    (source, sha256, trust).hash(&mut hasher);
+    let name = format!("{}-{:016x}", ModuleCode::not_downloaded().sha256(), hasher.finish());
+    ModuleCode::new(name.into(), Arc::default())
 }
 
 /// A request without checksum and credentials.

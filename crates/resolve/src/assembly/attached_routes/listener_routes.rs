@@ -9,9 +9,9 @@ use portcullis_store::any_default_gateway;
 use smallvec::SmallVec;
 
 use super::{AttachedRoute, AttachedRouteOf};
-use crate::attachment::ingress::{HostRoute, class_keys, is_valid_for};
+use crate::attachment::ingress::{class_keys, is_valid_for};
 use crate::attachment::route_attachment::is_default_gateway;
-use crate::attachment::routes::ServedRoute;
+use crate::attachment::routes::{HostRoute, ServedRoute};
 use crate::base::aggregate::{Aggregate, AggregateOf};
 use crate::base::engine::Engine;
 use crate::base::memo::Query;

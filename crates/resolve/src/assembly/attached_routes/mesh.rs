@@ -11,11 +11,11 @@ use portcullis_model::{
     WeightedBackend,
 };
 
-use crate::attachment::policy_attachment::PolicyEffects;
 use crate::attachment::routes::ServedRoute;
 use crate::base::causes::{Cause, MESH_BACKEND_UNSUPPORTED, MESH_PROTECTION_REFUSED};
 use crate::base::finding::Finding;
 use crate::base::view::View;
+use crate::policy_kinds::route_place::PolicyEffects;
 use crate::references::backends::{ClusterOf, Routing, with_routing};
 
 /// Adapts a route whose policies have been applied.

@@ -12,16 +12,16 @@ use portcullis_model::{Action, Cluster, ClusterKey, L4Route, Route, Rule, RuleOp
 use super::header_operators;
 use super::mesh::MeshAdapter;
 use crate::assembly::policy_filters::FilterApplier;
-use crate::attachment::ingress::{HostRoute, IngressRoutes};
 use crate::attachment::listeners::DeclaredListener;
-use crate::attachment::policy_attachment::{AppliedPolicy, PolicyEffects, ROUTE_POLICY_KINDS, RoutePlace};
+use crate::attachment::policy_hierarchy::{AppliedPolicy, ROUTE_POLICY_KINDS};
 use crate::attachment::route_attachment::Attachment;
-use crate::attachment::routes::ServedRoute;
+use crate::attachment::routes::{HostRoute, IngressRoutes, ServedRoute};
 use crate::base::finding::Finding;
 use crate::base::memo::{Barrier, Query};
 use crate::base::recent::Recent;
 use crate::base::view::View;
 use crate::policy_kinds::backend_traffic::TrafficApplier;
+use crate::policy_kinds::route_place::{PolicyEffects, RoutePlace};
 use crate::references::backends::ClusterOf;
 use crate::references::policy_targets::sections;
 

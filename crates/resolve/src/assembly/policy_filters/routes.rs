@@ -6,12 +6,12 @@ use portcullis_api::Kind;
 use portcullis_model::{Action, EffectivePolicy, Failure, Filter, L4Route, Rule, RuleOptions};
 
 use super::{FiltersOf, MergedSpec, PolicyFilters, Traffic};
-use crate::attachment::policy_attachment::{
-    AppliedPolicy, PolicyEffects, PolicyStack, RoutePlace, RulePolicies, l4_protocol, provenance,
-};
+use crate::attachment::policy_attachment::{PolicyStack, l4_protocol, provenance};
+use crate::attachment::policy_hierarchy::AppliedPolicy;
 use crate::base::memo::Query;
 use crate::base::route_kinds::RouteKind;
 use crate::base::view::View;
+use crate::policy_kinds::route_place::{PolicyEffects, RoutePlace, RulePolicies};
 use crate::policy_kinds::security_policy;
 use crate::references::policy_targets::Target;
 

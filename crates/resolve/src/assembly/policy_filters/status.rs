@@ -4,7 +4,7 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 
 use super::routes::carries_no_http;
 use super::{FiltersOf, Traffic, http_only_fields};
-use crate::attachment::listeners::parent_of;
+use crate::attachment::gateways::parent_of;
 use crate::attachment::policy_attachment::{
     CoveredListener, PolicyStack, PolicyUse, covered_listeners, policy_outcome, settings,
 };

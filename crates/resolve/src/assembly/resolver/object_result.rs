@@ -8,9 +8,9 @@ use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::Cluster;
 use portcullis_store::Store;
 
+use super::listener_clusters::ListenerClusters;
 use crate::assembly::attached_routes;
 use crate::assembly::status::{admitted_outcome, rejected_outcome};
-use crate::attachment::listeners::ListenerClusters;
 use crate::base::memo::Query;
 use crate::base::outcome::Outcome;
 use crate::base::route_kinds::RouteKind;

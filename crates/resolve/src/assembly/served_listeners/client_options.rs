@@ -10,9 +10,9 @@ use portcullis_api::ObjectKey;
 use portcullis_model::{ClientOptions, EscapedSlashes, HostPattern, Hostname, PathOptions};
 
 use crate::assembly::attached_routes::ListenerRoutes;
-use crate::attachment::gateways::ManagedGateway;
+use crate::attachment::gateways::{ManagedGateway, parent_of};
 use crate::attachment::ingress::gateway_defaults;
-use crate::attachment::listeners::{DeclaredListener, DeclaredListeners, parent_of};
+use crate::attachment::listeners::{DeclaredListener, DeclaredListeners};
 use crate::base::engine::ENVOY_GATEWAY_CONTROLLER;
 use crate::base::memo::Query;
 use crate::base::view::View;

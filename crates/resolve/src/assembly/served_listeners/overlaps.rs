@@ -11,9 +11,9 @@ use portcullis_model::HostPattern;
 
 use super::name_counts::{NameCounts, Overlap, OverlappingNames};
 use super::tls::ListenerTls;
-use crate::attachment::gateways::GroupOf;
-use crate::attachment::listener_sets::RankOf;
-use crate::attachment::listeners::{Decisions, DeclaredListener, DeclaredListeners, parent_of};
+use crate::attachment::gateways::{GroupOf, parent_of};
+use crate::attachment::listener_acceptance::{Decisions, RankOf};
+use crate::attachment::listeners::{DeclaredListener, DeclaredListeners};
 use crate::base::aggregate::{Aggregate, AggregateOf};
 use crate::base::memo::{Barrier, Query};
 use crate::base::view::View;

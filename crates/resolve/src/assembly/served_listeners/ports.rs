@@ -10,7 +10,7 @@ use portcullis_api::ObjectKey;
 use portcullis_model::{Listener, Port, SharedList, Transport};
 
 use super::ServedListener;
-use crate::attachment::listener_sets::{Rank, RankOf};
+use crate::attachment::listener_acceptance::{Rank, RankOf};
 use crate::attachment::listeners::DeclaredListeners;
 use crate::base::aggregate::Aggregate;
 use crate::base::memo::Query;

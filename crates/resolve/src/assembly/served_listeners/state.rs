@@ -6,10 +6,9 @@ use portcullis_api::{Kind, ObjectKey};
 
 use super::listener_blocks;
 use super::tls::{ListenerTls, TlsOutcome};
-use crate::attachment::gateways::{BindState, BindStateOf, GroupOf, is_eligible};
-use crate::attachment::listeners::{
-    Decision, Decisions, DeclaredListener, DeclaredListeners, FilterOutcome, FiltersOf, Loss, parent_of,
-};
+use crate::attachment::gateways::{BindState, BindStateOf, GroupOf, is_eligible, parent_of};
+use crate::attachment::listener_acceptance::{Decision, Decisions, Loss};
+use crate::attachment::listeners::{DeclaredListener, DeclaredListeners, FilterOutcome, FiltersOf};
 use crate::attachment::policy_attachment::PolicyBlock;
 use crate::base::causes::{ACME_PENDING, PORT_SETTINGS_OF_OLDER_SET};
 use crate::base::memo::Query;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::overlaps::Overlaps;
 use crate::attachment::gateways::GroupOf;
-use crate::attachment::listeners::Losses;
+use crate::attachment::listener_acceptance::Losses;
 use crate::base::engine::Engine;
 use crate::base::memo::{Memo, Query};
 use crate::base::view::View;

@@ -12,10 +12,9 @@ use crate::base::causes::{
 use crate::base::finding::{Conditions, Finding, condition, messages};
 use crate::base::outcome::{Outcome, Status};
 use crate::base::view::View;
+use crate::references::backend_addresses::address;
 use crate::references::backend_tls::{BackendTls, InlineTlsOf};
-use crate::references::backends::{
-    address, describe_address, has_only_blocked_addresses, is_address_allowed,
-};
+use crate::references::backends::{describe_address, has_only_blocked_addresses, is_address_allowed};
 
 /// The diagnostics of a Backend. It has a status only while a managed Gateway uses it, because the status does not say
 /// which controller wrote it.

@@ -5,7 +5,7 @@ mod skipped_checks;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 
 use crate::assembly::attached_routes;
-use crate::attachment::listeners::parent_of;
+use crate::attachment::gateways::parent_of;
 use crate::attachment::policy_attachment::{PolicyStack, PolicyUse, l4_protocol, policy_outcome, settings};
 use crate::base::finding::Finding;
 use crate::base::json_paths::matching_values;

@@ -8,7 +8,8 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 
 use crate::assembly::served_listeners::OptionsWithDefaultHost;
 use crate::attachment::listeners::{DeclaredListener, DeclaredListeners};
-use crate::attachment::policy_attachment::{PolicyUse, listener_owners, listener_policies, policy_outcome};
+use crate::attachment::policy_attachment::{PolicyUse, policy_outcome};
+use crate::attachment::policy_hierarchy::{listener_owners, listener_policies};
 use crate::base::causes::POLICY_FIELD_IGNORED;
 use crate::base::finding::Finding;
 use crate::base::outcome::Outcome;

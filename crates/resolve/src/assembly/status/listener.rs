@@ -12,7 +12,8 @@ use portcullis_api::{Kind, ObjectKey};
 
 use crate::assembly::attached_routes::RouteCount;
 use crate::assembly::served_listeners::{ListenerState, ListenerStates, Overlap, Programmed, overlap};
-use crate::attachment::listeners::{Conflict, Decision, DeclaredListener, DeclaredListeners, Loss};
+use crate::attachment::listener_acceptance::{Decision, Loss};
+use crate::attachment::listeners::{Conflict, DeclaredListener, DeclaredListeners};
 use crate::attachment::policy_attachment;
 use crate::base::causes::{
     ACME_RENEWAL_FAILED, Cause, LISTENER_HOSTNAME_CONFLICT, LISTENER_OVERLAPPING_CERTIFICATES,

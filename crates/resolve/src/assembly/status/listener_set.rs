@@ -10,7 +10,7 @@ use portcullis_api::{FieldPath, ObjectKey};
 use super::gateway::{GatewayProgrammed, ProgrammedState};
 use super::listener;
 use crate::assembly::served_listeners::{ListenerState, ListenerStates, Programmed};
-use crate::attachment::listener_sets::{SetAttachment, SetAttachmentOf};
+use crate::attachment::listener_acceptance::{SetAttachment, SetAttachmentOf};
 use crate::attachment::listeners::DeclaredListeners;
 use crate::base::aggregate::Aggregate;
 use crate::base::causes::{

@@ -13,8 +13,8 @@ use super::service_parent::{self, ServiceParent};
 use super::unserved_routes::{self, UnservedRoute};
 use crate::assembly::attached_routes::{AttachedRoute, AttachedRouteOf, header_operators};
 use crate::attachment::policy_attachment;
-use crate::attachment::route_attachment::Attachment;
-use crate::attachment::routes::{CommonRouteSpec, ResolvedRoute};
+use crate::attachment::route_attachment::{Attachment, CommonRouteSpec};
+use crate::attachment::routes::ResolvedRoute;
 use crate::base::causes::{
     Cause, HOSTNAME_IS_ADDRESS, MESH_BACKEND_UNSUPPORTED, MESH_PROTECTION_REFUSED, MESH_ROUTE_CONFLICTED,
     ROUTE_NO_PARENT, ROUTE_PARENT_UNKNOWN,

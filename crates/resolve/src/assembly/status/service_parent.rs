@@ -9,8 +9,7 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use crate::assembly::attached_routes::ListenerRoutes;
 use crate::assembly::mesh_frontends::{Winner, WinnerOf};
 use crate::attachment::mesh::{HasClients, named_ports, port_of_listener};
-use crate::attachment::route_attachment::Attachment;
-use crate::attachment::routes::CommonRouteSpec;
+use crate::attachment::route_attachment::{Attachment, CommonRouteSpec};
 use crate::base::causes::{
     MESH_HOSTNAMES_IGNORED, MESH_NO_CLIENT, MESH_PORT_NOT_HTTP, MESH_ROUTE_CONFLICTED,
     MESH_ROUTE_PARTLY_CONFLICTED,

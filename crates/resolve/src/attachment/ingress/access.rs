@@ -14,7 +14,7 @@ use portcullis_model::{
 use super::gateway_defaults::{CLIENT_ADDRESS_KEYS, DefaultsOf};
 use super::reader::{AnnotationReader, Setting};
 use super::snippets::Snippet;
-use crate::attachment::policy_attachment::listener_policies;
+use crate::attachment::policy_hierarchy::listener_policies;
 use crate::attachment::route_attachment::ingress_attachment;
 use crate::base::origin::origin;
 use crate::references::filter_builders::basic_auth;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portcullis_api::field_path::Step;
 use portcullis_api::ingress::{
     ANNOTATION_PREFIX, CONFIG_MAP_ANNOTATION, CONTROLLER, DEFAULT_BACKEND_ANNOTATION, Ingress, IngressClass,
-    class_config_map, class_default_backend, class_gateway, is_default_class,
+    class_config_map, class_default_backend,
 };
 use portcullis_api::spelling::nearest_within;
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
@@ -16,8 +16,7 @@ use super::gateway_defaults::{GatewayDefaults, requires_tls13};
 use super::paths::any_key;
 use super::reader::{CAUSES, annotation_field, config_field, parse_flag};
 use super::support::{CONFIG_KEYS, Support, is_off, support_of};
-use crate::attachment::gateways::ManagedGateway;
-use crate::base::age::CreationOrder;
+use crate::attachment::route_attachment::{GatewayOfClass, default_class};
 use crate::base::causes::{INGRESS_SETTING_UNKNOWN, INGRESS_TUNING_IGNORED};
 use crate::base::finding::Finding;
 use crate::base::memo::Query;
@@ -79,8 +78,7 @@ impl Query for ClassOf {
             return Option::clone(&view.get(&ClassOf { key: default_class(view)? }));
         }
         let class = view.ingress_class(&self.key)?;
-        let gateway = class_gateway(&class)?;
-        view.get(&ManagedGateway { key: gateway.clone() }).as_ref().as_ref()?;
+        let gateway = Option::clone(&view.get(&GatewayOfClass { class: self.key.clone() }))?;
         let mut validator = Validator::new(view).with_causes(&CAUSES);
         report_unknown_annotations(&mut validator, &class);
         let is_own = class.spec.as_ref().and_then(|spec| spec.controller.as_deref()) == Some(CONTROLLER);
@@ -131,15 +129,6 @@ pub(crate) fn class_keys(view: &View<'_>, parent: &ObjectKey) -> Vec<ObjectKey> 
         keys.push(Ingress::default().class_key());
     }
     keys
-}
-
-/// Of several default classes, the API server takes the newest.
-fn default_class(view: &View<'_>) -> Option<ObjectKey> {
-    let defaults = view.all(Kind::IngressClass).into_iter().filter_map(|key| {
-        let class = view.ingress_class(&key)?;
-        is_default_class(&class).then(|| CreationOrder::new(&key, &class.metadata))
-    });
-    defaults.max().map(|newest| newest.key)
 }
 
 fn flag(class: &IngressClass, name: &str) -> Option<bool> {

@@ -8,7 +8,7 @@ use portcullis_api::{Kind, Object};
 use super::reader::{AnnotationReader, Setting};
 use super::rules::ACME_PREFIX;
 use crate::attachment::listeners::DeclaredListeners;
-use crate::attachment::policy_attachment::listener_policies;
+use crate::attachment::policy_hierarchy::listener_policies;
 use crate::attachment::route_attachment::ingress_attachment;
 use crate::base::causes::INGRESS_CHALLENGE_GUARDED;
 use crate::base::protocol::Protocol;

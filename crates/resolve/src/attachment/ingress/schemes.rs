@@ -10,11 +10,11 @@ use portcullis_model::{
     ValueMatch,
 };
 
-use super::HostRoute;
 use super::canary::Condition;
 use super::hosts::Host;
 use super::paths::Location;
 use super::settings::{HttpsRedirect, IngressSettings};
+use crate::attachment::routes::HostRoute;
 use crate::base::age::age;
 use crate::base::origin::origin;
 

@@ -1,5 +1,7 @@
 //! The port, protocol and hostname that a listener claims, and when two claims conflict.
 
+use std::sync::Arc;
+
 use portcullis_model::HostPattern;
 
 use crate::base::protocol::{OverTcp, Protocol};
@@ -11,6 +13,16 @@ pub(crate) struct Claim {
     pub(crate) protocol: Protocol,
     /// [`HostPattern::Any`] for protocols that have no hostname.
     pub(crate) hostname: HostPattern,
+}
+
+/// One listener on a port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Candidate {
+    pub(crate) name: Arc<str>,
+    pub(crate) claim: Claim,
+    /// Whether the listener is rejected anyway, for example for an unsupported protocol. It can still lose to
+    /// earlier objects, but makes no other listener lose.
+    pub(crate) rejected: bool,
 }
 
 /// Why two listeners are not distinct. If both apply, `Protocol` is reported.

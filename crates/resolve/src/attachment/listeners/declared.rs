@@ -7,10 +7,10 @@ use portcullis_api::spelling::nearest;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{HostPattern, TlsOptions, TlsVersion, Transport};
 
-use super::claim::Claim;
-use super::conflicts::Candidate;
+use super::claim::{Candidate, Claim};
 use super::http3::enables_http3;
 use super::{filters, kinds};
+use crate::attachment::gateways::parent_of;
 use crate::base::causes::{
     HOSTNAME_IS_ADDRESS, INVALID_NAMESPACE_SELECTOR, LISTENER_NO_CLIENT_CA, PASSTHROUGH_IGNORES_TLS_SETTINGS,
     TLS_OPTION_IGNORED, TLS_OPTION_OF_OTHER_CONTROLLER, UNSUPPORTED_LISTENER_PROTOCOL,
@@ -18,7 +18,6 @@ use crate::base::causes::{
 };
 use crate::base::finding::{Finding, admission_message};
 use crate::base::memo::Query;
-use crate::base::origin::namespace_or;
 use crate::base::protocol::Protocol;
 use crate::base::tls_options::of_backend::RawOptions;
 use crate::base::tls_options::{self, AcmeOptions};
@@ -89,21 +88,6 @@ impl DeclaredListener {
     pub(crate) fn candidate(&self) -> Option<Candidate> {
         let claim = Claim { port: self.port, protocol: self.protocol?, hostname: self.hostname.clone() };
         Some(Candidate { name: self.name.shared(), claim, rejected: !self.errors.is_empty() })
-    }
-}
-
-/// The Gateway itself, or the Gateway in a ListenerSet's `parentRef`.
-pub(crate) fn parent_of(view: &View<'_>, owner: &ObjectKey) -> Option<ObjectKey> {
-    match owner.kind {
-        Kind::Gateway => Some(owner.clone()),
-        Kind::ListenerSet => {
-            let set = view.listener_set(owner)?;
-            let parent = &set.spec.parent_ref;
-            let kind = Kind::of(parent.group.as_str(), parent.kind.as_str())?;
-            let namespace = namespace_or(parent.namespace.as_ref(), &owner.namespace);
-            (kind == Kind::Gateway).then(|| ObjectKey::new(kind, namespace, parent.name.shared()))
-        }
-        _ => None,
     }
 }
 

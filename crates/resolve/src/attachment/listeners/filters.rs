@@ -2,16 +2,12 @@
 //!
 //! Source: `Gateway.spec.listeners.filters` and `ListenerSet.spec.listeners.filters` field documentation; GEP-5224.
 
-use std::sync::Arc;
-
 use portcullis_api::external_auth::{ExternalAuth, ExternalAuthProtocol};
 use portcullis_api::listener::{self, ListenerFilter, ListenerFilterType};
-use portcullis_api::{FieldPath, Kind, ObjectKey};
-use portcullis_model::{self as model, Cluster, Failure, FailureReason, FilterKind, ListenerFilters};
+use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_model::{self as model, Failure, FailureReason, FilterKind, ListenerFilters};
 
-use super::decisions::Decisions;
 use super::declared::DeclaredListeners;
-use crate::attachment::ingress::default_tracing;
 use crate::base::causes::{
     INVALID_LISTENER_FILTER_REF, LISTENER_FILTER_CANNOT_SET_HOST, LISTENER_FILTER_INVALID, REF_NOT_PERMITTED,
     UNSUPPORTED_LISTENER_VALUE,
@@ -21,8 +17,7 @@ use crate::base::finding::{Finding, messages};
 use crate::base::memo::Query;
 use crate::base::protocol::Protocol;
 use crate::base::view::View;
-use crate::references::backends::{ClusterOf, UnresolvedBackend};
-use crate::references::envoy_proxy::collector_clusters;
+use crate::references::backends::UnresolvedBackend;
 use crate::references::gateway_api_filters::{self, FilterError, extension_ref, external_auth};
 
 /// Whether a protocol carries HTTP requests, so that filters can apply.
@@ -176,34 +171,5 @@ impl Reader<'_> {
                 Some(Finding { hint, ..Finding::new(&INVALID_LISTENER_FILTER_REF, path, message) })
             }
         }
-    }
-}
-
-/// Query: the clusters used by the listener filters of a Gateway or ListenerSet, and by a Gateway's telemetry.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct ListenerClusters {
-    pub(crate) owner: ObjectKey,
-}
-
-impl Query for ListenerClusters {
-    type Value = Vec<Arc<Cluster>>;
-
-    fn compute(&self, view: &View<'_>) -> Vec<Arc<Cluster>> {
-        let decisions = view.get(&Decisions { owner: self.owner.clone() });
-        let holding = decisions.iter().enumerate().filter(|(_, decision)| decision.holds_port());
-        let mut keys = Vec::new();
-        for (index, _) in holding {
-            let outcome = view.get(&FiltersOf { owner: self.owner.clone(), index });
-            keys.extend(outcome.filters.clusters().cloned());
-            keys.extend(default_tracing(view, &self.owner, index).map(|tracing| tracing.collector));
-        }
-        let mut clusters: Vec<_> =
-            keys.into_iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key }))).collect();
-        if self.owner.kind == Kind::Gateway {
-            clusters.extend(collector_clusters(view, &self.owner));
-        }
-        clusters.sort_by(|one, other| one.key.cmp(&other.key));
-        clusters.dedup();
-        clusters
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portcullis_api::{Kind, Object, ObjectKey};
 
 use super::declared::DeclaredListeners;
-use crate::attachment::policy_attachment::{AttachedPolicy, any_exists, listener_policies};
+use crate::attachment::policy_hierarchy::{AttachedPolicy, any_exists, listener_policies};
 use crate::base::protocol::Protocol;
 use crate::base::view::View;
 

@@ -11,11 +11,9 @@ use portcullis_api::status::{Condition, ControllerName, MAX_ANCESTORS, PolicyAnc
 use portcullis_api::xbackend::MAX_BACKEND_ANCESTORS;
 use portcullis_api::{Kind, ObjectKey};
 
-use crate::attachment::gateways::ManagedGateway;
-use crate::attachment::listener_sets::{SetAttachment, SetAttachmentOf};
-use crate::attachment::listeners::parent_of;
-use crate::attachment::route_attachment::{AttachPoints, Attachments, RouteParent};
-use crate::attachment::routes::CommonRouteSpec;
+use crate::attachment::gateways::{ManagedGateway, parent_of};
+use crate::attachment::listener_acceptance::{SetAttachment, SetAttachmentOf};
+use crate::attachment::route_attachment::{AttachPoints, Attachments, CommonRouteSpec, RouteParent};
 use crate::base::memo::Query;
 use crate::base::origin::ancestor_reference;
 use crate::base::view::View;

@@ -7,7 +7,8 @@ use portcullis_api::names::SectionName;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{Failure, FailureReason, TlsVersion};
 
-use crate::attachment::listeners::{DeclaredListener, parent_of};
+use crate::attachment::gateways::parent_of;
+use crate::attachment::listeners::DeclaredListener;
 use crate::base::causes::PORT_SETTINGS_OF_OLDER_SET;
 use crate::base::finding::{Conditions, condition};
 use crate::base::memo::{Barrier, Query};

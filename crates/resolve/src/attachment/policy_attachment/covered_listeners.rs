@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
 
-use super::hierarchy::{AttachedPolicy, listener_owners, listener_policies};
 use super::status::PolicyUse;
 use crate::attachment::listeners::DeclaredListeners;
+use crate::attachment::policy_hierarchy::{AttachedPolicy, listener_owners, listener_policies};
 use crate::attachment::route_attachment::Attachments;
 use crate::base::protocol::Protocol;
-use crate::base::route_kinds::RouteKind;
+use crate::base::route_kinds::{RouteKind, RouteProtocol};
 use crate::base::view::View;
+use crate::references::policy_targets::Target;
 
 /// A listener on which a policy is in effect.
 pub(crate) struct CoveredListener {
@@ -60,4 +61,20 @@ pub(crate) fn covered_listeners(
     let is_won = |listener: &CoveredListener| listener.policies.first().map(|first| &first.policy) == winner;
     listeners.retain(|listener| winner.is_none() || is_won(listener));
     listeners
+}
+
+/// If a Gateway or ListenerSet target has only L4 listeners: `Stream`, or `Datagrams` if they are all UDP.
+pub(crate) fn l4_protocol(view: &View<'_>, target: &Target) -> Option<RouteProtocol> {
+    let mut protocol = None;
+    for owner in listener_owners(view, target) {
+        let listeners = view.get(&DeclaredListeners { owner });
+        for listener in listeners.iter().filter(|listener| target.covers(&listener.name)) {
+            protocol = match listener.protocol? {
+                Protocol::Http | Protocol::Https | Protocol::Http3 => return None,
+                Protocol::Tls | Protocol::Tcp => Some(RouteProtocol::Stream),
+                Protocol::Udp => protocol.or(Some(RouteProtocol::Datagrams)),
+            };
+        }
+    }
+    protocol
 }

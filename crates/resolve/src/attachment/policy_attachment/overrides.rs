@@ -10,8 +10,10 @@ use std::fmt;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::SharedMap;
 
-use super::hierarchy::{AttachedPolicy, ROUTE_POLICY_KINDS, any_exists, has_merge_type, listener_policies};
-use crate::attachment::listener_sets::{SetAttachment, SetAttachmentOf};
+use crate::attachment::listener_acceptance::{SetAttachment, SetAttachmentOf};
+use crate::attachment::policy_hierarchy::{
+    AttachedPolicy, ROUTE_POLICY_KINDS, any_exists, has_merge_type, listener_policies,
+};
 use crate::attachment::route_attachment::Attachments;
 use crate::base::aggregate::{Aggregate, AggregateOf};
 use crate::base::engine::Engine;

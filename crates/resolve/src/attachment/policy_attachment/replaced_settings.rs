@@ -10,10 +10,10 @@ use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 use serde_json::Value;
 
 use super::covered_listeners::{CoveredListener, covered_listeners};
-use super::hierarchy::{has_merge_type, section_policies};
 use super::provenance::settings;
 use super::stack::PolicyStack;
 use super::status::PolicyUse;
+use crate::attachment::policy_hierarchy::{has_merge_type, section_policies};
 use crate::base::causes::{Cause, POLICY_EMPTY, POLICY_REMOVES_PROTECTION, POLICY_REPLACES_SETTINGS};
 use crate::base::finding::Finding;
 use crate::base::memo::Query;

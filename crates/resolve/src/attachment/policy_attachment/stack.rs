@@ -8,7 +8,7 @@ use std::fmt;
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{Failure, FailureReason};
 
-use super::AppliedPolicy;
+use crate::attachment::policy_hierarchy::AppliedPolicy;
 use crate::base::causes::POLICY_INVALID;
 use crate::base::finding::Finding;
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use portcullis_api::{FieldPath, ObjectKey};
 
 use super::ancestors::{Ancestor, ancestors_of};
-use super::hierarchy::{AttachedPolicy, has_merge_type, listener_policies};
 use super::overrides::Overrides;
+use crate::attachment::policy_hierarchy::{AttachedPolicy, has_merge_type, listener_policies};
 use crate::attachment::route_attachment::Attachments;
 use crate::base::causes::{POLICY_CONFLICTED, POLICY_NO_TARGET, POLICY_SECTION_NOT_FOUND};
 use crate::base::finding::Finding;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use portcullis_api::references::ParentRef;
 use portcullis_api::{Kind, ObjectKey};
 
-use crate::attachment::listeners::{DeclaredListener, DeclaredListeners, parent_of};
+use crate::attachment::gateways::parent_of;
+use crate::attachment::listeners::{DeclaredListener, DeclaredListeners};
 use crate::base::origin::namespace_or;
 use crate::base::view::View;
 

@@ -1,24 +1,12 @@
-//! Resolves a route of any kind, independently of where it attaches.
+//! The result of resolving a route of any kind.
 
 use std::sync::Arc;
 
-use portcullis_api::ObjectKey;
 use portcullis_model::{ClusterKey, HostPattern, L4Route, Origin, Route};
 
-use super::RouteBlock;
-use crate::attachment::ingress::{self, IngressRoutes};
-use crate::attachment::{grpc_routes, http_routes, l4_routes};
+use super::{IngressRoutes, RouteBlock};
 use crate::base::causes::Cause;
 use crate::base::finding::{Finding, messages};
-use crate::base::memo::Query;
-use crate::base::route_kinds::RouteKind;
-use crate::base::view::View;
-
-/// Query: resolves a route. `None` if it does not exist or the engine does not support its kind.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct ResolvedRouteOf {
-    pub(crate) route: ObjectKey,
-}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ResolvedRoute {
@@ -132,42 +120,15 @@ impl ServedRoute {
     /// The clusters that it uses, possibly with duplicates.
     pub(crate) fn clusters(&self) -> Vec<ClusterKey> {
         match self {
-            ServedRoute::Http(route) | ServedRoute::Grpc(route) => http_routes::clusters(route).collect(),
+            ServedRoute::Http(route) | ServedRoute::Grpc(route) => clusters_of(route).collect(),
             ServedRoute::Ingress(ingress) => {
                 let of_l4 = ingress.passthrough.iter().flat_map(|route| route.clusters().cloned());
-                ingress.routes().flat_map(|route| http_routes::clusters(route)).chain(of_l4).collect()
+                ingress.routes().flat_map(|route| clusters_of(route)).chain(of_l4).collect()
             }
             ServedRoute::L4(route) => route.clusters().cloned().collect(),
             ServedRoute::Tls { terminated, passthrough } => {
                 terminated.clusters().chain(passthrough.clusters()).cloned().collect()
             }
-        }
-    }
-}
-
-impl Query for ResolvedRouteOf {
-    type Value = Option<ResolvedRoute>;
-
-    fn compute(&self, view: &View<'_>) -> Option<ResolvedRoute> {
-        if !view.engine().capabilities.route_kinds.contains(&self.route.kind) {
-            return None;
-        }
-        let read = match RouteKind::of(self.route.kind)? {
-            RouteKind::Http => http_routes::read,
-            RouteKind::Grpc => grpc_routes::read,
-            RouteKind::Tls | RouteKind::Tcp | RouteKind::Udp => l4_routes::read,
-            RouteKind::Ingress => return ingress::read(view, &self.route),
-        };
-        let blocked = RouteBlock::of(view, &self.route);
-        let mut resolved_route = read(view, &self.route, blocked.as_deref())?;
-        resolved_route.blocked = blocked;
-        resolved_route.unresolved.sort_by_key(|finding| rank(finding.cause.reason));
-        Some(resolved_route)
-    }
-
-    fn reuse(new: &mut Option<ResolvedRoute>, old: &Option<ResolvedRoute>) {
-        if let (Some(new), Some(old)) = (new, old) {
-            new.route.reuse(&old.route);
         }
     }
 }
@@ -190,9 +151,7 @@ pub(crate) fn summarize_rule_errors(rules: &[&[Finding]]) -> (Option<RouteReject
     (None, Some(texts.join("; ").into()))
 }
 
-/// The precedence of reasons when several references do not resolve.
-fn rank(reason: &str) -> usize {
-    const ORDER: [&str; 5] =
-        ["BackendNotFound", "InvalidKind", "RefNotPermitted", "UnsupportedProtocol", "UnsupportedValue"];
-    ORDER.iter().position(|other| *other == reason).unwrap_or(ORDER.len())
+/// The clusters that a route uses. May contain duplicates.
+fn clusters_of(route: &Route) -> impl Iterator<Item = ClusterKey> {
+    route.rules.iter().flat_map(|rule| rule.clusters()).cloned()
 }

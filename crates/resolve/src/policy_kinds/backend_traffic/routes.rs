@@ -17,11 +17,11 @@ use super::combined_spec::CombinedSpec;
 use super::rule_options::stat_name;
 use super::settings::{Settings, SettingsOf};
 use super::variants::{Variant, module_error};
-use crate::attachment::policy_attachment::{
-    AppliedPolicy, PolicyEffects, PolicyStack, RoutePlace, provenance,
-};
+use crate::attachment::policy_attachment::{PolicyStack, provenance};
+use crate::attachment::policy_hierarchy::AppliedPolicy;
 use crate::base::memo::Query;
 use crate::base::view::View;
+use crate::policy_kinds::route_place::{PolicyEffects, RoutePlace};
 use crate::references::backends::may_reach_blocked_addresses;
 
 /// Applies policies to the rules of a route on one listener, and collects the clusters that they call for.

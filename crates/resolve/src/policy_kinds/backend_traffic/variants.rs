@@ -11,11 +11,12 @@ use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{Cluster, ClusterKey, HealthCheckLog, LoadBalancer, Probe, TrafficPolicy};
 
 use super::settings::{Settings, SettingsOf, intern_traffic};
-use crate::attachment::policy_attachment::{PolicyStack, RoutePlace};
+use crate::attachment::policy_attachment::PolicyStack;
 use crate::base::causes::POLICY_INVALID;
 use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::view::View;
+use crate::policy_kinds::route_place::RoutePlace;
 use crate::references::backends::{ClusterOf, may_reach_blocked_addresses, with_routing};
 use crate::references::cluster_settings::{for_protocol, health_check_log, set_default_host};
 use crate::references::envoy_proxy::ProxyConfigOf;

@@ -9,9 +9,8 @@ use super::settings::{ClientSettings, ClientSettingsOf};
 use super::shared_ports::shared_port_finding;
 use super::tls::TlsSettings;
 use crate::attachment::listeners::{DeclaredListener, DeclaredListeners, Termination, required_validation};
-use crate::attachment::policy_attachment::{
-    AppliedPolicy, AttachedPolicy, PolicyBlock, any_exists, listener_policies, provenance,
-};
+use crate::attachment::policy_attachment::{PolicyBlock, provenance};
+use crate::attachment::policy_hierarchy::{AppliedPolicy, AttachedPolicy, any_exists, listener_policies};
 use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::protocol::Protocol;

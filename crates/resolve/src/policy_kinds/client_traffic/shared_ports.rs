@@ -16,10 +16,10 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{Age, ClientOptions, ClientTlsOptions, SocketOptions};
 
 use super::listener::{gateway_policy, is_valid_on, valid_options};
-use crate::attachment::gateways::{GroupOf, Relation};
-use crate::attachment::listener_sets::RankOf;
-use crate::attachment::listeners::{Decisions, DeclaredListeners, parent_of};
-use crate::attachment::policy_attachment::{AttachedPolicy, any_exists, listener_policies};
+use crate::attachment::gateways::{GroupOf, Relation, parent_of};
+use crate::attachment::listener_acceptance::{Decisions, RankOf};
+use crate::attachment::listeners::DeclaredListeners;
+use crate::attachment::policy_hierarchy::{AttachedPolicy, any_exists, listener_policies};
 use crate::base::causes::{POLICY_FIELD_IGNORED, POLICY_INVALID};
 use crate::base::finding::Finding;
 use crate::base::memo::{Barrier, Query};

@@ -22,7 +22,7 @@ use crate::base::memo::Query;
 use crate::base::origin::origin;
 use crate::base::tls_options::{self, of_backend};
 use crate::base::view::View;
-use crate::references::backends::address;
+use crate::references::backend_addresses::address;
 use crate::references::certificates::certificate;
 use crate::references::grants::Referrer;
 use crate::references::policy_targets::{Target, effective_policy};

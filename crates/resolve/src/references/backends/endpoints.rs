@@ -20,6 +20,7 @@ use super::services::{cannot_check_l4_names, find_port, uses_transport};
 use super::{groups, url_hosts};
 use crate::base::memo::Query;
 use crate::base::view::View;
+use crate::references::backend_addresses::address;
 
 /// The `addressType` of an EndpointSlice with DNS names.
 const FQDN: &str = "FQDN";
@@ -194,18 +195,6 @@ fn backend_endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
         })
     };
     backend.spec.endpoints.iter().filter_map(endpoint).collect()
-}
-
-/// The address of a Backend's endpoint. `None` if its address or port is invalid.
-pub(crate) fn address(endpoint: &BackendEndpoint) -> Option<EndpointAddress> {
-    if let Some(ip) = &endpoint.ip {
-        let address = ip.address.as_str().parse().ok()?;
-        return (ip.port != 0).then(|| EndpointAddress::Socket(SocketAddr::new(address, ip.port)));
-    }
-    if let Some(fqdn) = &endpoint.fqdn {
-        return EndpointAddress::from_dns_name(fqdn.hostname.as_str(), fqdn.port).filter(|_| fqdn.port != 0);
-    }
-    endpoint.unix.as_ref().map(|unix| EndpointAddress::Unix(Arc::clone(&unix.path)))
 }
 
 /// Whether health checks could reach a blocked address through a DNS name, which Envoy does not check for them. As with

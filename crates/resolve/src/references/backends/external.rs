@@ -4,13 +4,14 @@ use portcullis_api::backend::{AppProtocol, Backend, BackendType};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{EndpointAddress, UpstreamName, UpstreamProtocol};
 
-use super::endpoints::{address, is_address_allowed};
+use super::endpoints::is_address_allowed;
 use super::{UnresolvedBackend, missing, protocols};
 use crate::base::causes::{
     BACKEND_ADDRESS_BLOCKED, BACKEND_TLS_UNUSABLE, DYNAMIC_RESOLVER_MISUSED, UNSUPPORTED_BACKEND_PROTOCOL,
 };
 use crate::base::route_kinds::RouteProtocol;
 use crate::base::view::View;
+use crate::references::backend_addresses::address;
 use crate::references::backend_tls::BackendTls;
 
 /// The upstream protocol of a Backend, or why it cannot be used.

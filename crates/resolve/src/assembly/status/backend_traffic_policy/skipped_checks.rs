@@ -6,7 +6,7 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_store::any_default_gateway;
 
 use crate::assembly::attached_routes::AttachedRouteOf;
-use crate::attachment::policy_attachment::listener_owners;
+use crate::attachment::policy_hierarchy::listener_owners;
 use crate::attachment::route_attachment::is_default_gateway;
 use crate::base::aggregate::{Aggregate, AggregateOf};
 use crate::base::engine::Engine;

@@ -10,10 +10,8 @@ use std::sync::Arc;
 
 use portcullis_api::{Kind, Object, ObjectKey};
 
-use crate::attachment::listeners::{DeclaredListeners, parent_of};
+use crate::attachment::gateways::parent_of;
 use crate::base::memo::{Barrier, Query};
-use crate::base::protocol::Protocol;
-use crate::base::route_kinds::RouteProtocol;
 use crate::base::view::View;
 use crate::references::policy_targets::{Target, winner};
 
@@ -61,7 +59,7 @@ impl AppliedPolicy {
 }
 
 /// Whether a policy asks to be merged into its parent.
-pub(super) fn has_merge_type(view: &View<'_>, policy: &ObjectKey) -> bool {
+pub(crate) fn has_merge_type(view: &View<'_>, policy: &ObjectKey) -> bool {
     match view.object(policy) {
         Some(Object::BackendTrafficPolicy(policy)) => policy.spec.merge_type.is_some(),
         Some(Object::SecurityPolicy(policy)) => policy.spec.merge_type.is_some(),
@@ -142,20 +140,4 @@ impl Query for AnyPolicy {
     fn compute(&self, view: &View<'_>) -> bool {
         view.has_any(self.kind)
     }
-}
-
-/// If a Gateway or ListenerSet target has only L4 listeners: `Stream`, or `Datagrams` if they are all UDP.
-pub(crate) fn l4_protocol(view: &View<'_>, target: &Target) -> Option<RouteProtocol> {
-    let mut protocol = None;
-    for owner in listener_owners(view, target) {
-        let listeners = view.get(&DeclaredListeners { owner });
-        for listener in listeners.iter().filter(|listener| target.covers(&listener.name)) {
-            protocol = match listener.protocol? {
-                Protocol::Http | Protocol::Https | Protocol::Http3 => return None,
-                Protocol::Tls | Protocol::Tcp => Some(RouteProtocol::Stream),
-                Protocol::Udp => protocol.or(Some(RouteProtocol::Datagrams)),
-            };
-        }
-    }
-    protocol
 }

@@ -12,9 +12,9 @@ use portcullis_api::ObjectKey;
 
 use super::conflicts::{AcceptedListeners, Claimant, Loss};
 use super::contenders::{candidates, contenders};
-use super::declared::DeclaredListeners;
-use crate::attachment::gateways::{Group, GroupOf};
-use crate::attachment::listener_sets::{SetAttachment, SetAttachmentOf};
+use super::listener_sets::{SetAttachment, SetAttachmentOf};
+use crate::attachment::gateways::{Group, GroupOf, is_eligible};
+use crate::attachment::listeners::DeclaredListeners;
 use crate::base::memo::{Barrier, Query};
 use crate::base::view::View;
 
@@ -151,5 +151,21 @@ impl Query for Claims {
             }
         }
         by_port
+    }
+}
+
+/// Query: whether a Gateway is served once it has an address: it is eligible and one of its own listeners is
+/// accepted. Only then can ListenerSets attach.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct IsServed {
+    pub(crate) gateway: ObjectKey,
+}
+
+impl Query for IsServed {
+    type Value = bool;
+
+    fn compute(&self, view: &View<'_>) -> bool {
+        is_eligible(view, &self.gateway)
+            && view.get(&Decisions { owner: self.gateway.clone() }).contains(&Decision::Accepted)
     }
 }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{Cluster, ClusterKey, HostPattern};
 
-use super::hierarchy::{AppliedPolicy, AttachedPolicy, listener_policies, section_policies};
+use crate::attachment::policy_hierarchy::{
+    AppliedPolicy, AttachedPolicy, listener_policies, section_policies,
+};
 use crate::attachment::route_attachment::{AttachPoints, RouteParent};
 use crate::attachment::routes::ServedRoute;
 use crate::base::finding::Finding;

@@ -19,11 +19,10 @@ use std::sync::Arc;
 use portcullis_api::ObjectKey;
 use portcullis_model::{HostPattern, SharedMap};
 
-use super::claim::can_share;
-use super::conflicts::{Candidate, Claimant};
-use super::declared::{DeclaredListener, DeclaredListeners};
+use super::conflicts::Claimant;
+use super::listener_sets::{Rank, RankOf};
 use crate::attachment::gateways::Group;
-use crate::attachment::listener_sets::{Rank, RankOf};
+use crate::attachment::listeners::{Candidate, DeclaredListener, DeclaredListeners, can_share};
 use crate::base::aggregate::{Aggregate, AggregateOf};
 use crate::base::memo::Query;
 use crate::base::protocol::Protocol;

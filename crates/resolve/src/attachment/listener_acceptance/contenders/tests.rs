@@ -6,10 +6,10 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::super::claim::Claim;
 use super::super::conflicts::AcceptedListeners;
 use super::*;
 use crate::attachment::gateways::Relation;
+use crate::attachment::listeners::Claim;
 use crate::base::age::CreationOrder;
 
 fn entries() -> impl Strategy<Value = Vec<Candidate>> {

@@ -8,7 +8,7 @@ use portcullis_api::k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use portcullis_api::references::ParentRef;
 use portcullis_model::HostPattern;
 
-use crate::attachment::route_attachment::with_default_gateways;
+use super::default_gateways::with_default_gateways;
 use crate::base::view::View;
 
 /// The fields that routes of every kind have.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
 
-use crate::attachment::gateways::{AllowedSets, IsServed, ManagedGateway};
-use crate::attachment::listeners::parent_of;
+use super::decisions::IsServed;
+use crate::attachment::gateways::{AllowedSets, ManagedGateway, parent_of};
 use crate::base::age::CreationOrder;
 use crate::base::memo::Query;
 use crate::base::view::View;

@@ -7,8 +7,8 @@ use hashbrown::HashMap;
 use portcullis_api::ObjectKey;
 use portcullis_model::HostPattern;
 
-use super::claim::{Claim, Conflict, conflict};
 use crate::attachment::gateways::Relation;
+use crate::attachment::listeners::{Candidate, Claim, Conflict, conflict};
 use crate::base::protocol::Protocol;
 
 /// A Gateway's index in its group, oldest first.
@@ -20,16 +20,6 @@ pub(crate) struct Claimant {
     pub(crate) owner: ObjectKey,
     pub(crate) gateway: GatewayIndex,
     pub(crate) entries: Vec<Candidate>,
-}
-
-/// One listener on the port.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Candidate {
-    pub(crate) name: Arc<str>,
-    pub(crate) claim: Claim,
-    /// Whether the listener is rejected anyway, for example for an unsupported protocol. It can still lose to
-    /// earlier objects, but makes no other listener lose.
-    pub(crate) rejected: bool,
 }
 
 /// Why a listener lost its port or hostname.
