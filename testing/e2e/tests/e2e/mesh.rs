@@ -83,8 +83,10 @@ fn a_service_parent_is_resolved_only_with_the_option() {
 
 #[test]
 fn translate_gives_a_consumer_namespace_as_the_hostname_too() {
-    let (_, output) = portcullis(&folder(), "translate cart.yaml --mesh --to model -o json");
-    let model: serde_json::Value = serde_json::from_str(&output).unwrap();
+    let folder = folder();
+    fs::write(folder.path().join("others.yaml"), OTHER_CLIENTS).unwrap();
+    let (_, output) = portcullis(&folder, "translate cart.yaml others.yaml --mesh --to model -o json");
+    let model: Value = serde_json::from_str(&output).unwrap();
     let fleets = model["fleets"].as_object().unwrap().values();
     let ports = fleets.flat_map(|ports| ports.as_object().unwrap().values());
     let listeners = ports.flat_map(|port| port["listeners"].as_array().unwrap());
