@@ -118,11 +118,13 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &[
             "portcullis-ads",
             "portcullis-api",
+            "portcullis-cel",
             "portcullis-cluster",
             "portcullis-controller-core",
             "portcullis-files",
             "portcullis-filters",
             "portcullis-fleet",
+            "portcullis-http1",
             "portcullis-model",
             "portcullis-resolve",
             "portcullis-routing",

@@ -1,16 +1,19 @@
 //! Traces a request to its listener, route, rule, filters and endpoints, and says why other rules lost.
 //!
 //! Nothing is decided here: listeners and rules are looked up in the proxy's own tables, the filter order is the
-//! model's, and redirects and rewrites are computed by the proxy's own functions.
+//! model's, and filters, redirects and rewrites are run by the proxy's own code.
 //!
 //! Read in this order: `query` (the request), `explanation` (the result), `explainer` (the tables, and the port), `listeners`
-//! (the listener), `client_options` (what it does before routing), `action` (filters and backends), `guards` (access control),
+//! (the listener), `client_options` and `client` (what it does before routing), `matching` (the rule), `action` (filters and
+//! backends), `guards` (access control), `evaluation` (what the filters decide), `unjudged` (what cannot be known),
 //! `candidates` (the other rules), `nearest` (near misses), `live_endpoints` (their states in a running proxy), `words`, `l4`
 //! (the same for connections and datagrams), and `mesh` (calls from pods to Services).
 
 mod action;
 mod candidates;
+mod client;
 mod client_options;
+mod evaluation;
 mod explainer;
 mod explanation;
 mod extension_filters;
@@ -19,21 +22,23 @@ mod ingress_filters;
 pub(crate) mod l4;
 mod listeners;
 pub(crate) mod live_endpoints;
+mod matching;
 mod mesh;
 mod nearest;
 mod policy_filters;
 mod query;
 mod security_filters;
+mod unjudged;
+mod unserved_route;
 pub(crate) mod words;
 
-use std::sync::Arc;
-
-use portcullis_model::{Action, ListenerFilters, Model, Reason};
-use portcullis_routing::{AmbiguousPath, ListenerTable, Matched, Preflight, Request, Scheme};
+use portcullis_model::{ListenerFilters, Model, Reason};
+use portcullis_routing::{ListenerTable, Scheme};
 
 use crate::effective_policies::PolicyView;
-pub(crate) use action::duration;
+pub(crate) use action::{duration, filter_view, retry as retry_view};
 pub use candidates::{Candidate, CandidateVerdict, MatchView, Shadow, ValueView};
+use evaluation::Arrival;
 pub use explainer::Explainer;
 pub(crate) use explainer::gateway_ports;
 use explanation::Rejection;
@@ -42,21 +47,23 @@ pub use explanation::{
     ListenerView, LosingListener, Object, Outcome, RequestView, RetryView, RuleView, TimeoutsView, Tls,
     TopologyHint,
 };
-pub(crate) use guards::{
-    AUTHENTICATION, AUTHORIZATION, CLIENT_CERTIFICATE, of as guards_of, of_l4_route as l4_guards, protection,
-    request_check_policies,
-};
+pub(crate) use guards::{of as guards_of, of_l4_route as l4_guards, request_check_policies};
 pub use l4::ConnectionQuery;
 use listeners::PortTables;
 pub(crate) use mesh::{Mesh, listeners_for, model_of as model_of_frontend};
 pub use mesh::{MeshView, RouteGroup};
 pub use query::{QueryError, RequestQuery};
+pub(crate) use unjudged::{Cause, Scope, Unjudged};
+pub use unserved_route::UnservedRoute;
 
 /// How much of an explanation is computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Detail {
-    /// Only what happens, which costs one lookup.
+    /// The rule, its filters and its action, which costs one lookup. No filter is run, so it holds for every request that
+    /// the rule takes, and not only for this one.
     Outcome,
+    /// Also what the filters do to this request.
+    Evaluation,
     /// Also the rules that lost and the near misses, which visits every rule for the host.
     Alternatives,
 }
@@ -81,53 +88,53 @@ fn trace(
     let options = reached_port.plaintext_options.as_ref().filter(|_| query.scheme == Scheme::Http);
     let options = options.unwrap_or(&listener.client);
     explanation.policies.extend(options.effective_policy.as_deref().map(PolicyView::new));
-    // From here on, `query` is the request as the listener's options leave it. `None`: it is not routed.
-    let Some(query) = &client_options::apply(options, query, explanation)? else { return Ok(()) };
-    let path = query.canonical_path()?;
-    let filtered;
-    let query = match &listener.filters {
-        ListenerFilters::Fail(failure) => {
-            let message = failure.message.as_ref().to_owned();
-            return Err(Rejection::with(failure.status, failure.reason.into(), message));
-        }
-        // `Ask` lists the external authorization filters that run before route matching.
-        ListenerFilters::Ask(filters) if filters.is_empty() => query,
-        ListenerFilters::Ask(filters) => {
-            explanation.listener_filters =
-                filters.iter().map(|auth| action::view_of_auth(auth, &path)).collect();
-            filtered = query.filtered(filters);
-            &filtered
-        }
+    // `None`: the listener responds itself.
+    let Some((mut query, client)) = client_options::apply(options, query, detail, explanation)? else {
+        return Ok(());
     };
-    let plain_request = || Request::new(&host, &path, query.query(), &query.method, &query.headers[..]);
-    // A CORS preflight is matched as the actual request would be, if the resulting rule handles CORS.
-    let preflight = Preflight::of(&query.method, &query.headers[..]).filter(|preflight| {
-        table.lookup(&plain_request().announced(*preflight)).is_some_and(handles_preflight)
-    });
-    let request = preflight.map_or_else(plain_request, |preflight| plain_request().announced(preflight));
-    if detail == Detail::Alternatives {
-        let shadows = reached_port.shadows(listener);
-        explanation.candidates = candidates::collect(&table.lookup_traced(&request), shadows, &request);
+    query.path = query.canonical_path()?.into_owned();
+    let query = pass_listener_filters(&listener.filters, query, explanation)?;
+    let arrival = Arrival { table, options, query: &query, client };
+    if detail != Detail::Outcome {
+        explanation.unjudged = evaluation::before_matching(arrival);
     }
-    let matched = table.lookup(&request).ok_or_else(|| no_rule(table, explanation, detail))?;
-    if preflight.is_none() {
-        let ambiguous = |why: AmbiguousPath| Rejection::with(400, Reason::AmbiguousPath, why.to_string());
-        table.check_path(&request, matched.entry().rule()).map_err(ambiguous)?;
+    let found = matching::find(table, &query, |request| {
+        if detail == Detail::Alternatives {
+            let shadows = reached_port.shadows(listener);
+            explanation.candidates = candidates::collect(&table.lookup_traced(request), shadows, request);
+        }
+    })?;
+    let rule = found.ok_or_else(|| no_rule(table, explanation, detail))?;
+    if detail != Detail::Outcome {
+        return evaluation::record(model, arrival, rule, explanation);
     }
-    explanation.set_rule(&matched);
-    explanation.served_by = Some((Arc::clone(listener), Arc::clone(matched.entry().rule())));
-    explanation.guards = guards::of(listener, matched.entry().rule(), preflight.is_some());
-    action::record(model, query, listener, &matched, &request, explanation);
-    if preflight.is_some() {
-        action::record_preflight(query, matched.entry().rule(), explanation);
+    action::record(model, listener, rule, &query.path, &query, explanation);
+    if query.is_grpc() {
+        explanation.convert_to_grpc();
     }
     Ok(())
 }
 
-/// Whether a rule responds to CORS preflight requests itself.
-fn handles_preflight(matched: Matched<'_, ()>) -> bool {
-    let rule = matched.entry().rule();
-    rule.cors().is_some() && !matches!(rule.action, Action::Fail(_))
+/// The request as the listener's filters leave it.
+fn pass_listener_filters(
+    filters: &ListenerFilters,
+    query: RequestQuery,
+    explanation: &mut Explanation,
+) -> Result<RequestQuery, Rejection> {
+    match filters {
+        ListenerFilters::Fail(failure) => {
+            let message = failure.message.as_ref().to_owned();
+            Err(Rejection::with(failure.status, failure.reason.into(), message))
+        }
+        // `Ask` lists the external authorization filters that run before route matching.
+        ListenerFilters::Ask(filters) if filters.is_empty() => Ok(query),
+        ListenerFilters::Ask(filters) => {
+            explanation.listener_filters =
+                filters.iter().map(|auth| action::view_of_auth(auth, &query.path)).collect();
+            explanation.uses_granted = true;
+            Ok(query.filtered(filters))
+        }
+    }
 }
 
 fn no_rule(table: &ListenerTable<()>, explanation: &Explanation, detail: Detail) -> Rejection {

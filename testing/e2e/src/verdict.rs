@@ -77,12 +77,6 @@ fn forwarded(response: &Response, endpoint: &str) -> String {
 fn outcome(explanation: &Value, observed: &Verdict) -> String {
     let status = &explanation["status"];
     match text(&explanation["outcome"]) {
-        // A policy's filters run before a redirect too.
-        "redirect" => {
-            let mut replies = items(&explanation["filters"]).iter().filter_map(local_reply);
-            let denied = replies.find(|reply| *reply == observed.outcome);
-            denied.unwrap_or_else(|| format!("{status} {}", text(&explanation["location"])))
-        }
         "forward" if observed.outcome == DOWN => DOWN.to_owned(),
         "forward" => {
             let mut all: Vec<String> = items(&explanation["backends"]).iter().flat_map(backend).collect();
@@ -92,7 +86,13 @@ fn outcome(explanation: &Value, observed: &Verdict) -> String {
             all.extend(items(&explanation["filters"]).iter().filter_map(local_reply));
             all.iter().find(|one| **one == observed.outcome).cloned().unwrap_or_else(|| all.join(" or "))
         }
-        _ => format!("{status} {}", text(&explanation["reason"])),
+        // A policy's filters run before a local reply too.
+        other => {
+            let mut replies = items(&explanation["filters"]).iter().filter_map(local_reply);
+            let denied = replies.find(|reply| *reply == observed.outcome);
+            let detail = if other == "redirect" { "location" } else { "reason" };
+            denied.unwrap_or_else(|| format!("{status} {}", text(&explanation[detail])))
+        }
     }
 }
 

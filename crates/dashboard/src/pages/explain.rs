@@ -1,5 +1,7 @@
 //! The explain form: where a request would go, and why the other rules lose.
 
+use std::fmt;
+
 use askama::Template;
 use http::StatusCode;
 use portcullis_inspect::explain::{
@@ -23,6 +25,7 @@ struct ExplainPage<'a> {
     method: &'a str,
     url: &'a str,
     headers: &'a str,
+    client_address: &'a str,
     /// The namespace of the pod that calls. `None` if there is no mesh.
     client: Option<&'a str>,
     port_offset: u16,
@@ -58,6 +61,27 @@ struct LosingRule<'a> {
     also_matches: bool,
 }
 
+/// Why the form's parameters describe no query.
+pub(crate) enum FormError {
+    Query(QueryError),
+    ClientAddress,
+}
+
+impl From<QueryError> for FormError {
+    fn from(error: QueryError) -> FormError {
+        FormError::Query(error)
+    }
+}
+
+impl fmt::Display for FormError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            FormError::Query(error) => fmt::Display::fmt(error, f),
+            FormError::ClientAddress => f.write_str("the client's address is not an IP address"),
+        }
+    }
+}
+
 pub(super) fn render(context: &PageContext<'_>) -> Response {
     let (overview, parameters) = (context.overview, context.parameters);
     let (method, url, headers) = (method(parameters), &url(overview, parameters), parameters.get("headers"));
@@ -69,6 +93,7 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         method,
         url,
         headers,
+        client_address: parameters.get("clientAddress"),
         client,
         port_offset: overview.port_offset,
         error: query.as_ref().err().map(ToString::to_string),
@@ -95,7 +120,7 @@ fn url(overview: &Overview, parameters: &Parameters) -> String {
 }
 
 /// The query that the form's parameters describe. `headers` and `granted` have one header on each line.
-pub(crate) fn query(overview: &Overview, parameters: &Parameters) -> Result<Query, QueryError> {
+pub(crate) fn query(overview: &Overview, parameters: &Parameters) -> Result<Query, FormError> {
     let lines = |name| -> Vec<String> {
         parameters
             .get(name)
@@ -106,12 +131,16 @@ pub(crate) fn query(overview: &Overview, parameters: &Parameters) -> Result<Quer
             .collect()
     };
     let url = &url(overview, parameters);
-    let query = match ConnectionQuery::parse(url) {
+    let mut query = match ConnectionQuery::parse(url) {
         Some(connection) => Query::Connection(connection?),
         None => Query::Request(
             RequestQuery::new(method(parameters), url, &lines("headers"))?.granted(&lines("granted"))?,
         ),
     };
+    let address = parameters.get("clientAddress");
+    if !address.is_empty() {
+        query = query.with_client_address(address.parse().map_err(|_| FormError::ClientAddress)?);
+    }
     let client = Some(parameters.get("client")).filter(|namespace| !namespace.is_empty());
     Ok(client.into_iter().fold(query, Query::with_client))
 }

@@ -1,6 +1,6 @@
 //! The entry point of `explain`, for requests and L4 connections alike.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 
 use portcullis_controller_core::FatalError;
@@ -61,6 +61,16 @@ impl Query {
         let (Query::Request(RequestQuery { client, .. })
         | Query::Connection(l4::ConnectionQuery { client, .. })) = &mut self;
         *client = Some(namespace.to_owned());
+        self
+    }
+
+    /// Sets the address that the connection comes from, or that its PROXY header names. Address lists and authorization
+    /// rules are then evaluated for it.
+    #[must_use]
+    pub fn with_client_address(mut self, address: IpAddr) -> Query {
+        let (Query::Request(RequestQuery { peer, .. }) | Query::Connection(l4::ConnectionQuery { peer, .. })) =
+            &mut self;
+        *peer = Some(address);
         self
     }
 
@@ -153,6 +163,11 @@ impl Report {
             Layer::Http(explanation) => Some(explanation),
             Layer::L4(_) => None,
         }
+    }
+
+    /// Whether a listener's filter runs, or a rule's guard sets one of the query's granted headers.
+    pub fn uses_granted(&self) -> bool {
+        self.http().is_some_and(|explanation| explanation.uses_granted)
     }
 
     /// Whether listener filters run before route matching.

@@ -8,8 +8,8 @@ use crate::effective_policies::PolicyView;
 use crate::render::{Paint, StyledText};
 use crate::trace::words::{filter, listener_text, match_text, object, outcome, retry, rule_text, timeouts};
 use crate::trace::{
-    BackendView, Candidate, CandidateVerdict, EndpointView, Explanation, ListenerView, LosingListener,
-    Object, Outcome, Tls, TopologyHint,
+    BackendView, Candidate, CandidateVerdict, Cause, EndpointView, Explanation, ListenerView, LosingListener,
+    Object, Outcome, Tls, TopologyHint, Unjudged,
 };
 
 /// Width of the column of labels.
@@ -34,6 +34,8 @@ pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
         Outcome::Reject => paint.error(summary),
     };
     page.painted_row("result", &summary);
+    page.list("not judged", explanation.unjudged.iter().map(unjudged));
+    page.list("client", explanation.client_address.iter().map(ToString::to_string));
     if let Some(handshake) = &explanation.tls {
         tls(handshake, &mut page);
     }
@@ -49,6 +51,7 @@ pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     if !explanation.listener_filters.is_empty() {
         page.row("", "rules match the request as these filters leave it; use --granted to set their headers");
     }
+    page.list("first rule", explanation.earlier_rule_line().into_iter());
     if let (Some(route), Some(rule), Some(matched)) =
         (&explanation.route, &explanation.rule, &explanation.matched)
     {
@@ -114,6 +117,15 @@ impl Page {
             self.row(if index == 0 { label } else { "" }, &item);
         }
     }
+}
+
+fn unjudged(unjudged: &Unjudged) -> String {
+    let remedy = match unjudged.cause {
+        Cause::ClientAddress => "; add --client-address",
+        Cause::Granted => "; add --granted",
+        _ => "",
+    };
+    format!("{}{remedy}", unjudged.message)
 }
 
 fn request(explanation: &Explanation) -> String {

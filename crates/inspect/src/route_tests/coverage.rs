@@ -38,24 +38,22 @@ impl fmt::Display for UnreachedRule {
 
 impl ReachedRules {
     pub(super) fn add(&mut self, offline: &Offline, explanation: &Explanation) {
-        if let (Some(route), Some(rule)) = (explanation.route.clone(), &explanation.rule) {
+        let winner = explanation.route.as_ref().zip(explanation.rule.as_ref());
+        let earlier = explanation.moved_from.as_ref().map(|earlier| (&earlier.route, &earlier.rule));
+        for (route, rule) in winner.into_iter().chain(earlier) {
             let key = ObjectKey::new(Kind::Ingress, &*route.namespace, &*route.name);
             let indexes = match offline.store.get(&key).filter(|_| route.kind == Kind::Ingress.as_str()) {
                 // An entry of its `spec.rules` is a host, and becomes several rules.
                 Some(Object::Ingress(ingress)) => {
                     let hosts = ingress.rules.iter().map(|rule| HostPattern::parse(&rule.host)).enumerate();
-                    hosts
-                        .filter(|(_, host)| host.matches(&explanation.request.host))
-                        .map(|(index, _)| index)
-                        .collect()
+                    let matching = hosts.filter(|(_, host)| host.matches(&explanation.request.host));
+                    matching.map(|(index, _)| index).collect()
                 }
                 _ => vec![rule.index],
             };
-            self.0.extend(
-                indexes
-                    .into_iter()
-                    .map(|index| (route.kind.clone(), route.namespace.clone(), route.name.clone(), index)),
-            );
+            for index in indexes {
+                self.0.insert((route.kind.clone(), route.namespace.clone(), route.name.clone(), index));
+            }
         }
     }
 

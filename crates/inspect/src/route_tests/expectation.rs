@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use portcullis_model::Origin;
 
 use super::reference::Reference;
-use crate::trace::{BackendView, Explanation, Object, Outcome, RuleView};
+use crate::trace::{BackendView, Explanation, Object, Outcome, RuleView, Scope, Unjudged};
 
 /// The values of `outcome`, which are those of `explain -o json`.
 pub(super) const OUTCOMES: [(&str, Outcome); 5] = [
@@ -72,8 +72,33 @@ pub(super) struct Difference {
 }
 
 impl Expectation {
-    /// How what happens to the request differs, if it does.
+    /// Whether something that the trace could not evaluate may change what it compares.
+    pub(super) fn depends_on(&self, unjudged: &Unjudged) -> bool {
+        let compared = match self {
+            Self::Route(_) | Self::Rule(_) => Scope::Rule,
+            Self::GuardedBy(_) => Scope::Guards,
+            // An error page turns a redirect into another response, or the reverse.
+            Self::Outcome(Outcome::Redirect | Outcome::Respond) | Self::Status(_) | Self::GrpcStatus(_) => {
+                Scope::Response
+            }
+            Self::Outcome(_) => Scope::Outcome,
+            Self::Backends(_) => Scope::Backends,
+            Self::BackendHost(_) | Self::BackendPath(_) => Scope::Target,
+            Self::Redirect(_) => Scope::Location,
+        };
+        unjudged.scope.includes(compared)
+    }
+
+    /// How what happens to the request differs, if it does. An expectation that cannot be judged is never met.
     pub(super) fn difference(&self, got: &Explanation) -> Option<Difference> {
+        if let Some(unjudged) = got.unjudged.iter().find(|unjudged| self.depends_on(unjudged)) {
+            let (field, expected) = self.describe();
+            return Some(Difference {
+                field,
+                expected,
+                actual: format!("cannot be judged: {}", unjudged.message),
+            });
+        }
         if self.is_met(got) {
             return None;
         }

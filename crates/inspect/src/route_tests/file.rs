@@ -1,5 +1,6 @@
 //! The format of a test file, version `v1`. `docs/tasks/test-routes.md` describes it.
 
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use portcullis_model::{HeaderName, HeaderValue};
 use super::expectation::{Expectation, ExpectedBackend, OUTCOMES, Percentage};
 use super::fields::{Fields, ParseResult, invalid, invalid_with_hint, one_or_more, text};
 use super::reference::Reference;
-use crate::trace::{Outcome, QueryError, RequestQuery};
+use crate::trace::{Cause, Outcome, QueryError, RequestQuery};
 
 /// The only version of the format.
 const VERSION: &str = "v1";
@@ -37,12 +38,16 @@ pub(super) struct TestCase {
     pub(super) request_line: String,
     pub(super) query: RequestQuery,
     pub(super) expectations: Vec<Expectation>,
+    /// What cannot be evaluated, and is taken to have no effect.
+    pub(super) ignored: Vec<Cause>,
 }
 
 /// What a document sets for all of its cases.
 struct Defaults {
     namespace: String,
     entry: Option<Entry>,
+    client_address: Option<IpAddr>,
+    ignored: Vec<Cause>,
 }
 
 /// Where a request enters.
@@ -112,9 +117,15 @@ impl TestSuite {
 
 fn document(value: &YamlValue) -> ParseResult<Vec<ParseResult<TestCase>>> {
     check_version(value)?;
-    let fields = Fields::of(value, &[TEST_FILE_KEY, "namespace", "gateway", "client", "cases"])?;
+    let known = [TEST_FILE_KEY, "namespace", "gateway", "client", "clientAddress", "ignore", "cases"];
+    let fields = Fields::of(value, &known)?;
     let namespace = fields.optional("namespace", namespace)?.unwrap_or_else(|| "default".to_owned());
-    let defaults = Defaults { entry: Entry::of(&fields, &namespace)?, namespace };
+    let defaults = Defaults {
+        entry: Entry::of(&fields, &namespace)?,
+        client_address: fields.optional("clientAddress", address)?,
+        ignored: fields.optional("ignore", causes)?.unwrap_or_default(),
+        namespace,
+    };
     let list = fields.required("cases")?;
     let cases = list.items().filter(|cases| !cases.is_empty());
     let cases = cases.ok_or_else(|| invalid(list, "expected a list of at least one case"))?;
@@ -140,11 +151,13 @@ fn check_version(document: &YamlValue) -> ParseResult<()> {
 }
 
 fn case(value: &YamlValue, defaults: &Defaults) -> ParseResult<TestCase> {
-    let fields = Fields::of(value, &["name", "request", "expect"])?;
+    let fields = Fields::of(value, &["name", "request", "expect", "ignore"])?;
     let name = fields.optional("name", text)?;
     let (request_line, query) = request(fields.required("request")?, defaults)?;
     let expectations = expectations(fields.required("expect")?, &defaults.namespace)?;
-    Ok(TestCase { name, position: value.position(), request_line, query, expectations })
+    let mut ignored = fields.optional("ignore", causes)?.unwrap_or_default();
+    ignored.extend(&defaults.ignored);
+    Ok(TestCase { name, position: value.position(), request_line, query, expectations, ignored })
 }
 
 /// `[METHOD] URL`, or a mapping.
@@ -157,16 +170,20 @@ fn request(value: &YamlValue, defaults: &Defaults) -> ParseResult<(String, Reque
     if let Some(line) = value.text() {
         let (method, url) = line.trim().split_once(' ').unwrap_or(("GET", line.trim()));
         let url = url.trim_start();
-        let query = RequestQuery::new(method, url, &[]).map_err(|error| bad_request(value, &error))?;
+        let mut query = RequestQuery::new(method, url, &[]).map_err(|error| bad_request(value, &error))?;
+        query.peer = defaults.client_address;
         return Ok((format!("{method} {url}"), through(query, None)));
     }
-    let fields = Fields::of(value, &["method", "url", "headers", "granted", "gateway", "client"])?;
+    let known = ["method", "url", "headers", "granted", "gateway", "client", "clientAddress"];
+    let fields = Fields::of(value, &known)?;
     let method = fields.optional("method", text)?.unwrap_or_else(|| "GET".to_owned());
     let url = text(fields.required("url")?)?;
-    let granted = fields.optional("granted", headers)?.unwrap_or_default();
-    let query = RequestQuery::new(&method, &url, &fields.optional("headers", headers)?.unwrap_or_default())
-        .and_then(|query| query.granted(&granted))
-        .map_err(|error| bad_request(value, &error))?;
+    let sent = fields.optional("headers", headers)?.unwrap_or_default();
+    let mut query = RequestQuery::new(&method, &url, &sent).map_err(|error| bad_request(value, &error))?;
+    if let Some(granted) = fields.optional("granted", headers)? {
+        query = query.granted_exactly(&granted).map_err(|error| bad_request(value, &error))?;
+    }
+    query.peer = fields.optional("clientAddress", address)?.or(defaults.client_address);
     Ok((format!("{method} {url}"), through(query, Entry::of(&fields, &defaults.namespace)?)))
 }
 
@@ -254,6 +271,21 @@ fn namespace(value: &YamlValue) -> ParseResult<String> {
     let name = text(value)?;
     let is_valid = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
     if is_valid { Ok(name) } else { Err(invalid(value, "expected the name of a namespace")) }
+}
+
+fn address(value: &YamlValue) -> ParseResult<IpAddr> {
+    let address = value.text().and_then(|text| text.parse().ok());
+    address.ok_or_else(|| invalid(value, "expected an IP address, without a port or a prefix length"))
+}
+
+fn causes(value: &YamlValue) -> ParseResult<Vec<Cause>> {
+    let cause = |item: &YamlValue| {
+        let found = Cause::IGNORABLE.into_iter().find(|cause| Some(cause.name()) == item.text());
+        found.ok_or_else(|| {
+            invalid(item, format!("expected one of {}", Cause::IGNORABLE.map(Cause::name).join(", ")))
+        })
+    };
+    one_or_more(value).iter().map(cause).collect()
 }
 
 fn reference(value: &YamlValue, namespace: &str) -> ParseResult<Reference> {

@@ -1,5 +1,6 @@
 //! Runs the cases against manifests.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use portcullis_api::{Diagnostic, Kind, ObjectKey, Position};
@@ -10,7 +11,7 @@ use super::coverage::{Coverage, ReachedRules};
 use super::expectation::{Difference, Expectation, names_rule};
 use super::file::{TestCase, TestSuite};
 use crate::offline::{ForCluster, Offline, ServingOptions};
-use crate::trace::{Candidate, Detail, Explainer, Explanation, Outcome};
+use crate::trace::{Candidate, Cause, Detail, Explainer, Explanation, Outcome};
 
 /// How many failed cases get notes on their cause. Finding it visits every rule for the request's host.
 const MAX_EXPLAINED_FAILURES: usize = 50;
@@ -174,29 +175,49 @@ impl Runner<'_> {
     }
 
     fn explain(&self, case: &TestCase, detail: Detail) -> Explanation {
-        match &case.query.client {
+        let mut explanation = match &case.query.client {
             Some(client) => self.offline.mesh().request(client, &case.query, detail),
             None => self.explainer.explain_in(&case.query, detail),
-        }
+        };
+        explanation.unjudged.retain(|unjudged| !case.ignored.contains(&unjudged.cause));
+        explanation
     }
 
     fn compare(&mut self, case: &TestCase) -> (Vec<Difference>, Vec<String>) {
         let differences = |got: &Explanation| -> Vec<Difference> {
             case.expectations.iter().filter_map(|expectation| expectation.difference(got)).collect()
         };
-        let got = self.explain(case, Detail::Outcome);
+        let got = self.explain(case, Detail::Evaluation);
         self.reached.add(self.offline, &got);
         let found = differences(&got);
         self.failures += usize::from(!found.is_empty());
         if found.is_empty() || self.failures > MAX_EXPLAINED_FAILURES {
-            return (found, Vec::new());
+            return (found, remedies(case, &got));
         }
         let mut got = self.explain(case, Detail::Alternatives);
         got.not_served = self.offline.unserved_routes(&got.request.host, case.query.listener_port());
         let found = differences(&got);
-        let notes = notes(case, &got, &found);
+        let remedies = remedies(case, &got);
+        let notes = if remedies.is_empty() { notes(case, &got, &found) } else { remedies };
         (found, notes)
     }
+}
+
+/// What to add to a case so that its expectations can be judged.
+fn remedies(case: &TestCase, got: &Explanation) -> Vec<String> {
+    let matters = |unjudged| case.expectations.iter().any(|expectation| expectation.depends_on(unjudged));
+    let causes: BTreeSet<Cause> =
+        got.unjudged.iter().filter(|unjudged| matters(*unjudged)).map(|unjudged| unjudged.cause).collect();
+    let remedy = |cause: Cause| match cause {
+        Cause::ClientAddress => "add clientAddress to the request, or for the whole file".to_owned(),
+        Cause::Granted => {
+            "add granted to the request, with the headers that its guards set, or {}".to_owned()
+        }
+        other => {
+            format!("to test the rest without it, add `ignore: {}` to the case or the file", other.name())
+        }
+    };
+    causes.into_iter().map(remedy).collect()
 }
 
 /// Why the expected rule lost, what nearly matched, and why a forwarded request has no status.

@@ -1,5 +1,7 @@
 //! Tests of the format, of each expectation and of the reports.
 
+mod evaluation;
+
 use std::path::Path;
 
 use super::{Manifests, TestReport, TestSuite};
@@ -254,7 +256,7 @@ fn an_invalid_file_is_reported_at_its_position() {
         ("portcullisTest: v1\ncases: []\n".to_owned(), "2:1 expected a list of at least one case"),
         ("portcullisTest: v1\ncase: []\n".to_owned(), "2:1 unknown field \"case\""),
         (case("request: a.test"), "3:3 expect is missing"),
-        (case("a.test"), "3:3 expected a mapping of name, request, expect"),
+        (case("a.test"), "3:3 expected a mapping of name, request, expect, ignore"),
         (expect("{}"), "4:3 the case expects nothing"),
         (expect("{rout: a}"), "4:12 unknown field \"rout\""),
         (expect("{route: }"), name_forms),
@@ -268,6 +270,15 @@ fn an_invalid_file_is_reported_at_its_position() {
         (expect("{backends: {a: 900}}"), "4:23 expected a percentage above 0, up to 100"),
         (expect("{outcome: ok}"), "4:12 expected forward, redirect, respond, reject or bypass"),
         (request("tcp://a.test:1"), "3:3 the scheme \"tcp\" is neither http nor https"),
+        (
+            request("{url: a, clientAddress: 10.0.0.0/8}"),
+            "3:21 expected an IP address, without a port or a prefix length",
+        ),
+        (
+            expect("{status: 404}\n  ignore: clientAddress"),
+            "5:3 expected one of csrf, errorPages, extensions, faultInjection, generatedValues, geoIP, oidc, \
+             patches, rateLimits, sessions, upgrades",
+        ),
         (request("GET /x"), "3:3 the URL's host: it is missing"),
         (request("{method: GET}"), "3:3 url is missing"),
         (request("{url: a, headers: {'a:b': c}}"), "3:31 \"a:b\" is not a header name"),

@@ -1,5 +1,6 @@
-//! The part of `explain` that describes the filters, backends and outcome of the matched rule.
+//! Describes the filters, backends and outcome of the matched rule.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_filters::{CompiledRedirect, rewritten};
@@ -9,36 +10,43 @@ use portcullis_model::{
     Locality, Mirror, Model, Origins, PathRewrite, Reason, Redirect, RedirectPortTooHigh, Retry, RewriteUrl,
     Rule, Selection, Substitution, Target, Timeouts, WeightedBackend,
 };
-use portcullis_routing::{HeaderSource, Matched, Request};
 
 use super::explanation::{
     BackendView, Change, CorsView, EndpointView, Explanation, FilterView, HeadersView, Object, Outcome,
     RetryView, TimeoutsView, TopologyHint,
 };
+use super::matching::RuleMatch;
 use super::query::RequestQuery;
-use super::{extension_filters, ingress_filters, policy_filters, security_filters};
+use super::{extension_filters, guards, ingress_filters, policy_filters, security_filters};
 use crate::effective_policies::PolicyView;
 
-/// The host and path of a request, before filters.
+/// The host and path of a request, before the router's step.
 struct Url<'r> {
     /// The Host header as sent, with port and case, which is what backends receive.
     authority: &'r str,
     path: &'r str,
+    /// The path that the rule matched, before a snippet has changed it.
+    matched_path: &'r str,
     /// The length of the matched path prefix, which a prefix rewrite replaces.
     prefix_len: Option<usize>,
 }
 
-/// Records the filters in the order in which they run, the backends and the outcome.
-pub(super) fn record<H: HeaderSource + ?Sized>(
+/// Records the rule, its guards, its filters in the order in which they run, its backends and the outcome of its action.
+/// `query` is the request as it reaches the router's step, with a canonical path.
+pub(super) fn record(
     model: &Model,
+    listener: &Arc<Listener>,
+    found: RuleMatch<'_>,
+    matched_path: &str,
     query: &RequestQuery,
-    listener: &Listener,
-    matched: &Matched<'_, ()>,
-    request: &Request<'_, H>,
     explanation: &mut Explanation,
 ) {
-    let rule = matched.entry().rule();
-    let url = Url { authority: query.authority(), path: request.path, prefix_len: matched.prefix_len() };
+    let rule = found.rule();
+    explanation.set_rule(&found.matched);
+    explanation.served_by = Some((Arc::clone(listener), Arc::clone(rule)));
+    explanation.guards = guards::of(listener, rule, found.is_preflight);
+    let prefix_len = found.matched.prefix_len();
+    let url = Url { authority: query.authority(), path: &query.path, matched_path, prefix_len };
     explanation.filters = url.views(&listener.filter_chain(rule, None).rule, query);
     explanation.timeouts = timeouts(&rule.timeouts);
     explanation.retry = rule.retry.as_deref().map(retry);
@@ -49,41 +57,34 @@ pub(super) fn record<H: HeaderSource + ?Sized>(
             respond(explanation, failure.status, failure.reason.as_str(), &failure.message);
         }
         Action::Respond(response) => {
-            respond(
-                explanation,
-                response.status.unwrap_or(200),
-                Reason::DirectResponse.as_str(),
-                "the rule has a direct response",
-            );
+            let status = response.status.unwrap_or(200);
+            respond(explanation, status, Reason::DirectResponse.as_str(), "the rule has a direct response");
         }
-        Action::Redirect(redirect) => {
-            let location = match url.location(redirect, listener, query) {
-                Ok(location) => location,
-                Err(error) => {
-                    return respond(explanation, 500, Reason::RuleInvalid.as_str(), &error.to_string());
-                }
-            };
-            let (location, status) = (String::from_utf8_lossy(&location).into_owned(), redirect.status);
-            explanation.filters.push(FilterView::RequestRedirect { location: location.clone(), status });
-            (explanation.outcome, explanation.status, explanation.location) =
-                (Outcome::Redirect, Some(status), Some(location));
-        }
+        Action::Redirect(redirect) => match url.location(redirect, listener, query) {
+            Ok(location) => record_redirect(redirect.status, &location, explanation),
+            Err(error) => respond(explanation, 500, Reason::RuleInvalid.as_str(), &error.to_string()),
+        },
         Action::Forward(forward) => {
-            let total: u64 = forward
-                .backends
-                .iter()
-                .filter(|backend| !backend.is_fallback)
-                .map(|backend| u64::from(backend.weight))
-                .sum();
-            let views = forward
-                .backends
-                .iter()
-                .map(|backend| view(model, (listener, rule), backend, total, (&url, query)));
-            explanation.backends = views.collect();
+            let primaries = forward.backends.iter().filter(|backend| !backend.is_fallback);
+            let total: u64 = primaries.map(|backend| u64::from(backend.weight)).sum();
+            let describe = |backend| {
+                let chain = listener.filter_chain(rule, Some(backend));
+                view(model, &chain, backend, total, &url, query)
+            };
+            explanation.backends = forward.backends.iter().map(describe).collect();
             explanation.outcome = Outcome::Forward;
             record_if_no_backend_serves(explanation);
         }
     }
+    if found.is_preflight {
+        record_preflight(query, rule, explanation);
+    }
+}
+
+fn record_redirect(status: u16, location: &[u8], explanation: &mut Explanation) {
+    let location = String::from_utf8_lossy(location).into_owned();
+    explanation.filters.push(FilterView::RequestRedirect { location: location.clone(), status });
+    explanation.redirect(status, location);
 }
 
 /// Describes an ExternalAuth filter for a request with this path.
@@ -103,8 +104,9 @@ pub(super) fn view_of_auth(auth: &ExternalAuth, path: &str) -> FilterView {
 }
 
 /// Records that the CORS filter responds instead of a backend.
-pub(super) fn record_preflight(query: &RequestQuery, rule: &Rule, explanation: &mut Explanation) {
-    let allowed = rule.cors().is_some_and(|cors| origin(query).is_some_and(|origin| cors.allows(origin)));
+fn record_preflight(query: &RequestQuery, rule: &Rule, explanation: &mut Explanation) {
+    let allowed =
+        rule.cors().is_some_and(|cors| query.header("origin").is_some_and(|origin| cors.allows(origin)));
     let message = if allowed { "the origin is allowed" } else { "the origin is not allowed" };
     respond(explanation, 200, Reason::Preflight.as_str(), message);
     explanation.backends.clear();
@@ -112,13 +114,14 @@ pub(super) fn record_preflight(query: &RequestQuery, rule: &Rule, explanation: &
 
 pub(super) fn respond(explanation: &mut Explanation, status: u16, reason: &'static str, message: &str) {
     explanation.outcome = Outcome::Respond;
-    (explanation.status, explanation.reason, explanation.message) =
-        (Some(status), Some(reason), Some(message.to_owned()));
+    explanation.status = Some(status);
+    explanation.reason = Some(reason);
+    explanation.message = Some(message.to_owned());
 }
 
 /// If no backend with a weight can serve, records the local reply of the one with the largest weight. Missing
 /// endpoints are transient, so that outcome remains `Forward`.
-fn record_if_no_backend_serves(explanation: &mut Explanation) {
+pub(super) fn record_if_no_backend_serves(explanation: &mut Explanation) {
     let weighted = || explanation.backends.iter().filter(|backend| backend.weight > 0);
     if weighted().any(|backend| backend.status.is_none()) {
         return;
@@ -135,10 +138,11 @@ fn record_if_no_backend_serves(explanation: &mut Explanation) {
 /// local reply if it cannot serve.
 fn view(
     model: &Model,
-    (listener, rule): (&Listener, &Rule),
+    chain: &FilterChain<'_>,
     backend: &WeightedBackend,
     total: u64,
-    (url, query): (&Url<'_>, &RequestQuery),
+    url: &Url<'_>,
+    query: &RequestQuery,
 ) -> BackendView {
     let endpoints = match &backend.target {
         Target::Cluster(key) => model.endpoints.get(&key.endpoints),
@@ -162,8 +166,7 @@ fn view(
     };
     let (status, reason, message) = local_reply
         .map_or((None, None, None), |(status, reason, message)| (Some(status), Some(reason), Some(message)));
-    let chain = listener.filter_chain(rule, Some(backend));
-    let (host, path) = url.forwarded(&chain, query);
+    let (host, path) = url.forwarded(chain, query);
     BackendView {
         object: Object::of(&backend.origin),
         port: backend.port,
@@ -211,6 +214,13 @@ pub(super) fn endpoint_views(endpoints: &Endpoints, locality: &Locality) -> Vec<
     endpoints.endpoints.iter().map(view).collect()
 }
 
+/// Describes one filter for a request, apart from its rule.
+pub(crate) fn filter_view(filter: &Filter, query: &RequestQuery) -> FilterView {
+    let url =
+        Url { authority: query.authority(), path: &query.path, matched_path: &query.path, prefix_len: None };
+    url.view(filter, query)
+}
+
 impl Url<'_> {
     fn views(&self, filters: &[&Filter], query: &RequestQuery) -> Vec<FilterView> {
         filters.iter().map(|filter| self.view(filter, query)).collect()
@@ -222,7 +232,7 @@ impl Url<'_> {
             Filter::ResponseHeaders(modifier) => FilterView::ResponseHeaderModifier(headers(modifier)),
             Filter::Rewrite(rewrite) => self.rewrite_view(rewrite),
             Filter::Mirror(mirror) => mirror_view(mirror),
-            Filter::Auth(auth) => view_of_auth(auth, self.path),
+            Filter::Auth(auth) => view_of_auth(auth, self.matched_path),
             Filter::Cors(cors) => FilterView::Cors(cors_view(cors, query)),
             Filter::Compression(compression) => compression_view(compression),
             Filter::DynamicRewrite(rewrite) => self.dynamic_rewrite_view(rewrite, query),
@@ -360,12 +370,6 @@ impl Url<'_> {
     }
 }
 
-/// The request's Origin header.
-fn origin(query: &RequestQuery) -> Option<&[u8]> {
-    let origin = query.headers.iter().find(|(name, _)| name.as_str() == "origin");
-    origin.map(|(_, origin)| origin.as_bytes())
-}
-
 fn mirror_view(mirror: &Mirror) -> FilterView {
     FilterView::RequestMirror {
         object: Object::of(&mirror.origin),
@@ -399,7 +403,7 @@ fn cors_view(cors: &Cors, query: &RequestQuery) -> CorsView {
         allow_headers: listed(&cors.request_headers, |name| name.as_str()),
         expose_headers: listed(&cors.exposed_headers, |name| name.as_str()),
         max_age: cors.max_age,
-        origin_allowed: origin(query).map(|origin| cors.allows(origin)),
+        origin_allowed: query.header("origin").map(|origin| cors.allows(origin)),
     }
 }
 
@@ -415,7 +419,7 @@ fn headers(modifier: &HeaderModifier) -> HeadersView {
     }
 }
 
-fn retry(retry: &Retry) -> RetryView {
+pub(crate) fn retry(retry: &Retry) -> RetryView {
     RetryView { attempts: retry.attempts, codes: retry.codes.clone(), backoff: duration(retry.backoff) }
 }
 

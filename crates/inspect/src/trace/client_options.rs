@@ -5,16 +5,19 @@ use portcullis_model::{
     UnderscoreAction,
 };
 
+use super::Detail;
 use super::action::respond;
-use super::explanation::{Explanation, Outcome, Rejection};
+use super::client::{Client, set_forwarding_headers};
+use super::explanation::{Explanation, Rejection};
 use super::query::RequestQuery;
 
-/// The request as it goes on to route matching. `None` if the listener responds itself, which is recorded.
+/// The request as it goes on to route matching, and its client. `None` if the listener responds itself, which is recorded.
 pub(super) fn apply(
     options: &ClientOptions,
     query: &RequestQuery,
+    detail: Detail,
     explanation: &mut Explanation,
-) -> Result<Option<RequestQuery>, Rejection> {
+) -> Result<Option<(RequestQuery, Client)>, Rejection> {
     let bad_request = |message: &str| Rejection::with(400, Reason::BadRequest, message.to_owned());
     let mut query = query.clone();
     let has_underscore = |(name, _): &(HeaderName, HeaderValue)| name.as_str().contains('_');
@@ -26,13 +29,20 @@ pub(super) fn apply(
         UnderscoreAction::Allow | UnderscoreAction::RejectRequest => {}
     }
     mutate(&options.headers.early_request, &mut query.headers);
+    let mut client = Client::Unspecified;
+    if detail != Detail::Outcome {
+        client = Client::detect(&options.client_ip.source, &query)?;
+        set_forwarding_headers(options, &mut query);
+    }
+    if let Client::At(address) = client {
+        explanation.client_address = Some(address);
+    }
     let path = match options.path.normalize(&query.path).map_err(|error| bad_request(&error.to_string()))? {
         NormalizedPath::Forward(path) => path.into_owned(),
         NormalizedPath::Redirect(path) if !query.is_grpc() => {
             let location =
                 query.query.as_ref().map_or_else(|| path.clone(), |query| format!("{path}?{query}"));
-            (explanation.outcome, explanation.status, explanation.location) =
-                (Outcome::Redirect, Some(307), Some(location));
+            explanation.redirect(307, location);
             return Ok(None);
         }
         NormalizedPath::Redirect(_) | NormalizedPath::Reject => {
@@ -45,7 +55,7 @@ pub(super) fn apply(
         return Ok(None);
     }
     query.path = path;
-    Ok(Some(query))
+    Ok(Some((query, client)))
 }
 
 /// Applies header mutations. Command operators stay as written, since there is no connection to take their values from.

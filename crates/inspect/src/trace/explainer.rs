@@ -89,15 +89,11 @@ impl Explainer {
             explanation.address = Some(port.address.to_string());
             trace(&self.model, port.tables(), query, detail, &mut explanation)
         });
-        match traced {
-            Ok(()) if query.is_grpc() => explanation.convert_to_grpc(),
-            Ok(()) => {}
-            Err(rejection) => {
-                if detail == Detail::Alternatives && rejection.may_be_a_typo() {
-                    explanation.nearest = nearest::misses(&self.model, query, &explanation);
-                }
-                explanation.reject(rejection, query.is_grpc());
+        if let Err(rejection) = traced {
+            if detail == Detail::Alternatives && rejection.may_be_a_typo() {
+                explanation.nearest = nearest::misses(&self.model, query, &explanation);
             }
+            explanation.reject(rejection, query.is_grpc());
         }
         explanation
     }

@@ -1,6 +1,7 @@
 //! The explanation of a request. Its JSON keys and values are a stable interface.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use portcullis_filters::grpc;
@@ -12,9 +13,10 @@ use serde::Serialize;
 use super::candidates::{Candidate, MatchView};
 use super::mesh::MeshView;
 use super::query::RequestQuery;
+use super::unjudged::Unjudged;
 use super::{live_endpoints, scheme_name};
 use crate::effective_policies::PolicyView;
-use crate::offline::UnservedRoute;
+use crate::trace::UnservedRoute;
 
 /// What happens to a request, and why. Fields that do not apply are omitted.
 #[derive(Clone, Debug, Serialize)]
@@ -37,8 +39,14 @@ pub struct Explanation {
     /// The Location of a redirect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub location: Option<String>,
+    /// What may change the result, but does not follow from the manifests and the request.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unjudged: Vec<Unjudged>,
     /// The request as it is routed.
     pub request: RequestView,
+    /// The client's address as the listener determines it, if the query has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_address: Option<IpAddr>,
     /// The Service and the group of routes, for a call from a pod.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mesh: Option<MeshView>,
@@ -59,6 +67,9 @@ pub struct Explanation {
     pub listener_filters: Vec<FilterView>,
     /// The port's other listeners that match the host, and why they lost.
     pub rival_listeners: Vec<LosingListener>,
+    /// The rule that matched first, if one of its filters has moved the request to the winning rule.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) moved_from: Option<EarlierRule>,
     /// The route of the winning rule.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub route: Option<Object>,
@@ -96,6 +107,29 @@ pub struct Explanation {
     /// Set if a TCP or TLS listener takes its connection.
     #[serde(skip)]
     pub(crate) connection: Option<Box<super::l4::Explanation>>,
+    /// Whether the query's granted headers can have an effect.
+    #[serde(skip)]
+    pub(crate) uses_granted: bool,
+}
+
+/// A rule that a request has left, because a snippet rewrote it or its route was recomputed.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct EarlierRule {
+    pub(crate) route: Object,
+    pub(crate) rule: RuleView,
+    /// The path with which the request was matched again.
+    pub(crate) new_path: String,
+}
+
+impl EarlierRule {
+    pub(super) fn of(rule: &Rule, new_path: &str) -> EarlierRule {
+        EarlierRule {
+            route: Object::of(&rule.id.route),
+            rule: RuleView::of(rule),
+            new_path: new_path.to_owned(),
+        }
+    }
 }
 
 /// What happens to a request.
@@ -490,6 +524,8 @@ impl Rejection {
             self.reason,
             Reason::BadRequest
                 | Reason::AmbiguousPath
+                | Reason::AccessDenied
+                | Reason::ClientIpUnknown
                 | Reason::Misdirected
                 | Reason::NoCertificate
                 | Reason::FilterUnresolved
@@ -514,6 +550,9 @@ impl Explanation {
                 path: query.path.clone(),
                 query: query.query.clone(),
             },
+            unjudged: Vec::new(),
+            client_address: None,
+            moved_from: None,
             mesh: None,
             address: None,
             tls: None,
@@ -535,6 +574,7 @@ impl Explanation {
             guards: None,
             served_by: None,
             connection: None,
+            uses_granted: false,
         }
     }
 
@@ -566,11 +606,18 @@ impl Explanation {
         }
     }
 
+    pub(super) fn redirect(&mut self, status: u16, location: String) {
+        self.outcome = Outcome::Redirect;
+        self.status = Some(status);
+        self.location = Some(location);
+    }
+
     /// Converts a local error reply to a gRPC trailers-only response.
     pub(super) fn convert_to_grpc(&mut self) {
         if let Some(status) = self.status.filter(|status| *status >= 400) {
             let (status, grpc_status) = grpc::error_status(status);
-            (self.status, self.grpc_status) = (Some(status), Some(grpc_status));
+            self.status = Some(status);
+            self.grpc_status = Some(grpc_status);
         }
     }
 

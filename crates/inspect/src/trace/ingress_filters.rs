@@ -98,9 +98,10 @@ pub(super) fn client_certificate(
 }
 
 pub(super) fn directives(directives: &Directives) -> FilterView {
-    let summary = match directives.may_protect() {
-        true => "a snippet may respond or change the request, which is not evaluated here",
-        false => "snippets or annotations change headers or the response's body",
+    let summary = if directives.may_protect() {
+        "a snippet may respond or change the request"
+    } else {
+        "snippets or annotations change headers or the response's body"
     };
     FilterView::Directives { summary: summary.to_owned() }
 }

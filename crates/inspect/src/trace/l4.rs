@@ -79,6 +79,12 @@ fn trace_listener(
     explanation.served_by = Some((Arc::clone(listener), Arc::clone(route)));
     explanation.policies.extend(route.effective_policies().map(|policy| PolicyView::new(policy)));
     explanation.authorization = route.authorization.as_deref().map(security_filters::authorization);
+    if let Some(client) = query.peer.filter(|client| !route.allows(*client)) {
+        return Err(Rejection::closed(
+            Reason::AccessDenied,
+            format!("the authorization rules deny {client}"),
+        ));
+    }
     explanation.outcome = Outcome::Forward;
     record_backends(model, route, &query.locality, explanation)
 }

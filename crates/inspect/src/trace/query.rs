@@ -25,13 +25,15 @@ pub struct RequestQuery {
     pub(crate) gateway: Option<(String, String)>,
     /// The namespace of the pod that calls a Service through the mesh.
     pub(crate) client: Option<String>,
+    /// The address that the connection comes from, or that its PROXY header names.
+    pub(crate) peer: Option<IpAddr>,
     /// As written, without the query.
     pub(crate) path: String,
     pub(crate) query: Option<String>,
     /// Including `host`.
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
-    /// The headers that the listener's ExternalAuth filters are assumed to set (`--granted`).
-    granted: Vec<(HeaderName, HeaderValue)>,
+    /// The headers that guards are assumed to set (`--granted`). `None` if the query does not say.
+    pub(super) granted: Option<Vec<(HeaderName, HeaderValue)>>,
 }
 
 /// Why the input is not a valid request.
@@ -94,10 +96,11 @@ impl RequestQuery {
             locality: Locality::default(),
             gateway: None,
             client: None,
+            peer: None,
             path: if path.is_empty() { "/".to_owned() } else { path.to_owned() },
             query,
             headers: with_host(parse_headers(headers)?, authority),
-            granted: Vec::new(),
+            granted: None,
             server: server.host.into_owned(),
         })
     }
@@ -124,9 +127,18 @@ impl RequestQuery {
         RequestQuery { client: Some(namespace), ..self }
     }
 
-    /// Sets the headers that the listener's filters, if there are any, are assumed to set.
+    /// Sets the headers that guards are assumed to set: the listener's filters, and those of the rule. An empty list leaves
+    /// open what the latter set.
     pub fn granted(self, headers: &[String]) -> Result<RequestQuery, QueryError> {
-        Ok(RequestQuery { granted: parse_headers(headers)?, ..self })
+        if headers.is_empty() {
+            return Ok(RequestQuery { granted: None, ..self });
+        }
+        self.granted_exactly(headers)
+    }
+
+    /// Like [`granted`](Self::granted), but an empty list means that guards set nothing.
+    pub(crate) fn granted_exactly(self, headers: &[String]) -> Result<RequestQuery, QueryError> {
+        Ok(RequestQuery { granted: Some(parse_headers(headers)?), ..self })
     }
 
     /// The request after the listener's filters: headers that an authorization service controls are removed, and
@@ -137,11 +149,12 @@ impl RequestQuery {
             |name: &HeaderName| filters.iter().any(|filter| filter.listed_response_headers().contains(name));
         let has_grpc = filters.iter().any(|filter| filter.protocol == AuthProtocol::Grpc);
         let removes_granted = has_grpc || filters.iter().any(ExternalAuth::removes_returned_headers);
-        let is_granted = |name: &HeaderName| self.granted.iter().any(|(granted, _)| granted == name);
+        let granted = self.granted.as_deref().unwrap_or_default();
+        let is_granted = |name: &HeaderName| granted.iter().any(|(granted, _)| granted == name);
         let is_removed = |name: &HeaderName| is_listed(name) || (removes_granted && is_granted(name));
         let is_host = |name: &HeaderName| name.as_str() == "host";
         let kept = self.headers.iter().filter(|(name, _)| is_host(name) || !is_removed(name));
-        let copied = self.granted.iter().filter(|(name, _)| !is_host(name) && (has_grpc || is_listed(name)));
+        let copied = granted.iter().filter(|(name, _)| !is_host(name) && (has_grpc || is_listed(name)));
         RequestQuery { headers: kept.chain(copied).cloned().collect(), ..self.clone() }
     }
 
@@ -179,8 +192,7 @@ impl RequestQuery {
 
     /// The Host header as sent, with port and case.
     pub(super) fn authority(&self) -> &str {
-        let host = self.headers.iter().find(|(name, _)| name.as_str() == "host");
-        host.and_then(|(_, host)| std::str::from_utf8(host.as_bytes()).ok()).unwrap_or(&self.server)
+        self.header("host").and_then(|host| std::str::from_utf8(host).ok()).unwrap_or(&self.server)
     }
 
     /// The SNI. An IP address is never sent as one (RFC 6066 §3).
@@ -196,8 +208,19 @@ impl RequestQuery {
     }
 
     pub(super) fn is_grpc(&self) -> bool {
-        let content_type = self.headers.iter().find(|(name, _)| name.as_str() == "content-type");
-        content_type.is_some_and(|(_, value)| is_grpc(value.as_bytes()))
+        self.header("content-type").is_some_and(is_grpc)
+    }
+
+    /// The first value of a header, whose name is in lower case.
+    pub(super) fn header(&self, name: &str) -> Option<&[u8]> {
+        self.header_values(name).next()
+    }
+
+    pub(super) fn header_values<'q>(&'q self, name: &str) -> impl Iterator<Item = &'q [u8]> {
+        self.headers
+            .iter()
+            .filter(move |(other, _)| other.as_str() == name)
+            .map(|(_, value)| value.as_bytes())
     }
 }
 

@@ -13,6 +13,17 @@ impl Explanation {
     pub fn summary(&self) -> String {
         outcome(self)
     }
+
+    /// What may change that, but does not follow from the manifests and the request. One line for each.
+    pub fn unjudged_lines(&self) -> Vec<String> {
+        self.unjudged.iter().map(|unjudged| unjudged.message.clone()).collect()
+    }
+
+    /// The rule that matched first, if one of its filters has moved the request to the winning rule.
+    pub fn earlier_rule_line(&self) -> Option<String> {
+        let earlier = self.moved_from.as_ref()?;
+        Some(format!("{}, {}, then matched again as {}", earlier.route, earlier.rule, earlier.new_path))
+    }
 }
 
 /// Implements `Display` for each view with the function that words it.
@@ -44,7 +55,10 @@ pub(crate) fn outcome(explanation: &Explanation) -> String {
         }
         (_, Some(status)) => match explanation.grpc_status {
             Some(grpc) => format!("{status} with grpc-status {grpc} ({reason}): {message}"),
-            None => format!("{status} ({reason}): {message}"),
+            None => {
+                let target = explanation.location.as_ref().map(|location| format!(" to {location}"));
+                format!("{status}{} ({reason}): {message}", target.unwrap_or_default())
+            }
         },
         (Outcome::Respond | Outcome::Reject, None) => format!("no response ({reason}): {message}"),
     }

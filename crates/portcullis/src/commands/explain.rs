@@ -1,6 +1,6 @@
 //! `portcullis explain`.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::Args;
@@ -36,9 +36,12 @@ pub(crate) struct Explain {
     /// A request header (repeatable)
     #[arg(short = 'H', long = "header", value_name = "NAME: VALUE")]
     headers: Vec<String>,
-    /// A header that the listener's ExternalAuth filters would set before route matching (repeatable)
+    /// A header that a guard would set, such as an ExternalAuth filter or a token's claim (repeatable)
     #[arg(long, value_name = "NAME: VALUE")]
     granted: Vec<String>,
+    /// The IP address that the connection comes from, for address lists, authorization rules and snippets
+    #[arg(long, value_name = "IP")]
+    client_address: Option<IpAddr>,
     /// Explain a call from a pod in this namespace to the Service that the URL names (implies --mesh)
     #[arg(long, value_name = "NAMESPACE", value_parser = NonEmptyStringValueParser::new(), conflicts_with_all = ["port_offset", "granted", "envoy"])]
     client: Option<String>,
@@ -74,6 +77,9 @@ impl Explain {
             query = query.with_client(namespace);
             settings.mesh.get_or_insert_default();
         }
+        if let Some(address) = self.client_address {
+            query = query.with_client_address(address);
+        }
         let paths: Vec<PathBuf> =
             self.from.iter().cloned().chain(extra_paths.iter().map(PathBuf::from)).collect();
         match (self.access.names_cluster(), paths.is_empty(), self.admin) {
@@ -97,9 +103,9 @@ impl Explain {
                     .map_err(|error| FatalError::new(format!("cannot write JSON: {error}")))?,
             )?,
         }
-        if !self.granted.is_empty() && !report.has_listener_filters() {
+        if !self.granted.is_empty() && !report.uses_granted() {
             output::print_error(
-                "note: no listener filter applies to the request, so --granted has no effect\n",
+                "note: no guard of the request sets these headers, so --granted has no effect\n",
             );
         }
         Ok(exit::report_rejected(offline))
@@ -109,11 +115,13 @@ impl Explain {
         let has_place = self.port_offset > 0 || self.locality.node.is_some() || self.locality.zone.is_some();
         self.resolution.forbid_without_files(self.envoy || has_place)?;
         let (headers, granted) = (self.headers.join("\n"), self.granted.join("\n"));
+        let client_address = self.client_address.map(|address| address.to_string()).unwrap_or_default();
         let request = [
             ("method", method.unwrap_or_default()),
             ("url", url),
             ("headers", &headers),
             ("granted", &granted),
+            ("clientAddress", &client_address),
             ("client", self.client.as_deref().unwrap_or_default()),
         ];
         let fetch =

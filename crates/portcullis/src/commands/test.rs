@@ -28,7 +28,8 @@ use crate::{output, progress};
       expect: {redirect: \"https://shop.example.com/\", status: 301}
 
 A case can also expect outcome, backends, backendHost, backendPath and grpcStatus. status is that of a
-response from the gateway itself: backends and authentication are not run.
+response from the gateway itself: backends and authentication are not run. Snippets are, and a request's
+clientAddress is checked against address lists. An expectation that cannot be judged fails.
 
 Exit code: 0 passed, 1 failed or the manifests have errors, 2 usage error or an invalid test file.
 

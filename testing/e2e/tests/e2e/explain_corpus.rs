@@ -1,5 +1,7 @@
 //! `explain` and the proxy agree on overlapping rules, for every request of a corpus.
 
+mod filters;
+
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;

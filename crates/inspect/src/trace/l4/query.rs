@@ -61,6 +61,8 @@ pub struct ConnectionQuery {
     pub(super) locality: Locality,
     /// The namespace of the pod that calls a Service through the mesh.
     pub(crate) client: Option<String>,
+    /// The address that it comes from, or that its PROXY header names.
+    pub(crate) peer: Option<IpAddr>,
 }
 
 impl ConnectionQuery {
@@ -87,6 +89,7 @@ impl ConnectionQuery {
             port_offset: 0,
             locality: Locality::default(),
             client: None,
+            peer: None,
         })
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Listener, Model};
+use portcullis_model::{Listener, Model, Reason};
 
 use super::query::Scheme;
 use super::{ConnectionQuery, Explanation as ConnectionExplanation, forwards_everything, trace_listener};
@@ -23,6 +23,7 @@ pub(crate) fn trace_request(
         port_offset: query.port_offset,
         locality: query.locality.clone(),
         client: None,
+        peer: query.peer,
     };
     let mut found = ConnectionExplanation::new(&connection);
     let traced = trace_listener(model, listener, &connection, &mut found);
@@ -30,15 +31,21 @@ pub(crate) fn trace_request(
     copy_route(&found, explanation);
     let guards = found.served_by.as_ref().map(|(_, route)| l4_guards(route));
     explanation.connection = Some(Box::new(found));
+    explanation.client_address = query.peer;
+    if traced.as_ref().is_err_and(|rejection| rejection.reason == Reason::AccessDenied) {
+        explanation.guards.clone_from(&guards);
+    }
     traced?;
     let serving = || explanation.backends.iter().filter(|backend| backend.weight > 0);
     if let Some(first) = serving().next()
         && serving().all(BackendView::is_invalid)
     {
-        (explanation.reason, explanation.message) = (first.reason, first.message.clone());
+        explanation.reason = first.reason;
+        explanation.message = first.message.clone();
         return Ok(());
     }
-    (explanation.outcome, explanation.guards) = (Outcome::Forward, guards);
+    explanation.outcome = Outcome::Forward;
+    explanation.guards = guards;
     explanation.message = Some("the listener does not read requests, so no filter applies".to_owned());
     Ok(())
 }

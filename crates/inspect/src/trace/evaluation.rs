@@ -1,0 +1,213 @@
+//! Runs the filters of the matched rule, with the proxy's own code and in its order.
+//!
+//! A filter that needs only the request is run. The client is taken to pass those that check credentials or ask a service.
+//! Whatever else may change the result is recorded as [`Unjudged`].
+//!
+//! Read in this order: `filters` (what is done for each filter), `host` (the proxy that filters see), `unknown_inputs` (the
+//! values that are not known), `snippets` and `authorization` (their parts that need none of those), and `response` (what
+//! follows the chain).
+
+mod authorization;
+mod filters;
+mod host;
+mod response;
+mod snippets;
+mod unknown_inputs;
+
+use std::collections::BTreeSet;
+
+use portcullis_filters::{ActiveFilters, ChainScope, Host, StateRegistry, Stop};
+use portcullis_model::{ClientOptions, Filter, FilterKind, Listener, Model, Origin, Reason, Rule};
+use portcullis_routing::ListenerTable;
+
+use self::host::SimulatedHost;
+use self::snippets::Marker;
+use self::unknown_inputs::UnknownInputs;
+use super::client::Client;
+use super::explanation::{EarlierRule, Explanation, Rejection};
+use super::matching::RuleMatch;
+use super::query::RequestQuery;
+use super::unjudged::{Cause, Scope, Unjudged};
+use super::{action, guards};
+
+/// A request that has reached route matching.
+#[derive(Clone, Copy)]
+pub(super) struct Arrival<'t> {
+    pub(super) table: &'t ListenerTable<()>,
+    pub(super) options: &'t ClientOptions,
+    pub(super) query: &'t RequestQuery,
+    pub(super) client: Client,
+}
+
+/// The state of one request in the chain.
+struct Evaluation<'t> {
+    arrival: Arrival<'t>,
+    host: SimulatedHost<'t>,
+    active: ActiveFilters,
+    registry: StateRegistry,
+    unknown: UnknownInputs,
+    /// Those of the snippets that have been compiled.
+    markers: Vec<Marker>,
+    unjudged: Vec<Unjudged>,
+    /// The filters that the request has met, in order.
+    met: Vec<&'t Filter>,
+    /// Whether a guard has set one of the granted headers.
+    uses_granted: bool,
+}
+
+/// How a request leaves the chain of a rule.
+enum ChainEnd<'t> {
+    Passed,
+    /// A filter has ended it.
+    Stopped(Stop),
+    /// It now belongs to another rule.
+    Moved(RuleMatch<'t>),
+}
+
+/// What may change which rule takes a request.
+pub(super) fn before_matching(arrival: Arrival<'_>) -> Vec<Unjudged> {
+    let listener = arrival.table.listener();
+    let mut unjudged = UnknownInputs::of_early_headers(arrival.options).read_by_matches(listener);
+    let changes_routing = |type_url: &str| {
+        [".Listener", ".RouteConfiguration"].iter().any(|resource| type_url.ends_with(resource))
+    };
+    for policy in &listener.tuning.patches {
+        if policy.patches.iter().any(|patch| changes_routing(&patch.type_url)) {
+            let message = format!("{} changes Envoy's listeners or routes", policy.origin);
+            unjudged.push(Unjudged::new(Cause::Patches, Scope::Rule, message));
+        }
+    }
+    unjudged
+}
+
+/// Records what the filters and the action of a rule do, and those of the rule that they move the request to.
+pub(super) fn record<'t>(
+    model: &Model,
+    arrival: Arrival<'t>,
+    first: RuleMatch<'t>,
+    explanation: &mut Explanation,
+) -> Result<(), Rejection> {
+    let mut evaluation = Evaluation::new(arrival, first)?;
+    let mut matched_path = evaluation.host.path();
+    let mut earlier_guards = BTreeSet::new();
+    let mut chain_start = 0;
+    let mut end = match evaluation.pass_listener_filters() {
+        Ok(()) => evaluation.run_chain(&[]),
+        Err(stop) => ChainEnd::Stopped(stop),
+    };
+    if let ChainEnd::Moved(second) = end {
+        matched_path = evaluation.host.path();
+        explanation.moved_from = Some(EarlierRule::of(first.rule(), &matched_path));
+        earlier_guards = evaluation.guards_met_since(0).unwrap_or_default();
+        chain_start = evaluation.met.len();
+        end = evaluation.continue_in(second);
+    }
+    let stop = match end {
+        ChainEnd::Passed => None,
+        ChainEnd::Stopped(stop) => Some(stop),
+        // A request may move only once.
+        ChainEnd::Moved(_) => Some(Stop::Error { status: 500, reason: Reason::RouteRecomputation }),
+    };
+    let query = evaluation.host.query();
+    action::record(model, arrival.table.listener(), evaluation.host.rule, &matched_path, &query, explanation);
+    // The later guards do not protect what a filter serves before them. An error serves nothing.
+    if matches!(&stop, Some(Stop::Reply(reply)) if response::is_served(reply)) {
+        explanation.guards = evaluation.guards_met_since(chain_start);
+    }
+    if let Some(guards) = &mut explanation.guards {
+        guards.append(&mut earlier_guards);
+    }
+    evaluation.record_response(stop, explanation);
+    evaluation.record_unjudged(explanation);
+    Ok(())
+}
+
+impl<'t> Evaluation<'t> {
+    fn new(arrival: Arrival<'t>, rule: RuleMatch<'t>) -> Result<Self, Rejection> {
+        Ok(Evaluation {
+            arrival,
+            host: SimulatedHost::new(arrival, rule)?,
+            active: ActiveFilters::default(),
+            registry: StateRegistry::default(),
+            unknown: UnknownInputs::new(arrival.options, arrival.client),
+            markers: Vec::new(),
+            unjudged: Vec::new(),
+            met: Vec::new(),
+            uses_granted: false,
+        })
+    }
+
+    fn listener(&self) -> &'t Listener {
+        self.arrival.table.listener()
+    }
+
+    /// Filters are compiled one by one and without their rule, so that no chain gets the filters that a listener implies.
+    fn scope(&self) -> ChainScope<'_> {
+        ChainScope { registry: &self.registry, listener: self.listener(), rule: None }
+    }
+
+    fn cannot_judge(&mut self, cause: Cause, scope: Scope, message: impl Into<String>) {
+        self.unjudged.push(Unjudged::new(cause, scope, message));
+    }
+
+    /// Runs the filters of the current rule, except those that the request has `passed` in another.
+    fn run_chain(&mut self, passed: &[&Filter]) -> ChainEnd<'t> {
+        let rule = self.host.rule.rule();
+        self.check_upgrade(rule);
+        for filter in self.listener().filter_chain(rule, None).rule {
+            if passed.contains(&filter) {
+                continue;
+            }
+            self.met.push(filter);
+            let result = self.apply(filter).and_then(|()| self.host.has_route_changed());
+            if let Err(stop) = result {
+                return ChainEnd::Stopped(stop);
+            }
+            if let Some(other) = self.host.take_new_rule() {
+                return ChainEnd::Moved(other);
+            }
+        }
+        ChainEnd::Passed
+    }
+
+    /// As in the proxy, filters run only once if the first rule has `recomputeRoute`, and otherwise again.
+    fn continue_in(&mut self, other: RuleMatch<'t>) -> ChainEnd<'t> {
+        let recomputes_route = self.host.rule.rule().filters.iter().any(Filter::recomputes_route);
+        let passed = if recomputes_route { self.met.clone() } else { Vec::new() };
+        self.host.rule = other;
+        self.run_chain(&passed)
+    }
+
+    /// The guards among the filters that the request has met in the current rule, which start at this index.
+    fn guards_met_since(&self, start: usize) -> Option<BTreeSet<Origin>> {
+        let filters = self.met.iter().skip(start).copied().cloned().collect();
+        let rule = Rule { filters, ..Rule::clone(self.host.rule.rule()) };
+        guards::of(self.listener(), &rule, self.host.rule.is_preflight)
+    }
+
+    /// The proxy decides this outside the chain.
+    fn check_upgrade(&mut self, rule: &Rule) {
+        let lists_upgrades = rule.options.as_ref().is_some_and(|options| options.upgrades.is_some());
+        let restricts_upgrades = lists_upgrades || rule.filter_kinds().contains(FilterKind::RequestBuffer);
+        if self.arrival.query.method == "CONNECT" {
+            self.cannot_judge(Cause::Upgrades, Scope::Outcome, "the rule may refuse CONNECT");
+        } else if restricts_upgrades && self.host.request().upgrade().is_some() {
+            self.cannot_judge(Cause::Upgrades, Scope::Outcome, "the rule may refuse the upgrade");
+        }
+    }
+
+    fn record_unjudged(mut self, explanation: &mut Explanation) {
+        if self.host.has_matched_again {
+            self.unjudged.extend(self.unknown.read_by_matches(self.arrival.table.listener()));
+        }
+        let metadata = self.host.metadata();
+        let reached = self.markers.iter().filter(|marker| marker.is_reached(&metadata));
+        self.unjudged.extend(reached.flat_map(Marker::unjudged));
+        for unjudged in self.unjudged {
+            if !explanation.unjudged.contains(&unjudged) {
+                explanation.unjudged.push(unjudged);
+            }
+        }
+        explanation.uses_granted |= self.uses_granted;
+    }
+}

@@ -1,0 +1,310 @@
+//! The proxy as the filters see it during an evaluation: it has the request's head and the routing table, and does no I/O.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use portcullis_filters::{
+    BodyChunk, BodyFilter, BodySource, CallFailed, ConnectionInfo, DeferredSubrequest, DynamicMetadata,
+    Formatter, Host, Reservation, ServiceId, Stop, StreamingCall, Subrequest, Subresponse, Timer,
+    TrustedHeaders,
+};
+use portcullis_http1::{Framing, HeadLimits, RequestHead, RequestParser, ResponseHead};
+use portcullis_model::{FormatString, HeaderName, HeaderValue, Reason};
+use portcullis_routing::Scheme;
+use portcullis_telemetry::{InFlightRequest, RequestEntry};
+
+use super::Arrival;
+use crate::trace::client::Client;
+use crate::trace::explanation::Rejection;
+use crate::trace::matching::{self, RuleMatch};
+use crate::trace::query::RequestQuery;
+use crate::trace::scheme_name;
+
+/// For what only a filter that is never run would ask for.
+const UNAVAILABLE: Stop = Stop::Error { status: 500, reason: Reason::Internal };
+/// Stands for an address that is not known. No condition that reads it is evaluated.
+const NO_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
+
+pub(super) struct SimulatedHost<'t> {
+    arrival: Arrival<'t>,
+    /// The rule whose filters run.
+    pub(super) rule: RuleMatch<'t>,
+    pub(super) has_matched_again: bool,
+    is_route_stale: bool,
+    new_rule: Option<RuleMatch<'t>>,
+    head: RequestHead,
+    metadata: DynamicMetadata,
+    trusted_headers: TrustedHeaders,
+}
+
+impl<'t> SimulatedHost<'t> {
+    pub(super) fn new(arrival: Arrival<'t>, rule: RuleMatch<'t>) -> Result<Self, Rejection> {
+        Ok(SimulatedHost {
+            arrival,
+            rule,
+            has_matched_again: false,
+            is_route_stale: false,
+            new_rule: None,
+            head: parse_head(arrival.query)?,
+            metadata: DynamicMetadata::default(),
+            trusted_headers: TrustedHeaders::default(),
+        })
+    }
+
+    pub(super) fn path(&self) -> String {
+        String::from_utf8_lossy(self.head.path()).into_owned()
+    }
+
+    /// The request as the filters have left it so far.
+    pub(super) fn query(&self) -> RequestQuery {
+        let fields = self.head.fields.iter().map(|(name, value, _)| (name, value));
+        let upgrade = self.head.upgrade().map(|protocols| (&b"upgrade"[..], protocols));
+        let headers = fields.chain(upgrade).filter_map(|(name, value)| {
+            HeaderName::new(str::from_utf8(name).ok()?).zip(HeaderValue::new(value))
+        });
+        RequestQuery {
+            path: self.path(),
+            query: self.head.query().map(|query| String::from_utf8_lossy(query).into_owned()),
+            headers: headers.collect(),
+            ..self.arrival.query.clone()
+        }
+    }
+
+    /// The rule that the request has moved to, if it has.
+    pub(super) fn take_new_rule(&mut self) -> Option<RuleMatch<'t>> {
+        self.new_rule.take()
+    }
+
+    /// A query has no body, but may declare its length. `limit` is in bytes.
+    pub(super) fn check_body_length(&self, limit: u64) -> Result<(), Stop> {
+        match self.head.framing() {
+            Framing::Length(length) if length > limit => {
+                Err(Stop::Error { status: 413, reason: Reason::BodyTooLarge })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// `None` if the request still has the same match.
+    fn match_again(&self) -> Result<Option<RuleMatch<'t>>, Stop> {
+        let found = matching::find(self.arrival.table, &self.query(), |_| {})
+            .map_err(|rejection| Stop::Error { status: 400, reason: rejection.reason })?
+            .ok_or(Stop::Error { status: 404, reason: Reason::NoRule })?;
+        let is_same = Arc::ptr_eq(found.matched.entry(), self.rule.matched.entry())
+            && found.matched.prefix_len() == self.rule.matched.prefix_len();
+        Ok(if is_same { None } else { Some(found) })
+    }
+}
+
+/// The head that the proxy's parser makes of a query. The limits of a head are options of the proxy, so none applies.
+fn parse_head(query: &RequestQuery) -> Result<RequestHead, Rejection> {
+    // The parser takes CONNECT only without a path.
+    let method = if query.method == "CONNECT" { "GET" } else { &query.method };
+    let path = query.canonical_path()?;
+    let parameters = query.query.as_ref().map(|parameters| format!("?{parameters}")).unwrap_or_default();
+    let mut text = format!("{method} {path}{parameters} HTTP/1.1\r\n").into_bytes();
+    for (name, value) in &query.headers {
+        text.extend([name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"].concat());
+    }
+    text.extend_from_slice(b"\r\n");
+    let mut head = RequestHead::new();
+    RequestParser::new(HeadLimits { block: usize::MAX, fields: usize::MAX })
+        .parse(&text, &mut head)
+        .map_err(|error| Rejection::with(error.status(), Reason::BadRequest, error.to_string()))?;
+    head.set_method(query.method.as_bytes());
+    head.strip_hop_by_hop();
+    Ok(head)
+}
+
+impl Formatter for SimulatedHost<'_> {
+    fn expand(&self, format: &FormatString, response: Option<&ResponseHead>, absent: &str) -> String {
+        let rule = self.rule.rule();
+        let entry = RequestEntry {
+            started: Instant::now(),
+            client: self.client_address(),
+            client_pod: None,
+            version: self.head.version(),
+            request_id: &[],
+            summary: None,
+            listener: Some(self.arrival.table.listener()),
+            route: Some(&rule.id.route),
+            rule: Some(&rule.id),
+            cluster: None,
+            endpoint: None,
+            attempts: 0,
+            status: 0,
+            reason: Reason::Ok,
+            received: 0,
+            sent: 0,
+        };
+        let connection = self.connection();
+        let request = InFlightRequest {
+            entry,
+            request: &self.head,
+            response,
+            scheme: scheme_name(self.arrival.query.scheme),
+            server_name: connection.server_name,
+            peer: connection.peer,
+            fingerprints: None,
+        };
+        request.expand(format, absent)
+    }
+}
+
+impl BodySource for SimulatedHost<'_> {
+    fn poll_chunk(&mut self, _: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
+        Poll::Ready(Ok(BodyChunk::last(Bytes::new())))
+    }
+}
+
+impl Host for SimulatedHost<'_> {
+    fn request(&mut self) -> &mut RequestHead {
+        &mut self.head
+    }
+
+    fn client_address(&self) -> SocketAddr {
+        SocketAddr::new(self.arrival.client.address().unwrap_or(NO_ADDRESS), 0)
+    }
+
+    fn is_client_unknown(&self) -> bool {
+        matches!(self.arrival.client, Client::Behind(_))
+    }
+
+    fn connection(&self) -> ConnectionInfo<'_> {
+        let query = self.arrival.query;
+        let is_tls = query.scheme == Scheme::Https;
+        ConnectionInfo {
+            port: query.port,
+            peer: SocketAddr::new(query.peer.unwrap_or(NO_ADDRESS), 0),
+            is_tls,
+            server_name: query.server_name().filter(|_| is_tls),
+            is_mutual_tls: false,
+        }
+    }
+
+    fn is_preflight(&self) -> bool {
+        self.rule.is_preflight
+    }
+
+    fn metadata(&mut self) -> DynamicMetadata {
+        self.metadata.clone()
+    }
+
+    fn trusted_headers(&mut self) -> &mut TrustedHeaders {
+        &mut self.trusted_headers
+    }
+
+    fn recompute_route(&mut self) {
+        self.is_route_stale = true;
+    }
+
+    fn has_route_changed(&mut self) -> Result<bool, Stop> {
+        if std::mem::take(&mut self.is_route_stale) {
+            self.has_matched_again = true;
+            self.new_rule = self.match_again()?;
+        }
+        Ok(self.new_rule.is_some())
+    }
+
+    fn is_draining(&self) -> bool {
+        false
+    }
+
+    /// Only a share of 100% samples this number.
+    fn random(&self) -> u64 {
+        u64::MAX
+    }
+
+    fn timer(&self) -> Box<dyn Timer> {
+        Box::new(NoIo)
+    }
+
+    async fn sleep(&mut self, _: Duration) -> Result<(), Stop> {
+        Ok(())
+    }
+
+    async fn wait_for<T>(&mut self, future: impl Future<Output = T>) -> Result<T, Stop> {
+        Ok(future.await)
+    }
+
+    async fn run_blocking<T: Send + 'static>(
+        &mut self,
+        _: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Stop> {
+        Err(UNAVAILABLE)
+    }
+
+    async fn receive_body(&mut self, _: usize) -> Result<(), Stop> {
+        Err(UNAVAILABLE)
+    }
+
+    fn declare_body_length(&mut self) {}
+
+    fn set_body(&mut self, _: BodyChunk) -> Result<(), Stop> {
+        Ok(())
+    }
+
+    fn stream_body(&mut self, _: Box<dyn BodyFilter>) -> Result<(), Stop> {
+        Ok(())
+    }
+
+    fn buffer_limit(&self) -> usize {
+        0
+    }
+
+    fn reservation(&self) -> Box<dyn Reservation> {
+        Box::new(NoIo)
+    }
+
+    fn poll_disconnected(&mut self, _: &mut Context<'_>) -> Poll<Stop> {
+        Poll::Pending
+    }
+
+    fn streaming_call(&self, _: ServiceId, _: RequestHead) -> Box<dyn StreamingCall> {
+        Box::new(NoIo)
+    }
+
+    async fn buffer_body(&mut self, _: usize) -> Result<Bytes, Stop> {
+        Err(UNAVAILABLE)
+    }
+
+    async fn send(&mut self, _: Subrequest) -> Result<Subresponse, Stop> {
+        Err(UNAVAILABLE)
+    }
+
+    fn defer(&self, _: Subrequest) -> DeferredSubrequest {
+        Box::new(|_| {})
+    }
+}
+
+/// A timer that has expired, a budget without a limit, and a call that fails.
+struct NoIo;
+
+impl Timer for NoIo {
+    fn poll_until(&self, _: &mut Context<'_>, _: Instant) -> Poll<()> {
+        Poll::Ready(())
+    }
+}
+
+impl Reservation for NoIo {
+    fn grow(&mut self, _: usize) -> bool {
+        true
+    }
+}
+
+impl StreamingCall for NoIo {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<()> {
+        Poll::Ready(())
+    }
+
+    fn send(&mut self, _: Bytes) {}
+
+    fn poll_receive(&mut self, _: &mut Context<'_>) -> Poll<Result<Option<Bytes>, CallFailed>> {
+        Poll::Ready(Err(CallFailed))
+    }
+
+    fn abort(self: Box<Self>, _: Reason) {}
+}

@@ -1,0 +1,238 @@
+//! What follows the request hooks: the router's step, and the way of a local reply through the response hooks.
+
+use std::task::{Context, Poll, Waker};
+
+use portcullis_filters::{Chain, CompiledResponse, Host, LocalReply, ResponseContext, RouterStep, Stop};
+use portcullis_http1::{Fields, Framing, Known, ResponseHead, Version};
+use portcullis_model::{
+    Action, CustomResponse, ErrorPage, Filter, FilterKind, HostSource, OverrideRule, Reason, ResponseSource,
+    WeightedBackend,
+};
+
+use super::Evaluation;
+use crate::trace::action;
+use crate::trace::explanation::{BackendView, Explanation, Outcome};
+use crate::trace::unjudged::{Cause, Scope, Unjudged};
+
+/// Whether a filter's reply is content or a redirect, and no error.
+pub(super) fn is_served(reply: &LocalReply) -> bool {
+    reply.status < 400 && !reply.headers.has(Known::GrpcStatus)
+}
+
+impl Evaluation<'_> {
+    /// Corrects the outcome of the rule's action by what the filters do. `stop` is how one of them ended the request.
+    pub(super) fn record_response(&mut self, stop: Option<Stop>, explanation: &mut Explanation) {
+        let router = self.router();
+        let router = router.as_ref().map(Chain::router);
+        match stop {
+            // The action has recorded it, with more detail.
+            Some(stop) if stop.reason() == Reason::Preflight => {}
+            Some(stop) => {
+                let message = stop_message(stop.reason(), self.met.last().map(|filter| filter.kind()));
+                self.record_stop(stop, message, explanation);
+            }
+            None => {
+                self.record_action(router, explanation);
+                if self.arrival.query.is_grpc() {
+                    explanation.convert_to_grpc();
+                }
+            }
+        }
+        if let Some(status) = explanation.status.filter(|_| explanation.outcome != Outcome::Forward) {
+            self.check_replacements(status);
+            self.run_response_hooks(status, explanation);
+        }
+    }
+
+    /// The chain of the rule's header modifiers and rewrites.
+    fn router(&self) -> Option<Chain> {
+        use FilterKind::{DynamicRewrite, RequestHeaders, ResponseHeaders, Rewrite};
+        let is_modifier = |filter: &&Filter| {
+            matches!(filter.kind(), RequestHeaders | ResponseHeaders | Rewrite | DynamicRewrite)
+        };
+        Chain::compile(self.host.rule.rule().filters.iter().filter(is_modifier), self.scope()).ok()
+    }
+
+    fn record_action(&mut self, router: Option<&RouterStep>, explanation: &mut Explanation) {
+        match &self.host.rule.rule().action {
+            Action::Forward(forward) => {
+                for (backend, view) in forward.backends.iter().zip(&mut explanation.backends) {
+                    self.rewrite_for(backend, router, view);
+                }
+                action::record_if_no_backend_serves(explanation);
+                return;
+            }
+            Action::Respond(response) => explanation.location = self.location_of(response),
+            Action::Redirect(_) => {}
+            Action::Fail(_) => return,
+        }
+        if let Some((router, status)) = router.zip(explanation.status) {
+            let mut head = response_head(status, explanation);
+            router.on_response(&mut head);
+            explanation.location = location(status, &head.fields);
+        }
+    }
+
+    /// Has the router apply the rewrites that depend on the request.
+    fn rewrite_for(
+        &mut self,
+        backend: &WeightedBackend,
+        router: Option<&RouterStep>,
+        view: &mut BackendView,
+    ) {
+        let filters = self.host.rule.rule().filters.iter().chain(&backend.filters);
+        let rewrites = filters.filter_map(|filter| match filter {
+            Filter::DynamicRewrite(rewrite) => Some(rewrite),
+            _ => None,
+        });
+        let rewrites: Vec<_> = rewrites.collect();
+        if rewrites.is_empty() || view.is_invalid() {
+            return;
+        }
+        let own = Chain::for_backend(&backend.filters).ok();
+        let steps = [router, own.as_ref().map(Chain::router)];
+        let mut head = self.host.request().clone();
+        if let Err(error) = RouterStep::on_request(steps, &mut head, self.host.rule.matched.prefix_len()) {
+            view.status = Some(400);
+            view.reason = Some(Reason::BadRequest.as_str());
+            view.message = Some(error.to_string());
+            return;
+        }
+        // The view keeps a query that the rewrite adds.
+        if !view.path.contains('?') {
+            view.path = String::from_utf8_lossy(head.path()).into_owned();
+        }
+        for source in rewrites.iter().filter_map(|rewrite| rewrite.host.as_ref()) {
+            if let HostSource::Header(name) = source {
+                let causes = self.unknown.of_header(name.as_str()).into_iter();
+                self.unjudged
+                    .extend(causes.map(|cause| Unjudged::unknown_input("the rewrite", cause, Scope::Target)));
+            }
+            if *source != HostSource::Endpoint {
+                view.host = String::from_utf8_lossy(head.authority().unwrap_or_default()).into_owned();
+            }
+        }
+    }
+
+    /// Where a direct response redirects to, as the `return` of a snippet may.
+    fn location_of(&mut self, response: &CustomResponse) -> Option<String> {
+        let reply = CompiledResponse::compile(response).ok()?.direct_reply(&self.host);
+        let headers = &response.headers;
+        let all = headers.add.iter().chain(&headers.set).chain(&headers.add_if_absent);
+        for (_, format) in all.filter(|(name, _)| name.as_str() == "location") {
+            let causes = self.unknown.of_format(format).into_iter();
+            self.unjudged
+                .extend(causes.map(|cause| Unjudged::unknown_input("the Location", cause, Scope::Location)));
+        }
+        location(reply.status, &reply.headers)
+    }
+
+    /// Records a filter's reply in place of what has been recorded.
+    fn record_stop(&mut self, stop: Stop, message: &str, explanation: &mut Explanation) {
+        match stop {
+            Stop::Reply(reply) => {
+                action::respond(explanation, reply.status, reply.reason.as_str(), message);
+                explanation.location = location(reply.status, &reply.headers);
+                let grpc_status = reply.headers.known_value(Known::GrpcStatus);
+                explanation.grpc_status =
+                    grpc_status.and_then(|code| str::from_utf8(code).ok()?.parse().ok());
+                if reply.reason == Reason::Redirect && explanation.location.is_some() {
+                    explanation.outcome = Outcome::Redirect;
+                    explanation.reason = None;
+                }
+            }
+            Stop::Error { status, reason } => {
+                action::respond(explanation, status, reason.as_str(), message);
+                explanation.location = None;
+                if self.arrival.query.is_grpc() {
+                    explanation.convert_to_grpc();
+                }
+            }
+            Stop::Redirect(_) | Stop::ClientFailed => {
+                let message = "a response override replaces the response with that of another URL";
+                return self.cannot_judge(Cause::ErrorPages, Scope::Response, message);
+            }
+        }
+        explanation.backends.clear();
+    }
+
+    /// Notes the replacements of a response with this status that the hooks cannot decide here.
+    fn check_replacements(&mut self, status: u16) {
+        let depends_on_headers = |rule: &OverrideRule| {
+            let has_status =
+                rule.statuses.is_empty() || rule.statuses.iter().any(|range| range.contains(&status));
+            has_status && rule.source != ResponseSource::Backend && !rule.headers.is_empty()
+        };
+        for filter in &self.met {
+            let message = match filter {
+                Filter::ErrorPages(pages) if matches!(pages.page(status), Some(ErrorPage::Service(..))) => {
+                    format!("the service for error pages replaces the {status}")
+                }
+                Filter::ResponseOverride(config) if config.rules.iter().any(depends_on_headers) => {
+                    format!("a response override may replace the {status}, depending on its headers")
+                }
+                _ => continue,
+            };
+            self.unjudged.push(Unjudged::new(Cause::ErrorPages, Scope::Response, message));
+        }
+    }
+
+    fn run_response_hooks(&mut self, status: u16, explanation: &mut Explanation) {
+        let mut head = response_head(status, explanation);
+        let reason = recorded_reason(explanation);
+        let context = ResponseContext { is_local: true, reason, formatter: &self.host };
+        let mut task = Context::from_waker(Waker::noop());
+        match self.active.poll_response_head(&mut task, &mut head, &mut Framing::None, context) {
+            Poll::Ready(Err(stop)) => {
+                let message = format!("an error page or a response override replaces the {status}");
+                self.record_stop(stop, &message, explanation);
+            }
+            Poll::Ready(Ok(())) | Poll::Pending => explanation.location = location(status, &head.fields),
+        }
+    }
+}
+
+/// The head of the local reply that has been recorded.
+fn response_head(status: u16, explanation: &Explanation) -> ResponseHead {
+    let mut head = ResponseHead::new();
+    head.start(Version::Http11, status);
+    if let Some(location) = &explanation.location {
+        head.fields.push_known(Known::Location, location.as_bytes());
+    }
+    if let Some(grpc_status) = explanation.grpc_status {
+        head.fields.push_known(Known::GrpcStatus, grpc_status.to_string().as_bytes());
+    }
+    head
+}
+
+/// Of all local replies, only a redirect is recorded without a reason.
+fn recorded_reason(explanation: &Explanation) -> Reason {
+    let is_recorded = |reason: &Reason| Some(reason.as_str()) == explanation.reason;
+    Reason::ALL.iter().copied().find(is_recorded).unwrap_or(Reason::Redirect)
+}
+
+/// The target of a redirect. `None` for another response.
+fn location(status: u16, headers: &Fields) -> Option<String> {
+    let location = headers.known_value(Known::Location).filter(|_| (300..400).contains(&status))?;
+    Some(String::from_utf8_lossy(location).into_owned())
+}
+
+/// Why a filter of this kind has ended a request.
+fn stop_message(reason: Reason, filter: Option<FilterKind>) -> &'static str {
+    match (reason, filter) {
+        (Reason::RouteRecomputation, _) => {
+            "the request is rewritten in a cycle, or moves to another rule twice"
+        }
+        (Reason::NoRule, _) => "no rule matches the request once a filter has changed it",
+        (Reason::AmbiguousPath, _) => "the path is ambiguous once a filter has changed the request",
+        (Reason::BodyTooLarge, _) => "its Content-Length exceeds the limit",
+        (Reason::CsrfDenied, _) => "it has no Origin or Referer that the CSRF check allows",
+        (Reason::FaultAbort, _) => "fault injection aborts every request",
+        (Reason::ClientCertificate, _) => "a client certificate is required, and there is none without TLS",
+        (Reason::AccessDenied, Some(FilterKind::AddressFilter)) => "the Ingress's access rules deny it",
+        (Reason::AccessDenied, _) => "the authorization rules deny it",
+        (Reason::DirectResponse | Reason::Redirect, _) => "a snippet returns it",
+        (_, Some(FilterKind::Directives)) => "a snippet fails",
+        _ => "a filter fails",
+    }
+}

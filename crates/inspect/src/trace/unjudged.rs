@@ -1,0 +1,123 @@
+//! What may change the fate of a request, but does not follow from the manifests and the request.
+
+use serde::{Serialize, Serializer};
+
+/// Something that the trace cannot evaluate. The trace goes on as if it had no effect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Unjudged {
+    pub(crate) cause: Cause,
+    /// What may happen, as a sentence.
+    pub(crate) message: String,
+    #[serde(skip)]
+    pub(crate) scope: Scope,
+}
+
+/// What is not known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Cause {
+    /// The query has no client address.
+    ClientAddress,
+    /// The query does not say which headers a guard sets.
+    Granted,
+    Csrf,
+    ErrorPages,
+    Extensions,
+    FaultInjection,
+    /// A value that the proxy makes for each request, such as its ID.
+    GeneratedValues,
+    GeoIp,
+    Oidc,
+    Patches,
+    RateLimits,
+    Sessions,
+    Upgrades,
+}
+
+/// The part of an explanation that may be wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Scope {
+    /// The `Location` of a local reply.
+    Location,
+    /// The status and `Location` of a local reply.
+    Response,
+    /// The host and path that backends receive, or that a redirect is made from.
+    Target,
+    /// Which of the rule's backends gets the request.
+    Backends,
+    /// All of the above, and whether the request is forwarded at all.
+    Outcome,
+    /// Also which guards it meets.
+    Guards,
+    /// Also which rule takes it.
+    Rule,
+}
+
+impl Cause {
+    /// The causes that no query can remove. A test case can only ignore them.
+    pub(crate) const IGNORABLE: [Cause; 11] = [
+        Cause::Csrf,
+        Cause::ErrorPages,
+        Cause::Extensions,
+        Cause::FaultInjection,
+        Cause::GeneratedValues,
+        Cause::GeoIp,
+        Cause::Oidc,
+        Cause::Patches,
+        Cause::RateLimits,
+        Cause::Sessions,
+        Cause::Upgrades,
+    ];
+
+    /// Its name in test files and in JSON, which is stable.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Cause::ClientAddress => "clientAddress",
+            Cause::Granted => "granted",
+            Cause::Csrf => "csrf",
+            Cause::ErrorPages => "errorPages",
+            Cause::Extensions => "extensions",
+            Cause::FaultInjection => "faultInjection",
+            Cause::GeneratedValues => "generatedValues",
+            Cause::GeoIp => "geoIP",
+            Cause::Oidc => "oidc",
+            Cause::Patches => "patches",
+            Cause::RateLimits => "rateLimits",
+            Cause::Sessions => "sessions",
+            Cause::Upgrades => "upgrades",
+        }
+    }
+}
+
+impl Serialize for Cause {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(self.name())
+    }
+}
+
+impl Scope {
+    /// Whether doubt about this part is also doubt about `other`.
+    pub(crate) fn includes(self, other: Scope) -> bool {
+        match self {
+            Scope::Rule | Scope::Guards | Scope::Outcome | Scope::Response => other <= self,
+            Scope::Target => matches!(other, Scope::Target | Scope::Location),
+            Scope::Backends | Scope::Location => other == self,
+        }
+    }
+}
+
+impl Unjudged {
+    pub(super) fn new(cause: Cause, scope: Scope, message: impl Into<String>) -> Unjudged {
+        Unjudged { cause, message: message.into(), scope }
+    }
+
+    /// `reader` is the start of a sentence, such as "a snippet".
+    pub(super) fn unknown_input(reader: &str, cause: Cause, scope: Scope) -> Unjudged {
+        let input = match cause {
+            Cause::ClientAddress => "the client's address",
+            Cause::Granted => "a header that a guard sets",
+            Cause::GeoIp => "the client's location",
+            _ => "a value that the proxy generates",
+        };
+        Unjudged::new(cause, scope, format!("{reader} depends on {input}"))
+    }
+}
