@@ -22,6 +22,10 @@ fn model(annotations: &str, keys: &str) -> String {
         {"Gateway": "gw", "listeners": [
             {"name": "http", "port": 80, "protocol": "HTTP"},
             {"name": "https", "port": 443, "protocol": "HTTPS", "tls": {"certificateRefs": [{"name": "cert"}]}},
+            {
+                "name": "tls", "port": 8443, "protocol": "TLS", "tls": {"mode": "Passthrough"},
+                "allowedRoutes": {"kinds": [{"group": "networking.k8s.io", "kind": "Ingress"}]},
+            },
         ]},
         {"Secret": "cert", "certificate": ["a.test"]},
         {"Service": "app", "clusterIP": "10.96.7.7", "ports": [{"port": 80}]},
@@ -95,4 +99,18 @@ fn keys_reach_the_model() {
     ];
     check(&cases, |settings| model("", settings));
     check(&[("", "limit-req-status-code=429", "status: 429")], |settings| model("limit-rps=1", settings));
+}
+
+#[test]
+fn connections_are_not_passed_through_around_a_denial() {
+    for (keys, is_passed_through) in [
+        ("", true),
+        ("block-user-agents=crawler", true),
+        ("server-snippet=location /old { return 301 https://b.test/; }", true),
+        ("block-cidrs=192.0.2.0/24", false),
+        ("server-snippet=location /admin { deny all; }", false),
+        ("server-snippet=if ($arg_debug) { return 403; }", false),
+    ] {
+        assert_eq!(model("ssl-passthrough=true", keys).contains("L4Route {"), is_passed_through, "{keys}");
+    }
 }

@@ -22,7 +22,8 @@ use super::schemes::{HostRule, RouteBuilder};
 use super::settings::IngressSettings;
 use super::snippets::{self, Snippet};
 use super::support::is_off;
-use super::{IngressRoutes, access, error_pages, forward_auth, gateway_owner, geo_ip, passthrough};
+use super::{access, error_pages, forward_auth, gateway_owner, geo_ip, passthrough};
+use crate::attachment::routes::IngressRoutes;
 use crate::base::causes::{INGRESS_CLOSED, INGRESS_HOST_NOT_OWNED};
 use crate::base::origin::origin;
 
@@ -40,7 +41,11 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
     if !hosts.is_empty() {
         reader.report_unread("it needs another annotation, or another takes precedence");
     }
-    let is_protected = || settings.has_access_control() || forward_auth.iter().any(Option::is_some);
+    let is_protected = || {
+        settings.has_access_control()
+            || settings.has_host_denial()
+            || forward_auth.iter().any(Option::is_some)
+    };
     if !settings.protections.is_passthrough {
         passthrough::report_bypass(reader, hosts, is_protected);
     }

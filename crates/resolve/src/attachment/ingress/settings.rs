@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use portcullis_api::FieldPath;
-use portcullis_model::{AuthorizationRule, Directive, ErrorPages, Filter, RateLimitUnit, Retry, RuleTracing};
+use portcullis_model::{
+    Action, AuthorizationRule, Directive, Directives, ErrorPages, Filter, RateLimitUnit, Retry, RuleTracing,
+};
 
 use super::backends::{self, Affinity};
 use super::compression::CompressionSettings;
@@ -54,11 +56,21 @@ pub(super) struct HttpsRedirect {
 }
 
 impl<'a> IngressSettings<'a> {
-    /// Whether it checks addresses, passwords or certificates, or may respond itself.
+    /// Whether its paths check addresses, passwords or certificates, or may respond themselves.
     pub(super) fn has_access_control(&self) -> bool {
-        let checks_addresses = access::address_filter(&[], &self.location, &self.server).is_some();
-        let may_respond = self.location.action.is_some() || !self.location.directives.is_empty();
-        checks_addresses || may_respond || self.basic_auth.is_some() || self.protections.client_auth.is_some()
+        let addresses = access::address_filter(&[], &self.location, &self.server);
+        let directives = Directives { location: self.location.directives.clone(), ..Directives::default() };
+        let certificate = self.protections.client_auth.iter().map(|auth| &auth.filter);
+        let mut checks = addresses.iter().chain(&self.basic_auth).chain(certificate);
+        self.location.action.is_some() || directives.may_protect() || checks.any(Filter::is_access_control)
+    }
+
+    /// Whether `block-cidrs` or the server snippet denies requests. Both apply to the whole host, and so are no reason
+    /// for one path to precede another.
+    pub(super) fn has_host_denial(&self) -> bool {
+        let blocked = access::address_filter(&self.blocked, &Snippet::default(), &Snippet::default());
+        let mut blocks = self.server.locations.iter().map(|(_, snippet)| snippet).chain([&self.server]);
+        blocked.is_some_and(|filter| filter.is_guard()) || blocks.any(denies_requests)
     }
 
     pub(super) fn read(reader: &mut AnnotationReader<'a>) -> IngressSettings<'a> {
@@ -115,6 +127,15 @@ impl<'a> IngressSettings<'a> {
             },
         }
     }
+}
+
+/// Whether a block has `deny`, or `return` with an error.
+fn denies_requests(snippet: &Snippet) -> bool {
+    let addresses = access::address_filter(&[], snippet, &Snippet::default());
+    let directives = Directives { location: snippet.directives.clone(), ..Directives::default() };
+    addresses.is_some_and(|filter| filter.is_guard())
+        || directives.has_denial()
+        || snippet.action.as_ref().is_some_and(Action::denies_every_request)
 }
 
 /// The directives that ingress-nginx writes for annotations, and then those of snippets.
