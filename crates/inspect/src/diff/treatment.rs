@@ -88,7 +88,13 @@ impl<'e> Treatment<'e> {
             return treatment;
         }
         if explanation.outcome == Outcome::Reject {
-            return Treatment::unserved(model, explanation.status.is_none_or(|status| status >= 500));
+            let is_refused = explanation.status.is_none_or(|status| status >= 500);
+            let mut treatment = Treatment::unserved(model, is_refused);
+            // Before route matching, only a listener's filter that cannot run gives a server error.
+            if is_refused && explanation.status.is_some() {
+                treatment.protections.add_denial();
+            }
+            return treatment;
         }
         let served_by = explanation.served_by.as_ref();
         Treatment {

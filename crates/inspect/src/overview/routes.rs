@@ -5,15 +5,18 @@ use std::sync::Arc;
 
 use portcullis_api::{FieldPath, Kind, Object};
 use portcullis_controller_core::Snapshot;
-use portcullis_model::{Action, HostPattern, Listener, Origin, PathSource, Rule, Target, WeightedBackend};
+use portcullis_model::{
+    Action, HostPattern, Listener, Origin, PathSource, ProtectionCategory, Protections, Rule, Target,
+    WeightedBackend,
+};
 
 use super::configuration::ServedListeners;
-use super::{BackendId, BackendShare, ProtectionSummary, RouteSummary, RuleAction, RuleSummary, origin};
+use super::{BackendId, BackendShare, ProtectionSummary, RouteSummary, RuleAction, RuleSummary};
 use crate::EffectivePolicies;
-use crate::diff::effect::{DENIAL, DENIAL_BY_DEFAULT, Effect};
 use crate::effective_policies::PolicyScope;
 use crate::ingresses::is_passed_through;
-use crate::trace::{AUTHORIZATION, MatchView, guards_of, l4_guards, request_check_policies};
+use crate::origin::origin;
+use crate::trace::{MatchView, guards_of, l4_guards, request_check_policies};
 
 /// The routes that have a status or a diagnostic, sorted. A cluster's other routes belong to other controllers.
 pub(super) fn summaries(
@@ -98,30 +101,26 @@ fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
 }
 
 fn add_protections(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
-    let mut add = |route: &Origin, kinds: BTreeSet<&'static str>, guards: BTreeSet<Origin>| {
+    let mut add = |route: &Origin, protections: Protections, guards: BTreeSet<Origin>| {
         let Some(RouteSummary { protection, .. }) = routes.get_mut(route) else { return };
         protection.rules += 1;
         protection.guards.extend(guards);
-        kinds
-            .into_iter()
-            .filter(|kind| *kind != DENIAL_BY_DEFAULT)
-            .for_each(|kind| *protection.kinds.entry(kind).or_default() += 1);
+        for category in protections.categories() {
+            if category != ProtectionCategory::DenialByDefault {
+                *protection.kinds.entry(category.as_str()).or_default() += 1;
+            }
+        }
     };
     let rules = listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules);
     for rule in rules.filter(|rule| matches!(rule.action, Action::Forward(_) | Action::Respond(_))) {
-        let mut effect = Effect::default();
-        effect.add_protections(listener, rule);
-        if !effect.protections.contains(DENIAL) {
+        if !rule.denies_every_request() {
             let guards = guards_of(listener, rule, false).into_iter().flatten();
-            add(&rule.id.route, effect.protections, guards.chain(request_check_policies(rule)).collect());
+            let guards = guards.chain(request_check_policies(rule)).collect();
+            add(&rule.id.route, Protections::of_request(listener, rule), guards);
         }
     }
     for route in listener.protocol.l4_routes() {
-        let mut effect = Effect::default();
-        effect.add_client_validation(listener);
-        let guards = l4_guards(route);
-        effect.protections.extend((!guards.is_empty()).then_some(AUTHORIZATION));
-        add(&route.origin, effect.protections, guards);
+        add(&route.origin, Protections::of_connection(listener, route), l4_guards(route));
     }
 }
 

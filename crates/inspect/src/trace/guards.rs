@@ -4,19 +4,15 @@ use std::collections::BTreeSet;
 
 use portcullis_api::Kind;
 use portcullis_model::{
-    Action, EffectivePolicy, ExternalAuth, Filter, JwtRequirement, L4Route, Listener, ListenerFilters,
-    Origin, Protection, ProtectionKind, Rule,
+    Action, EffectivePolicy, ExternalAuth, Filter, L4Route, Listener, ListenerFilters, Origin,
+    ProtectionCategory, Rule,
 };
-
-pub(crate) const CLIENT_CERTIFICATE: &str = "client certificate";
-pub(crate) const AUTHENTICATION: &str = "authentication";
-pub(crate) const AUTHORIZATION: &str = "authorization";
 
 /// The guards of a rule on a listener: the policies that can deny a request access, and for each ExternalAuth filter the
 /// kind `ExternalAuth` with the namespace and name of its service. `None` if the rule lets no request pass.
 pub(crate) fn of(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option<BTreeSet<Origin>> {
     // The guards of a direct response run before it, whatever its status.
-    if matches!(rule.action, Action::Fail(_)) && rule.access_controls().any(|one| one == Protection::Closed) {
+    if matches!(rule.action, Action::Fail(_)) && rule.denies_every_request() {
         return None;
     }
     // The CORS filter responds to a preflight request, so the filters after it do not run.
@@ -31,42 +27,39 @@ pub(crate) fn of(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option
 
 /// The policies that can deny a connection.
 pub(crate) fn of_l4_route(route: &L4Route) -> BTreeSet<Origin> {
-    let restricts_access = route.authorization.iter().any(|rules| rules.restricts_access());
-    let policy = route.security_policy.iter().filter(|_| restricts_access);
+    let is_guarded = route.authorization.clone().map(Filter::Authorization).is_some_and(|it| it.is_guard());
+    let policy = route.security_policy.iter().filter(|_| is_guarded);
     policy.flat_map(|policy| &policy.policies).cloned().collect()
 }
 
 /// The policies of a rule's rate limits and CSRF check. They protect it, but are no guards, since any client can pass them.
 pub(crate) fn request_check_policies(rule: &Rule) -> impl Iterator<Item = Origin> {
-    rule.filters.iter().filter(|filter| protection(filter, rule).is_some()).flat_map(|filter| match filter {
-        Filter::LocalRateLimit(_) | Filter::GlobalRateLimit(_) => {
-            policies_setting(rule, Kind::BackendTrafficPolicy, "rateLimit")
-        }
-        Filter::Csrf(_) => policies_setting(rule, Kind::SecurityPolicy, "csrf"),
-        _ => Vec::new(),
-    })
+    rule.filters.iter().filter(|filter| filter.enforced_category().is_some()).flat_map(
+        |filter| match filter {
+            Filter::LocalRateLimit(_) | Filter::GlobalRateLimit(_) => {
+                policies_setting(rule, Kind::BackendTrafficPolicy, "rateLimit")
+            }
+            Filter::Csrf(_) => policies_setting(rule, Kind::SecurityPolicy, "csrf"),
+            _ => Vec::new(),
+        },
+    )
 }
 
 /// Where a filter comes from, if it is a guard.
 fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
-    // Any client can pass an optional JWT or a request check, by sending no token or the right headers.
+    if !filter.is_guard() {
+        return Vec::new();
+    }
     match filter {
         Filter::Auth(auth) if auth.options.is_none() => return vec![auth_service(auth)],
-        Filter::Jwt(jwt) if jwt.requirement != JwtRequirement::Required => return Vec::new(),
-        Filter::Authorization(rules) | Filter::AddressFilter(rules) if !rules.restricts_access() => {
-            return Vec::new();
-        }
         Filter::AddressFilter(_) | Filter::ForwardAuth(_) | Filter::ClientCertificate(_) => {
             return vec![rule.id.route.clone()];
         }
         Filter::BasicAuth(_) if is_of_ingress(filter, rule) => return vec![rule.id.route.clone()],
         _ => {}
     }
-    let kind = match filter.kind().protection() {
-        Some(ProtectionKind::Auth) => Kind::SecurityPolicy,
-        Some(ProtectionKind::Extension) => Kind::EnvoyExtensionPolicy,
-        Some(ProtectionKind::RequestCheck | ProtectionKind::RateLimit) | None => return Vec::new(),
-    };
+    let is_extension = filter.protection_category() == Some(ProtectionCategory::Extension);
+    let kind = if is_extension { Kind::EnvoyExtensionPolicy } else { Kind::SecurityPolicy };
     filter.policy_field().map(|block| policies_setting(rule, kind, block)).unwrap_or_default()
 }
 
@@ -95,23 +88,4 @@ fn authors(policy: &EffectivePolicy, block: &str) -> Vec<Origin> {
 
 fn auth_service(auth: &ExternalAuth) -> Origin {
     Origin { kind: "ExternalAuth".into(), ..auth.origin.clone() }
-}
-
-/// The kind of protection that a filter of a rule is.
-pub(crate) fn protection(filter: &Filter, rule: &Rule) -> Option<&'static str> {
-    let is_guard = !origins(filter, rule).is_empty();
-    match (filter, filter.kind().protection()?) {
-        (Filter::Authorization(_) | Filter::AddressFilter(_), _) => is_guard.then_some(AUTHORIZATION),
-        (Filter::ClientCertificate(_), _) => Some(CLIENT_CERTIFICATE),
-        (Filter::Csrf(_), _) => Some("CSRF check"),
-        (Filter::Directives(_), _) => {
-            rule.access_controls().any(|one| one == Protection::Filter(filter)).then_some("snippet")
-        }
-        (_, ProtectionKind::Auth) => is_guard.then_some(AUTHENTICATION),
-        (_, ProtectionKind::Extension) => Some("extension"),
-        (_, ProtectionKind::RateLimit) => {
-            rule.protections().any(|one| matches!(one, Protection::RateLimit { .. })).then_some("rate limit")
-        }
-        (_, ProtectionKind::RequestCheck) => Some("rate limit"),
-    }
 }

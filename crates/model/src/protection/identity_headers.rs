@@ -65,22 +65,27 @@ fn proxy_headers(filters: &[Filter]) -> impl Iterator<Item = &(HeaderName, Templ
 
 /// Whether something else removes, replaces or verifies the client's header.
 fn is_replaced(name: &str, protections: &Protections) -> bool {
-    let is_it = |other: &HeaderName| other.as_str().replace('_', "-") == name;
-    let is_from_client = |value: &Template| {
-        let from_client = |part: &TemplatePart| {
-            matches!(part, TemplatePart::Header(_) | TemplatePart::Parameter(_) | TemplatePart::Cookie(_))
-        };
-        value.0.iter().any(from_client)
+    let replaces_early = |early: &HeaderMutations| {
+        let mut replaced = early.set.iter().map(|(header, _)| header).chain(&early.remove);
+        replaced.any(|header| has_name(header, name))
+            || early.remove_matching.iter().any(|pattern| pattern.matches(name.as_bytes()))
     };
-    let replaces = |filter: &Filter| {
-        match filter {
+    protections.filters.iter().any(|filter| replaces(filter, name))
+        || protections.client.as_ref().is_some_and(|client| replaces_early(&client.headers.early_request))
+}
+
+fn replaces(filter: &Filter, name: &str) -> bool {
+    let is_it = |header: &HeaderName| has_name(header, name);
+    let sets = |header: &HeaderName, value: &Template| is_it(header) && !is_from_client(value);
+    match filter {
         Filter::RequestHeaders(modifier) => {
-            modifier.set.iter().map(|(name, _)| name).chain(&modifier.remove).any(is_it)
+            modifier.set.iter().map(|(header, _)| header).chain(&modifier.remove).any(is_it)
         }
-        Filter::ProxyHeaders(headers) => headers.0.iter().any(|(name, value)| is_it(name) && !is_from_client(value)),
-        Filter::Directives(directives) => directives.server.iter().chain(&directives.location).any(
-            |directive| matches!(directive, Directive::RequestHeader(name, value) if is_it(name) && !is_from_client(value)),
-        ),
+        Filter::ProxyHeaders(headers) => headers.0.iter().any(|(header, value)| sets(header, value)),
+        Filter::Directives(directives) => {
+            let mut unconditional = directives.server.iter().chain(&directives.location);
+            unconditional.any(|it| matches!(it, Directive::RequestHeader(to, value) if sets(to, value)))
+        }
         Filter::Credential(injection) => injection.overwrite && is_it(&injection.header),
         Filter::BasicAuth(_) => name == AUTHORIZATION,
         Filter::Jwt(jwt) if jwt.requirement != JwtRequirement::FailOpen => {
@@ -89,13 +94,15 @@ fn is_replaced(name: &str, protections: &Protections) -> bool {
         }
         _ => false,
     }
-    };
-    let replaces_early = |early: &HeaderMutations| {
-        early.set.iter().map(|(name, _)| name).chain(&early.remove).any(is_it)
-            || early.remove_matching.iter().any(|pattern| pattern.matches(name.as_bytes()))
-    };
-    protections.filters.iter().any(replaces)
-        || protections.client.as_ref().is_some_and(|client| replaces_early(&client.headers.early_request))
+}
+
+fn has_name(header: &HeaderName, name: &str) -> bool {
+    header.as_str().replace('_', "-") == name
+}
+
+fn is_from_client(value: &Template) -> bool {
+    use TemplatePart::{Cookie, Header, Parameter};
+    value.0.iter().any(|part| matches!(part, Header(_) | Parameter(_) | Cookie(_)))
 }
 
 fn xfcc_mode(protections: &Protections) -> XfccMode {
