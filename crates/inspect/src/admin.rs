@@ -16,12 +16,12 @@ use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
-use crate::overview::Overview;
-use crate::{AcmeReport, PortsReport};
-
 /// How long to wait for the response head, and for each part of a body that is no stream. The proxy responds from
 /// memory.
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Where the dashboard has the state of endpoints, for either engine.
+pub(crate) const DASHBOARD_ENDPOINTS_PATH: &str = "/ui/endpoints.json";
 
 pub(crate) const ADDRESS_HINT: &str =
     "use the --admin address of portcullis run; from another machine, run needs --admin-allow-from";
@@ -88,7 +88,7 @@ pub(crate) fn known_endpoints(admin: SocketAddr) -> Result<Option<EndpointsRepor
     let failed =
         |error| FatalError::new(format!("cannot query the proxy at {admin}: {error}")).hint(ADDRESS_HINT);
     // Only the native proxy has the first, which needs no access to the dashboard.
-    for path in ["/endpoints", Overview::ENDPOINTS_PATH] {
+    for path in ["/endpoints", DASHBOARD_ENDPOINTS_PATH] {
         let (mut response, mut body) = (AdminResponse::get(admin, path).map_err(failed)?, Vec::new());
         if response.status() == 200 {
             response.read_to_end(&mut body).map_err(failed)?;
@@ -105,26 +105,5 @@ pub(crate) fn endpoints(admin: SocketAddr) -> Result<EndpointsReport, FatalError
     known_endpoints(admin)?.ok_or_else(|| {
         FatalError::new(format!("{admin} does not know the state of endpoints"))
             .hint("the controller of fleets never does, and a local Envoy is only asked about 1,000 backends or fewer")
-    })
-}
-
-/// Fetches the ports that cannot be bound. `None` if the process does not report them.
-pub(crate) fn ports(admin: SocketAddr) -> Option<PortsReport> {
-    let response =
-        AdminResponse::get(admin, PortsReport::PATH).ok().filter(|response| response.status() == 200)?;
-    serde_json::from_reader(io::BufReader::new(response)).ok()
-}
-
-/// Fetches the state of automatic certificates.
-pub(crate) fn acme(admin: SocketAddr) -> Result<AcmeReport, FatalError> {
-    let fetch = || -> io::Result<AcmeReport> {
-        let response = AdminResponse::get(admin, AcmeReport::PATH)?;
-        match response.status() {
-            200 => Ok(serde_json::from_reader(io::BufReader::new(response))?),
-            status => Err(io::Error::other(format!("it responds with status {status}"))),
-        }
-    };
-    fetch().map_err(|error| {
-        FatalError::new(format!("cannot query {admin} for its ACME certificates: {error}")).hint(ADDRESS_HINT)
     })
 }

@@ -6,7 +6,7 @@ use portcullis_model::{EffectiveField, EffectivePolicy, ListenerId, Model, Origi
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::overview::{PolicyField, PolicySummary, origin};
+use crate::origin::origin;
 
 /// An effective policy. Its JSON keys are a stable interface.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -46,11 +46,6 @@ impl PolicyView {
         (&self.policies, &self.overridden)
     }
 
-    /// Each field: the policy that set it, its path and its value.
-    pub(crate) fn fields(&self) -> impl Iterator<Item = (&Origin, &str, &Value)> {
-        self.fields.iter().map(|field| (&field.from, field.path.as_str(), &field.value))
-    }
-
     /// The policies, and how they relate.
     fn heading(&self) -> String {
         let policies = join(&self.policies, " merged into ");
@@ -78,6 +73,28 @@ impl PolicyView {
 
 fn join(objects: &[Origin], separator: &str) -> String {
     objects.iter().map(ToString::to_string).collect::<Vec<_>>().join(separator)
+}
+
+/// The result of precedence and merging among the policies of one kind.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PolicySummary {
+    /// The rules and listeners that it applies to, in words.
+    pub scope: String,
+    /// The policies, and how they relate.
+    pub heading: String,
+    /// The fields in effect.
+    pub fields: Vec<PolicyField>,
+}
+
+/// A field of an effective policy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PolicyField {
+    /// Its path below `spec`.
+    pub path: String,
+    /// Its value as JSON, unless that is secret.
+    pub value: String,
+    /// The policy that set it.
+    pub from: String,
 }
 
 /// A policy, and the listeners and rules of one object on which it is in effect.
@@ -186,7 +203,8 @@ mod tests {
     use super::*;
     use crate::explain::{ConnectionQuery, Query, RequestQuery};
     use crate::offline::sample;
-    use crate::render::{Paint, statuses_text_with_policies};
+    use crate::render::Paint;
+    use crate::status::statuses_text_with_policies;
 
     /// A Gateway's policy, and a route's that is merged into it.
     const MERGED: &str = "\

@@ -6,16 +6,16 @@
 mod connection_tests;
 mod connection_text;
 mod report;
+mod running;
 #[cfg(test)]
 mod tests;
 mod text;
 
 pub use crate::effective_policies::PolicyView;
-pub use crate::offline::UnservedRoute;
 pub use crate::trace::{
     BackendView, Candidate, CandidateVerdict, CertificateView, Change, ConnectionQuery, CorsView,
     EndpointView, Explainer, Explanation, FilterView, HeadersView, ListenerView, LosingListener, MatchView,
     MeshView, Object, Outcome, QueryError, RequestQuery, RequestView, RetryView, RouteGroup, RuleView,
-    Shadow, TimeoutsView, Tls, TopologyHint, ValueView,
+    Shadow, TimeoutsView, Tls, TopologyHint, UnservedRoute, ValueView,
 };
 pub use report::{Query, Report};

@@ -3,13 +3,23 @@
 //! They use the controller's own resolution and the proxy's own routing tables, so they cannot disagree with what is served.
 //! Functions return values or text; printing is left to the caller.
 //!
-//! Start with [`Offline`] (files or a cluster, resolved once). Then [`check`] (diagnostics, with `lint`), [`explain`] (one request
-//! or connection), [`translate`] (what an engine would receive), [`overview`] (what the dashboard shows),
-//! [`banner`] (what `run` prints) and [`render`] (text, JSON, YAML, SARIF).
-//! [`init`] generates a first configuration, and is the only module that writes files.
-//! [`tap`] shows the requests of a running proxy, through the client in `admin`.
-//! [`AcmeReport`] and [`PortsReport`] carry the state of automatic certificates and of ports from a running process to these views.
-//! [`route_tests`] checks expectations about many requests, and [`diff`] finds those that two configurations treat differently.
+//! Start with [`Offline`] (files or a cluster, resolved once) and `trace` (what happens to a request). The modules form layers.
+//! A module imports only from its own layer and lower ones, without cycles, and no command imports another (checked by
+//! `xtask/tests/layers.rs`):
+//!
+//! 1. Values and clients
+//!    - Objects and their policies: `effective_policies`, `ingresses`, `origin`
+//!    - Output formats: [`render`]
+//!    - The admin endpoint of a running process: `admin`, `running`
+//! 2. What happens to requests: `trace` follows one, and `samples` chooses those that stand for all
+//! 3. A whole configuration
+//!    - Its diagnostics: `lint`, [`rules`]
+//!    - Resolved once: `offline`, with what only a running process knows from `acme` and `ports`
+//!    - Its health, for the dashboard too: [`overview`]
+//! 4. Commands
+//!    - About a configuration: [`check`], [`status`], [`translate`], [`convert`], and [`banner`], which run prints
+//!    - About requests: [`explain`], [`route_tests`], [`diff`], [`tap`]
+//! 5. [`init`], which checks the files that it generates, and is the only module that writes any
 #![forbid(unsafe_code)]
 
 mod acme;
@@ -23,8 +33,8 @@ pub mod explain;
 mod ingresses;
 pub mod init;
 mod lint;
-mod mesh_nodes;
 mod offline;
+mod origin;
 pub mod overview;
 mod ports;
 pub mod render;
@@ -32,13 +42,14 @@ pub mod route_tests;
 pub mod rules;
 mod running;
 mod samples;
+pub mod status;
 pub mod tap;
 mod trace;
 pub mod translate;
 
 pub use acme::AcmeReport;
 pub use effective_policies::EffectivePolicies;
-pub use mesh_nodes::mesh_nodes_text;
 pub use offline::{Offline, ServingOptions};
 pub use ports::PortsReport;
 pub use running::RunningView;
+pub use status::mesh_nodes_text;

@@ -24,14 +24,15 @@ use portcullis_resolve::{
 };
 use portcullis_store::Store;
 
-use crate::acme::ACME_CODES;
 use crate::trace::Mesh;
 pub(crate) use consequences::listener_index;
 use consequences::without_consequences;
 pub(crate) use for_cluster::{ForCluster, placeholders};
-pub use parents::UnservedRoute;
 pub(crate) use parents::unserved_routes;
 use references::References;
+
+/// The codes of resolution's diagnostics about automatic certificates.
+pub(crate) const ACME_CODES: std::ops::RangeInclusive<&str> = "PC0620"..="PC0626";
 
 /// A configuration, resolved as if every port could be bound.
 pub struct Offline {

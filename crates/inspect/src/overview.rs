@@ -26,23 +26,24 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use portcullis_api::ObjectKey;
-use portcullis_controller_core::{FatalError, object_key};
+use portcullis_controller_core::{FatalError, Snapshot, object_key};
 use portcullis_model::Origin;
 use portcullis_resolve::{Engine, Placement, Source};
 use portcullis_telemetry::EndpointsReport;
 use serde_json::Value;
 
-use crate::explain::{Query, Report};
+pub use crate::effective_policies::{PolicyField, PolicySummary};
 use crate::offline::references;
-use crate::trace::Mesh;
+use crate::origin::origin;
+use crate::trace::Explainer;
 use crate::{AcmeReport, Offline, PortsReport, ServingOptions, admin};
 pub(crate) use backends::diagnostics as backend_diagnostics;
 use configuration::Configuration;
 pub use observer::Observer;
 pub use summary::{
     BackendId, BackendShare, BackendSummary, CertificateSummary, EndpointHealth, EndpointSummary,
-    GatewaySummary, Health, ListenerSummary, Mode, PolicyField, PolicySummary, PolicyUse, Problem,
-    ProtectionSummary, RouteSummary, RuleAction, RuleSummary,
+    GatewaySummary, Health, ListenerSummary, Mode, PolicyUse, Problem, ProtectionSummary, RouteSummary,
+    RuleAction, RuleSummary,
 };
 
 /// The state of a gateway at one moment.
@@ -76,7 +77,7 @@ pub struct Overview {
 
 impl Overview {
     /// Where [`Self::endpoints_report`] is on the admin address.
-    pub const ENDPOINTS_PATH: &str = "/ui/endpoints.json";
+    pub const ENDPOINTS_PATH: &str = admin::DASHBOARD_ENDPOINTS_PATH;
 
     /// The overview of manifests, as if every port could be bound and every endpoint reached.
     pub fn of_files(paths: &[PathBuf]) -> Overview {
@@ -221,16 +222,16 @@ impl Overview {
         self.configuration.snapshot.engine.mesh.is_some()
     }
 
-    /// What `portcullis explain` says about this configuration, with the port offset and the live states of endpoints.
-    pub fn explain(&self, query: &Query) -> Report {
-        let Configuration { snapshot, explainer, .. } = &*self.configuration;
-        let mesh = Mesh { store: &snapshot.store, sources: &snapshot.sources, model: explainer.model() };
-        if let Some(report) = query.explain_call(mesh, self.live.as_ref()) {
-            return report;
-        }
-        let query = query.with_proxy_offset(self.port_offset, explainer.model());
-        let report = query.explain_with(explainer, self.live.as_ref());
-        query.with_diagnostics(report, &snapshot.store, &snapshot.resolved)
+    pub(crate) fn snapshot(&self) -> &Snapshot {
+        &self.configuration.snapshot
+    }
+
+    pub(crate) fn explainer(&self) -> &Explainer {
+        &self.configuration.explainer
+    }
+
+    pub(crate) fn live_endpoints(&self) -> Option<&EndpointsReport> {
+        self.live.as_ref()
     }
 }
 
@@ -253,9 +254,4 @@ fn mode(engine: &Engine) -> Mode {
         (Source::Cluster(_), Placement::Machine) => Mode::Embedded,
         (Source::Cluster(_), Placement::Fleets) => Mode::Fleets,
     }
-}
-
-/// The model's name for an object.
-pub(crate) fn origin(key: &ObjectKey) -> Origin {
-    Origin { kind: key.kind.as_str().into(), namespace: key.namespace.clone(), name: key.name.clone() }
 }

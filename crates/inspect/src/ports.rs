@@ -3,6 +3,7 @@
 //! That process serves a [`PortsReport`]. A command puts it in its own store, so that resolution words the conditions and
 //! diagnostics exactly as it does there.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -11,7 +12,8 @@ use portcullis_model::Model;
 use portcullis_store::{BindFailure, BindOutcome, BindPoint, Change, Report, Transport};
 use serde::{Deserialize, Serialize};
 
-use crate::{Offline, admin};
+use crate::Offline;
+use crate::admin::AdminResponse;
 
 /// The addresses that a running process cannot listen on.
 #[derive(Debug, Deserialize, Serialize)]
@@ -65,7 +67,7 @@ impl Offline {
     /// Takes the ports that cannot be bound from the process with this admin address. Returns whether it reports them: an
     /// older one does not, nor one that denies access to its dashboard.
     pub fn read_unavailable_ports(&mut self, admin: SocketAddr) -> bool {
-        let Some(report) = admin::ports(admin) else { return false };
+        let Some(report) = fetch_report(admin) else { return false };
         let points: Vec<BindPoint> = bind_points(&self.resolver.resolved().model).collect();
         let changed = self.store.apply(points.iter().filter_map(|point| {
             let errors = report.errors(*point, &points);
@@ -76,6 +78,13 @@ impl Offline {
         self.resolver.update(&self.store, &changed);
         true
     }
+}
+
+/// Fetches the ports that cannot be bound. `None` if the process does not report them.
+fn fetch_report(admin: SocketAddr) -> Option<PortsReport> {
+    let response =
+        AdminResponse::get(admin, PortsReport::PATH).ok().filter(|response| response.status() == 200)?;
+    serde_json::from_reader(io::BufReader::new(response)).ok()
 }
 
 fn bind_points(model: &Model) -> impl Iterator<Item = BindPoint> {

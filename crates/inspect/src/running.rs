@@ -3,17 +3,10 @@
 use std::io::{self, Read};
 use std::net::SocketAddr;
 
-use portcullis_controller_core::{FatalError, conditions};
-use portcullis_files::rules::{IO_FAILING, NOT_WATCHED, UNREADABLE};
+use portcullis_controller_core::FatalError;
 use serde_json::Value;
 
-use crate::EffectivePolicies;
 use crate::admin::{ADDRESS_HINT, AdminResponse};
-use crate::explain::Query;
-use crate::overview::Overview;
-use crate::render::{
-    Paint, diagnostics_text, status_table, statuses_json_with_policies, statuses_text_with_policies,
-};
 
 /// A view that the admin address serves. Its parameter `format` is `json`, or `text` or `table` for a JSON string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,35 +44,5 @@ impl RunningView {
             }
         };
         fetch().map_err(|error| FatalError::new(format!("cannot query {admin}: {error}")).hint(ADDRESS_HINT))
-    }
-}
-
-impl Overview {
-    /// The body of [`RunningView::Status`].
-    pub fn status_view(&self, format: &str) -> Value {
-        let resolved = self.resolved();
-        let (items, policies) = (conditions::snapshot(resolved), || EffectivePolicies::of(&resolved.model));
-        match format {
-            "table" => status_table(&items, self, Paint::PLAIN).into(),
-            "text" => statuses_text_with_policies(&items, &policies(), Paint::PLAIN).into(),
-            RunningView::IO_FAILURES_FORMAT => self.io_failures_text().into(),
-            _ => statuses_json_with_policies(&items, &policies()),
-        }
-    }
-
-    fn io_failures_text(&self) -> String {
-        let rules = [&IO_FAILING, &UNREADABLE, &NOT_WATCHED];
-        let failures = self.admission().iter().filter(|found| rules.contains(&found.rule));
-        diagnostics_text(&Vec::from_iter(failures.cloned()), Paint::PLAIN)
-    }
-
-    /// The body of [`RunningView::Explain`].
-    pub fn explain_view(&self, query: &Query, format: &str) -> Value {
-        let report = self.explain(query);
-        if format == "text" {
-            report.text(Paint::PLAIN).into()
-        } else {
-            serde_json::to_value(&report).unwrap_or_default()
-        }
     }
 }

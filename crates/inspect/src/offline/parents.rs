@@ -1,34 +1,19 @@
 //! The listeners that a route's `parentRef` names, and routes whose listeners are not served.
 
-use std::fmt;
-
 use portcullis_api::field_path::Step;
 use portcullis_api::listener::Listener;
 use portcullis_api::{Diagnostic, Kind, Object, ObjectKey};
 use portcullis_model::HostPattern;
 use portcullis_resolve::Resolved;
 use portcullis_store::Store;
-use serde::Serialize;
 
 use super::Offline;
+use crate::trace::UnservedRoute;
 
 /// All, or some, of the listeners that a route is attached to are not served.
 const NOT_SERVED: [&str; 2] = ["PC0405", "PC0406"];
 /// The most routes that `explain` lists.
 const MAX_LISTED_ROUTES: usize = 10;
-
-/// A route that would be considered, if its listener were served.
-#[derive(Clone, Debug, Serialize)]
-pub struct UnservedRoute {
-    route: String,
-    message: String,
-}
-
-impl fmt::Display for UnservedRoute {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.route, self.message)
-    }
-}
 
 impl Offline {
     /// The routes for a host and listener port that are attached to listeners which are not served.

@@ -12,9 +12,10 @@ use portcullis_model::{ListenerId, Origin};
 use portcullis_resolve::Status;
 
 use super::configuration::ServedListeners;
-use super::{GatewaySummary, Health, ListenerSummary, certificates, origin};
+use super::{GatewaySummary, Health, ListenerSummary, certificates};
 use crate::EffectivePolicies;
 use crate::effective_policies::PolicyScope;
+use crate::origin::origin;
 
 /// The Gateways that have a status, which are those managed here.
 pub(super) fn summaries(

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use portcullis_controller_core::Snapshot;
 use portcullis_model::Origin;
 
-use super::{PolicyUse, origin};
+use super::PolicyUse;
 use crate::EffectivePolicies;
+use crate::origin::origin;
 
 /// The policies that have a status or a diagnostic, sorted.
 pub(super) fn summaries(

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use portcullis_model::{EndpointsKey, ListenerId, Origin};
 
+use crate::effective_policies::PolicySummary;
+
 /// How well something works. The worst is the greatest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Health {
@@ -175,28 +177,6 @@ impl fmt::Display for BackendId {
         write!(f, "{}", self.object)?;
         self.port.map_or(Ok(()), |port| write!(f, ":{port}"))
     }
-}
-
-/// The result of precedence and merging among the policies of one kind.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PolicySummary {
-    /// The rules and listeners that it applies to, in words.
-    pub scope: String,
-    /// The policies, and how they relate.
-    pub heading: String,
-    /// The fields in effect.
-    pub fields: Vec<PolicyField>,
-}
-
-/// A field of an effective policy.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PolicyField {
-    /// Its path below `spec`.
-    pub path: String,
-    /// Its value as JSON, unless that is secret.
-    pub value: String,
-    /// The policy that set it.
-    pub from: String,
 }
 
 /// A backend.

@@ -7,9 +7,8 @@ use std::net::SocketAddr;
 use clap::{Args, ValueEnum};
 use portcullis_controller::{FatalError, conditions};
 use portcullis_inspect::overview::Overview;
-use portcullis_inspect::render::{
-    Paint, diagnostics_text, status_table, statuses_json_with_policies, statuses_text_with_policies,
-};
+use portcullis_inspect::render::{Paint, diagnostics_text};
+use portcullis_inspect::status::{status_table, statuses_json_with_policies, statuses_text_with_policies};
 use portcullis_inspect::{EffectivePolicies, Offline, RunningView, mesh_nodes_text};
 
 use crate::exit::{self, Outcome};

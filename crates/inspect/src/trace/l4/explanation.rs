@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::ConnectionQuery;
 use crate::effective_policies::PolicyView;
-use crate::offline::UnservedRoute;
+use crate::trace::UnservedRoute;
 use crate::trace::explanation::{
     EndpointView, ListenerView, LosingListener, Object, Outcome, Rejection, Tls,
 };

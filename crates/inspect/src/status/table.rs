@@ -8,10 +8,10 @@ use portcullis_controller_core::conditions::{ObjectStatus, is_problem};
 use portcullis_telemetry::escape;
 use serde_json::Value;
 
-use super::Paint;
 use super::statuses::{addresses, list, reference_text, string};
-use crate::acme::ACME_CODES;
+use crate::offline::ACME_CODES;
 use crate::overview::{Health, Overview, Problem};
+use crate::render::Paint;
 
 /// How many healthy objects of a kind get a row. More would scroll the problems away.
 const MAX_HEALTHY_ROWS: usize = 10;

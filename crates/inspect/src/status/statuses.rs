@@ -6,8 +6,8 @@ use portcullis_controller_core::conditions::{ObjectStatus, is_healthy, is_proble
 use portcullis_telemetry::escape;
 use serde_json::{Value, json};
 
-use super::Paint;
 use crate::EffectivePolicies;
+use crate::render::Paint;
 
 /// Renders statuses as a JSON list of objects.
 pub fn statuses_json(items: &[ObjectStatus]) -> Value {

@@ -1,0 +1,30 @@
+//! What a running process responds to `status`.
+
+use portcullis_controller_core::conditions;
+use portcullis_files::rules::{IO_FAILING, NOT_WATCHED, UNREADABLE};
+use serde_json::Value;
+
+use super::{status_table, statuses_json_with_policies, statuses_text_with_policies};
+use crate::overview::Overview;
+use crate::render::{Paint, diagnostics_text};
+use crate::{EffectivePolicies, RunningView};
+
+impl Overview {
+    /// The body of [`RunningView::Status`].
+    pub fn status_view(&self, format: &str) -> Value {
+        let resolved = self.resolved();
+        let (items, policies) = (conditions::snapshot(resolved), || EffectivePolicies::of(&resolved.model));
+        match format {
+            "table" => status_table(&items, self, Paint::PLAIN).into(),
+            "text" => statuses_text_with_policies(&items, &policies(), Paint::PLAIN).into(),
+            RunningView::IO_FAILURES_FORMAT => self.io_failures_text().into(),
+            _ => statuses_json_with_policies(&items, &policies()),
+        }
+    }
+
+    fn io_failures_text(&self) -> String {
+        let rules = [&IO_FAILING, &UNREADABLE, &NOT_WATCHED];
+        let failures = self.admission().iter().filter(|found| rules.contains(&found.rule));
+        diagnostics_text(&Vec::from_iter(failures.cloned()), Paint::PLAIN)
+    }
+}
