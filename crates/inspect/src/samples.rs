@@ -1,48 +1,66 @@
-//! Chooses requests so that any request that can change has the same old and new rule as one of them.
+//! Chooses requests so that any two matches that can meet in a request meet in one of the samples.
 //!
-//! A request is like the most specific hostname and path that cover it. Of its method, headers and query, only what its two
+//! A request is like the most specific hostname and path that cover it. Of its method, headers and query, only what two
 //! rules require matters: without the rest it matches no further rule. So single matches and their pairs are enough.
+//!
+//! Only requests of *selected* matches are sampled. `diff` selects those that have changed, and `check` the protected ones.
+//!
+//! Read in this order: `paths` (sets of paths and their stems), `index` (a hostname's matches by stem), this file (the paths of
+//! a host), `classes` (the search in regular expressions), `fields` (methods, headers and queries), `matches` and `sides` (the
+//! two configurations of `diff`).
 
 mod classes;
+mod fields;
+mod index;
 mod matches;
+mod paths;
 mod sides;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portcullis_model::{HostPattern, Match, ValueMatch};
+use portcullis_model::HostPattern;
 
-use classes::{PATHS, VALUES, representatives};
-pub(crate) use matches::{HostItems, Matches};
-use matches::{Item, Paths, regex_of};
+use classes::{MAX_EXPRESSIONS, PATHS, Region, representatives};
+use fields::Combinations;
+pub(crate) use fields::{Fields, RequestParts};
+pub(crate) use index::{Indexed, PathGroup, PathIndex};
+pub(crate) use matches::{HostItems, Item, Matches};
+pub(crate) use paths::Paths;
 pub(crate) use sides::{Both, Side};
 
-/// The most combinations of conditions on one host and path, beyond the single ones.
-const MAX_COMBINATIONS: usize = 4096;
-
-/// What a match can require besides the host and path.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Field<'m> {
-    Method,
-    Header(&'m str),
-    Query(&'m str),
-    Cookie(&'m str),
-}
-
-/// The fields that a request has.
-pub(crate) type Fields<'m> = BTreeMap<Field<'m>, String>;
+/// Items by the hostname that they are served under.
+pub(crate) type ByHost<'m, T> = BTreeMap<HostPattern, PathIndex<'m, T>>;
 
 /// The samples for the requests whose most specific hostname is the same.
-pub(crate) struct HostSamples<'s, 'm> {
-    own: &'s HostItems<'m>,
+///
+/// Its paths are divided into regions. A path is in the region of the longest [stem](Paths::stem) that it starts with, and only
+/// the items of that stem and of its prefixes can match it. So a region costs the same however many others there are.
+pub(crate) struct HostSamples<'s, 'm, T = Item<'m>> {
+    own: &'s PathIndex<'m, T>,
     /// Those of the hostname and of the broader ones.
-    covering: Vec<&'s HostItems<'m>>,
-    /// The changed items for which samples may be missing.
-    pub(crate) undecided: Vec<&'s Item<'m>>,
+    covering: Vec<&'s PathIndex<'m, T>>,
+    /// The selected items for which samples may be missing.
+    pub(crate) undecided: Vec<&'s T>,
+    /// The groups that those are from.
+    undecided_groups: BTreeSet<*const PathGroup<'m, T>>,
+    /// The stems all of whose groups are among them.
+    undecided_stems: BTreeSet<&'s str>,
 }
 
-/// A host for which `pattern` is the most specific hostname.
+/// Samples, and whether they stand for all requests that were asked for.
+pub(crate) struct Sampled<S> {
+    pub(crate) samples: BTreeSet<S>,
+    pub(crate) is_complete: bool,
+}
+
+/// A host for which `pattern` is the most specific hostname in a comparison.
 pub(crate) fn host(pattern: &HostPattern, matches: &Matches<'_>) -> String {
-    let is_taken = |host: &str| matches.by_host.contains_key(&HostPattern::parse(host));
+    host_among(pattern, &matches.by_host)
+}
+
+/// A host for which `pattern` is the most specific of these hostnames.
+pub(crate) fn host_among<T>(pattern: &HostPattern, hostnames: &BTreeMap<HostPattern, T>) -> String {
+    let is_taken = |host: &str| hostnames.contains_key(&HostPattern::parse(host));
     match pattern {
         HostPattern::Exact(name) => name.as_str().to_owned(),
         HostPattern::Suffix(suffix) => unused(|label| format!("{label}.{}", suffix.as_str()), is_taken),
@@ -56,191 +74,166 @@ fn unused(name: impl Fn(&str) -> String, is_taken: impl Fn(&str) -> bool) -> Str
 }
 
 impl<'s, 'm> HostSamples<'s, 'm> {
+    /// For a hostname of a comparison.
     pub(crate) fn new(pattern: &HostPattern, own: &'s HostItems<'m>, matches: &'s Matches<'m>) -> Self {
-        let covering = pattern.covering().filter_map(|pattern| matches.by_host.get(&pattern)).collect();
-        HostSamples { own, covering, undecided: Vec::new() }
+        HostSamples::among(pattern, own, &matches.by_host)
+    }
+}
+
+impl<'s, 'm, T> HostSamples<'s, 'm, T> {
+    /// `own` is the entry of `pattern` in `by_host`.
+    pub(crate) fn among(
+        pattern: &HostPattern,
+        own: &'s PathIndex<'m, T>,
+        by_host: &'s ByHost<'m, T>,
+    ) -> Self {
+        HostSamples {
+            own,
+            covering: pattern.covering().filter_map(|pattern| by_host.get(&pattern)).collect(),
+            undecided: Vec::new(),
+            undecided_groups: BTreeSet::new(),
+            undecided_stems: BTreeSet::new(),
+        }
     }
 
-    /// The paths of the changed items. Those that none of the hostname's own items overlaps are left to the broader hostname.
+    /// The stems of the regions that a selected item reaches. Those that none of the hostname's own items reaches are left
+    /// to the broader hostname.
+    pub(crate) fn regions(&self) -> BTreeSet<&'s str> {
+        let mut roots = BTreeSet::new();
+        for own in outermost(self.own.stems_from("")) {
+            if self.covering.iter().any(|index| index.has_selected_along(own)) {
+                roots.insert(own);
+            } else {
+                roots.extend(self.covering.iter().flat_map(|index| index.selected_stems_from(own)));
+            }
+        }
+        let below = |root| self.covering.iter().flat_map(move |index| index.stems_from(root));
+        outermost(roots.into_iter()).into_iter().flat_map(below).collect()
+    }
+
+    /// The groups that may match a path that starts with `text` and is in its region.
+    pub(crate) fn along(&self, text: &str) -> impl Iterator<Item = &'s PathGroup<'m, T>> {
+        let text = text.to_ascii_lowercase();
+        self.covering.iter().flat_map(move |index| index.along(&text))
+    }
+
+    /// The paths of all regions. The selected items of those that cannot be searched become [`Self::undecided`].
     pub(crate) fn paths(&mut self) -> BTreeSet<String> {
-        let mut changed: BTreeMap<&Paths, &Item<'_>> = BTreeMap::new();
-        let stems: BTreeSet<&str> = self.own.iter().map(|item| item.paths.stem()).collect();
-        let stems = if stems.contains("") { [""].into() } else { stems };
-        for (items, stem) in
-            self.covering.iter().flat_map(|items| stems.iter().map(move |stem| (items, stem)))
-        {
-            changed.extend(
-                items.overlapping(stem).filter(|item| item.has_changed).map(|item| (&item.paths, item)),
-            );
-        }
         let mut paths = BTreeSet::new();
-        for item in changed.into_values() {
-            paths.extend(self.paths_within(item));
+        for stem in self.regions() {
+            let region = self.paths_in(stem);
+            paths.extend(region.samples);
+            if !region.is_complete {
+                self.give_up_along(stem);
+            }
         }
-        paths
-    }
-
-    fn paths_within(&mut self, item: &'s Item<'m>) -> Vec<String> {
-        if let Paths::Exact(path) = &item.paths {
-            return vec![path.to_string()];
-        }
-        let stem = item.paths.stem();
-        let overlapping: BTreeSet<&Paths> =
-            self.covering.iter().flat_map(|items| items.overlapping(stem)).map(|it| &it.paths).collect();
-        let mut paths: Vec<String> = overlapping
-            .iter()
-            .filter(|other| other.stem().starts_with(stem))
-            .flat_map(|other| self.literal_paths(other))
-            .collect();
-        if overlapping.iter().any(|other| matches!(other, Paths::Regex(_))) {
-            let others = overlapping.iter().map(|other| other.regex()).collect();
-            match representatives(&[PATHS, &item.paths.regex()], &others).filter(|found| !found.is_empty()) {
-                Some(found) => paths.extend(found),
-                None => self.undecided.push(item),
+        let own = self.own;
+        for group in own.groups().filter(|group| group.has_selected()) {
+            if !self.undecided_groups.contains(&std::ptr::from_ref(group)) && !group.is_searchable() {
+                self.give_up(group);
             }
         }
         paths
     }
 
+    /// The paths of the region of one stem.
+    pub(crate) fn paths_in(&self, stem: &str) -> Sampled<String> {
+        let groups = self.covering.iter().flat_map(|index| index.groups_of(stem));
+        let mut samples: BTreeSet<String> =
+            groups.flat_map(|group| self.literal_paths(&group.paths)).collect();
+        // An expression with a longer stem may take the sample of a literal path, and leave it other paths.
+        let has_expression =
+            |text: &str| self.along(text).any(|group| matches!(group.paths, Paths::Regex(_)));
+        if !has_expression(stem) && !samples.iter().any(|path| has_expression(path)) {
+            return Sampled { samples, is_complete: true };
+        }
+        let found = self.search(stem);
+        let is_complete = found.is_some();
+        samples.extend(found.into_iter().flatten());
+        Sampled { samples, is_complete }
+    }
+
+    /// A path for each combination of groups in a region that includes a selected one. `None` if that is too costly.
+    fn search(&self, stem: &str) -> Option<Vec<String>> {
+        let groups: Vec<_> = self.along(stem).take(MAX_EXPRESSIONS + 1).collect();
+        if groups.len() > MAX_EXPRESSIONS {
+            return None;
+        }
+        let expressions = groups.iter().map(|group| group.paths.regex()).collect();
+        let region = Region {
+            stem,
+            is_stem: &|text| self.is_stem(text),
+            leads_to_stem: &|text| {
+                self.covering.iter().any(|index| index.stems_from(text).any(|longer| longer != text))
+            },
+        };
+        let mut paths = representatives(&[PATHS], &expressions, Some(&region))?;
+        for group in groups.iter().filter(|group| paths.iter().any(|path| group.matches(path))) {
+            group.set_searchable();
+        }
+        paths.retain(|path| groups.iter().any(|group| group.has_selected() && group.matches(path)));
+        Some(paths)
+    }
+
+    fn is_stem(&self, text: &str) -> bool {
+        self.covering.iter().any(|index| index.groups_of(text).next().is_some())
+    }
+
     /// A prefix has two, since an exact match may take the first, and a rewrite may show only in the second.
     fn literal_paths(&self, paths: &Paths) -> Vec<String> {
-        let is_taken = |path: &str| {
-            self.covering.iter().flat_map(|items| items.along(path)).any(|item| item.paths.stem() == path)
-        };
         match paths {
             Paths::Exact(path) => vec![path.to_string()],
             Paths::Prefix(prefix) => {
                 let itself = if prefix.is_empty() { "/" } else { prefix };
+                let is_taken = |path: &str| self.is_stem(&path.to_ascii_lowercase());
                 vec![itself.to_owned(), unused(|label| format!("{prefix}/{label}"), is_taken)]
             }
             Paths::Regex(_) => Vec::new(),
         }
     }
 
-    /// The fields of the samples for one path.
-    pub(crate) fn fields(&mut self, path: &'s str) -> BTreeSet<Fields<'m>> {
-        let items = self.covering.iter().flat_map(|items| items.along(path));
-        let items: Vec<&Item<'_>> =
-            items.filter(|item| item.matched.is_none_or(|(_, matched)| matched.path.matches(path))).collect();
-        let mut combinations = Combinations::default();
-        let is_complete = combinations.add_singles(&items).and(combinations.add_pairs()).is_some();
-        if !is_complete {
-            self.undecided.extend(items.iter().filter(|item| item.has_changed));
+    /// The fields of the samples for one path. If some are missing, its selected items become [`Self::undecided`].
+    pub(crate) fn fields(&mut self, path: &str) -> BTreeSet<Fields<'m>> {
+        let groups: Vec<_> = self.along(path).filter(|group| group.matches(path)).collect();
+        let fields = fields_of(&groups);
+        if !fields.is_complete {
+            groups.into_iter().for_each(|group| self.give_up(group));
         }
-        let methods: BTreeSet<&str> =
-            items.iter().filter_map(|item| item.matched?.1.method.as_deref()).collect();
-        let other_method = ["GET", "POST", "PUT", "DELETE", "PATCH", "HEAD"]
-            .into_iter()
-            .find(|method| !methods.contains(method));
-        let with_method = |mut fields: Fields<'m>| {
-            fields.entry(Field::Method).or_insert_with(|| other_method.unwrap_or("PROPFIND").to_owned());
-            fields
-        };
-        combinations.into_fields().map(with_method).collect()
+        fields.samples
     }
-}
 
-/// The fields that satisfy single matches and pairs of them.
-#[derive(Default)]
-struct Combinations<'m> {
-    /// By the fields that they have, and with whether a changed match requires them.
-    singles: BTreeMap<Vec<Field<'m>>, BTreeMap<Fields<'m>, bool>>,
-    pairs: Vec<Fields<'m>>,
-}
-
-impl<'m> Combinations<'m> {
-    /// `None` if some are missing.
-    fn add_singles(&mut self, items: &[&Item<'m>]) -> Option<()> {
-        let all: Vec<_> = items
-            .iter()
-            .filter_map(|item| Some((conditions(item.matched?.1, item.is_grpc), item.has_changed)))
-            .collect();
-        let (mut values, mut is_complete) = (BTreeMap::new(), true);
-        for (conditions, has_changed) in all.iter().filter(|(conditions, _)| !conditions.is_empty()) {
-            let mut requests = vec![Fields::new()];
-            for (field, condition) in conditions {
-                let accepted: Vec<String> = match condition {
-                    ValueMatch::Exact(value) => vec![value.to_string()],
-                    ValueMatch::Regex(_) => {
-                        let known: &Option<Vec<String>> =
-                            values.entry(field.clone()).or_insert_with(|| value_classes(field, &all));
-                        known
-                            .iter()
-                            .flatten()
-                            .filter(|value| condition.matches(value.as_bytes()))
-                            .cloned()
-                            .collect()
-                    }
-                };
-                is_complete &= (1..=MAX_COMBINATIONS).contains(&(requests.len() * accepted.len()));
-                let with = |request: &Fields<'m>, value: &String| {
-                    request.clone().into_iter().chain([(field.clone(), value.clone())]).collect()
-                };
-                let product = requests
-                    .iter()
-                    .flat_map(|request| accepted.iter().map(move |value| with(request, value)));
-                requests = product.take(MAX_COMBINATIONS).collect();
-            }
-            for request in requests {
-                *self
-                    .singles
-                    .entry(request.keys().cloned().collect())
-                    .or_default()
-                    .entry(request)
-                    .or_default() |= has_changed;
+    fn give_up_along(&mut self, stem: &'s str) {
+        for prefix in (0..=stem.len()).filter_map(|length| stem.get(..length)) {
+            if self.undecided_stems.insert(prefix) {
+                let groups: Vec<_> = self.covering.iter().flat_map(|index| index.groups_of(prefix)).collect();
+                groups.into_iter().for_each(|group| self.give_up(group));
             }
         }
-        is_complete.then_some(())
     }
 
-    /// Two requests with the same fields cannot be combined. `None` if there are too many pairs.
-    fn add_pairs(&mut self) -> Option<()> {
-        let mut tried = 0;
-        for (fields, requests) in &self.singles {
-            let others = || {
-                self.singles
-                    .iter()
-                    .filter(|(other, _)| *other != fields)
-                    .flat_map(|(_, others)| others.keys())
-            };
-            for one in requests.iter().filter_map(|(request, has_changed)| has_changed.then_some(request)) {
-                for other in others() {
-                    tried += 1;
-                    (tried <= MAX_COMBINATIONS).then_some(())?;
-                    if other.iter().all(|(field, value)| one.get(field).is_none_or(|own| own == value)) {
-                        self.pairs.push(one.clone().into_iter().chain(other.clone()).collect());
-                    }
-                }
-            }
+    fn give_up(&mut self, group: &'s PathGroup<'m, T>) {
+        if self.undecided_groups.insert(group) {
+            self.undecided.extend(group.selected());
         }
-        Some(())
-    }
-
-    fn into_fields(self) -> impl Iterator<Item = Fields<'m>> {
-        [Fields::new()]
-            .into_iter()
-            .chain(self.singles.into_values().flat_map(BTreeMap::into_keys))
-            .chain(self.pairs)
     }
 }
 
-type Conditions<'m> = Vec<(Field<'m>, ValueMatch)>;
-
-fn conditions(matched: &Match, is_grpc: bool) -> Conditions<'_> {
-    let grpc = [(Field::Method, "POST"), (Field::Header("content-type"), "application/grpc")]
-        .into_iter()
-        .filter(|_| is_grpc);
-    let exact = grpc.chain(matched.method.as_deref().map(|method| (Field::Method, method)));
-    exact
-        .map(|(field, value)| (field, ValueMatch::Exact(value.into())))
-        .chain(matched.headers.iter().map(|it| (Field::Header(it.name.as_str()), it.value.clone())))
-        .chain(matched.query.iter().map(|it| (Field::Query(&it.name), it.value.clone())))
-        .chain(matched.cookies.iter().map(|it| (Field::Cookie(&it.name), it.value.clone())))
-        .collect()
+/// The fields of the samples for a path that these groups match.
+pub(crate) fn fields_of<'m, T>(groups: &[&PathGroup<'m, T>]) -> Sampled<Fields<'m>> {
+    let requirements: Vec<_> = groups.iter().flat_map(|group| group.requirements()).collect();
+    Combinations::of(&requirements)
 }
 
-/// A value of the field for each combination of its conditions.
-fn value_classes(field: &Field<'_>, all: &[(Conditions<'_>, bool)]) -> Option<Vec<String>> {
-    let of_field = all.iter().flat_map(|(conditions, _)| conditions).filter(|(other, _)| other == field);
-    representatives(&[VALUES], &of_field.map(|(_, condition)| regex_of(condition)).collect())
+/// Of sorted stems, those that start with no other.
+fn outermost<'s>(stems: impl Iterator<Item = &'s str>) -> Vec<&'s str> {
+    let mut found: Vec<&str> = Vec::new();
+    for stem in stems {
+        if found.last().is_none_or(|last| !stem.starts_with(last)) {
+            found.push(stem);
+        }
+    }
+    found
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,4 +1,4 @@
-//! A manifest shared by the tests of diagnostics.
+//! Manifests shared by the tests of diagnostics.
 
 /// A GatewayClass and the Gateway `web`. `listeners` is the content of a YAML flow sequence.
 pub(crate) fn gateway(listeners: &str) -> String {
@@ -18,5 +18,53 @@ spec:
   listeners: [{listeners}]
 ---
 "
+    )
+}
+
+/// That Gateway on port 80, the IngressClass `nginx` for it, the Service `app`, and the Secret `users` with a password.
+pub(crate) fn shop() -> String {
+    gateway("{name: http, protocol: HTTP, port: 80}")
+        + "\
+apiVersion: networking.k8s.io/v1
+kind: IngressClass
+metadata: {name: nginx, annotations: {portcullis.dev/config-map: default/nginx}}
+spec:
+  controller: k8s.io/ingress-nginx
+  parameters: {apiGroup: gateway.networking.k8s.io, kind: Gateway, name: web, namespace: default, scope: Namespace}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: nginx}, data: {hsts: 'true'}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: app}, spec: {ports: [{port: 80}]}}
+---
+apiVersion: v1
+kind: Secret
+metadata: {name: users}
+stringData:
+  auth: 'demo:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ='
+  .htpasswd: 'demo:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ='
+---
+"
+}
+
+/// An Ingress with one path of `shop.test`. `annotations` are entries of a YAML flow mapping, without nginx's prefix.
+pub(crate) fn ingress(name: &str, annotations: &str, path: &str) -> String {
+    let entries = annotations.split(", ").filter(|entry| !entry.is_empty());
+    let annotations: Vec<String> =
+        entries.map(|entry| format!("nginx.ingress.kubernetes.io/{entry}")).collect();
+    format!(
+        "\
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: {{name: {name}, annotations: {{{}}}}}
+spec:
+  ingressClassName: nginx
+  rules:
+    - host: shop.test
+      http:
+        paths:
+          - {{path: '{path}', pathType: ImplementationSpecific, backend: {{service: {{name: app, port: {{number: 80}}}}}}}}
+---
+",
+        annotations.join(", ")
     )
 }

@@ -4,71 +4,206 @@
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 
-use regex_automata::hybrid::dfa::DFA;
+use regex_automata::hybrid::LazyStateID;
+use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::nfa::thompson;
 use regex_automata::util::{start, syntax};
-use regex_automata::{Anchored, MatchKind, PatternID};
+use regex_automata::{Anchored, MatchKind};
 
 /// The most states of one search.
 const MAX_STATES: usize = 4096;
-const MAX_EXPRESSIONS: usize = 256;
+pub(super) const MAX_EXPRESSIONS: usize = 256;
 const MAX_BYTES: usize = 8 << 20;
 
 /// In the order of preference. A path may have these unescaped.
-const ALPHABET: &str = "abcdefghijklmnopqrstuvwxyz0123456789/-_.ABCDEFGHIJKLMNOPQRSTUVWXYZ~,:@=+!$&'()* ";
+pub(super) const ALPHABET: &str =
+    "abcdefghijklmnopqrstuvwxyz0123456789/-_.ABCDEFGHIJKLMNOPQRSTUVWXYZ~,:@=+!$&'()* ";
 
 /// Paths that routing leaves as they are: without spaces, and without empty segments or those of dots.
 pub(super) const PATHS: &str = "/|(?:/[^/ ]*[^/. ][^/ ]*)+/?";
 /// The values of headers, cookies and query parameters.
 pub(super) const VALUES: &str = "[^ ](?:.*[^ ])?";
 
-/// Of the texts that match all of `required`, one for each subset of `others` that they can match. `None` if that takes too long.
-pub(super) fn representatives(required: &[&str], others: &BTreeSet<String>) -> Option<Vec<String>> {
-    (others.len() <= MAX_EXPRESSIONS).then_some(())?;
-    let all = required.iter().copied().chain(others.iter().map(String::as_str));
-    let dfa = DFA::builder()
-        // A cleared cache would invalidate the states in the queue, so a full one is an error.
-        .configure(
-            DFA::config()
-                .match_kind(MatchKind::All)
-                .cache_capacity(MAX_BYTES)
-                .minimum_cache_clear_count(Some(0)),
-        )
+/// The texts that start with a stem in any case, and with no longer stem. The tests take texts in lower case.
+pub(super) struct Region<'r> {
+    pub(super) stem: &'r str,
+    pub(super) is_stem: &'r dyn Fn(&str) -> bool,
+    /// Whether a longer stem starts with a text.
+    pub(super) leads_to_stem: &'r dyn Fn(&str) -> bool,
+}
+
+/// Of the texts in the region that match all of `required`, one for each subset of `others` that they can match. `None` if
+/// that takes too long.
+pub(super) fn representatives(
+    required: &[&str],
+    others: &BTreeSet<String>,
+    region: Option<&Region<'_>>,
+) -> Option<Vec<String>> {
+    let classes = classes(required, others, region)?;
+    Some(classes.into_iter().map(|class| class.text).collect())
+}
+
+/// Whether a text matches all of `required`, and not `other`. `None` if finding out takes too long.
+pub(super) fn has_text_outside(required: &[&str], other: &str) -> Option<bool> {
+    let classes = classes(required, &[other.to_owned()].into(), None)?;
+    Some(classes.iter().any(|class| class.matched.len() == required.len()))
+}
+
+/// The texts that match the same expressions.
+struct Class {
+    /// The indexes of those expressions.
+    matched: BTreeSet<usize>,
+    text: String,
+}
+
+fn classes(required: &[&str], others: &BTreeSet<String>, region: Option<&Region<'_>>) -> Option<Vec<Class>> {
+    if others.len() > MAX_EXPRESSIONS {
+        return None;
+    }
+    let dfa = compile(required.iter().copied().chain(others.iter().map(String::as_str)))?;
+    let mut search = Search::start(&dfa, region)?;
+    let mut seen = HashSet::new();
+    let mut classes = Vec::new();
+    for _ in 0..=MAX_STATES {
+        let Some(node) = search.next_node() else { return Some(classes) };
+        let matched = search.matched(node.state)?;
+        let is_in_region = region.is_none_or(|region| node.text.len() >= region.stem.len());
+        let has_required = (0..required.len()).all(|index| matched.contains(&index));
+        if is_in_region && has_required && seen.insert(matched.clone()) {
+            classes.push(Class { matched, text: String::from_utf8_lossy(&node.text).into_owned() });
+        }
+        search.expand(&node)?;
+    }
+    None
+}
+
+fn compile<'p>(patterns: impl Iterator<Item = &'p str>) -> Option<DFA> {
+    let anchored: Vec<String> = patterns.map(|pattern| format!("(?:{pattern})$")).collect();
+    // A cleared cache would invalidate the states in the queue, so a full one is an error.
+    let config =
+        DFA::config().match_kind(MatchKind::All).cache_capacity(MAX_BYTES).minimum_cache_clear_count(Some(0));
+    DFA::builder()
+        .configure(config)
         .syntax(syntax::Config::new().unicode(false).utf8(false))
         .thompson(thompson::Config::new().utf8(false).nfa_size_limit(Some(MAX_BYTES)))
-        .build_many(&all.map(|pattern| format!("(?:{pattern})$")).collect::<Vec<_>>())
-        .ok()?;
-    let mut cache = dfa.create_cache();
-    let first = dfa.start_state(&mut cache, &start::Config::new().anchored(Anchored::Yes)).ok()?;
-    let (mut queue, mut seen) = (VecDeque::from([(first, String::new())]), HashSet::from([first]));
-    let (mut classes, mut texts) = (HashSet::new(), Vec::new());
-    while let Some((state, text)) = queue.pop_front() {
-        let end = dfa.next_eoi_state(&mut cache, state).ok()?;
-        let count = if end.is_match() { dfa.match_len(&cache, end) } else { 0 };
-        let class: BTreeSet<PatternID> =
-            (0..count).map(|index| dfa.match_pattern(&cache, end, index)).collect();
-        if class.iter().filter(|id| id.as_usize() < required.len()).count() == required.len()
-            && classes.insert(class)
-        {
-            texts.push(text.clone());
-        }
-        for byte in ALPHABET.bytes() {
-            let next = dfa.next_state(&mut cache, state, byte).ok()?;
-            if !next.is_dead() && seen.insert(next) {
-                queue.push_back((next, format!("{text}{}", char::from(byte))));
+        .build_many(&anchored)
+        .ok()
+}
+
+/// A text, and the state that it leads to.
+struct Node {
+    state: LazyStateID,
+    text: Vec<u8>,
+    /// Whether every continuation of the text is in the region.
+    is_free: bool,
+}
+
+struct Search<'s> {
+    dfa: &'s DFA,
+    cache: Cache,
+    region: Option<&'s Region<'s>>,
+    /// One byte of the alphabet for each set of bytes that the expressions do not tell apart.
+    distinct_bytes: Vec<u8>,
+    queue: VecDeque<Node>,
+    /// The states of the free nodes so far.
+    free: HashSet<LazyStateID>,
+    /// Those of the others, each with its text in lower case.
+    confined: HashSet<(LazyStateID, Vec<u8>)>,
+}
+
+impl<'s> Search<'s> {
+    fn start(dfa: &'s DFA, region: Option<&'s Region<'s>>) -> Option<Search<'s>> {
+        let mut cache = dfa.create_cache();
+        let first = dfa.start_state(&mut cache, &start::Config::new().anchored(Anchored::Yes)).ok()?;
+        let mut byte_classes = HashSet::new();
+        let distinct_bytes =
+            ALPHABET.bytes().filter(|byte| byte_classes.insert(dfa.byte_classes().get(*byte)));
+        let mut search = Search {
+            dfa,
+            cache,
+            region,
+            distinct_bytes: distinct_bytes.collect(),
+            queue: VecDeque::new(),
+            free: HashSet::new(),
+            confined: HashSet::new(),
+        };
+        search.add_if_in_region(first, Vec::new());
+        Some(search)
+    }
+
+    /// Skips nodes that may still reach a longer stem, if a free one has their state and so finds all that they would.
+    fn next_node(&mut self) -> Option<Node> {
+        let stem_length = self.region.map_or(0, |region| region.stem.len());
+        loop {
+            let node = self.queue.pop_front()?;
+            if node.is_free || node.text.len() <= stem_length || !self.free.contains(&node.state) {
+                return Some(node);
             }
         }
-        (seen.len() <= MAX_STATES).then_some(())?;
     }
-    Some(texts)
+
+    /// The expressions that match a text which ends in this state. `None` if the cache is full, here and below.
+    fn matched(&mut self, state: LazyStateID) -> Option<BTreeSet<usize>> {
+        let end = self.dfa.next_eoi_state(&mut self.cache, state).ok()?;
+        let count = if end.is_match() { self.dfa.match_len(&self.cache, end) } else { 0 };
+        Some((0..count).map(|index| self.dfa.match_pattern(&self.cache, end, index).as_usize()).collect())
+    }
+
+    fn expand(&mut self, node: &Node) -> Option<()> {
+        let of_stem = self.region.and_then(|region| region.stem.as_bytes().get(node.text.len()));
+        let bytes = match of_stem {
+            Some(byte) => vec![*byte, byte.to_ascii_uppercase()],
+            None if node.is_free => self.distinct_bytes.clone(),
+            None => ALPHABET.as_bytes().to_vec(),
+        };
+        for byte in bytes {
+            let state = self.dfa.next_state(&mut self.cache, node.state, byte).ok()?;
+            if state.is_dead() || self.free.contains(&state) {
+                continue;
+            }
+            let text = [node.text.as_slice(), &[byte]].concat();
+            if node.is_free {
+                self.add_free(state, text);
+            } else {
+                self.add_if_in_region(state, text);
+            }
+        }
+        Some(())
+    }
+
+    fn add_if_in_region(&mut self, state: LazyStateID, text: Vec<u8>) {
+        let Some(region) = self.region else { return self.add_free(state, text) };
+        let lower_case = text.to_ascii_lowercase();
+        if text.len() >= region.stem.len() {
+            let start = String::from_utf8_lossy(&lower_case);
+            if text.len() > region.stem.len() && (region.is_stem)(&start) {
+                return;
+            }
+            if !(region.leads_to_stem)(&start) {
+                return self.add_free(state, text);
+            }
+        }
+        if self.confined.insert((state, lower_case)) {
+            self.queue.push_back(Node { state, text, is_free: false });
+        }
+    }
+
+    fn add_free(&mut self, state: LazyStateID, text: Vec<u8>) {
+        self.free.insert(state);
+        self.queue.push_back(Node { state, text, is_free: true });
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn owned(patterns: &[&str]) -> BTreeSet<String> {
+        patterns.iter().map(|&pattern| pattern.to_owned()).collect()
+    }
+
     fn paths(within: &str, others: &[&str]) -> Option<Vec<String>> {
-        representatives(&[PATHS, within], &others.iter().map(|&other| other.to_owned()).collect())
+        representatives(&[PATHS, within], &owned(others), None)
     }
 
     #[test]
@@ -76,6 +211,20 @@ mod tests {
         assert_eq!(paths(r"/.*\.js", &["/admin(?:/.*)?", "/api"]).unwrap(), ["/.js", "/admin/.js"]);
         assert_eq!(paths("/v[0-9]+", &["/v1", "/v1[0-9]*"]).unwrap(), ["/v0", "/v1", "/v10"]);
         assert_eq!(paths("//a", &[]).unwrap(), [""; 0]);
+    }
+
+    #[test]
+    fn a_region_has_its_stem_in_any_case_and_no_longer_stem() {
+        let longer = ["/va", "/vba"];
+        let region = Region {
+            stem: "/v",
+            is_stem: &|text| longer.contains(&text),
+            leads_to_stem: &|text| {
+                longer.iter().any(|stem| stem.len() > text.len() && stem.starts_with(text))
+            },
+        };
+        let found = representatives(&[PATHS], &owned(&["/v[ab][ab]", "/V"]), Some(&region));
+        assert_eq!(found.unwrap(), ["/v", "/V", "/vbb"]);
     }
 
     #[test]

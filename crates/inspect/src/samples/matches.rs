@@ -6,110 +6,39 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use portcullis_api::Kind;
 use portcullis_model::{
-    ClusterKey, HostPattern, Listener, ListenerProtocol, Match, Model, PathMatch, Route, Rule, SharedList,
-    ValueMatch,
+    ClusterKey, HostPattern, Listener, ListenerFilters, ListenerProtocol, Match, Model, Route, Rule,
+    SharedList,
 };
-use regex_syntax::escape;
 
-use super::{Both, Side};
-
-/// A set of paths.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Paths {
-    Exact(Arc<str>),
-    /// Without a trailing slash.
-    Prefix(Arc<str>),
-    Regex(String),
-}
+use super::{Both, ByHost, Indexed, PathIndex, Side};
 
 /// A match, or what a listener does with the requests for a host that no rule matches.
 pub(crate) struct Item<'m> {
     pub(crate) side: Side,
     pub(crate) listener: &'m Listener,
-    pub(crate) paths: Paths,
     pub(crate) matched: Option<(&'m Rule, &'m Match)>,
-    pub(crate) is_grpc: bool,
     pub(crate) has_changed: bool,
 }
 
-/// The items of one hostname, by the [stem](Paths::stem) of their paths.
-#[derive(Default)]
-pub(crate) struct HostItems<'m>(BTreeMap<String, Vec<Item<'m>>>);
+impl<'m> Indexed<'m> for Item<'m> {
+    fn matched(&self) -> Option<(&'m Rule, &'m Match)> {
+        self.matched
+    }
+
+    fn is_selected(&self) -> bool {
+        self.has_changed
+    }
+}
+
+/// The items of one hostname.
+pub(crate) type HostItems<'m> = PathIndex<'m, Item<'m>>;
 
 /// An unchanged match is there once.
 pub(crate) struct Matches<'m> {
-    pub(crate) by_host: BTreeMap<HostPattern, HostItems<'m>>,
+    pub(crate) by_host: ByHost<'m, Item<'m>>,
     /// Those of URLs that reach the entry's listeners.
     pub(crate) schemes: BTreeSet<&'static str>,
-}
-
-impl Paths {
-    fn of(path: &PathMatch) -> Paths {
-        let name = |name: &Option<ValueMatch>| name.as_ref().map_or_else(|| "[^/]+".to_owned(), regex_of);
-        match path {
-            PathMatch::Exact(path) => Paths::Exact(Arc::clone(path)),
-            PathMatch::Prefix(prefix) => Paths::Prefix(prefix.strip_suffix('/').unwrap_or(prefix).into()),
-            PathMatch::Regex(pattern) => Paths::Regex(pattern.as_str().to_owned()),
-            PathMatch::Call(call) => match (&call.service, &call.method) {
-                (Some(ValueMatch::Exact(service)), Some(ValueMatch::Exact(method))) => {
-                    Paths::Exact(format!("/{service}/{method}").into())
-                }
-                (None, None) => Paths::Prefix("".into()),
-                (service, method) => Paths::Regex(format!("/{}/{}", name(service), name(method))),
-            },
-        }
-    }
-
-    /// A text that all of them start with.
-    pub(crate) fn stem(&self) -> &str {
-        match self {
-            Paths::Exact(text) | Paths::Prefix(text) => text,
-            Paths::Regex(pattern) if pattern.contains('|') => "",
-            Paths::Regex(pattern) => {
-                let pattern = pattern.strip_prefix('^').unwrap_or(pattern);
-                let is_plain = |char: char| char.is_ascii_alphanumeric() || "/-_".contains(char);
-                let (stem, rest) =
-                    pattern.split_at(pattern.find(|char| !is_plain(char)).unwrap_or(pattern.len()));
-                let has_optional_end = rest.starts_with(['?', '*', '{']);
-                stem.get(..stem.len().saturating_sub(usize::from(has_optional_end))).unwrap_or_default()
-            }
-        }
-    }
-
-    pub(crate) fn regex(&self) -> String {
-        match self {
-            Paths::Exact(path) => escape(path),
-            Paths::Prefix(prefix) => format!("{}(?:/.*)?", escape(prefix)),
-            Paths::Regex(pattern) => pattern.clone(),
-        }
-    }
-}
-
-pub(crate) fn regex_of(value: &ValueMatch) -> String {
-    match value {
-        ValueMatch::Exact(text) => escape(text),
-        ValueMatch::Regex(pattern) => format!("(?:{})", pattern.as_str()),
-    }
-}
-
-impl<'m> HostItems<'m> {
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Item<'m>> {
-        self.0.values().flatten()
-    }
-
-    /// Those that may match this path.
-    pub(crate) fn along<'s>(&'s self, path: &'s str) -> impl Iterator<Item = &'s Item<'m>> {
-        (0..=path.len()).filter_map(|length| self.0.get(path.get(..length)?)).flatten()
-    }
-
-    /// Those that may match a path that starts with `stem`.
-    pub(crate) fn overlapping<'s>(&'s self, stem: &'s str) -> impl Iterator<Item = &'s Item<'m>> {
-        let after = self.0.range::<str, _>((std::ops::Bound::Excluded(stem), std::ops::Bound::Unbounded));
-        self.along(stem)
-            .chain(after.take_while(move |(other, _)| other.starts_with(stem)).flat_map(|(_, items)| items))
-    }
 }
 
 impl<'m> Matches<'m> {
@@ -147,17 +76,7 @@ impl<'m> Matches<'m> {
     ) {
         self.schemes.insert(scheme(&listener.protocol));
         for host in listener_hosts(listener) {
-            self.add(
-                host,
-                Item {
-                    side,
-                    listener,
-                    paths: Paths::Prefix("".into()),
-                    matched: None,
-                    is_grpc: false,
-                    has_changed: twin.is_none(),
-                },
-            );
+            self.add(host, Item { side, listener, matched: None, has_changed: twin.is_none() });
         }
         let twin_routes = twin.iter().flat_map(|twin| twin.routes.iter().chain(&twin.grpc_routes));
         let twin_routes: HashMap<_, &Arc<Route>> = twin_routes.map(|route| (route.key(), route)).collect();
@@ -165,14 +84,15 @@ impl<'m> Matches<'m> {
             let twin = twin_routes
                 .get(&route.key())
                 .filter(|twin| (&twin.age, &twin.hostnames) == (&route.age, &route.hostnames));
-            let is_grpc = *route.origin.kind == *Kind::GrpcRoute.as_str();
             for (index, rule) in route.rules.iter().enumerate() {
                 let has_changed = twin.and_then(|twin| twin.rules.get(index)) != Some(rule)
                     || !has_same_backends(rule.clusters(), models);
                 for host in route.hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname)) {
                     for matched in &rule.matches {
-                        let (paths, matched) = (Paths::of(&matched.path), Some((&**rule, matched)));
-                        self.add(host, Item { side, listener, paths, matched, is_grpc, has_changed });
+                        self.add(
+                            host,
+                            Item { side, listener, matched: Some((&**rule, matched)), has_changed },
+                        );
                     }
                 }
             }
@@ -181,13 +101,7 @@ impl<'m> Matches<'m> {
 
     fn add(&mut self, host: &HostPattern, item: Item<'m>) {
         if item.has_changed || item.side == Side::Old {
-            self.by_host
-                .entry(host.clone())
-                .or_default()
-                .0
-                .entry(item.paths.stem().to_owned())
-                .or_default()
-                .push(item);
+            self.by_host.entry(host.clone()).or_default().insert(item);
         }
     }
 }
@@ -212,8 +126,14 @@ fn has_same_settings(one: &Listener, other: &Listener, models: &Both<Model>) -> 
         grpc_routes: SharedList::default(),
         ..listener.clone()
     };
-    settings(one) == settings(other)
-        && has_same_backends(one.protocol.l4_routes().iter().flat_map(|route| route.clusters()), models)
+    let of_routes = one.protocol.l4_routes().iter().flat_map(|route| route.clusters());
+    let authorizers = match &one.filters {
+        ListenerFilters::Ask(filters) => &filters[..],
+        ListenerFilters::Fail(_) => &[],
+    };
+    let services =
+        authorizers.iter().map(|auth| &auth.cluster).chain(one.tuning.collectors(&one.access_logs));
+    settings(one) == settings(other) && has_same_backends(of_routes.chain(services), models)
 }
 
 fn has_same_backends<'k>(

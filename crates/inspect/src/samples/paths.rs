@@ -1,0 +1,137 @@
+//! Sets of paths, and the text that they start with.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use portcullis_model::{PathMatch, ValueMatch, canonical_path};
+use regex_syntax::hir::{Class, Hir, HirKind};
+use regex_syntax::{ParserBuilder, escape};
+
+use super::classes::{ALPHABET, PATHS, has_text_outside};
+
+/// A set of canonical paths.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Paths {
+    Exact(Arc<str>),
+    /// Without a trailing slash.
+    Prefix(Arc<str>),
+    Regex(String),
+}
+
+impl Paths {
+    pub(crate) fn all() -> Paths {
+        Paths::Prefix(Arc::default())
+    }
+
+    pub(crate) fn of(path: &PathMatch) -> Paths {
+        let name = |name: &Option<ValueMatch>| name.as_ref().map_or_else(|| "[^/]+".to_owned(), regex_of);
+        let canonical = |text| canonical_path(text).unwrap_or(Cow::Borrowed(text));
+        match path {
+            PathMatch::Exact(path) => Paths::Exact(canonical(path).into()),
+            PathMatch::Prefix(prefix) => {
+                let prefix = canonical(prefix);
+                Paths::Prefix(prefix.strip_suffix('/').unwrap_or(&prefix).into())
+            }
+            PathMatch::Regex(pattern) => Paths::Regex(pattern.as_str().to_owned()),
+            PathMatch::Call(call) => match (&call.service, &call.method) {
+                (Some(ValueMatch::Exact(service)), Some(ValueMatch::Exact(method))) => {
+                    Paths::Exact(format!("/{service}/{method}").into())
+                }
+                (None, None) => Paths::all(),
+                (service, method) => Paths::Regex(format!("/{}/{}", name(service), name(method))),
+            },
+        }
+    }
+
+    /// A text that all of them start with. It is in lower case, since the expressions of Ingresses ignore case.
+    pub(crate) fn stem(&self) -> String {
+        match self {
+            Paths::Exact(text) | Paths::Prefix(text) => text.to_ascii_lowercase(),
+            Paths::Regex(pattern) => {
+                let mut stem = String::new();
+                if let Some(parsed) = parse(pattern) {
+                    push_literal_start(&parsed, &mut stem);
+                }
+                stem
+            }
+        }
+    }
+
+    /// Whether it is no expression, or only a text and `.*`, as the paths of Ingresses often are.
+    pub(crate) fn is_literal(&self) -> bool {
+        let Paths::Regex(pattern) = self else { return true };
+        let start = pattern.strip_suffix(".*").and_then(parse);
+        start.is_some_and(|start| push_literal_start(&start, &mut String::new()))
+    }
+
+    /// Whether `other` is known to have all of them.
+    pub(crate) fn is_within(&self, other: &Paths) -> bool {
+        has_text_outside(&[PATHS, &self.regex()], &other.regex()) == Some(false)
+    }
+
+    pub(super) fn regex(&self) -> String {
+        match self {
+            Paths::Exact(path) => escape(path),
+            Paths::Prefix(prefix) => format!("{}(?:/.*)?", escape(prefix)),
+            Paths::Regex(pattern) => pattern.clone(),
+        }
+    }
+}
+
+pub(super) fn regex_of(value: &ValueMatch) -> String {
+    match value {
+        ValueMatch::Exact(text) => escape(text),
+        ValueMatch::Regex(pattern) => format!("(?:{})", pattern.as_str()),
+    }
+}
+
+/// With the syntax that patterns are compiled with.
+fn parse(pattern: &str) -> Option<Hir> {
+    ParserBuilder::new().unicode(false).utf8(false).build().parse(pattern).ok()
+}
+
+/// Returns whether that is all of the expression. The parser limits the depth of the recursion.
+fn push_literal_start(expression: &Hir, stem: &mut String) -> bool {
+    match expression.kind() {
+        HirKind::Empty | HirKind::Look(_) => true,
+        HirKind::Literal(literal) => literal.0.iter().all(|byte| push(*byte, stem)),
+        // After `(?i)`, a letter is a class of two.
+        HirKind::Class(Class::Bytes(class)) => {
+            let mut bytes = class.iter().flat_map(|range| range.start()..=range.end());
+            let Some(first) = bytes.next() else { return false };
+            bytes.all(|other| other.eq_ignore_ascii_case(&first)) && push(first, stem)
+        }
+        HirKind::Capture(capture) => push_literal_start(&capture.sub, stem),
+        HirKind::Concat(parts) => parts.iter().all(|part| push_literal_start(part, stem)),
+        HirKind::Class(Class::Unicode(_)) | HirKind::Repetition(_) | HirKind::Alternation(_) => false,
+    }
+}
+
+/// Returns false for a byte that samples do not have.
+fn push(byte: u8, stem: &mut String) -> bool {
+    let is_sampled = ALPHABET.as_bytes().contains(&byte);
+    if is_sampled {
+        stem.push(char::from(byte.to_ascii_lowercase()));
+    }
+    is_sampled
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stem_of_an_expression_is_its_literal_start_in_lower_case() {
+        for (pattern, stem) in [
+            ("^/Api/v[0-9]+", "/api/v"),
+            ("(?i)(?:/app1(/|$)(.*)).*", "/app1"),
+            (r"/a\.b/.*", "/a.b/"),
+            ("/apps?", "/app"),
+            ("/[ab]", "/"),
+            ("/a|.*", ""),
+            ("/a%20b", "/a"),
+        ] {
+            assert_eq!(Paths::Regex(pattern.to_owned()).stem(), stem, "{pattern}");
+        }
+    }
+}
