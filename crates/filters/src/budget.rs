@@ -27,6 +27,9 @@ impl FilterBudgets {
     /// The default of [`script_time`](Self::script_time).
     pub const DEFAULT_SCRIPT_TIME: Duration = portcullis_lua::Limits::DEFAULT.time;
 
+    /// The default of a worker's memory for bodies, in bytes. No body that a filter buffers can be larger.
+    pub const DEFAULT_BODY_BYTES: usize = 64 << 20;
+
     /// Budgets that never run out. Each thread that asks gets one set, which is never freed.
     pub(crate) fn unlimited() -> &'static FilterBudgets {
         thread_local! {

@@ -3,6 +3,7 @@
 //! That process serves an [`AcmeReport`]. A command puts it in its own store, so that resolution words the conditions and
 //! diagnostics exactly as it does there.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,13 +17,11 @@ use portcullis_store::{AcmeChallenge, AcmeRequest, AcmeState, Change, KeyedChain
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde::{Deserialize, Serialize};
 
-use crate::offline::listener_index;
-use crate::overview::origin;
+use crate::admin::{ADDRESS_HINT, AdminResponse};
+use crate::offline::{ACME_CODES, listener_index};
+use crate::origin::origin;
 use crate::trace::ListenerView;
-use crate::{Offline, admin, lint};
-
-/// The codes of resolution's diagnostics about automatic certificates.
-pub(crate) const ACME_CODES: std::ops::RangeInclusive<&str> = "PC0620"..="PC0626";
+use crate::{Offline, lint};
 
 /// The automatic certificates of a running process, without their keys.
 #[derive(Debug, Deserialize, Serialize)]
@@ -119,7 +118,7 @@ impl Offline {
         if !self.uses_acme() {
             return Ok(());
         }
-        let (report, mut changes) = (admin::acme(admin)?, Vec::new());
+        let (report, mut changes) = (fetch_report(admin)?, Vec::new());
         for request in &*self.resolver.acme_requests() {
             let id = CertificateId::of(request);
             let Some(reported) = report.certificates.iter().find(|reported| reported.id == id) else {
@@ -139,15 +138,30 @@ impl Offline {
     pub fn acme_warnings(&self) -> Vec<Diagnostic> {
         let resolved = self.resolver.resolved();
         let ports: Vec<_> = resolved.model.ports.values().collect();
-        let expired = lint::lint_ports(&ports, Timestamp::now().as_second()).into_iter().filter(|found| {
-            let is_of_secret = found.object.as_ref().is_some_and(|object| object.kind == Kind::Secret);
-            *found.rule == lint::CERTIFICATE_EXPIRED && !is_of_secret
-        });
+        let expired =
+            lint::lint_certificates(&ports, Timestamp::now().as_second()).into_iter().filter(|found| {
+                let is_of_secret = found.object.as_ref().is_some_and(|object| object.kind == Kind::Secret);
+                *found.rule == lint::CERTIFICATE_EXPIRED && !is_of_secret
+            });
         let not_renewed = resolved.diagnostics.values().flat_map(|found| found.iter());
         let not_renewed = not_renewed
             .filter(|found| ACME_CODES.contains(&found.rule.code) && found.severity() == Severity::Warning);
         expired.chain(not_renewed.cloned()).map(|found| self.sources.with_position(found)).collect()
     }
+}
+
+/// Fetches the state of automatic certificates.
+fn fetch_report(admin: SocketAddr) -> Result<AcmeReport, FatalError> {
+    let fetch = || -> io::Result<AcmeReport> {
+        let response = AdminResponse::get(admin, AcmeReport::PATH)?;
+        match response.status() {
+            200 => Ok(serde_json::from_reader(io::BufReader::new(response))?),
+            status => Err(io::Error::other(format!("it responds with status {status}"))),
+        }
+    };
+    fetch().map_err(|error| {
+        FatalError::new(format!("cannot query {admin} for its ACME certificates: {error}")).hint(ADDRESS_HINT)
+    })
 }
 
 /// Why a listener's automatic certificate cannot be obtained or renewed.

@@ -1,5 +1,7 @@
 //! Validation of manifests: admission errors, resolution diagnostics and lint.
 
+mod ingress_summary;
+
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -11,7 +13,7 @@ use portcullis_files::rules::{NOT_CHECKED, PROTECTION_NOT_CHECKED};
 use crate::offline::{ForCluster, Offline, ServingOptions};
 use crate::overview::backend_diagnostics;
 use crate::render::{Paint, diagnostics_text, tally};
-use crate::{admin, ingresses, lint};
+use crate::{admin, lint};
 
 /// The result of a check.
 #[derive(Debug)]
@@ -84,7 +86,7 @@ impl Report {
 
     fn new(found: Vec<Diagnostic>, offline: &Offline) -> Self {
         Self {
-            ingresses: ingresses::summary(&offline.store, &found),
+            ingresses: ingress_summary::summary(&offline.store, &found),
             diagnostics: sorted(portcullis_files::cap_diagnostics(found)),
             objects: offline.defined_object_count(),
         }
@@ -103,6 +105,8 @@ fn findings(offline: &Offline, now: i64) -> Vec<Diagnostic> {
     if offline.resolver.engine().is_envoy() {
         lint.extend(lint::unlimited_on_envoy(&offline.store, offline.resolver.resolved()));
         lint.extend(lint::peer_address_on_envoy(&offline.resolver.resolved().model));
+    } else {
+        lint.extend(lint::lint_for_native(&offline.resolver.resolved().model));
     }
     found.extend(lint.into_iter().map(|finding| offline.sources.with_position(finding)));
     sorted(found)
@@ -202,6 +206,41 @@ spec: {{targetRefs: [{{group: gateway.networking.k8s.io, kind: HTTPRoute, name: 
             let report = report_of(&yaml, envoy);
             let found = report.diagnostics.iter().find(|found| found.rule.code == "PC0802");
             assert_eq!(found.map(|found| found.message.as_str()), expected, "{namespace} {envoy}");
+        }
+    }
+
+    #[test]
+    fn a_request_buffer_above_the_budget_is_a_warning_on_the_native_proxy() {
+        let warning = "warning[PC0740] BackendTrafficPolicy/default/p spec.requestBuffer.limit: the limit is 68157440 \
+                       bytes, but a body above 64 MiB, the default of copied-bytes, gets 503";
+        for (limit, envoy, expected) in
+            [("65Mi", false, Some(warning)), ("64Mi", false, None), ("65Mi", true, None)]
+        {
+            let policy = format!(
+                "{{apiVersion: gateway.envoyproxy.io/v1alpha1, kind: BackendTrafficPolicy, metadata: {{name: p}}, spec: \
+                 {{targetRefs: [{{group: gateway.networking.k8s.io, kind: Gateway, name: web}}], \
+                 requestBuffer: {{limit: {limit}}}}}}}"
+            );
+            let report = report_of(&(sample::shop() + &sample::ingress("a", "", "/") + &policy), envoy);
+            let found = report.diagnostics.into_iter().find(|found| found.rule.code == "PC0740");
+            let found = found.map(|found| Diagnostic { position: None, ..found }.to_string());
+            assert_eq!(found.as_deref(), expected, "{limit} {envoy}");
+        }
+    }
+
+    #[test]
+    fn a_missing_class_and_a_misspelt_list_of_backends_are_warnings() {
+        let route = "{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: r}, \
+                     spec: {parentRefs: [{name: web}], rules: [{backendRef: [{name: app, port: 80}]}]}}";
+        let without_class = sample::shop().split_once("---\n").unwrap().1.to_owned();
+        for (yaml, expected) in
+            [(sample::shop() + route, ["PC0204", "PC0415"]), (without_class, ["PC0303", "PC0901"])]
+        {
+            let mut found = report_of(&yaml, false).diagnostics;
+            found.retain(|found| found.severity() == Severity::Warning);
+            let mut codes: Vec<&str> = found.iter().map(|found| found.rule.code).collect();
+            codes.sort_unstable();
+            assert_eq!(codes, expected);
         }
     }
 

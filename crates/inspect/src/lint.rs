@@ -2,20 +2,25 @@
 
 mod certificates;
 mod client_ip;
+mod host_certificates;
+mod hostnames;
 mod ingresses;
 mod namespace_budgets;
+mod request_buffers;
 mod rules;
 mod shadowed;
+mod taken_requests;
 mod unused;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portcullis_api::Diagnostic;
-use portcullis_model::Port;
-use portcullis_resolve::{Resolved, mesh_fleet};
+use portcullis_model::{Model, Port};
+use portcullis_resolve::Resolved;
 use portcullis_store::Store;
 
-pub(crate) use certificates::listeners_without_valid_certificate;
+pub(crate) use certificates::{lint as lint_certificates, listeners_without_valid_certificate};
 pub(crate) use client_ip::peer_address_on_envoy;
 pub(crate) use namespace_budgets::unlimited_on_envoy;
 pub(crate) use portcullis_controller_core::expiry::{EXPIRY_WARNING_SECONDS, is_automatic};
@@ -26,18 +31,35 @@ pub(crate) use rules::{
 
 /// Lints a resolved configuration. `now` is in seconds since the Unix epoch.
 pub(crate) fn lint(store: &Store, resolved: &Resolved, now: i64) -> Vec<Diagnostic> {
-    let frontends = resolved.model.fleets.get(&mesh_fleet()).into_iter().flat_map(|ports| ports.values());
-    let mut found = lint_ports(&resolved.model.ports.values().chain(frontends).collect::<Vec<_>>(), now);
+    let ports = distinct_ports(&resolved.model);
+    let mut found = lint_ports(&ports, now);
+    found.extend(host_certificates::lint(&ports, store, resolved));
     found.extend(unused::lint(store, resolved));
     found
 }
 
-/// The warnings about what these ports serve.
+/// The warnings that apply only to the native proxy.
+pub(crate) fn lint_for_native(model: &Model) -> Vec<Diagnostic> {
+    request_buffers::lint(&distinct_ports(model))
+}
+
+/// The warnings about what these [distinct ports](distinct_ports) serve.
 pub(crate) fn lint_ports(ports: &[&Arc<Port>], now: i64) -> Vec<Diagnostic> {
+    let takings = taken_requests::find(ports);
     let mut found = certificates::lint(ports, now);
     found.extend(shadowed::lint(ports));
-    found.extend(ingresses::lint(ports));
+    found.extend(takings.diagnostics());
+    found.extend(ingresses::lint(ports, &takings.ingress_paths()));
     found
+}
+
+/// The ports of a model and of its fleets. Those with the same listeners, at other addresses or for HTTP/3, are there once.
+pub(crate) fn distinct_ports(model: &Model) -> Vec<&Arc<Port>> {
+    let mut ports: Vec<_> = model.ports.values().collect();
+    ports.extend(model.fleets.values().flat_map(|ports| ports.values()));
+    let mut seen = BTreeSet::new();
+    ports.retain(|&port| seen.insert(Vec::from_iter(port.listeners.iter().map(|it| (&it.id, it.port)))));
+    ports
 }
 
 #[cfg(test)]

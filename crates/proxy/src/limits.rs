@@ -345,7 +345,7 @@ limits! {
     replay_bytes: Bytes = Bytes(64 << 10), "replay-bytes",
         "Request body bytes buffered until the response starts, for retries and for requests that an HTTP/2 \
          endpoint did not process. Enough for most gRPC calls. Larger requests are not retried.";
-    copied_bytes: Bytes = Bytes(64 << 20), "copied-bytes",
+    copied_bytes: Bytes = Bytes(portcullis_filters::budget::FilterBudgets::DEFAULT_BODY_BYTES), "copied-bytes",
         "Body bytes per worker buffered for retries, mirrors and filters, [shared by namespaces](#namespaces). Beyond \
          it, further requests are neither retried nor mirrored, and get 503 if a filter needs their body.";
     compression_bytes: Bytes = Bytes(64 << 20), in BUDGET_SIZE_RANGE, "compression-bytes",

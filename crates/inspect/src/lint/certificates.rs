@@ -13,7 +13,7 @@ use super::rules::{
     CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, CERTIFICATE_HOSTNAME_MISMATCH, NO_VALID_CERTIFICATE,
 };
 
-pub(super) fn lint(ports: &[&Arc<Port>], now: i64) -> Vec<Diagnostic> {
+pub(crate) fn lint(ports: &[&Arc<Port>], now: i64) -> Vec<Diagnostic> {
     // A listener appears once for each of its addresses.
     let (mut checked_expiry, mut checked_names) = (BTreeSet::new(), BTreeSet::new());
     let mut found = Vec::new();

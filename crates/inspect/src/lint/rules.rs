@@ -21,8 +21,12 @@ macro_rules! rules {
 rules! {
     SHADOWED = "PC0701" Warning: "a match is shadowed, so no request reaches it",
         "remove it, or make it more specific than the one that the message names";
-    INGRESS_PATH_TAKEN = "PC0702" Warning: "a route or an older Ingress takes the requests of a protected Ingress path, and has no protection",
-        "protect the one that the message names too, or remove its path";
+    REQUESTS_TAKEN = "PC0702" Warning: "a rule takes requests from a protected rule, and lacks its protections",
+        "give the rule that takes them the same protections, or narrow its match; protections of two rules never add up";
+    PATH_EXEMPTED = "PC0703" Info: "a longer path exempts a part of a protected rule's paths from its protections",
+        "no action is needed if that part is meant to be open";
+    REQUESTS_NOT_SEARCHED = "PC0704" Warning: "too many or too complex matches to tell whether a rule takes requests from a protected one",
+        "start the host's regular expressions with distinct literal text, or give its rules the same protections";
     CERTIFICATE_EXPIRED = CERTIFICATE_EXPIRED_CODE Warning: "a certificate that has expired",
         "renew it: it is still served, and clients will reject it";
     CERTIFICATE_EXPIRES_SOON = CERTIFICATE_EXPIRES_SOON_CODE Warning: "a certificate that expires soon",
@@ -31,6 +35,10 @@ rules! {
         "clients will reject it: add the hostname to its subject alternative names";
     NO_VALID_CERTIFICATE = "PC0713" Error: "a running listener has only expired certificates, so its handshakes fail (check --admin)",
         "renew the certificate in its Secret; for ACME, remove the cause of the failed renewal";
+    HOST_WITHOUT_CERTIFICATE = "PC0714" Warning: "an HTTPS listener has no certificate for a host of a route or an Ingress",
+        "clients will reject the one that they get: add a certificate for the host to the listener, or to spec.tls of the Ingress";
+    PLAINTEXT_HOST_WITHOUT_CERTIFICATE = "PC0715" Info: "an Ingress without spec.tls gets a certificate for other hosts over HTTPS",
+        "no action is needed if its clients use only HTTP";
     UNUSED_BACKEND = "PC0720" Info: "a backend that nothing refers to",
         "no action is needed";
     UNUSED_CERTIFICATE = "PC0721" Info: "a certificate that no listener uses",
@@ -47,6 +55,8 @@ rules! {
         "check that the application is running, and listens on the address and port of its endpoints";
     BACKEND_DEGRADED = "PC0731" Warning: "some endpoints of a backend are failing",
         "check the instances that the message names; the others take their requests";
+    BUFFER_ABOVE_BUDGET = "PC0740" Warning: "the limit of requestBuffer is above the native proxy's default memory for bodies",
+        "lower it, and limit large uploads with --limit body-bytes, unless the proxy runs with a higher --limit copied-bytes";
     UNLIMITED_ON_ENVOY = "PC0802" Warning: "Envoy has no budgets for namespaces, so this policy can stall or end a proxy that others share",
         "unless you trust the namespace with that, give it a Gateway of its own, or use the native engine";
     PEER_ADDRESS_ON_ENVOY = "PC0803" Warning: "Envoy tells a gRPC authorization service the connection's peer, not the client of clientIPDetection",

@@ -119,3 +119,32 @@ fn a_listener_without_routes_and_a_service_without_endpoints() {
     let bare = gateway(HTTP).replace("endpoints: [{addresses: [192.0.2.1]}]", "endpoints: []");
     assert_eq!(findings(&bare), single_finding("PC0723", "Service/default/a", ""));
 }
+
+#[test]
+fn a_host_without_a_certificate_is_reported_once() {
+    let https = "{name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: cert}]}}";
+    let route = ROUTE.replace("  rules:", "  hostnames: [shop.test]\n  rules:") + "---\n";
+    let plain = sample::ingress("i", "", "/");
+    let with_tls = |entry: &str| plain.replace("  rules:", &format!("  tls: [{entry}]\n  rules:"));
+    for (name, object, expected) in [
+        ("a.test", route.clone(), "PC0714 HTTPRoute/default/r spec.hostnames"),
+        ("shop.test", route.clone(), ""),
+        ("*.test", route, ""),
+        ("a.test", with_tls("{hosts: [shop.test]}"), "PC0714 Ingress/default/i spec.rules"),
+        ("a.test", with_tls("{hosts: [shop.test], secretName: own}"), ""),
+        // Resolution reports this one (PC0906).
+        ("a.test", with_tls("{hosts: [shop.test], secretName: missing}"), ""),
+        ("a.test", plain.clone(), "PC0715 Ingress/default/i spec.rules"),
+    ] {
+        let base = sample::shop().replace(
+            "port: 80}]\n---\napiVersion: net",
+            &format!("port: 80}}, {https}]\n---\napiVersion: net"),
+        );
+        let own = secret("shop.test", 30).replace("name: cert", "name: own");
+        let text = format!("{base}{object}{}\n{own}", secret(name, 30));
+        let found = findings(&text).into_iter().filter(|(code, ..)| ["PC0714", "PC0715"].contains(code));
+        let found: Vec<String> =
+            found.map(|(code, object, path)| format!("{code} {object} {path}")).collect();
+        assert_eq!(found.join(", "), expected, "{name} {object}");
+    }
+}

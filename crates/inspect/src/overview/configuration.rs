@@ -6,6 +6,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use portcullis_controller_core::Snapshot;
 use portcullis_model::{Listener, ListenerId, Port};
+use portcullis_resolve::Source;
 
 use super::backends::{self, BackendUses};
 use super::{
@@ -40,8 +41,12 @@ impl Configuration {
         let listeners: ServedListeners<'_> =
             ports.iter().flat_map(|port| &port.listeners).map(|listener| (&listener.id, listener)).collect();
         let mut found = offline::diagnostics(store, sources, admission, resolved, engine);
-        let warnings = lint::lint_ports(&ports, now.as_second());
+        let warnings = lint::lint_ports(&lint::distinct_ports(model), now.as_second());
         found.extend(warnings.into_iter().map(|warning| sources.with_position(warning)));
+        let mut problems = problems::of(&found);
+        if engine.source == Source::Files {
+            problems::mark_missing_classes(&mut problems);
+        }
         let policies = EffectivePolicies::of(model);
         Configuration {
             gateways: gateways::summaries(&snapshot, &listeners, &policies, now).into(),
@@ -49,7 +54,7 @@ impl Configuration {
             policies: super::policies::summaries(&snapshot, &policies),
             backend_uses: backends::uses(&listeners),
             certificates: certificates::summaries(&listeners, now),
-            problems: problems::of(&found),
+            problems,
             explainer: Explainer::new(model),
             snapshot,
         }

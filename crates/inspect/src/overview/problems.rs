@@ -6,8 +6,12 @@ use std::collections::HashMap;
 use portcullis_api::{Diagnostic, FieldPath, Severity};
 use portcullis_model::Origin;
 
-use super::{BackendShare, CertificateSummary, Health, Overview, Problem, RouteSummary, RuleAction, origin};
+use super::{BackendShare, CertificateSummary, Health, Overview, Problem, RouteSummary, RuleAction};
 use crate::lint::{BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, is_automatic};
+use crate::origin::origin;
+
+/// Resolution's warning about a Gateway without a GatewayClass of this controller.
+const CLASS_MISSING: &str = "PC0303";
 
 impl Problem {
     pub(super) fn of(diagnostic: &Diagnostic) -> Problem {
@@ -29,6 +33,13 @@ impl Problem {
 /// The errors and warnings. Notes need no action.
 pub(super) fn of(diagnostics: &[Diagnostic]) -> Vec<Problem> {
     diagnostics.iter().filter(|diagnostic| diagnostic.severity() > Severity::Info).map(Problem::of).collect()
+}
+
+/// From files no other controller can serve a Gateway whose class is missing, so that is an outage.
+pub(super) fn mark_missing_classes(problems: &mut [Problem]) {
+    for problem in problems.iter_mut().filter(|problem| problem.code == CLASS_MISSING) {
+        problem.health = Health::Failing;
+    }
 }
 
 /// A certificate's expiry, as a problem of each Gateway and ListenerSet that serves it.

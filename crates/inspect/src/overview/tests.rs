@@ -4,8 +4,10 @@ use portcullis_testkit::CertificateBuilder;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::explain::Query;
 use crate::offline::sample;
-use crate::render::{Paint, status_table};
+use crate::render::Paint;
+use crate::status::status_table;
 use crate::trace::RequestQuery;
 
 const HTTP: &str = "{name: http, protocol: HTTP, port: 80}";
@@ -282,4 +284,12 @@ fn fleets_are_summarized_and_linted_too() {
     let overview = Overview::of_offline(&offline);
     assert_eq!((overview.mode, codes(&overview)), (Mode::Fleets, vec!["PC0701"]));
     assert_eq!(overview.routes.iter().map(|route| route.listeners.len()).collect::<Vec<_>>(), [1, 1]);
+}
+
+#[test]
+fn a_gateway_without_its_class_is_an_outage_from_files() {
+    let without_class = sample::gateway(HTTP).split_once("---\n").unwrap().1.to_owned();
+    let overview = overview(&without_class, None, day("2030-01-01"));
+    let problems: Vec<_> = overview.problems.iter().map(|problem| (problem.code, problem.health)).collect();
+    assert_eq!(problems, [("PC0303", Health::Failing)]);
 }

@@ -1,6 +1,7 @@
 //! Objects that manifests refer to and do not contain, and their placeholders.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use portcullis_api::field_path::Step;
 use portcullis_api::ingress::{BackendPort, CONFIG_MAP_ANNOTATION, Ingress};
@@ -22,6 +23,12 @@ const HTPASSWD: &str = "user:{SHA}AAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 const SCRIPT: &str = "function envoy_on_request() end";
 const KEY_SET: &str = r#"{"keys": [{"kty": "oct", "k": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}]}"#;
 
+/// The certificate and key of all placeholders, in PEM. With one each, the sides of a comparison would differ.
+static CERTIFICATE: LazyLock<Result<(String, String), rcgen::Error>> = LazyLock::new(|| {
+    let generated = rcgen::generate_simple_self_signed([])?;
+    Ok((generated.cert.pem(), generated.signing_key.serialize_pem()))
+});
+
 /// The missing objects and their references.
 pub(super) struct External(BTreeMap<ObjectKey, Uses>);
 
@@ -33,6 +40,10 @@ struct Uses {
     /// For a Service: the port numbers and names that the references use.
     ports: BTreeSet<u64>,
     sections: BTreeSet<String>,
+    /// The SecurityPolicies that target it, each with the field that does.
+    security_policies: Vec<(ObjectKey, FieldPath)>,
+    /// Whether a route, a ListenerSet or an IngressClass refers to it too, so that its name is not just a policy's.
+    is_parent: bool,
 }
 
 impl External {
@@ -59,7 +70,7 @@ impl External {
                     find_references(spec, &FieldPath::of("spec"), &target, &mut references);
                 }
                 let uses = absent.entry(target.clone()).or_insert_with(|| Uses::new(object, &references));
-                uses.add(&references);
+                uses.add(object, &references);
                 if let Object::Ingress(ingress) = object {
                     uses.add_ports(ingress, &target.name);
                 }
@@ -93,20 +104,32 @@ impl External {
     }
 
     /// One diagnostic per missing object, at its first reference. Rejected objects already have their own.
+    /// Each SecurityPolicy that has lost its target gets a warning.
     pub(super) fn findings(&self, store: &Store, rejections: &[Diagnostic]) -> Vec<Diagnostic> {
         let errors = rejections.iter().filter(|finding| finding.is_error());
         let rejected: BTreeSet<&ObjectKey> = errors.filter_map(|finding| finding.object.as_ref()).collect();
         let absent = self.0.iter().filter(|(key, _)| !rejected.contains(key));
-        absent.map(|(key, uses)| finding(store, key, uses).about(uses.referrer.clone())).collect()
+        let mut found = Vec::new();
+        for (key, uses) in absent {
+            let first = finding(store, key, uses).about(uses.referrer.clone());
+            let orphans = if uses.is_parent { &[][..] } else { &uses.security_policies };
+            // A warning about a typo has the better hint.
+            let is_typo = first.rule == &OBJECT_PROBABLY_MISSING;
+            let others = orphans.iter().filter(|(policy, _)| !is_typo || *policy != uses.referrer);
+            found.extend(others.map(|(policy, path)| orphaned(key, path.clone()).about(policy.clone())));
+            if is_typo || orphans.is_empty() {
+                found.push(first);
+            }
+        }
+        found
     }
 
     /// Valid placeholders for the missing objects. Gateways and ListenerSets get none, since their listeners cannot
     /// be guessed.
     pub(super) fn placeholders(&self) -> Result<Vec<Object>, FatalError> {
-        let generated = rcgen::generate_simple_self_signed([]).map_err(|error| {
+        let (certificate, private_key) = CERTIFICATE.as_ref().map_err(|error| {
             FatalError::new(format!("cannot generate a placeholder certificate: {error}"))
         })?;
-        let (certificate, private_key) = (generated.cert.pem(), generated.signing_key.serialize_pem());
         let placeholders = self.0.iter().filter_map(|(key, uses)| {
             let (field, content) = match key.kind {
                 Kind::Service => ("spec", json!({"ports": uses.service_ports()})),
@@ -144,11 +167,24 @@ impl External {
 impl Uses {
     fn new(referrer: &Object, references: &[(FieldPath, &Value)]) -> Self {
         let path = references.first().map_or(FieldPath::ROOT, |(path, _)| path.clone());
-        Self { referrer: referrer.key(), path, ports: BTreeSet::new(), sections: BTreeSet::new() }
+        Self {
+            referrer: referrer.key(),
+            path,
+            ports: BTreeSet::new(),
+            sections: BTreeSet::new(),
+            security_policies: Vec::new(),
+            is_parent: false,
+        }
     }
 
-    fn add(&mut self, references: &[(FieldPath, &Value)]) {
-        for (_, reference) in references {
+    fn add(&mut self, referrer: &Object, references: &[(FieldPath, &Value)]) {
+        let kind = referrer.kind();
+        self.is_parent |= kind.is_route() || matches!(kind, Kind::ListenerSet | Kind::IngressClass);
+        for (path, reference) in references {
+            let is_within = |field| path.is_within(&FieldPath::of("spec").field(field));
+            if kind == Kind::SecurityPolicy && (is_within("targetRef") || is_within("targetRefs")) {
+                self.security_policies.push((referrer.key(), path.clone()));
+            }
             self.ports.extend(reference.get("port").and_then(Value::as_u64));
             self.sections.extend(reference.get("sectionName").and_then(Value::as_str).map(str::to_owned));
         }
@@ -209,6 +245,14 @@ pub(super) fn find_references<'a>(
     for (index, item) in value.as_array().into_iter().flatten().enumerate() {
         find_references(item, &path.clone().then(Step::Index(index)), target, found);
     }
+}
+
+/// A renamed target leaves its policy behind, and is then served without it.
+fn orphaned(target: &ObjectKey, path: FieldPath) -> Diagnostic {
+    let message = format!("{target} is not in these files, so the policy may protect nothing");
+    Diagnostic::new(&OBJECT_PROBABLY_MISSING, path, message).with_hint(
+        "if the target was renamed, correct the reference; if a chart creates it, check the rendered output with the policy",
+    )
 }
 
 /// The diagnostic for a missing object: a note, or a warning if an existing name differs by one character or the

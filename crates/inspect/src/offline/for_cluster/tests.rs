@@ -180,3 +180,20 @@ fn the_content_of_a_policys_external_secret_is_not_checked_but_its_grant_is() {
     };
     assert_eq!([errors("{name: users}"), errors("{name: users, namespace: other}")], ["", "[PC0524]"]);
 }
+
+#[test]
+fn a_security_policy_whose_target_nothing_else_knows_is_a_warning() {
+    let policy = |kind: &str, name: &str| {
+        format!(
+            "apiVersion: gateway.envoyproxy.io/v1alpha1, kind: SecurityPolicy, metadata: {{name: p}}, spec: {{targetRefs: \
+             [{{group: gateway.networking.k8s.io, kind: {kind}, name: {name}}}], authorization: {{defaultAction: Deny}}}}"
+        )
+    };
+    let route = "kind: HTTPRoute, metadata: {name: store}, spec: {parentRefs: [{name: web}], \
+        rules: [{filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]}]}";
+    let warning = "warning[PC0725] SecurityPolicy/default/p spec.targetRefs[0]: HTTPRoute/default/shop is not in these \
+        files, so the policy may protect nothing";
+    assert_eq!(check(&[CLASS, WEB, route, &policy("HTTPRoute", "shop")]), [warning]);
+    let shared_gateway = check(&[route, &policy("Gateway", "web")]);
+    assert_eq!(shared_gateway.iter().map(|line| &line[..12]).collect::<Vec<_>>(), ["info[PC0724]"]);
+}

@@ -1,0 +1,27 @@
+//! Which listener of a port gets the requests for a host.
+
+use std::collections::BTreeMap;
+
+use portcullis_model::{HostPattern, Listener, Port};
+use portcullis_routing::Scheme;
+
+/// The HTTP and HTTPS listeners of a port.
+pub(super) struct ListenersByHost<'m>(BTreeMap<(Scheme, HostPattern), &'m Listener>);
+
+impl<'m> ListenersByHost<'m> {
+    pub(super) fn of(port: &'m Port) -> Self {
+        let keyed = port.listeners.iter().filter_map(|listener| {
+            Some(((Scheme::of(&listener.protocol)?, listener.hostname.clone()), &**listener))
+        });
+        ListenersByHost(keyed.collect())
+    }
+
+    /// The more specific listener that gets all of these hosts in place of `listener`, if there is one.
+    ///
+    /// Source: GatewayHTTPListenerIsolation.
+    pub(super) fn instead_of(&self, listener: &Listener, hosts: &HostPattern) -> Option<&'m Listener> {
+        let scheme = Scheme::of(&listener.protocol)?;
+        let mut more_specific = hosts.covering().take_while(|hostname| *hostname != listener.hostname);
+        more_specific.find_map(|hostname| self.0.get(&(scheme, hostname)).copied())
+    }
+}

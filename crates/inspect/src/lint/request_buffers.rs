@@ -1,0 +1,39 @@
+//! Limits of `requestBuffer` that the native proxy's memory for bodies does not allow.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portcullis_api::{Diagnostic, FieldPath};
+use portcullis_controller_core::object_key;
+use portcullis_filters::budget::FilterBudgets;
+use portcullis_model::{Filter, Origin, Port, Rule};
+
+use super::rules::BUFFER_ABOVE_BUDGET;
+
+/// A warning for each policy. The limits of a process are not in the manifests, so this assumes the default.
+pub(super) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
+    let budget = FilterBudgets::DEFAULT_BODY_BYTES;
+    let listeners = ports.iter().flat_map(|port| &port.listeners);
+    let routes = listeners.flat_map(|listener| listener.routes.iter().chain(&listener.grpc_routes));
+    let limits: BTreeSet<_> = routes.flat_map(|route| &route.rules).filter_map(|rule| limit(rule)).collect();
+    let diagnostics = limits.into_iter().filter(|(_, bytes)| *bytes > budget).map(|(policy, bytes)| {
+        let message = format!(
+            "the limit is {bytes} bytes, but a body above {} MiB, the default of copied-bytes, gets 503",
+            budget >> 20
+        );
+        let path = FieldPath::of("spec").field("requestBuffer").field("limit");
+        Diagnostic { object: object_key(policy), ..Diagnostic::new(&BUFFER_ABOVE_BUDGET, path, message) }
+    });
+    diagnostics.collect()
+}
+
+/// The policy that sets a rule's limit, and that limit in bytes.
+fn limit(rule: &Rule) -> Option<(&Origin, usize)> {
+    let bytes = rule.filters.iter().find_map(|filter| match filter {
+        Filter::RequestBuffer(buffer) => usize::try_from(buffer.limit).ok(),
+        _ => None,
+    })?;
+    let mut fields = rule.options.as_ref()?.effective_policies().flat_map(|policy| &policy.fields);
+    let field = fields.find(|field| field.path.starts_with("requestBuffer"))?;
+    Some((&field.origin, bytes))
+}
