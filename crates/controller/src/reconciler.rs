@@ -249,7 +249,15 @@ impl Reconciler {
         if let Some(summary) = change_log::summary(&changes, &self.store, &self.sources) {
             tracing::info!("reloaded: {summary}");
         }
-        self.apply(changes).await
+        let was_serving = !self.served.is_empty();
+        let result = self.apply(changes).await?;
+        // Readiness stays as it is: the same files may reach every replica, and a restart would not help.
+        if was_serving && self.served.is_empty() {
+            tracing::error!(
+                "nothing is served any more: no Gateway in the files has a GatewayClass and a usable listener"
+            );
+        }
+        Ok(result)
     }
 
     /// Applies the engine's bind results. A port that cannot be bound is logged once, however many listeners use

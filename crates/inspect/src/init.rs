@@ -28,6 +28,9 @@ pub use placement::Destination;
 use placement::Placement;
 pub use secrets::{Credentials, PasswordHash, credential_secret};
 
+/// The file with what all sites of a folder share.
+const CLASS_FILE: &str = "class.yaml";
+const GATEWAY_FILE: &str = "gateway.yaml";
 /// The file with the Secret of the HTTPS listener.
 const SECRET_FILE: &str = "certificate.yaml";
 /// The pattern in `.gitignore` for the files into which the manual saves other Secrets.
@@ -81,7 +84,7 @@ pub struct AcmeSettings {
 }
 
 impl Site {
-    /// Writes the site's files to a new or empty directory. If that has a Gateway already, they go to a new directory in it.
+    /// Writes the site's files to a new or empty directory. If that has other sites or their class, they go to a new directory in it.
     ///
     /// # Errors
     /// If a setting or PEM file is unusable, the directory has other files, the site conflicts with another, or writing
@@ -100,7 +103,7 @@ impl Site {
         let place = Placement::find(destination, self)?;
         let mut files = vec![
             NewFile::public(
-                "gateway.yaml",
+                GATEWAY_FILE,
                 "the listeners, and the redirect to HTTPS",
                 manifests::gateway(self, &place),
             ),
@@ -110,6 +113,13 @@ impl Site {
                 manifests::app(self, &place),
             ),
         ];
+        if place.is_first() {
+            files.push(NewFile::public(
+                CLASS_FILE,
+                "the GatewayClass, which all sites share",
+                manifests::class(),
+            ));
+        }
         let now = Timestamp::now();
         let known_ca = matches!(self.certificate, CertificateSource::LocalCa)
             .then(|| LocalCa::find(&place, self, now))

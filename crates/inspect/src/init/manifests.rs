@@ -14,8 +14,11 @@ use super::placement::Placement;
 use super::{AcmeSettings, CertificateSource, SECRET_FILE, Site};
 
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
-/// The start of `gateway.yaml`, by which a folder is known as one that `init` wrote.
+/// The start of a site's `gateway.yaml`. Up to release 0.2, only this marked a folder as one that `init` wrote.
 pub(super) const HEADER: &str = "# Where clients connect.";
+/// The start of `class.yaml`, which marks such a folder even when its first site is gone.
+pub(super) const CLASS_HEADER: &str = "# What all sites of this folder share.";
+const CLASS_NAME: &str = "portcullis";
 /// What the names of a further site's objects may add to the site's name.
 pub(super) const SUFFIXES: [&str; 3] = [REDIRECT, CERTIFICATE, ACME_CA];
 const REDIRECT: &str = "-redirect";
@@ -26,17 +29,28 @@ fn secret_name(place: &Placement) -> String {
     place.name("app-certificate", CERTIFICATE)
 }
 
-/// The GatewayClass, the Gateway and the redirect.
+/// The GatewayClass. It has a file of its own, so that removing a site takes no other down.
+pub(super) fn class() -> String {
+    format!(
+        "\
+{CLASS_HEADER} Without it, none is served.
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata:
+  name: {CLASS_NAME}
+spec:
+  controllerName: {NATIVE_CONTROLLER}
+"
+    )
+}
+
+/// The Gateway and the redirect.
 pub(super) fn gateway(site: &Site, place: &Placement) -> String {
-    let (gateway, redirect) =
-        (quoted_if_needed(&place.name("web", "")), place.name("redirect-to-https", REDIRECT));
-    let own_class = format!(
-        "apiVersion: gateway.networking.k8s.io/v1\nkind: GatewayClass\nmetadata:\n  name: portcullis\nspec:\n  \
-         controllerName: {NATIVE_CONTROLLER}\n---\n"
-    );
-    let (own_class, class) = place.class.as_deref().map_or((&*own_class, "portcullis"), |class| ("", class));
-    let (class, listeners, parents) =
-        (quoted_if_needed(class), listeners(site, place), parents(site, place, "http"));
+    let gateway = quoted_if_needed(&place.name("web", ""));
+    let redirect = place.name("redirect-to-https", REDIRECT);
+    let class = quoted_if_needed(place.class.as_deref().unwrap_or(CLASS_NAME));
+    let listeners = listeners(site, place);
+    let parents = parents(site, place, "http");
     let redirect_port = match site.https_port {
         443 => String::new(),
         port => format!("            port: {port} # remove this if port 443 is forwarded to it\n"),
@@ -44,7 +58,7 @@ pub(super) fn gateway(site: &Site, place: &Placement) -> String {
     format!(
         "\
 {HEADER} `portcullis run` applies changes to this folder as you save them.
-{own_class}apiVersion: gateway.networking.k8s.io/v1
+apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata:
   name: {gateway}

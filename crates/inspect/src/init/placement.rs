@@ -12,7 +12,7 @@ use portcullis_controller_core::FatalError;
 use portcullis_resolve::Engine;
 
 use super::folder::NewFile;
-use super::{Site, manifests};
+use super::{CLASS_FILE, GATEWAY_FILE, Site, manifests};
 use crate::check::Report;
 use crate::offline::{Offline, ServingOptions};
 
@@ -26,7 +26,7 @@ pub(super) struct Placement {
     pub(super) directory: PathBuf,
     /// What the names of a further site begin with.
     prefix: Option<String>,
-    /// The class of the root's Gateway.
+    /// The class of the root's sites.
     pub(super) class: Option<String>,
 }
 
@@ -41,20 +41,19 @@ pub struct Destination {
 impl Destination {
     /// Loads the sites in a directory, or in its parent if `init` wrote that. The directory need not exist.
     pub fn read(directory: &Path) -> Destination {
-        let with_gateway = |folder: &Path| {
+        let with_sites = |folder: &Path| {
             let objects = portcullis_files::load(&[folder.to_owned()]).objects;
             let has_gateway = gateways(&objects).next().is_some();
-            has_gateway.then(|| (folder.to_owned(), objects))
+            (has_gateway || has_class_file(folder)).then(|| (folder.to_owned(), objects))
         };
         let parent = directory
             .parent()
             .map(|parent| if parent.as_os_str().is_empty() { Path::new(".") } else { parent });
         let is_ours = |folder: &&Path| {
-            fs::read_to_string(folder.join("gateway.yaml"))
-                .is_ok_and(|text| text.starts_with(manifests::HEADER))
+            has_class_file(folder) || starts_with(&folder.join(GATEWAY_FILE), manifests::HEADER)
         };
         let mut folders = parent.filter(is_ours).into_iter().chain(directory.is_dir().then_some(directory));
-        Destination { directory: directory.to_owned(), existing: folders.find_map(with_gateway) }
+        Destination { directory: directory.to_owned(), existing: folders.find_map(with_sites) }
     }
 
     /// The HTTP and HTTPS ports of its sites, for a further one to share.
@@ -69,6 +68,14 @@ impl Destination {
     pub(super) fn objects(&self) -> &[Object] {
         self.existing.as_ref().map_or(&[], |(_, objects)| objects)
     }
+}
+
+fn has_class_file(folder: &Path) -> bool {
+    starts_with(&folder.join(CLASS_FILE), manifests::CLASS_HEADER)
+}
+
+fn starts_with(file: &Path, header: &str) -> bool {
+    fs::read_to_string(file).is_ok_and(|text| text.starts_with(header))
 }
 
 fn gateways(objects: &[Object]) -> impl Iterator<Item = &portcullis_api::gateway::Gateway> {
@@ -98,8 +105,9 @@ impl Placement {
             .hint("edit that site's files, or remove them first"));
         }
         let keys: Vec<ObjectKey> = objects.iter().map(Object::key).collect();
-        let class =
-            gateways(objects).next().map(|gateway| gateway.spec.gateway_class_name.as_str().to_owned());
+        let of_gateway = gateways(objects).next().map(|gateway| gateway.spec.gateway_class_name.as_str());
+        let classes = keys.iter().filter(|key| key.kind == Kind::GatewayClass);
+        let class = of_gateway.or(classes.map(|key| &*key.name).next()).map(str::to_owned);
         let directory = if root == directory { root.join(site.host.as_str()) } else { directory.clone() };
         Ok(Placement {
             root: root.clone(),

@@ -70,7 +70,7 @@ fn the_printed_commands_serve_the_application_over_https_on_both_engines() {
         let text = stdout_in(folder.path(), &line);
         assert_eq!(
             names(&site),
-            [".gitignore", "app.yaml", "ca.crt", "ca.key", "certificate.yaml", "gateway.yaml"]
+            [".gitignore", "app.yaml", "ca.crt", "ca.key", "certificate.yaml", "class.yaml", "gateway.yaml"]
         );
         for private in ["ca.key", "certificate.yaml"] {
             assert_eq!(fs::metadata(site.join(private)).unwrap().permissions().mode() & 0o777, 0o600);
@@ -129,6 +129,63 @@ fn further_sites_join_a_running_gateway_and_share_a_ca_only_within_its_domain() 
     let again = run_in(folder.path(), "init sites --host www.blog.test --to 1");
     assert!(String::from_utf8_lossy(&again.stderr).starts_with("error: sites serves www.blog.test already"));
     assert!(!root.join("www.blog.test").exists());
+}
+
+#[test]
+fn sites_outlive_the_first_one_and_losing_their_class_is_logged_as_an_error() {
+    let folder = tempfile::tempdir().unwrap();
+    let app = Backend::named("hello");
+    let root = folder.path().join("sites");
+    let init = |directory: &Path, host: &str, options: &str| {
+        let to = app.address.port();
+        stdout_in(folder.path(), &format!("init {} --host {host} --to {to} {options}", directory.display()))
+    };
+    let own_ports = format!("--http-port {} --https-port {}", ports::free(), ports::free());
+    init(&root, HOST, &own_ports);
+    for name in ["gateway.yaml", "app.yaml", "certificate.yaml"] {
+        fs::remove_file(root.join(name)).unwrap();
+    }
+    let blog = init(&root, "blog.test", &own_ports);
+    let shop = init(&root.join("shop"), "shop.test", "");
+    assert_eq!(stdout_in(&root, "check --strict ."), "13 objects: nothing to report\n");
+    let log = folder.path().join("log");
+    let mut gateway = Portcullis::begin(&log, ["run", root.to_str().unwrap(), "--bind", "127.0.0.1"]);
+    gateway.wait_until_ready();
+    assert_eq!([&blog, &shop].map(|site| curl(printed(site, "curl "))), ["hello", "hello"]);
+
+    fs::remove_file(root.join("class.yaml")).unwrap();
+    wait_for("the error", || {
+        let text = fs::read_to_string(&log).unwrap();
+        text.lines().any(|line| line.contains("ERROR") && line.contains("nothing is served any more"))
+    });
+    assert_eq!(gateway.admin_get("/readyz").unwrap().status, 200);
+    assert_eq!(run_in(&root, "check --strict .").status.code(), Some(1));
+}
+
+/// The folders must never be regenerated. Version 2 is that of release 0.2.0, with the class in `gateway.yaml`.
+#[test]
+fn folders_of_each_format_version_take_further_sites_and_the_latest_is_written() {
+    let golden =
+        |version| program::root().join(format!("testing/e2e/tests/e2e/stored_formats/v{version}/init"));
+    let contents = |folder: &Path| -> Vec<(String, String)> {
+        let read = |name: String| (name.clone(), fs::read_to_string(folder.join(name)).unwrap());
+        names(folder).into_iter().map(read).collect()
+    };
+    for version in [2, 3] {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, text) in contents(&golden(version)) {
+            fs::write(folder.path().join(name), text).unwrap();
+        }
+        stdout_in(folder.path(), "init . --host blog.example.com --to 3001 --acme");
+        stdout_in(folder.path(), "init shop --host shop.example.com --to 3002 --acme");
+        for site in ["blog.example.com", "shop"] {
+            assert_eq!(names(&folder.path().join(site)), ["app.yaml", "gateway.yaml"], "{version}");
+        }
+        assert_eq!(run_in(folder.path(), "check --strict .").status.code(), Some(0), "{version}");
+    }
+    let folder = tempfile::tempdir().unwrap();
+    stdout_in(folder.path(), &format!("init --host {HOST} --to 3000 --acme"));
+    assert_eq!(contents(&folder.path().join("gateway")), contents(&golden(3)));
 }
 
 /// The exit code and the output of `secret` with this standard input.
@@ -354,7 +411,7 @@ fn acme_settings_become_listener_options() {
         format!("--acme-directory {directory} --acme-email a@example.com --acme-challenge tls-alpn-01");
     stdout_in(folder.path(), &format!("init --host {HOST} --to 3000 --acme {acme} --acme-ca-bundle ca.pem"));
     let site = folder.path().join("gateway");
-    assert_eq!(names(&site), ["acme-ca.yaml", "app.yaml", "gateway.yaml"]);
+    assert_eq!(names(&site), ["acme-ca.yaml", "app.yaml", "class.yaml", "gateway.yaml"]);
     let gateway = fs::read_to_string(site.join("gateway.yaml")).unwrap();
     let options: Vec<&str> =
         gateway.lines().filter_map(|line| line.trim().strip_prefix("portcullis.dev/")).collect();
