@@ -15,6 +15,7 @@ mod groups;
 mod input;
 mod outages;
 mod output;
+mod ports;
 mod renames;
 mod settings;
 #[cfg(test)]
@@ -146,6 +147,9 @@ impl Diff {
         let configurations = Both { old, new };
         let mut collector = Collector::new(configurations);
         for entry in entries::paired(configurations) {
+            if let Some(difference) = ports::difference(&entry, configurations) {
+                collector.add_for_port(&entry, difference);
+            }
             let matches = Matches::of(&entry.models);
             if matches.has_changes() {
                 collector.examine(&entry, &matches);

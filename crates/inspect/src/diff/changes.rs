@@ -63,6 +63,16 @@ impl<'c> Collector<'c> {
         Diff { changes, may_change: self.undecided.finish() }
     }
 
+    /// Adds a difference that concerns all clients of an entry.
+    pub(super) fn add_for_port(&mut self, entry: &Entry, difference: Difference) {
+        let matches = Matches::of(&entry.models);
+        let host = matches.by_host.keys().next().map(|pattern| samples::host(pattern, &matches));
+        let Some((scheme, host)) = matches.schemes.first().zip(host) else { return };
+        let sample = sample(entry, format!("{scheme}://{host}:{}", entry.port));
+        let requests = Requests { scope: format!("port {}", entry.port), sample, sources: Vec::new() };
+        self.changes.entry(difference).or_default().push(requests);
+    }
+
     pub(super) fn examine(&mut self, entry: &Entry, matches: &Matches<'_>) {
         self.seen.clear();
         let sampling = Sampling { entry, matches, explainers: entry.models.map(Explainer::new) };

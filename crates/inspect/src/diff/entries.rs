@@ -16,6 +16,8 @@ pub(super) struct Entry {
     pub(super) port: u16,
     /// Each has only that port, if any.
     pub(super) models: Both<Model>,
+    /// Where a Gateway's port is bound. Empty on a side without it, and for a Service.
+    pub(super) addresses: Both<BTreeSet<IpAddr>>,
     /// Set if other Gateways have the same port.
     pub(super) gateway: Option<String>,
     /// For a Service: its host, and the namespace of a client.
@@ -56,6 +58,7 @@ pub(super) fn paired(configurations: Both<&Configuration>) -> Vec<Entry> {
             Entry {
                 port: number,
                 models,
+                addresses: pair.map(|bound| bound.iter().flat_map(|it| &it.addresses).copied().collect()),
                 gateway: gateway.map(|it| it.qualified_name().to_string()),
                 call: None,
             }
@@ -144,6 +147,7 @@ fn frontends(models: Both<&Model>, meshes: Both<Mesh<'_>>) -> Vec<Entry> {
                 entries.push(Entry {
                     port: *port,
                     models: Both { old: model(Side::Old), new: model(Side::New) },
+                    addresses: Both::default(),
                     gateway: None,
                     call,
                 });

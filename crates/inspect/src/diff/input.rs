@@ -10,12 +10,12 @@ use portcullis_cluster::ConnectOptions;
 use portcullis_controller_core::{FatalError, object_key};
 use portcullis_files::rules::MISSING;
 use portcullis_model::{Endpoint, EndpointsKey, Model, Origin, Transport};
-use portcullis_store::{Bucket, Change, each_target};
+use portcullis_store::{AcmeKey, Bucket, Change, each_target};
 use tempfile::TempDir;
 
 use super::{Side, Source};
 use crate::offline::{ForCluster, Offline, ServingOptions, placeholders};
-use crate::overview::origin;
+use crate::origin::origin;
 use crate::trace::Mesh;
 
 /// Where a configuration is.
@@ -284,6 +284,11 @@ impl Configuration {
                 Arc::new(kept.map(|(key, endpoints)| (key.clone(), Arc::clone(endpoints))).collect());
         }
         model
+    }
+
+    /// The automatic certificates that a running process would order.
+    pub(super) fn acme_requests(&self) -> Arc<BTreeSet<AcmeKey>> {
+        self.offline.resolver.acme_requests()
     }
 
     pub(super) fn mesh(&self) -> Mesh<'_> {

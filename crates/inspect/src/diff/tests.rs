@@ -1,3 +1,4 @@
+mod beyond_samples;
 mod every_field;
 mod groups;
 mod protections;

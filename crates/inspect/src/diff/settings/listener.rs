@@ -6,7 +6,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use portcullis_model::{
     Certificate, ClientMode, ClientValidation, HostPattern, HostTls, Hostname, Listener, ListenerProtocol,
-    Origin, ProtectionCategory, SharedList, TlsOptions, TlsServer,
+    Origin, ProtectionCategory, SharedList, TlsOptions, TlsServer, XdsPatch,
 };
 
 use super::{Both, Comparison};
@@ -53,8 +53,7 @@ impl Comparison<'_, '_> {
         self.fields("listener", "", &listeners.map(|listener| without_routes(listener)));
         let collectors = listeners.map(|it| it.tuning.collectors(&it.access_logs).collect());
         self.services("listener", "a telemetry collector", &collectors);
-        let patches: Both<Vec<_>> =
-            listeners.map(|it| it.tuning.patches.iter().flat_map(|set| &set.patches).collect());
+        let patches = listeners.map(|listener| patches(listener));
         if patches.old != patches.new {
             self.state_hidden("changed", "the patches of Envoy's resources".to_owned());
         }
@@ -94,6 +93,13 @@ impl Comparison<'_, '_> {
             }
         }
     }
+}
+
+/// In the order in which they apply.
+fn patches(listener: &Listener) -> Vec<&XdsPatch> {
+    let mut sets: Vec<_> = listener.tuning.patches.iter().collect();
+    sets.sort_by_key(|set| (set.priority, set.age, set.origin.qualified_name()));
+    sets.into_iter().flat_map(|set| &set.patches).collect()
 }
 
 /// A copy that is cheap to compare.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portcullis_model::{Action, CustomResponse, Forward, Retry, Rule, RuleOptions, Timeouts};
+use portcullis_model::{Action, CustomResponse, Forward, PathRewrite, Retry, Rule, RuleOptions, Timeouts};
 
 use super::Comparison;
 use crate::trace::{duration, retry_view, words};
@@ -24,7 +24,7 @@ impl Parts<'_> {
         let Timeouts { request, backend_request } = *timeouts;
         let response = match action {
             Action::Respond(response) => Some(&**response),
-            // Backends have their own module. The result shows all of a redirect or failure.
+            // Backends have their own module. The result and `final_slash` show all of a redirect or failure.
             Action::Forward(Forward { backends: _ }) | Action::Redirect(_) | Action::Fail(_) => None,
         };
         Parts {
@@ -59,5 +59,23 @@ impl Comparison<'_, '_> {
         }
         self.fields("rule", "", &options);
         self.rule_filters();
+        self.final_slash();
     }
+
+    /// The samples of a rule need not end in a slash, so their results do not show this.
+    fn final_slash(&mut self) {
+        let Some(rules) = self.treatments.map(|it| it.rule).both() else { return };
+        let is_same_result = self.treatments.old.result == self.treatments.new.result;
+        // `convert` itself reports that the redirect of an HTTPRoute keeps the slash.
+        if !is_same_result || rules.old.id.route.kind != rules.new.id.route.kind {
+            return;
+        }
+        let dropping = rules.map(|rule| drops_final_slash(rule).then_some("drops a final slash"));
+        self.worded("redirect", &dropping, |_, words| (*words).to_owned());
+    }
+}
+
+/// Whether it redirects paths that end in a slash to those without it.
+fn drops_final_slash(rule: &Rule) -> bool {
+    matches!(&rule.action, Action::Redirect(redirect) if redirect.path == Some(PathRewrite::WithoutFinalSlash))
 }

@@ -78,6 +78,7 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("AuthorizationRule", "cel", Hidden(AUTHORIZATION_CONDITIONS, Inline)),
     ("LuaScript", "source", Hidden("the Lua script", Either)),
     ("LuaScript", "context", Hidden("the Lua script", Inline)),
+    ("ModuleCode", "sha256", Hidden("the code of a module, or where it is downloaded from", Inline)),
     ("WasmModule", "config", Hidden("the configuration of a Wasm module", Inline)),
     ("DynamicModuleFilter", "config", Hidden(MODULE_CONFIGURATION, Inline)),
     ("LoadBalancerModule", "config", Hidden(MODULE_CONFIGURATION, Inline)),

@@ -1,0 +1,71 @@
+//! What differs for a whole port and is in none of its listeners: its addresses, and how its automatic certificates are ordered.
+
+use std::collections::BTreeSet;
+
+use portcullis_model::{ListenerProtocol, Model};
+use portcullis_store::AcmeRequest;
+
+use super::entries::Entry;
+use super::{Both, ChangeKind, Configuration, Difference, Statement};
+use crate::origin::origin;
+
+/// `None` if nothing differs, or if only one side has the port, which the samples show.
+pub(super) fn difference(entry: &Entry, configurations: Both<&Configuration>) -> Option<Difference> {
+    let is_compared =
+        |configuration: &Configuration| !configuration.is_for_cluster() && !configuration.is_cluster();
+    // In a cluster, a Service has the addresses and something else issues certificates.
+    if !is_compared(configurations.old) || !is_compared(configurations.new) {
+        return None;
+    }
+    if entry.addresses.old.is_empty() || entry.addresses.new.is_empty() {
+        return None;
+    }
+    let orders = configurations.map_with_side(|side, it| acme_requests(it, entry.models.get(side)));
+    let statements: Both<BTreeSet<Statement>> = orders.map_with_side(|side, orders| {
+        let addresses = entry.addresses.get(side).iter();
+        let addresses = addresses.map(|address| Statement { aspect: "address", value: address.to_string() });
+        let certificates = orders.iter().map(|order| Statement {
+            aspect: "certificate",
+            value: format!("for {} from {}", order.hostname, order.directory),
+        });
+        addresses.chain(certificates).collect()
+    });
+    let old: Vec<Statement> = statements.old.difference(&statements.new).cloned().collect();
+    let mut new: Vec<Statement> = statements.new.difference(&statements.old).cloned().collect();
+    if orders.old.iter().any(|old| orders.new.iter().any(|new| is_ordered_otherwise(old, new))) {
+        let value = "the account, the challenge or the trusted CAs of an ACME order".to_owned();
+        new.push(Statement { aspect: "changed", value });
+    }
+    if old.is_empty() && new.is_empty() {
+        return None;
+    }
+    Some(Difference {
+        kind: ChangeKind::Changed,
+        lost_protections: Vec::new(),
+        weakened_protections: Vec::new(),
+        changed_protections: Vec::new(),
+        outage: None,
+        exposed_backends: Vec::new(),
+        old,
+        new,
+    })
+}
+
+/// Those for the TLS listeners of a model.
+fn acme_requests(configuration: &Configuration, model: &Model) -> Vec<AcmeRequest> {
+    let is_for_port = |request: &AcmeRequest| {
+        model.ports.values().flat_map(|port| &port.listeners).any(|listener| {
+            listener.protocol != ListenerProtocol::Http
+                && listener.id.gateway == origin(&request.gateway)
+                && listener.hostname.to_string() == *request.hostname
+        })
+    };
+    let all = configuration.acme_requests();
+    all.iter().filter(|request| is_for_port(request)).map(|request| AcmeRequest::clone(request)).collect()
+}
+
+/// Whether the same certificate is ordered from the same CA, but in another way.
+fn is_ordered_otherwise(old: &AcmeRequest, new: &AcmeRequest) -> bool {
+    let with_new_gateway = AcmeRequest { gateway: new.gateway.clone(), ..old.clone() };
+    old.hostname == new.hostname && old.directory == new.directory && with_new_gateway != *new
+}
