@@ -64,6 +64,16 @@ impl Case {
         Ok(Case { name, engine, steps })
     }
 
+    /// The engine that it is resolved for.
+    pub fn engine(&self) -> &Engine {
+        &self.engine
+    }
+
+    /// The objects of its first step, in their short form.
+    pub fn first_objects(&self) -> &Value {
+        &self.steps[0].given
+    }
+
     /// Runs the case and returns its failures.
     pub fn run(&self) -> Vec<String> {
         self.check_steps(|step, store, updated| {

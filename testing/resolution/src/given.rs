@@ -249,7 +249,8 @@ fn rejected(entry: &Value) -> Result<Vec<Change>, String> {
     Ok(removal.into_iter().chain([Change::Report(Report::Refused(key, error))]).collect())
 }
 
-fn documents(entry: &Value) -> Result<Vec<Value>, String> {
+/// The manifests of the [`objects`] of an entry, before admission.
+pub fn documents(entry: &Value) -> Result<Vec<Value>, String> {
     let fields = entry.as_object().ok_or("an object must be a mapping")?;
     let named = fields.iter().find(|(key, _)| kind_of(key).is_ok());
     let (kind, name) = named.ok_or_else(|| format!("no kind is named in {entry}"))?;
@@ -319,6 +320,9 @@ fn fill(
                 }
                 object["type"] = json!("kubernetes.io/tls");
                 object["stringData"] = json!({"tls.crt": chain, "tls.key": secret});
+            }
+            if let Some(names) = spec.remove("authority") {
+                object["stringData"]["ca.crt"] = json!(certificate(&names.to_string(), None).0);
             }
             merge(object, std::mem::take(spec));
         }

@@ -4,6 +4,7 @@
 //!
 //! Read in this order: [`case`] (the YAML cases), [`given`] (their objects), [`expect`] and [`served`] (their expectations),
 //! [`invariants`] (what every resolution satisfies), [`universe`] (random edits), [`agreement`] (an update equals a rebuild).
+//! [`fields`] and [`field_samples`] are for the tests of every field, one of which is in `inspect`.
 #![forbid(unsafe_code)]
 #![allow(
     clippy::unwrap_used,
@@ -16,6 +17,8 @@
 pub mod agreement;
 pub mod case;
 pub mod expect;
+pub mod field_samples;
+pub mod fields;
 pub mod given;
 pub mod invariants;
 pub mod policy_effects;

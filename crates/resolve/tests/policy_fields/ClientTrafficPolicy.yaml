@@ -2,6 +2,8 @@
 given:
 - Gateway: gw
   listeners: [{name: web, port: 443, protocol: HTTPS, hostname: a.test, tls: {certificateRefs: [{name: cert}]}}]
+- {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
+- {Service: app, ports: [80], endpoints: ["10.1.0.1:8080"]}
 - {Secret: cert, certificate: [a.test]}
 - {ConfigMap: ca, authority: [ca.test]}
 - {ConfigMap: cax, authority: [ca.test]}

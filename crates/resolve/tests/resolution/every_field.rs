@@ -5,7 +5,6 @@
 
 mod checked;
 mod docs;
-pub(crate) mod paths;
 mod table;
 
 use std::collections::BTreeMap;
@@ -14,11 +13,12 @@ use std::rc::Rc;
 
 use portcullis_api::Kind;
 use portcullis_model::UpstreamScope;
+use portcullis_resolution_testing::field_samples::envoy_proxy_specs;
+use portcullis_resolution_testing::fields::{concrete_paths, found, is_within, leaves, schema_path};
 use portcullis_resolve::{BootstrapValidator, ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER};
 use serde_json::Value;
 
 use self::checked::{Admission, CheckedSpec, Checker};
-use self::paths::{concrete_paths, found, is_within, leaves, schema_path};
 use self::table::{Coverage, Row, Table};
 
 /// Files of EnvoyProxies that together set every field of the CRD.
@@ -45,10 +45,7 @@ fn root() -> PathBuf {
 
 /// The specs of the objects that have every field.
 fn full_specs() -> Vec<Value> {
-    let folder = root().join("testing/referee/objects");
-    let text = FULL_EXAMPLES.map(|name| std::fs::read_to_string(folder.join(name)).unwrap()).into_iter();
-    let all = text.flat_map(|text| serde_saphyr::from_multiple::<Value>(&text).unwrap());
-    all.map(|object| object["spec"].clone()).filter(Value::is_object).collect()
+    FULL_EXAMPLES.into_iter().flat_map(envoy_proxy_specs).collect()
 }
 
 #[test]

@@ -4,18 +4,16 @@
 //! removed or given other values, until a valid policy with another model results.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use portcullis_api::{Kind, constraints};
 use portcullis_model::Model;
+use portcullis_resolution_testing::field_samples::PolicySamples;
+use portcullis_resolution_testing::fields::{edited, found, is_within, leaves, pointer, similar_values};
 use portcullis_resolution_testing::given;
 use portcullis_resolution_testing::policy_effects::pruned;
 use portcullis_resolve::{Engine, RateLimitService, Resolver};
 use portcullis_store::{Change, Store};
-use serde::Deserialize;
 use serde_json::{Value, json};
-
-use crate::every_field::paths::{found, is_within, leaves};
 
 /// The fields of attachment, which the cases cover.
 const ATTACHMENT_FIELDS: [&str; 4] = ["targetRef", "targetRefs", "targetSelectors", "mergeType"];
@@ -23,23 +21,6 @@ const ATTACHMENT_FIELDS: [&str; 4] = ["targetRef", "targetRefs", "targetSelector
 const SERVICE_FIELDS: [&str; 3] = ["backendRef", "backendRefs", "backendSettings"];
 /// The code of a field without effect.
 const IGNORED: &str = "PC0454";
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Samples {
-    /// The objects beside the policy, in the short form of the cases. The policy targets the Gateway `gw`.
-    given: Value,
-    /// The same, on Envoy only.
-    #[serde(default)]
-    given_on_envoy: Value,
-    /// Specs of valid policies.
-    samples: Vec<Value>,
-    /// Specs that only Envoy can enforce. The native engine rejects them, so it need not cover their fields.
-    #[serde(default)]
-    samples_on_envoy: Vec<Value>,
-    /// The fields that can neither be varied nor reported, and why.
-    exceptions: BTreeMap<String, String>,
-}
 
 #[test]
 fn every_field_of_a_backend_traffic_policy_has_an_effect_or_is_reported() {
@@ -62,8 +43,7 @@ fn every_field_of_an_extension_policy_has_an_effect_or_is_reported() {
 }
 
 fn check_kind(kind: Kind) {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/policy_fields/{kind}.yaml"));
-    let samples: Samples = serde_saphyr::from_str(&std::fs::read_to_string(file).unwrap()).unwrap();
+    let samples = PolicySamples::read(kind);
     let mut leaves = leaves(kind);
     leaves.retain(|leaf| !ATTACHMENT_FIELDS.iter().any(|field| is_within(leaf, field)));
     leaves.retain(|leaf| !leaf.split('.').any(|name| SERVICE_FIELDS.contains(&name.trim_end_matches("[]"))));
@@ -111,7 +91,7 @@ struct PolicyResult {
 }
 
 impl Fixture {
-    fn new(kind: Kind, engine: Engine, samples: &Samples) -> Fixture {
+    fn new(kind: Kind, engine: Engine, samples: &PolicySamples) -> Fixture {
         let mut store = Store::new();
         store.apply(given::defaults());
         for objects in
@@ -134,10 +114,7 @@ impl Fixture {
 
     /// The error says why the policy is rejected or invalid.
     fn resolve(&self, spec: &Value) -> Result<PolicyResult, String> {
-        let mut policy = spec.clone();
-        policy[self.kind.as_str()] = json!("p");
-        policy["targetRefs"] =
-            json!([{"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gw"}]);
+        let policy = PolicySamples::policy(self.kind, spec);
         let mut store = self.store.clone();
         store.apply(given::objects(&policy)?.into_iter().map(Change::Put));
         let resolver = Resolver::new(self.engine.clone(), &store);
@@ -160,7 +137,8 @@ impl Fixture {
     fn covers(&self, leaf: &str, spec: &Value, result: &PolicyResult) -> bool {
         found(spec, leaf).into_iter().any(|(place, value)| {
             let changes_model = |other: Option<Value>| {
-                self.resolve(&edited(spec, &place, other)).is_ok_and(|other| other.model != result.model)
+                self.resolve(&edited(spec, &pointer(&place), other))
+                    .is_ok_and(|other| other.model != result.model)
             };
             result.ignored.iter().any(|ignored| is_within(&place, ignored))
                 || self.other_values(leaf, value).into_iter().map(Some).chain([None]).any(changes_model)
@@ -171,34 +149,8 @@ impl Fixture {
         if let Some(Value::Array(values)) = self.enumerations.get(&format!("spec.{leaf}")) {
             return values.clone();
         }
-        match value {
-            Value::Bool(flag) => vec![json!(!flag)],
-            Value::Number(number) => number.as_i64().into_iter().map(|number| json!(number + 1)).collect(),
-            // Another name, duration or quantity, prefix length, and base64 text.
-            Value::String(text) => vec![
-                json!(format!("{text}x")),
-                json!(format!("1{text}")),
-                json!(format!("{text}0")),
-                json!(format!("YWJj{text}")),
-            ],
-            _ => Vec::new(),
-        }
+        similar_values(value)
     }
-}
-
-/// The spec with another value at a concrete path such as `a[0].b`, or without it.
-fn edited(spec: &Value, place: &str, value: Option<Value>) -> Value {
-    let pointer = format!("/{}", place.replace(['.', '['], "/").replace(']', ""));
-    let (parent, last) = pointer.rsplit_once('/').unwrap();
-    let mut spec = spec.clone();
-    match value {
-        Some(value) => *spec.pointer_mut(&pointer).unwrap() = value,
-        None => match spec.pointer_mut(parent).unwrap() {
-            Value::Array(items) => drop(items.remove(last.parse().unwrap())),
-            object => drop(object.as_object_mut().unwrap().remove(last)),
-        },
-    }
-    spec
 }
 
 /// The parts of the model that policies change. Provenance would differ for any field.

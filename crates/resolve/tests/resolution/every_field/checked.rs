@@ -6,12 +6,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use portcullis_api::Object;
+use portcullis_resolution_testing::fields::concrete_paths;
 use portcullis_resolution_testing::given::{defaults, key_of, objects};
 use portcullis_resolve::{Engine, resolve};
 use portcullis_store::{Change, Store};
 use serde_json::{Value, json};
-
-use super::paths::concrete_paths;
 
 /// Codes of fields without effect.
 const WITHOUT_EFFECT: [&str; 4] = ["PC0350", "PC0351", "PC0352", "PC0354"];

@@ -1,10 +1,10 @@
 //! The table of fields in `docs/reference/envoy-proxy.md` matches the engines' capabilities.
 
+use portcullis_resolution_testing::fields::is_within;
 use portcullis_resolve::FieldEffect::{
     self, Always, ForFleets, ForPolicies, NotYet, OfProcess, OtherEngine, Takes,
 };
 
-use super::paths::is_within;
 use super::{engines, root};
 
 /// A row of the table: fields, and an entry for each engine.

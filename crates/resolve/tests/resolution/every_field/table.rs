@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use portcullis_resolution_testing::fields::{is_within, last_names};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::paths::{is_within, last_names};
 use super::root;
 
 #[derive(Deserialize)]
