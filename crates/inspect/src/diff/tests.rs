@@ -340,7 +340,7 @@ fn authorization_is_weakened_if_it_allows_a_request_that_it_denied() {
         ("Deny", vec![office()], vec![from("Allow", &["10.0.0.0/15"])], weakened),
         ("Deny", vec![office()], vec![from("Allow", &["10.0.0.0/16", "::/0"])], weakened),
         ("Deny", vec![office()], vec![from("Allow", &["10.0.0.0/17"])], changed),
-        ("Deny", vec![office()], vec![from("Allow", &["10.0.0.0/17", "10.0.128.0/17"])], ""),
+        ("Deny", vec![office()], vec![from("Allow", &["10.0.0.0/17", "10.0.128.0/17"])], changed),
         (
             "Deny",
             vec![office()],
