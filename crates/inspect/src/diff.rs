@@ -146,11 +146,12 @@ impl Diff {
     pub fn between(old: &Configuration, new: &Configuration) -> Diff {
         let configurations = Both { old, new };
         let mut collector = Collector::new(configurations);
+        let changed_services = renames::changed_services(configurations);
         for entry in entries::paired(configurations) {
+            let matches = Matches::of(&entry.models, &changed_services);
             if let Some(difference) = ports::difference(&entry, configurations) {
-                collector.add_for_port(&entry, difference);
+                collector.add_for_port(&entry, &matches, difference);
             }
-            let matches = Matches::of(&entry.models);
             if matches.has_changes() {
                 collector.examine(&entry, &matches);
             }

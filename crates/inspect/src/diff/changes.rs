@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use portcullis_model::HostPattern;
 
 use super::entries::Entry;
+use super::exposure::FurtherRequest;
 use super::treatment::{RequestResult, Treatment, Winner};
 use super::undecided::UndecidedRules;
 use super::verdict::Judge;
@@ -31,6 +32,8 @@ pub(super) struct Collector<'c> {
     undecided: UndecidedRules<'c>,
     /// Of the current entry.
     seen: BTreeSet<ChangeKey>,
+    /// The schemes, hosts and new rules of the current entry that have had their further requests.
+    extended: BTreeSet<(&'static str, String, Option<Winner>)>,
     samples: usize,
 }
 
@@ -48,6 +51,7 @@ impl<'c> Collector<'c> {
             changes: BTreeMap::new(),
             undecided: UndecidedRules::new(configurations),
             seen: BTreeSet::new(),
+            extended: BTreeSet::new(),
             samples: 0,
         }
     }
@@ -64,9 +68,8 @@ impl<'c> Collector<'c> {
     }
 
     /// Adds a difference that concerns all clients of an entry.
-    pub(super) fn add_for_port(&mut self, entry: &Entry, difference: Difference) {
-        let matches = Matches::of(&entry.models);
-        let host = matches.by_host.keys().next().map(|pattern| samples::host(pattern, &matches));
+    pub(super) fn add_for_port(&mut self, entry: &Entry, matches: &Matches<'_>, difference: Difference) {
+        let host = matches.by_host.keys().next().map(|pattern| samples::host(pattern, matches));
         let Some((scheme, host)) = matches.schemes.first().zip(host) else { return };
         let sample = sample(entry, format!("{scheme}://{host}:{}", entry.port));
         let requests = Requests { scope: format!("port {}", entry.port), sample, sources: Vec::new() };
@@ -75,6 +78,7 @@ impl<'c> Collector<'c> {
 
     pub(super) fn examine(&mut self, entry: &Entry, matches: &Matches<'_>) {
         self.seen.clear();
+        self.extended.clear();
         let sampling = Sampling { entry, matches, explainers: entry.models.map(Explainer::new) };
         for (pattern, own) in &matches.by_host {
             if !self.examine_host(&sampling, pattern, own) {
@@ -110,7 +114,7 @@ impl<'c> Collector<'c> {
             }
             for fields in &samples.fields(path) {
                 for scheme in matches.schemes.iter().filter(is_http) {
-                    self.request(sampling, scheme, request_sample(entry, scheme, &host, path, fields));
+                    self.request_and_further(sampling, scheme, &host, path, fields);
                 }
             }
         }
@@ -121,15 +125,40 @@ impl<'c> Collector<'c> {
         true
     }
 
-    fn request(&mut self, sampling: &Sampling<'_, '_>, scheme: &'static str, sample: Sample) {
+    /// Examines a request, and those that its new rule may expose.
+    fn request_and_further(
+        &mut self,
+        sampling: &Sampling<'_, '_>,
+        scheme: &'static str,
+        host: &str,
+        path: &str,
+        fields: &Fields<'_>,
+    ) {
+        let sample = |path: &str| request_sample(sampling.entry, scheme, host, path, fields);
+        for FurtherRequest { method, path } in self.request(sampling, scheme, sample(path)) {
+            let mut further = sample(&path);
+            further.method = method.or(further.method);
+            self.request(sampling, scheme, further);
+        }
+    }
+
+    /// Returns further requests for the same host, the first time that its new rule has any.
+    fn request(
+        &mut self,
+        sampling: &Sampling<'_, '_>,
+        scheme: &'static str,
+        sample: Sample,
+    ) -> BTreeSet<FurtherRequest> {
         let method = sample.method.as_deref().unwrap_or_default();
-        let Ok(query) = RequestQuery::new(method, &sample.url, &sample.headers) else { return };
+        let Ok(query) = RequestQuery::new(method, &sample.url, &sample.headers) else {
+            return BTreeSet::new();
+        };
         let explanations = sampling.explainers.map(|explainer| explainer.explain_in(&query, Detail::Outcome));
         let has_l4_listener = explanations.old.has_l4_listener() || explanations.new.has_l4_listener();
         let has_http_rule = explanations.old.has_http_rule() || explanations.new.has_http_rule();
         // Then the sample of the connection shows the change.
         if has_l4_listener && !has_http_rule {
-            return;
+            return BTreeSet::new();
         }
         let mut treatments = explanations.map_with_side(|side, explanation| {
             Treatment::of_request(&query, explanation, sampling.entry.models.get(side))
@@ -138,7 +167,14 @@ impl<'c> Collector<'c> {
             treatments.old.ignore_not_found_rule();
             treatments.new.ignore_not_found_rule();
         }
+        let key = (scheme, query.server.clone(), treatments.new.winner.clone());
+        let mut further = BTreeSet::new();
+        if sampling.entry.call.is_none() && !self.extended.contains(&key) {
+            further = self.judge.further_requests(&treatments);
+            self.extended.extend((!further.is_empty()).then_some(key));
+        }
         self.compare(sampling.entry, scheme, sample, treatments);
+        further
     }
 
     fn connection(&mut self, entry: &Entry, scheme: &'static str, host: &str) {

@@ -1,81 +1,119 @@
-//! Backends that were reachable only behind a protection, and no longer are.
+//! Requests that a backend got only behind a protection, and now gets without it, on whatever host or path.
+//!
+//! A sample is exposed if the old configuration guarded the path that its backend gets, and had no way as open to that path.
+//! A site's open `/healthz` thus says nothing about its `/admin`.
+
+mod old_access;
+mod path_mapping;
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-use portcullis_model::{Access, EndpointAddress, Listener, Protections, WeightedBackend};
+use portcullis_model::{ProtectionComparer, Protections, WeightedBackend};
 
-use super::renames::{Destination, Reference};
+use super::renames::{Reference, is_equivalent};
+use super::treatment::Treatment;
 use super::{Both, Configuration};
-use crate::trace::{Object, gateway_ports};
-
-/// What makes two backends the same. A second Service for the same pods or addresses is another way to them.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Identity<'c> {
-    Name(Reference<'c>),
-    Address(&'c EndpointAddress),
-    Pods(Destination<'c>),
-}
+use crate::trace::Object;
+use old_access::{OldAccess, OldOutcome};
+use path_mapping::PathMapping;
 
 pub(super) struct Exposure<'c> {
     configurations: Both<&'c Configuration>,
-    /// The widest access that a Gateway gave to each backend, found at first use.
-    old_access: OnceCell<BTreeMap<Identity<'c>, Access>>,
+    /// Built at first use.
+    old_access: OnceCell<OldAccess<'c>>,
+    comparer: ProtectionComparer,
 }
+
+/// A request for the host of a sample.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FurtherRequest {
+    /// `None` for the sample's.
+    pub(super) method: Option<String>,
+    pub(super) path: String,
+}
+
+/// A backend of a sample, and the path that it gets. A connection has all paths.
+type Arrival<'t> = (&'t WeightedBackend, Option<&'t str>);
 
 impl<'c> Exposure<'c> {
     pub(super) fn new(configurations: Both<&'c Configuration>) -> Exposure<'c> {
-        Exposure { configurations, old_access: OnceCell::new() }
+        Exposure { configurations, old_access: OnceCell::new(), comparer: ProtectionComparer::default() }
     }
 
-    /// The names of the backends to which `access` is wider than that of every old rule.
-    pub(super) fn exposed(&self, backends: &[WeightedBackend], access: Access) -> Vec<String> {
-        let old_access = self.old_access.get_or_init(|| widest_access(self.configurations.old));
-        let is_exposed = |backend: &&WeightedBackend| {
-            let identities = identities(backend, self.configurations.new);
-            identities.iter().filter_map(|identity| old_access.get(identity)).any(|old| access < *old)
-        };
-        let name = |backend: &WeightedBackend| {
-            let port = backend.port.map(|port| format!(":{port}")).unwrap_or_default();
-            format!("{}{port}", Object::of(&backend.origin))
-        };
-        backends.iter().filter(|backend| backend.weight > 0).filter(is_exposed).map(name).collect()
-    }
-}
-
-fn widest_access(configuration: &Configuration) -> BTreeMap<Identity<'_>, Access> {
-    let mut widest = BTreeMap::new();
-    let listeners = gateway_ports(configuration.model()).flat_map(|(_, port)| &port.listeners);
-    for (backends, access) in listeners.flat_map(|listener| forwarding_rules(listener)) {
-        let serving = backends.iter().filter(|backend| backend.weight > 0);
-        for identity in serving.flat_map(|backend| identities(backend, configuration)) {
-            let known = widest.entry(identity).or_insert(access);
-            *known = access.min(*known);
+    /// The names of the backends that a sample exposes.
+    pub(super) fn exposed(&mut self, treatments: &Both<Treatment<'_>>) -> Vec<String> {
+        let mut names = Vec::new();
+        for (backend, path) in self.new_arrivals(treatments) {
+            if self.is_exposed(backend, path, &treatments.new) {
+                let port = backend.port.map(|port| format!(":{port}")).unwrap_or_default();
+                names.push(format!("{}{port}", Object::of(&backend.origin)));
+            }
         }
+        names
     }
-    widest
-}
 
-/// The backends of each rule and L4 route that has any, and who has access to them there.
-fn forwarding_rules(listener: &Listener) -> impl Iterator<Item = (&[WeightedBackend], Access)> {
-    let rules = listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules);
-    let forwarding = rules.filter(|rule| !rule.backends().is_empty());
-    let of_rules = forwarding.map(|rule| (rule.backends(), Protections::of_request(listener, rule).access()));
-    let l4_routes = listener.protocol.l4_routes().iter();
-    of_rules.chain(
-        l4_routes.map(|route| (&route.backends[..], Protections::of_connection(listener, route).access())),
-    )
-}
-
-fn identities<'c>(backend: &'c WeightedBackend, configuration: &'c Configuration) -> Vec<Identity<'c>> {
-    let reference = Reference { object: &backend.origin, port: backend.port };
-    let mut identities = vec![Identity::Name(reference)];
-    match reference.destination(configuration) {
-        Some(Destination::Endpoints(endpoints)) => {
-            identities.extend(endpoints.into_iter().map(|(address, _)| Identity::Address(address)));
+    /// The requests by which the new rule of a sample would bring its backends a path that used to be guarded. The rule's
+    /// own samples need not have those paths.
+    pub(super) fn further_requests(&self, treatments: &Both<Treatment<'_>>) -> BTreeSet<FurtherRequest> {
+        let mut requests = BTreeSet::new();
+        let Some((rule, (_, explanation))) = treatments.new.rule.zip(treatments.new.request) else {
+            return requests;
+        };
+        for (backend, path) in self.new_arrivals(treatments) {
+            let mapping = PathMapping::between(&explanation.request.path, path.unwrap_or_default());
+            for guarded in self.old_access().guarded_requests(backend, self.configurations.new) {
+                let path = mapping.client_path(&guarded.path);
+                let matched = path.filter(|path| rule.matches.iter().any(|one| one.path.matches(path)));
+                requests.extend(matched.map(|path| FurtherRequest { method: guarded.method.clone(), path }));
+            }
         }
-        Some(pods @ Destination::Pods { .. }) => identities.push(Identity::Pods(pods)),
-        None => {}
+        requests
     }
-    identities
+
+    fn old_access(&self) -> &OldAccess<'c> {
+        self.old_access.get_or_init(|| OldAccess::of(self.configurations.old))
+    }
+
+    /// Those that the same sample did not have before.
+    fn new_arrivals<'t>(&self, treatments: &Both<Treatment<'t>>) -> Vec<Arrival<'t>> {
+        let Both { old, mut new } = treatments.map(Treatment::arrivals);
+        new.retain(|(backend, path)| {
+            !old.iter().any(|(old_backend, old_path)| {
+                let references = Both { old: Reference::of(old_backend), new: Reference::of(backend) };
+                old_path == path && is_equivalent(references, self.configurations)
+            })
+        });
+        new
+    }
+
+    fn is_exposed(&mut self, backend: &WeightedBackend, path: Option<&str>, new: &Treatment<'_>) -> bool {
+        let old_access = self.old_access.get_or_init(|| OldAccess::of(self.configurations.old));
+        let request = new.request.map(|(query, _)| query).zip(path);
+        let mut was_guarded = false;
+        for outcome in old_access.outcomes(backend, self.configurations.new, request) {
+            match outcome {
+                OldOutcome::Reached(old) if !is_wider(&mut self.comparer, &old, &new.protections) => {
+                    return false;
+                }
+                OldOutcome::Reached(_) => was_guarded = true,
+                OldOutcome::Other(old) => was_guarded |= is_wider(&mut self.comparer, &old, &new.protections),
+            }
+        }
+        // That also holds for a path that no old rule led to.
+        let widest = old_access.widest(backend, self.configurations.new);
+        was_guarded || widest.is_some_and(|old| new.protections.access() < old)
+    }
+}
+
+/// Whether clearly more clients have access. One kind of guard in place of another does not count.
+fn is_wider(comparer: &mut ProtectionComparer, old: &Protections, new: &Protections) -> bool {
+    if new.access() != old.access() {
+        return new.access() < old.access();
+    }
+    let loss = comparer.compare(old, new);
+    let is_replaced =
+        new.categories().difference(&old.categories()).any(|category| category.decides_access());
+    loss.weakened.iter().any(|category| category.decides_access())
+        || (!is_replaced && loss.lost.iter().any(|category| category.decides_access()))
 }

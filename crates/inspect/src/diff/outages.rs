@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use portcullis_model::{Action, FailureReason, Model, Origin, Target, WeightedBackend};
 use serde::Serialize;
 
+use super::renames::{Reference, ServiceChange, is_equivalent};
 use super::treatment::{RequestResult, Treatment};
 use super::{Both, Configuration};
 
@@ -20,6 +21,8 @@ pub(super) enum Outage {
     /// Their rule or a backend of it is invalid.
     ErrorResponse,
     NoEndpoints,
+    /// A cluster's manifests no longer have their backend.
+    BackendRemoved,
     /// The certificate no longer has their host's name.
     WrongCertificate,
 }
@@ -31,6 +34,7 @@ impl Outage {
             Outage::RouteNotServed => "the route is no longer served",
             Outage::ErrorResponse => "the rule or a backend is invalid",
             Outage::NoEndpoints => "a backend has no endpoints",
+            Outage::BackendRemoved => "a backend is no longer in the files",
             Outage::WrongCertificate => "the certificate is not for the host",
         }
     }
@@ -63,35 +67,58 @@ impl<'c> Outages<'c> {
         if is_error {
             return None;
         }
-        let names_server = treatments
-            .map(|it| it.tls.and_then(|tls| tls.certificate.as_ref()).filter(|it| it.names_server).is_some());
         if new.result.is_none() {
-            self.of_unserved(route, new)
+            // A route that is deleted, or that now matches other requests, is taken as meant.
+            self.configurations.new.defined(route)?;
+            if new.is_refused {
+                Some(Outage::NoListener)
+            } else {
+                self.is_unserved(route).then_some(Outage::RouteNotServed)
+            }
         } else if failures.new.invalid > failures.old.invalid {
             Some(Outage::ErrorResponse)
         } else if failures.new.unavailable > failures.old.unavailable {
             Some(Outage::NoEndpoints)
-        } else if names_server.old && !names_server.new && self.has_known_certificate(new) {
-            Some(Outage::WrongCertificate)
+        } else if self.has_other_backends(treatments) && self.is_unserved(route) {
+            Some(Outage::RouteNotServed)
+        } else if new.backends().iter().any(|backend| self.is_removed(backend)) {
+            Some(Outage::BackendRemoved)
         } else {
-            None
+            self.loses_certificate(treatments).then_some(Outage::WrongCertificate)
         }
     }
 
-    /// A route that is deleted, or that now matches other requests, is taken as meant.
-    fn of_unserved(&self, route: &Origin, new: &Treatment<'_>) -> Option<Outage> {
-        self.configurations.new.defined(route)?;
-        if new.is_refused {
-            return Some(Outage::NoListener);
-        }
+    /// Whether a route exists in the new configuration, but no listener has it.
+    fn is_unserved(&self, route: &Origin) -> bool {
         let served = self.served_routes.get_or_init(|| served_routes(self.configurations.new.model()));
-        (!served.contains(route)).then_some(Outage::RouteNotServed)
+        self.configurations.new.defined(route).is_some() && !served.contains(route)
     }
 
-    /// A placeholder has no names.
-    fn has_known_certificate(&self, new: &Treatment<'_>) -> bool {
-        let certificate = new.tls.and_then(|tls| tls.certificate.as_ref());
-        certificate.is_some_and(|it| !self.configurations.new.is_assumed(&it.object.origin()))
+    /// As when a catch-all takes the requests.
+    fn has_other_backends(&self, Both { old, new }: &Both<Treatment<'_>>) -> bool {
+        let is_kept = |old: &WeightedBackend| {
+            let mut pairs =
+                new.backends().iter().map(|new| Both { old: Reference::of(old), new: Reference::of(new) });
+            pairs.any(|pair| is_equivalent(pair, self.configurations))
+        };
+        !old.backends().is_empty() && !old.backends().iter().any(is_kept)
+    }
+
+    fn is_removed(&self, backend: &WeightedBackend) -> bool {
+        let change = Reference::of(backend).service_change(self.configurations);
+        backend.weight > 0 && matches!(change, Some(ServiceChange::Removed))
+    }
+
+    fn loses_certificate(&self, treatments: &Both<Treatment<'_>>) -> bool {
+        let Some(Both { old, new }) = treatments.map(|it| it.tls?.certificate.as_ref()).both() else {
+            return false;
+        };
+        let secret = new.object.origin();
+        // The names of a placeholder are not known. But the host had its own certificate while the listener had that one.
+        let old_server = treatments.old.listener.and_then(|listener| listener.protocol.tls());
+        let was_default = old.object != new.object
+            && old_server.is_some_and(|server| server.certificates.iter().any(|it| *it.origin() == secret));
+        old.names_server && !new.names_server && (was_default || !self.configurations.new.is_assumed(&secret))
     }
 }
 

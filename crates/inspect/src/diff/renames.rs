@@ -1,10 +1,11 @@
 //! What a Service or Backend stands for, so that it is recognized under another name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use portcullis_api::Object;
 use portcullis_api::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use portcullis_model::{Endpoint, EndpointAddress, Hostname, Origin};
+use portcullis_model::{Endpoint, EndpointAddress, EndpointsKey, Hostname, Origin, WeightedBackend};
 
 use super::{Both, Configuration};
 
@@ -45,7 +46,56 @@ pub(super) fn is_equivalent(
     old.object.kind == new.object.kind && Some(destination) == new.destination(configurations.new)
 }
 
+/// A change of a Service whose endpoints are not known. The model does not show it.
+pub(super) enum ServiceChange<'c> {
+    /// It selects other pods, or another port of them.
+    Edited(Both<Destination<'c>>),
+    /// A cluster's manifests no longer have it, so it is only assumed to exist.
+    Removed,
+}
+
+/// The backends of the new configuration that have a [`ServiceChange`].
+pub(super) fn changed_services(configurations: Both<&Configuration>) -> BTreeSet<EndpointsKey> {
+    let keys = configurations.new.model().clusters.keys().map(|key| &key.endpoints);
+    keys.filter(|key| Reference::of_key(key).service_change(configurations).is_some()).cloned().collect()
+}
+
+impl fmt::Display for Destination<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Destination::Pods { selector, port, .. } = self else { return f.write_str("its endpoints") };
+        let labels: Vec<String> = selector.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        match port {
+            TargetPort::Number(number) => write!(f, "port {number} of the pods with {}", labels.join(",")),
+            TargetPort::Name(name) => write!(f, "port {name} of the pods with {}", labels.join(",")),
+        }
+    }
+}
+
 impl<'m> Reference<'m> {
+    pub(super) fn of(backend: &'m WeightedBackend) -> Reference<'m> {
+        Reference { object: &backend.origin, port: backend.port }
+    }
+
+    pub(super) fn of_key(key: &'m EndpointsKey) -> Reference<'m> {
+        Reference { object: &key.origin, port: Some(key.port).filter(|port| *port != 0) }
+    }
+
+    pub(super) fn service_change(self, configurations: Both<&'m Configuration>) -> Option<ServiceChange<'m>> {
+        let Both { old, new } = configurations;
+        old.defined(self.object)?;
+        if new.is_for_cluster()
+            && !old.is_cluster()
+            && !new.is_cluster()
+            && new.defined(self.object).is_none()
+        {
+            return Some(ServiceChange::Removed);
+        }
+        let destinations = Both { old: self.destination(old)?, new: self.destination(new)? };
+        let are_pods =
+            matches!(destinations, Both { old: Destination::Pods { .. }, new: Destination::Pods { .. } });
+        (are_pods && destinations.old != destinations.new).then_some(ServiceChange::Edited(destinations))
+    }
+
     /// `None` if it is not known, as for an object that is only assumed to exist.
     pub(super) fn destination(self, configuration: &'m Configuration) -> Option<Destination<'m>> {
         let address = |endpoint: &'m Endpoint| (&endpoint.address, endpoint.hostname.as_ref());

@@ -72,6 +72,10 @@ impl Comparison<'_, '_> {
         self.changes.statements.get_mut(side).insert(Statement { aspect, value });
     }
 
+    fn state_policy_field(&mut self, side: Side, field: &EffectiveField) {
+        self.state(side, "policy", format!("{} {}: {}", field.origin.kind, field.path, field.value));
+    }
+
     fn state_hidden(&mut self, aspect: &'static str, value: String) {
         self.count += 1;
         self.changes.hidden.insert(Statement { aspect, value });

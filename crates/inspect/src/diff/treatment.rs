@@ -131,6 +131,12 @@ impl<'e> Treatment<'e> {
         self.l4_route.is_some() || self.request.is_some_and(|(_, explanation)| is_allowed(explanation))
     }
 
+    /// Whether its rule fails for a reason other than a protection that cannot be enforced.
+    pub(super) fn has_broken_rule(&self) -> bool {
+        let Some(Action::Fail(failure)) = self.rule.map(|rule| &rule.action) else { return false };
+        !matches!(failure.reason, FailureReason::NoRule | FailureReason::FilterUnresolved)
+    }
+
     pub(super) fn is_of_ingress(&self) -> bool {
         self.rule.is_some_and(|rule| *rule.id.route.kind == *Kind::Ingress.as_str())
     }
@@ -154,6 +160,14 @@ impl<'e> Treatment<'e> {
     pub(super) fn backends(&self) -> &'e [WeightedBackend] {
         let of_route = self.l4_route.map(|route| &route.backends[..]);
         self.rule.map(Rule::backends).or(of_route).unwrap_or_default()
+    }
+
+    /// The backends with a weight, and the path that each gets if the proxy reads the request.
+    pub(super) fn arrivals(&self) -> Vec<(&'e WeightedBackend, Option<&'e str>)> {
+        let views = self.request.map(|(_, explanation)| &explanation.backends[..]).unwrap_or_default();
+        let path = |index: usize| views.get(index)?.path.split('?').next();
+        let with_weight = self.backends().iter().enumerate().filter(|(_, backend)| backend.weight > 0);
+        with_weight.map(|(index, backend)| (backend, path(index))).collect()
     }
 
     /// The policies in effect on it.

@@ -1,13 +1,15 @@
 //! Judges one sample: what differs for it, and in which groups that belongs.
 
-use portcullis_model::{ProtectionCategory, ProtectionLoss};
+use std::collections::BTreeSet;
 
-use super::exposure::Exposure;
+use portcullis_model::{Action, FailureReason, ProtectionCategory, ProtectionLoss};
+
+use super::exposure::{Exposure, FurtherRequest};
 use super::outages::Outages;
 use super::settings::SettingChanges;
 use super::treatment::Treatment;
 use super::weakening::Weakenings;
-use super::{Both, ChangeKind, Configuration, Difference, Side, Source};
+use super::{Both, ChangeKind, Configuration, Difference, Side, Source, Statement};
 
 pub(super) struct Judge<'c> {
     configurations: Both<&'c Configuration>,
@@ -43,13 +45,9 @@ impl<'c> Judge<'c> {
             Both { old: None, .. } => ChangeKind::Added,
             _ => ChangeKind::Changed,
         };
-        let new = &treatments.new;
-        let may_expose = !is_call && loss.is_empty() && !new.backends().is_empty();
-        let exposed_backends = if may_expose {
-            self.exposure.exposed(new.backends(), new.protections.access())
-        } else {
-            Vec::new()
-        };
+        let may_expose = !is_call && loss.is_empty();
+        let exposed_backends = if may_expose { self.exposure.exposed(treatments) } else { Vec::new() };
+        explain_failures(&treatments.new, &mut settings);
         let statements = std::mem::take(&mut settings.statements);
         let difference = Difference {
             kind,
@@ -62,6 +60,11 @@ impl<'c> Judge<'c> {
             new: statements.new.into_iter().chain(std::mem::take(&mut settings.hidden)).collect(),
         };
         Some(Verdict { difference, settings })
+    }
+
+    /// See [`Exposure::further_requests`].
+    pub(super) fn further_requests(&self, treatments: &Both<Treatment<'_>>) -> BTreeSet<FurtherRequest> {
+        self.exposure.further_requests(treatments)
     }
 
     /// The rule on each side that has one, and the authors of what differs.
@@ -82,13 +85,25 @@ impl<'c> Judge<'c> {
     }
 }
 
+/// Of a rule that now fails, only the reason matters, and not the settings that it no longer has.
+fn explain_failures(new: &Treatment<'_>, settings: &mut SettingChanges) {
+    let Some(Action::Fail(failure)) = new.rule.map(|rule| &rule.action) else { return };
+    let is_result = |statement: &Statement| statement.aspect == "result";
+    if failure.reason != FailureReason::NoRule && settings.statements.new.iter().any(is_result) {
+        settings.statements.old.retain(|statement| matches!(statement.aspect, "result" | "backend"));
+        settings.statements.new.insert(Statement { aspect: "reason", value: failure.message.to_string() });
+    }
+}
+
 /// Those that are neither lost nor weakened. They do not matter for a request that is new, or that now reaches nothing.
 fn changed_protections(
     settings: &SettingChanges,
     loss: &ProtectionLoss,
     Both { old, new }: &Both<Treatment<'_>>,
 ) -> Vec<&'static str> {
-    if old.result.is_none() || (new.backends().is_empty() && !new.is_allowed()) {
+    let is_lost_denial = loss.lost.contains(&ProtectionCategory::Denial);
+    let now_reaches_nothing = old.result != new.result && new.backends().is_empty() && !new.is_allowed();
+    if old.result.is_none() || is_lost_denial || now_reaches_nothing {
         return Vec::new();
     }
     let mut changed = settings.protections.clone();

@@ -13,7 +13,10 @@ pub(super) struct Weakenings {
 
 impl Weakenings {
     pub(super) fn loss(&mut self, Both { old, new }: &Both<Treatment<'_>>) -> ProtectionLoss {
-        let loss = self.comparer.compare(&old.protections, &new.protections);
+        let mut loss = self.comparer.compare(&old.protections, &new.protections);
+        loss.lost.extend(lost_while_failing(old, new));
+        loss.lost.sort();
+        loss.lost.dedup();
         let is_denial_replaced = new.is_allowed()
             && old.protections.has(ProtectionCategory::Denial)
             && !loss.lost.contains(&ProtectionCategory::Denial);
@@ -24,6 +27,18 @@ impl Weakenings {
         }
         loss
     }
+}
+
+/// What policies no longer configure, if a side has no filters because its rule fails, as without a backend. The edit that
+/// mends the rule would otherwise open it unnoticed.
+fn lost_while_failing(old: &Treatment<'_>, new: &Treatment<'_>) -> Vec<ProtectionCategory> {
+    let Some((old_rule, new_rule)) = old.rule.zip(new.rule) else { return Vec::new() };
+    let may_serve = new.has_broken_rule() || !new_rule.backends().is_empty();
+    if !(may_serve && (old.has_broken_rule() || new.has_broken_rule())) {
+        return Vec::new();
+    }
+    let kept = &new_rule.configured_categories() | &new.protections.categories();
+    old_rule.configured_categories().difference(&kept).copied().collect()
 }
 
 /// The old version of the rule that now gets a denied request, if the denial itself is not that version.

@@ -58,7 +58,7 @@ pub(crate) struct ForCluster {
 
 /// Valid objects in place of those that the store refers to and lacks.
 pub(crate) fn placeholders(store: &Store) -> Result<Vec<Object>, FatalError> {
-    External::find(store).placeholders()
+    External::find(store).placeholders(false)
 }
 
 impl ForCluster {
@@ -79,7 +79,7 @@ impl ForCluster {
         let external = External::find(&store);
         let absent = external.findings(&store, &loaded.diagnostics);
         let engine = engine(envoy || selects_envoy(&store));
-        let placeholders = external.placeholders()?;
+        let placeholders = external.placeholders(true)?;
         store.apply(placeholders.into_iter().map(Change::Put));
         store.apply(addresses::reports(&store));
         let resolver = resolve(engine, options, &mut store);

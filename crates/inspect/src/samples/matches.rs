@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use portcullis_model::{
-    ClusterKey, HostPattern, Listener, ListenerFilters, ListenerProtocol, Match, Model, Route, Rule,
-    SharedList,
+    ClusterKey, EndpointsKey, HostPattern, Listener, ListenerFilters, ListenerProtocol, Match, Model, Route,
+    Rule, SharedList,
 };
 
 use super::{Both, ByHost, Indexed, PathIndex, Side};
@@ -42,7 +42,9 @@ pub(crate) struct Matches<'m> {
 }
 
 impl<'m> Matches<'m> {
-    pub(crate) fn of(models: &'m Both<Model>) -> Matches<'m> {
+    /// `changed_backends` have changed in a way that the models do not show.
+    pub(crate) fn of(models: &'m Both<Model>, changed_backends: &BTreeSet<EndpointsKey>) -> Matches<'m> {
+        let backends = Backends { models, changed: changed_backends };
         let listeners: Both<BTreeMap<_, &Listener>> = models.map(|model| {
             model
                 .ports
@@ -55,8 +57,9 @@ impl<'m> Matches<'m> {
         for (side, own) in listeners.sides() {
             let others = listeners.get(side.other());
             for (id, listener) in own {
-                let twin = others.get(id).copied().filter(|twin| has_same_settings(listener, twin, models));
-                matches.add_listener(side, listener, twin, models);
+                let twin =
+                    others.get(id).copied().filter(|twin| has_same_settings(listener, twin, &backends));
+                matches.add_listener(side, listener, twin, &backends);
             }
         }
         matches
@@ -72,7 +75,7 @@ impl<'m> Matches<'m> {
         side: Side,
         listener: &'m Listener,
         twin: Option<&Listener>,
-        models: &Both<Model>,
+        backends: &Backends<'_>,
     ) {
         self.schemes.insert(scheme(&listener.protocol));
         for host in listener_hosts(listener) {
@@ -86,7 +89,7 @@ impl<'m> Matches<'m> {
                 .filter(|twin| (&twin.age, &twin.hostnames) == (&route.age, &route.hostnames));
             for (index, rule) in route.rules.iter().enumerate() {
                 let has_changed = twin.and_then(|twin| twin.rules.get(index)) != Some(rule)
-                    || !has_same_backends(rule.clusters(), models);
+                    || !backends.are_same(rule.clusters());
                 for host in route.hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname)) {
                     for matched in &rule.matches {
                         self.add(
@@ -120,7 +123,7 @@ fn listener_hosts(listener: &Listener) -> BTreeSet<&HostPattern> {
 }
 
 /// L4 routes count as settings.
-fn has_same_settings(one: &Listener, other: &Listener, models: &Both<Model>) -> bool {
+fn has_same_settings(one: &Listener, other: &Listener, backends: &Backends<'_>) -> bool {
     let settings = |listener: &Listener| Listener {
         routes: SharedList::default(),
         grpc_routes: SharedList::default(),
@@ -133,17 +136,24 @@ fn has_same_settings(one: &Listener, other: &Listener, models: &Both<Model>) -> 
     };
     let services =
         authorizers.iter().map(|auth| &auth.cluster).chain(one.tuning.collectors(&one.access_logs));
-    settings(one) == settings(other) && has_same_backends(of_routes.chain(services), models)
+    settings(one) == settings(other) && backends.are_same(of_routes.chain(services))
 }
 
-fn has_same_backends<'k>(
-    mut keys: impl Iterator<Item = &'k ClusterKey>,
-    Both { old, new }: &Both<Model>,
-) -> bool {
-    keys.all(|key| {
-        old.clusters.get(key) == new.clusters.get(key)
-            && old.endpoints.get(&key.endpoints) == new.endpoints.get(&key.endpoints)
-    })
+/// What the cluster keys of both configurations stand for.
+struct Backends<'b> {
+    models: &'b Both<Model>,
+    changed: &'b BTreeSet<EndpointsKey>,
+}
+
+impl Backends<'_> {
+    fn are_same<'k>(&self, mut keys: impl Iterator<Item = &'k ClusterKey>) -> bool {
+        let Both { old, new } = self.models;
+        keys.all(|key| {
+            old.clusters.get(key) == new.clusters.get(key)
+                && old.endpoints.get(&key.endpoints) == new.endpoints.get(&key.endpoints)
+                && !self.changed.contains(&key.endpoints)
+        })
+    }
 }
 
 fn scheme(protocol: &ListenerProtocol) -> &'static str {

@@ -1,13 +1,14 @@
 //! Sets of paths, and the text that they start with.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portcullis_model::{PathMatch, ValueMatch, canonical_path};
 use regex_syntax::hir::{Class, Hir, HirKind};
 use regex_syntax::{ParserBuilder, escape};
 
-use super::classes::{ALPHABET, PATHS, has_text_outside};
+use super::classes::{ALPHABET, PATHS, has_text_outside, representatives};
 
 /// A set of canonical paths.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,6 +63,15 @@ impl Paths {
         let Paths::Regex(pattern) = self else { return true };
         let start = pattern.strip_suffix(".*").and_then(parse);
         start.is_some_and(|start| push_literal_start(&start, &mut String::new()))
+    }
+
+    /// One of them. `None` if an expression has none, or is too costly to search.
+    pub(crate) fn sample(&self) -> Option<String> {
+        match self {
+            Paths::Prefix(prefix) if prefix.is_empty() => Some("/".to_owned()),
+            Paths::Exact(path) | Paths::Prefix(path) => Some(path.to_string()),
+            Paths::Regex(pattern) => representatives(&[PATHS, pattern], &BTreeSet::new(), None)?.pop(),
+        }
     }
 
     /// Whether `other` is known to have all of them.

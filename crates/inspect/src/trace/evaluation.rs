@@ -117,6 +117,9 @@ pub(super) fn record<'t>(
     if let Some(guards) = &mut explanation.guards {
         guards.append(&mut earlier_guards);
     }
+    if stop.is_none() {
+        evaluation.check_circuit_breakers(model);
+    }
     evaluation.record_response(stop, explanation);
     evaluation.record_unjudged(explanation);
     Ok(())
@@ -135,6 +138,18 @@ impl<'t> Evaluation<'t> {
             met: Vec::new(),
             uses_granted: false,
         })
+    }
+
+    /// The others reject requests only under load.
+    fn check_circuit_breakers(&mut self, model: &Model) {
+        for backend in self.host.rule.rule().backends().iter().filter(|backend| backend.weight > 0) {
+            let cluster = backend.cluster().and_then(|key| model.clusters.get(key));
+            let breaker = cluster.and_then(|cluster| cluster.policy.circuit_breaker.as_ref());
+            if breaker.is_some_and(|breaker| breaker.max_requests == 0 || breaker.max_pending_requests == 0) {
+                let message = format!("the circuit breaker of {} has a limit of 0", backend.origin);
+                self.unjudged.push(Unjudged::new(Cause::RateLimits, Scope::Outcome, message));
+            }
+        }
     }
 
     fn listener(&self) -> &'t Listener {

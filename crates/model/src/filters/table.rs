@@ -84,7 +84,7 @@ macro_rules! filter_table {
                 }
             }
 
-            const fn policy_field(self) -> Option<&'static str> {
+            pub(crate) const fn policy_field(self) -> Option<&'static str> {
                 match self {
                     $(Self::$kind => $policy_field,)+
                 }

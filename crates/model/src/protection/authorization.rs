@@ -46,7 +46,10 @@ impl AuthorizationRules {
     /// Whether every request that it allows has met a condition on its sender.
     pub(super) fn allows_only_known_clients(&self) -> bool {
         let names_clients = |rule: &AuthorizationRule| {
-            rule.reads_client_address()
+            let mut networks = rule.client_networks.iter().flat_map(ClientNetworks::as_slice);
+            let has_whole_family = networks.any(|network| network.prefix_len() == 0);
+            (rule.client_networks.is_some() && !has_whole_family)
+                || !rule.locations.is_empty()
                 || rule.jwt.is_some()
                 || !rule.headers.is_empty()
                 || rule.cel.is_some()

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::set::guard_kinds;
+use super::set::{access_through, guard_kinds};
 use super::{
-    ProtectionCategory, Protections, Reach, authorization, client_address, client_certificates,
+    Access, ProtectionCategory, Protections, Reach, authorization, client_address, client_certificates,
     identity_headers, rate_limits, settings, snippets,
 };
 use crate::{AuthorizationRules, Filter, FilterKind};
@@ -91,12 +91,14 @@ fn lost_categories(old: &Protections, new: &Protections) -> BTreeSet<ProtectionC
     lost
 }
 
-/// Whether a guard has come in place of a denial. One that was there anyway has not.
+/// Whether a guard that admits only known clients has come in place of a denial. One that was there anyway has not.
 fn replaces_denial(old: &Protections, new: &Protections) -> bool {
     let old_guards = guard_kinds(&old.filters);
     let is_new = |kind: FilterKind| !old_guards.contains(kind) && !old.usual_guards.contains(kind);
     let has_new_validation = new.listener_requires_certificate() && !old.listener_requires_certificate();
-    has_new_validation || guard_kinds(&new.filters).iter().any(is_new)
+    let mut strict_guards =
+        new.filters.iter().filter(|filter| access_through(filter) == Access::KnownClients);
+    has_new_validation || strict_guards.any(|filter| is_new(filter.kind()))
 }
 
 /// All but the rules of authorization.

@@ -5,9 +5,11 @@
 //! that its own rule's authorization is stricter for ([`AuthorizationRules::is_stricter_for`]). The recovery
 //! from rules that Envoy rejects also asks whether they have access control.
 
+use std::collections::BTreeSet;
+
 use crate::{
-    Action, AuthorizationRules, ExternalAuth, FailureReason, Filter, Invertible, Listener, PathMatch,
-    RateLimitRule, Rule,
+    Action, AuthorizationRules, ExternalAuth, FailureReason, Filter, FilterKind, Invertible, Listener,
+    PathMatch, ProtectionCategory, RateLimitRule, Rule,
 };
 
 /// Something that restricts which of a rule's requests reach its backends.
@@ -58,6 +60,19 @@ impl Rule {
             _ => filter.is_access_control().then_some(Protection::Filter(filter)),
         });
         self.denies_every_request().then_some(Protection::Closed).into_iter().chain(from_filters)
+    }
+
+    /// The categories that its policies configure. A rule that fails every request has no filters, but gets these once it
+    /// is mended.
+    #[must_use]
+    pub fn configured_categories(&self) -> BTreeSet<ProtectionCategory> {
+        let policies = || self.options.iter().flat_map(|options| &options.filter_policies);
+        let is_configured = |kind: &FilterKind| {
+            let mut fields = policies().flat_map(|policy| &policy.fields);
+            kind.policy_field().is_some_and(|prefix| fields.any(|field| field.path.starts_with(prefix)))
+        };
+        let kinds = FilterKind::VARIANTS.iter().copied().filter(is_configured);
+        kinds.filter_map(FilterKind::protection_category).collect()
     }
 
     /// Whether it has any protection.

@@ -64,7 +64,7 @@ impl Protections {
         let mut protections = Protections::of_listener(listener);
         match &listener.filters {
             ListenerFilters::Ask(auths) => {
-                protections.filters.extend(auths.iter().cloned().map(Filter::Auth))
+                protections.filters.extend(auths.iter().cloned().map(Filter::Auth));
             }
             ListenerFilters::Fail(_) => protections.add_denial(),
         }
@@ -198,7 +198,7 @@ pub(super) fn guard_kinds(filters: &[Filter]) -> FilterKinds {
     filters.iter().filter(|filter| filter.is_guard()).map(Filter::kind).collect()
 }
 
-fn access_through(filter: &Filter) -> Access {
+pub(super) fn access_through(filter: &Filter) -> Access {
     match filter {
         Filter::Directives(directives) if directives.has_denial() => Access::Filtered,
         _ if !filter.is_guard() => Access::Open,

@@ -140,7 +140,8 @@ impl Query for ServedListener {
         };
         let routes = blocked_backends.block_http(attached.http.clone());
         let settings = view.get(&SettingsOf { gateway: self.gateway.clone() });
-        let client_certificate = view.get(&ClientCertificate { gateway: self.gateway.clone() });
+        let loaded_certificate = view.get(&ClientCertificate { gateway: self.gateway.clone() });
+        let client_certificate = loaded_certificate.as_ref().as_ref().and_then(|loaded| loaded.as_ref().ok());
         Some(Arc::new(Listener {
             id: ListenerId {
                 gateway: origin(&self.gateway),
@@ -153,11 +154,7 @@ impl Query for ServedListener {
             consumer_namespace: None,
             acme_challenge: tls.acme_challenge.clone(),
             filters,
-            client_certificate: client_certificate
-                .as_ref()
-                .as_ref()
-                .and_then(|loaded| loaded.as_ref().ok())
-                .cloned(),
+            client_certificate: client_certificate.cloned(),
             backend_tls: settings.backend_tls.clone(),
             route_order: settings.route_order,
             access_logs: self.access_logs(view, index, &settings.access_logs),

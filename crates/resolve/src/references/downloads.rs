@@ -45,9 +45,10 @@ pub(crate) fn module_code(
     path: &FieldPath,
     request: DownloadRequest,
 ) -> Option<ModuleCode> {
-    Some(match download(validator, path, request.clone())? {
+    let if_skipped = placeholder(&request);
+    Some(match download(validator, path, request)? {
         Download::Done(content) => ModuleCode::new(Arc::clone(content.sha256()), Arc::clone(content.bytes())),
-        Download::Skipped => placeholder(&request),
+        Download::Skipped => if_skipped,
     })
 }
 

@@ -6,7 +6,7 @@ use portcullis_model::{
 };
 
 use super::{Both, Comparison, Side};
-use crate::diff::renames::{Reference, is_equivalent};
+use crate::diff::renames::{Reference, ServiceChange, is_equivalent};
 use crate::diff::treatment::Treatment;
 use crate::trace::Object;
 
@@ -19,6 +19,9 @@ struct Upstream<'m> {
     endpoints: &'m [Endpoint],
     failure: Option<(u16, FailureReason)>,
 }
+
+/// Whether an old and a new backend are to be compared with each other.
+type PairTest<'t> = dyn Fn(Both<Reference<'_>>) -> bool + 't;
 
 /// A backend with a weight.
 struct Backend<'m> {
@@ -49,7 +52,7 @@ impl Comparison<'_, '_> {
     /// First by name, then by what the names stand for, and the rest in order.
     fn paired<'b, 'm>(&self, backends: &'b Both<Vec<Backend<'m>>>) -> Vec<Both<Option<&'b Backend<'m>>>> {
         let mut unpaired: Both<Vec<&Backend<'_>>> = backends.map(|backends| backends.iter().collect());
-        let tests: [&dyn Fn(Both<Reference<'_>>) -> bool; 3] =
+        let tests: [&PairTest<'_>; 3] =
             [&|it| it.old == it.new, &|it| is_equivalent(it, self.configurations), &|_| true];
         let mut pairs = Vec::new();
         for is_pair in tests {
@@ -111,7 +114,26 @@ impl Comparison<'_, '_> {
         upstreams.both().is_some_and(|both| is_equivalent(both.map(|it| it.reference), self.configurations))
     }
 
+    fn service(&mut self, aspect: &'static str, upstream: Upstream<'_>) {
+        let name = upstream.name();
+        match upstream.reference.service_change(self.configurations) {
+            Some(ServiceChange::Edited(destinations)) => {
+                for (side, destination) in destinations.sides() {
+                    self.state(side, aspect, format!("{name} leads to {destination}"));
+                    self.changes.authors.get_mut(side).insert(upstream.reference.object.clone());
+                }
+            }
+            Some(ServiceChange::Removed) => {
+                self.state_hidden("may change", format!("{name}, since it is no longer in the files"));
+            }
+            None => {}
+        }
+    }
+
     fn endpoints(&mut self, aspect: &'static str, upstreams: Both<Upstream<'_>>) {
+        if upstreams.old.reference == upstreams.new.reference {
+            self.service(aspect, upstreams.new);
+        }
         if upstreams.old.endpoints == upstreams.new.endpoints {
             return;
         }
@@ -134,7 +156,7 @@ impl Comparison<'_, '_> {
         if with_http2.both().is_none() {
             for (side, upstream) in with_http2.sides() {
                 upstream.iter().for_each(|it| {
-                    self.state(side, "backend protocol", format!("HTTP/2 to {}", it.object()))
+                    self.state(side, "backend protocol", format!("HTTP/2 to {}", it.object()));
                 });
             }
         }
@@ -188,8 +210,8 @@ impl<'m> Upstream<'m> {
     }
 
     fn of_service(key: &'m ClusterKey, treatment: &Treatment<'m>) -> Upstream<'m> {
-        let port = Some(key.endpoints.port).filter(|port| *port != 0);
-        Upstream::new(&key.endpoints.origin, port, Some(key), treatment)
+        let Reference { object, port } = Reference::of_key(&key.endpoints);
+        Upstream::new(object, port, Some(key), treatment)
     }
 
     fn object(&self) -> Object {

@@ -72,7 +72,7 @@ impl Comparison<'_, '_> {
         let Some(prefix) = filter.policy_field() else { return };
         let fields = treatment.policies().flat_map(|policy| &policy.fields);
         for field in fields.filter(|field| field.path.starts_with(prefix)) {
-            self.state(side, "policy", format!("{} {}: {}", field.origin.kind, field.path, field.value));
+            self.state_policy_field(side, field);
         }
     }
 }

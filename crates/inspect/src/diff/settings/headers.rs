@@ -9,6 +9,10 @@ use portcullis_model::{
 use super::{Both, Comparison};
 use crate::diff::treatment::Treatment;
 
+/// Their values are not shown.
+const CREDENTIAL_HEADERS: [&str; 5] =
+    ["authorization", "cookie", "proxy-authorization", "set-cookie", "x-api-key"];
+
 /// One change of a header.
 #[derive(PartialEq)]
 enum Edit<'m> {
@@ -119,6 +123,9 @@ impl Edit<'_> {
             Edit::Set(text) => ("set", text),
             Edit::Add(text) => ("add", text),
         };
+        if CREDENTIAL_HEADERS.contains(&name) {
+            return format!("{verb} {name}: [redacted]");
+        }
         match text {
             Text::Literal(bytes) => format!("{verb} {name}: {}", String::from_utf8_lossy(bytes)),
             Text::Format(bytes) => format!("{verb} {name}: {}", String::from_utf8_lossy(bytes)),

@@ -1,12 +1,12 @@
 //! The settings of a listener, and its side of the TLS handshake.
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use portcullis_model::{
-    Certificate, ClientMode, ClientValidation, HostPattern, HostTls, Hostname, Listener, ListenerProtocol,
-    Origin, ProtectionCategory, SharedList, TlsOptions, TlsServer, XdsPatch,
+    Certificate, ClientMode, ClientOptions, ClientValidation, HostPattern, HostTls, Hostname, Listener,
+    ListenerOptions, ListenerProtocol, Origin, ProtectionCategory, SharedList, TlsOptions, TlsServer,
+    XdsPatch,
 };
 
 use super::{Both, Comparison};
@@ -104,7 +104,12 @@ fn patches(listener: &Listener) -> Vec<&XdsPatch> {
 
 /// A copy that is cheap to compare.
 fn without_routes(listener: &Listener) -> Listener {
+    // Options are not serialized if they have the default, which they then must whatever is left out.
+    let client = ClientOptions { effective_policy: None, ..ClientOptions::clone(&listener.client) };
+    let tuning = ListenerOptions { patches: Vec::new(), ..ListenerOptions::clone(&listener.tuning) };
     Listener {
+        client: Arc::new(client),
+        tuning: Arc::new(tuning),
         routes: SharedList::default(),
         grpc_routes: SharedList::default(),
         protocol: ListenerProtocol::Http,
@@ -143,14 +148,15 @@ impl<'m> Handshake<'m> {
     }
 }
 
-/// Those with the closest name, or else the first, which is the default.
+/// Those with the closest name. Or else the first, which is the default, and the placeholders, whose names are not known.
 fn closest<'m>(certificates: &'m [Arc<Certificate>], name: Option<&str>) -> Vec<&'m Certificate> {
     let rank = |certificate: &Certificate| certificate.rank_for(name?);
-    let all = || certificates.iter().map(Arc::as_ref);
-    match all().min_by_key(|certificate| Reverse(rank(certificate))) {
-        Some(best) if rank(best).is_some() => all().filter(|other| rank(other) == rank(best)).collect(),
-        default => Vec::from_iter(default),
-    }
+    let best = certificates.iter().filter_map(|certificate| rank(certificate)).max();
+    let is_chosen = |(index, certificate): &(usize, &Arc<Certificate>)| match best {
+        Some(_) => rank(certificate) == best,
+        None => *index == 0 || certificate.names().is_empty(),
+    };
+    certificates.iter().enumerate().filter(is_chosen).map(|(_, certificate)| &**certificate).collect()
 }
 
 impl PartialEq for CertificateContent<'_> {

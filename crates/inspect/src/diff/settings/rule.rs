@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use portcullis_model::{Action, CustomResponse, Forward, PathRewrite, Retry, Rule, RuleOptions, Timeouts};
 
-use super::Comparison;
+use super::{Both, Comparison, Side};
 use crate::trace::{duration, retry_view, words};
 
 /// The parts of a rule that are compared here. A side without a rule has the default.
@@ -13,6 +13,7 @@ struct Parts<'r> {
     response: Option<&'r CustomResponse>,
     request_timeout: Option<Duration>,
     attempt_timeout: Option<Duration>,
+    idle_timeout: Option<Duration>,
     retry: Option<&'r Retry>,
     options: Option<&'r RuleOptions>,
 }
@@ -27,8 +28,12 @@ impl Parts<'_> {
             // Backends have their own module. The result and `final_slash` show all of a redirect or failure.
             Action::Forward(Forward { backends: _ }) | Action::Redirect(_) | Action::Fail(_) => None,
         };
+        // Ingresses have one even for their redirects, which never wait for data.
+        let idle_timeout = options.as_ref().and_then(|options| options.stream_idle_timeout);
+        let forwards = matches!(action, Action::Forward(_));
         Parts {
             response,
+            idle_timeout: idle_timeout.filter(|_| forwards),
             request_timeout: request,
             attempt_timeout: backend_request,
             retry: retry.as_deref(),
@@ -45,7 +50,7 @@ impl Comparison<'_, '_> {
         for (times, meaning) in [
             (parts.map(|parts| parts.request_timeout), "in total"),
             (parts.map(|parts| parts.attempt_timeout), "per attempt"),
-            (options.map(|options| options.stream_idle_timeout), "without data"),
+            (parts.map(|parts| parts.idle_timeout), "without data"),
         ] {
             self.worded("timeout", &times, |_, time| format!("{} {meaning}", duration(*time)));
         }
@@ -60,6 +65,19 @@ impl Comparison<'_, '_> {
         self.fields("rule", "", &options);
         self.rule_filters();
         self.final_slash();
+        self.policies_of_broken_rule();
+    }
+
+    /// A broken rule has no filters, so only the fields of its policies show what it would have had.
+    fn policies_of_broken_rule(&mut self) {
+        let Both { old, new } = self.treatments;
+        let options = old.rule.and_then(|rule| rule.options.as_ref()).filter(|_| old.has_broken_rule());
+        let Some(options) = options.filter(|_| new.rule.is_some()) else { return };
+        for field in options.filter_policies.iter().flat_map(|policy| &policy.fields) {
+            if !new.policies().flat_map(|policy| &policy.fields).any(|kept| kept.path == field.path) {
+                self.state_policy_field(Side::Old, field);
+            }
+        }
     }
 
     /// The samples of a rule need not end in a slash, so their results do not show this.

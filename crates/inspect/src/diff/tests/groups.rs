@@ -1,6 +1,6 @@
 //! Outages, newly exposed backends, and rules that cannot be examined.
 
-use super::settings::{certificate, https_gateway};
+use super::settings::{certificate, https_gateway, ingress};
 use super::*;
 
 fn site(backend: &str) -> Value {
@@ -90,6 +90,103 @@ fn a_backend_that_was_only_behind_a_protection_is_newly_exposed() {
         let old = [vec![site(backend), guard("p", "r")], kept].concat();
         assert_eq!(heading(&old, &[&old[..], &added].concat()), expected, "{added:?}");
     }
+}
+
+/// The samples of the changes in one group.
+fn samples(old: &[Value], new: &[Value], group: Group) -> Vec<String> {
+    let diff = Diff::between(&configuration(old), &configuration(new));
+    let changes = diff.changes.iter().filter(|change| change.group == group);
+    changes.flat_map(|change| &change.requests).map(|requests| requests.sample.to_string()).collect()
+}
+
+#[test]
+fn a_guarded_path_is_newly_exposed_although_its_backend_has_open_ones() {
+    let open = |host: &str, path: &str| route("open", &[host], &[(prefix(path), "a")]);
+    let rewriting = |replacement: &str| {
+        let path = json!({"type": "ReplacePrefixMatch", "replacePrefixMatch": replacement});
+        let mut route = open("y.test", "/pub");
+        route["spec"]["rules"][0]["filters"] = json!([{"type": "URLRewrite", "urlRewrite": {"path": path}}]);
+        route
+    };
+    let allowing = |network: &str| {
+        with(guard("q", "open"), "/spec/authorization/rules/0/principal/clientCIDRs/0", json!(network))
+    };
+    let old = [site("a"), route("admin", &["x.test"], &[(prefix("/admin"), "a")]), guard("p", "admin")];
+    for (added, expected) in [
+        (vec![open("y.test", "/")], Some("GET http://y.test/admin")),
+        (vec![open("y.test", "/admin/users")], Some("GET http://y.test/admin/users")),
+        (vec![rewriting("/")], Some("GET http://y.test/pub/admin")),
+        (vec![open("y.test", "/"), allowing("0.0.0.0/0")], Some("GET http://y.test/admin")),
+        (vec![open("y.test", "/"), allowing("192.0.0.0/16")], Some("GET http://y.test/admin")),
+        (vec![open("y.test", "/"), allowing("192.0.2.0/25")], None),
+        (vec![open("y.test", "/docs")], None),
+        (vec![rewriting("/docs")], None),
+    ] {
+        let new = [&old[..], &added].concat();
+        assert_eq!(samples(&old, &new, Group::ExposedBackend), Vec::from_iter(expected), "{added:?}");
+    }
+}
+
+#[test]
+fn a_route_whose_requests_fall_to_a_catch_all_has_an_outage() {
+    let catch_all = route("rest", &[], &[(prefix("/"), "b")]);
+    let detached = with(site("a"), "/spec/parentRefs/0/name", json!("typo"));
+    let old = [site("a"), catch_all.clone()];
+    assert_eq!(heading(&old, &[detached, catch_all.clone()]), "Outage: the route is no longer served");
+    assert_eq!(heading(&old, &[catch_all]), "Changed");
+}
+
+fn heading_for_cluster(old: &[Value], new: &[Value]) -> String {
+    let mut sides = [old, new].map(|objects| {
+        let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+        std::fs::write(file.path(), manifests(objects)).unwrap();
+        let access = (&portcullis_cluster::ConnectOptions::default(), &[][..]);
+        let options = crate::ServingOptions::default();
+        Configuration::read(&Input::Path(file.path().into()), (true, false), access, options).unwrap()
+    });
+    Configuration::supply_secrets(&mut sides).unwrap();
+    let text = Diff::between(&sides[0], &sides[1]).text(crate::render::Paint::PLAIN);
+    text.lines().next().unwrap_or_default().to_owned()
+}
+
+#[test]
+fn the_services_of_a_cluster_are_compared_by_their_pods() {
+    let service = |app: &str, port: u16| {
+        object(
+            "v1",
+            "Service",
+            "x",
+            json!({"selector": {"app": app}, "ports": [{"port": 80, "targetPort": port}]}),
+        )
+    };
+    let old = [site("x"), service("web", 81)];
+    for (new, expected) in [
+        (Some(service("web", 81)), ""),
+        (Some(service("api", 81)), "Changed"),
+        (Some(service("web", 82)), "Changed"),
+        (None, "Outage: a backend is no longer in the files"),
+    ] {
+        let new: Vec<Value> = [site("x")].into_iter().chain(new).collect();
+        assert_eq!(heading_for_cluster(&old, &new), expected, "{new:?}");
+    }
+}
+
+#[test]
+fn a_host_of_a_cluster_loses_a_certificate_that_is_not_in_the_files() {
+    let with_tls = |tls: Value| {
+        let mut objects = ingress(&[]);
+        objects[1]["spec"]["tls"] = tls;
+        objects.push(https_gateway(&["default"]));
+        objects
+    };
+    let own = with_tls(json!([{"hosts": ["x.test"], "secretName": "own"}]));
+    assert_eq!(heading_for_cluster(&own, &own), "");
+    assert_eq!(
+        heading_for_cluster(&own, &with_tls(json!([]))),
+        "Outage: the certificate is not for the host"
+    );
+    let listed = |secrets| [site("a"), https_gateway(secrets)];
+    assert_eq!(heading_for_cluster(&listed(&["default", "own"]), &listed(&["default"])), "Changed");
 }
 
 #[test]

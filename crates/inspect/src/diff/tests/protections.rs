@@ -207,7 +207,13 @@ fn only_a_new_guard_takes_the_place_of_a_denial() {
     );
     assert_annotations(
         &json!({}),
-        &[(denial.clone(), json!({"limit-rps": "1"}), "lost denial"), (denial, password, NONE)],
+        &[
+            (denial.clone(), json!({"limit-rps": "1"}), "lost denial"),
+            (denial.clone(), json!({"denylist-source-range": "10.0.0.1/32"}), "lost denial"),
+            (denial.clone(), json!({"whitelist-source-range": "0.0.0.0/0"}), "lost denial"),
+            (denial.clone(), json!({"whitelist-source-range": "10.0.0.0/8"}), NONE),
+            (denial, password, NONE),
+        ],
     );
 }
 
@@ -333,4 +339,18 @@ fn authorization_is_weakened_if_an_allow_rule_loses_a_condition() {
     let both = site(&["team", "role"]);
     let one = site(&["team"]);
     assert_eq!([losses(&both, &one), losses(&one, &both)], ["weakened authorization", NONE]);
+}
+
+#[test]
+fn a_policy_is_lost_even_while_its_rule_has_no_backend() {
+    let site = |weight: u32, is_guarded: bool| {
+        let mut route = route("r", &[], &[(prefix("/"), "a")]);
+        route["spec"]["rules"][0]["backendRefs"][0]["weight"] = json!(weight);
+        [route].into_iter().chain(is_guarded.then(|| guard("p", "r"))).collect::<Vec<_>>()
+    };
+    for (old_weight, new_weight) in [(0, 0), (0, 1), (1, 0)] {
+        let old = site(old_weight, true);
+        let found = [true, false].map(|is_guarded| losses(&old, &site(new_weight, is_guarded)));
+        assert_eq!(found, [NONE, "lost authorization"], "{old_weight} to {new_weight}");
+    }
 }

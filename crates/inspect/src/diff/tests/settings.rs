@@ -23,7 +23,7 @@ pub(super) fn https_gateway(secrets: &[&str]) -> Value {
     gateway("gw", &json!([listener]))
 }
 
-fn ingress(annotations: &[(&str, &str)]) -> Vec<Value> {
+pub(super) fn ingress(annotations: &[(&str, &str)]) -> Vec<Value> {
     let parameters = json!({"apiGroup": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gw"});
     let spec = json!({"controller": "k8s.io/ingress-nginx", "parameters": parameters});
     let class = object("networking.k8s.io/v1", "IngressClass", "nginx", spec);
@@ -128,4 +128,29 @@ fn a_further_header_from_an_external_auth_filter_is_named() {
         first_change(&site(&["one"]), &site(&["one", "two"])),
         ["Protection changed: authentication", r#"+ filter: auth.protocol.http.response_headers[]: "two""#]
     );
+}
+
+#[test]
+fn what_makes_no_difference_is_no_change() {
+    let copied = |names| {
+        ingress(&[("auth-url", "http://b.default.svc.cluster.local/"), ("auth-response-headers", names)])
+    };
+    assert_eq!(first_change(&copied("X-A,X-B"), &copied("X-B,X-A")), [""; 0]);
+    let target = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gw"});
+    let defaults = json!({"targetRefs": [target], "path": {"escapedSlashesAction": "KeepUnchanged", "disableMergeSlashes": true}});
+    let policy = object("gateway.envoyproxy.io/v1alpha1", "ClientTrafficPolicy", "p", defaults);
+    let site = route("r", &[], &[(prefix("/"), "a")]);
+    assert_eq!(first_change(std::slice::from_ref(&site), &[site.clone(), policy]), [""; 0]);
+}
+
+#[test]
+fn credentials_in_headers_are_not_shown() {
+    let site = |token: &str| {
+        let modifier = json!({"set": [{"name": "Authorization", "value": token}]});
+        let mut route = route("r", &[], &[(prefix("/"), "a")]);
+        route["spec"]["rules"][0]["filters"] =
+            json!([{"type": "RequestHeaderModifier", "requestHeaderModifier": modifier}]);
+        [route]
+    };
+    assert_eq!(first_change(&site("one"), &site("two")), ["Changed", "+ changed: the request header"]);
 }

@@ -10,6 +10,8 @@ pub(super) enum Mark {
     LeftOut,
     /// A module of `settings` compares it.
     Separate,
+    /// A list whose order makes no difference.
+    Unordered,
     /// It is compared, but a change is reported only by this name.
     Hidden(&'static str, Provider),
 }
@@ -25,7 +27,7 @@ pub(in crate::diff) enum Provider {
     Either,
 }
 
-use Mark::{Hidden, LeftOut, Separate};
+use Mark::{Hidden, LeftOut, Separate, Unordered};
 use Provider::{Either, Inline, Object};
 
 /// Each with the name of a type, and the serialized name of its field or variant.
@@ -60,6 +62,11 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("RuleOptions", "streamIdleTimeout", Separate),
     ("RuleOptions", "expandsHeaderOperators", Separate),
     ("Cluster", "tls", Separate),
+    ("ForwardAuth", "responseHeaders", Unordered),
+    ("ExternalAuth", "requestHeaders", Unordered),
+    ("AuthProtocol", "response_headers", Unordered),
+    ("JwtProvider", "audiences", Unordered),
+    ("Retry", "codes", Unordered),
     // They may hold credentials or code.
     ("BasicAuthentication", "users", Hidden("the users or their passwords", Object)),
     ("ApiKeyAuthentication", "keys", Hidden("the API keys", Object)),
@@ -86,6 +93,11 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("Directives", "location", Hidden(DIRECTIVES, Inline)),
     ("ErrorPage", "directives", Hidden(DIRECTIVES, Inline)),
     ("CustomResponse", "body", Hidden("the body of a response", Either)),
+    ("ForwardAuth", "headers", Hidden("the headers for an authorizer", Either)),
+    ("HttpProbe", "body", Hidden(PROBE_PAYLOAD, Inline)),
+    ("HttpProbe", "expectedBody", Hidden(PROBE_PAYLOAD, Inline)),
+    ("Probe", "send", Hidden(PROBE_PAYLOAD, Inline)),
+    ("Probe", "receive", Hidden(PROBE_PAYLOAD, Inline)),
     ("Tracer", "headers", Hidden(COLLECTOR_HEADERS, Inline)),
     ("MetricSink", "headers", Hidden(COLLECTOR_HEADERS, Inline)),
     ("LogServiceKind", "headers", Hidden(COLLECTOR_HEADERS, Inline)),
@@ -96,6 +108,7 @@ const CONTEXT_EXTENSIONS: &str = "the context extensions of external authorizati
 const AUTHORIZATION_CONDITIONS: &str = "the headers or expressions of authorization rules";
 const MODULE_CONFIGURATION: &str = "the configuration of a dynamic module";
 const DIRECTIVES: &str = "the directives";
+const PROBE_PAYLOAD: &str = "what a health check sends or expects";
 const COLLECTOR_HEADERS: &str = "the headers for a telemetry collector";
 
 /// The mark of a type's field or variant.

@@ -65,6 +65,13 @@ impl<'b> Builder<'b> {
         match marks::of(type_name, name) {
             None => value.serialize(self),
             Some(Mark::LeftOut | Mark::Separate) => Ok(Value::Absent),
+            Some(Mark::Unordered) => {
+                let mut list = value.serialize(self)?;
+                if let Value::List(items) = &mut list {
+                    items.sort_by(|one, other| one.text().cmp(other.text()));
+                }
+                Ok(list)
+            }
             Some(Mark::Hidden(name, provider)) => {
                 let objects = RefCell::default();
                 let content = value.serialize(Builder { form: Form::Exact, objects: &objects })?;

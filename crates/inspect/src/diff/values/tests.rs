@@ -39,8 +39,7 @@ fn only_the_fields_and_items_that_differ_are_named() {
 
 #[test]
 fn a_credential_without_a_mark_is_compared_but_not_shown() {
-    let values =
-        Both { old: "one", new: "two" }.map(|text| BTreeMap::from([("key", SecretText::new(*text))]));
+    let values = Both { old: "one", new: "two" }.map(|text| BTreeMap::from([("key", SecretText::new(text))]));
     let exact = values.map(|value| tree(value, Form::Exact).unwrap());
     assert_ne!(exact.old, exact.new);
     assert_eq!(lines(&values.old, &values.new), [""; 0]);
@@ -84,6 +83,9 @@ fn each_mark_names_a_field_or_variant_of_the_model() {
             starts.iter().find_map(|start| source.split_once(start)).unwrap().1.split("\n}").next().unwrap();
         let code = body.lines().filter(|line| !line.trim_start().starts_with("//"));
         let mut words = code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '_'));
-        assert!(words.any(|word| word.replace('_', "").eq_ignore_ascii_case(name)), "{type_name}.{name}");
+        assert!(
+            words.any(|word| word.replace('_', "").eq_ignore_ascii_case(&name.replace('_', ""))),
+            "{type_name}.{name}"
+        );
     }
 }

@@ -125,7 +125,7 @@ impl<'m> Findings<'m> {
         match self.takings.entry((protected, taker)) {
             Entry::Vacant(entry) => drop(entry.insert(taking)),
             Entry::Occupied(mut entry) if taking.gravity() > entry.get().gravity() => {
-                drop(entry.insert(taking))
+                entry.insert(taking);
             }
             Entry::Occupied(_) => {}
         }

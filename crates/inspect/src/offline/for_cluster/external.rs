@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use portcullis_api::field_path::Step;
-use portcullis_api::ingress::{BackendPort, CONFIG_MAP_ANNOTATION, Ingress};
+use portcullis_api::ingress::{BackendPort, CONFIG_MAP_ANNOTATION, Ingress, IngressTls};
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, admit};
 use portcullis_controller_core::FatalError;
 use portcullis_resolve::NATIVE_CONTROLLER;
@@ -40,6 +40,8 @@ struct Uses {
     /// For a Service: the port numbers and names that the references use.
     ports: BTreeSet<u64>,
     sections: BTreeSet<String>,
+    /// For a Secret: the hosts that Ingresses use it for.
+    hosts: BTreeSet<String>,
     /// The SecurityPolicies that target it, each with the field that does.
     security_policies: Vec<(ObjectKey, FieldPath)>,
     /// Whether a route, a ListenerSet or an IngressClass refers to it too, so that its name is not just a policy's.
@@ -73,6 +75,7 @@ impl External {
                 uses.add(object, &references);
                 if let Object::Ingress(ingress) = object {
                     uses.add_ports(ingress, &target.name);
+                    uses.add_hosts(ingress, &target);
                 }
             }
         }
@@ -125,12 +128,13 @@ impl External {
     }
 
     /// Valid placeholders for the missing objects. Gateways and ListenerSets get none, since their listeners cannot
-    /// be guessed.
-    pub(super) fn placeholders(&self) -> Result<Vec<Object>, FatalError> {
+    /// be guessed. With `has_hosts`, a certificate has the names that Ingresses use it for, as one that a cluster issues would.
+    pub(super) fn placeholders(&self, has_hosts: bool) -> Result<Vec<Object>, FatalError> {
         let (certificate, private_key) = CERTIFICATE.as_ref().map_err(|error| {
             FatalError::new(format!("cannot generate a placeholder certificate: {error}"))
         })?;
         let placeholders = self.0.iter().filter_map(|(key, uses)| {
+            let for_hosts = has_hosts.then(|| certificate_for(&uses.hosts, private_key)).flatten();
             let (field, content) = match key.kind {
                 Kind::Service => ("spec", json!({"ports": uses.service_ports()})),
                 // Each entry would be read as a key, which must be unique and fit in a header.
@@ -140,7 +144,7 @@ impl External {
                 Kind::Secret => (
                     "stringData",
                     json!({
-                        "tls.crt": certificate, "tls.key": private_key, "ca.crt": certificate, ".htpasswd": HTPASSWD,
+                        "tls.crt": for_hosts.as_ref().unwrap_or(certificate), "tls.key": private_key, "ca.crt": certificate, ".htpasswd": HTPASSWD,
                         "client-id": "id", "client-secret": "secret", "credential": "credential", "auth": HTPASSWD,
                     }),
                 ),
@@ -164,6 +168,13 @@ impl External {
     }
 }
 
+/// In PEM. `None` without hosts, or if one is no valid name.
+fn certificate_for(hosts: &BTreeSet<String>, private_key: &str) -> Option<String> {
+    hosts.first()?;
+    let parameters = rcgen::CertificateParams::new(Vec::from_iter(hosts.iter().cloned())).ok()?;
+    Some(parameters.self_signed(&rcgen::KeyPair::from_pem(private_key).ok()?).ok()?.pem())
+}
+
 impl Uses {
     fn new(referrer: &Object, references: &[(FieldPath, &Value)]) -> Self {
         let path = references.first().map_or(FieldPath::ROOT, |(path, _)| path.clone());
@@ -172,6 +183,7 @@ impl Uses {
             path,
             ports: BTreeSet::new(),
             sections: BTreeSet::new(),
+            hosts: BTreeSet::new(),
             security_policies: Vec::new(),
             is_parent: false,
         }
@@ -188,6 +200,13 @@ impl Uses {
             self.ports.extend(reference.get("port").and_then(Value::as_u64));
             self.sections.extend(reference.get("sectionName").and_then(Value::as_str).map(str::to_owned));
         }
+    }
+
+    fn add_hosts(&mut self, ingress: &Ingress, target: &ObjectKey) {
+        let is_named =
+            |tls: &&IngressTls| target.kind == Kind::Secret && tls.secret_name.as_ref() == Some(&target.name);
+        let hosts = ingress.tls.iter().filter(is_named).flat_map(|tls| &tls.hosts);
+        self.hosts.extend(hosts.map(ToString::to_string));
     }
 
     fn add_ports(&mut self, ingress: &Ingress, service: &str) {

@@ -297,6 +297,7 @@ fn chance_sessions_and_logins_are_not_judged() {
     let manifests = with_gateway(&[
         secured("shadow", "csrf: {shadowFraction: {numerator: 50}}"),
         with_policy("BackendTrafficPolicy", "zero", TO_A, zero),
+        with_policy("BackendTrafficPolicy", "broken", TO_A, "circuitBreaker: {maxParallelRequests: 0}"),
         route("sticky", sticky),
         object("v1", "Secret", "client", "stringData: {client-secret: s}"),
         secured("login", oidc),
@@ -309,6 +310,11 @@ fn chance_sessions_and_logins_are_not_judged() {
             ("shadow.test", "backend: a", ""),
             ("POST shadow.test", "status: 403", shadow),
             ("zero.test", "backend: a", "cannot be judged: a rate limit of 0 may apply to the request"),
+            (
+                "broken.test",
+                "backend: a",
+                "cannot be judged: the circuit breaker of Service/default/a has a limit of 0",
+            ),
             ("sticky.test", "backends: [a, b]", ""),
             ("{url: sticky.test, headers: {x-session: s}}", "outcome: forward, backends: [a, b]", session),
             ("login.test", "backend: a, guardedBy: login", ""),

@@ -55,12 +55,12 @@ impl Evaluation<'_> {
             Filter::Lua(script) => self.pass_extension(&format!("the Lua script {}", script.name)),
             Filter::Wasm(module) => self.pass_extension(&format!("the Wasm module {}", module.name)),
             Filter::DynamicModule(module) => {
-                self.pass_extension(&format!("the dynamic module {}", module.name))
+                self.pass_extension(&format!("the dynamic module {}", module.name));
             }
             Filter::ExtProc(processor) => self.pass_processor(processor),
             Filter::LocalRateLimit(limit) => self.pass_rate_limit(limit.rules.iter()),
             Filter::GlobalRateLimit(limit) => {
-                self.pass_rate_limit(limit.rules.iter().map(|rule| &rule.limit))
+                self.pass_rate_limit(limit.rules.iter().map(|rule| &rule.limit));
             }
             Filter::Session(session) => self.check_session(session),
             // A single request is within the first two. The others leave its fate alone, or are the router's.

@@ -1,0 +1,300 @@
+//! The ways to each backend through the Gateways of the old configuration.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use portcullis_model::{
+    Access, EndpointAddress, HostPattern, Listener, Match, Origin, ProtectionCategory, Protections, Rule,
+    WeightedBackend,
+};
+
+use super::path_mapping::PathMapping;
+use crate::diff::Configuration;
+use crate::diff::renames::{Destination, Reference};
+use crate::diff::treatment::Treatment;
+use crate::samples::{self, Paths};
+use crate::trace::{Detail, Explainer, RequestQuery, gateway_ports};
+
+/// The most hosts and rewrites of one backend that are traced. Beyond them an open way may be missed, and so an exposure
+/// reported that is none.
+const MAX_ENTRANCES: usize = 64;
+/// The most guarded paths of one backend that are tried on a new rule.
+const MAX_GUARDED_REQUESTS: usize = 256;
+
+pub(super) struct OldAccess<'c> {
+    configuration: &'c Configuration,
+    explainer: Explainer,
+    backends: Vec<Backend<'c>>,
+    /// Indexes of `backends`.
+    by_name: BTreeMap<Reference<'c>, usize>,
+    /// A second Service for the same addresses or pods is another way to them.
+    by_destination: BTreeMap<Identity<'c>, Vec<usize>>,
+    /// The rules that deny every request.
+    denials: BTreeMap<Site<'c>, Vec<&'c Rule>>,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Identity<'c> {
+    Address(&'c EndpointAddress),
+    Pods(Destination<'c>),
+}
+
+/// A host of a listener.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Site<'c> {
+    gateway: &'c Origin,
+    port: u16,
+    has_tls: bool,
+    host: &'c HostPattern,
+}
+
+struct Backend<'c> {
+    reference: Reference<'c>,
+    /// Each with whether it restricts access.
+    rules: Vec<(Site<'c>, &'c Rule, bool)>,
+    /// Those of the L4 routes to it.
+    connections: Vec<Protections>,
+    widest: Access,
+    traced: OnceCell<Traced<'c>>,
+}
+
+/// What tracing a request of each rule of a backend shows.
+#[derive(Default)]
+struct Traced<'c> {
+    entrances: BTreeSet<(Site<'c>, PathMapping)>,
+    guarded: BTreeSet<GuardedRequest>,
+    /// Those of its first guarded rules, which a connection would get round.
+    protections: Vec<Protections>,
+}
+
+/// A request as its backend gets it.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct GuardedRequest {
+    pub(super) method: Option<String>,
+    pub(super) path: String,
+}
+
+/// The protections of an old way to a backend.
+pub(super) enum OldOutcome {
+    /// It brought the backend the request in question.
+    Reached(Protections),
+    /// It denied that request, or is one of many that a connection allows.
+    Other(Protections),
+}
+
+impl<'c> OldAccess<'c> {
+    pub(super) fn of(configuration: &'c Configuration) -> OldAccess<'c> {
+        let mut access = OldAccess {
+            configuration,
+            explainer: Explainer::new(configuration.model()),
+            backends: Vec::new(),
+            by_name: BTreeMap::new(),
+            by_destination: BTreeMap::new(),
+            denials: BTreeMap::new(),
+        };
+        for (address, port) in gateway_ports(configuration.model()) {
+            port.listeners.iter().for_each(|listener| access.add_listener(listener, address.port));
+        }
+        for (reference, index) in &access.by_name {
+            for identity in identities(*reference, configuration) {
+                access.by_destination.entry(identity).or_default().push(*index);
+            }
+        }
+        access
+    }
+
+    fn add_listener(&mut self, listener: &'c Listener, port: u16) {
+        let has_tls = listener.protocol.tls().is_some();
+        for route in listener.routes.iter().chain(&listener.grpc_routes) {
+            let hosts = route.hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname));
+            let sites: Vec<Site<'c>> =
+                hosts.map(|host| Site { gateway: &listener.id.gateway, port, has_tls, host }).collect();
+            for rule in &route.rules {
+                let protections = Protections::of_request(listener, rule);
+                if protections.has(ProtectionCategory::Denial) {
+                    sites.iter().for_each(|site| self.denials.entry(*site).or_default().push(rule));
+                }
+                for backend in rule.backends().iter().filter(|backend| backend.weight > 0) {
+                    let rules = sites.iter().map(|site| (*site, &**rule, protections.restricts_access()));
+                    self.add_way(backend, protections.access(), |record| record.rules.extend(rules));
+                }
+            }
+        }
+        for route in listener.protocol.l4_routes() {
+            let protections = Protections::of_connection(listener, route);
+            for backend in route.backends.iter().filter(|backend| backend.weight > 0) {
+                self.add_way(backend, protections.access(), |record| {
+                    record.connections.push(protections.clone())
+                });
+            }
+        }
+    }
+
+    fn add_way(&mut self, backend: &'c WeightedBackend, access: Access, add: impl FnOnce(&mut Backend<'c>)) {
+        let reference = Reference::of(backend);
+        let index = *self.by_name.entry(reference).or_insert(self.backends.len());
+        if index == self.backends.len() {
+            let traced = OnceCell::new();
+            self.backends.push(Backend {
+                reference,
+                rules: Vec::new(),
+                connections: Vec::new(),
+                widest: access,
+                traced,
+            });
+        }
+        if let Some(record) = self.backends.get_mut(index) {
+            record.widest = record.widest.min(access);
+            add(record);
+        }
+    }
+
+    /// The old backends that a backend of the new configuration is.
+    fn same_as(&self, backend: &WeightedBackend, new: &Configuration) -> Vec<&Backend<'c>> {
+        let reference = Reference::of(backend);
+        let mut indexes: BTreeSet<usize> = self.by_name.get(&reference).copied().into_iter().collect();
+        for identity in identities(reference, new) {
+            indexes.extend(self.by_destination.get(&identity).into_iter().flatten());
+        }
+        indexes.into_iter().filter_map(|index| self.backends.get(index)).collect()
+    }
+
+    /// The widest access that any rule or route had to it.
+    pub(super) fn widest(&self, backend: &WeightedBackend, new: &Configuration) -> Option<Access> {
+        self.same_as(backend, new).iter().map(|record| record.widest).min()
+    }
+
+    /// Requests that it got behind a protection, or that were denied beside it.
+    pub(super) fn guarded_requests(
+        &self,
+        backend: &WeightedBackend,
+        new: &Configuration,
+    ) -> Vec<&GuardedRequest> {
+        let records = self.same_as(backend, new);
+        records.into_iter().flat_map(|record| &self.traced(record).guarded).collect()
+    }
+
+    /// What became of a request that would bring the backend this path, on each way to it. `None` stands for a connection.
+    pub(super) fn outcomes(
+        &self,
+        backend: &WeightedBackend,
+        new: &Configuration,
+        request: Option<(&RequestQuery, &str)>,
+    ) -> Vec<OldOutcome> {
+        let mut outcomes = Vec::new();
+        for record in self.same_as(backend, new) {
+            outcomes.extend(record.connections.iter().cloned().map(OldOutcome::Reached));
+            let traced = self.traced(record);
+            match request {
+                Some((query, path)) => {
+                    let entrances = traced.entrances.iter();
+                    outcomes.extend(
+                        entrances
+                            .filter_map(|entrance| self.outcome(record.reference, entrance, query, path)),
+                    );
+                }
+                None => outcomes.extend(traced.protections.iter().cloned().map(OldOutcome::Other)),
+            }
+        }
+        outcomes
+    }
+
+    fn outcome(
+        &self,
+        backend: Reference<'_>,
+        (site, mapping): &(Site<'_>, PathMapping),
+        like: &RequestQuery,
+        path: &str,
+    ) -> Option<OldOutcome> {
+        let mut query = site.query(&like.method, &mapping.client_path(path)?)?;
+        query.query.clone_from(&like.query);
+        query.headers.extend(like.headers.iter().filter(|(name, _)| name.as_str() != "host").cloned());
+        self.trace(&query, |treatment| {
+            if arriving_path(&treatment, backend) == Some(path) {
+                Some(OldOutcome::Reached(treatment.protections))
+            } else {
+                treatment
+                    .protections
+                    .has(ProtectionCategory::Denial)
+                    .then_some(OldOutcome::Other(treatment.protections))
+            }
+        })
+    }
+
+    fn trace<T>(&self, query: &RequestQuery, read: impl FnOnce(Treatment<'_>) -> T) -> T {
+        let explanation = self.explainer.explain_in(query, Detail::Outcome);
+        read(Treatment::of_request(query, &explanation, self.configuration.model()))
+    }
+
+    fn traced<'s>(&self, record: &'s Backend<'c>) -> &'s Traced<'c> {
+        record.traced.get_or_init(|| {
+            let mut traced = Traced::default();
+            let sites: BTreeSet<Site<'c>> = record.rules.iter().map(|(site, ..)| *site).collect();
+            let denials = sites.iter().filter_map(|site| self.denials.get(site)).flatten();
+            for matched in denials.flat_map(|rule| &rule.matches).take(MAX_GUARDED_REQUESTS) {
+                traced
+                    .guarded
+                    .extend(Paths::of(&matched.path).sample().map(|path| GuardedRequest::new(matched, path)));
+            }
+            let is_guarded = record.rules.iter().any(|(.., is_restricted)| *is_restricted);
+            if is_guarded || !traced.guarded.is_empty() || !record.connections.is_empty() {
+                for (site, rule, _) in &record.rules {
+                    rule.matches
+                        .iter()
+                        .for_each(|matched| self.trace_match(record.reference, *site, matched, &mut traced));
+                }
+            }
+            traced
+        })
+    }
+
+    fn trace_match(&self, backend: Reference<'_>, site: Site<'c>, matched: &Match, traced: &mut Traced<'c>) {
+        let Some(path) = Paths::of(&matched.path).sample() else { return };
+        let Some(query) = site.query(matched.method.as_deref().unwrap_or("GET"), &path) else { return };
+        self.trace(&query, |treatment| {
+            // If another rule takes the sample, this one is taken not to rewrite.
+            let arriving = arriving_path(&treatment, backend).unwrap_or(&path);
+            if traced.entrances.len() < MAX_ENTRANCES {
+                traced.entrances.insert((site, PathMapping::between(&path, arriving)));
+            }
+            let is_guarded = treatment.protections.restricts_access() && !treatment.backends().is_empty();
+            if is_guarded
+                && traced.guarded.len() < MAX_GUARDED_REQUESTS
+                && traced.guarded.insert(GuardedRequest::new(matched, arriving.to_owned()))
+            {
+                traced.protections.push(treatment.protections.clone());
+            }
+        });
+    }
+}
+
+impl GuardedRequest {
+    fn new(matched: &Match, path: String) -> GuardedRequest {
+        GuardedRequest { method: matched.method.as_deref().map(str::to_owned), path }
+    }
+}
+
+impl Site<'_> {
+    fn query(&self, method: &str, path: &str) -> Option<RequestQuery> {
+        let scheme = if self.has_tls { "https" } else { "http" };
+        let host = samples::host_among(self.host, &BTreeMap::<_, ()>::new());
+        let mut query =
+            RequestQuery::new(method, &format!("{scheme}://{host}:{}{path}", self.port), &[]).ok()?;
+        query.gateway = Some((self.gateway.namespace.to_string(), self.gateway.name.to_string()));
+        Some(query)
+    }
+}
+
+fn arriving_path<'t>(treatment: &Treatment<'t>, backend: Reference<'_>) -> Option<&'t str> {
+    treatment.arrivals().into_iter().find(|(own, _)| Reference::of(own) == backend)?.1
+}
+
+fn identities<'c>(reference: Reference<'c>, configuration: &'c Configuration) -> Vec<Identity<'c>> {
+    match reference.destination(configuration) {
+        Some(Destination::Endpoints(endpoints)) => {
+            endpoints.into_iter().map(|(address, _)| Identity::Address(address)).collect()
+        }
+        Some(pods @ Destination::Pods { .. }) => vec![Identity::Pods(pods)],
+        None => Vec::new(),
+    }
+}

@@ -1,0 +1,48 @@
+//! How a rule rewrites paths, as far as one request shows it.
+
+/// A rule's replacement of one prefix by another. Neither ends in a slash.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct PathMapping {
+    client_prefix: String,
+    backend_prefix: String,
+}
+
+impl PathMapping {
+    /// From the path of a request, and the one that its backend gets.
+    pub(super) fn between(client_path: &str, backend_path: &str) -> PathMapping {
+        let mut client = client_path.trim_end_matches('/');
+        let mut backend = backend_path.trim_end_matches('/');
+        while let Some((client_parent, client_last)) = client.rsplit_once('/')
+            && let Some((backend_parent, backend_last)) = backend.rsplit_once('/')
+            && client_last == backend_last
+        {
+            client = client_parent;
+            backend = backend_parent;
+        }
+        PathMapping { client_prefix: client.to_owned(), backend_prefix: backend.to_owned() }
+    }
+
+    /// The path to request so that the backend gets this one.
+    pub(super) fn client_path(&self, backend_path: &str) -> Option<String> {
+        let rest = backend_path.strip_prefix(&self.backend_prefix)?;
+        (rest.is_empty() || rest.starts_with('/')).then(|| format!("{}{rest}", self.client_prefix))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_rewrite_of_one_request_is_reversed_for_another() {
+        for (client, backend, wanted, expected) in [
+            ("/a/b", "/a/b", "/admin", Some("/admin")),
+            ("/pub", "/", "/admin", Some("/pub/admin")),
+            ("/pub/any", "/v1/any", "/v1/admin", Some("/pub/admin")),
+            ("/", "/v1", "/v1/admin", Some("/admin")),
+            ("/", "/v1", "/v10", None),
+        ] {
+            assert_eq!(PathMapping::between(client, backend).client_path(wanted).as_deref(), expected);
+        }
+    }
+}
