@@ -108,6 +108,10 @@ fn changed_protections(
     }
     let mut changed = settings.protections.clone();
     changed.retain(|category| !loss.lost.contains(category) && !loss.weakened.contains(category));
+    // An Ingress fails closed for an annotation that may protect, and the model does not say whether that was mended or deleted.
+    if old.is_of_ingress() && old.has_broken_rule() && new.is_allowed() && changed.is_empty() {
+        changed.insert(ProtectionCategory::Denial);
+    }
     // Denial by default is a form of authorization.
     if loss.lost.contains(&ProtectionCategory::DenialByDefault) {
         changed.remove(&ProtectionCategory::Authorization);

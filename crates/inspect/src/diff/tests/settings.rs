@@ -154,3 +154,9 @@ fn credentials_in_headers_are_not_shown() {
     };
     assert_eq!(first_change(&site("one"), &site("two")), ["Changed", "+ changed: the request header"]);
 }
+
+#[test]
+fn an_ingress_that_no_longer_fails_closed_is_a_changed_protection() {
+    let broken = ingress(&[("auth-type", "basic"), ("auth-secret", "missing")]);
+    assert_eq!(heading(&broken, &ingress(&[])), "Protection changed: denial");
+}
