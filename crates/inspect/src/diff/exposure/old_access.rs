@@ -124,7 +124,7 @@ impl<'c> OldAccess<'c> {
             let protections = Protections::of_connection(listener, route);
             for backend in route.backends.iter().filter(|backend| backend.weight > 0) {
                 self.add_way(backend, protections.access(), |record| {
-                    record.connections.push(protections.clone())
+                    record.connections.push(protections.clone());
                 });
             }
         }
