@@ -41,6 +41,8 @@ struct Comparison<'c, 'e> {
     changes: SettingChanges,
     /// How many values have differed so far.
     count: usize,
+    /// While a filter from a policy is compared: the prefix of the fields that configure it.
+    policy_field: Option<&'static str>,
 }
 
 impl SettingChanges {
@@ -48,8 +50,13 @@ impl SettingChanges {
         treatments: &Both<Treatment<'_>>,
         configurations: Both<&Configuration>,
     ) -> SettingChanges {
-        let mut comparison =
-            Comparison { configurations, treatments, changes: SettingChanges::default(), count: 0 };
+        let mut comparison = Comparison {
+            configurations,
+            treatments,
+            changes: SettingChanges::default(),
+            count: 0,
+            policy_field: None,
+        };
         comparison.worded("result", &treatments.map(|it| it.result), |_, result| result.to_string());
         comparison.listener();
         comparison.rule();
@@ -177,13 +184,16 @@ impl Comparison<'_, '_> {
     }
 
     /// The Secrets and ConfigMaps that a hidden value may be read from. Where the model does not say, they are those
-    /// that the request's policies refer to.
+    /// that its policies refer to.
     fn providers(&self, side: Side, value: &Hidden) -> BTreeSet<Origin> {
         if value.provider == Provider::Inline || !value.objects.is_empty() {
             return value.objects.clone();
         }
-        let policies = self.treatments.get(side).policies().flat_map(|policy| &policy.policies);
-        policies.flat_map(|policy| self.configurations.get(side).data_objects(policy)).collect()
+        let prefix = self.policy_field.unwrap_or_default();
+        let fields = self.treatments.get(side).policies().flat_map(|policy| &policy.fields);
+        let own_fields = fields.filter(|field| field.path.starts_with(prefix));
+        let policies: BTreeSet<&Origin> = own_fields.map(|field| &field.origin).collect();
+        policies.into_iter().flat_map(|policy| self.configurations.get(side).data_objects(policy)).collect()
     }
 
     /// Whether a cluster is compared with files, which as a rule lack some of its Secrets.

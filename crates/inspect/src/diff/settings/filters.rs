@@ -51,7 +51,9 @@ impl Comparison<'_, '_> {
             }
             return;
         };
+        self.policy_field = filters.new.policy_field();
         self.fields(aspect(kind), "", &filters.map(|filter| comparable(filter)));
+        self.policy_field = None;
         let services = filters.map(|filter| filter.clusters());
         self.services(aspect(kind), &format!("the service of {kind}"), &services);
     }

@@ -137,6 +137,10 @@ fn a_route_whose_requests_fall_to_a_catch_all_has_an_outage() {
 }
 
 fn heading_for_cluster(old: &[Value], new: &[Value]) -> String {
+    text_for_cluster(old, new).lines().next().unwrap_or_default().to_owned()
+}
+
+fn text_for_cluster(old: &[Value], new: &[Value]) -> String {
     let mut sides = [old, new].map(|objects| {
         let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
         std::fs::write(file.path(), manifests(objects)).unwrap();
@@ -145,8 +149,23 @@ fn heading_for_cluster(old: &[Value], new: &[Value]) -> String {
         Configuration::read(&Input::Path(file.path().into()), (true, false), access, options).unwrap()
     });
     Configuration::supply_secrets(&mut sides).unwrap();
-    let text = Diff::between(&sides[0], &sides[1]).text(crate::render::Paint::PLAIN);
-    text.lines().next().unwrap_or_default().to_owned()
+    Diff::between(&sides[0], &sides[1]).text(crate::render::Paint::PLAIN)
+}
+
+#[test]
+fn an_unknown_secret_puts_only_the_filters_of_its_policy_in_doubt() {
+    let site = |name: &str| {
+        let mut objects = extended(json!({"lua": [lua(name)]}));
+        objects.extend(secured("a", json!({"basicAuth": {"users": {"name": name}}})).pop());
+        objects
+    };
+    assert_eq!(
+        text_for_cluster(&site("one"), &site("two")).lines().skip(1).take(2).collect::<Vec<_>>(),
+        [
+            "  + changed: the Lua script",
+            "  + may change: the users or their passwords, since the content of Secret/default/one, Secret/default/two is unknown",
+        ]
+    );
 }
 
 #[test]
