@@ -1,11 +1,11 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"crypto/x509"
 	"encoding/json"
 	"errors"
-	"io"
 	"log"
 	"math/rand/v2"
 	"os"
@@ -23,6 +23,8 @@ type plan struct {
 	Tokens []string
 	Probes []*probe
 	roots  *x509.CertPool
+	// mayCloseIdle is set during the overloads: closing idle connections is a step of shedding load.
+	mayCloseIdle atomic.Bool
 }
 
 // probe is one kind of request, and the response that it must get.
@@ -76,7 +78,10 @@ func soak() {
 			group.Go(func() { client.run(ended, period) })
 		}
 	}
-	must(io.Copy(io.Discard, os.Stdin))
+	// The only line of the input announces the overloads, and its end that of the run.
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		p.mayCloseIdle.Store(true)
+	}
 	end()
 	group.Wait()
 	events.flush()

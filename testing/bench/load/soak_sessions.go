@@ -32,6 +32,9 @@ func (s *httpSession) ask(number uint64) (reply, error) {
 	if err != nil && s.probe.Watch == "certificate" && isAfterGoaway(err) {
 		return reply{last: true, unsent: true}, nil
 	}
+	if err != nil && s.plan.mayCloseIdle.Load() && isUnsent(err) {
+		return reply{last: true, unsent: true}, nil
+	}
 	if err != nil {
 		return reply{}, err
 	}
@@ -49,6 +52,11 @@ func (s *httpSession) ask(number uint64) (reply, error) {
 		err = s.probe.checkResponse(response, body, wanted)
 	}
 	return seen, err
+}
+
+// isUnsent reports whether an HTTP/2 or HTTP/3 request was not processed because its connection had ended or was ending.
+func isUnsent(err error) bool {
+	return err.Error() == "http2: client conn not usable" || isAfterGoaway(err)
 }
 
 // isAfterGoaway reports whether an HTTP/3 request was not processed because its connection is ending. The native proxy ends

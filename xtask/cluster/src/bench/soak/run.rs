@@ -1,8 +1,9 @@
 //! Starts the processes of a run, drives the changes and outages, and samples the proxy.
 
 use std::fs::File;
+use std::io::Write;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use xtask::process::{self, Failure};
@@ -100,6 +101,7 @@ pub(super) fn record(
     }
     let mut overloads = Vec::new();
     if let Some(cgroup) = &cgroup {
+        announce_overloads(&mut client)?;
         let mut target =
             Target { proxy: &mut proxy, cgroup, listener: local(HTTP_PORT), admin: local(ADMIN_PORT) };
         overloads = while_repeating(advance, || overload(options, &mut tenants, &mut target))?;
@@ -111,6 +113,12 @@ pub(super) fn record(
     let seconds = options.duration().as_secs_f64();
     let series = series(&samples, &journal, started, seconds);
     Ok(Recording { started, seconds, journal, outages, series, overloads })
+}
+
+/// From then on, the client accepts that its idle connections are closed.
+fn announce_overloads(client: &mut Child) -> Result<(), Failure> {
+    let input = client.stdin.as_mut().ok_or_else(|| Failure::Other("the client has no input".to_owned()))?;
+    writeln!(input, "overloads").map_err(Failure::other)
 }
 
 /// Runs the loads in turn, until the proxy ends.
