@@ -54,9 +54,10 @@ func (s *httpSession) ask(number uint64) (reply, error) {
 	return seen, err
 }
 
-// isUnsent reports whether an HTTP/2 or HTTP/3 request was not processed because its connection had ended or was ending.
+// isUnsent reports whether a request was not processed because its connection had ended or was ending.
 func isUnsent(err error) bool {
-	return err.Error() == "http2: client conn not usable" || isAfterGoaway(err)
+	message := err.Error()
+	return message == "http: server closed idle connection" || message == "http2: client conn not usable" || isAfterGoaway(err)
 }
 
 // isAfterGoaway reports whether an HTTP/3 request was not processed because its connection is ending. The native proxy ends
