@@ -118,7 +118,8 @@ impl Offline {
         if !self.uses_acme() {
             return Ok(());
         }
-        let (report, mut changes) = (fetch_report(admin)?, Vec::new());
+        let report = fetch_report(admin)?;
+        let mut changes = Vec::new();
         for request in &*self.resolver.acme_requests() {
             let id = CertificateId::of(request);
             let Some(reported) = report.certificates.iter().find(|reported| reported.id == id) else {

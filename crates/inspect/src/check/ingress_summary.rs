@@ -27,7 +27,8 @@ pub(super) fn summary(store: &Store, found: &[Diagnostic]) -> String {
             false => String::new(),
         };
     }
-    let (without_gateway, incomplete) = (with_code(CLASS_UNSERVED), with_code(OBJECT_PROBABLY_MISSING.code));
+    let without_gateway = with_code(CLASS_UNSERVED);
+    let incomplete = with_code(OBJECT_PROBABLY_MISSING.code);
     let by_class = |ingress: &Object| {
         let class = classes(store, ingress).find(|class| !without_gateway.contains(class))?;
         Some((ingress.key(), if incomplete.contains(&class) { Severity::Warning } else { Severity::Info }))

@@ -171,7 +171,9 @@ impl<'c> Collector<'c> {
         let mut further = BTreeSet::new();
         if sampling.entry.call.is_none() && !self.extended.contains(&key) {
             further = self.judge.further_requests(&treatments);
-            self.extended.extend((!further.is_empty()).then_some(key));
+            if !further.is_empty() {
+                self.extended.insert(key);
+            }
         }
         self.compare(sampling.entry, scheme, sample, treatments);
         further

@@ -270,7 +270,9 @@ impl Configuration {
         let mut found = Vec::new();
         if let Some(policy) = object_key(policy).and_then(|key| self.offline.store.get(&key)) {
             each_target(policy, &mut |target| {
-                found.extend(matches!(target.kind, Kind::Secret | Kind::ConfigMap).then(|| origin(&target)));
+                if matches!(target.kind, Kind::Secret | Kind::ConfigMap) {
+                    found.push(origin(&target));
+                }
             });
         }
         found

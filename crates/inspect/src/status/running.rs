@@ -13,7 +13,8 @@ impl Overview {
     /// The body of [`RunningView::Status`].
     pub fn status_view(&self, format: &str) -> Value {
         let resolved = self.resolved();
-        let (items, policies) = (conditions::snapshot(resolved), || EffectivePolicies::of(&resolved.model));
+        let items = conditions::snapshot(resolved);
+        let policies = || EffectivePolicies::of(&resolved.model);
         match format {
             "table" => status_table(&items, self, Paint::PLAIN).into(),
             "text" => statuses_text_with_policies(&items, &policies(), Paint::PLAIN).into(),

@@ -140,7 +140,8 @@ pub(crate) fn service_attachment(
     reference: &ParentRef,
     route: &ObjectKey,
 ) -> Option<Attachment> {
-    let (controller, parent) = (mesh::controller(view)?, RouteParent::service_of(reference, route)?);
+    let controller = mesh::controller(view)?;
+    let parent = RouteParent::service_of(reference, route)?;
     let listeners = mesh::listeners(view, parent.key(), reference, route);
     Some(Attachment { index, parent, controller, listeners })
 }

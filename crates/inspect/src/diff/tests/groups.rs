@@ -229,7 +229,9 @@ fn a_rule_that_cannot_be_examined_beside_a_protected_one_may_lose_its_protection
         [("x.test", true, true), ("x.test", false, false), ("y.test", true, false)]
     {
         let mut old = vec![route("r", &[host], &[(prefix("/b"), "a")])];
-        old.extend(is_guarded.then(|| guard("p", "r")));
+        if is_guarded {
+            old.push(guard("p", "r"));
+        }
         let new = [&old[..], std::slice::from_ref(&costly)].concat();
         let diff = Diff::between(&configuration(&old), &configuration(&new));
         assert_eq!((diff.may_change.len(), diff.loses_protection()), (1, expected), "{host} {is_guarded}");

@@ -225,7 +225,9 @@ fn takers(offline: &Offline) -> BTreeSet<String> {
             let mut losers = traced.tried.iter().filter(|tried| matches!(tried.verdict, Verdict::Lost(_)));
             if losers.any(|tried| tried.entry.rule().is_protected()) {
                 let winner = traced.matched.unwrap().entry().rule();
-                takers.extend((!winner.is_protected()).then(|| winner.id.route.name.to_string()));
+                if !winner.is_protected() {
+                    takers.insert(winner.id.route.name.to_string());
+                }
             }
         }
     }
