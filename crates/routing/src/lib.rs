@@ -7,7 +7,7 @@
 //!
 //! Read in this order: [`Authority`] and [`canonical_path`] (normalising a request), [`PortTable`] (choosing the
 //! listener), [`ListenerTable`] (choosing the rule), [`Traced`] (why the other rules lost), [`L4Table`] (TLS, TCP
-//! and UDP), [`shadowed`] (unreachable matches).
+//! and UDP), [`shadowed`] (unreachable matches), [`ListenerOverlaps`] (routes that lose traffic to others).
 #![forbid(unsafe_code)]
 
 mod ambiguous;
@@ -25,7 +25,9 @@ mod keyed;
 mod l4;
 mod leaf;
 mod listener;
+mod match_key;
 mod order;
+mod overlap;
 mod paths;
 mod patterns;
 mod port;
@@ -49,6 +51,7 @@ pub use cookie::cookie;
 pub use l4::{L4Entry, L4Table};
 pub use listener::{ListenerTable, Matched};
 pub use order::{Ordered, in_order};
+pub use overlap::{ListenerOverlaps, LostRequests, Overlap, OverlapKind};
 pub use port::{Misdirected, PortTable, Scheme};
 pub use portcullis_model::{PathError, canonical_path};
 pub use precedence::Criterion;

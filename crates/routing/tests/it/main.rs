@@ -15,6 +15,7 @@ mod hostnames;
 mod incremental;
 mod lookup_agrees;
 mod oracle;
+mod overlaps;
 mod ports;
 mod precedence;
 mod predicates;

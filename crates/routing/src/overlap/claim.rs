@@ -1,0 +1,133 @@
+//! A match of a route on one host, ordered by precedence.
+
+use std::cmp::{Ordering, Reverse};
+use std::sync::Arc;
+
+use portcullis_model::{HostPattern, HostRank, Listener, Match, Origin, PathSource, Route, RouteOrder, Rule};
+
+use super::{LostRequests, Overlap, OverlapKind};
+use crate::paths::PathKey;
+use crate::precedence::{Rank, Specificity};
+
+/// A host of a listener.
+#[derive(Clone, Copy)]
+pub(super) struct Scope<'l> {
+    pub(super) listener: &'l Listener,
+    pub(super) host: &'l HostPattern,
+}
+
+/// A match. The smaller of two gets the requests that both match.
+pub(super) struct Claim {
+    route: Arc<Route>,
+    pub(super) rule: Arc<Rule>,
+    pub(super) match_index: usize,
+    /// Of the route's own hostname.
+    hostname: HostRank,
+    specificity: Specificity,
+    order: RouteOrder,
+}
+
+impl Claim {
+    /// The claims of a route, without the rules that only complete an Ingress's host.
+    pub(super) fn all<'r>(
+        scope: Scope<'_>,
+        route: &'r Arc<Route>,
+    ) -> impl Iterator<Item = (&'r Match, Claim)> {
+        let serves = |own: &&HostPattern| own.meet(&scope.listener.hostname) == Some(scope.host);
+        let hostname =
+            route.hostnames.iter().filter(serves).map(HostPattern::rank).max().unwrap_or(HostRank::Any);
+        let order = scope.listener.route_order;
+        let is_written =
+            |rule: &&Arc<Rule>| rule.path_rank().is_none_or(|rank| rank.source != PathSource::Implied);
+        route.rules.iter().filter(is_written).flat_map(move |rule| {
+            rule.matches.iter().enumerate().map(move |(match_index, matched)| {
+                let claim = Claim {
+                    route: Arc::clone(route),
+                    rule: Arc::clone(rule),
+                    match_index,
+                    hostname,
+                    specificity: Specificity::new(rule, matched, &PathKey::new(&matched.path)),
+                    order,
+                };
+                (matched, claim)
+            })
+        })
+    }
+
+    pub(super) fn origin(&self) -> &Origin {
+        &self.route.origin
+    }
+
+    pub(super) fn namespace(&self) -> &str {
+        &self.route.origin.namespace
+    }
+
+    /// Always `Some`, because claims are built from a rule's matches.
+    pub(super) fn matched(&self) -> Option<&Match> {
+        self.rule.matches.get(self.match_index)
+    }
+
+    pub(super) fn is_call(&self) -> bool {
+        self.specificity.is_call()
+    }
+
+    pub(super) fn has_hostname_of(&self, other: &Claim) -> bool {
+        self.hostname == other.hostname
+    }
+
+    /// The text of the Ingress path that it comes from.
+    pub(super) fn ranked_path(&self) -> Option<&Arc<str>> {
+        match &self.rule.path_rank()?.source {
+            PathSource::Path(Reverse(path)) => Some(path),
+            _ => None,
+        }
+    }
+
+    /// Its loss of requests such as `example`. `kind` applies unless the hostname decides.
+    pub(super) fn loss_to(
+        &self,
+        taker: &Claim,
+        scope: Scope<'_>,
+        kind: OverlapKind,
+        example: String,
+    ) -> Overlap {
+        let requests = LostRequests {
+            rule_index: self.rule.id.index,
+            match_index: self.match_index,
+            ranked_path: self.ranked_path().cloned(),
+            example,
+        };
+        Overlap {
+            host: scope.host.clone(),
+            requests: Some(requests),
+            taker: taker.origin().clone(),
+            kind: if self.has_hostname_of(taker) { kind } else { OverlapKind::Hostname },
+        }
+    }
+
+    /// The order in which [`ListenerTable::lookup`](crate::ListenerTable::lookup) tries matches.
+    fn precedence(&self) -> (Reverse<bool>, Reverse<HostRank>, Rank<'_>) {
+        let rank = Rank::new(self.order, &self.route, &self.rule, self.match_index, self.specificity);
+        (Reverse(self.is_call()), Reverse(self.hostname), rank)
+    }
+}
+
+impl Ord for Claim {
+    fn cmp(&self, other: &Claim) -> Ordering {
+        self.precedence().cmp(&other.precedence())
+    }
+}
+
+impl PartialOrd for Claim {
+    fn partial_cmp(&self, other: &Claim) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Claim {
+    fn eq(&self, other: &Claim) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Claim {}

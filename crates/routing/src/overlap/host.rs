@@ -1,0 +1,161 @@
+//! The matches of one host. Each index is built only once it is needed: most hosts have one route, and nearly all have
+//! one namespace.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use foldhash::fast::RandomState;
+use hashbrown::HashMap;
+use portcullis_model::Route;
+
+use super::claim::{Claim, Scope};
+use super::example::Example;
+use super::paths::{PathChange, PathIndex};
+use super::{Overlap, OverlapKind};
+use crate::match_key::MatchKey;
+
+/// What a match loses now. It replaces earlier verdicts.
+pub(super) struct Verdict {
+    pub(super) claim: Arc<Claim>,
+    pub(super) overlap: Option<Overlap>,
+}
+
+#[derive(Default)]
+pub(super) enum Host {
+    #[default]
+    Empty,
+    Sole(Arc<Route>),
+    Several(Box<Matches>),
+}
+
+impl Host {
+    pub(super) fn is_empty(&self) -> bool {
+        match self {
+            Host::Empty => true,
+            Host::Sole(_) => false,
+            Host::Several(matches) => matches.routes == 0,
+        }
+    }
+
+    /// Removes and adds routes, and judges the matches that this may affect.
+    pub(super) fn update(
+        &mut self,
+        scope: Scope<'_>,
+        gone: &[&Arc<Route>],
+        new: &[&Arc<Route>],
+    ) -> Vec<Verdict> {
+        let kept = match self {
+            Host::Several(matches) => return matches.update(scope, gone, new),
+            Host::Sole(route) if gone.is_empty() => Some(&*route),
+            Host::Sole(_) | Host::Empty => None,
+        };
+        let routes: Vec<&Arc<Route>> = kept.into_iter().chain(new.iter().copied()).collect();
+        let mut verdicts = Vec::new();
+        *self = match routes.as_slice() {
+            [] => Host::Empty,
+            [route] => Host::Sole(Arc::clone(route)),
+            [first, ..] => {
+                let mut matches = Matches::new(Arc::clone(&first.origin.namespace));
+                verdicts = matches.update(scope, &[], &routes);
+                Host::Several(Box::new(matches))
+            }
+        };
+        verdicts
+    }
+}
+
+/// The matches of a host that has had several routes.
+pub(super) struct Matches {
+    routes: usize,
+    /// Groups of equal matches. The first of each, its *winner*, gets all of their requests.
+    groups: HashMap<MatchKey, BTreeSet<Arc<Claim>>, RandomState>,
+    first_namespace: Arc<str>,
+    /// The winners, from the time that a second namespace has a route.
+    paths: Option<PathIndex>,
+}
+
+/// What an update does to a group.
+struct GroupChange {
+    old_winner: Option<Arc<Claim>>,
+    added: Vec<Arc<Claim>>,
+}
+
+impl Matches {
+    fn new(first_namespace: Arc<str>) -> Matches {
+        Matches { routes: 0, groups: HashMap::default(), first_namespace, paths: None }
+    }
+
+    fn update(&mut self, scope: Scope<'_>, gone: &[&Arc<Route>], new: &[&Arc<Route>]) -> Vec<Verdict> {
+        self.routes = (self.routes + new.len()).saturating_sub(gone.len());
+        let mut verdicts = Vec::new();
+        let mut changes: HashMap<MatchKey, GroupChange, RandomState> = HashMap::default();
+        for (routes, is_new) in [(gone, false), (new, true)] {
+            for (matched, claim) in routes.iter().flat_map(|route| Claim::all(scope, route)) {
+                let key = MatchKey::new(matched);
+                let group = self.groups.entry(key.clone()).or_default();
+                let unchanged = || GroupChange { old_winner: group.first().cloned(), added: Vec::new() };
+                let change = changes.entry(key).or_insert_with(unchanged);
+                if is_new {
+                    let claim = Arc::new(claim);
+                    group.insert(Arc::clone(&claim));
+                    change.added.push(claim);
+                } else if let Some(claim) = group.take(&claim) {
+                    verdicts.push(Verdict { claim, overlap: None });
+                }
+            }
+        }
+        let mut winners = PathChange::default();
+        for (key, change) in changes {
+            self.judge_group(scope, &key, change, &mut winners, &mut verdicts);
+        }
+        if self.paths.is_none() && new.iter().any(|route| route.origin.namespace != self.first_namespace) {
+            let new = self.groups.values().filter_map(BTreeSet::first).cloned().collect();
+            winners = PathChange { new, ..PathChange::default() };
+            self.paths = Some(PathIndex::default());
+        }
+        if let Some(paths) = &mut self.paths {
+            verdicts.extend(paths.update(scope, &winners));
+        }
+        verdicts
+    }
+
+    /// The other matches of a group are judged again only if its winner has changed.
+    fn judge_group(
+        &mut self,
+        scope: Scope<'_>,
+        key: &MatchKey,
+        GroupChange { old_winner, added }: GroupChange,
+        winners: &mut PathChange,
+        verdicts: &mut Vec<Verdict>,
+    ) {
+        let Some((winner, group)) = self.groups.get(key).and_then(|group| Some((group.first()?, group)))
+        else {
+            self.groups.remove(key);
+            winners.gone.extend(old_winner);
+            return;
+        };
+        let judge =
+            |claim: &Arc<Claim>| Verdict { claim: Arc::clone(claim), overlap: tie(scope, claim, winner) };
+        if old_winner.as_ref() == Some(winner) {
+            verdicts.extend(added.iter().map(judge));
+            winners.kept.extend(added.into_iter().filter(|claim| claim == winner));
+        } else {
+            verdicts.extend(group.iter().map(judge));
+            winners.gone.extend(old_winner);
+            winners.new.push(Arc::clone(winner));
+        }
+    }
+}
+
+/// What a match loses to the winner of its group.
+fn tie(scope: Scope<'_>, claim: &Claim, winner: &Claim) -> Option<Overlap> {
+    // The Ingresses of a namespace repeat their default backend and the settings of their host.
+    let may_repeat = claim.rule.path_rank().is_some() && claim.ranked_path().is_none();
+    let is_deliberate =
+        claim.namespace() == winner.namespace() && (may_repeat || !claim.has_hostname_of(winner));
+    if claim.origin() == winner.origin() || is_deliberate {
+        return None;
+    }
+    let example = Example::of(&claim.matched()?.path).path;
+    Some(claim.loss_to(winner, scope, OverlapKind::Identical, example))
+}
