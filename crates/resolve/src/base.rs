@@ -21,5 +21,6 @@ pub(crate) mod recent;
 pub(crate) mod route_kinds;
 pub(crate) mod status_size;
 pub(crate) mod tls_options;
+pub(crate) mod unwatched;
 pub(crate) mod validator;
 pub(crate) mod view;

@@ -7,7 +7,7 @@ use portcullis_api::envoy_proxy::EnvoyProxy;
 use portcullis_api::kind::GATEWAY_API;
 use portcullis_api::{Diagnostic, Kind, ObjectKey};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -68,6 +68,8 @@ pub enum Report {
     Acme(AcmeKey, AcmeState),
     /// All pending HTTP-01 challenges. Without this report there are none.
     HttpChallenges(Arc<[HttpChallenge]>),
+    /// The only namespaces whose objects are read, so nothing is known about the others. Without this report, all are.
+    WatchedNamespaces(Arc<BTreeSet<Arc<str>>>),
 }
 
 /// The random key that all replicas share, and from which each policy's own key is derived. Debug output omits it.
@@ -148,6 +150,8 @@ pub enum ReportKey {
     Acme(AcmeKey),
     /// The pending HTTP-01 challenges.
     HttpChallenges,
+    /// The namespaces that are read.
+    WatchedNamespaces,
 }
 
 /// An entry of `status.ancestors`: one controller's status of a policy for one ancestor.
@@ -256,6 +260,7 @@ impl Report {
             Self::OidcKey(_) => ReportKey::OidcKey,
             Self::Acme(key, _) => ReportKey::Acme(Arc::clone(key)),
             Self::HttpChallenges(_) => ReportKey::HttpChallenges,
+            Self::WatchedNamespaces(_) => ReportKey::WatchedNamespaces,
             Self::Published(_) => ReportKey::Published,
             Self::Download(key, _) => ReportKey::Download(Arc::clone(key)),
             Self::Unserved(_) => ReportKey::Unserved,

@@ -12,7 +12,7 @@ use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use portcullis_api::envoy_proxy::EnvoyProxy;
 use portcullis_api::{Kind, Object, ObjectKey};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -230,6 +230,19 @@ impl Store {
             Some(Report::Unserved(kinds)) => !kinds.contains(&kind),
             _ => true,
         }
+    }
+
+    /// The only namespaces whose objects are read, or `None` if all are.
+    pub fn watched_namespaces(&self) -> Option<&Arc<BTreeSet<Arc<str>>>> {
+        match self.report(&ReportKey::WatchedNamespaces) {
+            Some(Report::WatchedNamespaces(namespaces)) => Some(namespaces),
+            _ => None,
+        }
+    }
+
+    /// Whether the objects of a namespace are read. Those without a namespace always are.
+    pub fn is_watched(&self, namespace: &str) -> bool {
+        namespace.is_empty() || self.watched_namespaces().is_none_or(|watched| watched.contains(namespace))
     }
 
     /// The bundle versions of a cluster's Gateway API CRDs, or `None` if the source has no CRDs.

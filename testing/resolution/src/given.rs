@@ -59,6 +59,7 @@ fn kind_of(name: &str) -> Result<Kind, String> {
 /// - `addresses: [IP…]`: the default addresses
 /// - `published: [IP or name…]`: where clients reach them
 /// - `unserved: [kind…]`: kinds that the cluster does not serve
+/// - `watched: [namespace…]`: the only namespaces that are read
 /// - `bundle versions: {kind: version or null…}`: the versions of the CRDs
 /// - `GATEWAY allotted: [IP…]`: addresses assigned to the Gateway
 /// - `GATEWAY taken: [IP…]`: addresses that it requests but that another Gateway has
@@ -77,6 +78,9 @@ fn report(point: &str, outcome: &Value) -> Result<Report, String> {
         None if point == "unserved" => {
             let kinds: Result<Arc<[Kind]>, String> = texts.iter().map(|text| kind_of(text)).collect();
             return Ok(Report::Unserved(kinds?));
+        }
+        None if point == "watched" => {
+            return Ok(Report::WatchedNamespaces(Arc::new(texts.into_iter().map(Arc::from).collect())));
         }
         None if point == "published" => {
             return Ok(Report::Published(texts.iter().map(|text| published(text)).collect()));

@@ -7,6 +7,7 @@
 mod combinations;
 mod extensions;
 mod gateways;
+mod host_owners;
 mod ingresses;
 mod mesh;
 mod others;
@@ -63,6 +64,9 @@ struct Subject {
     make: fn(&'static str, &mut Picks<'_>) -> Value,
     weight: usize,
 }
+
+const HOST_OWNERS: &str = "ConfigMap/owners";
+const GRANT_FOR_POLICIES: &str = "ReferenceGrant/other/policies";
 
 const SUBJECTS: &[Subject] = &[
     Subject { key: "Gateway/gw", make: gateways::gateway, weight: 6 },
@@ -143,6 +147,10 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "GRPCRoute/g", make: mesh::route, weight: 0 },
     Subject { key: "TCPRoute/t", make: mesh::route, weight: 0 },
     Subject { key: "UDPRoute/u", make: mesh::route, weight: 0 },
+    // Drawn only by `edit_with_watched_namespaces`.
+    Subject { key: GRANT_FOR_POLICIES, make: others::watched_namespaces, weight: 0 },
+    // Drawn only by `edit_with_host_owners`.
+    Subject { key: HOST_OWNERS, make: host_owners::object, weight: 0 },
     // Last, and drawn only by `edit_with_acme`.
     Subject { key: "ConfigMap/ca", make: combinations::automatic_certificate, weight: 0 },
 ];
@@ -175,8 +183,21 @@ pub fn edit_with_ingresses() -> impl Strategy<Value = Edit> {
 /// Like [`edit`], but every other one is about a route whose parent is a Service.
 pub fn edit_with_mesh() -> impl Strategy<Value = Edit> {
     edit_with(|subject| {
-        subject.weight == 0 && !subject.key.starts_with("Ingress") && subject.key != "ConfigMap/ca"
+        subject.weight == 0
+            && !subject.key.starts_with("Ingress")
+            && !["ConfigMap/ca", GRANT_FOR_POLICIES, HOST_OWNERS].contains(&subject.key)
     })
+}
+
+/// Like [`edit`], but every other one changes which namespaces are watched.
+pub fn edit_with_watched_namespaces() -> impl Strategy<Value = Edit> {
+    edit_with(|subject| subject.key == GRANT_FOR_POLICIES)
+}
+
+/// Like [`edit_with_ingresses`], but every third one is about host owners.
+pub fn edit_with_host_owners() -> impl Strategy<Value = Edit> {
+    let of_owners = edit_with(|subject| subject.key == HOST_OWNERS);
+    prop_oneof![2 => of_owners, 1 => edit_with_ingresses()]
 }
 
 fn edit_with(is_favoured: fn(&Subject) -> bool) -> impl Strategy<Value = Edit> {

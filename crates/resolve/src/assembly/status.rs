@@ -11,6 +11,8 @@ mod gateway;
 mod ingress;
 mod listener;
 mod listener_set;
+mod lost_traffic;
+mod reference_grant;
 mod rejected;
 mod route;
 mod service_parent;
@@ -23,20 +25,23 @@ mod xtelemetry_policy;
 use portcullis_api::{Kind, ObjectKey};
 
 use crate::assembly::policy_filters;
+use crate::assembly::route_overlaps::Losses;
 use crate::base::outcome::Outcome;
 use crate::base::view::View;
 use crate::policy_kinds::patch_policy;
 use crate::references::{backends, envoy_proxy, gateway_classes, http_route_filter};
 
+pub use lost_traffic::ingress_path_field;
 pub(crate) use rejected::rejected_outcome;
 
 /// The status and diagnostics of an admitted object.
-pub(crate) fn admitted_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+pub(crate) fn admitted_outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>) -> Outcome {
     match key.kind {
         Kind::GatewayClass => gateway_classes::outcome(view, key),
         Kind::Gateway => gateway::outcome(view, key),
         Kind::ListenerSet => listener_set::outcome(view, key),
         Kind::BackendTlsPolicy => backend_tls_policy::outcome(view, key),
+        Kind::ReferenceGrant => reference_grant::outcome(view, key),
         Kind::Backend => backend::outcome(view, key),
         Kind::XBackend => xbackend::outcome(view, key),
         Kind::XBackendTrafficPolicy => xbackend_traffic_policy::outcome(view, key),
@@ -46,8 +51,8 @@ pub(crate) fn admitted_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         kind if kind.is_envoy_gateway_policy() => envoy_gateway_policy_outcome(view, key),
         Kind::XTelemetryPolicy => xtelemetry_policy::outcome(view, key),
         Kind::IngressClass => ingress::class_outcome(view, key),
-        Kind::Ingress => ingress::outcome(view, key),
-        _ => route::outcome(view, key),
+        Kind::Ingress => ingress::outcome(view, key, losses),
+        _ => route::outcome(view, key, losses),
     }
 }
 

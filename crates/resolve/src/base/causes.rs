@@ -44,7 +44,7 @@ causes! {
         "no action needed: it is meant for another controller";
     CLASS_MISSING = "PC0303" Warning "",
         "the Gateway's class does not exist or belongs to another controller",
-        "create a GatewayClass with this name and the controllerName portcullis.dev/gateway-controller, or correct spec.gatewayClassName";
+        "create a GatewayClass with this name and the controllerName portcullis.dev/gateway-controller (or the controller's --own-controller-name), or correct spec.gatewayClassName";
     GATEWAY_CLASS_INVALID = "PC0304" Warning "Pending",
         "the Gateway's class has invalid parameters, so the Gateway keeps its last good settings or serves nothing",
         "see the GatewayClass's conditions";
@@ -211,6 +211,29 @@ causes! {
     FLEET_UPDATE_FAILED = "PC0371" Warning "UpdateFailed",
         "the Gateway's fleet cannot be created or updated",
         "correct the setting, quota or permission that the message names; a running fleet keeps serving as it is";
+    // Namespaces that are not watched.
+    NAMESPACE_NOT_WATCHED = "PC0380" Error "RefNotPermitted",
+        "the reference leads into a namespace that this controller does not watch",
+        "add the namespace to --watch-namespaces or give it the labels of --watch-namespace-selector, or move the object";
+    PARENT_NOT_WATCHED = "PC0381" Warning "",
+        "a parent is in a namespace that this controller does not watch",
+        "no action needed if another installation serves it; otherwise add the namespace to those that are watched";
+    GRANTED_POLICIES_NOT_WATCHED = "PC0382" Warning "",
+        "the ReferenceGrant admits policies from a namespace that this controller does not watch, so they are not enforced",
+        "add the namespace to those that are watched, or move the policies to the namespace of their targets";
+    // Host ownership.
+    HOST_OWNERS_UNUSABLE = "PC0390" Error "InvalidHostOwners",
+        "the Gateway's list of host owners cannot be read, so it serves no other namespace than its own",
+        "the annotation portcullis.dev/host-owners must name a ConfigMap in the Gateway's namespace, whose values have lines such as `shop.example: shop`";
+    HOST_OWNERS_ENTRY_INVALID = "PC0391" Error "InvalidHostOwners",
+        "an entry in the Gateway's list of host owners is invalid, so only the Gateway's namespace may serve its hosts",
+        "list each hostname once, followed by a colon and its namespaces, as in `shop.example: shop, checkout`";
+    HOST_NOT_OWNED = "PC0392" Error "HostNotOwned",
+        "the Gateway's host owners leave the route or listener none of its hosts",
+        "use another hostname, or have the namespace added to the ConfigMap that the Gateway's annotation portcullis.dev/host-owners names";
+    HOSTS_EXCLUDED = "PC0393" Warning "HostNotOwned",
+        "the route or listener matches hosts that are listed for other namespaces, and does not get their requests",
+        "name only the namespace's own hosts; the others are served as usual";
     // Routes.
     ROUTE_NO_MATCHING_PARENT = "PC0401" Error "NoMatchingParent",
         "no listener of the parent matches the parentRef's sectionName and port",
@@ -275,6 +298,13 @@ causes! {
     AUTH_COPIES_NO_HEADERS = "PC0425" Warning "",
         "an ExternalAuth filter lists no allowedResponseHeaders, so no header of the service's response reaches the backend",
         "list every header that rules or backends trust to come from the service; before Gateway API v1.7.1, an empty list copied all";
+    // Routes that lose requests to others. See also PC0701.
+    REQUESTS_TAKEN = "PC0430" Warning "RouteRulesOverlap",
+        "another namespace takes requests that the route matches",
+        "list the host's namespaces in the Gateway's host owners: both if this is intended, or one to keep the other out";
+    REQUESTS_SHARED = "PC0431" Info "RouteRulesOverlap",
+        "the Gateway's namespace, or another owner of the host, takes requests that the route matches",
+        "no action is needed if the host is meant to be split this way";
     // Envoy Gateway's policies.
     POLICY_NO_EFFECT = "PC0450" Warning "NotEnforced",
         "an EnvoyPatchPolicy has no effect, because the native proxy has no xDS resources to patch",
@@ -519,6 +549,10 @@ causes! {
     ACME_SKIPPED = "PC0626" Info "",
         "this command contacts no CA, so it has not checked that the listener's certificate can be obtained",
         "no action needed: run orders it, and --admin shows its state in a running process";
+    // This code is in lint's range, because lint finds further cases of it.
+    MATCH_SHADOWED = "PC0701" Warning "RouteRulesOverlap",
+        "a match is shadowed, so no request reaches it",
+        "remove it, or make it more specific than the one that the message names";
     // Ingress.
     INGRESS_CLASS_UNSERVED = "PC0901" Warning "",
         "the IngressClass has no Gateway of this controller, so its Ingresses are not served",
@@ -533,8 +567,8 @@ causes! {
         "a setting tunes nginx, and changes neither routing nor access",
         "no action needed";
     INGRESS_HOST_NOT_OWNED = "PC0905" Warning "",
-        "canaries, catch-all expressions and settings for a whole host are meant for the namespace of the host's oldest Ingress",
-        "move it to that namespace, or annotate the IngressClass with portcullis.dev/shared-hosts: \"true\"";
+        "another namespace uses the host too, so a setting does not apply to all of its requests",
+        "give each namespace the settings that it needs, or annotate the IngressClass with portcullis.dev/shared-hosts: \"true\"";
     INGRESS_CERTIFICATE_UNUSABLE = "PC0906" Warning "",
         "the certificate of an Ingress cannot be used, so its host gets the listener's",
         "create the Secret with a certificate for the host; no action is needed while cert-manager orders it";
@@ -582,6 +616,9 @@ causes! {
         "a route with a Service parent can only have Services as its backends",
         "refer to a Service, or attach the route only to Gateways";
 }
+
+/// The diagnostic of a match that no request reaches.
+pub static SHADOWED_RULE: &Rule = &MATCH_SHADOWED.rule;
 
 #[cfg(test)]
 mod tests {

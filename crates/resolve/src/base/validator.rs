@@ -25,6 +25,7 @@ use crate::base::engine::Source;
 use crate::base::finding::Finding;
 use crate::base::json_paths::matching_values;
 use crate::base::pattern_budget::{check_budget, check_condition_budget};
+use crate::base::unwatched::NOT_WATCHED;
 use crate::base::view::View;
 
 /// The shortest interval of health checks, outlier detection and DNS refreshes. All namespaces share the threads that
@@ -127,8 +128,16 @@ impl<'a> Validator<'a> {
         None
     }
 
-    /// Reports a reference into another namespace that has no ReferenceGrant.
-    pub(crate) fn not_permitted<T>(&mut self, path: &FieldPath, target: impl Display) -> Option<T> {
+    /// Reports a reference into another namespace that has no ReferenceGrant, or is not watched.
+    pub(crate) fn not_permitted<T>(
+        &mut self,
+        path: &FieldPath,
+        target: impl Display,
+        namespace: &str,
+    ) -> Option<T> {
+        if !self.view.is_watched(namespace) {
+            return self.invalid(path, format_args!("{target} {NOT_WATCHED}"));
+        }
         let problem = format_args!("the reference to {target} is not permitted by a ReferenceGrant");
         self.report(self.causes.not_permitted, path, problem);
         None

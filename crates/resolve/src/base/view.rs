@@ -217,6 +217,12 @@ impl<'a> View<'a> {
         self.bucket(Bucket { kind: Kind::Ingress, by: By::Host(Arc::clone(host)) })
     }
 
+    /// The HTTPRoutes and GRPCRoutes that have a hostname. The empty one stands for none.
+    pub(crate) fn routes_of(&self, host: &Arc<str>) -> Vec<ObjectKey> {
+        let of_kind = |kind| self.bucket(Bucket { kind, by: By::Host(Arc::clone(host)) });
+        [Kind::HttpRoute, Kind::GrpcRoute].map(of_kind).concat()
+    }
+
     /// The objects of a kind in a namespace.
     pub(crate) fn in_namespace(&self, kind: Kind, namespace: &Arc<str>) -> Vec<ObjectKey> {
         self.bucket(Bucket::in_namespace(kind, Arc::clone(namespace)))
@@ -340,6 +346,12 @@ impl<'a> View<'a> {
     pub(crate) fn is_served(&self, kind: Kind) -> bool {
         self.memo.record_input(Input::Report(ReportKey::Unserved));
         self.store.is_served(kind)
+    }
+
+    /// Whether the objects of a namespace are read.
+    pub(crate) fn is_watched(&self, namespace: &str) -> bool {
+        self.memo.record_input(Input::Report(ReportKey::WatchedNamespaces));
+        self.store.is_watched(namespace)
     }
 
     /// The current entries of a policy's `status.ancestors`, including ours.

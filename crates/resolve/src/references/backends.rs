@@ -29,6 +29,7 @@ use crate::base::causes::{
 use crate::base::memo::Query;
 use crate::base::origin::{namespace_or, origin};
 use crate::base::route_kinds::RouteProtocol;
+use crate::base::unwatched::{Target, absence};
 use crate::base::view::View;
 use crate::references::backend_tls::BackendTls;
 use crate::references::grants::{Referrer, is_exempt, is_waived_in_mesh, permits};
@@ -77,7 +78,7 @@ impl UnresolvedBackend {
 
 /// The error for a Backend or XBackend that the store does not have.
 fn missing(view: &View<'_>, key: &ObjectKey) -> UnresolvedBackend {
-    let problem = if view.admission_error(key).is_some() { "is invalid" } else { "does not exist" };
+    let problem = if view.admission_error(key).is_some() { "is invalid" } else { absence(view, key) };
     UnresolvedBackend::new(
         &BACKEND_NOT_FOUND,
         format!("{} {}/{} {problem}", key.kind, key.namespace, key.name),
@@ -136,9 +137,8 @@ pub(crate) fn resolve_backend(
         || is_exempt(view, route)
         || (backend_kind == Some(Kind::Service) && is_waived_in_mesh(view, route));
     if !is_permitted {
-        let message =
-            format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant");
-        return (backend_origin, Err(UnresolvedBackend::new(&REF_NOT_PERMITTED, message)));
+        let (cause, message) = Target { kind, namespace: &namespace, name }.denial(view, &REF_NOT_PERMITTED);
+        return (backend_origin, Err(UnresolvedBackend::new(cause, message)));
     }
     let Some(backend_kind) = backend_kind else {
         let message = format!("{kind} {namespace}/{name} {}", unknown_kind(group, kind));

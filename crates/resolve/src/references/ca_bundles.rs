@@ -12,6 +12,7 @@ use webpki::OwnedCertRevocationList;
 
 use crate::base::memo::Query;
 use crate::base::origin::origin;
+use crate::base::unwatched::absence;
 use crate::base::view::View;
 
 /// The key that holds CA certificates in a ConfigMap or Secret.
@@ -43,7 +44,7 @@ impl Query for CaBundleOf {
 
 /// The value of a key of a ConfigMap or Secret. A ClusterTrustBundle has only CA certificates.
 pub(crate) fn entry(view: &View<'_>, object: &ObjectKey, key: &str) -> Result<Vec<u8>, String> {
-    let missing = || format!("{object} does not exist");
+    let missing = || format!("{object} {}", absence(view, object));
     let no_entry = || format!("{object} has no {key}");
     match object.kind {
         Kind::ConfigMap => {

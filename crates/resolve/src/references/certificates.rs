@@ -9,6 +9,7 @@ use portcullis_model::Certificate;
 use crate::base::causes::{CERTIFICATE_NOT_PERMITTED, Cause, INVALID_CERTIFICATE_REF};
 use crate::base::memo::Query;
 use crate::base::origin::{namespace_or, origin};
+use crate::base::unwatched::{Target, absence};
 use crate::base::view::View;
 use crate::references::grants::{Referrer, permits};
 
@@ -24,10 +25,10 @@ pub(crate) fn certificate(
     let group_problem = (kind == "Secret" && !group.is_empty())
         .then(|| format!("is referred to with group {group}: a Secret's group is \"\", so leave it out"));
     if !permits(view, referrer, group, kind, &namespace, name) {
-        let cause = group_problem.map(|problem| format!("; it {problem}")).unwrap_or_default();
-        let message =
-            format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant{cause}");
-        return Err((&CERTIFICATE_NOT_PERMITTED, message));
+        let target = Target { kind, namespace: &namespace, name };
+        let (cause, message) = target.denial(view, &CERTIFICATE_NOT_PERMITTED);
+        let remark = group_problem.map(|problem| format!("; it {problem}")).unwrap_or_default();
+        return Err((cause, message + &remark));
     }
     if Kind::of(group, kind) != Some(Kind::Secret) {
         return Err((
@@ -54,7 +55,7 @@ impl Query for SecretCertificate {
     type Value = Result<Arc<Certificate>, String>;
 
     fn compute(&self, view: &View<'_>) -> Result<Arc<Certificate>, String> {
-        let secret = view.secret(&self.key).ok_or_else(|| "does not exist".to_owned())?;
+        let secret = view.secret(&self.key).ok_or_else(|| absence(view, &self.key).to_owned())?;
         let part = |name: &str| secret.get(name).ok_or_else(|| format!("has no {name}"));
         let (chain, key) = (part("tls.crt")?, part("tls.key")?);
         let certificate = Certificate::parse(origin(&self.key), chain, key);

@@ -13,6 +13,7 @@ use crate::base::causes::{
 use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::origin::namespace_or;
+use crate::base::unwatched::Target;
 use crate::base::view::View;
 use crate::references::ca_bundles::{self, CaBundleOf};
 use crate::references::grants::{Referrer, permits};
@@ -97,9 +98,7 @@ fn bundle(
     let known = ca_bundles::kind_of(view, group, kind);
     let is_namespaced = known.is_none_or(Kind::is_namespaced);
     if is_namespaced && !permits(view, referrer, group, kind, &namespace, name) {
-        let message =
-            format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant");
-        return Err((&CLIENT_CA_NOT_PERMITTED, message));
+        return Err(Target { kind, namespace: &namespace, name }.denial(view, &CLIENT_CA_NOT_PERMITTED));
     }
     let Some(known) = known else {
         return Err((

@@ -207,7 +207,7 @@ fn secret_key(
     }
     let namespace = namespace_or(reference.namespace.as_ref(), &filter.namespace);
     if !permits(validator.view, &Referrer::of(filter), group, kind, &namespace, name) {
-        return validator.not_permitted(path, format_args!("Secret {namespace}/{name}"));
+        return validator.not_permitted(path, format_args!("Secret {namespace}/{name}"), &namespace);
     }
     Some(ObjectKey::new(Kind::Secret, namespace, name))
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use portcullis_api::{FieldPath, Object, ObjectKey};
 
+use crate::base::unwatched::absence;
 use crate::base::validator::Validator;
 
 /// The values of a Secret or ConfigMap, by key.
@@ -24,7 +25,7 @@ pub(crate) fn read(
             let bytes = map.binary_data.iter().flatten().map(|(key, bytes)| (key, bytes.0.as_slice()));
             Some(texts.chain(bytes).map(|(key, value)| (key.clone(), value.to_vec())).collect())
         }
-        _ => validator.invalid(path, format_args!("{object} does not exist")),
+        _ => validator.invalid(path, format_args!("{object} {}", absence(validator.view, object))),
     }
 }
 

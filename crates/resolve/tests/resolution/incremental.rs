@@ -52,10 +52,14 @@ fn an_update_equals_a_rebuild() {
     let acme_edits = prop::collection::vec(universe::edit_with_acme(), 1..ACME_EDITS);
     let ingress_edits = prop::collection::vec(universe::edit_with_ingresses(), 1..EDITS);
     let mesh_edits = prop::collection::vec(universe::edit_with_mesh(), 1..EDITS);
+    let namespace_edits = prop::collection::vec(universe::edit_with_watched_namespaces(), 1..EDITS);
+    let owner_edits = prop::collection::vec(universe::edit_with_host_owners(), 1..EDITS);
     let result = runner_for(runs)
         .run(&(edits, kind.clone()), check)
         .and_then(|()| runner_for(runs / 3).run(&(acme_edits, kind.clone()), check))
+        .and_then(|()| runner_for(runs / 4).run(&(owner_edits, kind.clone()), check))
         .and_then(|()| runner_for(runs / 4).run(&(ingress_edits, kind), check))
+        .and_then(|()| runner_for(runs / 8).run(&(namespace_edits, Just(1)), check))
         .and_then(|()| runner_for(runs / 4).run(&(mesh_edits, Just(6)), check));
     match result {
         Ok(()) => {}

@@ -148,6 +148,14 @@ pub(super) fn grant(name: &'static str, picks: &mut Picks<'_>) -> Value {
     json!({"ReferenceGrant": name, "from": from, "to": to})
 }
 
+/// The watched namespaces, and a grant for the policies of one.
+pub(super) fn watched_namespaces(name: &'static str, picks: &mut Picks<'_>) -> Value {
+    let from = json!([{"group": "gateway.envoyproxy.io", "kind": "SecurityPolicy", "namespace": "default"}]);
+    let to = json!([{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute"}]);
+    let watched = picks.value(json!([["default", "other"], ["default"], ["other"]]));
+    json!({"given": [{"ReferenceGrant": name, "from": from, "to": to}], "reports": {"watched": watched}})
+}
+
 pub(super) fn secret(name: &'static str, picks: &mut Picks<'_>) -> Value {
     let certificate = |name: &str| json!({"Secret": "", "certificate": [name], "ed25519": true});
     let mut secret = picks.value(json!([

@@ -10,6 +10,7 @@ use portcullis_store::Store;
 
 use super::listener_clusters::ListenerClusters;
 use crate::assembly::attached_routes;
+use crate::assembly::route_overlaps::Losses;
 use crate::assembly::status::{admitted_outcome, rejected_outcome};
 use crate::base::memo::Query;
 use crate::base::outcome::Outcome;
@@ -45,7 +46,8 @@ pub(super) fn reported_kinds() -> impl Iterator<Item = Kind> {
 
 const PARENT_KINDS: [Kind; 3] = [Kind::GatewayClass, Kind::Gateway, Kind::ListenerSet];
 
-const OTHER_KINDS: [Kind; 14] = [
+const OTHER_KINDS: [Kind; 15] = [
+    Kind::ReferenceGrant,
     Kind::IngressClass,
     Kind::BackendTlsPolicy,
     Kind::Backend,
@@ -67,6 +69,8 @@ const OTHER_KINDS: [Kind; 14] = [
 pub(super) struct ObjectResultOf {
     pub(super) key: ObjectKey,
     pub(super) admission: Admission,
+    /// What a route loses to others. A change of it is another query.
+    pub(super) losses: Option<Arc<Losses>>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -83,7 +87,8 @@ impl Query for ObjectResultOf {
         let key = &self.key;
         let mut result = match self.admission {
             Admission::Admitted => {
-                ObjectResult { outcome: admitted_outcome(view, key), clusters: clusters(view, key) }
+                let outcome = admitted_outcome(view, key, self.losses.as_deref());
+                ObjectResult { outcome, clusters: clusters(view, key) }
             }
             Admission::Rejected => {
                 ObjectResult { outcome: rejected_outcome(view, key), clusters: Box::default() }

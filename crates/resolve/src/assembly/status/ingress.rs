@@ -2,20 +2,26 @@
 
 use portcullis_api::admission::rules::INGRESS_NOT_READ;
 use portcullis_api::gateway::{AddressType, GatewayStatusAddress};
-use portcullis_api::ingress::{CONTROLLER, IngressAddress, IngressStatus, LoadBalancerStatus, class_gateway};
+use portcullis_api::ingress::{
+    IngressAddress, IngressStatus, LoadBalancerStatus, NGINX_CONTROLLER, class_controller,
+};
 use portcullis_api::{Diagnostic, FieldPath, ObjectKey};
 
+use super::lost_traffic::LostTraffic;
 use crate::assembly::attached_routes::AttachedRouteOf;
+use crate::assembly::route_overlaps::Losses;
 use crate::attachment::ingress::{ClassOf, ingress_class};
+use crate::attachment::route_attachment::claimed_gateway;
 use crate::base::causes::INGRESS_CLASS_UNSERVED;
 use crate::base::engine::Source;
 use crate::base::engine_rejections;
 use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::outcome::{Outcome, Status};
+use crate::base::unwatched::Target;
 use crate::base::view::View;
 
-pub(super) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+pub(super) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>) -> Outcome {
     let Some(ingress) = view.ingress(key) else { return Outcome::default() };
     let from_files = view.engine().source == Source::Files;
     let Some(class) = ingress_class(view, &ingress) else {
@@ -24,6 +30,10 @@ pub(super) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let attached = view.get(&AttachedRouteOf { route: key.clone() });
     let mut findings = engine_rejections::findings(view, key);
     findings.extend(attached.resolved_route.iter().flat_map(|resolved| resolved.findings.iter().cloned()));
+    let rules = || FieldPath::of("spec").field("rules");
+    findings
+        .extend(attached.attachments.iter().filter_map(|attachment| attachment.ownership_finding(rules())));
+    findings.extend(LostTraffic::new(view, key, losses).findings(Some(&ingress)));
     let addresses = view.get(&AddressesOf { gateway: class.gateway.clone() });
     // An empty list would have external-dns delete records while a restarted controller waits for the addresses.
     let is_written = from_files || (class.publishes_status && !addresses.is_empty());
@@ -50,17 +60,21 @@ pub(super) fn class_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         return Outcome { status: None, diagnostics: class.diagnostics().collect() };
     }
     let Some(class) = view.ingress_class(key) else { return Outcome::default() };
-    let message =
-        match (class_gateway(&class), class.spec.as_ref().and_then(|spec| spec.controller.as_deref())) {
-            (Some(gateway), _) => format!("{gateway} does not exist or belongs to another controller"),
-            (None, Some(CONTROLLER)) => "its parameters name no Gateway".to_owned(),
-            (None, _) => return Outcome::default(),
-        };
-    Outcome::new(
-        key,
-        None,
-        &[Finding::new(&INGRESS_CLASS_UNSERVED, FieldPath::of("spec").field("parameters"), message)],
-    )
+    let path = FieldPath::of("spec").field("parameters");
+    let gateway = claimed_gateway(view, &class);
+    let unwatched = gateway.as_ref().and_then(|gateway| Target::of(gateway).unwatched_parent(view, &path));
+    if let Some(finding) = unwatched {
+        return Outcome::new(key, None, &[finding]);
+    }
+    let controller = class_controller(&class);
+    // A class of ingress-nginx is only ours once it names a Gateway.
+    let needs_gateway = controller != NGINX_CONTROLLER && view.engine().owns_ingress_classes(controller);
+    let message = match gateway {
+        Some(gateway) => format!("{gateway} does not exist or belongs to another controller"),
+        None if needs_gateway => "its parameters name no Gateway".to_owned(),
+        None => return Outcome::default(),
+    };
+    Outcome::new(key, None, &[Finding::new(&INGRESS_CLASS_UNSERVED, path, message)])
 }
 
 /// Query: the addresses of a Gateway, which all of its Ingresses have.

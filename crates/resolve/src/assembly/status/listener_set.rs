@@ -20,7 +20,9 @@ use crate::base::causes::{
 use crate::base::engine_rejections;
 use crate::base::finding::{Conditions, Finding, condition};
 use crate::base::memo::Query;
+use crate::base::origin::namespace_or;
 use crate::base::outcome::{Outcome, Status};
+use crate::base::unwatched::Target;
 use crate::base::view::View;
 
 /// Query: whether a ListenerSet counts in `attachedListenerSets`: it is attached and has a valid listener.
@@ -53,7 +55,16 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     };
     let conditions = match &*view.get(&SetAttachmentOf { set: key.clone() }) {
         SetAttachment::NoParent => {
-            let finding = Finding::from_cause(&LISTENER_SET_PARENT_UNKNOWN, parent);
+            let reference = &set.spec.parent_ref;
+            let namespace = namespace_or(reference.namespace.as_ref(), &key.namespace);
+            let target = Target {
+                kind: reference.kind.as_str(),
+                namespace: &namespace,
+                name: reference.name.as_str(),
+            };
+            let finding = target
+                .unwatched_parent(view, &parent)
+                .unwrap_or_else(|| Finding::from_cause(&LISTENER_SET_PARENT_UNKNOWN, parent));
             return Outcome::new(key, None, &[finding]);
         }
         SetAttachment::NotAllowed(_) => reject(&LISTENER_SET_NOT_ALLOWED),

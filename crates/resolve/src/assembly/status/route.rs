@@ -9,23 +9,27 @@ use portcullis_api::references::ParentRef;
 use portcullis_api::status::{Condition, RouteParentStatus, RouteStatus};
 use portcullis_api::{FieldPath, ObjectKey};
 
+use super::lost_traffic::LostTraffic;
 use super::service_parent::{self, ServiceParent};
 use super::unserved_routes::{self, UnservedRoute};
 use crate::assembly::attached_routes::{AttachedRoute, AttachedRouteOf, header_operators};
+use crate::assembly::route_overlaps::Losses;
 use crate::attachment::policy_attachment;
 use crate::attachment::route_attachment::{Attachment, CommonRouteSpec};
 use crate::attachment::routes::ResolvedRoute;
 use crate::base::causes::{
-    Cause, HOSTNAME_IS_ADDRESS, MESH_BACKEND_UNSUPPORTED, MESH_PROTECTION_REFUSED, MESH_ROUTE_CONFLICTED,
-    ROUTE_NO_PARENT, ROUTE_PARENT_UNKNOWN,
+    Cause, HOSTNAME_IS_ADDRESS, HOSTS_EXCLUDED, MESH_BACKEND_UNSUPPORTED, MESH_PROTECTION_REFUSED,
+    MESH_ROUTE_CONFLICTED, ROUTE_NO_PARENT, ROUTE_PARENT_UNKNOWN,
 };
 use crate::base::engine_rejections;
 use crate::base::finding::{Conditions, Finding, condition, messages};
+use crate::base::origin::namespace_or;
 use crate::base::outcome::{Outcome, Status};
+use crate::base::unwatched::Target;
 use crate::base::view::View;
 
 /// The status of a route of a supported kind, with an entry for each managed parent.
-pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>) -> Outcome {
     let Some(route) = CommonRouteSpec::read(view, key) else { return Outcome::default() };
     let attached_route = view.get(&AttachedRouteOf { route: key.clone() });
     let AttachedRoute { resolved_route, attachments, variants } = &*attached_route;
@@ -34,6 +38,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let mut findings = Vec::new();
     let engine_errors = engine_rejections::findings(view, key);
     let mesh_findings = variants.as_ref().map_or(&[][..], |variants| &variants.mesh_findings);
+    let lost = LostTraffic::new(view, key, losses);
     let mut parents = Vec::with_capacity(attachments.len());
     let references = FieldPath::of("spec").field("parentRefs");
     for (index, reference) in route.all_parents(view, key).iter().enumerate() {
@@ -44,13 +49,11 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
             FieldPath::of("spec").field("useDefaultGateways")
         };
         let Some(attachment) = attachments.iter().find(|attachment| attachment.index == index) else {
-            findings.push(unknown_parent(reference, path));
+            findings.push(unknown_parent(view, key, reference, path));
             continue;
         };
-        if let Err(cause) = attachment.listeners {
-            findings.push(Finding::from_cause(cause, path.clone()));
-        }
-        let mut parent = ParentState { attachment, unserved: None, mesh_errors: Vec::new() };
+        findings.extend(attachment_finding(attachment, &path));
+        let mut parent = ParentState { attachment, lost: &lost, unserved: None, mesh_errors: Vec::new() };
         if attachment.parent.is_service() {
             let own = ServiceParent { view, route: key, reference, attachment, path: &path }.findings();
             parent
@@ -72,24 +75,35 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     findings.extend(header_operators::findings(&resolved_route.route, attachments, view.engine()));
     findings.extend(engine_errors);
     findings.extend(resolved_route.findings.iter().chain(mesh_findings).cloned());
-    findings.extend(
-        attachments
-            .iter()
-            .find_map(|attachment| termination_error(view, attachment, resolved_route))
-            .cloned(),
-    );
+    let termination = attachments.iter().find_map(|parent| termination_error(view, parent, resolved_route));
+    findings.extend(termination.cloned());
+    findings.extend(lost.findings(None));
     Outcome::new(key, Some(Status::Route(RouteStatus { parents })), &findings)
+}
+
+/// Why a parent does not accept a route, or keeps it from some of its hosts.
+fn attachment_finding(attachment: &Attachment, path: &FieldPath) -> Option<Finding> {
+    let refusal =
+        || attachment.listeners.as_ref().err().map(|cause| Finding::from_cause(cause, path.clone()));
+    attachment.ownership_finding(path.clone()).or_else(refusal)
 }
 
 /// What differs between the parents of a route.
 struct ParentState<'a> {
     attachment: &'a Attachment,
+    lost: &'a LostTraffic<'a>,
     unserved: Option<UnservedRoute>,
     /// Only for a Service.
     mesh_errors: Vec<Finding>,
 }
 
-fn unknown_parent(reference: &ParentRef, path: FieldPath) -> Finding {
+fn unknown_parent(view: &View<'_>, route: &ObjectKey, reference: &ParentRef, path: FieldPath) -> Finding {
+    let namespace = namespace_or(reference.namespace.as_ref(), &route.namespace);
+    let target =
+        Target { kind: reference.kind.as_str(), namespace: &namespace, name: reference.name.as_str() };
+    if let Some(finding) = target.unwatched_parent(view, &path) {
+        return finding;
+    }
     let (reason, hint) = match (reference.kind.as_str(), reference.group.as_str()) {
         ("Service", "") => (
             "is not served, because the mesh is off",
@@ -121,7 +135,7 @@ fn termination_error<'r>(
 fn conditions(
     view: &View<'_>,
     generation: i64,
-    ParentState { attachment, unserved, mesh_errors }: &ParentState<'_>,
+    ParentState { attachment, lost, unserved, mesh_errors }: &ParentState<'_>,
     resolved_route: &ResolvedRoute,
     engine_errors: &[Finding],
 ) -> Vec<Condition> {
@@ -130,7 +144,10 @@ fn conditions(
     let conflict =
         mesh_errors(&MESH_ROUTE_CONFLICTED).next().map(|error| (error.cause, Arc::clone(&error.message)));
     match (&attachment.listeners, resolved_route.rejection.as_deref().or(conflict.as_ref())) {
-        (Err(cause), _) => conditions.set_false(condition::ACCEPTED, cause.reason, cause.rule.summary),
+        (Err(cause), _) => {
+            let message = attachment.excluded_hosts.as_deref().unwrap_or(cause.rule.summary);
+            conditions.set_false(condition::ACCEPTED, cause.reason, message);
+        }
         (Ok(_), Some((cause, message))) => {
             conditions.set_false(condition::ACCEPTED, cause.reason, message.clone());
         }
@@ -156,6 +173,9 @@ fn conditions(
     if let Some(dropped) = resolved_route.dropped.as_ref().filter(|_| attachment.listeners.is_ok()) {
         conditions.set_true(condition::PARTIALLY_INVALID, "UnsupportedValue", dropped.clone());
     }
+    if let Some(excluded) = attachment.excluded_hosts.clone().filter(|_| attachment.listeners.is_ok()) {
+        conditions.set_true(condition::HOSTS_EXCLUDED, HOSTS_EXCLUDED.reason, excluded);
+    }
     if let Some(blocked) = resolved_route.blocked.as_ref().filter(|blocked| !blocked.policies.is_empty()) {
         policy_attachment::report_blocks(&mut conditions, &blocked.policies);
     } else if mesh_errors(&MESH_PROTECTION_REFUSED).next().is_some() {
@@ -165,6 +185,7 @@ fn conditions(
             messages(mesh_errors(&MESH_PROTECTION_REFUSED)),
         );
     }
+    lost.add_condition(&mut conditions, attachment);
     engine_rejections::add_condition(&mut conditions, engine_errors);
     conditions.finish()
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use portcullis_api::field_path::Step;
 use portcullis_api::ingress::{
-    ANNOTATION_PREFIX, CONFIG_MAP_ANNOTATION, CONTROLLER, DEFAULT_BACKEND_ANNOTATION, Ingress, IngressClass,
-    class_config_map, class_default_backend,
+    ANNOTATION_PREFIX, CONFIG_MAP_ANNOTATION, DEFAULT_BACKEND_ANNOTATION, Ingress, IngressClass,
+    NGINX_CONTROLLER, class_config_map, class_controller, class_default_backend,
 };
 use portcullis_api::spelling::nearest_within;
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
@@ -20,6 +20,7 @@ use crate::attachment::route_attachment::{GatewayOfClass, default_class};
 use crate::base::causes::{INGRESS_SETTING_UNKNOWN, INGRESS_TUNING_IGNORED};
 use crate::base::finding::Finding;
 use crate::base::memo::Query;
+use crate::base::unwatched::absence;
 use crate::base::validator::Validator;
 use crate::base::view::View;
 
@@ -38,7 +39,7 @@ pub(crate) struct ManagedIngressClass {
     config_map: Option<ObjectKey>,
     /// The entries of its ConfigMap that are not empty.
     pub(super) config: BTreeMap<String, String>,
-    /// Whether any namespace may set what applies to a whole host.
+    /// Whether the settings for a whole host cover the Ingresses of all namespaces.
     pub(super) shares_hosts: bool,
     pub(super) allows_external_names: bool,
     pub(crate) publishes_status: bool,
@@ -81,7 +82,7 @@ impl Query for ClassOf {
         let gateway = Option::clone(&view.get(&GatewayOfClass { class: self.key.clone() }))?;
         let mut validator = Validator::new(view).with_causes(&CAUSES);
         report_unknown_annotations(&mut validator, &class);
-        let is_own = class.spec.as_ref().and_then(|spec| spec.controller.as_deref()) == Some(CONTROLLER);
+        let is_own = class_controller(&class) != NGINX_CONTROLLER;
         if !is_own && class_config_map(&class).is_none() {
             validator.add([unset_config_map()]);
         }
@@ -180,7 +181,7 @@ fn config(validator: &mut Validator<'_>, class: &IngressClass) -> Option<BTreeMa
     let map = validator
         .view
         .config_map(&key)
-        .or_else(|| validator.invalid(&path, format_args!("{key} does not exist")))?;
+        .or_else(|| validator.invalid(&path, format_args!("{key} {}", absence(validator.view, &key))))?;
     let entries = map.data.iter().flatten().map(|(name, value)| (name.clone(), value.trim().to_owned()));
     Some(entries.filter(|(_, value)| !value.is_empty()).collect())
 }

@@ -164,7 +164,7 @@ impl Reader<'_> {
                 let UnresolvedBackend { cause, message, .. } = backend;
                 let path = path.fields("externalAuth.backendRef");
                 let message = at_index(index, &format!("ExternalAuth: {message}"));
-                if cause == &REF_NOT_PERMITTED || cause.reason.is_empty() {
+                if cause.reason == REF_NOT_PERMITTED.reason || cause.reason.is_empty() {
                     return Some(Finding::new(cause, path, message));
                 }
                 let hint = Some(cause.rule.hint.into());

@@ -144,7 +144,7 @@ fn referent(
     if known.is_none_or(Kind::is_namespaced)
         && !permits(validator.view, &Referrer::of(policy), group, kind, &namespace, name)
     {
-        return validator.not_permitted(path, format_args!("{kind} {namespace}/{name}"));
+        return validator.not_permitted(path, format_args!("{kind} {namespace}/{name}"), &namespace);
     }
     let known = known.or_else(|| validator.invalid(path, format_args!("{kind} is not a supported kind")))?;
     Some(ObjectKey::new(known, namespace, reference.name.shared()))

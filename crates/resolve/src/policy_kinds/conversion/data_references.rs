@@ -127,6 +127,6 @@ impl PolicyContext<'_> {
         ) {
             return Some(());
         }
-        self.not_permitted(path, object)
+        self.not_permitted(path, object, &object.namespace)
     }
 }

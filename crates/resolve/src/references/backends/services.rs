@@ -15,6 +15,7 @@ use crate::base::causes::{
     UNSUPPORTED_BACKEND_TYPE,
 };
 use crate::base::route_kinds::RouteProtocol;
+use crate::base::unwatched::absence;
 use crate::base::view::View;
 use crate::references::backend_tls::BackendTls;
 
@@ -105,7 +106,7 @@ pub(crate) fn ingress_port(
 
 fn usable(view: &View<'_>, key: &ObjectKey, name: &str) -> Result<Arc<Service>, UnresolvedBackend> {
     let Some(service) = view.service(key) else {
-        return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, format!("{name} does not exist")));
+        return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, format!("{name} {}", absence(view, key))));
     };
     if is_external_name(&service) {
         let message = format!("{name} is of type ExternalName, which is not supported");

@@ -13,6 +13,7 @@ use crate::base::causes::{
     INVALID_GATEWAY_PARAMETERS,
 };
 use crate::base::finding::{Finding, messages};
+use crate::base::unwatched::absence;
 use crate::base::view::View;
 
 /// A resolved `parametersRef`.
@@ -122,7 +123,7 @@ fn resolve(view: &View<'_>, reference: &Reference<'_>) -> Parameters {
     });
     match validation.as_ref() {
         ProxyValidation::Missing => {
-            unusable(reference.invalid, format!("EnvoyProxy {namespace}/{name} does not exist"))
+            unusable(reference.invalid, format!("EnvoyProxy {namespace}/{name} {}", absence(view, &proxy)))
         }
         ProxyValidation::Rejected => {
             unusable(reference.invalid, format!("EnvoyProxy {namespace}/{name} is invalid"))

@@ -1,0 +1,31 @@
+//! The diagnostics of a ReferenceGrant.
+
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+
+use crate::base::causes::GRANTED_POLICIES_NOT_WATCHED;
+use crate::base::finding::Finding;
+use crate::base::outcome::Outcome;
+use crate::base::view::View;
+
+/// Warns about policies that may select objects of the grant's namespace from one that is not watched. The grant is the
+/// only sign of them that the controller can see.
+pub(super) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(grant) = view.reference_grant(key) else { return Outcome::default() };
+    let is_granted = |kind: &Kind| {
+        grant.spec.to.iter().any(|to| Kind::of(to.group.as_str(), to.kind.as_str()) == Some(*kind))
+    };
+    let mut findings = Vec::new();
+    for (index, from) in grant.spec.from.iter().enumerate() {
+        let Some(kind) = Kind::of(from.group.as_str(), from.kind.as_str()) else { continue };
+        let may_select = kind.is_envoy_gateway_policy() && kind.target_kinds().iter().any(is_granted);
+        if may_select && !view.is_watched(from.namespace.as_str()) {
+            let path = FieldPath::of("spec").field("from").index(index);
+            let message = format!(
+                "no {kind} of the namespace {} is enforced, because this controller does not watch it",
+                from.namespace
+            );
+            findings.push(Finding::new(&GRANTED_POLICIES_NOT_WATCHED, path, message));
+        }
+    }
+    Outcome::new(key, None, &findings)
+}
