@@ -26,9 +26,20 @@ replicas: 2
 # Sets no user or group IDs on the controller's and the fleets' pods, for platforms that assign them, such as OpenShift.
 platformUIDs: false
 
+# A controllerName for this release alone, such as example.com/internal, so that it can run beside other releases. Its
+# GatewayClass and IngressClass have it, and classes with the built-in names are not served. Set it at installation.
+ownControllerName: ""
+
 # Also serves existing GatewayClasses with this controllerName, such as gateway.envoyproxy.io/gatewayclass-controller.
 # Stop the controller that served them first.
 controllerName: ""
+
+# The only namespaces to watch, besides the release's own. They must exist. The controller gets Roles in them, and a
+# ClusterRole only for kinds without a namespace. Defaults to all.
+watchNamespaces: []
+# Watches only the namespaces whose labels match, such as gateway=internal, besides the release's own and watchNamespaces.
+# RBAC cannot select by label, so the controller keeps its permissions in all namespaces.
+watchNamespaceSelector: ""
 
 # Allows an upgrade that stops existing Gateways or replaces their fleets. Set it for that upgrade only.
 allowDisruptiveUpgrade: false
@@ -36,7 +47,7 @@ allowDisruptiveUpgrade: false
 # The GatewayClass to create. Helm never deletes it.
 gatewayClass:
   create: true
-  # Defaults to portcullis-envoy for fleets of Envoys, and otherwise to portcullis.
+  # Defaults to portcullis-envoy for fleets of Envoys, and otherwise to portcullis. With ownControllerName, to NAMESPACE-NAME.
   name: ""
   # Default parameters for its Gateways: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: ..., name: ...}
   parametersRef: {}

@@ -76,6 +76,8 @@ pub enum ProblemSubject {
     Kind(Kind),
     /// A single referenced object.
     Object(ObjectKey),
+    /// The objects of a kind in one namespace of a limited scope.
+    InNamespace(Kind, Arc<str>),
 }
 
 impl fmt::Display for ProblemSubject {
@@ -84,6 +86,7 @@ impl fmt::Display for ProblemSubject {
             Self::Discovery => f.write_str("API discovery"),
             Self::Kind(kind) => kind.fmt(f),
             Self::Object(object) => object.fmt(f),
+            Self::InNamespace(kind, namespace) => write!(f, "{kind} in {namespace}"),
         }
     }
 }

@@ -8,6 +8,7 @@
 mod deferred;
 mod delivered;
 mod kinds;
+mod namespaces;
 mod pending_reads;
 mod problems;
 mod received;
@@ -16,12 +17,14 @@ mod tombstones;
 
 use crate::batch::{Batch, ProblemSubject};
 use crate::limits::MAX_DEFERRAL_AT_START;
-use crate::message::{Event, WatcherMessage};
+use crate::message::{Event, ServedKinds, WatchKey, WatcherMessage};
 use crate::outages::ReadLog;
 use crate::reads::Dependency;
+use crate::scope::NamespaceScope;
 use deferred::DeferredObject;
 use delivered::DeliveredObject;
-use kinds::WatchedKind;
+use kinds::Watch;
+use namespaces::Namespaces;
 use pending_reads::PendingRead;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_store::{Change, Report};
@@ -35,9 +38,9 @@ use tombstones::Tombstones;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Command {
     /// Watch a kind in this version, replacing any earlier watch. `task_id` tags its messages.
-    Watch { kind: Kind, version: &'static str, task_id: u64 },
-    /// Stop watching a kind.
-    Unwatch(Kind),
+    Watch { key: WatchKey, version: &'static str, task_id: u64 },
+    /// Stop a watch.
+    Unwatch(WatchKey),
     /// Start a read. `task_id` tags its messages.
     Read { dependency: Dependency, version: &'static str, task_id: u64 },
     /// Cancel a read.
@@ -63,7 +66,9 @@ pub(crate) struct WatchCache {
     /// Whether the next batch is the first synced one.
     is_first_batch: bool,
     /// `None` until discovery has responded.
-    kinds: Option<BTreeMap<Kind, WatchedKind>>,
+    served: Option<ServedKinds>,
+    watches: BTreeMap<WatchKey, Watch>,
+    namespaces: Namespaces,
     /// Whether the installed CRDs have been reported.
     crds_reported: bool,
     /// The kinds last reported as not served.
@@ -94,11 +99,13 @@ pub(crate) struct WatchCache {
 }
 
 impl WatchCache {
-    pub(crate) fn new(now: Instant) -> Self {
-        Self {
+    pub(crate) fn new(scope: NamespaceScope, now: Instant) -> Self {
+        let mut cache = Self {
             stage: SyncStage::Listing,
             is_first_batch: true,
-            kinds: None,
+            served: None,
+            watches: BTreeMap::new(),
+            namespaces: Namespaces::new(scope),
             crds_reported: false,
             unserved: Arc::default(),
             delivered: HashMap::new(),
@@ -115,7 +122,9 @@ impl WatchCache {
             commands: Vec::new(),
             last_task_id: 0,
             now,
-        }
+        };
+        cache.report_namespaces();
+        cache
     }
 
     /// Processes messages that had all arrived by `now`.
@@ -125,6 +134,7 @@ impl WatchCache {
             self.handle(message);
             self.deliver_ready();
         }
+        self.update_namespaces();
         self.release_overdue();
         self.advance();
     }
@@ -143,6 +153,9 @@ impl WatchCache {
         if self.batch.is_empty() && !self.is_first_batch {
             return None;
         }
+        if self.has_initial_deferrals() {
+            return None; // a namespace is entering the scope, and must be delivered whole
+        }
         self.is_first_batch = false;
         Some(Batch { synced: true, ..std::mem::take(&mut self.batch) })
     }
@@ -156,7 +169,7 @@ impl WatchCache {
         match message {
             WatcherMessage::Served(served) => {
                 self.set_problem(ProblemSubject::Discovery, None);
-                self.set_served(&served);
+                self.set_served(served);
             }
             WatcherMessage::DiscoveryFailed(failure) => {
                 self.set_problem(ProblemSubject::Discovery, Some(failure));
@@ -165,8 +178,8 @@ impl WatchCache {
                 self.crds_reported = true;
                 self.batch.changes.push(Change::Report(Report::BundleVersions(Arc::new(versions))));
             }
-            WatcherMessage::Watch { kind, task_id, event } => self.handle_watch_event(kind, task_id, event),
-            WatcherMessage::WatchResumed(kind) => self.set_problem(ProblemSubject::Kind(kind), None),
+            WatcherMessage::Watch { key, task_id, event } => self.handle_watch_event(&key, task_id, event),
+            WatcherMessage::WatchResumed(key) => self.set_problem(key.subject(), None),
             WatcherMessage::Read { dependency, task_id, found } => {
                 for object in found {
                     self.accept(dependency.kind(), object);
@@ -179,41 +192,60 @@ impl WatchCache {
         }
     }
 
-    fn handle_watch_event(&mut self, kind: Kind, task_id: u64, event: Event) {
-        if self.watched_kind(kind).is_none_or(|watched| watched.task_id != task_id) {
+    fn handle_watch_event(&mut self, key: &WatchKey, task_id: u64, event: Event) {
+        let Some(watch) = self.watches.get_mut(key).filter(|watch| watch.task_id == task_id) else {
             return; // from a cancelled watch
-        }
-        match event {
-            Event::Listing => self.begin_list(kind),
-            Event::Listed(object) | Event::Applied(object) => self.handle_change(kind, object),
-            Event::Deleted(object) => self.handle_deletion(kind, &object),
-            Event::Complete => self.finish_list(kind),
-            Event::Failed(failure) => {
-                if failure.is_not_found() {
-                    self.commands.push(Command::RefreshDiscovery);
-                } else if !failure.is_expired() {
-                    self.set_problem(ProblemSubject::Kind(kind), Some(failure));
-                }
-                return;
+        };
+        watch.record(&event, self.now);
+        if let Event::Failed(failure) = event {
+            if failure.is_not_found() {
+                self.commands.push(Command::RefreshDiscovery);
+            } else if !failure.is_expired() {
+                self.set_problem(key.subject(), Some(failure));
             }
+            return;
         }
-        self.set_problem(ProblemSubject::Kind(kind), None);
+        match self.namespaces.entering_mut(key) {
+            Some(entering) => entering.handle(key.kind, event),
+            None => self.apply_watch_event(key, event),
+        }
+        self.set_problem(key.subject(), None);
+    }
+
+    fn apply_watch_event(&mut self, key: &WatchKey, event: Event) {
+        match event {
+            Event::Listing => self.begin_list(key),
+            Event::Listed(object) | Event::Applied(object) => self.handle_change(key.kind, object),
+            Event::Deleted(object) => self.handle_deletion(key.kind, &object),
+            Event::Complete => self.finish_list(key),
+            Event::Failed(_) => {}
+        }
     }
 
     /// Moves to the next stage if the current one is complete.
     fn advance(&mut self) {
         if self.stage == SyncStage::Listing && self.crds_reported && self.is_listed() {
             self.stage = SyncStage::Reading;
-            // Sorted, so that Gateways are processed before what attaches to them.
-            let deferred: BTreeSet<ObjectKey> = self.deferred.keys().cloned().collect();
-            for key in deferred {
-                self.await_dependencies(&key, self.now + MAX_DEFERRAL_AT_START);
-            }
-            self.deliver_ready();
+            self.read_references_of_listed();
         }
-        if self.stage == SyncStage::Reading && !self.deferred.values().any(|deferred| deferred.is_initial) {
+        if self.stage == SyncStage::Reading && !self.has_initial_deferrals() {
             self.stage = SyncStage::Synced;
         }
+    }
+
+    /// Starts the reads for the objects that were deferred while their lists were in progress.
+    fn read_references_of_listed(&mut self) {
+        let listed = self.deferred.iter().filter(|(_, deferred)| deferred.deadline.is_none());
+        // Sorted, so that Gateways are processed before what attaches to them.
+        let listed: BTreeSet<ObjectKey> = listed.map(|(key, _)| key.clone()).collect();
+        for key in listed {
+            self.await_dependencies(&key, self.now + MAX_DEFERRAL_AT_START);
+        }
+        self.deliver_ready();
+    }
+
+    fn has_initial_deferrals(&self) -> bool {
+        self.deferred.values().any(|deferred| deferred.is_initial)
     }
 
     fn next_task_id(&mut self) -> u64 {

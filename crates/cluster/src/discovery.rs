@@ -11,6 +11,7 @@ use crate::kinds::{is_built_in, resource};
 use crate::limits::{DISCOVERY_AFTER_CHANGE, DISCOVERY_INTERVAL, INITIAL_BACKOFF};
 use crate::message::{ReadError, ServedKinds, WatcherMessage};
 use crate::raw::RawObject;
+use crate::scope::NamespaceScope;
 use crate::watch;
 use kube::api::ListParams;
 use kube::core::PartialObjectMeta;
@@ -25,13 +26,18 @@ use tokio::time::timeout;
 
 /// Reports the served kinds and their CRDs' bundle versions, at the start and on every change. `refresh` triggers a
 /// new discovery request.
-pub(crate) async fn run(client: Client, messages: Sender<WatcherMessage>, refresh: Arc<Notify>) {
+pub(crate) async fn run(
+    client: Client,
+    scope: NamespaceScope,
+    messages: Sender<WatcherMessage>,
+    refresh: Arc<Notify>,
+) {
     let crd_watch = crds::run(client.clone(), &messages, &refresh);
-    tokio::join!(crd_watch, poll(client, &messages, &refresh));
+    tokio::join!(crd_watch, poll(client, &scope, &messages, &refresh));
 }
 
 /// Requests discovery periodically and on `refresh`. Reports a result if it is new or follows a failure.
-async fn poll(client: Client, messages: &Sender<WatcherMessage>, refresh: &Notify) {
+async fn poll(client: Client, scope: &NamespaceScope, messages: &Sender<WatcherMessage>, refresh: &Notify) {
     let mut reported: Option<ServedKinds> = None;
     let mut has_failed = false;
     let mut backoff = Backoff::new(INITIAL_BACKOFF);
@@ -39,7 +45,7 @@ async fn poll(client: Client, messages: &Sender<WatcherMessage>, refresh: &Notif
     let mut delays_after_change = [].iter();
     loop {
         let mut failed = None;
-        let message = match served(&client, reported.as_ref()).await {
+        let message = match served(&client, scope, reported.as_ref()).await {
             Ok(current) => {
                 backoff.reset();
                 (has_failed || reported.as_ref() != Some(&current)).then(|| {
@@ -71,7 +77,11 @@ async fn poll(client: Client, messages: &Sender<WatcherMessage>, refresh: &Notif
 }
 
 /// The kinds served now. A previously served kind is kept unless its removal is confirmed.
-async fn served(client: &Client, previous: Option<&ServedKinds>) -> Result<ServedKinds, ReadError> {
+async fn served(
+    client: &Client,
+    scope: &NamespaceScope,
+    previous: Option<&ServedKinds>,
+) -> Result<ServedKinds, ReadError> {
     let document = client.list_api_groups_aggregated().await.map_err(|error| ReadError::from(&error))?;
     if document.items.is_empty() {
         let message =
@@ -83,20 +93,20 @@ async fn served(client: &Client, previous: Option<&ServedKinds>) -> Result<Serve
         if let Some(former) = kind.former()
             && !served.contains_key(&kind)
             && is_served(&document, kind, former.version)
-            && is_permitted(client, kind, former.version, previous).await?
+            && is_permitted(client, scope, kind, former.version, previous).await?
         {
             served.insert(kind, former.version);
         }
     }
     for kind in [Kind::IngressClass, Kind::Ingress] {
         if let Some(version) = served.get(&kind).copied()
-            && !is_permitted(client, kind, version, previous).await?
+            && !is_permitted(client, scope, kind, version, previous).await?
         {
             served.remove(&kind);
         }
     }
     for (kind, version) in previous.into_iter().flatten() {
-        if !served.contains_key(kind) && !is_removed(client, *kind, version).await {
+        if !served.contains_key(kind) && !is_removed(client, scope, *kind, version).await {
             served.insert(*kind, version);
         }
     }
@@ -106,6 +116,7 @@ async fn served(client: &Client, previous: Option<&ServedKinds>) -> Result<Serve
 /// Whether a kind may be listed that the roles of earlier releases do not allow. The controller must still start with them.
 async fn is_permitted(
     client: &Client,
+    scope: &NamespaceScope,
     kind: Kind,
     version: &str,
     previous: Option<&ServedKinds>,
@@ -113,7 +124,11 @@ async fn is_permitted(
     if previous.and_then(|previous| previous.get(&kind)).is_some_and(|watched| *watched == version) {
         return Ok(true);
     }
-    match probe(client, kind, version).await {
+    // Those releases had no limited scope.
+    if scope.is_limited() && kind.is_namespaced() {
+        return Ok(true);
+    }
+    match probe(client, None, kind, version).await {
         Err(error) if error.code == Some(403) => {
             if previous.is_none() {
                 let resource = resource(kind, version).plural;
@@ -126,13 +141,24 @@ async fn is_permitted(
 }
 
 /// Whether the kind's endpoint returns 404.
-async fn is_removed(client: &Client, kind: Kind, version: &str) -> bool {
-    probe(client, kind, version).await.is_err_and(|error| error.is_not_found())
+async fn is_removed(client: &Client, scope: &NamespaceScope, kind: Kind, version: &str) -> bool {
+    if !scope.is_limited() || !kind.is_namespaced() {
+        return probe(client, None, kind, version).await.is_err_and(|error| error.is_not_found());
+    }
+    // Any namespace that we may read can tell.
+    for namespace in scope.names() {
+        match probe(client, Some(namespace), kind, version).await {
+            Err(error) if error.is_denied() => {}
+            result => return result.is_err_and(|error| error.is_not_found()),
+        }
+    }
+    false
 }
 
 /// Lists one object.
-async fn probe(client: &Client, kind: Kind, version: &str) -> Result<(), ReadError> {
-    let api: Api<PartialObjectMeta<RawObject>> = watch::all(client.clone(), &resource(kind, version));
+async fn probe(client: &Client, namespace: Option<&str>, kind: Kind, version: &str) -> Result<(), ReadError> {
+    let api: Api<PartialObjectMeta<RawObject>> =
+        watch::objects(client.clone(), namespace, &resource(kind, version));
     api.list(&ListParams::default().limit(1)).await.map(drop).map_err(|error| ReadError::from(&error))
 }
 

@@ -46,6 +46,12 @@ impl EventWriter {
         matches!(kind, Kind::Ingress | Kind::IngressClass)
     }
 
+    /// The namespace of an object's Events. The API server takes those of an object without one only in `default`.
+    #[must_use]
+    pub fn namespace(about: &ObjectKey) -> &str {
+        if about.namespace.is_empty() { "default" } else { &about.namespace }
+    }
+
     /// Replaces what has yet to be written about an object.
     pub fn update(&self, object: &Object, diagnostics: &[Diagnostic]) {
         let with = |severity| diagnostics.iter().filter(move |found| found.severity() == severity);
@@ -107,8 +113,7 @@ async fn write_all(
 }
 
 async fn create(client: &Client, about: &ObjectKey, event: &Value) -> Result<(), ApiError> {
-    let namespace = if about.namespace.is_empty() { "default" } else { &about.namespace };
-    let path = format!("/api/v1/namespaces/{namespace}/events");
+    let path = format!("/api/v1/namespaces/{}/events", EventWriter::namespace(about));
     let created = timeout(REQUEST_TIMEOUT, requests::post::<Value>(client, &path, event)).await;
     created.unwrap_or_else(|_| Err(ApiError::timeout(REQUEST_TIMEOUT))).map(drop)
 }

@@ -72,6 +72,11 @@ impl ClassFinalizer {
             let Object::GatewayClass(class) = object else { continue };
             let key = object.key();
             let write = Write { is_in_use: used.contains(&*key.name), observed: object.clone() };
+            // It may have Gateways that we cannot see, so the finalizer stays until it keeps the class from being deleted.
+            let is_limited = store.watched_namespaces().is_some();
+            if is_limited && !write.is_in_use && class.metadata.deletion_timestamp.is_none() {
+                continue;
+            }
             let is_ours = self.controllers.iter().any(|ours| **ours == *class.spec.controller_name.as_str());
             if !is_ours || changed_finalizers(&class.metadata, write.is_in_use).is_none() {
                 continue;

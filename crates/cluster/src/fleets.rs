@@ -22,7 +22,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kube::Client;
@@ -58,6 +58,16 @@ pub enum DesiredFleet {
 /// The desired state of every fleet, keyed by its owner.
 pub(crate) type DesiredFleets = BTreeMap<ObjectKey, DesiredFleet>;
 
+/// The fleets, together with the namespaces that they were computed from. In any other namespace we cannot tell an
+/// orphan from an object whose owner we do not see.
+#[derive(Debug, PartialEq)]
+struct DesiredState {
+    /// `None` until the store is synced.
+    fleets: Option<DesiredFleets>,
+    /// `None` for all.
+    namespaces: Option<Arc<BTreeSet<Arc<str>>>>,
+}
+
 /// The observed status of a fleet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FleetStatus {
@@ -89,7 +99,7 @@ impl FleetStatus {
 /// Reconciles the objects of fleets while this controller is the leader, and reports their status.
 #[derive(Debug)]
 pub struct FleetWriter {
-    desired: watch::Sender<Option<Arc<DesiredFleets>>>,
+    desired: watch::Sender<Option<Arc<DesiredState>>>,
     statuses: mpsc::UnboundedReceiver<FleetStatus>,
     /// Aborted on drop.
     _tasks: JoinSet<()>,
@@ -109,13 +119,32 @@ impl FleetWriter {
         FleetWriter { desired, statuses, _tasks: tasks }
     }
 
+    /// Starts reading the objects of all namespaces before the desired state is first set, so that the fleets' statuses
+    /// are known at once then.
+    pub fn prefetch(&self) {
+        if self.desired.borrow().is_none() {
+            self.desired.send_replace(Some(Arc::new(DesiredState { fleets: None, namespaces: None })));
+        }
+    }
+
     /// Sets the complete desired state: fleets that are not listed are deleted. Call it only once the store is
     /// synced.
     pub fn set_desired(&self, fleets: BTreeMap<ObjectKey, DesiredFleet>) {
+        self.set_desired_in(fleets, None);
+    }
+
+    /// Like [`set_desired`](Self::set_desired), for a store that has only these namespaces, or with `None` all. Objects in
+    /// other namespaces are neither read nor written.
+    pub fn set_desired_in(
+        &self,
+        fleets: BTreeMap<ObjectKey, DesiredFleet>,
+        namespaces: Option<Arc<BTreeSet<Arc<str>>>>,
+    ) {
+        let state = DesiredState { fleets: Some(fleets), namespaces };
         self.desired.send_if_modified(|desired| {
-            let is_new = desired.as_deref() != Some(&fleets);
+            let is_new = desired.as_deref() != Some(&state);
             if is_new {
-                *desired = Some(Arc::new(fleets));
+                *desired = Some(Arc::new(state));
             }
             is_new
         });

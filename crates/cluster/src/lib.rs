@@ -5,12 +5,13 @@
 //!
 //! Reading, in this order: [`connect()`] (the client), [`ClusterWatcher`] and [`Batch`] (a consistent, ordered stream of
 //! changes), `cache` (when a change is delivered), `watch`, `discovery` and `reads` (the API requests),
-//! [`Freshness`] (whether the watches are up to date), `outages` (which failures are logged).
+//! [`Freshness`] (whether the watches are up to date), `outages` (which failures are logged),
+//! [`NamespaceScope`] (which namespaces are read).
 //!
 //! Writing: `statuses` (merging our status with other controllers'), [`StatusWriter`] (when to write),
 //! [`addresses`] (Gateway addresses), [`ServiceWriter`] (a Service per Gateway), [`XBackendServiceWriter`] (one per
 //! XBackend), [`FleetWriter`] (proxies that run outside this process), [`ClassFinalizer`] (keeps a class while it
-//! has Gateways), [`LeaderElection`] (which controller writes).
+//! has Gateways), [`LeaderElection`] (which controller writes), `contention` (writes that another one keeps undoing).
 //!
 //! Also: [`zone_of()`] (a node's zone), [`ManagedSecret`] (a Secret shared by the controllers) and `mesh` (its pods
 //! and its XMesh).
@@ -22,6 +23,7 @@ mod backoff;
 mod batch;
 mod cache;
 mod connect;
+mod contention;
 mod deprecated;
 mod discovery;
 mod events;
@@ -44,6 +46,7 @@ mod raw;
 mod reads;
 mod requests;
 mod resource_version;
+mod scope;
 mod secrets;
 mod services;
 mod statuses;
@@ -71,6 +74,7 @@ pub use mesh::{
 pub use node::zone_of;
 pub use packed::PackedJson;
 pub use requests::read_config_map;
+pub use scope::{InvalidNamespaceSelector, NamespaceScope, NamespaceSelector};
 pub use secrets::{ManagedSecret, ObservedSecret};
 pub use services::{ClusterIpTracker, ServiceWriter, XBackendServiceWriter};
 pub use watcher::ClusterWatcher;

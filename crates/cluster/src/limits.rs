@@ -7,6 +7,9 @@ use std::time::Duration;
 pub(crate) const MAX_DEFERRAL: Duration = Duration::from_millis(500);
 /// The same during the initial sync, when nothing serves yet and thousands of Secrets may have to be read.
 pub(crate) const MAX_DEFERRAL_AT_START: Duration = Duration::from_secs(10);
+/// How long the initial sync waits for a namespace that we may not read, before the others are served without it. Longer
+/// than a starting API server denies every request, and than Helm takes to create the Roles.
+pub(crate) const MAX_DENIAL_AT_START: Duration = Duration::from_secs(30);
 /// A deletion is deferred while the object's referrers are read again, but only if there are at most this many.
 /// With more, it is delivered immediately.
 pub(crate) const MAX_REFERRERS_TO_CONFIRM: usize = 64;

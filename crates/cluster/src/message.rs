@@ -1,9 +1,10 @@
 //! [`WatcherMessage`]: messages from the watch, read and discovery tasks to the watcher.
 
+use crate::batch::ProblemSubject;
 use crate::raw::RawObject;
 use crate::reads::Dependency;
 use kube::runtime::watcher;
-use portcullis_api::Kind;
+use portcullis_api::{Kind, ObjectKey};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
@@ -15,6 +16,29 @@ pub(crate) type ServedKinds = BTreeMap<Kind, &'static str>;
 /// The bundle version of each Gateway API CRD, or `None` where the annotation is missing.
 pub(crate) type BundleVersions = BTreeMap<Kind, Option<Arc<str>>>;
 
+/// What one watch covers.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct WatchKey {
+    pub(crate) kind: Kind,
+    /// `None` for the whole cluster.
+    pub(crate) namespace: Option<Arc<str>>,
+}
+
+impl WatchKey {
+    /// Whether it has this object.
+    pub(crate) fn covers(&self, key: &ObjectKey) -> bool {
+        key.kind == self.kind && self.namespace.as_ref().is_none_or(|namespace| *namespace == key.namespace)
+    }
+
+    /// The subject of its errors.
+    pub(crate) fn subject(&self) -> ProblemSubject {
+        match &self.namespace {
+            Some(namespace) => ProblemSubject::InNamespace(self.kind, Arc::clone(namespace)),
+            None => ProblemSubject::Kind(self.kind),
+        }
+    }
+}
+
 /// A message from a task to the watcher.
 #[derive(Debug)]
 pub(crate) enum WatcherMessage {
@@ -24,10 +48,10 @@ pub(crate) enum WatcherMessage {
     DiscoveryFailed(ReadError),
     /// The installed Gateway API CRDs. Empty if listing CRDs is forbidden.
     CrdVersions(BundleVersions),
-    /// A watch event. `task_id` distinguishes it from earlier watches of the kind.
-    Watch { kind: Kind, task_id: u64, event: Event },
-    /// The watch of a kind is open again after a failure.
-    WatchResumed(Kind),
+    /// A watch event. `task_id` distinguishes it from earlier watches with this key.
+    Watch { key: WatchKey, task_id: u64, event: Event },
+    /// A watch is open again after a failure.
+    WatchResumed(WatchKey),
     /// A read completed. `task_id` distinguishes it from earlier reads of the same dependency.
     Read { dependency: Dependency, task_id: u64, found: Vec<RawObject> },
     /// A read failed and will be retried.

@@ -34,6 +34,14 @@ impl Dependency {
             Self::InNamespace(kind, _) => *kind,
         }
     }
+
+    /// The namespace that is read. Empty for a kind without one.
+    pub(crate) fn namespace(&self) -> &Arc<str> {
+        match self {
+            Self::Object(key) | Self::EndpointsOf(key) => &key.namespace,
+            Self::InNamespace(_, namespace) => namespace,
+        }
+    }
 }
 
 /// Retries a read until it succeeds, and sends the result. Failures are sent too.

@@ -6,7 +6,7 @@ use crate::freshness::{Freshness, WatchTracker};
 use crate::message::{Event, ReadError};
 use crate::outages::FailureFilter;
 use futures::StreamExt;
-use kube::core::Resource;
+use kube::core::{DynamicResourceScope, Resource};
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client};
 use reflector::Reflector;
@@ -112,10 +112,13 @@ where
     receiver
 }
 
-/// The objects of a resource in all namespaces.
-pub(crate) fn all<K>(client: Client, resource: &K::DynamicType) -> Api<K>
+/// The objects of a resource in one namespace, or in the whole cluster.
+pub(crate) fn objects<K>(client: Client, namespace: Option<&str>, resource: &K::DynamicType) -> Api<K>
 where
-    K: Resource,
+    K: Resource<Scope = DynamicResourceScope>,
 {
-    Api::all_with(client, resource)
+    match namespace {
+        Some(namespace) => Api::namespaced_with(client, namespace, resource),
+        None => Api::all_with(client, resource),
+    }
 }

@@ -6,13 +6,13 @@ use crate::discovery;
 use crate::freshness::{Freshness, WatchTracker};
 use crate::kinds::{WatchScope, resource, watch_scope};
 use crate::limits::{MAX_CONCURRENT_READS, MAX_MESSAGES_PER_BATCH, MESSAGE_QUEUE_CAPACITY};
-use crate::message::WatcherMessage;
+use crate::message::{WatchKey, WatcherMessage};
 use crate::raw::RawObject;
 use crate::reads::{self, Dependency};
+use crate::scope::NamespaceScope;
 use crate::watch::{self, Update};
 use kube::Client;
 use kube::core::PartialObjectMeta;
-use portcullis_api::Kind;
 use std::collections::HashMap;
 use std::future::pending;
 use std::sync::Arc;
@@ -35,20 +35,27 @@ pub struct ClusterWatcher {
     /// Limits concurrent reads.
     permits: Arc<Semaphore>,
     tasks: JoinSet<()>,
-    watches: HashMap<Kind, AbortHandle>,
+    watches: HashMap<WatchKey, AbortHandle>,
     reads: HashMap<Dependency, AbortHandle>,
 }
 
 impl ClusterWatcher {
-    /// Starts watching. Requires a tokio runtime.
+    /// Starts watching all namespaces. Requires a tokio runtime.
     pub fn start(client: Client) -> Self {
+        Self::start_in(client, NamespaceScope::default())
+    }
+
+    /// Starts watching the namespaces of a scope, and the kinds without a namespace. Requires a tokio runtime.
+    ///
+    /// A namespace enters or leaves with all its objects in one batch, which also reports the namespaces that are watched.
+    pub fn start_in(client: Client, scope: NamespaceScope) -> Self {
         let (sender, messages) = channel(MESSAGE_QUEUE_CAPACITY);
         let refresh = Arc::new(Notify::new());
         let mut tasks = JoinSet::new();
-        tasks.spawn(discovery::run(client.clone(), sender.clone(), Arc::clone(&refresh)));
+        tasks.spawn(discovery::run(client.clone(), scope.clone(), sender.clone(), Arc::clone(&refresh)));
         Self {
             client,
-            cache: WatchCache::new(Instant::now()),
+            cache: WatchCache::new(scope, Instant::now()),
             freshness: Freshness::default(),
             sender,
             messages,
@@ -107,18 +114,18 @@ impl ClusterWatcher {
 
     fn execute(&mut self, command: Command) {
         match command {
-            Command::Watch { kind, version, task_id } => {
+            Command::Watch { key, version, task_id } => {
                 let task = self.tasks.spawn(watch_kind(
                     self.client.clone(),
-                    kind,
+                    key.clone(),
                     version,
                     task_id,
                     self.freshness.register(),
                     self.sender.clone(),
                 ));
-                abort(self.watches.insert(kind, task));
+                abort(self.watches.insert(key, task));
             }
-            Command::Unwatch(kind) => abort(self.watches.remove(&kind)),
+            Command::Unwatch(key) => abort(self.watches.remove(&key)),
             Command::Read { dependency, version, task_id } => {
                 let (client, permits) = (self.client.clone(), Arc::clone(&self.permits));
                 let read =
@@ -139,28 +146,29 @@ fn abort(task: Option<AbortHandle>) {
 
 async fn watch_kind(
     client: Client,
-    kind: Kind,
+    key: WatchKey,
     version: &'static str,
     task_id: u64,
     tracker: WatchTracker,
     messages: Sender<WatcherMessage>,
 ) {
-    let resource = resource(kind, version);
-    match watch_scope(kind) {
+    let resource = resource(key.kind, version);
+    let namespace = key.namespace.as_deref();
+    match watch_scope(key.kind) {
         WatchScope::Whole => {
-            let api = watch::all::<RawObject>(client, &resource);
-            watch::run_tracked(api, tracker, messages, |update| message(kind, task_id, update)).await;
+            let api = watch::objects::<RawObject>(client, namespace, &resource);
+            watch::run_tracked(api, tracker, messages, |update| message(key.clone(), task_id, update)).await;
         }
         WatchScope::Referenced => {
-            let api = watch::all::<PartialObjectMeta<RawObject>>(client, &resource);
-            watch::run_tracked(api, tracker, messages, |update| message(kind, task_id, update)).await;
+            let api = watch::objects::<PartialObjectMeta<RawObject>>(client, namespace, &resource);
+            watch::run_tracked(api, tracker, messages, |update| message(key.clone(), task_id, update)).await;
         }
     }
 }
 
-fn message<K: Into<RawObject>>(kind: Kind, task_id: u64, update: Update<K>) -> WatcherMessage {
+fn message<K: Into<RawObject>>(key: WatchKey, task_id: u64, update: Update<K>) -> WatcherMessage {
     match update {
-        Update::Event(event) => WatcherMessage::Watch { kind, task_id, event: event.convert() },
-        Update::Resumed => WatcherMessage::WatchResumed(kind),
+        Update::Event(event) => WatcherMessage::Watch { key, task_id, event: event.convert() },
+        Update::Resumed => WatcherMessage::WatchResumed(key),
     }
 }

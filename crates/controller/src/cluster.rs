@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use portcullis_cluster::{
     Batch, Candidate, ClassFinalizer, Client, ClusterWatcher, ConnectOptions, EventWriter, FleetStatus,
-    LeaderElection, ProblemSubject, WriteCounts, XBackendServiceWriter,
+    LeaderElection, NamespaceScope, ProblemSubject, WriteCounts, XBackendServiceWriter,
 };
-use portcullis_controller_core::{bootstrap, connect};
+use portcullis_controller_core::{Installation, bootstrap, connect};
 use portcullis_files::SourceMap;
 use portcullis_fleet::cluster::FleetDefaults;
 use portcullis_model::Locality;
@@ -66,16 +66,29 @@ impl ClusterController {
     /// # Errors
     /// If there is no cluster to connect to, or the proxy cannot start.
     pub async fn run_embedded(&self, options: ProxyOptions, drain: Drain) -> Result<(), FatalError> {
+        self.run_embedded_as(&Installation::default(), options, drain).await
+    }
+
+    /// Like [`run_embedded`](Self::run_embedded), as one of several installations in the cluster.
+    ///
+    /// # Errors
+    /// As for [`run_embedded`](Self::run_embedded).
+    pub async fn run_embedded_as(
+        &self,
+        installation: &Installation,
+        options: ProxyOptions,
+        drain: Drain,
+    ) -> Result<(), FatalError> {
         let engine = Engine {
             refuses_lua_and_wasm: self.refuses_lua_and_wasm,
-            ..Engine::native_in_cluster(options.upstreams.clone())
-                .with_controller_names(&self.controller_names)
+            ..self.with_names(Engine::native_in_cluster(options.upstreams.clone()), installation)
         };
         let locality = options.locality.clone();
         let client = connect(&self.access).await?;
         let mut signals = Signals::listen()?;
         let (proxy, reports) = native::start(options, InheritedFds::default())?;
-        let (watcher, election) = self.start_watcher_and_election(&client, &proxy);
+        let (watcher, election) =
+            self.start_watcher_and_election(&client, installation.namespaces.clone(), &proxy);
         let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;
         let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, false)?;
         let zone_lookup = spawn_zone_lookup(locality, &client, &proxy);
@@ -112,13 +125,30 @@ impl ClusterController {
         defaults: FleetDefaults,
         options: ProxyOptions,
     ) -> Result<(), FatalError> {
+        self.run_fleets_as(&Installation::default(), config, defaults, options).await
+    }
+
+    /// Like [`run_fleets_with_defaults`](Self::run_fleets_with_defaults), as one of several installations in the cluster.
+    ///
+    /// # Errors
+    /// As for [`run_fleets`](Self::run_fleets), or if the mesh is on although the namespaces are limited.
+    pub async fn run_fleets_as(
+        &self,
+        installation: &Installation,
+        config: &FleetConfig,
+        defaults: FleetDefaults,
+        options: ProxyOptions,
+    ) -> Result<(), FatalError> {
+        config.check_namespaces(&installation.namespaces)?;
         let client = connect(&self.access).await?;
         let mut signals = Signals::listen()?;
         // This proxy only serves the controller's own health and metrics.
         let (health, _) =
             native::start(ProxyOptions { workers: 1, access_log: None, ..options }, InheritedFds::default())?;
         health.disable_tap("a controller of fleets serves no requests: tap a pod of a native fleet instead");
-        let (watcher, election) = self.start_watcher_and_election(&client, &health);
+        // The fleets that GatewayClasses own are in the namespace of the xDS Secret.
+        let namespaces = installation.namespaces.clone().including(&config.ca_secret.namespace);
+        let (watcher, election) = self.start_watcher_and_election(&client, namespaces, &health);
         let engine = match config.engine {
             FleetEngine::Envoy(_) => {
                 bootstrap::with_validation(Engine::envoy_fleets(config.upstreams.clone()))
@@ -129,7 +159,7 @@ impl ClusterController {
             applies_patches: self.applies_patches,
             mesh: config.mesh,
             refuses_lua_and_wasm: self.refuses_lua_and_wasm,
-            ..engine.with_controller_names(&self.controller_names)
+            ..self.with_names(engine, installation)
         };
         let (fleets, changes) = Fleets::new(config.engine.clone());
         fleets.share_nacks(config, client.clone(), self.candidate.identity.clone(), election.leading());
@@ -139,6 +169,9 @@ impl ClusterController {
         let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, false)?;
         let mut control_loop =
             ControlLoop::new(self, true, engine, data_plane, client, watcher, election.leading());
+        if !installation.namespaces.is_limited() {
+            objects.prefetch();
+        }
         control_loop.objects = Some(objects);
         let reader = fleets_reader(control_loop.reconciler.snapshot_reader());
         health.serve_ui(PageHandler::new(self.dashboard, reader));
@@ -150,13 +183,22 @@ impl ClusterController {
         outcome
     }
 
+    /// Gives an engine the `controllerName`s that this controller serves.
+    fn with_names(&self, engine: Engine, installation: &Installation) -> Engine {
+        engine
+            .with_own_controller_name(installation.own_controller_name.as_ref())
+            .with_controller_names(&self.controller_names)
+    }
+
     /// Starts watching, and ties leadership and the admin endpoint of `proxy` to the state of the watches.
     fn start_watcher_and_election(
         &self,
         client: &Client,
+        namespaces: NamespaceScope,
         proxy: &ProxyHandle,
     ) -> (ClusterWatcher, LeaderElection) {
-        let watcher = ClusterWatcher::start(client.clone());
+        let watcher =
+            ClusterWatcher::start_in(client.clone(), namespaces.including(&self.candidate.namespace));
         let freshness = watcher.freshness();
         proxy.report_cluster_sync(move || ClusterSync {
             staleness: freshness.staleness(),
@@ -401,8 +443,9 @@ impl ControlLoop {
     }
 
     fn write_events<'k>(&self, keys: impl IntoIterator<Item = &'k portcullis_api::ObjectKey>) {
+        let store = self.reconciler.store();
         for key in keys.into_iter().filter(|key| EventWriter::reports(key.kind)) {
-            if let Some(object) = self.reconciler.store().get(key) {
+            if let Some(object) = store.get(key).filter(|_| store.is_watched(EventWriter::namespace(key))) {
                 self.events.update(object, self.reconciler.diagnostics().get(key).map_or(&[], |found| found));
             }
         }

@@ -6,6 +6,7 @@ mod extensions;
 mod fleet;
 mod locality;
 mod mesh;
+mod namespaces;
 mod paths;
 mod rate_limit;
 mod resolution;

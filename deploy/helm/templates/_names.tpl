@@ -31,7 +31,24 @@
 {{/* The GatewayClass. */}}
 {{- define "portcullis.class" -}}
 {{- $default := ternary "portcullis-envoy" "portcullis" (eq (include "portcullis.isEnvoy" .) "true") }}
+{{- if .Values.ownControllerName }}{{ $default = include "portcullis.clusterName" . }}{{ end }}
 {{- .Values.gatewayClass.name | default $default }}
+{{- end }}
+
+{{/* The controllerName of the GatewayClass. */}}
+{{- define "portcullis.classController" -}}
+{{- $builtIn := ternary "portcullis.dev/envoy-gateway-controller" "portcullis.dev/gateway-controller" (eq (include "portcullis.isEnvoy" .) "true") }}
+{{- .Values.ownControllerName | default $builtIn }}
+{{- end }}
+
+{{/* The IngressClass. */}}
+{{- define "portcullis.ingressClass" -}}
+{{ .Values.ingress.className | default (include "portcullis.clusterName" .) }}
+{{- end }}
+
+{{/* The controller of the IngressClass. */}}
+{{- define "portcullis.ingressController" -}}
+{{ .Values.ownControllerName | default "portcullis.dev/ingress-controller" }}
 {{- end }}
 
 {{/* Selector labels. */}}
@@ -113,7 +130,11 @@ subjects:
 {{- with .xdsPort }}{{ $arguments = append $arguments (printf "--rate-limit-xds-listen=[::]:%d" (int .)) }}{{ end }}
 {{- end }}
 {{- if ne $name "portcullis" }}{{ $arguments = append $arguments (printf "--lease=$(POD_NAMESPACE)/%s" $name) }}{{ end }}
+{{- /* The kubelet would expand $(NAME) and $$ in an argument. */}}
+{{- with .Values.ownControllerName }}{{ $arguments = append $arguments (printf "--own-controller-name=%s" (replace "$" "$$" .)) }}{{ end }}
 {{- with .Values.controllerName }}{{ $arguments = append $arguments (printf "--controller-name=%s" .) }}{{ end }}
+{{- with .Values.watchNamespaces }}{{ $arguments = append $arguments (printf "--watch-namespaces=%s" (join "," .)) }}{{ end }}
+{{- with .Values.watchNamespaceSelector }}{{ $arguments = append $arguments (printf "--watch-namespace-selector=%s" .) }}{{ end }}
 {{- toYaml (concat $arguments .Values.extraArgs) }}
 {{- end }}
 
@@ -121,6 +142,8 @@ subjects:
 {{- define "portcullis.controllerNames" -}}
 {{- $line := printf "%s " (join " " .) | replace "=" " " }}
 {{- $isEnvoy := and (contains "--data-plane fleet " $line) (not (contains "--engine native " $line)) }}
-{{- ternary "portcullis.dev/envoy-gateway-controller" "portcullis.dev/gateway-controller" $isEnvoy }}
+{{- $builtIn := ternary "portcullis.dev/envoy-gateway-controller" "portcullis.dev/gateway-controller" $isEnvoy }}
+{{- $own := regexFind "--own-controller-name[= ][^ ]+" (join " " .) }}
+{{- regexReplaceAll "^--own-controller-name[= ]" $own "" | replace "$$" "$" | default $builtIn }}
 {{- range regexFindAll "--controller-name [^ ]+" $line -1 }} {{ trimPrefix "--controller-name " . }}{{ end }}
 {{- end }}

@@ -2,6 +2,9 @@
 {{- if or (not (include "portcullis.isFleet" .)) (include "portcullis.isEnvoy" .) }}
 {{- fail "mesh.enabled needs fleets of native proxies: set dataPlane=fleet and fleet.engine=native." }}
 {{- end }}
+{{- if or .Values.watchNamespaces .Values.watchNamespaceSelector }}
+{{- fail "mesh.enabled needs all namespaces: remove watchNamespaces and watchNamespaceSelector." }}
+{{- end }}
 {{- $name := include "portcullis.name" . }}
 {{- $xds := .Values.fleet.xdsAddress | default (printf "%s-xds.%s.svc:%d" $name .Release.Namespace (int .Values.fleet.xdsPort)) }}
 # It has no permissions. Grant the agent's privileges to it alone, for example with an SCC of OpenShift.

@@ -1,12 +1,4 @@
-{{- if include "portcullis.isFleet" . }}
-# Additional permissions for fleets: creating their objects in the Gateways' namespaces.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: {{ include "portcullis.clusterName" . }}-fleets
-  labels:
-    {{- include "portcullis.labels" . | nindent 4 }}
-rules:
+{{- define "portcullis.fleetRules" }}
   - apiGroups: [apps]
     resources: [daemonsets, deployments]
     verbs: [create, delete, get, list, patch, watch]
@@ -35,16 +27,9 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [list, watch]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: {{ include "portcullis.clusterName" . }}-fleets
-  labels:
-    {{- include "portcullis.labels" . | nindent 4 }}
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: {{ include "portcullis.clusterName" . }}-fleets
-{{ include "portcullis.subjects" . }}
+{{- end }}
+{{- if include "portcullis.isFleet" . }}
+# Additional permissions for fleets: creating their objects in the Gateways' namespaces.
+{{- $name := printf "%s-fleets" (include "portcullis.clusterName" .) }}
+{{ include "portcullis.grant" (dict "root" . "name" $name "rules" (include "portcullis.fleetRules" .)) }}
 {{- end }}

@@ -1,10 +1,4 @@
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: {{ include "portcullis.clusterName" . }}
-  labels:
-    {{- include "portcullis.labels" . | nindent 4 }}
-rules:
+{{- define "portcullis.rules" }}
   # The resources that configure routing.
   - apiGroups: [gateway.networking.k8s.io]
     resources:
@@ -103,18 +97,8 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [create, delete, patch]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: {{ include "portcullis.clusterName" . }}
-  labels:
-    {{- include "portcullis.labels" . | nindent 4 }}
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: {{ include "portcullis.clusterName" . }}
-{{ include "portcullis.subjects" . }}
+{{- end -}}
+{{ include "portcullis.grant" (dict "root" . "name" (include "portcullis.clusterName" .) "rules" (include "portcullis.rules" .)) }}
 ---
 # Leader election.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -40,9 +40,16 @@ It renders nothing. `lookup` finds nothing in `helm template`, or before the fir
 {{- if lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "gateways.gateway.networking.k8s.io" }}
 {{- $before := include "portcullis.controllerNames" $runningArguments | splitList " " }}
 {{- $after := include "portcullis.controllerNames" $arguments | splitList " " }}
+{{- $listedBefore := regexFind "--watch-namespaces=[^ ]+" (join " " $runningArguments) | trimPrefix "--watch-namespaces=" | splitList "," | compact }}
+{{- $listedAfter := include "portcullis.grantedNamespaces" . | fromJsonArray }}
+{{- $hadAll := or (not $listedBefore) (contains "--watch-namespace-selector" (join " " $runningArguments)) }}
+{{- $unwatched := dict }}
 {{- $used := dict }}
 {{- range dig "items" list (lookup "gateway.networking.k8s.io/v1" "Gateway" "" "") }}
 {{- $_ := set $used .spec.gatewayClassName true }}
+{{- if and $listedAfter (not (has .metadata.namespace $listedAfter)) (or $hadAll (has .metadata.namespace $listedBefore)) }}
+{{- $_ := set $unwatched .spec.gatewayClassName .metadata.namespace }}
+{{- end }}
 {{- end }}
 {{- $classes := dig "items" list (lookup "gateway.networking.k8s.io/v1" "GatewayClass" "" "") }}
 {{- $rendered := ternary (include "portcullis.class" .) "" .Values.gatewayClass.create }}
@@ -55,7 +62,9 @@ It renders nothing. `lookup` finds nothing in `helm template`, or before the fir
 {{- $isKept := eq (get $annotations "helm.sh/resource-policy") "keep" }}
 {{- $problem := "" }}
 {{- if not (has .spec.controllerName $after) }}
-{{- $problem = "would no longer be served: check dataPlane, fleet.engine and controllerName" }}
+{{- $problem = "would no longer be served: check dataPlane, fleet.engine, ownControllerName and controllerName" }}
+{{- else if hasKey $unwatched .metadata.name }}
+{{- $problem = printf "would no longer be served in the namespace %s: check watchNamespaces" (get $unwatched .metadata.name) }}
 {{- else if and $isOwn (ne .metadata.name $rendered) (or $isNew (not $isKept)) }}
 {{- $problem = "would be dropped from the release: check gatewayClass.name and gatewayClass.create" }}
 {{- else if and $isOwn (eq .metadata.name $rendered) (hasKey .spec "parametersRef") (not $.Values.gatewayClass.parametersRef) }}
@@ -65,6 +74,21 @@ It renders nothing. `lookup` finds nothing in `helm template`, or before the fir
 {{- fail (printf "The GatewayClass %s has Gateways and %s. If this is intended, set allowDisruptiveUpgrade=true." .metadata.name $problem) }}
 {{- end }}
 {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- /* The API server rejects a change of a class's controller, but Helm would have changed the Deployment by then. */}}
+{{- if and $running .Values.gatewayClass.create (lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "gatewayclasses.gateway.networking.k8s.io") }}
+{{- with lookup "gateway.networking.k8s.io/v1" "GatewayClass" "" (include "portcullis.class" .) }}
+{{- if ne .spec.controllerName (include "portcullis.classController" $) }}
+{{- fail (printf "The GatewayClass %s has the controllerName %s, which cannot change: check ownControllerName and fleet.engine, or choose another gatewayClass.name." .metadata.name .spec.controllerName) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if and $running (.Values.ingress).create }}
+{{- with lookup "networking.k8s.io/v1" "IngressClass" "" (include "portcullis.ingressClass" .) }}
+{{- if ne .spec.controller (include "portcullis.ingressController" $) }}
+{{- fail (printf "The IngressClass %s has the controller %s, which cannot change: check ownControllerName, or delete the class first." .metadata.name .spec.controller) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -31,7 +31,7 @@ pub(super) struct DeferredObject {
     dependencies: HashSet<Dependency>,
     /// The deadline. `None` while the initial lists are in progress.
     pub(super) deadline: Option<Instant>,
-    /// Whether it came from the initial lists.
+    /// Whether it came from the initial lists, of the cluster or of a namespace that entered the scope.
     pub(super) is_initial: bool,
 }
 
@@ -99,12 +99,13 @@ impl WatchCache {
     /// Makes an object wait for its unknown references. If there are none, it is ready.
     pub(super) fn await_dependencies(&mut self, key: &ObjectKey, deadline: Instant) {
         let Some(deferred) = self.deferred.get(key) else { return };
-        let dependencies = match &deferred.change {
+        let mut dependencies = match &deferred.change {
             DeferredChange::Version(received) => self.dependencies_of(received),
             DeferredChange::Deleted(_) => {
                 self.referrers.get(key).into_iter().flatten().cloned().map(Dependency::Object).collect()
             }
         };
+        dependencies.retain(|dependency| self.namespaces.is_watched(dependency.namespace()));
         for dependency in &dependencies {
             self.wait_for(dependency, key);
         }
@@ -124,7 +125,7 @@ impl WatchCache {
             self.delivered.get(&received.key).map(|delivered| &*delivered.targets).unwrap_or_default();
         let new = received.targets.iter().filter(|target| delivered_targets.binary_search(target).is_err());
         let mut dependencies = HashSet::new();
-        for target in new.filter(|target| self.watched_kind(target.kind).is_some()) {
+        for target in new.filter(|target| self.served_version(target.kind).is_some()) {
             if !self.delivered.contains_key(target) {
                 dependencies.insert(Dependency::Object(target.clone()));
             }
@@ -164,7 +165,7 @@ impl WatchCache {
         namespace: &Arc<str>,
         dependencies: &mut HashSet<Dependency>,
     ) {
-        if self.watched_kind(kind).is_some() {
+        if self.served_version(kind).is_some() {
             dependencies.insert(Dependency::InNamespace(kind, Arc::clone(namespace)));
         }
     }

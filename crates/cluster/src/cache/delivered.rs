@@ -30,12 +30,15 @@ pub(super) struct DeliveredObject {
 impl WatchCache {
     /// Accepts an object if it is newer than the version we have.
     pub(super) fn accept(&mut self, kind: Kind, raw: RawObject) {
-        let Some(version) = self.watched_kind(kind).map(|watched| watched.version) else { return };
+        let Some(version) = self.served_version(kind) else { return };
         if raw.name().is_empty() {
             tracing::warn!(%kind, "ignoring an object without a name");
             return;
         }
         let key = raw.key(kind);
+        if !self.namespaces.is_watched(&key.namespace) {
+            return; // read before its namespace left the scope
+        }
         if watch_scope(kind) == WatchScope::Referenced && !self.referenced.contains_key(&key) {
             return; // no longer referenced
         }
@@ -95,6 +98,7 @@ impl WatchCache {
                 if old.as_ref().is_some_and(|old| old.is_rejected) {
                     self.batch.changes.push(Change::Retract(ReportKey::Refused(key.clone())));
                 }
+                self.namespaces.record(&key, Some(object.metadata()));
                 self.batch.changes.push(Change::Put(object));
             }
             Admission::Rejected(error) => {
@@ -104,6 +108,7 @@ impl WatchCache {
                 if old.as_ref().is_some_and(|old| !old.is_rejected) {
                     self.batch.changes.push(Change::Remove(key.clone()));
                 }
+                self.namespaces.record(&key, None);
                 self.batch.changes.push(Change::Report(Report::Refused(key.clone(), error)));
             }
         }
@@ -130,6 +135,7 @@ impl WatchCache {
             self.count_endpoint_slice(delivered.service.as_ref(), false);
             self.update_referrers(key, Some(&delivered.targets), None);
             self.observe(key, None);
+            self.namespaces.record(key, None);
             self.drop_references(Some(&delivered.targets));
         }
         self.on_forgotten(key);

@@ -1,75 +1,103 @@
-//! The watched kinds and their lists.
+//! The watches of the served kinds, and their lists.
 
 use super::{Command, WatchCache};
-use crate::batch::ProblemSubject;
 use crate::kinds::{WatchScope, watch_scope};
-use crate::message::ServedKinds;
+use crate::limits::MAX_DENIAL_AT_START;
+use crate::message::{Event, ServedKinds, WatchKey};
 use crate::raw::RawObject;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_store::{Change, Report};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
+use tokio::time::Instant;
 
-/// A watched kind.
+/// A running watch.
 #[derive(Debug)]
-pub(super) struct WatchedKind {
-    pub(super) version: &'static str,
+pub(super) struct Watch {
+    version: &'static str,
     pub(super) task_id: u64,
-    /// Whether the kind has been listed once.
+    /// Whether its objects have been listed once.
     is_listed: bool,
+    /// Since when its requests are denied.
+    denied_since: Option<Instant>,
     /// During a list: the objects listed or read since it began.
     list: Option<HashSet<ObjectKey>>,
 }
 
+impl Watch {
+    /// Records what an event says about the watch itself.
+    pub(super) fn record(&mut self, event: &Event, now: Instant) {
+        self.is_listed |= matches!(event, Event::Complete);
+        let is_denied = matches!(event, Event::Failed(failure) if failure.is_denied());
+        self.denied_since = is_denied.then(|| self.denied_since.unwrap_or(now));
+    }
+}
+
 impl WatchCache {
-    pub(super) fn watched_kind(&self, kind: Kind) -> Option<&WatchedKind> {
-        self.kinds.as_ref()?.get(&kind)
+    /// The version in which a kind is read, or `None` if it is not served.
+    pub(super) fn served_version(&self, kind: Kind) -> Option<&'static str> {
+        self.served.as_ref()?.get(&kind).copied()
     }
 
-    fn watched_kind_mut(&mut self, kind: Kind) -> Option<&mut WatchedKind> {
-        self.kinds.as_mut()?.get_mut(&kind)
-    }
-
-    /// Whether every kind has been listed once.
+    /// Whether everything has been listed once, except in the namespaces that we may not read.
     pub(super) fn is_listed(&self) -> bool {
-        self.kinds.as_ref().is_some_and(|kinds| kinds.values().all(|watched| watched.is_listed))
+        let is_denied =
+            |watch: &Watch| watch.denied_since.is_some_and(|since| since + MAX_DENIAL_AT_START <= self.now);
+        let denied = self.watches.iter().filter(|(_, watch)| is_denied(watch));
+        let denied: BTreeSet<&Arc<str>> = denied.filter_map(|(key, _)| key.namespace.as_ref()).collect();
+        let is_left_out =
+            |namespace: &Arc<str>| denied.contains(namespace) && !self.namespaces.is_watched(namespace);
+        let mut unlisted = self.watches.iter().filter(|(_, watch)| !watch.is_listed);
+        self.served.is_some() && unlisted.all(|(key, _)| key.namespace.as_ref().is_some_and(is_left_out))
     }
 
-    /// Starts, stops and replaces watches to match the served kinds. When a kind's version changes, its objects are
-    /// kept until the new list completes.
-    pub(super) fn set_served(&mut self, served: &ServedKinds) {
-        self.report_unserved(served);
-        let mut previous = self.kinds.take().unwrap_or_default();
-        let mut kinds = BTreeMap::new();
-        for (&kind, &version) in served {
-            let old = previous.remove(&kind);
-            if let Some(old) = old.as_ref().filter(|old| old.version != version) {
-                tracing::info!(%kind, from = old.version, to = version, "watching the kind in another API version");
+    /// Follows the served kinds. When a kind's version changes, its objects are kept until the new list completes.
+    pub(super) fn set_served(&mut self, served: ServedKinds) {
+        self.report_unserved(&served);
+        let previous = self.served.replace(served).unwrap_or_default();
+        self.update_watches();
+        for (kind, old) in previous {
+            match self.served_version(kind) {
+                Some(new) if new == old => {}
+                Some(new) => {
+                    tracing::info!(%kind, from = old, to = new, "watching the kind in another API version")
+                }
+                None => {
+                    tracing::info!(%kind, "the kind is no longer served");
+                    self.cancel_reads(|dependency| dependency.kind() == kind);
+                    for key in self.keys_where(|key| key.kind == kind) {
+                        self.forget(&key);
+                    }
+                }
             }
-            let watched = match old {
+        }
+    }
+
+    /// Starts, stops and replaces watches to match the served kinds and the namespaces in scope.
+    pub(super) fn update_watches(&mut self) {
+        let mut needed = BTreeMap::new();
+        for (&kind, &version) in self.served.iter().flatten() {
+            needed.extend(self.namespaces.watches_of(kind).into_iter().map(|key| (key, version)));
+        }
+        let mut previous = std::mem::take(&mut self.watches);
+        for (key, version) in needed {
+            let watch = match previous.remove(&key) {
                 Some(same) if same.version == version => same,
                 old => {
                     let task_id = self.next_task_id();
-                    self.commands.push(Command::Watch { kind, version, task_id });
-                    WatchedKind {
-                        version,
-                        task_id,
-                        is_listed: old.is_some_and(|old| old.is_listed),
-                        list: None,
+                    self.commands.push(Command::Watch { key: key.clone(), version, task_id });
+                    if let Some(entering) = self.namespaces.entering_mut(&key) {
+                        entering.discard(key.kind);
                     }
+                    let is_listed = old.is_some_and(|old| old.is_listed);
+                    Watch { version, task_id, is_listed, denied_since: None, list: None }
                 }
             };
-            kinds.insert(kind, watched);
+            self.watches.insert(key, watch);
         }
-        self.kinds = Some(kinds);
-        for kind in previous.into_keys() {
-            tracing::info!(%kind, "the kind is no longer served");
-            self.commands.push(Command::Unwatch(kind));
-            self.set_problem(ProblemSubject::Kind(kind), None);
-            self.cancel_reads(kind);
-            for key in self.keys_of(kind) {
-                self.forget(&key);
-            }
+        for key in previous.into_keys() {
+            self.set_problem(key.subject(), None);
+            self.commands.push(Command::Unwatch(key));
         }
     }
 
@@ -83,28 +111,25 @@ impl WatchCache {
         }
     }
 
-    pub(super) fn begin_list(&mut self, kind: Kind) {
-        if let Some(watched) = self.watched_kind_mut(kind) {
-            watched.list = Some(HashSet::new());
+    pub(super) fn begin_list(&mut self, key: &WatchKey) {
+        if let Some(watch) = self.watches.get_mut(key) {
+            watch.list = Some(HashSet::new());
         }
     }
 
     /// Marks an object as present in the list in progress, if there is one.
     pub(super) fn mark_listed(&mut self, key: &ObjectKey) {
-        if let Some(list) = self.watched_kind_mut(key.kind).and_then(|watched| watched.list.as_mut()) {
+        let watch = self.watches.get_mut(&self.namespaces.watch_of(key.kind, &key.namespace));
+        if let Some(list) = watch.and_then(|watch| watch.list.as_mut()) {
             list.insert(key.clone());
         }
     }
 
     /// Completes a list. Objects that were not in it are deleted.
-    pub(super) fn finish_list(&mut self, kind: Kind) {
-        let Some(watched) = self.watched_kind_mut(kind) else { return };
-        watched.is_listed = true;
-        let Some(list) = watched.list.take() else { return };
-        for key in self.keys_of(kind) {
-            if !list.contains(&key)
-                && let Some(resource_version) = self.newest(&key).cloned()
-            {
+    pub(super) fn finish_list(&mut self, watch: &WatchKey) {
+        let Some(list) = self.watches.get_mut(watch).and_then(|watch| watch.list.take()) else { return };
+        for key in self.keys_where(|key| watch.covers(key) && !list.contains(key)) {
+            if let Some(resource_version) = self.newest(&key).cloned() {
                 self.remove(&key, resource_version);
             }
         }
@@ -118,12 +143,8 @@ impl WatchCache {
         }
     }
 
-    /// The keys of all delivered or deferred objects of a kind.
-    fn keys_of(&self, kind: Kind) -> Vec<ObjectKey> {
-        let all =
-            self.delivered.keys().chain(self.deferred.keys().filter(|key| !self.delivered.contains_key(key)));
-        let mut keys: Vec<ObjectKey> = all.filter(|key| key.kind == kind).cloned().collect();
-        keys.sort();
-        keys
+    /// The keys of the delivered or deferred objects that satisfy a condition, sorted.
+    pub(super) fn keys_where(&self, condition: impl Fn(&ObjectKey) -> bool) -> BTreeSet<ObjectKey> {
+        self.delivered.keys().chain(self.deferred.keys()).filter(|key| condition(key)).cloned().collect()
     }
 }

@@ -8,7 +8,7 @@ use crate::batch::ProblemSubject;
 use crate::kinds::{WatchScope, watch_scope};
 use crate::message::ReadError;
 use crate::reads::Dependency;
-use portcullis_api::{Kind, ObjectKey};
+use portcullis_api::ObjectKey;
 use tokio::time::Instant;
 
 /// A dependency that is being read, or that is itself deferred.
@@ -33,11 +33,12 @@ impl PendingRead {
 }
 
 impl WatchCache {
-    /// Starts a read, unless the same one is in flight.
+    /// Starts a read, unless the same one is in flight or it would leave the scope.
     pub(super) fn read(&mut self, dependency: Dependency) {
-        let Some(version) = self.watched_kind(dependency.kind()).map(|watched| watched.version) else {
+        let Some(version) = self.served_version(dependency.kind()) else { return };
+        if !self.namespaces.is_watched(dependency.namespace()) {
             return;
-        };
+        }
         let (task_id, now) = (self.next_task_id(), self.now);
         let pending = self.pending.entry(dependency.clone()).or_insert_with(|| PendingRead::new(now));
         if pending.task_id.is_none() {
@@ -103,10 +104,10 @@ impl WatchCache {
         self.release(dependency, pending.next_waiters);
     }
 
-    /// Cancels the reads of a kind that is no longer served.
-    pub(super) fn cancel_reads(&mut self, kind: Kind) {
-        let of_kind = self.pending.keys().filter(|dependency| dependency.kind() == kind);
-        for dependency in of_kind.cloned().collect::<Vec<_>>() {
+    /// Cancels the reads of a kind that is no longer served, or of a namespace that is no longer watched.
+    pub(super) fn cancel_reads(&mut self, is_obsolete: impl Fn(&Dependency) -> bool) {
+        let obsolete = self.pending.keys().filter(|dependency| is_obsolete(dependency));
+        for dependency in obsolete.cloned().collect::<Vec<_>>() {
             self.cancel_read(&dependency);
         }
     }
@@ -166,7 +167,7 @@ impl WatchCache {
         let subject = match dependency {
             Dependency::Object(key) => ProblemSubject::Object(key.clone()),
             Dependency::EndpointsOf(_) | Dependency::InNamespace(..) => {
-                ProblemSubject::Kind(dependency.kind())
+                self.namespaces.watch_of(dependency.kind(), dependency.namespace()).subject()
             }
         };
         self.set_problem(subject, Some(failure));

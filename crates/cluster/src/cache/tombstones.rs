@@ -44,9 +44,10 @@ impl Tombstones {
 mod tests {
     use super::*;
     use crate::cache::{Command, WatchCache};
-    use crate::message::{BundleVersions, Event, ServedKinds, WatcherMessage};
+    use crate::message::{BundleVersions, Event, ServedKinds, WatchKey, WatcherMessage};
     use crate::raw::RawObject;
     use crate::reads::Dependency;
+    use crate::scope::NamespaceScope;
     use portcullis_api::Kind;
     use portcullis_store::Change;
     use serde_json::{Value, json};
@@ -81,6 +82,10 @@ mod tests {
         assert_eq!((tombstones.entries.len(), tombstones.order.len()), (1, 1));
     }
 
+    fn watch_of(kind: Kind) -> WatchKey {
+        WatchKey { kind, namespace: None }
+    }
+
     fn raw(object: Value) -> RawObject {
         serde_json::from_value(object).expect("it is an object")
     }
@@ -101,7 +106,7 @@ mod tests {
 
     /// A cache with a route and its Service, and the task IDs of the watches.
     fn cache(now: Instant) -> (WatchCache, BTreeMap<Kind, u64>) {
-        let mut cache = WatchCache::new(now);
+        let mut cache = WatchCache::new(NamespaceScope::default(), now);
         let kinds = [Kind::HttpRoute, Kind::Service, Kind::EndpointSlice, Kind::Namespace];
         let served = ServedKinds::from(kinds.map(|kind| (kind, "v1")));
         cache.process(
@@ -109,7 +114,7 @@ mod tests {
             [WatcherMessage::Served(served), WatcherMessage::CrdVersions(BundleVersions::new())],
         );
         let watch = |command| match command {
-            Command::Watch { kind, task_id, .. } => Some((kind, task_id)),
+            Command::Watch { key, task_id, .. } => Some((key.kind, task_id)),
             _ => None,
         };
         let task_ids: BTreeMap<Kind, u64> = cache.commands().into_iter().filter_map(watch).collect();
@@ -121,7 +126,8 @@ mod tests {
             };
             let listed = existing.map(Event::Listed);
             for event in [Event::Listing].into_iter().chain(listed).chain([Event::Complete]) {
-                cache.process(now, [WatcherMessage::Watch { kind: *kind, task_id: *task_id, event }]);
+                cache
+                    .process(now, [WatcherMessage::Watch { key: watch_of(*kind), task_id: *task_id, event }]);
             }
         }
         for command in cache.commands() {
@@ -142,7 +148,7 @@ mod tests {
         assert!(cache.take_batch().is_some_and(|batch| batch.synced));
         cache.commands();
         let deleted = |kind, object| WatcherMessage::Watch {
-            kind,
+            key: watch_of(kind),
             task_id: task_ids[&kind],
             event: Event::Deleted(object),
         };
@@ -167,7 +173,7 @@ mod tests {
         assert_eq!(changes, ["HTTPRoute/default/shop", "Service/default/shop"]);
 
         let recreated = WatcherMessage::Watch {
-            kind: Kind::HttpRoute,
+            key: watch_of(Kind::HttpRoute),
             task_id: task_ids[&Kind::HttpRoute],
             event: Event::Applied(route("5")),
         };

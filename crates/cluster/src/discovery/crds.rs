@@ -25,7 +25,7 @@ type CrdMetadata = PartialObjectMeta<RawObject>;
 pub(super) async fn run(client: Client, messages: &Sender<WatcherMessage>, refresh: &Notify) {
     let definitions = ApiResource::erase::<CustomResourceDefinition>(&());
     let (sender, mut events) = channel(1);
-    let api = watch::all::<CrdMetadata>(client, &definitions);
+    let api = watch::objects::<CrdMetadata>(client, None, &definitions);
     let handle = async {
         let mut definitions = CrdWatch::default();
         while let Some(event) = events.recv().await {

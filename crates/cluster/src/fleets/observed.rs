@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{self as core, Node};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -39,6 +40,20 @@ pub(super) enum WatchTarget {
     Events,
 }
 
+/// One watch.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FleetWatch {
+    pub(super) target: WatchTarget,
+    /// `None` for the whole cluster.
+    pub(super) namespace: Option<Arc<str>>,
+}
+
+impl From<WatchTarget> for FleetWatch {
+    fn from(target: WatchTarget) -> Self {
+        Self { target, namespace: None }
+    }
+}
+
 /// A namespace and a name.
 type Name = (String, String);
 
@@ -51,14 +66,21 @@ pub(super) struct ObservedState {
     /// What Events report about provisioning the Services' load balancers, by the name of the Event.
     attempts: BTreeMap<Name, Attempt>,
     /// Objects of lists that are still in progress.
-    listing: BTreeMap<WatchTarget, Vec<RawObject>>,
-    complete: BTreeSet<WatchTarget>,
+    listing: BTreeMap<FleetWatch, Vec<RawObject>>,
+    complete: BTreeSet<FleetWatch>,
 }
 
 impl ObservedState {
-    /// Whether every fleet resource has been listed.
-    pub(super) fn is_complete(&self) -> bool {
-        Resource::ALL.iter().all(|resource| self.complete.contains(&WatchTarget::Resource(*resource)))
+    /// Whether a watch has completed a list.
+    pub(super) fn is_listed(&self, watch: &FleetWatch) -> bool {
+        self.complete.contains(watch)
+    }
+
+    /// Drops everything that a stopped watch has received.
+    pub(super) fn forget(&mut self, watch: &FleetWatch) {
+        self.clear(watch);
+        self.listing.remove(watch);
+        self.complete.remove(watch);
     }
 
     pub(super) fn get(&self, id: &ObjectId) -> Option<&RawObject> {
@@ -75,8 +97,10 @@ impl ObservedState {
         let slices =
             in_namespace(&self.slices, &service.namespace).filter(|slice| slice.service == service.name);
         let with_pods: BTreeSet<&str> = slices.flat_map(|slice| &slice.nodes).map(String::as_str).collect();
-        let is_listed =
-            [WatchTarget::Nodes, WatchTarget::Slices].iter().all(|one| self.complete.contains(one));
+        let has_slices = [None, Some(service.namespace.as_str().into())]
+            .into_iter()
+            .any(|namespace| self.is_listed(&FleetWatch { target: WatchTarget::Slices, namespace }));
+        let is_listed = has_slices && self.is_listed(&WatchTarget::Nodes.into());
         is_listed.then(|| node_port_addresses(&self.nodes, is_local.then_some(&with_pods)))
     }
 
@@ -86,16 +110,17 @@ impl ObservedState {
     }
 
     /// Handles a watch event.
-    pub(super) fn handle_event(&mut self, target: WatchTarget, event: Event) {
+    pub(super) fn handle_event(&mut self, watch: FleetWatch, event: Event) {
+        let target = watch.target;
         match event {
-            Event::Listing => drop(self.listing.insert(target, Vec::new())),
-            Event::Listed(object) => self.listing.entry(target).or_default().push(object),
+            Event::Listing => drop(self.listing.insert(watch, Vec::new())),
+            Event::Listed(object) => self.listing.entry(watch).or_default().push(object),
             Event::Complete => {
-                self.clear(target);
-                for object in self.listing.remove(&target).unwrap_or_default() {
+                self.clear(&watch);
+                for object in self.listing.remove(&watch).unwrap_or_default() {
                     self.put(target, object);
                 }
-                self.complete.insert(target);
+                self.complete.insert(watch);
             }
             Event::Applied(object) => self.put(target, object),
             Event::Deleted(object) => match target {
@@ -114,12 +139,15 @@ impl ObservedState {
         }
     }
 
-    fn clear(&mut self, target: WatchTarget) {
-        match target {
-            WatchTarget::Resource(resource) => self.objects.retain(|id, _| id.resource != resource),
+    fn clear(&mut self, watch: &FleetWatch) {
+        let is_outside = |namespace: &str| watch.namespace.as_deref().is_some_and(|own| own != namespace);
+        match watch.target {
+            WatchTarget::Resource(resource) => {
+                self.objects.retain(|id, _| id.resource != resource || is_outside(&id.namespace))
+            }
             WatchTarget::Nodes => self.nodes.clear(),
-            WatchTarget::Slices => self.slices.clear(),
-            WatchTarget::Events => self.attempts.clear(),
+            WatchTarget::Slices => self.slices.retain(|(namespace, _), _| is_outside(namespace)),
+            WatchTarget::Events => self.attempts.retain(|(namespace, _), _| is_outside(namespace)),
         }
     }
 
@@ -152,17 +180,17 @@ fn in_namespace<'a, T>(all: &'a BTreeMap<Name, T>, namespace: &str) -> impl Iter
 }
 
 /// Watches until the receiver is dropped.
-pub(super) async fn start_watch(client: Client, target: WatchTarget, sender: Sender<Message>) {
+pub(super) async fn start_watch(client: Client, key: FleetWatch, sender: Sender<Message>) {
     let fleet_objects = Selector { labels: Some(FLEET), fields: None };
     let service_events = Selector { labels: None, fields: Some("involvedObject.kind=Service") };
-    let (resource, selector) = match target {
+    let (resource, selector) = match key.target {
         WatchTarget::Resource(resource) => (api_resource(resource), fleet_objects),
         WatchTarget::Nodes => (ApiResource::erase::<Node>(&()), Selector::default()),
         WatchTarget::Slices => (ApiResource::erase::<EndpointSlice>(&()), fleet_objects),
         WatchTarget::Events => (ApiResource::erase::<core::Event>(&()), service_events),
     };
-    let api = watch::all::<RawObject>(client, &resource);
-    watch::run(api, selector, sender, |event| Message::Watch(target, event)).await;
+    let api = watch::objects::<RawObject>(client, key.namespace.as_deref(), &resource);
+    watch::run(api, selector, sender, |event| Message::Watch(key.clone(), event)).await;
 }
 
 /// The API path of an object.

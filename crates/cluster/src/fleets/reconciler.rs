@@ -12,14 +12,15 @@ use portcullis_api::ObjectKey;
 use portcullis_fleet::cluster::Resource;
 use serde_json::Value;
 use tokio::sync::{Semaphore, mpsc, watch};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
 use super::diff::{Action, actions, orphaned, owned_by};
 use super::executor::Executor;
-use super::observed::{ObservedState, WatchTarget, start_watch};
+use super::observed::{FleetWatch, ObservedState, WatchTarget, start_watch};
 use super::status::fleet_status;
-use super::{DesiredFleet, DesiredFleets, FleetStatus};
+use super::{DesiredFleet, DesiredFleets, DesiredState, FleetStatus};
+use crate::contention::Contention;
 use crate::limits::MESSAGE_QUEUE_CAPACITY;
 use crate::message::Event;
 use crate::write_tasks::WriteTasks;
@@ -33,7 +34,7 @@ const MAX_CONCURRENT_REQUESTS: usize = 8;
 #[derive(Debug)]
 pub(super) enum Message {
     /// A watch event.
-    Watch(WatchTarget, Event),
+    Watch(FleetWatch, Event),
     /// A write for this owner's fleet failed and will be retried.
     Failed(Arc<str>, Arc<str>),
     /// All actions for this owner's fleet succeeded.
@@ -50,7 +51,7 @@ struct StartedActions {
 pub(super) struct Reconciler {
     controller: Arc<str>,
     leading: watch::Receiver<bool>,
-    desired: watch::Receiver<Option<Arc<DesiredFleets>>>,
+    desired: watch::Receiver<Option<Arc<DesiredState>>>,
     status_sender: mpsc::UnboundedSender<FleetStatus>,
     inbox: mpsc::Receiver<Message>,
     executor: Executor,
@@ -62,8 +63,9 @@ pub(super) struct Reconciler {
     /// The last reported status of each fleet.
     statuses: BTreeMap<ObjectKey, FleetStatus>,
     tasks: WriteTasks<Arc<str>>,
-    watches: JoinSet<()>,
-    /// Whether the watches of Nodes and EndpointSlices have been started.
+    watch_tasks: JoinSet<()>,
+    watches: BTreeMap<FleetWatch, AbortHandle>,
+    /// Whether the addresses of nodes have ever been needed, so that Nodes and EndpointSlices are watched.
     watches_nodes: bool,
 }
 
@@ -72,12 +74,12 @@ impl Reconciler {
         client: Client,
         controller: Arc<str>,
         leading: watch::Receiver<bool>,
-        desired: watch::Receiver<Option<Arc<DesiredFleets>>>,
+        desired: watch::Receiver<Option<Arc<DesiredState>>>,
         status_sender: mpsc::UnboundedSender<FleetStatus>,
     ) -> Reconciler {
         let (sender, inbox) = mpsc::channel(MESSAGE_QUEUE_CAPACITY);
-        let executor =
-            Executor { client, permits: Arc::new(Semaphore::new(MAX_CONCURRENT_REQUESTS)), sender };
+        let permits = Arc::new(Semaphore::new(MAX_CONCURRENT_REQUESTS));
+        let executor = Executor { client, permits, sender, contention: Contention::new("fleets") };
         Reconciler {
             controller,
             leading,
@@ -90,17 +92,14 @@ impl Reconciler {
             failures: BTreeMap::new(),
             statuses: BTreeMap::new(),
             tasks: WriteTasks::new(),
-            watches: JoinSet::new(),
+            watch_tasks: JoinSet::new(),
+            watches: BTreeMap::new(),
             watches_nodes: false,
         }
     }
 
     /// Runs until the `FleetWriter` or the leadership channel is dropped.
     pub(super) async fn run(mut self) {
-        for resource in Resource::ALL {
-            self.start_watch(WatchTarget::Resource(resource));
-        }
-        self.start_watch(WatchTarget::Events);
         let mut reconcile_at: Option<Instant> = None;
         loop {
             let debounce = async {
@@ -123,13 +122,47 @@ impl Reconciler {
         }
     }
 
-    fn start_watch(&mut self, target: WatchTarget) {
-        self.watches.spawn(start_watch(self.executor.client.clone(), target, self.executor.sender.clone()));
+    /// Starts and stops watches to match the namespaces.
+    fn update_watches(&mut self, desired: &DesiredState) {
+        let namespaces: Vec<Option<Arc<str>>> = match &desired.namespaces {
+            Some(names) => names.iter().cloned().map(Some).collect(),
+            None => vec![None],
+        };
+        let mut targets = Vec::from(Resource::ALL.map(WatchTarget::Resource));
+        targets.push(WatchTarget::Events);
+        let mut needed = BTreeSet::new();
+        if self.watches_nodes {
+            targets.push(WatchTarget::Slices);
+            needed.insert(FleetWatch::from(WatchTarget::Nodes));
+        }
+        for namespace in namespaces {
+            needed.extend(targets.iter().map(|&target| FleetWatch { target, namespace: namespace.clone() }));
+        }
+        for (key, task) in self.watches.extract_if(.., |key, _| !needed.contains(key)) {
+            task.abort();
+            self.observed.forget(&key);
+        }
+        for key in needed {
+            let Executor { client, sender, .. } = &self.executor;
+            self.watches.entry(key).or_insert_with_key(|key| {
+                self.watch_tasks.spawn(start_watch(client.clone(), key.clone(), sender.clone()))
+            });
+        }
+        while self.watch_tasks.try_join_next().is_some() {} // reap the aborted tasks
+    }
+
+    /// Whether every fleet resource has been listed in every namespace.
+    fn is_listed(&self) -> bool {
+        let mut resources = self.watches.keys().filter(|key| matches!(key.target, WatchTarget::Resource(_)));
+        resources.all(|key| self.observed.is_listed(key))
     }
 
     fn handle(&mut self, message: Message) {
         match message {
-            Message::Watch(target, event) => self.observed.handle_event(target, event),
+            Message::Watch(key, event) if self.watches.contains_key(&key) => {
+                self.observed.handle_event(key, event);
+            }
+            Message::Watch(..) => {} // from a stopped watch
             Message::Failed(owner, reason) => drop(self.failures.insert(owner, reason)),
             Message::Done(owner) => drop(self.failures.remove(&owner)),
         }
@@ -137,22 +170,22 @@ impl Reconciler {
 
     fn reconcile(&mut self) {
         let Some(desired) = self.desired.borrow_and_update().clone() else { return };
-        if !self.observed.is_complete() {
-            return;
-        }
-        self.watch_nodes_if_needed(&desired);
+        self.watches_nodes =
+            self.watches_nodes || desired.fleets.iter().any(|fleets| self.needs_nodes(fleets));
+        self.update_watches(&desired);
+        let Some(fleets) = desired.fleets.as_ref().filter(|_| self.is_listed()) else { return };
         if *self.leading.borrow_and_update() {
-            self.write(&desired);
+            self.write(fleets);
         } else {
             self.tasks.abort();
             self.started.clear();
             self.failures.clear();
         }
-        self.report_statuses(&desired);
+        self.report_statuses(fleets);
     }
 
-    /// Starts watching nodes, and which of them have pods, the first time that their addresses are needed.
-    fn watch_nodes_if_needed(&mut self, desired: &DesiredFleets) {
+    /// Whether the addresses of some fleet are those of the nodes.
+    fn needs_nodes(&self, desired: &DesiredFleets) -> bool {
         let is_node_port =
             |object: &Value| object.pointer("/spec/type").is_some_and(|found| found == "NodePort");
         let uses_node_ports = |desired_fleet: &DesiredFleet| match desired_fleet {
@@ -163,11 +196,7 @@ impl Reconciler {
                 owned_by(&self.observed, uid).any(|(_, object)| is_node_port(&object.content))
             }
         };
-        if !self.watches_nodes && desired.values().any(uses_node_ports) {
-            self.watches_nodes = true;
-            self.start_watch(WatchTarget::Nodes);
-            self.start_watch(WatchTarget::Slices);
-        }
+        desired.values().any(uses_node_ports)
     }
 
     /// Starts a write task for each owner whose objects differ, unless the same actions were already started.
@@ -195,8 +224,10 @@ impl Reconciler {
             {
                 continue;
             }
+            let writes =
+                actions.iter().map(|action| (action.clone(), action.intent(&self.observed))).collect();
             self.tasks.spawn(Arc::clone(&owner), |cancellation| {
-                self.executor.clone().execute(Arc::clone(&owner), actions.clone(), cancellation)
+                self.executor.clone().execute(Arc::clone(&owner), writes, cancellation)
             });
             self.started.insert(owner, StartedActions { actions, fingerprints });
         }

@@ -40,13 +40,15 @@ fn observed(objects: &[(Resource, Value)]) -> ObservedState {
     let mut observed = ObservedState::default();
     for resource in Resource::ALL {
         let target = WatchTarget::Resource(resource);
-        observed.handle_event(target, Event::Listing);
+        observed.handle_event(target.into(), Event::Listing);
         for (_, object) in objects.iter().filter(|(kind, _)| *kind == resource) {
-            observed.handle_event(target, Event::Listed(raw(object)));
+            observed.handle_event(target.into(), Event::Listed(raw(object)));
         }
-        observed.handle_event(target, Event::Complete);
+        observed.handle_event(target.into(), Event::Complete);
     }
-    assert!(observed.is_complete());
+    assert!(
+        Resource::ALL.iter().all(|&resource| observed.is_listed(&WatchTarget::Resource(resource).into()))
+    );
     observed
 }
 
@@ -198,10 +200,10 @@ fn addresses_come_from_the_load_balancer_the_nodes_or_the_cluster_ip() {
                 json!([{"type": "InternalIP", "address": address}, {"type": "Hostname", "address": name}]);
             let status = json!({"addresses": addresses, "conditions": [{"type": "Ready", "status": "True"}]});
             let node = json!({"metadata": {"name": name}, "status": status});
-            observed.handle_event(WatchTarget::Nodes, Event::Listed(raw(&node)));
+            observed.handle_event(WatchTarget::Nodes.into(), Event::Listed(raw(&node)));
         }
-        observed.handle_event(WatchTarget::Nodes, Event::Complete);
-        observed.handle_event(WatchTarget::Slices, Event::Complete);
+        observed.handle_event(WatchTarget::Nodes.into(), Event::Complete);
+        observed.handle_event(WatchTarget::Slices.into(), Event::Complete);
         status_of(&observed, &desired, None).0.unwrap()
     };
     let balancer = json!({"loadBalancer": {"ingress": [{"ip": "198.51.100.1"}, {"hostname": "lb.example"}]}});

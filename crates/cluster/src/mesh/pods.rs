@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::message::Event;
 use crate::raw::RawObject;
-use crate::watch::{Selector, all, run};
+use crate::watch::{Selector, objects, run};
 
 /// The pods that have a node, and may still open connections.
 const FIELDS: &str = "spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed";
@@ -57,7 +57,7 @@ impl From<RawObject> for ObservedPod {
 #[must_use]
 pub fn watch_client_pods(client: Client, label: &str) -> watch::Receiver<Option<ClientPods>> {
     let ((events, received), (sender, pods)) = (mpsc::channel(QUEUED_EVENTS), watch::channel(None));
-    let api = all::<RawObject>(client, &ApiResource::erase::<k8s_openapi::api::core::v1::Pod>(&()));
+    let api = objects::<RawObject>(client, None, &ApiResource::erase::<k8s_openapi::api::core::v1::Pod>(&()));
     let labels = format!("{label}!=disabled");
     tokio::spawn(async move {
         let watching =

@@ -32,9 +32,11 @@ pub(crate) struct State {
     watches: Vec<Watch>,
     /// Every request but watches, as method and path.
     pub(crate) requests: Vec<String>,
+    /// The paths of all watch requests.
+    pub(crate) watched_paths: BTreeSet<String>,
     /// Plurals whose watch events are withheld.
     pub(crate) paused_watches: BTreeSet<String>,
-    /// Plurals for which access is denied.
+    /// Plurals and paths for which access is denied.
     pub(crate) forbidden: BTreeSet<String>,
     /// Paths whose responses are delayed by a second, and show the state at the time of the request.
     pub(crate) slow: BTreeSet<String>,
@@ -50,6 +52,7 @@ pub(crate) struct State {
 
 struct Watch {
     resource: (String, String),
+    namespace: Option<String>,
     is_metadata_only: bool,
     /// The revision up to which events have been sent.
     sent_to: u64,
@@ -78,6 +81,10 @@ fn resource_of(object: &Value) -> (String, String) {
 fn name_of(object: &Value) -> (String, String) {
     let text = |field: &str| object["metadata"][field].as_str().unwrap_or_default().to_owned();
     (text("namespace"), text("name"))
+}
+
+fn is_in(object: &Value, namespace: Option<&str>) -> bool {
+    namespace.is_none_or(|namespace| object["metadata"]["namespace"] == namespace)
 }
 
 impl FakeApiServer {
@@ -258,12 +265,13 @@ impl State {
         if !versions.is_some_and(|versions| versions.iter().any(|version| version == target.version)) {
             return Some(error_response(404, "NotFound", "the server could not find the requested resource"));
         }
-        if self.forbidden.contains(&target.resource.1) {
+        if self.forbidden.contains(&target.resource.1) || self.forbidden.contains(path) {
             let message = format!("{} is forbidden: User \"portcullis\" cannot list it", target.resource.1);
             return Some(error_response(403, "Forbidden", &message));
         }
         let is_metadata_only = accept.contains("as=PartialObjectMetadata");
         if query.get("watch").is_some_and(|watch| watch == "true") {
+            self.watched_paths.insert(path.to_owned());
             return Some(self.watch(&target, &query, is_metadata_only));
         }
         self.requests.push(path.to_owned());
@@ -315,7 +323,8 @@ impl State {
             return if is_event { stream(receiver) } else { error_response(code, "", message) };
         }
         if is_streamed_list {
-            for object in self.objects.get(&target.resource).into_iter().flat_map(BTreeMap::values) {
+            let all = self.objects.get(&target.resource).into_iter().flat_map(BTreeMap::values);
+            for object in all.filter(|object| is_in(object, target.namespace)) {
                 let event = json!({"type": "ADDED", "object": render(object, is_metadata_only)});
                 events.unbounded_send(event).unwrap();
             }
@@ -329,7 +338,14 @@ impl State {
             return stream(receiver);
         }
         let sent_to = if is_streamed_list { self.revision } else { since };
-        self.watches.push(Watch { resource: target.resource.clone(), is_metadata_only, sent_to, events });
+        let namespace = target.namespace.map(str::to_owned);
+        self.watches.push(Watch {
+            resource: target.resource.clone(),
+            namespace,
+            is_metadata_only,
+            sent_to,
+            events,
+        });
         self.notify_watches();
         stream(receiver)
     }
@@ -341,7 +357,10 @@ impl State {
                 continue;
             }
             for (revision, resource, event, object) in &self.history {
-                if *revision > watch.sent_to && *resource == watch.resource {
+                if *revision > watch.sent_to
+                    && *resource == watch.resource
+                    && is_in(object, watch.namespace.as_deref())
+                {
                     let event = json!({"type": event, "object": render(object, watch.is_metadata_only)});
                     let _ = watch.events.unbounded_send(event);
                 }

@@ -15,6 +15,7 @@ mod faults;
 mod freshness;
 mod guard;
 mod kinds;
+mod namespaces;
 mod objects;
 mod secrets;
 mod watcher;

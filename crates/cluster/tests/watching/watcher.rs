@@ -2,7 +2,7 @@
 
 use crate::fake::FakeApiServer;
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_cluster::{Batch, ClusterWatcher, ObservedObject, ReadProblem};
+use portcullis_cluster::{Batch, ClusterWatcher, NamespaceScope, ObservedObject, ReadProblem};
 use portcullis_store::{Change, ReportKey, Store};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,12 @@ pub(crate) struct Watcher {
 impl Watcher {
     /// Starts the watcher without waiting.
     pub(crate) fn start(fake: &FakeApiServer) -> Self {
-        let inner = ClusterWatcher::start(fake.client());
+        Self::start_in(fake, NamespaceScope::default())
+    }
+
+    /// Like [`Self::start`], for some namespaces.
+    pub(crate) fn start_in(fake: &FakeApiServer, scope: NamespaceScope) -> Self {
+        let inner = ClusterWatcher::start_in(fake.client(), scope);
         let (store, observed) = (Store::new(), BTreeMap::new());
         Self { inner, store, observed, problems: Vec::new(), changes: Vec::new() }
     }

@@ -6,10 +6,12 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use portcullis_cluster::NamespaceScope;
 use portcullis_model::UpstreamScope;
 use portcullis_resolve::MeshOptions;
 
 use super::FleetEngine;
+use crate::FatalError;
 
 /// Where the addresses of Gateways come from.
 #[derive(Debug)]
@@ -49,6 +51,20 @@ pub struct FleetConfig {
     pub proxy_args: Vec<String>,
     /// The settings of the mesh, if it is on.
     pub mesh: Option<MeshOptions>,
+}
+
+impl FleetConfig {
+    /// Fails for the mesh with only some namespaces. Its pods call Services anywhere, and would bypass the routes and
+    /// policies of those that are not watched.
+    pub(super) fn check_namespaces(&self, namespaces: &NamespaceScope) -> Result<(), FatalError> {
+        if self.mesh.is_some() && namespaces.is_limited() {
+            let failure = FatalError::usage(
+                "--mesh cannot be used with --watch-namespaces or --watch-namespace-selector",
+            );
+            return Err(failure.hint("serve the mesh from an installation that watches all namespaces"));
+        }
+        Ok(())
+    }
 }
 
 /// A namespaced name.

@@ -1,13 +1,14 @@
 //! A one-time snapshot of a cluster.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_api::Kind;
 use portcullis_api::admission::admit;
 use portcullis_cluster::addresses::status_addresses;
 use portcullis_cluster::{Batch, ClusterWatcher, ConnectOptions, Observation, ProblemSubject, ReadProblem};
-use portcullis_controller_core::{FatalError, bootstrap, connect, runtime};
+use portcullis_controller_core::{FatalError, Installation, bootstrap, connect, runtime};
 use portcullis_files::SourceMap;
 use portcullis_model::UpstreamScope;
 use portcullis_resolve::{ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER, Placement, Source};
@@ -19,17 +20,58 @@ use super::{Offline, ServingOptions, resolve, selects_envoy};
 /// How long the initial sync may take.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// A cluster, and the installation in it whose view is wanted.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ClusterSource {
+    /// The cluster to connect to.
+    pub access: ConnectOptions,
+    /// The `controllerName`s that the installation serves besides its own.
+    pub controller_names: Vec<Arc<str>>,
+    /// The installation.
+    pub installation: Installation,
+    /// Whether it runs Envoy. This counts only if it has a name of its own, since a built-in name tells the engine.
+    pub envoy: bool,
+}
+
+impl ClusterSource {
+    /// The view of an installation that has the built-in names, and also serves these.
+    #[must_use]
+    pub fn new(access: &ConnectOptions, controller_names: &[Arc<str>]) -> Self {
+        Self {
+            access: access.clone(),
+            controller_names: controller_names.to_vec(),
+            installation: Installation::default(),
+            envoy: false,
+        }
+    }
+
+    /// The engine that serves the cluster. Gateways of fleets are also looked up by their addresses.
+    fn engine(&self, store: &Store) -> Engine {
+        // The controller's --allow-backend is not known here.
+        let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
+        let own_name = self.installation.own_controller_name.as_ref();
+        let is_envoy = if own_name.is_some() { self.envoy } else { selects_envoy(store) };
+        let engine = if is_envoy {
+            Engine {
+                source: Source::Cluster(vec![NATIVE_CONTROLLER.into(), ENVOY_CONTROLLER.into()]),
+                placement: Placement::Machine,
+                ..bootstrap::with_validation(Engine::envoy_fleets(scope))
+            }
+        } else {
+            Engine::native_in_cluster(scope)
+        };
+        engine.with_own_controller_name(own_name).with_controller_names(&self.controller_names)
+    }
+}
+
 /// Reads a cluster once.
-pub(super) fn read(
-    access: &ConnectOptions,
-    controller_names: &[std::sync::Arc<str>],
-    options: ServingOptions,
-) -> Result<Offline, FatalError> {
-    let batch = runtime()?.block_on(initial_sync(access))?;
+pub(super) fn read(source: &ClusterSource, options: ServingOptions) -> Result<Offline, FatalError> {
+    let batch = runtime()?.block_on(initial_sync(source))?;
     let mut store = Store::new();
     store.apply(batch.changes);
     store.apply(batch.seen.iter().filter_map(allocated_addresses));
-    let resolver = resolve(engine(&store).with_controller_names(controller_names), options, &mut store);
+    let resolver = resolve(source.engine(&store), options, &mut store);
     Ok(Offline { store, sources: SourceMap::default(), admission: Vec::new(), resolver })
 }
 
@@ -42,6 +84,9 @@ pub(super) fn add_config_maps(
     runtime()?.block_on(async {
         let client = connect(access).await?;
         while let Some(key) = keys.pop() {
+            if !store.is_watched(&key.namespace) {
+                continue;
+            }
             let read = portcullis_cluster::read_config_map(&client, &key).await;
             let read = read.map_err(|error| FatalError::new(format!("cannot read {key}: {error}")))?;
             if let Some(object) =
@@ -55,25 +100,10 @@ pub(super) fn add_config_maps(
     })
 }
 
-/// The engine that serves a cluster, as far as its objects show. Gateways of fleets are also looked up by their
-/// addresses.
-fn engine(store: &Store) -> Engine {
-    // The controller's --allow-backend is not known here.
-    let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
-    if !selects_envoy(store) {
-        return Engine::native_in_cluster(scope);
-    }
-    let source = Source::Cluster(vec![NATIVE_CONTROLLER.into(), ENVOY_CONTROLLER.into()]);
-    Engine {
-        source,
-        placement: Placement::Machine,
-        ..bootstrap::with_validation(Engine::envoy_fleets(scope))
-    }
-}
-
 /// Waits for the initial sync. On a timeout, the error lists the read problems.
-async fn initial_sync(access: &ConnectOptions) -> Result<Batch, FatalError> {
-    let mut watcher = ClusterWatcher::start(connect(access).await?);
+async fn initial_sync(source: &ClusterSource) -> Result<Batch, FatalError> {
+    let client = connect(&source.access).await?;
+    let mut watcher = ClusterWatcher::start_in(client, source.installation.namespaces.clone());
     let mut problems: BTreeMap<ProblemSubject, String> = BTreeMap::new();
     let synced = async {
         loop {
@@ -149,8 +179,20 @@ mod tests {
             "apiVersion: gateway.networking.k8s.io/v1\nkind: GatewayClass\nmetadata: {{name: e}}\n\
              spec: {{controllerName: {ENVOY_CONTROLLER}}}\n"
         ));
-        let resolver = Resolver::new(engine(&offline.store), &offline.store);
+        let mut source = ClusterSource::new(&ConnectOptions::default(), &[]);
+        let resolver = Resolver::new(source.engine(&offline.store), &offline.store);
         let with_status: Vec<&ObjectKey> = resolver.resolved().statuses.keys().collect();
         assert_eq!(with_status, [&ObjectKey::new(Kind::GatewayClass, "", "e")]);
+
+        // The class says nothing about an installation with a name of its own.
+        source.installation.own_controller_name = Some("example.com/internal".into());
+        for envoy in [false, true] {
+            source.envoy = envoy;
+            let engine = source.engine(&offline.store);
+            assert_eq!(
+                (engine.is_envoy(), engine.controllers()),
+                (envoy, vec!["example.com/internal".into()])
+            );
+        }
     }
 }

@@ -37,7 +37,8 @@ pub(crate) struct Diff {
     /// Where the manifests will be used (implied by cluster:)
     #[arg(long = "for", value_name = "TARGET", default_value = "files")]
     target: Target,
-    /// Resolve files for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
+    /// Resolve files, and a cluster with --own-controller-name, for the Envoy engine (implied for files if a
+    /// GatewayClass uses portcullis.dev/envoy-gateway-controller)
     #[arg(long)]
     envoy: bool,
     /// The kubeconfig file for cluster: (default: the one kubectl uses)
@@ -130,15 +131,19 @@ impl Diff {
         }
         let inputs = [Input::parse(&self.old, &self.new), Input::parse(&self.new, &self.old)];
         let has_cluster = inputs.iter().any(|input| matches!(input, Input::Cluster(_)));
-        let (access, names) = (
-            ConnectOptions { kubeconfig: self.kubeconfig.clone(), context: None },
-            self.controller_names.shared(),
-        );
-        if !has_cluster && (access.kubeconfig.is_some() || !names.is_empty()) {
+        let access = ConnectOptions { kubeconfig: self.kubeconfig.clone(), context: None };
+        let source = self.controller_names.source(&access, self.envoy);
+        if !has_cluster && (access.kubeconfig.is_some() || !source.controller_names.is_empty()) {
             return Err(FatalError::usage("--kubeconfig and --controller-name need a side that is cluster:"));
         }
-        let mode = (has_cluster || self.target == Target::Cluster, self.envoy);
-        let read = |input| Configuration::read(input, mode, (&access, &names), self.resolution.settings());
+        if !has_cluster && self.controller_names.has_own_name() {
+            return Err(FatalError::usage("--own-controller-name needs a side that is cluster:"));
+        }
+        if !has_cluster {
+            self.controller_names.forbid_namespaces("a side that is cluster:")?;
+        }
+        let for_cluster = has_cluster || self.target == Target::Cluster;
+        let read = |input| Configuration::read_with(input, for_cluster, &source, self.resolution.settings());
         let [old, new] = &inputs;
         let (old, new) = thread::scope(|scope| {
             let old = scope.spawn(|| read(old));

@@ -4,12 +4,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use portcullis_api::gateway_class::{ENVOY_CONTROLLER, NATIVE_CONTROLLER};
+use portcullis_api::ingress::is_built_in_controller;
 use portcullis_api::status::ControllerName;
 use portcullis_cluster::ConnectOptions;
-use portcullis_controller::FatalError;
-use portcullis_inspect::{Offline, ServingOptions};
+use portcullis_controller::{FatalError, Installation};
+use portcullis_inspect::{ClusterSource, Offline, ServingOptions};
 
+use super::namespaces::NamespaceOptions;
 use crate::progress;
+
+/// The longest `controller` of an IngressClass, in bytes. A GatewayClass allows three more.
+const MAX_OWN_NAME_LENGTH: usize = 250;
 
 /// The cluster to read.
 #[derive(Args, Debug, Clone, Default)]
@@ -30,17 +36,64 @@ pub(crate) struct ControllerNames {
     /// gateway.envoyproxy.io/gatewayclass-controller (repeatable)
     #[arg(long, value_name = "NAME", value_parser = controller_name)]
     controller_name: Vec<ControllerName>,
+    /// Take the cluster's GatewayClasses and IngressClasses with this name instead of the built-in ones, as one of
+    /// several installations, such as example.com/internal
+    #[arg(long, value_name = "NAME", value_parser = own_controller_name)]
+    own_controller_name: Option<ControllerName>,
+    #[command(flatten)]
+    namespaces: NamespaceOptions,
 }
 
 impl ControllerNames {
     pub(crate) fn shared(&self) -> Vec<Arc<str>> {
         self.controller_name.iter().map(ControllerName::shared).collect()
     }
+
+    pub(crate) fn installation(&self) -> Installation {
+        let mut installation = Installation::default();
+        installation.own_controller_name = self.own_controller_name.as_ref().map(ControllerName::shared);
+        installation.namespaces = self.namespaces.scope();
+        installation
+    }
+
+    /// The cluster as the installation with these names sees it. `envoy` is whether `--envoy` was given.
+    pub(crate) fn source(&self, access: &ConnectOptions, envoy: bool) -> ClusterSource {
+        let mut source = ClusterSource::new(access, &self.shared());
+        source.installation = self.installation();
+        source.envoy = envoy;
+        source
+    }
+
+    /// Fails if the namespaces are limited although no cluster is read. `needed` is what would name one.
+    pub(crate) fn forbid_namespaces(&self, needed: &str) -> Result<(), FatalError> {
+        if self.namespaces.scope().is_limited() {
+            return Err(FatalError::usage(format!(
+                "--watch-namespaces and --watch-namespace-selector need {needed}"
+            )));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn has_own_name(&self) -> bool {
+        self.own_controller_name.is_some()
+    }
 }
 
 fn controller_name(text: &str) -> Result<ControllerName, String> {
     ControllerName::new(text)
         .map_err(|_| "expected a domain and a path, such as example.com/gateway-controller".to_owned())
+}
+
+fn own_controller_name(text: &str) -> Result<ControllerName, String> {
+    if text.len() > MAX_OWN_NAME_LENGTH {
+        return Err(format!("expected at most {MAX_OWN_NAME_LENGTH} characters"));
+    }
+    if [NATIVE_CONTROLLER, ENVOY_CONTROLLER].contains(&text) || is_built_in_controller(text) {
+        return Err(
+            "this name is built in; to serve its classes too, pass it to --controller-name".to_owned()
+        );
+    }
+    controller_name(text)
 }
 
 impl AccessOptions {
@@ -50,6 +103,10 @@ impl AccessOptions {
 
     pub(crate) fn controller_names(&self) -> Vec<Arc<str>> {
         self.controller_names.shared()
+    }
+
+    pub(crate) fn installation(&self) -> Installation {
+        self.controller_names.installation()
     }
 
     pub(crate) fn names_cluster(&self) -> bool {
@@ -63,11 +120,47 @@ impl AccessOptions {
         envoy: bool,
         options: ServingOptions,
     ) -> Result<Offline, FatalError> {
-        match self.names_cluster() {
-            true => progress::show("Reading the cluster", || {
-                Offline::read_cluster(&self.access(), &self.controller_names(), options)
-            }),
-            false => Ok(progress::show_load(|| Offline::read(paths, envoy, options))),
+        let has_own_name = self.controller_names.has_own_name();
+        if !self.names_cluster() {
+            if has_own_name {
+                return Err(FatalError::usage("--own-controller-name needs --kubeconfig or --context")
+                    .hint("from files, every GatewayClass is served"));
+            }
+            self.controller_names.forbid_namespaces("--kubeconfig or --context")?;
+            return Ok(progress::show_load(|| Offline::read(paths, envoy, options)));
+        }
+        if envoy && !has_own_name {
+            return Err(FatalError::usage(
+                "--envoy cannot be used with a cluster without --own-controller-name",
+            )
+            .hint("the built-in controllerNames select the engine"));
+        }
+        let source = self.controller_names.source(&self.access(), envoy);
+        progress::show("Reading the cluster", || Offline::read_source(&source, options))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_own_name_is_valid_in_both_kinds_of_class_and_is_not_built_in() {
+        let of_length = |length: usize| format!("a.b/{}", "c".repeat(length - 4));
+        for (name, is_valid) in [
+            ("example.com/internal", true),
+            ("portcullis.dev/internal", true),
+            (&of_length(250), true),
+            (&of_length(251), false),
+            ("internal", false),
+            ("Example.com/internal", false),
+            ("example.com/a b", false),
+            ("portcullis.dev/gateway-controller", false),
+            ("portcullis.dev/envoy-gateway-controller", false),
+            ("portcullis.dev/ingress-controller", false),
+            ("k8s.io/ingress-nginx", false),
+        ] {
+            assert_eq!(own_controller_name(name).is_ok(), is_valid, "{name}");
         }
     }
 }

@@ -3,6 +3,7 @@
 mod fleets;
 mod mesh;
 mod operations;
+mod watched_namespaces;
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -119,6 +120,24 @@ fn two_releases_do_not_conflict() {
             (&"edge".into(), &"team-a".into()),
             "{name}"
         );
+    }
+}
+
+#[test]
+fn a_release_with_its_own_controller_name_has_its_own_classes() {
+    if !portcullis_golang::is_usable() {
+        return;
+    }
+    let objects = rendered("edge", "team-a", "ownControllerName: example.com/$(a)\ningress: {create: true}");
+    assert_eq!(objects["\"GatewayClass\" \"team-a-edge\""]["spec"]["controllerName"], "example.com/$(a)");
+    assert_eq!(objects["\"IngressClass\" \"team-a-edge\""]["spec"]["controller"], "example.com/$(a)");
+    assert_eq!(objects["\"Gateway\" \"edge-ingress\""]["spec"]["gatewayClassName"], "team-a-edge");
+    assert!(arguments(&objects, "edge").contains(&"--own-controller-name=example.com/$$(a)".to_owned()));
+    for invalid in ["internal", "example.com/a b", "portcullis.dev/gateway-controller"] {
+        match chart::render("edge", "team-a", &format!("ownControllerName: {invalid}")) {
+            Err(Error::Exit { said, .. }) => assert!(said.contains("ownControllerName"), "{invalid}: {said}"),
+            other => panic!("{invalid}: {other:?}"),
+        }
     }
 }
 

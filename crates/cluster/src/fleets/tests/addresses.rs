@@ -31,8 +31,8 @@ fn published_addresses(policy: &str, families: &[&str], nodes: &[Value], slices:
     let (mut observed, desired) = with_service(&spec, &json!({}));
     for (target, objects) in [(WatchTarget::Nodes, nodes), (WatchTarget::Slices, slices)] {
         assert_eq!(status_of(&observed, &desired, None).0, None, "unknown until {target:?} are listed");
-        objects.iter().for_each(|object| observed.handle_event(target, Event::Listed(raw(object))));
-        observed.handle_event(target, Event::Complete);
+        objects.iter().for_each(|object| observed.handle_event(target.into(), Event::Listed(raw(object))));
+        observed.handle_event(target.into(), Event::Complete);
     }
     let status = fleet_status(&observed, &ObjectKey::new(Kind::Gateway, "n", "web"), &desired, None);
     let text = |address: &PublishedAddress| match address {

@@ -15,7 +15,7 @@ fn errors(status: &Value, events: &[&str]) -> Option<String> {
             "involvedObject": {"uid": uid}, "source": {"component": component},
             "type": kind, "reason": reason, "message": "two\n lines",
         });
-        observed.handle_event(WatchTarget::Events, Event::Applied(raw(&event)));
+        observed.handle_event(WatchTarget::Events.into(), Event::Applied(raw(&event)));
     }
     let status = fleet_status(&observed, &ObjectKey::new(Kind::Gateway, "n", "web"), &desired, None);
     let message = status.load_balancer_error?;

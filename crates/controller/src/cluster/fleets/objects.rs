@@ -108,6 +108,11 @@ impl FleetObjects {
         }
     }
 
+    /// Starts reading the fleets' objects in all namespaces, while the store is still being synced.
+    pub(in crate::cluster) fn prefetch(&self) {
+        self.writer.prefetch();
+    }
+
     /// Follows the IP families and the pods of the fleets' Services. Returns the reports that changed.
     pub(in crate::cluster) fn track_services(&mut self, store: &Store, changes: &ChangeSet) -> Vec<Change> {
         self.fleets.mesh.get().inspect(|mesh| mesh.track_namespaces(store, changes));
@@ -123,7 +128,10 @@ impl FleetObjects {
             |kinds: &[Kind]| changes.objects.iter().any(|object| kinds.contains(&object.kind));
         changed_any_of(&FLEET_KINDS)
             || self.sends_metrics.get() && changed_any_of(&METRIC_SINK_KINDS)
-            || changes.reports.iter().any(|report| matches!(report, ReportKey::Refused(_)))
+            || changes
+                .reports
+                .iter()
+                .any(|report| matches!(report, ReportKey::Refused(_) | ReportKey::WatchedNamespaces))
     }
 
     /// Recomputes the desired objects.
@@ -161,7 +169,7 @@ impl FleetObjects {
                 .insert(identity::name(&fleet.owner), fleet.metadata(&pod_inputs.certificates));
             pod_inputs
         });
-        self.writer.set_desired(desired_fleets);
+        self.writer.set_desired_in(desired_fleets, reconciler.store().watched_namespaces().cloned());
         let desired_secrets = desired_secrets.into_inner();
         self.certificates.send_if_modified(|before| {
             let is_new = **before != desired_secrets;

@@ -1,6 +1,7 @@
 //! Each way to install serves traffic, from the image and under its pods' security contexts.
 
 mod process;
+mod watched_namespaces;
 
 use std::path::Path;
 

@@ -1,0 +1,183 @@
+//! The namespaces of a limited scope, which enter and leave it as their Namespace objects change.
+//!
+//! Each has its own watches. A route must never be served without its policies, so the objects of a namespace that is
+//! *entering* are kept aside until all its kinds are listed, and are then delivered in one batch. Those of a namespace that
+//! leaves are removed in one batch too.
+
+use super::{SyncStage, WatchCache};
+use crate::batch::ProblemSubject;
+use crate::kinds::{WatchScope, watch_scope};
+use crate::message::{Event, WatchKey};
+use crate::raw::RawObject;
+use crate::reads::Dependency;
+use crate::scope::NamespaceScope;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_store::{Change, Report};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The state of the scope. All collections stay empty if it is not limited.
+pub(super) struct Namespaces {
+    scope: NamespaceScope,
+    /// Whether each Namespace that changed since the last update is in scope.
+    selections: BTreeMap<Arc<str>, bool>,
+    entering: BTreeMap<Arc<str>, EnteringNamespace>,
+    /// Those whose objects are delivered.
+    watched: BTreeSet<Arc<str>>,
+}
+
+/// What the watches of a namespace have received, while some are still listing.
+#[derive(Default)]
+pub(super) struct EnteringNamespace {
+    objects: BTreeMap<ObjectKey, RawObject>,
+    listed: BTreeSet<Kind>,
+}
+
+impl EnteringNamespace {
+    pub(super) fn handle(&mut self, kind: Kind, event: Event) {
+        match event {
+            Event::Listing => self.discard(kind),
+            // Secrets and ConfigMaps are read once they are referenced.
+            Event::Listed(object) | Event::Applied(object) if watch_scope(kind) == WatchScope::Whole => {
+                self.objects.insert(object.key(kind), object);
+            }
+            Event::Deleted(object) => drop(self.objects.remove(&object.key(kind))),
+            Event::Complete => _ = self.listed.insert(kind),
+            Event::Listed(_) | Event::Applied(_) | Event::Failed(_) => {}
+        }
+    }
+
+    /// Drops what was received of a kind that will be listed again.
+    pub(super) fn discard(&mut self, kind: Kind) {
+        self.objects.retain(|key, _| key.kind != kind);
+        self.listed.remove(&kind);
+    }
+}
+
+impl Namespaces {
+    pub(super) fn new(scope: NamespaceScope) -> Self {
+        Self { scope, selections: BTreeMap::new(), entering: BTreeMap::new(), watched: BTreeSet::new() }
+    }
+
+    /// Whether the objects of a namespace may be read and delivered. The empty name stands for kinds without one.
+    pub(super) fn is_watched(&self, namespace: &str) -> bool {
+        !self.scope.is_limited() || namespace.is_empty() || self.watched.contains(namespace)
+    }
+
+    /// Records a new version of an object, or with `None` its removal. Only a Namespace matters.
+    pub(super) fn record(&mut self, key: &ObjectKey, metadata: Option<&ObjectMeta>) {
+        if key.kind == Kind::Namespace && self.scope.is_limited() {
+            let is_selected = metadata.is_some_and(|metadata| self.scope.selects(metadata));
+            self.selections.insert(Arc::clone(&key.name), is_selected);
+        }
+    }
+
+    /// The watch that has the objects of a kind in a namespace.
+    pub(super) fn watch_of(&self, kind: Kind, namespace: &Arc<str>) -> WatchKey {
+        WatchKey { kind, namespace: self.is_watched_by_namespace(kind).then(|| Arc::clone(namespace)) }
+    }
+
+    /// The watches that a kind needs.
+    pub(super) fn watches_of(&self, kind: Kind) -> Vec<WatchKey> {
+        if !self.is_watched_by_namespace(kind) {
+            return vec![WatchKey { kind, namespace: None }];
+        }
+        self.watched.iter().chain(self.entering.keys()).map(|name| self.watch_of(kind, name)).collect()
+    }
+
+    fn is_watched_by_namespace(&self, kind: Kind) -> bool {
+        self.scope.is_limited() && kind.is_namespaced()
+    }
+
+    /// The namespace of a watch, if it is entering.
+    pub(super) fn entering_mut(&mut self, watch: &WatchKey) -> Option<&mut EnteringNamespace> {
+        self.entering.get_mut(watch.namespace.as_ref()?)
+    }
+}
+
+impl WatchCache {
+    /// Follows the changes of Namespaces, and delivers the entering ones that are completely listed.
+    pub(super) fn update_namespaces(&mut self) {
+        let has_left = self.apply_selections();
+        let has_entered = self.deliver_listed_namespaces();
+        if has_left || has_entered {
+            self.report_namespaces();
+        }
+    }
+
+    pub(super) fn report_namespaces(&mut self) {
+        if self.namespaces.scope.is_limited() {
+            let watched = Arc::new(self.namespaces.watched.clone());
+            self.batch.changes.push(Change::Report(Report::WatchedNamespaces(watched)));
+        }
+    }
+
+    /// Returns whether a watched namespace has left.
+    fn apply_selections(&mut self) -> bool {
+        if self.namespaces.selections.is_empty() {
+            return false;
+        }
+        let mut has_left = false;
+        for (name, is_selected) in std::mem::take(&mut self.namespaces.selections) {
+            if !is_selected {
+                self.namespaces.entering.remove(&name);
+                if self.namespaces.watched.remove(&name) {
+                    self.forget_namespace(&name);
+                    has_left = true;
+                }
+            } else if !self.namespaces.watched.contains(&name) {
+                self.namespaces.entering.entry(name).or_default();
+            }
+        }
+        self.update_watches();
+        self.deliver_ready();
+        has_left
+    }
+
+    fn forget_namespace(&mut self, name: &Arc<str>) {
+        tracing::info!(namespace = &**name, "no longer watching a namespace");
+        for key in self.keys_where(|key| key.namespace == *name) {
+            self.forget(&key);
+        }
+        self.cancel_reads(|dependency| dependency.namespace() == name);
+        for key in self.referenced_in(name) {
+            self.set_problem(ProblemSubject::Object(key), None);
+        }
+    }
+
+    /// Returns whether there was one.
+    fn deliver_listed_namespaces(&mut self) -> bool {
+        let is_listed = |entering: &EnteringNamespace| {
+            let mut kinds = self.served.iter().flatten().map(|(kind, _)| kind);
+            kinds.all(|kind| !kind.is_namespaced() || entering.listed.contains(kind))
+        };
+        let listed: Vec<_> =
+            self.namespaces.entering.extract_if(.., |_, entering| is_listed(entering)).collect();
+        if listed.is_empty() {
+            return false;
+        }
+        // As in the initial sync, references are only looked up once all objects are known.
+        let stage = std::mem::replace(&mut self.stage, SyncStage::Listing);
+        for (name, entering) in listed {
+            tracing::info!(namespace = &*name, "watching a namespace");
+            self.namespaces.watched.insert(Arc::clone(&name));
+            for key in self.referenced_in(&name) {
+                self.read(Dependency::Object(key));
+            }
+            for (key, object) in entering.objects {
+                self.accept(key.kind, object);
+            }
+        }
+        self.stage = stage;
+        if stage != SyncStage::Listing {
+            self.read_references_of_listed();
+        }
+        true
+    }
+
+    /// The Secrets and ConfigMaps of a namespace that some object refers to.
+    fn referenced_in(&self, name: &Arc<str>) -> Vec<ObjectKey> {
+        self.referenced.keys().filter(|key| key.namespace == *name).cloned().collect()
+    }
+}

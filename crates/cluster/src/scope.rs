@@ -1,0 +1,53 @@
+//! [`NamespaceScope`]: the namespaces that a controller reads, and so also the only ones in which it writes.
+
+mod selector;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+pub use selector::{InvalidNamespaceSelector, NamespaceSelector};
+
+/// The namespaces whose objects are read. The default is all. Kinds without a namespace are always read.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NamespaceScope {
+    names: BTreeSet<Arc<str>>,
+    selector: Option<NamespaceSelector>,
+}
+
+impl NamespaceScope {
+    /// The namespaces that have one of these names or match the selector. With neither, all.
+    #[must_use]
+    pub fn new(names: impl IntoIterator<Item = Arc<str>>, selector: Option<NamespaceSelector>) -> Self {
+        Self { names: names.into_iter().collect(), selector }
+    }
+
+    /// Whether it can leave out a namespace.
+    #[must_use]
+    pub fn is_limited(&self) -> bool {
+        !self.names.is_empty() || self.selector.is_some()
+    }
+
+    /// This scope, and one more namespace.
+    #[must_use]
+    pub fn including(mut self, namespace: &str) -> Self {
+        if self.is_limited() {
+            self.names.insert(namespace.into());
+        }
+        self
+    }
+
+    /// The namespaces that it has by name.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.names.iter()
+    }
+
+    /// Whether a limited scope has this Namespace. One that is being deleted loses its objects in no order, and with them
+    /// the Roles that let us read it, so it leaves at once.
+    pub(crate) fn selects(&self, namespace: &ObjectMeta) -> bool {
+        let is_named = namespace.name.as_deref().is_some_and(|name| self.names.contains(name));
+        let is_labelled = self.selector.as_ref().is_some_and(|selector| selector.matches(namespace));
+        (is_named || is_labelled) && namespace.deletion_timestamp.is_none()
+    }
+}
