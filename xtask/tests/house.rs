@@ -26,7 +26,15 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-cluster", &["portcullis-io", "portcullis-api", "portcullis-store", "portcullis-fleet"]),
     (
         "portcullis-resolve",
-        &["portcullis-cel", "portcullis-lua", "portcullis-api", "portcullis-store", "portcullis-model"],
+        &[
+            "portcullis-cel",
+            "portcullis-lua",
+            "portcullis-api",
+            "portcullis-store",
+            "portcullis-model",
+            // Statuses say which route loses requests, by the precedence that proxies use.
+            "portcullis-routing",
+        ],
     ),
     ("portcullis-downloads", &["portcullis-io", "portcullis-store", "portcullis-model"]),
     ("portcullis-acme", &["portcullis-io", "portcullis-downloads", "portcullis-store", "portcullis-model"]),

@@ -23,9 +23,11 @@ pub fn is_healthy(kind: &str, status: &str) -> bool {
         "Conflicted"
             | "OverlappingTLSConfig"
             | "PartiallyInvalid"
+            | "RouteRulesOverlap"
             | "InsecureFrontendValidationMode"
             | "portcullis.dev/PolicyNotApplied"
             | "portcullis.dev/FleetNotUpdated"
+            | "portcullis.dev/HostsExcluded"
             | "portcullis.dev/LoadBalancerError"
             | "portcullis.dev/Refused"
     );
@@ -33,9 +35,10 @@ pub fn is_healthy(kind: &str, status: &str) -> bool {
 }
 
 /// Whether a condition calls for action. `OverlappingTLSConfig` does not: it is normal for a wildcard beside exact names
-/// and for a certificate with several names, and `check` has it as a note.
+/// and for a certificate with several names, and `check` has it as a note. Nor does `RouteRulesOverlap`,
+/// which may be intended: a diagnostic says if it is not.
 pub fn is_problem(kind: &str, status: &str) -> bool {
-    !is_healthy(kind, status) && kind != "OverlappingTLSConfig"
+    !is_healthy(kind, status) && !matches!(kind, "OverlappingTLSConfig" | "RouteRulesOverlap")
 }
 
 /// The status of every resolved object as it would be written to a cluster now, ordered by kind, namespace and name.

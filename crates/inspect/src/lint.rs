@@ -4,7 +4,6 @@ mod certificates;
 mod client_ip;
 mod host_certificates;
 mod hostnames;
-mod ingresses;
 mod namespace_budgets;
 mod request_buffers;
 mod rules;
@@ -29,10 +28,15 @@ pub(crate) use rules::{
     NO_ENDPOINTS, OBJECT_PROBABLY_MISSING, RULES,
 };
 
-/// Lints a resolved configuration. `now` is in seconds since the Unix epoch.
-pub(crate) fn lint(store: &Store, resolved: &Resolved, now: i64) -> Vec<Diagnostic> {
+/// Lints a resolved configuration. `now` is in seconds since the Unix epoch. See [`lint_ports`] for `known`.
+pub(crate) fn lint(
+    store: &Store,
+    resolved: &Resolved,
+    now: i64,
+    known: &mut Vec<Diagnostic>,
+) -> Vec<Diagnostic> {
     let ports = distinct_ports(&resolved.model);
-    let mut found = lint_ports(&ports, now);
+    let mut found = lint_ports(&ports, store, now, known);
     found.extend(host_certificates::lint(&ports, store, resolved));
     found.extend(unused::lint(store, resolved));
     found
@@ -44,12 +48,19 @@ pub(crate) fn lint_for_native(model: &Model) -> Vec<Diagnostic> {
 }
 
 /// The warnings about what these [distinct ports](distinct_ports) serve.
-pub(crate) fn lint_ports(ports: &[&Arc<Port>], now: i64) -> Vec<Diagnostic> {
+///
+/// They do not repeat the `known` diagnostics of resolution, and those that one of them says more about are removed.
+pub(crate) fn lint_ports(
+    ports: &[&Arc<Port>],
+    store: &Store,
+    now: i64,
+    known: &mut Vec<Diagnostic>,
+) -> Vec<Diagnostic> {
     let takings = taken_requests::find(ports);
     let mut found = certificates::lint(ports, now);
-    found.extend(shadowed::lint(ports));
+    found.extend(shadowed::lint(ports, known));
     found.extend(takings.diagnostics());
-    found.extend(ingresses::lint(ports, &takings.ingress_paths()));
+    takings.remove_superseded(known, store);
     found
 }
 
@@ -62,5 +73,7 @@ pub(crate) fn distinct_ports(model: &Model) -> Vec<&Arc<Port>> {
     ports
 }
 
+#[cfg(test)]
+mod overlap_tests;
 #[cfg(test)]
 mod tests;

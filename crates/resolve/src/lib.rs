@@ -21,10 +21,12 @@ mod references;
 
 pub use assembly::deprecated::*;
 pub use assembly::resolver::{Changed, Resolved, Resolver, resolve};
+pub use assembly::status::ingress_path_field;
 pub use attachment::gateways::FleetSettings;
+pub use attachment::host_owners::{HostOwners, MAX_LISTED_HOSTS};
 pub use attachment::ingress::ingress_reference;
 pub use attachment::mesh::{MAX_MESH_PORTS, MESH_FEATURES, MESH_LABEL, is_enrolled, mesh_fleet};
-pub use base::causes::{CAUSES, Cause};
+pub use base::causes::{CAUSES, Cause, SHADOWED_RULE};
 pub use base::engine::{
     BootstrapValidator, Capabilities, ENVOY_CONTROLLER, Engine, FieldEffect, IgnoredField, MeshOptions,
     NATIVE_CONTROLLER, Placement, RateLimitService, Source,

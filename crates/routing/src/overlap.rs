@@ -160,13 +160,14 @@ impl ListenerOverlaps {
                 }
             }
         }
-        for (host, routes) in by_host {
-            let first = routes.iter().min_by(|(own, route), (other_own, other)| {
+        for (host, mut routes) in by_host {
+            routes.sort_by(|(own, route), (other_own, other)| {
                 own.most_specific_first().cmp(&other_own.most_specific_first()).then(route.seniority(other))
             });
-            let Some((winning, winner)) = first else { continue };
-            for (_, route) in routes.iter().filter(|(_, route)| route.origin != winner.origin) {
-                let is_identical = route.hostnames.contains(winning);
+            let Some((winning, winner)) = routes.first() else { continue };
+            // In reverse, so that the most specific of a route's hostnames has the last word.
+            for (own, route) in routes.iter().rev().filter(|(_, route)| route.origin != winner.origin) {
+                let is_identical = own == winning;
                 if is_identical || route.origin.namespace != winner.origin.namespace {
                     let kind = if is_identical { OverlapKind::Identical } else { OverlapKind::Hostname };
                     let taker = winner.origin.clone();
@@ -220,7 +221,10 @@ fn served_hosts<'r>(listener: &'r Listener, route: &'r Route) -> impl Iterator<I
 fn has_equivalent(routes: &[Arc<Route>], route: &Route) -> bool {
     let position = routes.binary_search_by(|other| other.key().cmp(&route.key()));
     let is_same = |(one, other): (&Arc<Rule>, &Arc<Rule>)| {
-        one.id.index == other.id.index && one.matches == other.matches && one.path_rank() == other.path_rank()
+        one.id.index == other.id.index
+            && one.matches == other.matches
+            && one.path_rank() == other.path_rank()
+            && one.catch_all() == other.catch_all()
     };
     position.ok().and_then(|index| routes.get(index)).is_some_and(|other| {
         other.age == route.age

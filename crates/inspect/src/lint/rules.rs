@@ -3,6 +3,9 @@
 use portcullis_api::{CERTIFICATE_EXPIRED_CODE, Rule, Severity};
 use portcullis_controller_core::expiry::CERTIFICATE_EXPIRES_SOON_CODE;
 
+/// Resolution's warning that another namespace takes requests of a route.
+pub(super) const TAKEN_BY_NAMESPACE_CODE: &str = "PC0430";
+
 /// Declares each rule as a static, and lists them in `RULES`. An entry is `NAME = "code" Severity: "summary",
 /// "hint";`.
 macro_rules! rules {
@@ -19,8 +22,6 @@ macro_rules! rules {
 }
 
 rules! {
-    SHADOWED = "PC0701" Warning: "a match is shadowed, so no request reaches it",
-        "remove it, or make it more specific than the one that the message names";
     REQUESTS_TAKEN = "PC0702" Warning: "a rule takes requests from a protected rule, and lacks its protections",
         "give the rule that takes them the same protections, or narrow its match; protections of two rules never add up";
     PATH_EXEMPTED = "PC0703" Info: "a longer path exempts a part of a protected rule's paths from its protections",

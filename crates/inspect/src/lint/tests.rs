@@ -38,7 +38,7 @@ const NOW: i64 = 1_898_553_600;
 fn findings(text: &str) -> Vec<(&'static str, String, String)> {
     let (offline, _) = Offline::of(text);
     assert_eq!(offline.admission, []);
-    let findings = lint(&offline.store, offline.resolver.resolved(), NOW);
+    let findings = lint(&offline.store, offline.resolver.resolved(), NOW, &mut Vec::new());
     findings
         .iter()
         .map(|d| (d.rule.code, d.object.as_ref().unwrap().to_string(), d.path.to_string()))

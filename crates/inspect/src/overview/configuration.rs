@@ -41,7 +41,7 @@ impl Configuration {
         let listeners: ServedListeners<'_> =
             ports.iter().flat_map(|port| &port.listeners).map(|listener| (&listener.id, listener)).collect();
         let mut found = offline::diagnostics(store, sources, admission, resolved, engine);
-        let warnings = lint::lint_ports(&lint::distinct_ports(model), now.as_second());
+        let warnings = lint::lint_ports(&lint::distinct_ports(model), store, now.as_second(), &mut found);
         found.extend(warnings.into_iter().map(|warning| sources.with_position(warning)));
         let mut problems = problems::of(&found);
         if engine.source == Source::Files {

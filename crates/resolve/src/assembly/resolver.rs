@@ -16,8 +16,10 @@ use portcullis_api::{Diagnostic, ObjectKey, Severity};
 use portcullis_model::{EndpointsKey, Model};
 use portcullis_store::{AcmeKey, Bucket, Change, ChangeSet, DownloadKey, ReportKey, Store};
 
+use crate::assembly::route_overlaps::RouteOverlaps;
 use crate::assembly::served_listeners::AllBoundPorts;
 use crate::attachment::gateways::{FleetSettings, FleetSettingsOf};
+use crate::attachment::host_owners::{HostOwners, host_owners};
 use crate::attachment::listeners::http3_ports;
 use crate::base::causes::DOWNLOAD_PENDING;
 use crate::base::engine::Engine;
@@ -55,7 +57,10 @@ pub struct Resolver {
     memo: Memo,
     by_object: HashMap<ObjectKey, TrackedObject, FixedState>,
     by_endpoints: HashMap<EndpointsKey, NodeId, FixedState>,
+    /// The node of [`AllBoundPorts`].
+    ports: NodeId,
     backends: Backends,
+    overlaps: RouteOverlaps,
     resolved: Resolved,
 }
 
@@ -77,15 +82,19 @@ impl Resolver {
     /// Resolves a store.
     #[must_use]
     pub fn new(engine: Engine, store: &Store) -> Resolver {
+        let memo = Memo::default();
+        let ports = memo.pin(&AllBoundPorts);
         let mut resolver = Resolver {
             engine,
-            memo: Memo::default(),
+            memo,
             by_object: HashMap::default(),
             by_endpoints: HashMap::default(),
+            ports,
             backends: Backends::default(),
+            overlaps: RouteOverlaps::default(),
             resolved: Resolved::default(),
         };
-        let mut stale = vec![resolver.memo.pin(&AllBoundPorts)];
+        let mut stale = vec![ports];
         for kind in reported_kinds() {
             for key in store.keys(&Bucket::all(kind)).filter(|key| store.get(key).is_some()) {
                 stale.push(resolver.track(key, Admission::Admitted));
@@ -117,6 +126,12 @@ impl Resolver {
         let view = View::new(store, &self.engine, &self.memo);
         let fleet_settings = view.get(&FleetSettingsOf { gateway: gateway.clone() });
         (*fleet_settings).clone()
+    }
+
+    /// The host owners that apply to a Gateway, if any do. `store` must be the one last resolved.
+    #[must_use]
+    pub fn host_owners(&self, store: &Store, gateway: &ObjectKey) -> Option<Arc<HostOwners>> {
+        host_owners(&View::new(store, &self.engine, &self.memo), gateway)
     }
 
     /// The ports of a Gateway or ListenerSet on which a ClientTrafficPolicy asks for HTTP/3. `store` must be the one
@@ -191,9 +206,19 @@ impl Resolver {
 
     /// Starts tracking an object.
     fn track(&mut self, key: &ObjectKey, admission: Admission) -> NodeId {
-        let node = self.memo.pin(&ObjectResultOf { key: key.clone(), admission });
+        let node =
+            self.memo.pin(&ObjectResultOf { key: key.clone(), admission, losses: self.overlaps.of(key) });
         self.by_object.insert(key.clone(), TrackedObject { admission, node, result: None });
         node
+    }
+
+    /// Replaces the query of a route whose losses have changed.
+    fn track_losses(&mut self, key: ObjectKey) -> Option<NodeId> {
+        let tracked = self.by_object.get_mut(&key)?;
+        let losses = self.overlaps.of(&key);
+        self.memo.unpin(tracked.node);
+        tracked.node = self.memo.pin(&ObjectResultOf { key, admission: tracked.admission, losses });
+        Some(tracked.node)
     }
 
     /// Stops tracking an object.
@@ -207,8 +232,15 @@ impl Resolver {
         }
     }
 
-    fn refresh(&mut self, store: &Store, stale: Vec<NodeId>, mut changed: Changed) -> Changed {
-        let mut ports = None;
+    fn refresh(&mut self, store: &Store, mut stale: Vec<NodeId>, mut changed: Changed) -> Changed {
+        // The ports come first, because the statuses of routes depend on their overlaps.
+        let view = View::new(store, &self.engine, &self.memo);
+        let ports = stale.contains(&self.ports).then(|| view.get(&AllBoundPorts));
+        if let Some(bindings) = &ports {
+            for route in self.overlaps.update(bindings) {
+                stale.extend(self.track_losses(route));
+            }
+        }
         for node in stale {
             let view = View::new(store, &self.engine, &self.memo);
             if let Some(query) = self.memo.pinned::<ObjectResultOf>(node) {
@@ -216,8 +248,6 @@ impl Resolver {
                 self.apply_result(query.key, &result, &mut changed);
             } else if let Some(query) = self.memo.pinned::<EndpointsOf>(node) {
                 self.backends.set_endpoints(&view.get(&query));
-            } else if let Some(query) = self.memo.pinned::<AllBoundPorts>(node) {
-                ports = Some(view.get(&query));
             }
         }
         self.track_endpoints(store);

@@ -143,6 +143,7 @@ pub(crate) mod condition {
     pub(crate) const CONFLICTED: &str = "Conflicted";
     pub(crate) const OVERLAPPING_TLS: &str = "OverlappingTLSConfig";
     pub(crate) const PARTIALLY_INVALID: &str = "PartiallyInvalid";
+    pub(crate) const ROUTE_RULES_OVERLAP: &str = "RouteRulesOverlap";
     pub(crate) const SUPPORTED_VERSION: &str = "SupportedVersion";
     pub(crate) const OVERRIDDEN: &str = "Overridden";
     pub(crate) const MERGED: &str = "Merged";
@@ -152,6 +153,8 @@ pub(crate) mod condition {
     pub(crate) const ADDRESSES_ASSIGNED: &str = "AddressesAssigned";
     /// Our own type, since the Gateway API has none for this.
     pub(crate) const POLICY_NOT_APPLIED: &str = "portcullis.dev/PolicyNotApplied";
+    /// Our own type, for a route or listener that host ownership keeps from some of its hosts.
+    pub(crate) const HOSTS_EXCLUDED: &str = "portcullis.dev/HostsExcluded";
     /// Our own type, for configuration that the proxy rejected.
     pub(crate) const REFUSED: &str = "portcullis.dev/Refused";
     /// Our own type, for errors of the load balancer in front of a fleet.

@@ -101,6 +101,111 @@ fn editing_one_of_10000_routes_reruns_few_queries() {
     println!("{queries_per_edit} queries run again");
 }
 
+/// How the routes of 100 namespaces share one host, beside a route for `/`.
+#[derive(Clone, Copy, Debug)]
+enum Sharing {
+    ByPath,
+    ByHeader,
+    ByExpression,
+    SameMatch,
+}
+
+impl Sharing {
+    /// `version` changes the match.
+    fn route(self, template: &HttpRoute, index: usize, version: usize) -> Change {
+        let own = format!("{index}-{version}");
+        let (path_type, path, headers) = match self {
+            Sharing::ByPath => ("PathPrefix", format!("/{own}"), json!([])),
+            Sharing::ByHeader => {
+                ("PathPrefix", "/".into(), json!([{"type": "Exact", "name": "x", "value": own}]))
+            }
+            Sharing::ByExpression => ("RegularExpression", format!("/{own}/.*"), json!([])),
+            Sharing::SameMatch => ("PathPrefix", format!("/{version}"), json!([])),
+        };
+        let matched = json!({"path": {"type": path_type, "value": path}, "headers": headers});
+        let mut route = template.clone();
+        route.metadata.name = Some(format!("r{index}"));
+        route.metadata.namespace = Some(format!("team{}", index % 100));
+        route.spec.rules[0].matches = vec![serde_json::from_value(matched).unwrap()];
+        Change::Put(route.into())
+    }
+}
+
+/// The queries that one edit of a match runs, and its CPU time.
+fn cost_of_match_edit(routes: usize, sharing: Sharing) -> (u64, Duration) {
+    const SERIES: usize = 100;
+    let allowed = json!({"namespaces": {"from": "All"}});
+    let listener = json!({"name": "web", "port": 80, "protocol": "HTTP", "allowedRoutes": allowed});
+    let parents = json!([{"name": "gw", "namespace": "default"}]);
+    let rule = json!({"filters": [{"type": "RequestRedirect", "requestRedirect": {"port": 81}}]});
+    let root =
+        json!({"HTTPRoute": "shop/root", "parentRefs": parents, "hostnames": ["a.test"], "rules": [rule]});
+    let objects = [json!({"Gateway": "gw", "listeners": [listener]}), root];
+    let objects: Vec<Object> = objects.iter().flat_map(|object| given::objects(object).unwrap()).collect();
+    let Some(Object::HttpRoute(template)) = objects.last().cloned() else { panic!("{objects:?}") };
+    let mut store = Store::new();
+    store.apply(given::defaults());
+    store.apply(objects.into_iter().map(Change::Put));
+    store.apply((0..routes).map(|index| sharing.route(&template, index, 0)));
+    let mut resolver = Resolver::new(Engine::native_from_files().assuming_bound(), &store);
+    assert!(resolver.resolved().diagnostics.keys().any(|key| &*key.name == "root"), "{sharing:?}");
+    let runs = resolver.runs();
+    let started = cpu_time();
+    for version in 1..=SERIES {
+        let change = store.apply([sharing.route(&template, 7, version % 2)]);
+        assert!(resolver.update(&store, &change).model);
+    }
+    ((resolver.runs() - runs) / SERIES as u64, (cpu_time() - started) / SERIES as u32)
+}
+
+#[test]
+fn editing_a_match_on_a_shared_host_reruns_the_same_queries_among_10000_routes_as_among_10() {
+    for sharing in [Sharing::ByPath, Sharing::ByHeader, Sharing::ByExpression, Sharing::SameMatch] {
+        let [(few_runs, few_time), (runs, time)] =
+            [10, ROUTES].map(|routes| cost_of_match_edit(routes, sharing));
+        println!("{sharing:?}: {runs} queries in {time:?}; among 10 routes, {few_runs} in {few_time:?}");
+        assert_eq!(runs, few_runs, "{sharing:?}");
+    }
+}
+
+/// With host owners, an edit of a route replaces the listener of its host alone, and that of an entry resolves only the
+/// routes of that entry again.
+#[test]
+fn host_owners_keep_edits_local() {
+    const HOSTS: usize = 1000;
+    let list = |first: &str| {
+        let lines: Vec<String> = (1..HOSTS).map(|host| format!("h{host}.example.com: shop")).collect();
+        json!({"ConfigMap": "owners", "data": {"hosts": lines.join("\n"), "first": first}})
+    };
+    let changes = |objects| given::changes(&objects, &json!(null), &[]).unwrap();
+    let listener = json!({"name": "web", "port": 80, "protocol": "HTTP", "allowedRoutes": {"namespaces": {"from": "All"}}});
+    let gateway = json!({"Gateway": "gw", "annotations": {"portcullis.dev/host-owners": "owners"}, "listeners": [listener]});
+    let foreign = json!({"HTTPRoute": "other/any", "parentRefs": [{"name": "gw", "namespace": "default"}]});
+    let template = Template::new();
+    let mut store = Store::new();
+    store.apply(given::defaults());
+    store.apply(changes(json!([gateway, list("h0.example.com: shop"), foreign])));
+    store.apply((0..3 * HOSTS).flat_map(|index| template.all(index)));
+    let mut resolver = Resolver::new(Engine::native_from_files().assuming_bound(), &store);
+    // The number of queries that run again, and of listeners that are replaced.
+    let mut cost_of = |edit: Vec<Change>| {
+        let port = |resolver: &Resolver| resolver.resolved().model.ports.values().next().cloned().unwrap();
+        let earlier = port(&resolver);
+        let runs = resolver.runs();
+        let change = store.apply(edit);
+        let started = cpu_time();
+        resolver.update(&store, &change);
+        println!("{:?}, {} queries", cpu_time() - started, resolver.runs() - runs);
+        (resolver.runs() - runs, port(&resolver).since(&earlier).len())
+    };
+    let (queries, listeners) = cost_of(vec![template.route(7, "b")]);
+    assert!(queries <= 16, "{queries} queries run again");
+    assert_eq!(listeners, 1);
+    let (queries, listeners) = cost_of(changes(json!([list("h0.example.com: other")])));
+    assert!(queries <= HOSTS as u64 + 50, "{queries} queries run again");
+    assert_eq!(listeners, 1);
+}
+
 /// The other BackendTrafficPolicies beside the one that is edited.
 #[derive(Clone, Copy, Debug)]
 struct OtherPolicies {

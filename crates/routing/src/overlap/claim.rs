@@ -16,7 +16,7 @@ pub(super) struct Scope<'l> {
     pub(super) host: &'l HostPattern,
 }
 
-/// A match. The smaller of two gets the requests that both match.
+/// A match. Of two in different namespaces, the smaller gets the requests that both match.
 pub(super) struct Claim {
     route: Arc<Route>,
     pub(super) rule: Arc<Rule>,
@@ -105,10 +105,12 @@ impl Claim {
         }
     }
 
-    /// The order in which [`ListenerTable::lookup`](crate::ListenerTable::lookup) tries matches.
-    fn precedence(&self) -> (Reverse<bool>, Reverse<HostRank>, Rank<'_>) {
+    /// The order by which [`ListenerTable::lookup`](crate::ListenerTable::lookup) chooses a request's namespace, and
+    /// then the order within it.
+    fn precedence(&self) -> (Reverse<bool>, Reverse<HostRank>, Rank<'_>, Rank<'_>) {
         let rank = Rank::new(self.order, &self.route, &self.rule, self.match_index, self.specificity);
-        (Reverse(self.is_call()), Reverse(self.hostname), rank)
+        let between_namespaces = rank.between_namespaces(&self.rule, self.specificity);
+        (Reverse(self.is_call()), Reverse(self.hostname), between_namespaces, rank)
     }
 }
 

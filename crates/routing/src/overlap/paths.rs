@@ -5,7 +5,7 @@
 //! that precede it. Each takes a bounded number of steps.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::iter::successors;
+use std::iter::from_fn;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
@@ -44,6 +44,11 @@ pub(super) struct PathIndex {
 
 fn position(contender: &Contender) -> Position {
     (Arc::clone(&contender.stem), Some(Arc::clone(&contender.claim)))
+}
+
+/// The smallest stem that is greater than this one.
+fn successor(stem: &[u8]) -> Stem {
+    stem.iter().copied().chain([0]).collect()
 }
 
 impl PathIndex {
@@ -113,8 +118,7 @@ impl PathIndex {
 
     /// The matches of a stem that get a verdict.
     fn judged(&self, stem: &Stem) -> impl Iterator<Item = &Arc<Contender>> + use<'_> {
-        let next_stem: Stem = stem.iter().copied().chain([0]).collect();
-        let all = self.by_stem.range((Arc::clone(stem), None)..(next_stem, None));
+        let all = self.by_stem.range((Arc::clone(stem), None)..(successor(stem), None));
         all.rev().take(MAX_JUDGED_PER_STEM).map(|(_, contender)| contender)
     }
 
@@ -129,16 +133,16 @@ impl PathIndex {
                 bound = Arc::clone(before);
             } else {
                 // The next one is no longer than what these two share.
-                bound = before.iter().take(shared).copied().chain([0]).collect();
+                bound = successor(before.get(..shared).unwrap_or_default());
             }
         }
         above
     }
 
-    /// The stems below one that have a match which a claim precedes.
+    /// The longer stems below one that have a match which a claim precedes.
     fn stems_preceded_below(&self, stem: &Stem, claim: &Arc<Claim>) -> Vec<&Stem> {
-        let from_stem = self.by_stem.range((Arc::clone(stem), None)..).map(|(_, contender)| contender);
-        let below = from_stem.take_while(|contender| contender.stem.starts_with(stem));
+        let after_stem = self.by_stem.range((successor(stem), None)..).map(|(_, contender)| contender);
+        let below = after_stem.take_while(|contender| contender.stem.starts_with(stem));
         let later = self.by_precedence.range::<Arc<Claim>, _>(claim..).map(|(_, contender)| contender);
         // Either list has them all. For `/` the first is long and the second short, and for a long path the reverse.
         let shorter = below.clone().zip(later.clone()).count();
@@ -149,16 +153,15 @@ impl PathIndex {
 
     /// The matches from a stem on. Of a run of matches of a `skipped` namespace, only the first is there.
     fn scan<'i>(&'i self, stem: &Stem, skipped: &'i [&str]) -> impl Iterator<Item = &'i Contender> + use<'i> {
-        let first = self.by_stem.range((Arc::clone(stem), None)..).next();
-        let entries = successors(first, move |&(position, contender)| {
-            let after = (Excluded(position), Unbounded);
+        let mut rest = self.by_stem.range((Arc::clone(stem), None)..);
+        from_fn(move || {
+            let (position, contender) = rest.next()?;
             if skipped.contains(&contender.claim.namespace()) {
-                self.by_stem.get_key_value(self.run_starts.range::<Position, _>(after).next()?)
-            } else {
-                self.by_stem.range::<Position, _>(after).next()
+                let next_run = self.run_starts.range::<Position, _>((Excluded(position), Unbounded)).next();
+                rest = next_run.map(|start| self.by_stem.range::<Position, _>(start..)).unwrap_or_default();
             }
-        });
-        entries.map(|(_, contender)| &**contender)
+            Some(&**contender)
+        })
     }
 
     /// The matches of these stems that precede a claim.

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_model::{
-    CallMatch, Listener, ListenerProtocol, Match, Origin, PathMatch, Route, RouteOrder, ValueMatch,
+    CallMatch, CatchAll, Listener, ListenerProtocol, Match, Origin, PathMatch, Route, RouteOrder,
+    RuleOptions, ValueMatch,
 };
 use portcullis_routing::{ListenerOverlaps, Overlap, OverlapKind};
 use proptest::collection::vec;
@@ -94,6 +95,15 @@ fn a_match_that_gets_no_request_takes_none() {
     let shop = on_host("a/shop", vec![prefix("/"), regex("/login.*")]);
     let routes = [shop, on_host("b/team", vec![prefix("/login")])];
     assert_eq!(lines(&listener("", routes)), "b/team 0.0 to a/shop at h/login (Match)");
+}
+
+#[test]
+fn a_catch_all_loses_to_the_longer_paths_of_another_namespace() {
+    let mut team = route("b/team", &["h"], vec![vec![regex("/.*")]]);
+    let options = RuleOptions { catch_all: Some(CatchAll::Root), ..RuleOptions::default() };
+    Arc::make_mut(&mut team.rules[0]).options = Some(Arc::new(options));
+    let routes = [on_host("a/shop", vec![prefix("/a")]), Arc::new(team)];
+    assert_eq!(lines(&listener("", routes)), "b/team 0.0 to a/shop at h/a (Match)");
 }
 
 #[test]

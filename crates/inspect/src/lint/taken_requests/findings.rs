@@ -5,13 +5,14 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use portcullis_api::{Diagnostic, FieldPath, Rule};
+use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, Rule};
 use portcullis_controller_core::object_key;
 use portcullis_model::{HostPattern, Origin, PathSource, ProtectionCategory, ProtectionLoss};
+use portcullis_resolve::{SHADOWED_RULE, ingress_path_field};
+use portcullis_store::Store;
 
 use super::contenders::Contender;
-use crate::lint::ingresses::LostPath;
-use crate::lint::rules::{PATH_EXEMPTED, REQUESTS_NOT_SEARCHED, REQUESTS_TAKEN};
+use crate::lint::rules::{PATH_EXEMPTED, REQUESTS_NOT_SEARCHED, REQUESTS_TAKEN, TAKEN_BY_NAMESPACE_CODE};
 
 /// A rule, as its author knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,13 +49,27 @@ impl<'m> Party<'m> {
         Party { route: &route.origin, part }
     }
 
-    fn diagnostic(&self, rule: &'static Rule, message: String) -> Diagnostic {
-        let path = match self.part {
+    fn field(&self) -> FieldPath {
+        match self.part {
             Part::Whole => FieldPath::of("spec"),
             Part::Rule(index) => FieldPath::of("spec").field("rules").index(index),
             Part::IngressPath(..) => FieldPath::of("spec").field("rules"),
-        };
-        Diagnostic { object: object_key(self.route), ..Diagnostic::new(rule, path, message) }
+        }
+    }
+
+    /// The field that has no other party in it. `route` is its object.
+    fn written_field(&self, route: Option<&Object>) -> Option<FieldPath> {
+        match (self.part, route?) {
+            (Part::IngressPath(_, ""), _) => None,
+            (Part::IngressPath(host, path), Object::Ingress(ingress)) => {
+                ingress_path_field(ingress, host, path)
+            }
+            _ => Some(self.field()),
+        }
+    }
+
+    fn diagnostic(&self, rule: &'static Rule, message: String) -> Diagnostic {
+        Diagnostic { object: object_key(self.route), ..Diagnostic::new(rule, self.field(), message) }
     }
 }
 
@@ -146,16 +161,25 @@ impl<'m> Findings<'m> {
         }
     }
 
-    /// The paths of Ingresses that get a warning.
-    pub(in crate::lint) fn ingress_paths(&self) -> BTreeSet<LostPath<'m>> {
-        let warnings = self.takings.iter().filter(|(_, taking)| !taking.is_deliberate);
-        let paths = warnings.filter_map(|((protected, taker), _)| match protected.part {
-            Part::IngressPath(host, path) => {
-                Some(LostPath { ingress: protected.route, host, path, taker: taker.route })
+    /// Removes resolution's warnings that a rule loses requests, where one of these says so and names the protections.
+    pub(in crate::lint) fn remove_superseded(&self, known: &mut Vec<Diagnostic>, store: &Store) {
+        let mut superseded: BTreeMap<(ObjectKey, &str), BTreeSet<FieldPath>> = BTreeMap::new();
+        for ((protected, taker), _) in self.takings.iter().filter(|(_, taking)| !taking.is_deliberate) {
+            let Some(key) = object_key(protected.route) else { continue };
+            let Some(field) = protected.written_field(store.get(&key)) else { continue };
+            let mut supersede =
+                |code| superseded.entry((key.clone(), code)).or_default().insert(field.clone());
+            if taker.route.namespace != protected.route.namespace {
+                supersede(TAKEN_BY_NAMESPACE_CODE);
+                supersede(SHADOWED_RULE.code);
+            } else if key.kind == Kind::Ingress {
+                supersede(SHADOWED_RULE.code);
             }
-            Part::Whole | Part::Rule(_) => None,
+        }
+        known.retain(|found| {
+            let fields = found.object.clone().and_then(|key| superseded.get(&(key, found.rule.code)));
+            !fields.is_some_and(|fields| fields.iter().any(|field| found.path.is_within(field)))
         });
-        paths.collect()
     }
 
     pub(in crate::lint) fn diagnostics(&self) -> Vec<Diagnostic> {

@@ -51,7 +51,7 @@ fn regex(pattern: &str) -> String {
 
 fn lines(offline: &Offline) -> Vec<String> {
     assert_eq!(offline.admission, []);
-    let found = lint(&offline.store, offline.resolver.resolved(), 0).into_iter();
+    let found = lint(&offline.store, offline.resolver.resolved(), 0, &mut Vec::new()).into_iter();
     let found = found.filter(|found| ["PC0702", "PC0703", "PC0704"].contains(&found.rule.code));
     found.map(|found| format!("{} {}", found.rule.code, found.message.replace("/default/", " "))).collect()
 }

@@ -18,7 +18,8 @@ fn check(documents: &[&str]) -> Vec<String> {
 fn check_path(path: &std::path::Path) -> Vec<String> {
     let cluster = ForCluster::read(&[path.to_owned()], false, ServingOptions::default()).unwrap();
     let mut found = cluster.offline.diagnostics();
-    found.extend(lint(&cluster.offline.store, cluster.offline.resolver.resolved(), 0));
+    let warnings = lint(&cluster.offline.store, cluster.offline.resolver.resolved(), 0, &mut found);
+    found.extend(warnings);
     let found = cluster.adjust(found).into_iter().filter(|finding| finding.rule.code != "PC0722");
     found.map(|finding| finding.to_string()).collect()
 }
