@@ -11,6 +11,18 @@ use crate::{
     status::{Condition, ControllerName, MAX_CONDITIONS, pending_conditions},
 };
 
+/// The `controllerName` of GatewayClasses that the native data plane serves.
+pub const NATIVE_CONTROLLER: &str = "portcullis.dev/gateway-controller";
+
+/// The `controllerName` of GatewayClasses that Envoy serves.
+pub const ENVOY_CONTROLLER: &str = "portcullis.dev/envoy-gateway-controller";
+
+/// The name that an installation has instead of the built-in ones, if any. `controllers` are the `controllerName`s that it serves,
+/// of which the first is its own.
+pub fn own_controller_name(controllers: &[Arc<str>]) -> Option<&Arc<str>> {
+    controllers.first().filter(|name| ![NATIVE_CONTROLLER, ENVOY_CONTROLLER].contains(&&***name))
+}
+
 resource! {
     /// Which controller serves the Gateways of a class, and how.
     pub struct GatewayClass: GatewayClass {

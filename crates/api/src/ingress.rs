@@ -211,14 +211,28 @@ pub fn path_field((rule, path): (usize, usize)) -> FieldPath {
     FieldPath::of("spec").field("rules").index(rule).fields("http.paths").index(path)
 }
 
-/// The Gateway that serves a class. `None` if the class is not meant for Portcullis.
+/// The Gateway that serves a class. `None` unless the class has a [built-in controller](is_built_in_controller).
 pub fn class_gateway(class: &IngressClass) -> Option<ObjectKey> {
-    let spec = class.spec.as_ref()?;
-    let parameters = spec.parameters.as_ref()?;
-    let is_ours = matches!(spec.controller.as_deref(), Some(CONTROLLER | NGINX_CONTROLLER))
-        && Kind::of(parameters.api_group.as_deref()?, &parameters.kind) == Some(Kind::Gateway);
+    named_gateway(class).filter(|_| is_built_in_controller(class_controller(class)))
+}
+
+/// The Gateway in the parameters of a class, whatever its controller.
+pub fn named_gateway(class: &IngressClass) -> Option<ObjectKey> {
+    let parameters = class.spec.as_ref()?.parameters.as_ref()?;
+    if Kind::of(parameters.api_group.as_deref()?, &parameters.kind) != Some(Kind::Gateway) {
+        return None;
+    }
     object_key(Kind::Gateway, parameters.namespace.as_deref().unwrap_or("default"), &parameters.name)
-        .filter(|_| is_ours)
+}
+
+/// The `controller` of a class. Empty if it has none.
+pub fn class_controller(class: &IngressClass) -> &str {
+    class.spec.as_ref().and_then(|spec| spec.controller.as_deref()).unwrap_or_default()
+}
+
+/// Whether an installation without a name of its own serves the classes with this `controller`.
+pub fn is_built_in_controller(controller: &str) -> bool {
+    matches!(controller, CONTROLLER | NGINX_CONTROLLER)
 }
 
 /// Whether a class is meant for the Ingresses that name none.

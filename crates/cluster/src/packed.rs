@@ -6,7 +6,7 @@ use serde_json::Value;
 
 /// A serialized JSON value, which needs an eighth of the memory of a parsed one. The writer keeps two statuses per
 /// route.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PackedJson(Arc<str>);
 
 impl PackedJson {

@@ -17,6 +17,8 @@ use std::sync::Arc;
 
 use kube::Client;
 use portcullis_api::ObjectKey;
+use portcullis_api::gateway_class::own_controller_name;
+use portcullis_fleet::cluster::digest;
 use tokio::sync::{mpsc, watch};
 
 use crate::{Observation, PackedJson};
@@ -25,6 +27,17 @@ use queue::WorkQueue;
 
 /// Our field manager name in `metadata.managedFields`.
 pub const FIELD_MANAGER: &str = "portcullis";
+
+/// The field manager of the statuses that the controller with these names writes.
+///
+/// Nothing else tells whose the status of a Gateway is, so installations that shared one would withdraw each other's. A
+/// `controllerName` may be longer than the 128 characters of a field manager.
+pub(crate) fn status_manager(controllers: &[Arc<str>]) -> String {
+    match own_controller_name(controllers) {
+        Some(name) => format!("{FIELD_MANAGER}-{}", digest(name.as_bytes(), 8)),
+        None => FIELD_MANAGER.to_owned(),
+    }
+}
 
 /// A handle to the task that writes statuses. Dropping it stops the task.
 #[derive(Debug)]
@@ -43,7 +56,7 @@ enum Message {
 impl StatusWriter {
     /// Starts writing, on the current runtime, whenever `leading` is true.
     ///
-    /// `controllers` are the `controllerName`s whose entries in `parents` and `ancestors` are ours.
+    /// `controllers` are the `controllerName`s whose entries in `parents` and `ancestors` are ours. The first is our own.
     #[must_use]
     pub fn start(client: Client, controllers: Vec<Arc<str>>, leading: watch::Receiver<bool>) -> StatusWriter {
         let (messages, inbox) = mpsc::unbounded_channel();

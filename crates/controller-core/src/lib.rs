@@ -12,6 +12,7 @@ pub mod condition_tracker;
 pub mod conditions;
 mod error;
 pub mod expiry;
+mod installation;
 pub mod metric_sinks;
 mod origin;
 mod process;
@@ -19,6 +20,7 @@ mod setup;
 
 pub use address::reachable;
 pub use error::FatalError;
+pub use installation::Installation;
 pub use origin::object_key;
 pub use process::{ProcessReader, Snapshot, Startup};
 pub use setup::{connect, runtime};

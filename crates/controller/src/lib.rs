@@ -37,8 +37,8 @@ pub use duration::parse_duration;
 pub use envoy::log_relay::QUEUE_BYTES as ENVOY_LOG_QUEUE_BYTES;
 pub use overrides::{MAX_WORKERS, ProcessOverrides};
 pub use portcullis_controller_core::{
-    FatalError, ProcessReader, Snapshot, Startup, bootstrap, conditions, connect, metric_sinks, object_key,
-    reachable, runtime,
+    FatalError, Installation, ProcessReader, Snapshot, Startup, bootstrap, conditions, connect, metric_sinks,
+    object_key, reachable, runtime,
 };
 pub use portcullis_resolve::RateLimitService;
 pub use rate_limits::GlobalRateLimits;

@@ -8,7 +8,7 @@ use crate::contents::{Contents, Definition, UnusableFile};
 use crate::positions::Source;
 use crate::rules::DUPLICATE;
 use crate::sources::SourceMap;
-use portcullis_api::ingress::class_gateway;
+use portcullis_api::ingress::named_gateway;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
 use portcullis_store::Change;
 use std::cell::LazyCell;
@@ -293,7 +293,7 @@ impl Catalog {
         let serves_ingresses = LazyCell::new(|| {
             self.served
                 .values()
-                .any(|object| matches!(object, Object::IngressClass(class) if class_gateway(class).is_some()))
+                .any(|object| matches!(object, Object::IngressClass(class) if named_gateway(class).is_some()))
         });
         let counts =
             |key: &ObjectKey| !matches!(key.kind, Kind::Ingress | Kind::IngressClass) || *serves_ingresses;

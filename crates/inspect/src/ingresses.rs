@@ -1,8 +1,11 @@
 //! Which Ingresses are meant for Portcullis.
 
-use portcullis_api::ingress::{class_gateway, is_default_class};
+use portcullis_api::ingress::{
+    IngressClass, class_controller, is_built_in_controller, is_default_class, named_gateway,
+};
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_model::{Action, Rule};
+use portcullis_resolve::{Engine, Source};
 use portcullis_store::Store;
 
 /// Whether an object is an Ingress, and its class names no Gateway.
@@ -15,13 +18,29 @@ pub(crate) fn classes<'s>(store: &'s Store, object: &'s Object) -> impl Iterator
     let is_its_class = move |class: &&Object| {
         let (Object::Ingress(ingress), Object::IngressClass(class)) = (object, class) else { return false };
         let is_named = class.metadata.name.as_deref() == Some(&ingress.class);
-        (is_named || (ingress.class.is_empty() && is_default_class(class))) && class_gateway(class).is_some()
+        (is_named || (ingress.class.is_empty() && is_default_class(class))) && is_for_portcullis(store, class)
     };
     store.list(Kind::IngressClass).filter(is_its_class).map(Object::key)
 }
 
-pub(crate) fn served(store: &Store) -> impl Iterator<Item = &Object> {
-    store.list(Kind::Ingress).filter(|ingress| !is_foreign(store, ingress))
+/// Whether a class names a Gateway, and has a built-in controller or that of a GatewayClass.
+fn is_for_portcullis(store: &Store, class: &IngressClass) -> bool {
+    let controller = class_controller(class);
+    let has_same_name = |other: &Object| match other {
+        Object::GatewayClass(other) => other.spec.controller_name.as_str() == controller,
+        _ => false,
+    };
+    named_gateway(class).is_some()
+        && (is_built_in_controller(controller) || store.list(Kind::GatewayClass).any(has_same_name))
+}
+
+/// The Ingresses that are meant for this engine, and not for another installation.
+pub(crate) fn served<'s>(store: &'s Store, engine: &'s Engine) -> impl Iterator<Item = &'s Object> {
+    let is_ours = move |key: ObjectKey| {
+        let Some(Object::IngressClass(class)) = store.get(&key) else { return false };
+        engine.source == Source::Files || engine.owns_ingress_classes(class_controller(class))
+    };
+    store.list(Kind::Ingress).filter(move |ingress| classes(store, ingress).any(is_ours))
 }
 
 /// Whether a rule only keeps the host of an `ssl-passthrough` from an HTTPS listener. Its own connections never get there.

@@ -49,7 +49,7 @@ pub mod translate;
 
 pub use acme::AcmeReport;
 pub use effective_policies::EffectivePolicies;
-pub use offline::{Offline, ServingOptions};
+pub use offline::{ClusterSource, Offline, ServingOptions};
 pub use ports::PortsReport;
 pub use running::RunningView;
 pub use status::mesh_nodes_text;

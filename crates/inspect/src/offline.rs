@@ -25,6 +25,7 @@ use portcullis_resolve::{
 use portcullis_store::Store;
 
 use crate::trace::Mesh;
+pub use cluster::ClusterSource;
 pub(crate) use consequences::listener_index;
 use consequences::without_consequences;
 pub(crate) use for_cluster::{ForCluster, placeholders};
@@ -69,7 +70,15 @@ impl Offline {
         controller_names: &[Arc<str>],
         options: ServingOptions,
     ) -> Result<Self, FatalError> {
-        cluster::read(access, controller_names, options)
+        Self::read_source(&ClusterSource::new(access, controller_names), options)
+    }
+
+    /// Reads the objects of a cluster once, for one of the installations in it.
+    ///
+    /// # Errors
+    /// As for [`read_cluster`](Self::read_cluster).
+    pub fn read_source(source: &ClusterSource, options: ServingOptions) -> Result<Self, FatalError> {
+        cluster::read(source, options)
     }
 
     /// Adds ConfigMaps of a cluster that no object refers to, as far as they exist.

@@ -72,6 +72,8 @@ operations! {
     ListenForHandover = "listen_for_handover": "listen for a handover";
     /// Accepting a mesh agent's proxy or successor.
     AcceptAgentConnection = "accept_agent_connection": "accept a connection";
+    /// Writing an object of the cluster that something else keeps changing back.
+    KeepWrites = "keep_writes": "keep its writes to the cluster";
 }
 
 impl Operation {

@@ -4,7 +4,7 @@
 
 use portcullis_api::indexed::IndexedValue;
 use portcullis_api::ingress::{
-    REFERRING_KEYS, class_config_map, class_default_backend, class_gateway, qualified_object,
+    REFERRING_KEYS, class_config_map, class_default_backend, named_gateway, qualified_object,
 };
 use portcullis_api::references::PolicyTargetRef;
 use portcullis_api::{Kind, Object, ObjectKey};
@@ -70,9 +70,10 @@ pub(crate) fn default_namespace(referrer: &ObjectKey) -> &str {
     if referrer.kind == Kind::GatewayClass { PARAMETERS_NAMESPACE } else { &referrer.namespace }
 }
 
-/// The references that are not an [`IndexedValue`], because Kubernetes' own kinds have no schema here.
+/// The references that are not an [`IndexedValue`], because annotations and Kubernetes' own kinds have no schema here.
 pub(crate) fn visit_references_by_kind(object: &Object, visit: &mut dyn FnMut(ObjectKey)) {
     match object {
+        Object::Gateway(gateway) => gateway.host_owners().into_iter().for_each(visit),
         Object::Ingress(ingress) => ingress.references().for_each(visit),
         Object::IngressClass(class) => {
             class_config_map(class).into_iter().chain(class_default_backend(class)).for_each(visit);
@@ -103,7 +104,7 @@ pub(crate) fn visit_parents_by_kind(object: &Object, namespace: &str, visit: &mu
             }
         }
         Object::Ingress(ingress) => visit(ingress.class_key()),
-        Object::IngressClass(class) => class_gateway(class).into_iter().for_each(visit),
+        Object::IngressClass(class) => named_gateway(class).into_iter().for_each(visit),
         other => {
             if let Some(policy) = other.policy() {
                 policy.references().filter_map(intended).for_each(visit);

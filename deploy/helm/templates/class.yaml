@@ -9,11 +9,10 @@ metadata:
     # Its Gateways would lose their fleets and addresses with it.
     helm.sh/resource-policy: keep
 spec:
+  controllerName: {{ include "portcullis.classController" . | quote }}
   {{- if include "portcullis.isEnvoy" . }}
-  controllerName: portcullis.dev/envoy-gateway-controller
   description: Served by fleets of Envoys that Portcullis runs
   {{- else }}
-  controllerName: portcullis.dev/gateway-controller
   description: Served by Portcullis itself
   {{- end }}
   {{- with .Values.gatewayClass.parametersRef }}

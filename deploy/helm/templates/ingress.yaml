@@ -3,7 +3,7 @@
 apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata:
-  name: {{ .Values.ingress.className | default (include "portcullis.clusterName" .) | quote }}
+  name: {{ include "portcullis.ingressClass" . | quote }}
   labels:
     {{- include "portcullis.labels" . | nindent 4 }}
   annotations:
@@ -14,7 +14,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  controller: portcullis.dev/ingress-controller
+  controller: {{ include "portcullis.ingressController" . | quote }}
   parameters:
     apiGroup: gateway.networking.k8s.io
     kind: Gateway

@@ -14,7 +14,7 @@ use crate::{Observation, ObservedObject};
 /// Assigns a stable, dedicated address to each of our Gateways that needs one.
 ///
 /// A Gateway keeps its addresses for its lifetime; after a restart they are recovered from its status. New Gateways
-/// get the lowest free address that no Gateway's spec names. Only the leader allocates; followers adopt the
+/// get the lowest free address that no Gateway's spec names and no other controller's Gateway has. Only the leader allocates; followers adopt the
 /// statuses that it writes.
 #[derive(Debug)]
 pub struct AddressAllocator {
@@ -110,6 +110,8 @@ impl AddressAllocator {
         }
         // Then the leader fills each missing IP family with an address that is neither kept nor named in a spec.
         used.extend(requests.spec_addresses.values().flatten());
+        // The pool of another installation may overlap with ours.
+        used.extend(requests.foreign.iter().filter_map(|gateway| self.in_status.get(gateway)).flatten());
         let families: Vec<Family> = Family::ALL.into_iter().filter(|family| self.pool.has(*family)).collect();
         let mut free: Vec<_> = families.iter().map(|family| self.pool.hosts(*family)).collect();
         let mut allocated = BTreeMap::new();
@@ -147,6 +149,8 @@ struct AddressRequests {
     needing_address: Vec<ObjectKey>,
     /// The addresses named in specs. Those of other controllers' Gateways are reserved too.
     spec_addresses: BTreeMap<ObjectKey, Vec<IpAddr>>,
+    /// The Gateways of other controllers.
+    foreign: Vec<ObjectKey>,
 }
 
 impl AddressRequests {
@@ -156,7 +160,9 @@ impl AddressRequests {
         for object in store.list(Kind::Gateway) {
             let Object::Gateway(gateway) = object else { continue };
             let key = object.key();
-            if is_ours(store, gateway, controllers) && needs_address(gateway) {
+            if !is_ours(store, gateway, controllers) {
+                requests.foreign.push(key.clone());
+            } else if needs_address(gateway) {
                 needing_address.push((gateway.metadata.creation_timestamp.clone(), key.clone()));
             }
             // Cluster IPs come from the API server, not from the pool.

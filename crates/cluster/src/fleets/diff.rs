@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::DesiredFleet;
 use super::observed::{ObjectId, ObservedState};
 use crate::applied::{contains_desired, hash, insert};
+use crate::contention::WriteIntent;
 use crate::raw::RawObject;
 
 /// Holds a hash of the applied body, so that a removed field is detected.
@@ -31,6 +32,19 @@ impl Action {
     pub(super) fn id(&self) -> &ObjectId {
         match self {
             Self::Create { id, .. } | Self::Update { id, .. } | Self::Delete { id, .. } => id,
+        }
+    }
+
+    /// What the object should become, whichever object has its name now.
+    pub(super) fn intent(&self, observed: &ObservedState) -> WriteIntent {
+        let ObjectId { resource, namespace, name } = self.id();
+        let object = format!("{}/{namespace}/{name}", resource.kind());
+        let applied = |body: &Value| body.pointer("/metadata/annotations")?.get(APPLIED).cloned();
+        match self {
+            Self::Create { body, .. } => WriteIntent::new(object, &applied(body)),
+            Self::Update { id, body } => WriteIntent::new(object, &applied(body))
+                .replacing(observed.get(id).map(RawObject::resource_version)),
+            Self::Delete { uid, .. } => WriteIntent::new(object, &()).replacing(Some(uid)),
         }
     }
 }

@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::diff::Action;
 use super::observed::{ObjectId, path};
 use super::reconciler::Message;
+use crate::contention::{Contention, WriteIntent};
 use crate::requests::{self, ApiError};
 use crate::write_tasks::CancellationToken;
 use crate::writer::{FIELD_MANAGER, retry};
@@ -28,6 +29,7 @@ pub(super) struct Executor {
     /// Limits concurrent requests.
     pub(super) permits: Arc<Semaphore>,
     pub(super) sender: Sender<Message>,
+    pub(super) contention: Contention,
 }
 
 impl Executor {
@@ -35,14 +37,14 @@ impl Executor {
     pub(super) async fn execute(
         self,
         owner: Arc<str>,
-        actions: Vec<Action>,
+        actions: Vec<(Action, WriteIntent)>,
         mut cancellation: CancellationToken,
     ) {
-        for action in &actions {
+        for (action, intent) in &actions {
             let mut delays = retry::delays();
             let mut logged = None;
             loop {
-                let Some(outcome) = self.attempt(action, &mut cancellation).await else { return };
+                let Some(outcome) = self.attempt(action, intent, &mut cancellation).await else { return };
                 let Err(error) = outcome else { break };
                 let reason: Arc<str> = message(action, &error).into();
                 if logged.replace(error.clone()).as_ref() != Some(&error) {
@@ -55,44 +57,59 @@ impl Executor {
         let _ = self.sender.send(Message::Done(owner)).await;
     }
 
-    /// Returns `None` if the task is cancelled while it waits for a permit.
+    /// Returns `None` if the task is cancelled while it waits for its turn.
     async fn attempt(
         &self,
         action: &Action,
+        intent: &WriteIntent,
         cancellation: &mut CancellationToken,
     ) -> Option<Result<(), ApiError>> {
+        cancellation.wait(self.contention.wait(intent)).await?;
         let _permit = cancellation.wait(self.permits.acquire()).await?.ok()?;
         let result = timeout(REQUEST_TIMEOUT, send(&self.client, action)).await;
-        Some(result.unwrap_or_else(|_| Err(ApiError::timeout(REQUEST_TIMEOUT))))
+        let result = result.unwrap_or_else(|_| Err(ApiError::timeout(REQUEST_TIMEOUT)));
+        if result == Ok(Effect::Written) {
+            self.contention.record(intent.clone());
+        }
+        Some(result.map(drop))
     }
 }
 
-async fn send(client: &Client, action: &Action) -> Result<(), ApiError> {
+/// What an action did.
+#[derive(Debug, PartialEq, Eq)]
+enum Effect {
+    Written,
+    /// The object was no longer as it had been observed.
+    Skipped,
+}
+
+async fn send(client: &Client, action: &Action) -> Result<Effect, ApiError> {
     let path = path(action.id());
     match action {
         Action::Create { body, may_be_foreign, .. } => {
             match requests::get::<Value>(client, &path).await {
                 Err(ApiError::NotFound) => {}
                 Err(error) => return Err(error),
-                Ok(_) if *may_be_foreign => return Ok(()),
+                Ok(_) if *may_be_foreign => return Ok(Effect::Skipped),
                 // It is ours, and the watch has not delivered it yet.
-                Ok(observed) if is_same_fleet(&observed, body) => return Ok(()),
+                Ok(observed) if is_same_fleet(&observed, body) => return Ok(Effect::Skipped),
                 Ok(_) => return Err(ApiError::Conflict),
             }
             // Not forced, so that the fields of a concurrently created object are not taken over.
-            requests::apply(client, &format!("{path}?fieldManager={FIELD_MANAGER}"), body).await
+            requests::apply(client, &format!("{path}?fieldManager={FIELD_MANAGER}"), body).await?;
+            Ok(Effect::Written)
         }
         Action::Update { body, .. } => {
             let path = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
             match requests::apply(client, &path, body).await {
                 // The object was replaced or deleted; the watch will report it.
-                Err(ApiError::Conflict | ApiError::NotFound) => Ok(()),
-                other => other,
+                Err(ApiError::Conflict | ApiError::NotFound) => Ok(Effect::Skipped),
+                other => other.map(|()| Effect::Written),
             }
         }
         Action::Delete { uid, .. } => match requests::delete(client, &path, uid).await {
-            Err(ApiError::NotFound | ApiError::Conflict) => Ok(()),
-            other => other,
+            Err(ApiError::NotFound | ApiError::Conflict) => Ok(Effect::Skipped),
+            other => other.map(|()| Effect::Written),
         },
     }
 }

@@ -5,16 +5,18 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use portcullis_api::gateway::{Gateway, GatewayAddress};
+use portcullis_api::gateway_class::{NATIVE_CONTROLLER, own_controller_name};
 use portcullis_api::k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_fleet::cluster::MANAGED_BY;
-use portcullis_store::{BindFailure, BindOutcome, BindPoint, Store, Transport};
+use portcullis_store::{BindFailure, BindOutcome, BindPoint, CONTROLLER_ANNOTATION, Store, Transport};
 use serde_json::Value;
 
 use super::desired::DesiredObjects;
 use super::names;
 use crate::addresses::is_ours;
 use crate::applied::{contains_desired, hash, insert};
+use crate::contention::WriteIntent;
 use crate::fleets::declared_ports;
 
 /// Holds a hash of the applied body, so that a removed field is detected.
@@ -35,6 +37,18 @@ impl Action {
     pub(super) fn key(&self) -> &ObjectKey {
         match self {
             Self::Create { key, .. } | Self::Update { key, .. } | Self::Delete { key, .. } => key,
+        }
+    }
+
+    /// What the object should become, whichever object has its name now.
+    pub(super) fn intent(&self) -> WriteIntent {
+        let object = self.key().to_string();
+        match self {
+            Self::Create { body, .. } | Self::Update { body, .. } => WriteIntent::new(
+                object,
+                &body.pointer("/metadata/annotations").and_then(|all| all.get(APPLIED)),
+            ),
+            Self::Delete { uid, .. } => WriteIntent::new(object, &()).replacing(Some(uid)),
         }
     }
 }
@@ -73,6 +87,7 @@ pub(super) fn plan(
     accepted: &dyn Fn(&ObjectKey) -> bool,
     http3_ports: &dyn Fn(&ObjectKey) -> Vec<u16>,
 ) -> WritePlan {
+    let own_name = own_controller_name(controllers);
     let mut plan = WritePlan::default();
     for object in store.list(Kind::Gateway) {
         let Object::Gateway(gateway) = object else { continue };
@@ -81,14 +96,26 @@ pub(super) fn plan(
         }
         let desired = desired(store, &object.key(), gateway, accepted, http3_ports);
         let Some(service) = service_name(store, gateway) else { continue };
-        for (key, body) in desired.objects(&service) {
+        for (key, mut body) in desired.objects(&service) {
+            if let Some(name) = own_name {
+                insert(&mut body, "/metadata/annotations", CONTROLLER_ANNOTATION, name.to_string());
+            }
             plan.apply(store, key, body, |metadata| belongs_to(metadata, gateway));
         }
     }
     for kind in [Kind::Service, Kind::EndpointSlice] {
-        plan.prune(store, kind, |metadata| is_created_for(metadata, Kind::Gateway));
+        plan.prune(store, kind, |metadata| {
+            is_created_for(metadata, Kind::Gateway) && is_created_by(metadata, controllers)
+        });
     }
     plan
+}
+
+/// Whether the installation with these names created an object. One with a built-in name does not annotate its objects.
+fn is_created_by(metadata: &ObjectMeta, controllers: &[Arc<str>]) -> bool {
+    let annotation = metadata.annotations.as_ref().and_then(|all| all.get(CONTROLLER_ANNOTATION));
+    let creator = annotation.map_or(NATIVE_CONTROLLER, String::as_str);
+    controllers.iter().any(|name| **name == *creator)
 }
 
 fn desired<'a>(

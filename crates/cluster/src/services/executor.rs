@@ -12,6 +12,7 @@ use tokio::sync::{Semaphore, watch};
 use tracing::warn;
 
 use super::diff::{Action, WritePlan};
+use crate::contention::Contention;
 use crate::requests::{self, ApiError};
 use crate::write_tasks::{CancellationToken, WriteTasks};
 use crate::writer::{FIELD_MANAGER, retry};
@@ -38,6 +39,7 @@ pub(super) struct PlanExecutor {
     sent: HashMap<ObjectKey, SentAction>,
     tasks: WriteTasks<ObjectKey>,
     permits: Arc<Semaphore>,
+    contention: Contention,
 }
 
 impl PlanExecutor {
@@ -49,6 +51,7 @@ impl PlanExecutor {
             sent: HashMap::new(),
             tasks: WriteTasks::new(),
             permits: Arc::new(Semaphore::new(MAX_CONCURRENT_REQUESTS)),
+            contention: Contention::new("Services"),
         }
     }
 
@@ -75,8 +78,9 @@ impl PlanExecutor {
                 let (client, permits, leading) =
                     (self.client.clone(), Arc::clone(&self.permits), self.leading.clone());
                 let action = current.action.clone();
+                let contention = self.contention.clone();
                 self.tasks.spawn(key.clone(), |cancellation| {
-                    execute(client, permits, leading, cancellation, action)
+                    execute(client, permits, contention, leading, cancellation, action)
                 });
             }
             self.sent.insert(key, current);
@@ -89,11 +93,14 @@ impl PlanExecutor {
 async fn execute(
     client: Client,
     permits: Arc<Semaphore>,
+    contention: Contention,
     mut leading: watch::Receiver<bool>,
     mut cancellation: CancellationToken,
     action: Action,
 ) {
     let work = async {
+        let intent = action.intent();
+        cancellation.wait(contention.wait(&intent)).await;
         let mut delays = retry::delays();
         let mut logged = None;
         loop {
@@ -101,7 +108,7 @@ async fn execute(
             let result = tokio::time::timeout(REQUEST_TIMEOUT, attempt(&client, &action)).await;
             drop(permit);
             match result.unwrap_or_else(|_| Err(ApiError::timeout(REQUEST_TIMEOUT))) {
-                Ok(()) => return,
+                Ok(()) => return contention.record(intent),
                 // Another client won the race. The watch will report it, and the object is then reconciled again.
                 Err(error @ (ApiError::Conflict | ApiError::NotFound)) => {
                     warn!(object = %action.key(), refusal = %error, "cannot write a Service");

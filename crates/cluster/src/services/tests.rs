@@ -288,3 +288,25 @@ async fn each_controller_has_its_own_service_for_an_xbackend_while_it_uses_it() 
         assert_eq!(controllers, expected);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_installation_deletes_only_the_services_that_it_created() {
+    let mut fixture = Fixture::new();
+    fixture.put(&json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass",
+        "metadata": {"name": "internal"}, "spec": {"controllerName": "example.com/internal"},
+    }));
+    fixture.gateway("web", "portcullis", &json!({}));
+    fixture.gateway("wiki", "internal", &json!({}));
+    let settle_as = async |fixture: &mut Fixture, name: &str| {
+        fixture.writer =
+            ServiceWriter::new(fixture.cluster.client(), vec![name.into()], fixture.leading.subscribe());
+        fixture.settle().await;
+        ["web-portcullis", "wiki-internal"].map(|service| fixture.service(service).is_some())
+    };
+    assert_eq!(settle_as(&mut fixture, OUR_CONTROLLER).await, [true, false]);
+    assert_eq!(settle_as(&mut fixture, "example.com/internal").await, [true, true]);
+    assert_eq!(settle_as(&mut fixture, OUR_CONTROLLER).await, [true, true]);
+    fixture.gateway("wiki", "theirs", &json!({}));
+    assert_eq!(settle_as(&mut fixture, "example.com/internal").await, [true, false]);
+}

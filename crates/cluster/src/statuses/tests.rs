@@ -360,3 +360,19 @@ fn envoy_proxy_entries_are_replaced_or_removed_by_reference() {
     assert_eq!(merged(Kind::EnvoyProxy, &before, &desired), MergeResult::Write(after.clone()));
     assert_eq!(merged(Kind::EnvoyProxy, &after, &Value::Null), MergeResult::Unchanged);
 }
+
+#[test]
+fn the_status_that_another_installation_wrote_is_not_withdrawn() {
+    let before = json!({"conditions": [stored("Accepted=True@2", OLD)]});
+    let condition = |fields: Value| json!({"f:conditions": {"k:{\"type\":\"Accepted\"}": fields}});
+    let other = crate::writer::status_manager(&["example.com/internal".into()]);
+    let its_own = json!([manager(&other, &condition(accepted_fields()))]);
+    // It took the Gateway over from us, with the same verdict.
+    let taken_over = json!([
+        manager("portcullis", &condition(accepted_fields())),
+        manager(&other, &condition(json!({"f:observedGeneration": {}}))),
+    ]);
+    for fields in [its_own, taken_over] {
+        assert_eq!(withdrawn(Kind::Gateway, &before, &fields), MergeResult::Unchanged, "{fields}");
+    }
+}

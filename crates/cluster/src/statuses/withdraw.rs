@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::level::Level;
 use super::{MergeContext, MergeResult, list, merge, owned_fields, text};
-use crate::writer::FIELD_MANAGER;
+use crate::writer::status_manager;
 
 /// Which status fields only we own, according to `metadata.managedFields`.
 ///
@@ -75,7 +75,7 @@ pub(crate) fn withdraw(
         return merge(kind, generation, live, &Value::Null, context);
     }
     let Some(mut updated) = live.as_object().cloned() else { return MergeResult::Unchanged };
-    let ownership = &FieldOwnership::parse(managed_fields, FIELD_MANAGER);
+    let ownership = &FieldOwnership::parse(managed_fields, &status_manager(context.controllers));
     for field in owned_fields(kind) {
         if ownership.is_sole_owner(&[&format!("f:{field}")]) {
             updated.remove(*field);
@@ -103,10 +103,11 @@ fn conditions(level: Level, live: &[Value], ownership: &FieldOwnership<'_>) -> V
     let updated = live.iter().filter_map(|condition| {
         let condition_type = text(condition, "type").unwrap_or_default();
         let ownership = ownership.descend(&["f:conditions", &item("type", condition_type)]);
-        // A controller that has taken over with the same verdict changed only the message, so it owns only that.
+        // A controller that has taken over with the same verdict owns only what it changed: the message or the generation.
         let is_ours = level.types().contains(&condition_type)
             && ownership.is_sole_owner(&["f:status"])
-            && !ownership.has_other_owner(&["f:message"]);
+            && !ownership.has_other_owner(&["f:message"])
+            && !ownership.has_other_owner(&["f:observedGeneration"]);
         if !is_ours {
             return Some(condition.clone());
         }

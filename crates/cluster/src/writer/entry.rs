@@ -9,12 +9,13 @@ use serde_json::Value;
 
 use super::retry;
 use super::task::Task;
+use crate::contention::WriteIntent;
 use crate::resource_version::ResourceVersion;
 use crate::statuses::{MergeContext, MergeResult, PrunedFields, lacks_controller_name, merge, withdraw};
 use crate::{ObservedObject, PackedJson};
 
 /// The desired status of an object.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Hash)]
 pub(super) enum DesiredStatus {
     /// Not set yet.
     #[default]
@@ -153,6 +154,12 @@ impl Entry {
             }
             MergeResult::Write(_) | MergeResult::Unchanged | MergeResult::Stale => None,
         }
+    }
+
+    /// What a write would be for. It leaves out the parts of other controllers, and the times of transitions.
+    pub(super) fn intent(&self, key: &ObjectKey) -> WriteIntent {
+        let uid = self.observed.as_ref().map(|observed| &observed.uid);
+        WriteIntent::new(key.to_string(), &(uid, &self.desired))
     }
 
     fn repeats_altered_write(&self, status: &Value, observed: &ObservedObject) -> bool {

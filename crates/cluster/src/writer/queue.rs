@@ -13,9 +13,10 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{debug, warn};
 
 use super::entry::{DesiredStatus, Entry};
-use super::task::{TaskResult, perform};
+use super::task::{Task, TaskResult, perform};
 use super::{Message, WriteCounts};
 use crate::Observation;
+use crate::contention::Contention;
 use crate::requests::ApiError;
 use crate::statuses::{MergeContext, PrunedFields};
 
@@ -37,6 +38,7 @@ pub(super) struct WorkQueue {
     /// Objects to requeue after a backoff.
     delayed: BTreeSet<(Instant, ObjectKey)>,
     requests: JoinSet<(ObjectKey, TaskResult)>,
+    contention: Contention,
     /// The fields that the served schemas prune, by kind and version.
     pruned: HashMap<(Kind, &'static str), PrunedFields>,
     /// When each error was last logged as a warning, by kind and HTTP status.
@@ -59,6 +61,7 @@ impl WorkQueue {
             queue: VecDeque::new(),
             delayed: BTreeSet::new(),
             requests: JoinSet::new(),
+            contention: Contention::new("statuses"),
             pruned: HashMap::new(),
             last_warnings: HashMap::new(),
         }
@@ -181,11 +184,24 @@ impl WorkQueue {
         let version = entry.observed.as_ref().map_or("", |observed| observed.version);
         let pruned = self.pruned.get(&(key.kind, version)).unwrap_or(&none);
         let context = MergeContext { controllers: &self.controllers, now, pruned };
-        if let Some(task) = entry.task(&key, &context) {
-            entry.start_request();
-            let request = perform(self.client.clone(), key.clone(), task, Arc::clone(&self.controllers));
-            self.requests.spawn(async move { (key, request.await) });
+        let Some(task) = entry.task(&key, &context) else { return };
+        let intent = entry.intent(&key);
+        if matches!(task, Task::Put { .. })
+            && let Some(until) = self.contention.delayed_until(&intent)
+        {
+            self.delayed.insert((until, key));
+            return;
         }
+        entry.start_request();
+        let request = perform(self.client.clone(), key.clone(), task, Arc::clone(&self.controllers));
+        let contention = self.contention.clone();
+        self.requests.spawn(async move {
+            let result = request.await;
+            if matches!(result, TaskResult::Written { .. }) {
+                contention.record(intent);
+            }
+            (key, result)
+        });
     }
 
     fn finish(&mut self, key: &ObjectKey, result: TaskResult) {

@@ -8,7 +8,7 @@ use portcullis_api::kind::{ENVOY_GATEWAY, GATEWAY_API, GATEWAY_API_EXPERIMENTAL}
 use portcullis_api::{Kind, ObjectKey};
 use serde_json::{Value, json};
 
-use super::FIELD_MANAGER;
+use super::status_manager;
 use crate::requests::{self, ApiError};
 use crate::statuses::{MergeContext, MergeResult, withdraw};
 use crate::{ObservedObject, PackedJson};
@@ -51,14 +51,15 @@ pub(super) async fn perform(
     task: Task,
     controllers: Arc<[Arc<str>]>,
 ) -> TaskResult {
+    let manager = status_manager(&controllers);
     let result = async {
         match task {
-            Task::Put { observed, status } => put(&client, &key, &observed, status).await,
+            Task::Put { observed, status } => put(&client, &manager, &key, &observed, status).await,
             Task::Get { version } => Ok(TaskResult::Read(get(&client, &key, version).await?.1)),
             Task::Withdraw { kind, observed } => {
                 let (object, observed) = get(&client, &key, observed.version).await?;
                 match what_to_withdraw(kind, &object, &observed, &controllers) {
-                    MergeResult::Write(status) => put(&client, &key, &observed, status).await,
+                    MergeResult::Write(status) => put(&client, &manager, &key, &observed, status).await,
                     MergeResult::Unchanged | MergeResult::Stale => {
                         Ok(TaskResult::NothingToWithdraw(observed))
                     }
@@ -90,6 +91,7 @@ fn what_to_withdraw(
 /// Replaces the status, and nothing else. It is a PUT because the roles of released versions grant `update`, not `patch`.
 async fn put(
     client: &Client,
+    manager: &str,
     key: &ObjectKey,
     observed: &ObservedObject,
     mut status: Value,
@@ -106,8 +108,7 @@ async fn put(
     let fields = object.as_object_mut().ok_or_else(ApiError::not_an_object)?;
     fields.insert("status".to_owned(), status.clone());
     let path = requests::path(key, observed.version);
-    let response =
-        requests::put(client, &format!("{path}/status?fieldManager={FIELD_MANAGER}"), &object).await?;
+    let response = requests::put(client, &format!("{path}/status?fieldManager={manager}"), &object).await?;
     let observed = observed_object(&response, observed.version).ok_or_else(ApiError::not_an_object)?;
     Ok(TaskResult::Written { status, observed })
 }

@@ -365,3 +365,34 @@ async fn two_thousand_statuses_are_written_within_five_seconds() {
     assert_eq!((counts.written, counts.conflicts, counts.failures), (2000, 0, 0));
     assert!(start.elapsed() < Duration::from_secs(5), "{:?}", start.elapsed());
 }
+
+/// Another writer changes a route's `parents` every 100 ms for 12 s. Returns the number of our writes.
+async fn writes_beside(edit: fn(&mut Value, usize)) -> u64 {
+    let cluster = Cluster::default();
+    let key = route("shared");
+    put(&cluster, &key);
+    let fixture = Fixture::new(&cluster, true);
+    fixture.set_desired(&key, desired("True"));
+    for round in 0..120 {
+        fixture.observe(&key);
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        cluster.change(&path(&key), |object| edit(&mut object["status"]["parents"], round));
+    }
+    let written = fixture.writer.counts().borrow().written;
+    fixture.observe(&key);
+    fixture.settled().await;
+    assert_eq!(fixture.accepted(&key), "True", "ours is restored once the other has stopped");
+    written
+}
+
+#[tokio::test(start_paused = true)]
+async fn writes_slow_down_only_if_another_writer_undoes_them() {
+    let replaces_ours = |parents: &mut Value, _| parents[0] = entry(OUR_CONTROLLER, "False");
+    assert_eq!(writes_beside(replaces_ours).await, 9);
+    let removes_ours = |parents: &mut Value, _| *parents = json!([]);
+    assert_eq!(writes_beside(removes_ours).await, 9);
+    let writes_its_own = |parents: &mut Value, round: usize| {
+        *parents = json!([parents[0], entry("example.com/other", &round.to_string())]);
+    };
+    assert_eq!(writes_beside(writes_its_own).await, 1);
+}

@@ -126,7 +126,10 @@ impl Fleets {
         tracing::info!(%address, "xDS server listening");
         tokio::spawn(serve(self.server.clone(), listener, tls_state.clone()));
         if config.mesh.is_some() {
-            self.mesh.get_or_init(|| Mesh::start(self.server.clone(), client.clone(), leading.clone()));
+            let controller = controllers.first().cloned().unwrap_or_default();
+            self.mesh.get_or_init(|| {
+                Mesh::start(self.server.clone(), &controller, client.clone(), leading.clone())
+            });
         }
         Ok(FleetObjects::start(Arc::clone(self), config, defaults, controllers, client, leading, tls_state))
     }

@@ -10,11 +10,12 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_api::ObjectKey;
 use portcullis_api::status::{Condition, ConditionStatus, condition_status};
+use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_cluster::{Client, Observation, PackedJson, StatusWriter, WriteCounts};
 use portcullis_controller_core::condition_tracker::status_json;
-use portcullis_resolve::Status;
+use portcullis_resolve::{ENVOY_CONTROLLER, NATIVE_CONTROLLER, Status};
+use portcullis_store::Store;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
@@ -30,6 +31,8 @@ pub(super) struct Statuses {
     writer: StatusWriter,
     /// The objects observed since the last update of desired statuses.
     observed: BTreeSet<ObjectKey>,
+    /// The GatewayClasses, Gateways and ListenerSets that have a desired status.
+    owned: BTreeSet<ObjectKey>,
     /// The objects for which the proxy has not reported yet.
     deferred: DeferredStatuses,
     /// The end of the period in which proxies may still be reconnecting.
@@ -47,7 +50,13 @@ impl Statuses {
     ) -> Self {
         let writer = StatusWriter::start(client, controllers, leading);
         let reconnect_deadline = Instant::now() + reconnect_grace;
-        Self { writer, observed: BTreeSet::new(), deferred: DeferredStatuses::default(), reconnect_deadline }
+        Self {
+            writer,
+            observed: BTreeSet::new(),
+            owned: BTreeSet::new(),
+            deferred: DeferredStatuses::default(),
+            reconnect_deadline,
+        }
     }
 
     /// The counters of status writes.
@@ -70,6 +79,11 @@ impl Statuses {
         let mut desired = Vec::with_capacity(objects.len());
         for object in objects {
             let status = reconciler.status(&object);
+            let was_ours = self.track_ownership(&object, status);
+            // The two built-in names share a field manager, so the other one's statuses would look like ours to withdraw.
+            if status.is_none() && !was_ours && has_built_in_class(reconciler.store(), &object) {
+                continue;
+            }
             if !status.is_some_and(awaits_the_proxy) {
                 self.deferred.finish(&object);
             } else if self.deferred.defers(&object, now, (now + MAX_DEFERRAL).max(self.reconnect_deadline)) {
@@ -82,6 +96,16 @@ impl Statuses {
         }
     }
 
+    /// Updates [`Self::owned`], and returns whether it had the object before.
+    fn track_ownership(&mut self, object: &ObjectKey, status: Option<&Status>) -> bool {
+        match status {
+            Some(Status::GatewayClass(_) | Status::Gateway(_) | Status::ListenerSet(_)) => {
+                !self.owned.insert(object.clone())
+            }
+            _ => self.owned.remove(object),
+        }
+    }
+
     /// Waits until a deferral expires, and returns the objects whose status must now be written as it is.
     pub(super) async fn overdue(&self) -> BTreeSet<ObjectKey> {
         match self.deferred.next() {
@@ -89,6 +113,25 @@ impl Statuses {
             None => return pending().await,
         }
         self.deferred.overdue(Instant::now())
+    }
+}
+
+/// Whether an object is a GatewayClass with a built-in `controllerName`, or a Gateway or ListenerSet of one.
+fn has_built_in_class(store: &Store, key: &ObjectKey) -> bool {
+    match store.get(key) {
+        Some(Object::GatewayClass(class)) => {
+            [NATIVE_CONTROLLER, ENVOY_CONTROLLER].contains(&class.spec.controller_name.as_str())
+        }
+        Some(Object::Gateway(gateway)) => has_built_in_class(
+            store,
+            &ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str()),
+        ),
+        Some(Object::ListenerSet(set)) => {
+            let parent = &set.spec.parent_ref;
+            let namespace = parent.namespace.as_ref().map_or(&*key.namespace, |namespace| namespace.as_str());
+            has_built_in_class(store, &ObjectKey::new(Kind::Gateway, namespace, parent.name.as_str()))
+        }
+        _ => false,
     }
 }
 

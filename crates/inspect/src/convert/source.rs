@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use portcullis_api::admission::admit;
 use portcullis_api::ingress::{
-    CONFIG_MAP_ANNOTATION, CONTROLLER, Ingress, IngressClass, class_config_map, class_gateway,
-    is_default_class,
+    CONFIG_MAP_ANNOTATION, CONTROLLER, Ingress, IngressClass, class_config_map, is_default_class,
+    named_gateway,
 };
 use portcullis_api::{Kind, Object, ObjectKey, Severity};
 use portcullis_controller_core::FatalError;
@@ -89,7 +89,7 @@ impl<'i> Source<'i> {
                 .filter(|object| object.kind() != Kind::ConfigMap)
                 .map(Change::Put),
         );
-        let gateway = options.gateway.clone().or_else(|| class_gateway(&class));
+        let gateway = options.gateway.clone().or_else(|| named_gateway(&class));
         let gateway =
             gateway.unwrap_or_else(|| ObjectKey::new(Kind::Gateway, "default", options.class.as_str()));
         let source = Source {

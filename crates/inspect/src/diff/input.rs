@@ -10,11 +10,12 @@ use portcullis_cluster::ConnectOptions;
 use portcullis_controller_core::{FatalError, object_key};
 use portcullis_files::rules::MISSING;
 use portcullis_model::{Endpoint, EndpointsKey, Model, Origin, Transport};
+use portcullis_resolve::HostOwners;
 use portcullis_store::{AcmeKey, Bucket, Change, each_target};
 use tempfile::TempDir;
 
 use super::{Side, Source};
-use crate::offline::{ForCluster, Offline, ServingOptions, placeholders};
+use crate::offline::{ClusterSource, ForCluster, Offline, ServingOptions, placeholders};
 use crate::origin::origin;
 use crate::trace::Mesh;
 
@@ -74,6 +75,21 @@ impl Configuration {
         (access, controller_names): (&ConnectOptions, &[Arc<str>]),
         options: ServingOptions,
     ) -> Result<Configuration, FatalError> {
+        let source = ClusterSource { envoy, ..ClusterSource::new(access, controller_names) };
+        Self::read_with(input, for_cluster, &source, options)
+    }
+
+    /// Like [`read`](Self::read), for one of the installations in a cluster. Files are resolved for Envoy if `source` says so.
+    ///
+    /// # Errors
+    /// As for [`read`](Self::read).
+    pub fn read_with(
+        input: &Input,
+        for_cluster: bool,
+        source: &ClusterSource,
+        options: ServingOptions,
+    ) -> Result<Configuration, FatalError> {
+        let envoy = source.envoy;
         let read_files = |path: &Path, options| {
             let paths = [path.to_owned()];
             if !for_cluster {
@@ -92,8 +108,8 @@ impl Configuration {
             }
             Input::Cluster(context) => {
                 let access =
-                    ConnectOptions { context: context.clone(), ..access.clone() }.or_current_context();
-                let offline = Offline::read_cluster(&access, controller_names, options);
+                    ConnectOptions { context: context.clone(), ..source.access.clone() }.or_current_context();
+                let offline = Offline::read_source(&ClusterSource { access, ..source.clone() }, options);
                 ((offline.map_err(|error| FatalError::usage(error.to_string()))?, BTreeSet::new()), None)
             }
         };
@@ -291,6 +307,18 @@ impl Configuration {
     /// The automatic certificates that a running process would order.
     pub(super) fn acme_requests(&self) -> Arc<BTreeSet<AcmeKey>> {
         self.offline.resolver.acme_requests()
+    }
+
+    /// Those that apply to a Gateway.
+    pub(super) fn host_owners(&self, gateway: &Origin) -> Option<Arc<HostOwners>> {
+        let key = object_key(gateway).filter(|key| key.kind == Kind::Gateway)?;
+        self.offline.resolver.host_owners(&self.offline.store, &key)
+    }
+
+    pub(super) fn has_diagnostic(&self, object: &Origin, code: &str) -> bool {
+        let diagnostics =
+            object_key(object).and_then(|key| self.offline.resolver.resolved().diagnostics.get(&key));
+        diagnostics.is_some_and(|all| all.iter().any(|diagnostic| diagnostic.rule.code == code))
     }
 
     pub(super) fn mesh(&self) -> Mesh<'_> {

@@ -28,7 +28,7 @@ pub(super) fn summaries(
     let mut routes: BTreeMap<Origin, RouteSummary> = BTreeMap::new();
     let keys = resolved.statuses.keys().chain(resolved.diagnostics.keys());
     // An Ingress has no status while another controller writes it.
-    let ingresses: Vec<_> = crate::ingresses::served(store).map(Object::key).collect();
+    let ingresses: Vec<_> = crate::ingresses::served(store, &snapshot.engine).map(Object::key).collect();
     for key in keys.filter(|key| key.kind.is_route()).chain(&ingresses) {
         routes.entry(origin(key)).or_insert_with_key(|object| RouteSummary {
             object: object.clone(),
@@ -75,8 +75,13 @@ fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
                 summary.rules = rules;
             }
         }
-        summary.listeners.push(listener.id.clone());
-        if summary.hostnames.is_empty() && listener.hostname != HostPattern::Any {
+        // The copies of a listener for hosts with owners are shown as that listener.
+        let declared = listener.id.declared();
+        let is_new = !summary.listeners.contains(&declared);
+        if is_new {
+            summary.listeners.push(declared);
+        }
+        if is_new && summary.hostnames.is_empty() && listener.hostname != HostPattern::Any {
             summary.inherited_hostnames.insert(listener.hostname.to_string());
         }
     };

@@ -83,16 +83,17 @@ impl Controller {
             addresses,
             controller_names: self.access.controller_names(),
         };
+        let installation = self.access.installation();
         match self.mode {
             DataPlaneMode::Embedded => {
                 let drain = self.data_plane.overrides().drain(None);
-                self.block_on(controller.run_embedded(self.embedded_options()?, drain))?;
+                self.block_on(controller.run_embedded_as(&installation, self.embedded_options()?, drain))?;
             }
             DataPlaneMode::Fleet => {
                 let config =
                     self.fleets.config(self.fleet_engine()?, self.upstreams.scope(), self.proxy_args());
                 let defaults = self.fleets.defaults();
-                self.block_on(controller.run_fleets_with_defaults(&config, defaults, self.proxy()?))?;
+                self.block_on(controller.run_fleets_as(&installation, &config, defaults, self.proxy()?))?;
             }
         }
         Ok(Outcome::Clean)

@@ -48,8 +48,9 @@ pub(crate) struct Explain {
     /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input (repeatable)
     #[arg(long, value_name = "PATH", conflicts_with_all = ["kubeconfig", "context"])]
     from: Vec<PathBuf>,
-    /// Resolve files for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
-    #[arg(long, conflicts_with_all = ["kubeconfig", "context"])]
+    /// Resolve files, or a cluster with --own-controller-name, for the Envoy engine (implied for files if a
+    /// GatewayClass uses portcullis.dev/envoy-gateway-controller)
+    #[arg(long)]
     envoy: bool,
     #[command(flatten)]
     access: AccessOptions,

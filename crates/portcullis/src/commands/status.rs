@@ -30,8 +30,9 @@ const PROGRESS: &str = "Looking for problems";
 pub(crate) struct Status {
     #[command(flatten)]
     paths: PathOptions,
-    /// Resolve files for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
-    #[arg(long, conflicts_with_all = ["kubeconfig", "context"])]
+    /// Resolve files, or a cluster with --own-controller-name, for the Envoy engine (implied for files if a
+    /// GatewayClass uses portcullis.dev/envoy-gateway-controller)
+    #[arg(long)]
     envoy: bool,
     /// Admin address of a running process, to show the ports that it cannot bind, the state of its ACME certificates and
     /// the backends that are down; without a PATH, its own configuration is shown

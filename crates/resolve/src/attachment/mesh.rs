@@ -96,7 +96,7 @@ pub(crate) fn port_of_listener(name: &str) -> Option<u16> {
 /// The controller that the statuses for Service parents name. `None` if the mesh is off.
 pub(crate) fn controller(view: &View<'_>) -> Option<ControllerName> {
     view.engine().mesh?;
-    ControllerName::new(NATIVE_CONTROLLER).ok()
+    ControllerName::new(view.engine().own_controller_name().unwrap_or(NATIVE_CONTROLLER)).ok()
 }
 
 /// The listeners of a Service that a route attaches to.

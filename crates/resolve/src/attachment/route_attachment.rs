@@ -2,6 +2,7 @@
 
 mod default_gateways;
 mod ingress_classes;
+mod owned_hosts;
 mod parent;
 mod route_spec;
 
@@ -9,19 +10,25 @@ use std::sync::Arc;
 
 use portcullis_api::references::ParentRef;
 use portcullis_api::status::ControllerName;
-use portcullis_api::{Kind, ObjectKey};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::HostPattern;
 
 use crate::attachment::gateways::ManagedGateway;
+use crate::attachment::host_owners::has_host_owners;
 use crate::attachment::mesh;
-use crate::base::causes::{Cause, ROUTE_NO_MATCHING_HOSTNAME, ROUTE_NO_MATCHING_PARENT, ROUTE_NOT_ALLOWED};
+use crate::base::causes::{
+    Cause, HOST_NOT_OWNED, HOSTS_EXCLUDED, ROUTE_NO_MATCHING_HOSTNAME, ROUTE_NO_MATCHING_PARENT,
+    ROUTE_NOT_ALLOWED,
+};
+use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::origin::ancestor_reference;
+use crate::base::protocol::Protocol;
 use crate::base::view::View;
 use crate::references::namespaces::AllowedNamespaces;
 
 pub(crate) use default_gateways::is_default_gateway;
-pub(crate) use ingress_classes::{GatewayOfClass, default_class};
+pub(crate) use ingress_classes::{GatewayOfClass, claimed_gateway, default_class};
 pub(crate) use parent::RouteParent;
 pub(crate) use route_spec::CommonRouteSpec;
 
@@ -38,12 +45,37 @@ pub(crate) struct ParentListeners {
     /// The controller named in the route's status entry.
     pub(crate) controller: ControllerName,
     attach_points: Vec<AttachPoint>,
+    /// Its Gateway, if host ownership applies to that.
+    gateway_with_owners: Option<ObjectKey>,
 }
 
 impl ParentListeners {
     /// The hostname of the listener with this name.
     pub(crate) fn hostname(&self, listener: &str) -> Option<&HostPattern> {
         self.attach_points.iter().find(|point| *point.name == *listener).map(|point| &point.hostname)
+    }
+
+    /// A route's attachment through one reference, as if that were its first.
+    fn attach(
+        &self,
+        view: &View<'_>,
+        reference: &ParentRef,
+        route: &ObjectKey,
+        hostnames: &[HostPattern],
+    ) -> Attachment {
+        let mut excluded_hosts = None;
+        let matching = matching_listeners(view, &self.attach_points, reference, route, hostnames);
+        let listeners = matching.and_then(|mut points| {
+            if let Some(gateway) = &self.gateway_with_owners {
+                excluded_hosts = owned_hosts::retain_permitted(view, gateway, route, hostnames, &mut points);
+            }
+            if points.is_empty() {
+                return Err(&HOST_NOT_OWNED);
+            }
+            Ok(points.iter().map(|point| Arc::clone(&point.name)).collect())
+        });
+        let controller = self.controller.clone();
+        Attachment { index: 0, parent: self.parent.clone(), controller, listeners, excluded_hosts }
     }
 }
 
@@ -52,6 +84,8 @@ struct AttachPoint {
     name: Arc<str>,
     port: u16,
     hostname: HostPattern,
+    /// Whether its protocol tells hosts apart.
+    has_hosts: bool,
     kinds: Vec<Kind>,
     namespaces: AllowedNamespaces,
 }
@@ -63,13 +97,15 @@ impl Query for AttachPoints {
         if view.rejection(self.parent.key()).is_some() {
             return None;
         }
-        let gateway = view.get(&ManagedGateway { key: self.parent.gateway(view)? });
+        let gateway_key = self.parent.gateway(view)?;
+        let gateway = view.get(&ManagedGateway { key: gateway_key.clone() });
         let controller = gateway.as_ref().as_ref()?.class.controller.clone();
         let listeners = self.parent.listeners(view);
         let attach_points = listeners.iter().map(|listener| AttachPoint {
             name: listener.name.shared(),
             port: listener.port,
             hostname: listener.hostname.clone(),
+            has_hosts: listener.protocol.is_some_and(Protocol::has_hostname),
             kinds: listener
                 .kinds
                 .iter()
@@ -82,6 +118,7 @@ impl Query for AttachPoints {
             parent: self.parent.clone(),
             controller,
             attach_points: attach_points.collect(),
+            gateway_with_owners: has_host_owners(view, &gateway_key).then_some(gateway_key),
         })
     }
 }
@@ -100,6 +137,16 @@ pub(crate) struct Attachment {
     pub(crate) controller: ControllerName,
     /// The listeners that accept the route, or the first reason why none does.
     pub(crate) listeners: Result<Vec<Arc<str>>, &'static Cause>,
+    /// Why host ownership keeps the route from some or all of its hosts.
+    pub(crate) excluded_hosts: Option<Arc<str>>,
+}
+
+impl Attachment {
+    /// The finding about [`Attachment::excluded_hosts`]: an error if no host is left, and a warning otherwise.
+    pub(crate) fn ownership_finding(&self, path: FieldPath) -> Option<Finding> {
+        let cause = if self.listeners.is_ok() { &HOSTS_EXCLUDED } else { &HOST_NOT_OWNED };
+        Some(Finding::new(cause, path, self.excluded_hosts.clone()?))
+    }
 }
 
 impl Query for Attachments {
@@ -119,14 +166,8 @@ impl Query for Attachments {
                 continue;
             };
             if let Some(found) = view.get(&AttachPoints { parent }).as_ref() {
-                let listeners =
-                    matching_listeners(view, &found.attach_points, reference, &self.route, &hostnames);
-                attachments.push(Attachment {
-                    index,
-                    parent: found.parent.clone(),
-                    controller: found.controller.clone(),
-                    listeners,
-                });
+                attachments
+                    .push(Attachment { index, ..found.attach(view, reference, &self.route, &hostnames) });
             }
         }
         attachments
@@ -143,7 +184,7 @@ pub(crate) fn service_attachment(
     let controller = mesh::controller(view)?;
     let parent = RouteParent::service_of(reference, route)?;
     let listeners = mesh::listeners(view, parent.key(), reference, route);
-    Some(Attachment { index, parent, controller, listeners })
+    Some(Attachment { index, parent, controller, listeners, excluded_hosts: None })
 }
 
 /// An Ingress attaches to the Gateway of its class, as if it had a parentRef for it.
@@ -151,23 +192,21 @@ pub(crate) fn ingress_attachment(view: &View<'_>, key: &ObjectKey) -> Option<Att
     let ingress = view.ingress(key)?;
     let gateway = Option::clone(&view.get(&GatewayOfClass { class: ingress.class_key() }))?;
     let found = view.get(&AttachPoints { parent: RouteParent::new(gateway.clone())? });
-    let ParentListeners { parent, controller, attach_points } = found.as_ref().as_ref()?;
     let hostnames: Vec<HostPattern> = ingress.hosts().iter().map(|host| HostPattern::parse(host)).collect();
-    let listeners = matching_listeners(view, attach_points, &ancestor_reference(&gateway)?, key, &hostnames);
-    Some(Attachment { index: 0, parent: parent.clone(), controller: controller.clone(), listeners })
+    Some(found.as_ref().as_ref()?.attach(view, &ancestor_reference(&gateway)?, key, &hostnames))
 }
 
 /// Filters the listeners by section and port, then by `allowedRoutes`, then by hostname. The step that leaves none
 /// gives the reason. One matching listener is enough.
 ///
 /// Source: `RouteConditionReason` documentation, `ParentReference` field documentation.
-fn matching_listeners(
+fn matching_listeners<'p>(
     view: &View<'_>,
-    attach_points: &[AttachPoint],
+    attach_points: &'p [AttachPoint],
     reference: &ParentRef,
     route: &ObjectKey,
     hostnames: &[HostPattern],
-) -> Result<Vec<Arc<str>>, &'static Cause> {
+) -> Result<Vec<&'p AttachPoint>, &'static Cause> {
     let matches_section = |point: &&AttachPoint| {
         reference.section_name.as_ref().is_none_or(|name| name.as_str() == &*point.name)
             && reference.port.is_none_or(|port| port.get() == point.port)
@@ -189,5 +228,5 @@ fn matching_listeners(
     if matching.is_empty() {
         return Err(&ROUTE_NO_MATCHING_HOSTNAME);
     }
-    Ok(matching.iter().map(|point| Arc::clone(&point.name)).collect())
+    Ok(matching)
 }

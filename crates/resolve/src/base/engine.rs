@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_api::Kind;
+use portcullis_api::gateway_class::own_controller_name;
+use portcullis_api::ingress::is_built_in_controller;
 use portcullis_model::{
     CipherSuite, Curve, EndpointAddress, FilterKind, FilterKinds, LogSubject, NamedTlsValue, SignatureScheme,
     TlsVersion, UpstreamScope,
@@ -22,12 +24,7 @@ pub use bootstrap::BootstrapValidator;
 pub(crate) use field_effects::FIELDS;
 pub use field_effects::FieldEffect;
 pub use ignored_fields::IgnoredField;
-
-/// The `controllerName` of GatewayClasses that the native data plane serves.
-pub const NATIVE_CONTROLLER: &str = "portcullis.dev/gateway-controller";
-
-/// The `controllerName` of GatewayClasses that Envoy serves.
-pub const ENVOY_CONTROLLER: &str = "portcullis.dev/envoy-gateway-controller";
+pub use portcullis_api::gateway_class::{ENVOY_CONTROLLER, NATIVE_CONTROLLER};
 
 /// Envoy Gateway's `controllerName`. The objects of such a class mean what they mean there.
 pub(crate) const ENVOY_GATEWAY_CONTROLLER: &str = "gateway.envoyproxy.io/gatewayclass-controller";
@@ -104,7 +101,7 @@ pub enum Source {
     /// From files. Every GatewayClass is managed regardless of its controllerName, so that any vendor's manifests
     /// run unchanged.
     Files,
-    /// From a cluster. The classes with these controllerNames are managed.
+    /// From a cluster. The classes with these controllerNames are managed. The first is the installation's own.
     Cluster(Vec<Arc<str>>),
 }
 
@@ -353,6 +350,34 @@ impl Engine {
         match &self.source {
             Source::Files => Vec::new(),
             Source::Cluster(names) => names.clone(),
+        }
+    }
+
+    /// Manages the GatewayClasses and IngressClasses with this name, if there is one, instead of those that it did. From files,
+    /// every class is managed already.
+    #[must_use]
+    pub fn with_own_controller_name(mut self, name: Option<&Arc<str>>) -> Engine {
+        if let (Source::Cluster(managed), Some(name)) = (&mut self.source, name) {
+            *managed = vec![Arc::clone(name)];
+        }
+        self
+    }
+
+    /// The name that it has instead of the built-in ones, if any.
+    pub(crate) fn own_controller_name(&self) -> Option<&str> {
+        match &self.source {
+            Source::Files => None,
+            Source::Cluster(names) => own_controller_name(names).map(|name| &**name),
+        }
+    }
+
+    /// Whether the IngressClasses with this `controller` are meant for it. From files, so are those whose `controller` is the
+    /// `controllerName` of a GatewayClass.
+    #[must_use]
+    pub fn owns_ingress_classes(&self, controller: &str) -> bool {
+        match self.own_controller_name() {
+            Some(_) => self.owns(controller),
+            None => is_built_in_controller(controller),
         }
     }
 

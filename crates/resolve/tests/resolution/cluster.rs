@@ -290,3 +290,67 @@ fn a_dns_name_is_health_checked_only_where_its_addresses_are_checked_or_none_is_
     let unrestricted = Engine { upstreams: UpstreamScope::Anywhere, ..envoy() };
     assert_eq!([engine(), envoy(), unrestricted].each_ref().map(is_checked), [true, false, true]);
 }
+
+/// A Gateway of the GatewayClass with one name, and an Ingress of the IngressClass with another.
+fn classes_named(gateway_controller: &str, ingress_controller: &str) -> Store {
+    let parameters = json!({"apiGroup": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gw"});
+    let backend = json!({"service": {"name": "app", "port": {"number": 80}}});
+    let path = json!({"path": "/", "pathType": "Prefix", "backend": backend});
+    store(&[
+        json!({"GatewayClass": "named", "controllerName": gateway_controller}),
+        json!({"Gateway": "gw", "gatewayClassName": "named", "listeners": [{"name": "http", "port": 80, "protocol": "HTTP"}]}),
+        json!({"IngressClass": "named", "controller": ingress_controller, "parameters": parameters}),
+        json!({"Service": "app", "ports": [{"port": 80}]}),
+        json!({"Ingress": "app", "ingressClassName": "named", "rules": [{"host": "a.test", "http": {"paths": [path]}}]}),
+    ])
+}
+
+#[test]
+fn an_installation_with_its_own_name_serves_no_class_with_a_built_in_one() {
+    const OWN: &str = "example.com/internal";
+    const NATIVE: &str = "portcullis.dev/gateway-controller";
+    const INGRESS: &str = "portcullis.dev/ingress-controller";
+    const NGINX: &str = "k8s.io/ingress-nginx";
+    let named = || engine().with_own_controller_name(Some(&OWN.into()));
+    let files = || Engine::native_from_files().assuming_bound();
+    // The number of routes on the Gateway's listener, or `None` if the Gateway is not served.
+    for (engine, gateway_controller, ingress_controller, expected) in [
+        (engine(), NATIVE, INGRESS, Some(1)),
+        (engine(), NATIVE, OWN, Some(0)),
+        (engine(), NATIVE, NATIVE, Some(0)),
+        (engine(), OWN, OWN, None),
+        (named(), OWN, OWN, Some(1)),
+        (named(), NATIVE, OWN, None),
+        (named(), OWN, INGRESS, Some(0)),
+        (named(), OWN, NGINX, Some(0)),
+        (named().with_controller_names(&[NGINX.into()]), OWN, NGINX, Some(1)),
+        (named().with_controller_names(&[NATIVE.into()]), NATIVE, OWN, Some(1)),
+        (files(), OWN, OWN, Some(1)),
+        (files(), NATIVE, OWN, Some(0)),
+    ] {
+        let resolver = Resolver::new(engine.clone(), &classes_named(gateway_controller, ingress_controller));
+        let attached =
+            match resolver.resolved().statuses.get(&key_of("Gateway/gw").unwrap()).map(|status| &**status) {
+                Some(Status::Gateway(status)) => Some(status.listeners[0].attached_routes),
+                _ => None,
+            };
+        assert_eq!(attached, expected, "{:?} {gateway_controller} {ingress_controller}", engine.source);
+    }
+}
+
+#[test]
+fn the_mesh_writes_statuses_under_the_installations_own_name() {
+    let engine = Engine { mesh: Some(portcullis_resolve::MeshOptions::default()), ..engine() };
+    let store = store(&[
+        json!({"Service": "app", "clusterIP": "10.96.7.7", "ports": [{"port": 80}]}),
+        json!({"HTTPRoute": "calls", "parentRefs": [{"group": "", "kind": "Service", "name": "app"}]}),
+    ]);
+    let resolver =
+        Resolver::new(engine.with_own_controller_name(Some(&"example.com/internal".into())), &store);
+    match &*resolver.resolved().statuses[&key_of("HTTPRoute/calls").unwrap()] {
+        Status::Route(status) => {
+            assert_eq!(status.parents[0].controller_name.as_str(), "example.com/internal")
+        }
+        other => panic!("{other:?}"),
+    }
+}

@@ -7,6 +7,7 @@ mod churn;
 mod client;
 mod cluster_names;
 mod connections;
+mod controller_names;
 mod crds;
 mod envoy_pods;
 mod fixture;

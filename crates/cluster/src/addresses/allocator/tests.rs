@@ -185,3 +185,12 @@ fn a_follower_adopts_the_addresses_in_statuses() {
     assert_eq!(follow(&[with_status("a", &["10.0.0.5"])]), ["a: 10.0.0.5"]);
     assert_eq!(fixture.update(), [""; 0], "a new leader keeps the allocation");
 }
+
+#[test]
+fn an_address_that_another_installation_allocated_is_reserved() {
+    let mut fixture = Fixture::new(&["10.0.0.0/29"]);
+    fixture.gateway("other", "theirs", 1, &[]);
+    fixture.gateway("a", "ours", 2, &[]);
+    fixture.allocator.observe(&[with_status("other", &["10.0.0.1"])]);
+    assert_eq!(fixture.update(), ["a: 10.0.0.2"]);
+}

@@ -9,7 +9,7 @@ use portcullis_ads::{Audience, Resource, Server, Snapshot, Variants};
 use portcullis_api::{Kind, Object};
 use portcullis_cluster::{Client, ClientPod, MeshDescription, maintain_xmesh, watch_client_pods, zone_of};
 use portcullis_model::{Locality, Model};
-use portcullis_resolve::{MESH_FEATURES, MESH_LABEL, NATIVE_CONTROLLER, is_enrolled, mesh_fleet};
+use portcullis_resolve::{MESH_FEATURES, MESH_LABEL, is_enrolled, mesh_fleet};
 use portcullis_store::{ChangeSet, Store};
 use portcullis_wire::{EnrolledPod, NativeTranslator};
 use tokio::sync::watch;
@@ -29,11 +29,17 @@ struct MeshInputs {
 pub(super) struct Mesh(watch::Sender<MeshInputs>);
 
 impl Mesh {
-    /// Spawns its tasks on the current runtime.
-    pub(super) fn start(server: Server, client: Client, leading: watch::Receiver<bool>) -> Mesh {
+    /// Spawns its tasks on the current runtime. `controller` is the `controllerName` of its XMesh.
+    pub(super) fn start(
+        server: Server,
+        controller: &str,
+        client: Client,
+        leading: watch::Receiver<bool>,
+    ) -> Mesh {
         let description = MeshDescription {
             name: mesh_fleet().name.to_string(),
-            controller: NATIVE_CONTROLLER,
+            // A process has one mesh, until it ends.
+            controller: controller.to_owned().leak(),
             features: &MESH_FEATURES,
         };
         tokio::spawn(maintain_xmesh(client.clone(), description, leading));

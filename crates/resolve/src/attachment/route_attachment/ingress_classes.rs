@@ -1,10 +1,11 @@
 //! The Gateway that the Ingresses of a class attach to.
 
-use portcullis_api::ingress::{class_gateway, is_default_class};
+use portcullis_api::ingress::{IngressClass, class_controller, is_default_class, named_gateway};
 use portcullis_api::{Kind, ObjectKey};
 
 use crate::attachment::gateways::ManagedGateway;
 use crate::base::age::CreationOrder;
+use crate::base::engine::Source;
 use crate::base::memo::Query;
 use crate::base::view::View;
 
@@ -20,9 +21,24 @@ impl Query for GatewayOfClass {
     fn compute(&self, view: &View<'_>) -> Option<ObjectKey> {
         let key = if self.class.name.is_empty() { default_class(view)? } else { self.class.clone() };
         let class = view.ingress_class(&key)?;
-        let gateway = class_gateway(&class)?;
+        let gateway = claimed_gateway(view, &class)?;
         view.get(&ManagedGateway { key: gateway.clone() }).is_some().then_some(gateway)
     }
+}
+
+/// The Gateway that a class names, if the class is meant for us.
+pub(crate) fn claimed_gateway(view: &View<'_>, class: &IngressClass) -> Option<ObjectKey> {
+    let gateway = named_gateway(class)?;
+    let controller = class_controller(class);
+    let is_ours = view.engine().owns_ingress_classes(controller)
+        || (view.engine().source == Source::Files && has_gateway_class(view, controller));
+    is_ours.then_some(gateway)
+}
+
+/// An installation with a name of its own has that name in both kinds of class.
+fn has_gateway_class(view: &View<'_>, controller: &str) -> bool {
+    let mut classes = view.all(Kind::GatewayClass).into_iter().filter_map(|key| view.gateway_class(&key));
+    classes.any(|class| class.spec.controller_name.as_str() == controller)
 }
 
 /// Of several default classes, the API server takes the newest.

@@ -161,6 +161,7 @@ async fn fleets_survive_upgrades_and_a_rollback_and_an_uninstallation_is_clean()
     })
     .await;
     assert_forgotten_values_are_refused(&mut release);
+    assert_a_new_controller_name_is_refused(&mut release);
 
     // A class that leaves the release stays in the cluster, and is still served.
     release
@@ -198,6 +199,21 @@ fn assert_forgotten_values_are_refused(release: &mut Release<'_>) {
         match release.upgrade(&values().replace(forgotten, "")) {
             Err(Error::Exit { said, .. }) => assert!(said.contains(expected), "{forgotten}: {said}"),
             other => panic!("{forgotten}: {other:?}"),
+        }
+    }
+}
+
+fn assert_a_new_controller_name_is_refused(release: &mut Release<'_>) {
+    for (allowance, expected) in [
+        ("", "GatewayClass edge has Gateways and would no longer be served"),
+        (
+            "allowDisruptiveUpgrade: true",
+            "GatewayClass edge has the controllerName portcullis.dev/gateway-controller",
+        ),
+    ] {
+        match release.upgrade(&format!("{}ownControllerName: example.com/edge\n{allowance}", values())) {
+            Err(Error::Exit { said, .. }) => assert!(said.contains(expected), "{said}"),
+            other => panic!("{expected}: {other:?}"),
         }
     }
 }

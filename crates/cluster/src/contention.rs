@@ -1,0 +1,171 @@
+//! [`Contention`]: notices writes that something else keeps undoing, slows them down, and reports them.
+//!
+//! Two controllers that serve one class each correct what the other wrote, as fast as the API server responds. Neither can tell
+//! which of them is right, so both keep writing, but with growing delays.
+//!
+//! The evidence is a *repeat*: having to write what we last wrote to that object. A change of leader, a write conflict or another
+//! implementation's entry in the same status causes none.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use portcullis_io::{Operation, Retry};
+use tokio::time::{Instant, sleep, sleep_until};
+
+/// After this many repeats an object is contended. Fewer may be the edits of a user.
+const MAX_REPEATS: u32 = 5;
+/// The delay before the first repeat of a contended object. It doubles with each further one.
+const FIRST_DELAY: Duration = Duration::from_secs(1);
+/// The longest delay, which is also how long the other writer's last value can outlast it.
+const MAX_DELAY: Duration = Duration::from_secs(30);
+/// How long writes and repeats are remembered. It exceeds [`MAX_DELAY`], which the other controller waits too.
+const MEMORY: Duration = Duration::from_secs(60);
+/// How often what is older than that is forgotten.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
+
+/// One writer's recent writes. Clones share them.
+#[derive(Clone)]
+pub(crate) struct Contention(Arc<Mutex<State>>);
+
+/// A write to one object, as far as it is needed to recognise a repeat.
+#[derive(Clone, Debug)]
+pub(crate) struct WriteIntent {
+    /// The object, as it is reported.
+    object: String,
+    /// A hash of what it should become.
+    content: u64,
+    /// The version that is replaced, for writers that may send one write twice.
+    replaces: Option<String>,
+}
+
+struct State {
+    writes: BTreeMap<String, LastWrite>,
+    /// Fails while an object is contended.
+    report: Retry,
+}
+
+struct LastWrite {
+    content: u64,
+    replaced: Option<String>,
+    written_at: Instant,
+    repeats: u32,
+    repeated_at: Instant,
+}
+
+impl WriteIntent {
+    pub(crate) fn new(object: String, content: &impl Hash) -> Self {
+        let mut hasher = DefaultHasher::new();
+        content.hash(&mut hasher);
+        Self { object, content: hasher.finish(), replaces: None }
+    }
+
+    /// Names the version that is replaced. Replacing the same one again is no repeat: our first write is not observed yet.
+    pub(crate) fn replacing(self, version: Option<&str>) -> Self {
+        Self { replaces: version.map(str::to_owned), ..self }
+    }
+}
+
+impl Contention {
+    /// `subject` says in reports what the writer writes.
+    pub(crate) fn new(subject: &str) -> Self {
+        let report = Retry::new(Operation::KeepWrites, subject);
+        Self(Arc::new(Mutex::new(State { writes: BTreeMap::new(), report })))
+    }
+
+    /// Until when a write must wait. Only repeats do, so a change takes effect at once.
+    pub(crate) fn delayed_until(&self, write: &WriteIntent) -> Option<Instant> {
+        let state = self.lock();
+        let last = state.writes.get(&write.object).filter(|last| last.content == write.content)?;
+        let doublings = last.repeats.checked_sub(MAX_REPEATS)?;
+        let delay = FIRST_DELAY.saturating_mul(2_u32.saturating_pow(doublings)).min(MAX_DELAY);
+        Some(last.written_at + delay).filter(|until| *until > Instant::now())
+    }
+
+    /// Waits until a write may be sent. Cancel safe.
+    pub(crate) async fn wait(&self, write: &WriteIntent) {
+        if let Some(until) = self.delayed_until(write) {
+            sleep_until(until).await;
+        }
+    }
+
+    /// Records a write that succeeded. Spawns a task on the current runtime, which ends when no write is remembered.
+    pub(crate) fn record(&self, write: WriteIntent) {
+        let mut state = self.lock();
+        if state.writes.is_empty() {
+            tokio::spawn(sweep(Arc::downgrade(&self.0)));
+        }
+        state.record(write);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn record(&mut self, write: WriteIntent) {
+        let WriteIntent { object, content, replaces } = write;
+        let now = Instant::now();
+        let Some(last) = self.writes.get_mut(&object) else {
+            let first =
+                LastWrite { content, replaced: replaces, written_at: now, repeats: 0, repeated_at: now };
+            self.writes.insert(object, first);
+            return;
+        };
+        let was_contended = last.is_contended();
+        if last.content != content {
+            // The delays start again, so that a change is not hidden for long if its first write is undone.
+            last.repeats = last.repeats.min(MAX_REPEATS);
+        } else if replaces.is_none() || replaces != last.replaced {
+            last.repeats = last.repeats.saturating_add(1);
+            last.repeated_at = now;
+        }
+        last.content = content;
+        last.replaced = replaces;
+        last.written_at = now;
+        if last.is_contended() && !was_contended {
+            self.report.failed(cause(&object));
+        }
+    }
+
+    fn forget_old_writes(&mut self) {
+        self.writes.retain(|_, last| last.written_at.elapsed() < MEMORY);
+        for last in self.writes.values_mut().filter(|last| last.repeated_at.elapsed() >= MEMORY) {
+            last.repeats = 0;
+        }
+        match self.writes.iter().find(|(_, last)| last.is_contended()) {
+            Some((object, _)) => self.report.failed(cause(object)),
+            None => self.report.succeeded(),
+        }
+    }
+}
+
+impl LastWrite {
+    fn is_contended(&self) -> bool {
+        self.repeats >= MAX_REPEATS
+    }
+}
+
+fn cause(object: &str) -> String {
+    format!(
+        "something keeps overwriting {object}, so writes are slowed down; if two installations serve one \
+         class, give one of them an --own-controller-name"
+    )
+}
+
+async fn sweep(state: Weak<Mutex<State>>) {
+    loop {
+        sleep(SWEEP_INTERVAL).await;
+        let Some(contention) = state.upgrade().map(Contention) else { return };
+        let mut state = contention.lock();
+        state.forget_old_writes();
+        if state.writes.is_empty() {
+            return;
+        }
+    }
+}
