@@ -5,10 +5,11 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 use serde_json::json;
 
 use crate::{
+    Kind, ObjectKey,
     cel::{gateways, listeners, references},
     label_selector::LabelSelector,
     listener::{FromNamespaces, Listener, ListenerStatus, MAX_LISTENERS},
-    names::ObjectName,
+    names::{ObjectName, SectionName},
     patterns::{ADDRESS_TYPE, LABEL_VALUE},
     port::PortNumber,
     references::{LocalObjectRef, ObjectRef, SecretObjectRef},
@@ -23,6 +24,23 @@ resource! {
     pub struct Gateway: Gateway {
         spec: GatewaySpec,
         status: GatewayStatus = json!({"conditions": pending_conditions(&["Accepted", "Programmed"])}),
+    }
+}
+
+/// The annotation of a Gateway that names the ConfigMap, in its own namespace, which reserves hosts for namespaces.
+pub const HOST_OWNERS_ANNOTATION: &str = "portcullis.dev/host-owners";
+
+impl Gateway {
+    /// The ConfigMap that [`HOST_OWNERS_ANNOTATION`] names, as `name` or `namespace/name`. `None` without the annotation,
+    /// or if it names nothing in the Gateway's namespace.
+    #[must_use]
+    pub fn host_owners(&self) -> Option<ObjectKey> {
+        let text = self.metadata.annotations.as_ref()?.get(HOST_OWNERS_ANNOTATION)?.trim();
+        let own = self.metadata.namespace.as_deref()?;
+        let (namespace, name) = text.split_once('/').unwrap_or((own, text));
+        // No API server validates a name in an annotation, and it becomes part of a request's URL.
+        let is_valid = namespace == own && SectionName::new(name).is_ok();
+        is_valid.then(|| ObjectKey::new(Kind::ConfigMap, own, name))
     }
 }
 

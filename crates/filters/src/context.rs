@@ -46,7 +46,7 @@ impl<'c> ChainScope<'c> {
     pub(crate) fn key(&self) -> ChainKey {
         let rule_key = |id: &RuleId| id.name.clone().map_or(RuleKey::Index(id.index), RuleKey::Name);
         ChainKey {
-            listener: self.listener.id.clone(),
+            listener: self.listener.id.declared(),
             rule: self.rule_id().map(|id| (id.route.clone(), rule_key(id))),
         }
     }

@@ -12,6 +12,7 @@ mod changes;
 mod entries;
 mod exposure;
 mod groups;
+mod host_owners;
 mod input;
 mod outages;
 mod output;
@@ -151,6 +152,9 @@ impl Diff {
             let matches = Matches::of(&entry.models, &changed_services);
             if let Some(difference) = ports::difference(&entry, configurations) {
                 collector.add_for_port(&entry, &matches, difference);
+            }
+            for (name, difference) in host_owners::differences(&entry, configurations) {
+                collector.add_for_hosts(&entry, &matches, &name, difference);
             }
             if matches.has_changes() {
                 collector.examine(&entry, &matches);

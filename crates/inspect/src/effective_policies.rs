@@ -149,6 +149,7 @@ impl EffectivePolicies {
             ports.flat_map(|port| &port.listeners).map(|listener| (&listener.id, listener)).collect();
         let mut found = EffectivePolicies::default();
         for (id, listener) in listeners {
+            let id = id.declared();
             if let Some(policy) = &listener.client.effective_policy {
                 found.add(&id.owner, PolicyView::new(policy), Vec::new(), id.to_string());
             }
@@ -181,6 +182,7 @@ impl EffectivePolicies {
     fn add(&mut self, object: &Origin, policy: PolicyView, rules: Vec<usize>, listener: String) {
         let scopes = self.0.entry(object.clone()).or_default();
         match scopes.iter_mut().find(|scope| scope.policy == policy && scope.rules == rules) {
+            Some(scope) if scope.listeners.last() == Some(&listener) => {}
             Some(scope) => scope.listeners.push(listener),
             None => scopes.push(PolicyScope { rules, listeners: vec![listener], policy }),
         }

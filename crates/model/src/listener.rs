@@ -200,8 +200,34 @@ pub struct ListenerId {
     pub gateway: Origin,
     /// The Gateway or ListenerSet that defines it.
     pub owner: Origin,
-    /// Its name there.
+    /// Its name there. The copy that serves a name with host owners has that name appended, as in `web@shop.example`.
     pub name: Arc<str>,
+}
+
+/// No name that an object declares can contain it.
+const LISTED_HOST_SEPARATOR: char = '@';
+
+impl ListenerId {
+    /// The ID of the copy of this listener that serves a name with host owners.
+    #[must_use]
+    pub fn for_listed_host(&self, hostname: &HostPattern) -> ListenerId {
+        ListenerId { name: format!("{}{LISTED_HOST_SEPARATOR}{hostname}", self.name).into(), ..self.clone() }
+    }
+
+    /// The name with host owners that this copy of a listener serves. `None` for a listener that an object declares.
+    #[must_use]
+    pub fn listed_host(&self) -> Option<&str> {
+        self.name.split_once(LISTED_HOST_SEPARATOR).map(|(_, hostname)| hostname)
+    }
+
+    /// The ID of the listener that an object declares: this one, or the one that it is a copy of.
+    #[must_use]
+    pub fn declared(&self) -> ListenerId {
+        match self.name.split_once(LISTED_HOST_SEPARATOR) {
+            Some((name, _)) => ListenerId { name: name.into(), ..self.clone() },
+            None => self.clone(),
+        }
+    }
 }
 
 impl fmt::Display for ListenerId {

@@ -2,7 +2,7 @@
 //!
 //! Each module builds on those before it:
 //!
-//! - Parents: [`gateways`], [`mesh`]
+//! - Parents: [`gateways`], [`host_owners`], [`mesh`]
 //! - Which policy applies: [`policy_hierarchy`]
 //! - Listeners: [`listeners`], [`listener_acceptance`], [`acme`]
 //! - What attaches where: [`route_attachment`], [`policy_attachment`]
@@ -11,6 +11,7 @@
 pub(crate) mod acme;
 pub(crate) mod gateways;
 pub(crate) mod grpc_routes;
+pub(crate) mod host_owners;
 pub(crate) mod http_routes;
 pub(crate) mod ingress;
 pub(crate) mod l4_routes;

@@ -204,7 +204,8 @@ fn reference_text(reference: &ParentRef) -> String {
 }
 
 /// Conditions that are written only while True. They must be absent unless the case lists them.
-const ONLY_WHILE_TRUE: [&str; 9] = [
+const ONLY_WHILE_TRUE: [&str; 10] = [
+    "portcullis.dev/HostsExcluded",
     "portcullis.dev/PolicyNotApplied",
     "Conflicted",
     "OverlappingTLSConfig",

@@ -44,6 +44,7 @@ impl Level {
                 "ResolvedRefs",
                 "Conflicted",
                 "OverlappingTLSConfig",
+                "portcullis.dev/HostsExcluded",
                 "portcullis.dev/PolicyNotApplied",
             ],
             Self::Parent => &[
@@ -53,6 +54,7 @@ impl Level {
                 "Aggregated",
                 "BackendsAvailable",
                 "RouteRulesOverlap",
+                "portcullis.dev/HostsExcluded",
                 "portcullis.dev/PolicyNotApplied",
                 "portcullis.dev/Refused",
             ],

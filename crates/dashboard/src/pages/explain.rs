@@ -114,8 +114,10 @@ fn method(parameters: &Parameters) -> &str {
 fn url(overview: &Overview, parameters: &Parameters) -> String {
     let (url, name) = (parameters.get("url"), parameters.get("listener"));
     let mut listeners = overview.gateways.iter().flat_map(|gateway| &gateway.listeners);
+    // The copy of a listener for a host with owners is named `listener@host`.
+    let declared = name.split_once('@').map_or(name, |(declared, _)| declared);
     let is_https = !name.is_empty()
-        && listeners.any(|listener| listener.protocol != "HTTP" && listener.id.to_string() == name);
+        && listeners.any(|listener| listener.protocol != "HTTP" && listener.id.to_string() == declared);
     if is_https { format!("https://{url}") } else { url.to_owned() }
 }
 

@@ -50,7 +50,9 @@ pub(super) fn is_protection(object: &Object) -> bool {
             rule.filters.iter().chain(of_backends).any(|filter| filter.extension_ref.is_some())
         }),
         Object::Gateway(gateway) => {
-            gateway.spec.tls.is_some() || gateway.spec.listeners.iter().any(listener_protects)
+            gateway.spec.tls.is_some()
+                || gateway.host_owners().is_some()
+                || gateway.spec.listeners.iter().any(listener_protects)
         }
         Object::ListenerSet(set) => set.spec.listeners.iter().any(listener_protects),
         Object::EnvoyProxy(proxy) => proxy.spec.backend_tls.is_some(),
@@ -103,7 +105,13 @@ fn content(object: &Object) -> Option<Value> {
     }
     match object {
         Object::GatewayClass(class) => of(&class.spec),
-        Object::Gateway(gateway) => of(&gateway.spec),
+        Object::Gateway(gateway) => {
+            let mut content = of(&gateway.spec)?;
+            if let (Some(fields), Some(owners)) = (content.as_object_mut(), gateway.host_owners()) {
+                fields.insert("hostOwners".to_owned(), owners.to_string().into());
+            }
+            Some(content)
+        }
         Object::ListenerSet(set) => of(&set.spec),
         Object::HttpRoute(route) => of(&route.spec),
         Object::GrpcRoute(route) => of(&route.spec),

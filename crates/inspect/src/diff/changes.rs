@@ -76,6 +76,21 @@ impl<'c> Collector<'c> {
         self.changes.entry(difference).or_default().push(requests);
     }
 
+    /// Adds a difference in all requests for some hosts of a port.
+    pub(super) fn add_for_hosts(
+        &mut self,
+        entry: &Entry,
+        matches: &Matches<'_>,
+        hosts: &HostPattern,
+        difference: Difference,
+    ) {
+        let scheme = matches.schemes.first().copied().unwrap_or("http");
+        let sample = sample(entry, format!("{scheme}://{}:{}", samples::host(hosts, matches), entry.port));
+        let requests =
+            Requests { scope: format!("host {hosts}, port {}", entry.port), sample, sources: Vec::new() };
+        self.changes.entry(difference).or_default().push(requests);
+    }
+
     pub(super) fn examine(&mut self, entry: &Entry, matches: &Matches<'_>) {
         self.seen.clear();
         self.extended.clear();

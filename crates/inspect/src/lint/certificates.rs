@@ -82,6 +82,10 @@ fn about_listener(listener: &Listener, rule: &'static Rule, message: String) -> 
 /// A listener with an exact hostname presents its certificate for that name only.
 fn check_hostname(listener: &Listener, certificate: &Certificate) -> Option<Diagnostic> {
     let HostPattern::Exact(name) = &listener.hostname else { return None };
+    // A copy for a host with owners has all certificates of a broader listener.
+    if listener.id.listed_host().is_some() {
+        return None;
+    }
     let name_matches = certificate.names().iter().any(|pattern| pattern.matches(name.as_str()));
     (!name_matches).then(|| {
         let message =

@@ -1,17 +1,22 @@
 //! The listeners that a route's `parentRef` names, and routes whose listeners are not served.
 
+use std::collections::BTreeSet;
+
 use portcullis_api::field_path::Step;
 use portcullis_api::listener::Listener;
 use portcullis_api::{Diagnostic, Kind, Object, ObjectKey};
-use portcullis_model::HostPattern;
+use portcullis_model::{HostPattern, Model, Origin};
 use portcullis_resolve::Resolved;
 use portcullis_store::Store;
 
 use super::Offline;
+use crate::origin::origin;
 use crate::trace::UnservedRoute;
 
-/// All, or some, of the listeners that a route is attached to are not served.
-const NOT_SERVED: [&str; 2] = ["PC0405", "PC0406"];
+/// All, or some, of the listeners that a route is attached to are not served, or its hosts belong to other namespaces.
+const NOT_SERVED: [&str; 3] = ["PC0405", "PC0406", "PC0392"];
+/// A route does not get some of its hosts, which belong to other namespaces.
+const HOSTS_EXCLUDED: &str = "PC0393";
 /// The most routes that `explain` lists.
 const MAX_LISTED_ROUTES: usize = 10;
 
@@ -34,7 +39,14 @@ pub(crate) fn unserved_routes(
         Some(listener.port.get()) == port && listener.hostname.as_deref().is_none_or(matches_host)
     };
     let findings = resolved.diagnostics.values().flat_map(|found| found.iter());
-    let routes = findings.filter(|finding| NOT_SERVED.contains(&finding.rule.code)).filter_map(|finding| {
+    let permitted = routes_of_listed_host(&resolved.model, host, port);
+    let is_excluded = |finding: &Diagnostic| {
+        let routes = permitted.as_ref().zip(finding.object.as_ref());
+        finding.rule.code == HOSTS_EXCLUDED
+            && routes.is_some_and(|(permitted, route)| !permitted.contains(&origin(route)))
+    };
+    let unserved = findings.filter(|finding| NOT_SERVED.contains(&finding.rule.code) || is_excluded(finding));
+    let routes = unserved.filter_map(|finding| {
         let route = finding.object.as_ref()?;
         let hostnames = store.get(route)?.route_hostnames();
         let is_for_host = hostnames.is_empty() || hostnames.iter().any(|hostname| matches_host(hostname));
@@ -43,6 +55,26 @@ pub(crate) fn unserved_routes(
             .then(|| UnservedRoute { route: route.to_string(), message: finding.message.clone() })
     });
     routes.take(MAX_LISTED_ROUTES).collect()
+}
+
+/// The routes on the copies of listeners that serve a host with owners. `None` if there is no such copy.
+fn routes_of_listed_host<'m>(
+    model: &'m Model,
+    host: &str,
+    port: Option<u16>,
+) -> Option<BTreeSet<&'m Origin>> {
+    let ports = model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values()));
+    let listeners = ports.flat_map(|port| &port.listeners);
+    let for_host =
+        listeners.filter(|listener| Some(listener.port) == port && listener.hostname.matches(host));
+    let copies: Vec<_> = for_host.filter(|listener| listener.id.listed_host().is_some()).collect();
+    let best = copies.iter().map(|listener| listener.hostname.rank()).max()?;
+    let mut routes = BTreeSet::new();
+    for listener in copies.into_iter().filter(|listener| listener.hostname.rank() == best) {
+        routes.extend(listener.routes.iter().chain(&listener.grpc_routes).map(|route| &route.origin));
+        routes.extend(listener.protocol.l4_routes().iter().map(|route| &route.origin));
+    }
+    Some(routes)
 }
 
 /// For a finding at a route's `parentRef`: the parent, and the listeners that the reference names, with their indexes.

@@ -16,7 +16,11 @@ pub(super) fn summaries(listeners: &ServedListeners<'_>, now: Timestamp) -> Vec<
     for listener in listeners.values() {
         for certificate in served_by(listener) {
             let key = (certificate.not_after(), certificate.origin(), certificate.names());
-            found.entry(key).or_insert_with(|| summary(certificate, now)).listeners.push(listener.id.clone());
+            let users = &mut found.entry(key).or_insert_with(|| summary(certificate, now)).listeners;
+            // The copies of a listener for hosts with owners are shown as that listener.
+            if listener.id.listed_host().is_none() || !users.contains(&listener.id.declared()) {
+                users.push(listener.id.declared());
+            }
         }
     }
     found.into_values().collect()

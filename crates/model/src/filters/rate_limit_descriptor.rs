@@ -86,6 +86,7 @@ impl GlobalRateLimitRule {
     #[must_use]
     pub fn counter_name(&self, listener: &ListenerId, route_rule: Option<&RuleId>) -> String {
         let own = format!("{}/{}", self.limit.policy, self.limit.index);
+        let listener = listener.declared();
         match route_rule {
             _ if self.shared => own,
             // A rule with a name keeps its counters when other rules are inserted before it.

@@ -1,11 +1,12 @@
 //! Builds the model's listeners and [`ports`] from the accepted listeners, their routes and their policies.
 //!
 //! [`tls`] loads their certificates. [`state`] (with the engine's reports) and [`overlaps`] (in TLS names) are the inputs
-//! of their status.
+//! of their status. [`listed_hosts`] adds the listeners of hosts that have owners.
 
 mod blocked_backends;
 mod client_options;
 mod host_certificates;
+mod listed_hosts;
 mod name_counts;
 mod overlaps;
 mod ports;
@@ -28,6 +29,7 @@ use crate::assembly::attached_routes::ListenerRoutes;
 use crate::assembly::mesh_frontends::AllFrontends;
 use crate::attachment::acme::http_challenges;
 use crate::attachment::gateways::{ClientCertificate, FleetOf, GroupOf};
+use crate::attachment::host_owners::has_host_owners;
 use crate::attachment::ingress::{default_tracing, gateway_defaults};
 use crate::attachment::listener_acceptance::{Decisions, IsServed};
 use crate::attachment::listeners::{DeclaredListener, DeclaredListeners, FiltersOf, supports_filters};
@@ -45,6 +47,7 @@ use crate::references::envoy_proxy::SettingsOf;
 use blocked_backends::BlockedBackends;
 use client_options::client_options;
 use host_certificates::WithHostCertificates;
+use listed_hosts::SplitPortOf;
 use ports::PortsOf;
 use tls::ListenerTls;
 
@@ -271,11 +274,12 @@ impl Query for GroupPorts {
     fn compute(&self, view: &View<'_>) -> Ports {
         let group = view.get(&GroupOf { gateway: self.group_key.clone() });
         let addresses = group.members.iter().flat_map(|member| member.addresses.iter().copied());
+        let has_owners = has_host_owners(view, &self.group_key);
         let mut ports = Ports::new();
         for ip in addresses.collect::<BTreeSet<IpAddr>>() {
             let members_at_ip = group.members.iter().filter(|member| member.covers(ip));
             let gateways: Arc<[ObjectKey]> = members_at_ip.map(|member| member.gateway.clone()).collect();
-            let merged_ports = view.get(&AggregateOf(PortsOf { gateways }));
+            let merged_ports = view.get(&AggregateOf(PortsOf { gateways: Arc::clone(&gateways) }));
             for (&(port, transport), merged) in &merged_ports.combined {
                 // A QUIC port serves the same listeners as the TCP port of that number, so it shares that entry. A
                 // UDP port has either one UDP listener or only QUIC listeners, so its first listener tells which it
@@ -283,7 +287,12 @@ impl Query for GroupPorts {
                 let is_quic = transport == Transport::Udp && merged.port.serves_http3();
                 let merged =
                     merged_ports.combined.get(&(port, Transport::Tcp)).filter(|_| is_quic).unwrap_or(merged);
-                ports.insert(BindAddress { ip, port, transport }, Arc::clone(&merged.port));
+                let is_split = has_owners && (transport == Transport::Tcp || is_quic);
+                let split =
+                    is_split.then(|| view.get(&SplitPortOf { gateways: Arc::clone(&gateways), port }));
+                let served =
+                    split.as_deref().and_then(Option::as_ref).map_or(&merged.port, |split| &split.port);
+                ports.insert(BindAddress { ip, port, transport }, Arc::clone(served));
             }
         }
         ports

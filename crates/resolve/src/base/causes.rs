@@ -219,7 +219,7 @@ causes! {
         "a parent is in a namespace that this controller does not watch",
         "no action needed if another installation serves it; otherwise add the namespace to those that are watched";
     GRANTED_POLICIES_NOT_WATCHED = "PC0382" Warning "",
-        "the ReferenceGrant admits policies from a namespace that this controller does not watch, so they are not enforced",
+        "the ReferenceGrant admits policies from a namespace that this controller does not watch, so the traffic that they may protect is blocked",
         "add the namespace to those that are watched, or move the policies to the namespace of their targets";
     // Host ownership.
     HOST_OWNERS_UNUSABLE = "PC0390" Error "InvalidHostOwners",

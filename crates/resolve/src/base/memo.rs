@@ -69,6 +69,8 @@ pub(crate) enum Barrier {
     PolicyTargets,
     /// Whether any policy of a security-relevant kind exists.
     ProtectingKinds,
+    /// Whether host ownership applies to a Gateway, which all of its routes and ListenerSets read.
+    HostOwners,
     /// The policies that are not in effect.
     Policies,
     /// The ListenerSet listeners that lost a conflict.

@@ -14,9 +14,13 @@ mod examples;
 #[cfg(test)]
 mod golden_files;
 #[cfg(test)]
+mod host_owners;
+#[cfg(test)]
 mod incremental;
 #[cfg(test)]
 mod ingress_settings;
+#[cfg(test)]
+mod other_namespaces;
 #[cfg(test)]
 mod pattern_budget;
 #[cfg(test)]

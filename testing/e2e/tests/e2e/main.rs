@@ -30,6 +30,7 @@ mod explain_corpus;
 mod extensions;
 mod fail_closed;
 mod grpc;
+mod host_owners;
 mod http3_client;
 mod incidents;
 mod ingress;

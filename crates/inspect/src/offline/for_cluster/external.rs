@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use portcullis_api::field_path::Step;
+use portcullis_api::gateway::HOST_OWNERS_ANNOTATION;
 use portcullis_api::ingress::{BackendPort, CONFIG_MAP_ANNOTATION, Ingress, IngressTls};
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, admit};
 use portcullis_controller_core::FatalError;
@@ -46,6 +47,8 @@ struct Uses {
     security_policies: Vec<(ObjectKey, FieldPath)>,
     /// Whether a route, a ListenerSet or an IngressClass refers to it too, so that its name is not just a policy's.
     is_parent: bool,
+    /// Whether a Gateway names it as its list of host owners.
+    has_host_owners: bool,
 }
 
 impl External {
@@ -73,6 +76,9 @@ impl External {
                 }
                 let uses = absent.entry(target.clone()).or_insert_with(|| Uses::new(object, &references));
                 uses.add(object, &references);
+                if let Object::Gateway(gateway) = object {
+                    uses.has_host_owners |= gateway.host_owners().as_ref() == Some(&target);
+                }
                 if let Object::Ingress(ingress) = object {
                     uses.add_ports(ingress, &target.name);
                     uses.add_hosts(ingress, &target);
@@ -148,6 +154,7 @@ impl External {
                         "client-id": "id", "client-secret": "secret", "credential": "credential", "auth": HTPASSWD,
                     }),
                 ),
+                Kind::ConfigMap if uses.has_host_owners => ("data", json!({})),
                 // Its keys would be read as settings or headers.
                 Kind::ConfigMap if matches!(uses.referrer.kind, Kind::Ingress | Kind::IngressClass) => ("data", json!({})),
                 Kind::ConfigMap => ("data", json!({"ca.crt": certificate, "lua": SCRIPT, "jwks": KEY_SET, "response.body": "body"})),
@@ -186,6 +193,7 @@ impl Uses {
             hosts: BTreeSet::new(),
             security_policies: Vec::new(),
             is_parent: false,
+            has_host_owners: false,
         }
     }
 
@@ -287,6 +295,13 @@ fn finding(store: &Store, key: &ObjectKey, uses: &Uses) -> Diagnostic {
         let message = format!("{message}, so the Ingresses are checked without its settings");
         return Diagnostic::new(&OBJECT_PROBABLY_MISSING, path, message).with_hint(
             "add it to the input, or correct its name: if it does not exist, all Ingresses of the class respond with 500",
+        );
+    }
+    if uses.has_host_owners {
+        let path = FieldPath::of("metadata").field("annotations").key(HOST_OWNERS_ANNOTATION);
+        let message = format!("{message}, so the routes are checked without host owners");
+        return Diagnostic::new(&OBJECT_PROBABLY_MISSING, path, message).with_hint(
+            "add it to the input, or correct its name: if it does not exist, the Gateway serves only its own namespace",
         );
     }
     let bucket = if key.kind.is_namespaced() {

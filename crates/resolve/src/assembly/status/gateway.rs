@@ -18,6 +18,7 @@ use crate::attachment::gateways::{
     AddressLocation, AddressPlan, Addresses, ClientCertificate, FleetOf, GatewayInfo, ManagedGateway,
     is_eligible,
 };
+use crate::attachment::host_owners::HostListOf;
 use crate::attachment::listeners::DeclaredListeners;
 use crate::attachment::policy_attachment::UnappliedPolicies;
 use crate::attachment::route_attachment::is_default_gateway;
@@ -307,7 +308,9 @@ impl StatusBuilder<'_> {
 
     /// ResolvedRefs is always written and does not affect Accepted or Programmed.
     fn set_resolved_refs(&mut self) {
-        let mut unresolved = Vec::new();
+        let host_list = self.view.get(&HostListOf { gateway: self.key.clone() });
+        let mut unresolved: Vec<Finding> =
+            host_list.iter().flat_map(|list| &list.findings).cloned().collect();
         let certificate = self.view.get(&ClientCertificate { gateway: self.key.clone() });
         if let Some(Err(finding)) = certificate.as_ref() {
             unresolved.push(finding.clone());

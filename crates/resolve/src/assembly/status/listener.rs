@@ -16,9 +16,9 @@ use crate::attachment::listener_acceptance::{Decision, Loss};
 use crate::attachment::listeners::{Conflict, DeclaredListener, DeclaredListeners};
 use crate::attachment::policy_attachment;
 use crate::base::causes::{
-    ACME_RENEWAL_FAILED, Cause, LISTENER_HOSTNAME_CONFLICT, LISTENER_OVERLAPPING_CERTIFICATES,
-    LISTENER_OVERLAPPING_HOSTNAMES, LISTENER_PORT_IN_USE, LISTENER_PROTOCOL_CONFLICT,
-    PORT_SETTINGS_OF_OLDER_SET, PORT_TAKEN_BY_OLDER_GATEWAY, TLS_OPTION_IGNORED,
+    ACME_RENEWAL_FAILED, Cause, HOSTS_EXCLUDED, LISTENER_HOSTNAME_CONFLICT,
+    LISTENER_OVERLAPPING_CERTIFICATES, LISTENER_OVERLAPPING_HOSTNAMES, LISTENER_PORT_IN_USE,
+    LISTENER_PROTOCOL_CONFLICT, PORT_SETTINGS_OF_OLDER_SET, PORT_TAKEN_BY_OLDER_GATEWAY, TLS_OPTION_IGNORED,
 };
 use crate::base::finding::{Conditions, Finding, condition, messages};
 use crate::base::view::View;
@@ -99,6 +99,9 @@ fn conditions(
         && is_conflict(cause)
     {
         conditions.set_true(condition::CONFLICTED, cause.reason, message.clone());
+    }
+    if let Some(note) = listener.notes.iter().find(|note| note.cause == &HOSTS_EXCLUDED) {
+        conditions.set_true(condition::HOSTS_EXCLUDED, note.cause.reason, Arc::clone(&note.message));
     }
     policy_attachment::report_blocks(&mut conditions, &state.blocking_policies);
     if let Some(cause) = overlap.map(overlap_cause) {

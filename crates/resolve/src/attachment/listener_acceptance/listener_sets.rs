@@ -6,6 +6,8 @@ use portcullis_api::{Kind, ObjectKey};
 
 use super::decisions::IsServed;
 use crate::attachment::gateways::{AllowedSets, ManagedGateway, parent_of};
+use crate::attachment::host_owners::has_host_owners;
+use crate::attachment::listeners::DeclaredListeners;
 use crate::base::age::CreationOrder;
 use crate::base::memo::Query;
 use crate::base::view::View;
@@ -48,10 +50,20 @@ impl Query for SetAttachmentOf {
     }
 }
 
-/// The precedence of an object's listeners: all Gateways before all ListenerSets, then oldest first.
+/// What decides precedence before age does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Tier {
+    Gateway,
+    /// Otherwise an older set could close the host, by holding its port with another protocol or other settings.
+    SetWithListedHost,
+    Set,
+}
+
+/// The precedence of an object's listeners: all Gateways before all ListenerSets, among those the ones that serve a
+/// host with owners, then oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank {
-    pub(crate) is_set: bool,
+    pub(crate) tier: Tier,
     pub(crate) creation_order: CreationOrder,
     pub(crate) gateway: ObjectKey,
 }
@@ -70,7 +82,7 @@ impl Query for RankOf {
         if self.owner.kind == Kind::Gateway {
             let creation_order =
                 view.get(&ManagedGateway { key: owner() }).as_ref().as_ref()?.creation_order.clone();
-            let rank = Rank { is_set: false, creation_order, gateway: owner() };
+            let rank = Rank { tier: Tier::Gateway, creation_order, gateway: owner() };
             return view.get(&IsServed { gateway: owner() }).then(|| Arc::new(rank));
         }
         let SetAttachment::Attached(gateway) =
@@ -79,6 +91,9 @@ impl Query for RankOf {
             return None;
         };
         let creation_order = CreationOrder::new(&self.owner, &view.listener_set(&self.owner)?.metadata);
-        Some(Arc::new(Rank { is_set: true, creation_order, gateway }))
+        let serves_listed_host = has_host_owners(view, &gateway)
+            && view.get(&DeclaredListeners { owner: owner() }).iter().any(|one| one.serves_listed_host);
+        let tier = if serves_listed_host { Tier::SetWithListedHost } else { Tier::Set };
+        Some(Arc::new(Rank { tier, creation_order, gateway }))
     }
 }

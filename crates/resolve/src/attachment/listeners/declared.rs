@@ -11,10 +11,11 @@ use super::claim::{Candidate, Claim};
 use super::http3::enables_http3;
 use super::{filters, kinds};
 use crate::attachment::gateways::parent_of;
+use crate::attachment::host_owners::{Owner, host_access};
 use crate::base::causes::{
-    HOSTNAME_IS_ADDRESS, INVALID_NAMESPACE_SELECTOR, LISTENER_NO_CLIENT_CA, PASSTHROUGH_IGNORES_TLS_SETTINGS,
-    TLS_OPTION_IGNORED, TLS_OPTION_OF_OTHER_CONTROLLER, UNSUPPORTED_LISTENER_PROTOCOL,
-    UNSUPPORTED_LISTENER_VALUE,
+    HOST_NOT_OWNED, HOSTNAME_IS_ADDRESS, HOSTS_EXCLUDED, INVALID_NAMESPACE_SELECTOR, LISTENER_NO_CLIENT_CA,
+    PASSTHROUGH_IGNORES_TLS_SETTINGS, TLS_OPTION_IGNORED, TLS_OPTION_OF_OTHER_CONTROLLER,
+    UNSUPPORTED_LISTENER_PROTOCOL, UNSUPPORTED_LISTENER_VALUE,
 };
 use crate::base::finding::{Finding, admission_message};
 use crate::base::memo::Query;
@@ -41,6 +42,8 @@ pub(crate) struct DeclaredListener {
     /// `None` for an unknown protocol.
     pub(crate) protocol: Option<Protocol>,
     pub(crate) hostname: HostPattern,
+    /// Whether it matches a host that host ownership lists for its namespace.
+    pub(crate) serves_listed_host: bool,
     /// The route kinds that it accepts.
     pub(crate) kinds: Vec<Kind>,
     /// Whether it accepts Ingresses.
@@ -108,6 +111,7 @@ impl Query for DeclaredListeners {
         let rejected = view.rejection(&self.owner).map(|error| admission_message(&error.diagnostics));
         let read = |(index, listener)| {
             let mut declared = reader.read(listener, list.index(index));
+            reader.check_host_owners(&mut declared);
             // A rejected ListenerSet keeps its hostnames. Otherwise a broader listener would serve them
             // unprotected.
             declared.fail_closed.extend(
@@ -138,6 +142,7 @@ impl Reader<'_> {
             port: listener.port.get(),
             protocol,
             hostname: hostname(listener, protocol),
+            serves_listed_host: false,
             kinds: Vec::new(),
             accepts_ingresses: false,
             namespaces: AllowedNamespaces::read(
@@ -214,6 +219,21 @@ impl Reader<'_> {
             } else {
                 declared.errors.push(filters::misplaced(&listener.protocol, path));
             }
+        }
+    }
+
+    /// Rejects a listener whose hostname is listed for other namespaces. One that only covers such names loses those.
+    fn check_host_owners(&self, declared: &mut DeclaredListener) {
+        let Some(gateway) = &self.gateway else { return };
+        let access = host_access(self.view, gateway, &self.owner.namespace, &declared.hostname);
+        let has_hosts = declared.protocol.is_some_and(Protocol::has_hostname);
+        let is_rejected = access.owner == Owner::Others;
+        declared.serves_listed_host = has_hosts && !is_rejected && access.has_listed_host();
+        let Some(message) = access.exclusion else { return };
+        if is_rejected {
+            declared.errors.push(Finding::new(&HOST_NOT_OWNED, declared.path.clone(), message));
+        } else if has_hosts {
+            declared.notes.push(Finding::new(&HOSTS_EXCLUDED, declared.path.clone(), message));
         }
     }
 

@@ -6,7 +6,7 @@ use portcullis_api::admission;
 use portcullis_api::diagnostic::with_separators;
 use portcullis_files::limits as files;
 use portcullis_model::Pattern;
-use portcullis_resolve::PATTERN_BUDGET_BYTES;
+use portcullis_resolve::{MAX_LISTED_HOSTS, PATTERN_BUDGET_BYTES};
 
 const FILES: &str = "\n## Input\n\n\
 These limits are fixed. A file that exceeds one is rejected as a whole: `run` does not start with it, and a running\n\
@@ -30,6 +30,9 @@ Namespaces share the first budget by max-min fairness: one that needs no more th
 others. Within a namespace older routes come first, and of equally old ones (as from files) the smaller. The requests of\n\
 a rule that exceeds either limit get 500 and do not fall through to another rule. They are matched with the repetitions\n\
 left open (`x{5000}` as `x{32,}`), so the rule may match more requests than it specifies.\n";
+
+const HOST_OWNERS: &str = "\n### Host owners\n\n\
+This applies to the [list of a Gateway](../tasks/share-a-gateway.md#the-list), in a cluster too.\n";
 
 pub(super) fn section() -> String {
     let (object, file) = (admission::MAX_DIAGNOSTICS_PER_RULE, files::MAX_DIAGNOSTICS_PER_RULE);
@@ -76,6 +79,8 @@ pub(super) fn section() -> String {
         PATTERNS,
         &table(&patterns),
         PATTERN_BUDGET,
+        HOST_OWNERS,
+        &table(&[("Hostnames", with_separators(MAX_LISTED_HOSTS), "PC0390")]),
     ]
     .concat()
 }

@@ -9,6 +9,7 @@ use proptest::sample::select;
 use super::super::conflicts::AcceptedListeners;
 use super::*;
 use crate::attachment::gateways::Relation;
+use crate::attachment::listener_acceptance::listener_sets::Tier;
 use crate::attachment::listeners::Claim;
 use crate::base::age::CreationOrder;
 
@@ -28,7 +29,7 @@ fn port_claim(number: usize, entries: Vec<Candidate>) -> Arc<PortClaim> {
     let key = ObjectKey::new(Kind::ListenerSet, "default", format!("s{number}"));
     let (creation_order, gateway) =
         (CreationOrder { age: Age::UNKNOWN, key }, ObjectKey::new(Kind::Gateway, "default", "gw"));
-    Arc::new(PortClaim { rank: Arc::new(Rank { is_set: true, creation_order, gateway }), entries })
+    Arc::new(PortClaim { rank: Arc::new(Rank { tier: Tier::Set, creation_order, gateway }), entries })
 }
 
 fn claimant(port_claim: &Arc<PortClaim>) -> Claimant {

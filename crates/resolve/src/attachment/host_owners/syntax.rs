@@ -1,0 +1,192 @@
+//! The text of a list of host owners: one entry a line, as in `shop.example, *.shop.example: shop, checkout`.
+//!
+//! It is no map in the ConfigMap's `data`, whose keys cannot contain `*`. Nor is it parsed as YAML, where a line that
+//! starts with `*` is an alias, and one error would hide every entry.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+
+use portcullis_api::hostname::Hostname;
+use portcullis_api::names::Namespace;
+use portcullis_model::HostPattern;
+
+/// The most hostnames in a Gateway's list of host owners. Each is a listener of the proxy, on every port that can serve it.
+pub const MAX_LISTED_HOSTS: usize = 4096;
+/// The most namespaces of one entry.
+const MAX_NAMESPACES: usize = 64;
+/// The most characters of a user's text that a message repeats.
+const MAX_QUOTED_CHARS: usize = 64;
+
+type Namespaces = Arc<BTreeSet<Arc<str>>>;
+
+/// The namespaces of each hostname. `None` if an entry for it is invalid.
+pub(super) type Entries = BTreeMap<HostPattern, Option<Namespaces>>;
+
+/// What is wrong with a line.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum EntryError {
+    /// It is unknown which host it was meant to reserve.
+    NoHostname,
+    NoColon,
+    InvalidNamespace(String),
+    TooManyNamespaces,
+    /// An earlier entry has other namespaces for this hostname.
+    Repeated(HostPattern),
+}
+
+impl fmt::Display for EntryError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            EntryError::NoHostname => f.write_str("expected DNS names, a colon and namespaces"),
+            EntryError::NoColon => f.write_str("a colon must follow the hostname"),
+            EntryError::InvalidNamespace(text) => write!(f, "{text:?} is not the name of a namespace"),
+            EntryError::TooManyNamespaces => write!(f, "it has more than {MAX_NAMESPACES} namespaces"),
+            EntryError::Repeated(name) => write!(f, "{name} is listed twice, for different namespaces"),
+        }
+    }
+}
+
+/// Adds the entries of a text. Returns its errors, each with a line number.
+pub(super) fn add_entries(entries: &mut Entries, text: &str) -> Vec<(usize, EntryError)> {
+    let text = text.replace('\u{feff}', "").replace("\r\n", "\n").to_ascii_lowercase();
+    let mut errors = Vec::new();
+    for (line, number) in text.split(['\n', '\r']).zip(1..) {
+        let line = line.split_once('#').map_or(line, |(entry, _comment)| entry).trim();
+        if line.is_empty() || line == "---" {
+            continue;
+        }
+        if let Err(error) = add_entry(entries, line) {
+            errors.push((number, error));
+        }
+    }
+    errors
+}
+
+fn add_entry(entries: &mut Entries, line: &str) -> Result<(), EntryError> {
+    let (left, right) = line.split_once(':').unwrap_or((line, ""));
+    let hostnames: Option<Vec<HostPattern>> = words(left).map(hostname).collect();
+    let hostnames = hostnames.filter(|names| !names.is_empty()).ok_or(EntryError::NoHostname)?;
+    let namespaces = if line.contains(':') { namespaces(right) } else { Err(EntryError::NoColon) };
+    let namespaces = namespaces.map_err(|error| close_hosts(entries, line, error))?;
+    let mut result = Ok(());
+    for name in hostnames {
+        let entry = entries.entry(name.clone()).or_insert_with(|| Some(Arc::clone(&namespaces)));
+        if entry.take_if(|earlier| *earlier != namespaces).is_some() {
+            result = Err(EntryError::Repeated(name));
+        }
+    }
+    result
+}
+
+/// Closes whatever looks like a hostname in an invalid line, also after the colon: its sides may be swapped, or two lines
+/// joined. A word without a dot may be a namespace or the scheme of a URL, and so does not tell which host was meant.
+fn close_hosts(entries: &mut Entries, line: &str, error: EntryError) -> EntryError {
+    let with_dot = line.split(':').flat_map(words).filter(|word| word.contains('.'));
+    let hostnames: Option<Vec<HostPattern>> = with_dot.map(hostname).collect();
+    let Some(hostnames) = hostnames.filter(|names| !names.is_empty()) else { return EntryError::NoHostname };
+    entries.extend(hostnames.into_iter().map(|name| (name, None)));
+    error
+}
+
+/// Quotes and brackets separate words too, for those who write the list as they would in YAML.
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    let is_separator = |c: char| c.is_whitespace() || matches!(c, ',' | '"' | '\'' | '[' | ']');
+    text.split(is_separator).filter(|word| !word.is_empty())
+}
+
+fn hostname(word: &str) -> Option<HostPattern> {
+    let name = Hostname::new(word.strip_suffix('.').unwrap_or(word)).ok()?;
+    (!name.is_ip_address()).then(|| HostPattern::parse(name.as_str()))
+}
+
+fn namespaces(text: &str) -> Result<Namespaces, EntryError> {
+    let namespace = |word: &str| match Namespace::new(word) {
+        Ok(_) => Ok(Arc::from(word)),
+        Err(_) => Err(EntryError::InvalidNamespace(word.chars().take(MAX_QUOTED_CHARS).collect())),
+    };
+    let namespaces = words(text).map(namespace).collect::<Result<BTreeSet<Arc<str>>, _>>()?;
+    if namespaces.len() > MAX_NAMESPACES {
+        return Err(EntryError::TooManyNamespaces);
+    }
+    Ok(Arc::new(namespaces))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The entries as `name=a+b` or `name closed`, and the errors.
+    fn read(text: &str) -> (Vec<String>, Vec<(usize, EntryError)>) {
+        let mut entries = Entries::new();
+        let errors = add_entries(&mut entries, text);
+        let render = |(name, namespaces): (&HostPattern, &Option<Namespaces>)| match namespaces {
+            Some(namespaces) => format!("{name}={}", Vec::from_iter(namespaces.iter().cloned()).join("+")),
+            None => format!("{name} closed"),
+        };
+        (entries.iter().map(render).collect(), errors)
+    }
+
+    #[test]
+    fn a_file_as_people_save_it_reads_like_a_clean_one() {
+        let texts = [
+            "*.a.test: a, b\nb.test: b\n",
+            "\u{feff}*.A.Test.: A,B,\r\n\r\nb.test.: b\r\n",
+            "---\n# teams\n\t\"*.a.test\" : [a, 'b']  # both\nb.test:b",
+            "*.a.test:\u{a0}b a\rb.test: b\rb.test: b",
+        ];
+        for text in texts {
+            assert_eq!(read(text), (vec!["*.a.test=a+b".into(), "b.test=b".into()], vec![]), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn an_entry_may_have_several_hostnames_and_no_namespace() {
+        assert_eq!(read("a.test, b.test:"), (vec!["a.test=".into(), "b.test=".into()], vec![]));
+    }
+
+    #[test]
+    fn an_invalid_entry_closes_its_hosts() {
+        let invalid = |text: &str| EntryError::InvalidNamespace(text.into());
+        let many = format!("a.test: {}", Vec::from_iter((0..65).map(|n| format!("n{n}"))).join(","));
+        let cases = [
+            ("a.test: my_team", vec!["a.test closed"], (1, invalid("my_team"))),
+            ("a.test:8443: a", vec!["a.test closed"], (1, invalid("8443:"))),
+            ("a.test a", vec!["a.test closed"], (1, EntryError::NoColon)),
+            ("a: a.test", vec!["a.test closed"], (1, invalid("a.test"))),
+            ("a.test: a b.test: b", vec!["a.test closed", "b.test closed"], (1, invalid("b.test:"))),
+            ("a.test: *\na.test: a", vec!["a.test closed"], (1, invalid("*"))),
+            (
+                "a.test: a\r\na.test: b\r\na.test: a",
+                vec!["a.test closed"],
+                (2, EntryError::Repeated(HostPattern::parse("a.test"))),
+            ),
+            (&many, vec!["a.test closed"], (1, EntryError::TooManyNamespaces)),
+        ];
+        for (text, entries, error) in cases {
+            assert_eq!(
+                read(text),
+                (entries.into_iter().map(String::from).collect(), vec![error]),
+                "{text:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_line_without_a_readable_hostname_is_told_apart() {
+        let texts = [
+            "*: a",
+            "*a.test: a",
+            "a..test: a",
+            "https://a.test: a",
+            "10.0.0.1: a",
+            ": a",
+            "- a",
+            "a",
+            "ä.test: a",
+        ];
+        for text in texts {
+            assert_eq!(read(text), (vec![], vec![(1, EntryError::NoHostname)]), "{text:?}");
+        }
+    }
+}

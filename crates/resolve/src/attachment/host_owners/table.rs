@@ -1,0 +1,62 @@
+//! The listed hostnames of an address, and the namespaces that may serve each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use portcullis_model::HostPattern;
+
+use super::config_map::HostList;
+
+/// Whom hosts are listed for, from the point of view of one namespace.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Owner {
+    /// They are not listed.
+    #[default]
+    Nobody,
+    /// This namespace, and possibly others.
+    Namespace,
+    /// Only other namespaces.
+    Others,
+}
+
+/// The namespaces of each listed name, including that of the Gateway which lists it.
+#[derive(Debug, PartialEq, Eq)]
+pub struct HostOwners(BTreeMap<HostPattern, BTreeSet<Arc<str>>>);
+
+impl HostOwners {
+    /// A host that several lists cover is left to the namespaces that all of them allow, so that none can override another.
+    pub(super) fn merge(lists: &[Arc<HostList>]) -> HostOwners {
+        let namespaces_of = |name: &HostPattern| {
+            let allowed = lists.iter().filter_map(|list| list.namespaces_of(name));
+            allowed.reduce(|one, other| &one & &other).unwrap_or_default()
+        };
+        let names = lists.iter().flat_map(|list| list.entries.keys());
+        HostOwners(names.map(|name| (name.clone(), namespaces_of(name))).collect())
+    }
+
+    /// The listed names.
+    pub fn names(&self) -> impl Iterator<Item = &HostPattern> {
+        self.0.keys()
+    }
+
+    /// The namespaces of the most specific entry that covers all of `hosts`. `None` if they are not listed.
+    #[must_use]
+    pub fn namespaces(&self, hosts: &HostPattern) -> Option<&BTreeSet<Arc<str>>> {
+        hosts.covering().find_map(|name| self.0.get(&name))
+    }
+
+    /// Whom the most specific entry that covers all of `hosts` names.
+    pub(crate) fn owner(&self, hosts: &HostPattern, namespace: &str) -> Owner {
+        match self.namespaces(hosts) {
+            None => Owner::Nobody,
+            Some(namespaces) if namespaces.contains(namespace) => Owner::Namespace,
+            Some(_) => Owner::Others,
+        }
+    }
+
+    /// The listed names that match only some of `hosts`.
+    pub(crate) fn within<'o>(&'o self, hosts: &HostPattern) -> impl Iterator<Item = &'o HostPattern> {
+        let candidates = if matches!(hosts, HostPattern::Exact(_)) { 0 } else { self.0.len() };
+        self.names().take(candidates).filter(move |name| name.intersects(hosts) && name.rank() > hosts.rank())
+    }
+}

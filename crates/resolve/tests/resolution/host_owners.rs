@@ -1,0 +1,248 @@
+//! Host ownership, against a plain oracle: a listed host is served as if only its namespaces had objects.
+
+use portcullis_model::{HostPattern, Listener, ListenerProtocol, Model, Port, Route};
+use portcullis_resolution_testing::universe::runner_for;
+use portcullis_resolution_testing::{given, invariants};
+use portcullis_resolve::{Engine, resolve};
+use portcullis_store::Store;
+use proptest::prelude::*;
+use proptest::sample::select;
+use serde_json::{Value, json};
+
+const RUNS: u32 = 120;
+const LIST: &str = "a.test: a\n*.w.test: b\nx.w.test: a\nboth.test: a, b\nwww.open.test:";
+/// Hosts that the list covers, and their namespaces besides the Gateway's.
+const LISTED: [(&str, &[&str]); 6] = [
+    ("a.test", &["a"]),
+    ("x.w.test", &["a"]),
+    ("y.w.test", &["b"]),
+    ("z.x.w.test", &["b"]),
+    ("both.test", &["a", "b"]),
+    ("www.open.test", &[]),
+];
+const HOSTNAMES: [&str; 9] =
+    ["", "", "*.test", "*.w.test", "a.test", "x.w.test", "y.w.test", "both.test", "open.test"];
+
+/// The random choices for one object.
+#[derive(Clone, Debug)]
+struct Choices {
+    kind: &'static str,
+    namespace: &'static str,
+    day: u8,
+    hostnames: [&'static str; 2],
+    /// Picks among the forms of its kind.
+    form: usize,
+}
+
+fn choices() -> impl Strategy<Value = Choices> {
+    let kinds = ["HTTPRoute", "HTTPRoute", "GRPCRoute", "TLSRoute", "ListenerSet", "Ingress", "Ingress"];
+    let hostname = || select(&HOSTNAMES[..]);
+    let namespace = select(vec!["default", "a", "a", "b", "evil", "evil", "evil"]);
+    (select(kinds.to_vec()), namespace, 1..9_u8, [hostname(), hostname()], 0..60_usize)
+        .prop_map(|(kind, namespace, day, hostnames, form)| Choices { kind, namespace, day, hostnames, form })
+}
+
+impl Choices {
+    fn pick<T: Clone>(&self, options: &[T]) -> T {
+        options[self.form % options.len()].clone()
+    }
+
+    /// The object with this number, and what it needs.
+    fn objects(&self, number: usize) -> Vec<Value> {
+        let name = format!("o{number}");
+        let mut objects = match self.kind {
+            "ListenerSet" => self.listener_set(&name),
+            "Ingress" => vec![self.ingress()],
+            _ => vec![self.route()],
+        };
+        if let Some(object) = objects.first_mut() {
+            object[self.kind] = json!(format!("{}/{name}", self.namespace));
+            object["created"] = json!(format!("2026-01-0{}", self.day));
+        }
+        objects
+    }
+
+    fn route(&self) -> Value {
+        let mut hostnames: Vec<&str> = self.hostnames.into_iter().filter(|name| !name.is_empty()).collect();
+        hostnames.dedup();
+        if self.kind == "TLSRoute" && hostnames.is_empty() {
+            hostnames.push("*.test");
+        }
+        let rules = json!([{"backendRefs": [{"name": self.pick(&["app", "app", "missing"]), "port": 80}]}]);
+        json!({"parentRefs": [{"name": "gw", "namespace": "default"}], "hostnames": hostnames, "rules": rules})
+    }
+
+    /// Of two sets that serve listed hosts, the older wins a conflict. So only one owner has listeners for unlisted names.
+    fn listener_set(&self, name: &str) -> Vec<Value> {
+        let hostname = self.hostnames[0];
+        let is_possible = match self.namespace {
+            "a" => !["*.w.test", "y.w.test"].contains(&hostname),
+            "b" => ["*.w.test", "y.w.test", "both.test", "a.test"].contains(&hostname),
+            other => other == "evil",
+        };
+        if !is_possible {
+            return Vec::new();
+        }
+        let tls = json!({"certificateRefs": [{"name": "cert"}]});
+        let mut listener = self.pick(&[
+            json!({"port": 80, "protocol": "HTTP"}),
+            json!({"port": 443, "protocol": "HTTPS", "tls": tls}),
+            json!({"port": 444, "protocol": "HTTPS", "tls": tls}),
+            json!({"port": 443, "protocol": "TLS", "tls": {"mode": "Passthrough"}}),
+        ]);
+        listener["name"] = json!("l");
+        if self.namespace == "evil" && self.form % 5 == 0 {
+            listener = json!({"name": "l", "port": 444, "protocol": "TCP"});
+        } else if !hostname.is_empty() {
+            listener["hostname"] = json!(hostname);
+        }
+        let route = json!({
+            "HTTPRoute": format!("{}/{name}", self.namespace),
+            "parentRefs": [{"kind": "ListenerSet", "name": name}],
+            "rules": [{"backendRefs": [{"name": "app", "port": 80}]}],
+        });
+        vec![json!({"parentRef": {"name": "gw", "namespace": "default"}, "listeners": [listener]}), route]
+    }
+
+    fn ingress(&self) -> Value {
+        let backend = json!({"service": {"name": "app", "port": {"number": 80}}});
+        let paths = json!([{"path": "/", "pathType": "Prefix", "backend": backend}]);
+        let mut ingress = json!({"ingressClassName": "nginx", "tls": [{"secretName": "cert"}]});
+        ingress["rules"] = json!([{"host": self.hostnames[0], "http": {"paths": paths}}]);
+        if self.form % 4 == 0 {
+            ingress["defaultBackend"] = backend;
+        }
+        if self.namespace == "evil" {
+            let (name, value) = self.pick(&[
+                ("server-alias", "a.test,y.w.test"),
+                ("from-to-www-redirect", "true"),
+                ("canary", "true"),
+                ("ssl-passthrough", "true"),
+                ("auth-tls-secret", "evil/cert"),
+                ("use-regex", "true"),
+                ("server-snippet", "deny all;"),
+            ]);
+            ingress["annotations"] = json!({
+                format!("nginx.ingress.kubernetes.io/{name}"): value,
+                "nginx.ingress.kubernetes.io/canary-weight": "50",
+            });
+        }
+        ingress
+    }
+}
+
+/// The model of the objects, on a Gateway with or without the list.
+fn model(objects: impl Iterator<Item = Value>, has_owners: bool, shares_hosts: bool) -> Model {
+    let all = json!({"namespaces": {"from": "All"}});
+    let kinds = json!([{"kind": "TLSRoute"}, {"group": "networking.k8s.io", "kind": "Ingress"}]);
+    let annotations = if has_owners { json!({"portcullis.dev/host-owners": "owners"}) } else { json!({}) };
+    let listeners = json!([
+        {"name": "http", "port": 80, "protocol": "HTTP", "allowedRoutes": all},
+        {"name": "wide", "port": 81, "protocol": "HTTP", "hostname": "*.w.test", "allowedRoutes": all},
+        {"name": "https", "port": 443, "protocol": "HTTPS", "allowedRoutes": all, "tls": {"certificateRefs": [{"name": "own"}]}},
+        {"name": "tls", "port": 8443, "protocol": "TLS", "tls": {"mode": "Passthrough"}, "allowedRoutes": {"namespaces": all["namespaces"], "kinds": kinds}},
+    ]);
+    let mut given = vec![
+        json!({"Gateway": "gw", "annotations": annotations, "allowedListeners": all, "listeners": listeners}),
+        json!({"ConfigMap": "owners", "data": {"hosts": LIST}}),
+        json!({"Secret": "own", "certificate": ["gateway.test"]}),
+        json!({
+            "IngressClass": "nginx", "controller": portcullis_api::ingress::CONTROLLER,
+            "annotations": {"portcullis.dev/shared-hosts": shares_hosts.to_string()},
+            "parameters": {"apiGroup": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gw"},
+        }),
+    ];
+    for namespace in ["default", "a", "b", "evil"] {
+        given.push(json!({"Service": format!("{namespace}/app"), "ports": [80]}));
+        given.push(json!({"Secret": format!("{namespace}/cert"), "certificate": ["*.test", "*.w.test"]}));
+    }
+    given.extend(objects);
+    let mut store = Store::new();
+    store.apply(given::defaults());
+    store.apply(given::changes(&given.into(), &Value::Null, &[]).unwrap());
+    let resolved = resolve(&store, &Engine::native_from_files().assuming_bound());
+    assert_eq!(invariants::violations(&resolved, &store), [""; 0]);
+    Model::clone(&resolved.model)
+}
+
+/// The most specific listener for a host among those of some protocols.
+fn listener_for<'p>(port: &'p Port, host: &str, protocols: &[&str]) -> Option<&'p Listener> {
+    let matching = port.listeners.iter().filter(|one| one.hostname.matches(host));
+    let of_protocols = matching.filter(|one| protocols.contains(&one.protocol.as_str()));
+    of_protocols.max_by_key(|one| one.hostname.rank()).map(AsRef::as_ref)
+}
+
+/// The hostname by which a route competes for a host.
+fn matching<'h>(hostnames: &'h [HostPattern], host: &str) -> Option<&'h HostPattern> {
+    hostnames.iter().filter(|name| name.matches(host)).max_by_key(|name| name.rank())
+}
+
+/// Everything that decides what happens to a host's requests and handshakes, port by port.
+fn treatment(model: &Model, host: &str) -> Vec<String> {
+    let mut facts = Vec::new();
+    for (address, port) in model.ports.iter() {
+        for protocols in [&["HTTP"][..], &["HTTPS", "TLS"]] {
+            let Some(listener) = listener_for(port, host, protocols) else { continue };
+            let mut add =
+                |fact: String| facts.push(format!("{} {}: {fact}", address.port, listener.id.declared()));
+            if let Some(server) = listener.protocol.tls() {
+                let own = server.host_certificate(&HostPattern::parse(host));
+                let asks =
+                    HostPattern::find_in(&server.by_host, host).is_some_and(|tls| tls.clients.is_some());
+                add(format!("{}, asks clients: {asks}", own.unwrap_or(&server.certificates[0]).origin()));
+            }
+            for route in listener.routes.iter().chain(&listener.grpc_routes) {
+                let Route { origin, hostnames, rules, .. } = &**route;
+                let rules: Vec<_> =
+                    rules.iter().map(|one| (&one.matches, &one.filters, &one.action)).collect();
+                let rules = serde_json::to_string(&rules).unwrap();
+                matching(hostnames, host)
+                    .into_iter()
+                    .for_each(|name| add(format!("{origin} as {name}: {rules}")));
+            }
+            for route in listener.protocol.l4_routes() {
+                matching(&route.hostnames, host)
+                    .into_iter()
+                    .for_each(|name| add(format!("{} as {name}", route.origin)));
+            }
+        }
+    }
+    facts
+}
+
+/// The foreign routes that could get a request for a host over an HTTPS connection for another server name.
+fn reachable_by_reuse(model: &Model, host: &str, is_permitted: impl Fn(&str) -> bool) -> Vec<String> {
+    let listeners = model.ports.values().filter_map(|port| listener_for(port, host, &["HTTPS"]));
+    let lists = listeners.filter(|one| one.protocol != ListenerProtocol::Https(None));
+    let mut reachable = Vec::new();
+    for routes in lists.flat_map(|one| [&one.routes, &one.grpc_routes]) {
+        let rank = |route: &Route| matching(&route.hostnames, host).map(HostPattern::rank);
+        let refusals = routes.iter().filter(|route| route.origin.kind.starts_with("Listed"));
+        let refused_from = refusals.filter_map(|route| rank(route)).max();
+        let foreign = routes.iter().filter(|route| !is_permitted(&route.origin.namespace));
+        let ahead = foreign.filter(|route| rank(route).is_some() && rank(route) >= refused_from);
+        reachable.extend(ahead.map(|route| route.origin.to_string()));
+    }
+    reachable
+}
+
+#[test]
+fn a_listed_host_is_served_as_if_only_its_namespaces_had_objects() {
+    let inputs = (prop::collection::vec(choices(), 1..12), any::<bool>());
+    let result = runner_for(RUNS).run(&inputs, |(all, shares_hosts)| {
+        let objects = |is_kept: &dyn Fn(&str) -> bool| {
+            let kept = all.iter().enumerate().filter(|(_, choices)| is_kept(choices.namespace));
+            kept.flat_map(|(number, choices)| choices.objects(number)).collect::<Vec<_>>().into_iter()
+        };
+        let shared = model(objects(&|_| true), true, shares_hosts);
+        for (host, namespaces) in LISTED {
+            let is_permitted = |namespace: &str| namespace == "default" || namespaces.contains(&namespace);
+            // The list itself ends the sharing of settings on a wildcard that covers a listed host.
+            let alone = model(objects(&is_permitted), shares_hosts, shares_hosts);
+            prop_assert_eq!(treatment(&shared, host), treatment(&alone, host), "{}", host);
+            prop_assert_eq!(reachable_by_reuse(&shared, host, is_permitted), [""; 0], "{}", host);
+        }
+        Ok(())
+    });
+    result.unwrap_or_else(|error| panic!("{error}"));
+}
