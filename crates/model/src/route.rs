@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
 use crate::{
-    Age, ClusterKey, Cors, CustomResponse, ExternalAuth, Filter, FilterKinds, HostPattern, Match, Mirror,
-    Origin, PathRank, Redirect, Retry, RuleId, RuleOptions,
+    Age, CatchAll, ClusterKey, Cors, CustomResponse, ExternalAuth, Filter, FilterKinds, HostPattern, Match,
+    Mirror, Origin, PathRank, Redirect, Retry, RuleId, RuleOptions,
 };
 
 /// A route as attached to one listener.
@@ -62,6 +62,13 @@ impl Rule {
     #[must_use]
     pub fn path_rank(&self) -> Option<&PathRank> {
         self.options.as_ref()?.path_rank.as_ref()
+    }
+
+    /// Its precedence against other namespaces, if that is not its own.
+    #[inline]
+    #[must_use]
+    pub fn catch_all(&self) -> Option<CatchAll> {
+        self.options.as_ref()?.catch_all
     }
 
     /// The kinds of its own filters and of its backends' filters.

@@ -38,6 +38,9 @@ pub struct RuleOptions {
     /// The precedence of a rule of an Ingress.
     #[serde(skip_serializing_if = "is_default")]
     pub path_rank: Option<PathRank>,
+    /// Set if it ranks as `/` against the rules of other namespaces.
+    #[serde(skip_serializing_if = "is_default")]
+    pub catch_all: Option<CatchAll>,
     /// Which policies the rule's settings came from.
     #[serde(skip_serializing_if = "is_default")]
     pub effective_policy: Option<Arc<EffectivePolicy>>,
@@ -76,6 +79,23 @@ pub enum PathSource {
     DefaultBackend,
     /// Nothing that is written: the redirect that adds a slash, or the host's 404.
     Implied,
+}
+
+/// The precedence of a catch-all against other namespaces. A catch-all is a rule that can match far more than the paths that
+/// its author named, such as `/(.*)`.
+///
+/// Of the rules that match a request under one hostname, the first decides the *namespace*, with catch-alls at this
+/// precedence. The request then goes to the first matching rule of that namespace, with catch-alls at their own. So no
+/// namespace changes which of another's rules gets a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum CatchAll {
+    /// That of the path `/` of an Ingress.
+    Root,
+    /// After all paths and default backends. For the rules on an alias.
+    Alias,
+    /// After those too, and before the 404 of an Ingress's host.
+    Fallback,
 }
 
 /// A way to turn a request into a tunnel.

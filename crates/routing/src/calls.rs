@@ -7,8 +7,6 @@ use portcullis_model::{CallMatch, HostPattern, PathMatch, Route, RouteOrder, Rul
 use crate::candidate::{Candidate, Entry};
 use crate::keyed::KeyedMap;
 use crate::leaf::{Leaf, insert_leaf, remove_from_leaf};
-use crate::paths::PathKey;
-use crate::precedence::Specificity;
 use crate::ranked::{self, Ranked};
 use crate::table::Table;
 use crate::{HeaderSource, Request};
@@ -92,6 +90,10 @@ impl<T> Table for CallTable<T> {
         &self.hostname
     }
 
+    fn order(&self) -> RouteOrder {
+        self.order
+    }
+
     fn is_empty(&self) -> bool {
         let exact = self.calls.is_empty() && self.services.is_empty() && self.methods.is_empty();
         exact && self.others.is_empty()
@@ -106,12 +108,7 @@ impl<T> Table for CallTable<T> {
     fn insert(&mut self, entry: &Arc<Entry<T>>) {
         for (index, matched) in entry.rule.matches.iter().enumerate() {
             let PathMatch::Call(call) = &matched.path else { continue };
-            let candidate = Candidate {
-                entry: Arc::clone(entry),
-                specificity: Specificity::new(&entry.rule, matched, &PathKey::Call(call)),
-                match_index: u32::try_from(index).unwrap_or(u32::MAX),
-                order: self.order,
-            };
+            let candidate = Candidate::new(entry, index, matched, self.order);
             match Index::new(call) {
                 Index::Call(path) => insert_leaf(&mut self.calls, &path, candidate),
                 Index::Service(service) => insert_leaf(&mut self.services, service, candidate),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use portcullis_model::{Match, PathMatch, Route, RouteOrder, Rule};
 
+use crate::paths::PathKey;
 use crate::precedence::{Rank, Specificity};
 use crate::predicates::failed_predicate;
 use crate::ranked::Ranked;
@@ -54,6 +55,40 @@ impl<T> Clone for Candidate<T> {
 }
 
 impl<T> Candidate<T> {
+    /// The candidate for a rule's match with this index.
+    pub(crate) fn new(
+        entry: &Arc<Entry<T>>,
+        index: usize,
+        matched: &Match,
+        order: RouteOrder,
+    ) -> Candidate<T> {
+        Candidate {
+            entry: Arc::clone(entry),
+            specificity: Specificity::new(&entry.rule, matched, &PathKey::new(&matched.path)),
+            match_index: u32::try_from(index).unwrap_or(u32::MAX),
+            order,
+        }
+    }
+
+    /// The namespace of its route.
+    pub(crate) fn namespace(&self) -> &str {
+        &self.entry.route.origin.namespace
+    }
+
+    pub(crate) fn is_catch_all(&self) -> bool {
+        self.entry.rule.catch_all().is_some()
+    }
+
+    pub(crate) fn rank_between_namespaces(&self) -> Rank<'_> {
+        self.rank().between_namespaces(&self.entry.rule, self.specificity)
+    }
+
+    /// Whether the path and all other predicates match.
+    pub(crate) fn matches<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> bool {
+        self.matched().is_some_and(|matched| matched.path.matches(request.path))
+            && self.matches_predicates(request)
+    }
+
     /// The match. Always `Some`, because candidates are built from a rule's matches.
     pub(crate) fn matched(&self) -> Option<&Match> {
         self.entry.rule.matches.get(self.match_index as usize)

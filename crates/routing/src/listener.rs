@@ -6,6 +6,7 @@ use portcullis_model::{Difference, HostPattern, Listener, Route, Rule};
 
 use crate::calls::CallTable;
 use crate::candidate::{Candidate, Entry};
+use crate::catch_alls::WithCatchAlls;
 use crate::paths::PathTable;
 use crate::table::{Table, TablesByHost};
 use crate::{HeaderSource, Request, Scheme};
@@ -18,8 +19,8 @@ pub(crate) type Compile<'c, T> = &'c dyn Fn(&Listener, &Arc<Route>, &Arc<Rule>) 
 /// The rules of one listener, by hostname and path. `T` is what the engine compiles a rule to.
 pub struct ListenerTable<T> {
     listener: Arc<Listener>,
-    hosts: TablesByHost<PathTable<T>>,
-    calls: TablesByHost<CallTable<T>>,
+    hosts: TablesByHost<WithCatchAlls<PathTable<T>>>,
+    calls: TablesByHost<WithCatchAlls<CallTable<T>>>,
     /// How many routes have a protected rule.
     protected_routes: usize,
 }
@@ -133,12 +134,12 @@ impl<T> ListenerTable<T> {
     }
 
     /// The HTTPRoutes.
-    pub(crate) fn hosts(&self) -> &TablesByHost<PathTable<T>> {
+    pub(crate) fn hosts(&self) -> &TablesByHost<WithCatchAlls<PathTable<T>>> {
         &self.hosts
     }
 
     /// The GRPCRoutes.
-    pub(crate) fn calls(&self) -> &TablesByHost<CallTable<T>> {
+    pub(crate) fn calls(&self) -> &TablesByHost<WithCatchAlls<CallTable<T>>> {
         &self.calls
     }
 
@@ -146,7 +147,7 @@ impl<T> ListenerTable<T> {
     pub(crate) fn calls_for<H: HeaderSource + ?Sized>(
         &self,
         request: &Request<'_, H>,
-    ) -> Option<&TablesByHost<CallTable<T>>> {
+    ) -> Option<&TablesByHost<WithCatchAlls<CallTable<T>>>> {
         (!self.listener.grpc_routes.is_empty() && request.is_call()).then_some(&self.calls)
     }
 }

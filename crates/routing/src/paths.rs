@@ -11,7 +11,6 @@ use crate::depths::Depths;
 use crate::keyed::KeyedMap;
 use crate::leaf::{Leaf, insert_leaf, remove_from_leaf};
 use crate::patterns::Patterns;
-use crate::precedence::Specificity;
 use crate::ranked::Ranked;
 use crate::table::Table;
 use crate::{HeaderSource, Request, canonical_path};
@@ -114,6 +113,10 @@ impl<T> Table for PathTable<T> {
         &self.hostname
     }
 
+    fn order(&self) -> RouteOrder {
+        self.order
+    }
+
     fn is_empty(&self) -> bool {
         self.exact.is_none() && self.patterns.is_none() && self.prefixes.is_empty()
     }
@@ -136,14 +139,8 @@ impl<T> Table for PathTable<T> {
 
     fn insert(&mut self, entry: &Arc<Entry<T>>) {
         for (index, matched) in entry.rule.matches.iter().enumerate() {
-            let key = PathKey::new(&matched.path);
-            let candidate = Candidate {
-                entry: Arc::clone(entry),
-                specificity: Specificity::new(&entry.rule, matched, &key),
-                match_index: u32::try_from(index).unwrap_or(u32::MAX),
-                order: self.order,
-            };
-            match &key {
+            let candidate = Candidate::new(entry, index, matched, self.order);
+            match &PathKey::new(&matched.path) {
                 PathKey::Pattern(pattern) => {
                     Arc::make_mut(self.patterns.get_or_insert_default()).insert(pattern, candidate);
                 }

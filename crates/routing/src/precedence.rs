@@ -1,9 +1,10 @@
 //! Which of two matches wins.
 
 use std::cmp::Reverse;
+use std::sync::{Arc, LazyLock};
 
 use portcullis_model::{
-    Age, Match, PathRank, PathSource, QualifiedName, Route, RouteOrder, Rule, ValueMatch,
+    Age, CatchAll, Match, PathRank, PathSource, QualifiedName, Route, RouteOrder, Rule, ValueMatch,
 };
 
 use crate::paths::PathKey;
@@ -47,6 +48,8 @@ pub enum Criterion {
     RuleOrder,
     /// The earlier match of a rule.
     MatchOrder,
+    /// Between namespaces, a [`CatchAll`] has the precedence of `/`. This comes directly after the hostname.
+    CatchAll,
 }
 
 /// The properties of a match that determine its precedence. Smaller sorts first.
@@ -119,6 +122,20 @@ impl Specificity {
         }
     }
 
+    /// That of the path `/` of an Ingress, in the table of this match.
+    fn of_root(self) -> Specificity {
+        let none = Reverse(0);
+        Specificity {
+            kind: if self.is_call() { PathKind::Call } else { PathKind::Prefix },
+            length: Reverse(0),
+            method: Reverse(0),
+            headers: none,
+            cookies: none,
+            query: none,
+            is_ranked: true,
+        }
+    }
+
     /// The first criterion by which two differ, if they do.
     fn deciding_criterion(&self, other: &Specificity) -> Option<Criterion> {
         let (length, method) = match self.kind {
@@ -158,13 +175,27 @@ impl Specificity {
 pub(crate) struct Rank<'t> {
     /// `None` if rules are tried in written order, which ranked ones never are.
     pub(crate) specificity: Option<Specificity>,
-    source: Option<&'t PathSource>,
+    source: Source<'t>,
     pub(crate) age: Age,
     /// The route.
     pub(crate) name: QualifiedName<'t>,
     pub(crate) rule: usize,
     pub(crate) matched: usize,
 }
+
+/// What a match comes from. Smaller sorts first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Source<'t> {
+    Route,
+    /// Something that is written in an Ingress.
+    Ingress(&'t PathSource),
+    /// These two are a [`CatchAll`] against another namespace.
+    Alias,
+    Fallback,
+    Implied,
+}
+
+static ROOT_PATH: LazyLock<PathSource> = LazyLock::new(|| PathSource::Path(Reverse(Arc::from("/"))));
 
 impl<'t> Rank<'t> {
     /// The rank of a rule's match with this index.
@@ -178,12 +209,34 @@ impl<'t> Rank<'t> {
     ) -> Rank<'t> {
         Rank {
             specificity: (order == RouteOrder::BySpecificity || specificity.is_ranked).then_some(specificity),
-            source: rule.path_rank().map(|rank| &rank.source),
+            source: match rule.path_rank().map(|rank| &rank.source) {
+                None => Source::Route,
+                Some(PathSource::Implied) => Source::Implied,
+                Some(written) => Source::Ingress(written),
+            },
             age: route.age,
             name: route.origin.qualified_name(),
             rule: rule.id.index,
             matched,
         }
+    }
+
+    /// The rank of a match against those of other namespaces, which never precedes its own. The catch-alls of one kind in
+    /// a route share it.
+    pub(crate) fn between_namespaces(self, rule: &Rule, specificity: Specificity) -> Rank<'t> {
+        let source = match rule.catch_all() {
+            None => return self,
+            Some(CatchAll::Root) => Source::Ingress(&ROOT_PATH),
+            Some(CatchAll::Alias) => Source::Alias,
+            Some(CatchAll::Fallback) => Source::Fallback,
+        };
+        self.max(Rank {
+            specificity: Some(specificity.of_root()),
+            source,
+            rule: usize::MAX,
+            matched: 0,
+            ..self
+        })
     }
 
     /// The first criterion by which two differ.

@@ -96,7 +96,8 @@ impl<'t> HigherRanked<'t> {
         let matched = candidate.matched()?;
         let equal = || self.equal.get(&MatchKey::new(matched)).copied();
         let found = equal().or_else(|| self.find_catch_all(matched));
-        found.filter(|by| !Arc::ptr_eq(&by.entry.rule, &candidate.entry.rule))
+        let precedes = |by: &&Candidate<()>| !by.is_catch_all() || by.namespace() == candidate.namespace();
+        found.filter(precedes).filter(|by| !Arc::ptr_eq(&by.entry.rule, &candidate.entry.rule))
     }
 
     /// The first `/literal.*` expression that matches every request that a prefix match does.

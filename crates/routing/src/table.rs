@@ -17,6 +17,8 @@ pub(crate) trait Table: Clone {
 
     fn hostname(&self) -> &HostPattern;
 
+    fn order(&self) -> RouteOrder;
+
     fn is_empty(&self) -> bool;
 
     /// The highest-precedence match for a request.

@@ -93,6 +93,9 @@ fn evaluate<'t, T, H: HeaderSource + ?Sized>(
             Verdict::Lost(Criterion::Kind)
         }
         (None, Some(winner)) if winner.hostname() != hostname => Verdict::Lost(Criterion::Hostname),
+        (None, Some(winner)) if is_decided_by_catch_all(winner.candidate, candidate) => {
+            Verdict::Lost(Criterion::CatchAll)
+        }
         (None, Some(winner)) if !std::ptr::eq(winner.candidate, candidate) => {
             Verdict::Lost(winner.candidate.rank().deciding_criterion(&candidate.rank()))
         }
@@ -100,6 +103,11 @@ fn evaluate<'t, T, H: HeaderSource + ?Sized>(
     };
     let match_index = candidate.match_index as usize;
     Tried { entry: &candidate.entry, match_index, hostname, verdict }
+}
+
+/// Whether the own precedences of two matches do not explain which of them wins.
+fn is_decided_by_catch_all<T>(winner: &Candidate<T>, loser: &Candidate<T>) -> bool {
+    loser.rank() < winner.rank()
 }
 
 fn first_mismatch<'t, T, H: HeaderSource + ?Sized>(

@@ -36,7 +36,7 @@ pub enum By {
     Selecting(Kind),
     /// Ingresses that have this name in `server-alias`.
     Alias(Arc<str>),
-    /// Ingresses that have this host, as it is written.
+    /// Ingresses, HTTPRoutes and GRPCRoutes that have this host, as it is written. The empty one stands for none.
     Host(Arc<str>),
 }
 

@@ -100,6 +100,13 @@ fn buckets(key: &ObjectKey, object: &Object) -> HashSet<Bucket, foldhash::fast::
         let aliases: BTreeSet<_> = ingress.aliases().take(portcullis_api::ingress::MAX_ALIASES).collect();
         buckets.extend(aliases.into_iter().map(|name| Bucket { kind, by: By::Alias(name) }));
     }
+    if matches!(object, Object::HttpRoute(_) | Object::GrpcRoute(_)) {
+        let hostnames = object.route_hostnames();
+        buckets.extend(hostnames.iter().map(|host| Bucket { kind, by: By::Host(host.shared()) }));
+        if hostnames.is_empty() {
+            buckets.insert(Bucket { kind, by: By::Host(Arc::default()) });
+        }
+    }
     references::visit_references_by_kind(object, &mut |target| {
         buckets.insert(Bucket::referring(kind, target));
     });

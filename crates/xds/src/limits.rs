@@ -12,6 +12,10 @@ pub(crate) const INHERITED_PER_LISTENER: usize = 256;
 /// Matches that one listener may copy into virtual hosts that cannot be match trees: about 20 MB of configuration.
 pub const LIST_COPIES: usize = 100_000;
 
+/// Pairs of a catch-all and a later match of its namespace, on a hostname that another namespace uses too. Each may need a
+/// route. The namespace's further matches respond 500.
+pub(crate) const CATCH_ALL_COPIES: usize = 4096;
+
 /// The number of route tables that the TLS listeners of a port share. More tables make each update smaller but the
 /// total configuration larger.
 pub(crate) const TLS_TABLES: u8 = 16;

@@ -62,6 +62,15 @@ pub fn salvage_targets(key: &ObjectKey, written: &Value) -> Vec<(ObjectKey, Opti
     references.into_iter().filter_map(target).collect()
 }
 
+/// The host that a text was meant to name: in lower case, and without a scheme, port, path or final dot.
+pub(crate) fn intended_host(written: &str) -> String {
+    let written = written.trim();
+    let authority = written.split_once("://").map_or(written, |(_, rest)| rest);
+    let host = authority.split([':', '/']).next().unwrap_or_default().trim_end_matches('.');
+    // An empty host would stand for all hosts.
+    if host.is_empty() { written.to_owned() } else { host.to_ascii_lowercase() }
+}
+
 fn schema_of(kind: Kind) -> Option<&'static ServedVersion> {
     served(kind, kind.versions().first()?)
 }

@@ -60,7 +60,7 @@ impl WatchCache {
             match self.served_version(kind) {
                 Some(new) if new == old => {}
                 Some(new) => {
-                    tracing::info!(%kind, from = old, to = new, "watching the kind in another API version")
+                    tracing::info!(%kind, from = old, to = new, "watching the kind in another API version");
                 }
                 None => {
                     tracing::info!(%kind, "the kind is no longer served");

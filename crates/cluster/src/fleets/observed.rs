@@ -143,7 +143,7 @@ impl ObservedState {
         let is_outside = |namespace: &str| watch.namespace.as_deref().is_some_and(|own| own != namespace);
         match watch.target {
             WatchTarget::Resource(resource) => {
-                self.objects.retain(|id, _| id.resource != resource || is_outside(&id.namespace))
+                self.objects.retain(|id, _| id.resource != resource || is_outside(&id.namespace));
             }
             WatchTarget::Nodes => self.nodes.clear(),
             WatchTarget::Slices => self.slices.retain(|(namespace, _), _| is_outside(namespace)),

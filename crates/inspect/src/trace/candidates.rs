@@ -170,6 +170,7 @@ fn criterion_name(criterion: Criterion) -> &'static str {
         Criterion::Name => "name",
         Criterion::RuleOrder => "ruleOrder",
         Criterion::MatchOrder => "matchOrder",
+        Criterion::CatchAll => "catchAll",
     }
 }
 
@@ -190,6 +191,7 @@ fn loss_reason(criterion: Criterion) -> String {
         Criterion::Name => "its route sorts later by namespace and name",
         Criterion::RuleOrder => "it is a later rule of the route",
         Criterion::MatchOrder => "it is a later match of the rule",
+        Criterion::CatchAll => "against another namespace, it has at most the precedence of /",
     };
     format!("matches too, but {why}")
 }

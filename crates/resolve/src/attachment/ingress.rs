@@ -1,7 +1,8 @@
 //! Lowers Ingresses to routes, with the meaning that ingress-nginx gives them.
 //!
 //! Read in this order: [`class`] (which Ingresses are ours), [`support`] (the table of annotations), [`reader`] and
-//! [`settings`] (their values), [`hosts`] (what the Ingresses of a host share), [`paths`] and [`rules`] (the result).
+//! [`settings`] (their values), [`hosts`] (what a namespace's Ingresses of a host share), [`host_users`] (what namespaces
+//! cannot but share), [`paths`] and [`rules`] (the result).
 
 mod access;
 mod backend_tls;
@@ -17,6 +18,9 @@ mod gateway_defaults;
 mod gateway_owner;
 mod geo_ip;
 mod headers;
+mod host_certificates;
+mod host_claims;
+mod host_users;
 mod hosts;
 mod log_format;
 mod passthrough;
@@ -26,6 +30,7 @@ mod response_rewrites;
 mod responses;
 mod rules;
 mod schemes;
+mod server_names;
 mod settings;
 mod snippets;
 mod support;
@@ -43,7 +48,7 @@ use reader::AnnotationReader;
 
 pub(crate) use class::{ClassOf, class_keys, ingress_class};
 pub(crate) use gateway_defaults::{default_tracing, gateway_defaults};
-pub(crate) use hosts::is_valid_for;
+pub(crate) use host_certificates::is_valid_for;
 pub use support::ingress_reference;
 
 /// Resolves an Ingress. `None` if it does not exist or is not ours.

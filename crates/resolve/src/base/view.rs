@@ -354,6 +354,12 @@ impl<'a> View<'a> {
         self.store.is_watched(namespace)
     }
 
+    /// Whether the objects of all namespaces are read.
+    pub(crate) fn watches_all(&self) -> bool {
+        self.memo.record_input(Input::Report(ReportKey::WatchedNamespaces));
+        self.store.watched_namespaces().is_none()
+    }
+
     /// The current entries of a policy's `status.ancestors`, including ours.
     pub(crate) fn ancestors(&self, policy: &ObjectKey) -> &'a [AncestorEntry] {
         self.memo.record_input(Input::Report(ReportKey::Ancestors(policy.clone())));

@@ -349,7 +349,7 @@ fn the_mesh_writes_statuses_under_the_installations_own_name() {
         Resolver::new(engine.with_own_controller_name(Some(&"example.com/internal".into())), &store);
     match &*resolver.resolved().statuses[&key_of("HTTPRoute/calls").unwrap()] {
         Status::Route(status) => {
-            assert_eq!(status.parents[0].controller_name.as_str(), "example.com/internal")
+            assert_eq!(status.parents[0].controller_name.as_str(), "example.com/internal");
         }
         other => panic!("{other:?}"),
     }

@@ -91,7 +91,7 @@ impl Choices {
             json!({"port": 443, "protocol": "TLS", "tls": {"mode": "Passthrough"}}),
         ]);
         listener["name"] = json!("l");
-        if self.namespace == "evil" && self.form % 5 == 0 {
+        if self.namespace == "evil" && self.form.is_multiple_of(5) {
             listener = json!({"name": "l", "port": 444, "protocol": "TCP"});
         } else if !hostname.is_empty() {
             listener["hostname"] = json!(hostname);
@@ -109,7 +109,7 @@ impl Choices {
         let paths = json!([{"path": "/", "pathType": "Prefix", "backend": backend}]);
         let mut ingress = json!({"ingressClassName": "nginx", "tls": [{"secretName": "cert"}]});
         ingress["rules"] = json!([{"host": self.hostnames[0], "http": {"paths": paths}}]);
-        if self.form % 4 == 0 {
+        if self.form.is_multiple_of(4) {
             ingress["defaultBackend"] = backend;
         }
         if self.namespace == "evil" {
@@ -180,7 +180,7 @@ fn matching<'h>(hostnames: &'h [HostPattern], host: &str) -> Option<&'h HostPatt
 /// Everything that decides what happens to a host's requests and handshakes, port by port.
 fn treatment(model: &Model, host: &str) -> Vec<String> {
     let mut facts = Vec::new();
-    for (address, port) in model.ports.iter() {
+    for (address, port) in &model.ports {
         for protocols in [&["HTTP"][..], &["HTTPS", "TLS"]] {
             let Some(listener) = listener_for(port, host, protocols) else { continue };
             let mut add =

@@ -85,6 +85,10 @@ impl Matches {
         Matches { routes: 0, groups: HashMap::default(), first_namespace, paths: None }
     }
 
+    #[expect(
+        clippy::mutable_key_type,
+        reason = "claims are ordered by precedence, not by their patterns' caches"
+    )]
     fn update(&mut self, scope: Scope<'_>, gone: &[&Arc<Route>], new: &[&Arc<Route>]) -> Vec<Verdict> {
         self.routes = (self.routes + new.len()).saturating_sub(gone.len());
         let mut verdicts = Vec::new();

@@ -9,6 +9,7 @@
 mod agreement;
 mod build;
 mod calls;
+mod catch_alls;
 mod crowds;
 mod generate;
 mod hostnames;

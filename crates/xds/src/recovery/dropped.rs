@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{CallMatch, Filter, Match, PathMatch, Rule, ValueMatch};
+use portcullis_model::{Filter, Match, PathMatch, Rule, ValueMatch};
 
 use crate::filters::wasm;
-use crate::routes::{RuleVersions, as_failing_rule, path_regex_with_query, widened};
+use crate::routes::{RuleVersions, as_failing_rule, matches_all_paths, path_regex_with_query, widened};
 
 /// A rejected rule. It is dropped on all listeners of its table, until it changes on one of them.
 #[derive(Clone, Debug, PartialEq)]
@@ -103,12 +103,7 @@ pub(crate) fn is_unloadable(filter: &Filter, error_message: &str) -> bool {
 /// Whether widening removes all conditions of a match. `PathMatch::Call` matches a gRPC service and method.
 fn widens_to_all(conditions: &Match) -> bool {
     let wide = widened(conditions);
-    let matches_all_paths = match &wide.path {
-        PathMatch::Prefix(path) => matches!(&**path, "" | "/"),
-        PathMatch::Call(call) => *call == CallMatch::default(),
-        PathMatch::Exact(_) | PathMatch::Regex(_) => false,
-    };
-    matches_all_paths && wide.headers.is_empty() && wide.cookies.is_empty() && wide != *conditions
+    matches_all_paths(&wide.path) && wide.headers.is_empty() && wide.cookies.is_empty() && wide != *conditions
 }
 
 /// The regular expressions of a match, both as written and as rewritten for match trees.

@@ -8,10 +8,10 @@
 use envoy_types::pb::envoy::config::route::v3::RouteMatch;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{Action, Cors, Match, PathMatch, Rule};
-use portcullis_routing::Ordered as RankedMatch;
 
 use super::matching::{header, normalized_path, normalized_prefix, path_match_regex};
 use super::proto::Route;
+use super::ranked::RankedMatch;
 use super::{RuleContext, rule};
 use crate::filters::{chain, cors};
 use crate::values::{matcher, regex};
@@ -35,7 +35,10 @@ pub(super) fn routes(ranked: &[RankedMatch<'_>], context: &RuleContext<'_>) -> V
 pub(super) fn responses(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec<Route> {
     let Some(cors) = responding_cors(ranked.rule) else { return Vec::new() };
     let filters = chain::for_preflights(ranked.rule, context);
-    let finish = |route| rule::exempt(Route { typed_per_filter_config: filters.clone(), ..route }, context);
+    let finish = |mut route: Route| {
+        route.r#match = route.r#match.map(|conditions| ranked.restrict(conditions));
+        rule::exempt(Route { typed_per_filter_config: filters.clone(), ..route }, context)
+    };
     cors::preflights(cors, ranked.matched, &rule::name(ranked)).into_iter().map(finish).collect()
 }
 
@@ -74,7 +77,7 @@ fn routes_without_cors(
     let rest = std::iter::once(requested).chain(later).filter(accepts_options);
     let candidates = earlier.chain(rest).filter(overlap);
     let mut routes = Vec::new();
-    for preflight_match in cors::preflight_matches(requested_match) {
+    for preflight_match in requested.preflight_matches() {
         let mut narrow = |route: Route, source_match: Option<&Match>| {
             routes.extend(restrict_to_preflight(route, source_match, requested_match, &preflight_match));
         };
@@ -83,7 +86,8 @@ fn routes_without_cors(
             rule::routes(candidate, context)
                 .into_iter()
                 .for_each(|route| narrow(route, Some(candidate.matched)));
-            is_fully_matched = matches_all_requests(candidate.matched, requested_match);
+            is_fully_matched =
+                candidate.second_path.is_none() && matches_all_requests(candidate.matched, requested_match);
             if is_fully_matched {
                 break;
             }

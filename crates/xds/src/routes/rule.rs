@@ -1,8 +1,5 @@
 //! Translates one match of a rule into Envoy routes: usually one, plus one for each kind of request that is handled
 //! differently.
-//!
-//! A `RankedMatch` is one entry of a rule's `matches`, taken from a list in precedence order. It holds the `rule`,
-//! and in `matched` the conditions on path, method, headers and query.
 
 use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
 use envoy_types::pb::envoy::config::route::v3::route_action::{
@@ -14,11 +11,11 @@ use envoy_types::pb::envoy::config::route::v3::{
 };
 use envoy_types::pb::google::protobuf::Any;
 use portcullis_model::{Filter, PathMatch, Rule, UpstreamProtocol, WeightedBackend};
-use portcullis_routing::Ordered as RankedMatch;
 
 use super::destination::{self, Destination};
 use super::matching::{self, route_match};
 use super::proto::{Action, Route};
+use super::ranked::RankedMatch;
 use super::{RuleContext, retry, split, timeouts, tracing, tunnels};
 use crate::ambiguous_paths;
 use crate::filters::dynamic_rewrite::check as rewrite_check;
@@ -35,7 +32,7 @@ const LOAD_REPORT_HEADERS: [&str; 3] =
 /// The routes of a match, to be tried in this order.
 pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec<Route> {
     let rule = &**ranked.rule;
-    let envoy_match = route_match(ranked.matched);
+    let envoy_match = ranked.restrict(route_match(ranked.matched));
     let typed_per_filter_config = chain::for_rule(rule, context);
     let metadata = credential::with_placeholder(ambiguous_paths::rule_metadata(rule, context.listener), rule);
     let metadata = filters::external_auth::with_route_metadata(metadata, rule);

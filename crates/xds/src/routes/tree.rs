@@ -15,9 +15,9 @@ use envoy_types::pb::envoy::config::route::v3::RouteMatch;
 use envoy_types::pb::envoy::r#type::matcher::v3::HttpRequestHeaderMatchInput;
 use envoy_types::pb::xds::core::v3::TypedExtensionConfig;
 use portcullis_model::{HostPattern, Match, PathMatch, ValueMatch};
-use portcullis_routing::Ordered as RankedMatch;
 
 use super::proto::{FieldMatcher, Matcher, MatcherList, MatcherType, OnMatch, OnMatchKind, Route, RouteList};
+use super::ranked::RankedMatch;
 use super::{RuleContext, matching, rule};
 use crate::values::{any, exact};
 use predicate::{Conditions, Predicate};

@@ -6,12 +6,13 @@ use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecif
 use envoy_types::pb::envoy::config::route::v3::{HeaderMatcher, VirtualCluster};
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{HostPattern, ListenerFilters, Route as ModelRoute};
-use portcullis_routing::{Ordered as RankedMatch, in_order};
+use portcullis_routing::in_order;
 
 use super::hosts::with_trailing_dot;
 use super::layout::HostGroup;
 use super::matching::header;
 use super::proto::{Matcher, Route, VirtualHost};
+use super::ranked::{MatchList, RankedMatch};
 use super::tree::{self, HostMatches};
 use super::widened::WidenedMatches;
 use super::{RuleContext, WidenedRules, domain, misdirected, preflights, retry, rule, tunnels};
@@ -26,16 +27,18 @@ pub(super) fn build(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &
     let rules = group.routes.iter().flat_map(|host| host.routes()).flat_map(|route| &route.rules);
     // A tree has to serve matches that it cannot express: those are widened, and respond 500.
     let needs_list = !group.is_list && group.routes.iter().any(|host| host.needs_list);
-    let widened_matches = WidenedMatches::new(rules, |rule, matched| {
+    let widened_matches = WidenedMatches::new(listener, rules, |rule, matched| {
         widened.contains(&rule.id) || (needs_list && !tree::can_express(matched))
     });
-    let hosts: Vec<HostMatches<'_>> = (group.routes.iter())
-        .map(|host| HostMatches {
+    let rank = |routes| rank_matches(routes, context, &widened_matches);
+    let lists: Vec<_> = group.routes.iter().map(|host| (host, rank(&host.grpc), rank(&host.http))).collect();
+    let hosts: Vec<HostMatches<'_>> = (lists.iter())
+        .map(|(host, grpc, http)| HostMatches {
             hostname: host.hostname,
             // `meet` is the intersection of two hostname patterns.
             covers_all: group.hostnames.iter().all(|one| host.hostname.meet(one) == Some(one)),
-            grpc: rank_matches(&host.grpc, context, &widened_matches),
-            http: rank_matches(&host.http, context, &widened_matches),
+            grpc: grpc.matches(),
+            http: http.matches(),
         })
         .collect();
     let grpc = hosts.iter().flat_map(|host| &host.grpc);
@@ -66,9 +69,10 @@ fn rank_matches<'r>(
     routes: &[&'r Arc<ModelRoute>],
     context: &RuleContext<'_>,
     widened_matches: &'r WidenedMatches<'r>,
-) -> Vec<RankedMatch<'r>> {
-    let ranked = in_order(context.listener.route_order, routes.iter().copied());
-    ranked.into_iter().map(|ranked| widened_matches.apply(ranked)).collect()
+) -> MatchList<'r> {
+    let order = context.listener.route_order;
+    let ordered = in_order(order, routes.iter().copied()).into_iter();
+    MatchList::new(order, &ordered.map(|one| widened_matches.apply(one)).collect::<Vec<_>>())
 }
 
 /// The virtual host's route list or its match tree; the other is empty. `all` has the matches of `hosts` in

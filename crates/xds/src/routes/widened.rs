@@ -2,19 +2,21 @@
 //! cannot express.
 //!
 //! Dropping such a match would let its requests fall through to a broader route, which may lack its protections. So
-//! it is *widened* to a simpler match that covers at least the same requests, and responds 500.
+//! it is *widened* to a simpler match that covers at least the same requests, and responds 500. One that is no longer
+//! confined to the path that it named is a catch-all, so that it closes no rule of another namespace.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use portcullis_model::{
-    Action, CallMatch, CookieMatch, Failure, FailureReason, HeaderMatch, Match, PathMatch, Pattern, Rule,
-    RuleId, RuleOptions, ValueMatch,
+    Action, CallMatch, CatchAll, CookieMatch, Failure, FailureReason, HeaderMatch, Listener, Match,
+    PathMatch, Pattern, Rule, RuleId, RuleOptions, ValueMatch,
 };
-use portcullis_routing::Ordered as RankedMatch;
+use portcullis_routing::Ordered;
 
 use super::expression::literal_prefix;
 use super::matching::regex_escape;
+use super::ranked::matches_all_paths;
 
 /// Bytes of a path's literal prefix that are kept: few enough for any limit on the size of regular expressions.
 const PREFIX_BYTES: usize = 32;
@@ -24,7 +26,7 @@ const PREFIX_BYTES: usize = 32;
 pub(crate) fn widened(matched: &Match) -> Match {
     let exact = |name: &Option<ValueMatch>| name.clone().filter(|name| matches!(name, ValueMatch::Exact(_)));
     let path = match &matched.path {
-        PathMatch::Regex(pattern) => starting_with(&literal_prefix(pattern.as_str())),
+        PathMatch::Regex(pattern) => widened_path(pattern.as_str()),
         PathMatch::Call(call) => {
             PathMatch::Call(CallMatch { service: exact(&call.service), method: exact(&call.method) })
         }
@@ -44,18 +46,31 @@ pub(crate) fn widened(matched: &Match) -> Match {
     Match { path, method: matched.method.clone(), headers, query: Vec::new(), cookies }
 }
 
-fn starting_with(prefix: &str) -> PathMatch {
-    let prefix = prefix.get(..PREFIX_BYTES).unwrap_or(prefix);
-    let pattern = Pattern::new(&format!("{}.*", regex_escape(prefix))).ok().filter(|_| prefix.len() > 1);
+/// All paths that start with the literal text of an expression. Those of an Ingress ignore case.
+fn widened_path(expression: &str) -> PathMatch {
+    let (flags, rest) = expression.strip_prefix("(?i)").map_or(("", expression), |rest| ("(?i)", rest));
+    let prefix = literal_prefix(rest);
+    let prefix = prefix.get(..PREFIX_BYTES).unwrap_or(&prefix);
+    let pattern =
+        Pattern::new(&format!("{flags}{}.*", regex_escape(prefix))).ok().filter(|_| prefix.len() > 1);
     pattern.map_or_else(|| PathMatch::Prefix("".into()), PathMatch::Regex)
+}
+
+/// Whether a widened match still names the beginning of its path, and has lost nothing else.
+fn stays_within_path(written: &Match, wide: &Match) -> bool {
+    let keeps_conditions = *wide == Match { path: wide.path.clone(), ..written.clone() };
+    keeps_conditions && (wide.path == written.path || !matches_all_paths(&wide.path))
 }
 
 /// A rule with the same matches that responds 500.
 pub(crate) fn as_failing_rule(rule: &Rule, message: Arc<str>) -> Rule {
     let failure = Failure { status: 500, reason: FailureReason::RuleInvalid, message };
-    let options = rule
-        .path_rank()
-        .map(|rank| Arc::new(RuleOptions { path_rank: Some(rank.clone()), ..RuleOptions::default() }));
+    let precedence = RuleOptions {
+        path_rank: rule.path_rank().cloned(),
+        catch_all: rule.catch_all(),
+        ..RuleOptions::default()
+    };
+    let options = (precedence != RuleOptions::default()).then(|| Arc::new(precedence));
     Rule { filters: Vec::new(), action: Action::Fail(failure), options, ..rule.clone() }
 }
 
@@ -66,22 +81,31 @@ pub(super) struct WidenedMatches<'r>(HashMap<&'r RuleId, (Arc<Rule>, Vec<Option<
 impl<'r> WidenedMatches<'r> {
     /// For the matches of these rules that `is_widened` selects.
     pub(super) fn new(
+        listener: &Listener,
         rules: impl Iterator<Item = &'r Arc<Rule>>,
         is_widened: impl Fn(&Rule, &Match) -> bool,
     ) -> WidenedMatches<'r> {
         let affected = rules.filter(|rule| rule.matches.iter().any(|matched| is_widened(rule, matched)));
         let replaced = |rule: &'r Arc<Rule>| {
             let each = rule.matches.iter().map(|matched| is_widened(rule, matched).then(|| widened(matched)));
-            (&rule.id, (Arc::new(as_failing_rule(rule, Arc::default())), each.collect()))
+            let each: Vec<_> = each.collect();
+            let mut failing = as_failing_rule(rule, Arc::default());
+            let mut pairs =
+                rule.matches.iter().zip(&each).filter_map(|(written, wide)| Some((written, wide.as_ref()?)));
+            let owns_listener = rule.id.route.namespace == listener.id.owner.namespace;
+            if !owns_listener && !pairs.all(|(written, wide)| stays_within_path(written, wide)) {
+                Arc::make_mut(failing.options.get_or_insert_default()).catch_all = Some(CatchAll::Fallback);
+            }
+            (&rule.id, (Arc::new(failing), each))
         };
         WidenedMatches(affected.map(replaced).collect())
     }
 
     /// A match, or its replacement.
-    pub(super) fn apply<'a>(&'a self, ranked: RankedMatch<'a>) -> RankedMatch<'a> {
+    pub(super) fn apply<'a>(&'a self, ranked: Ordered<'a>) -> Ordered<'a> {
         let Some((rule, matches)) = self.0.get(&ranked.rule.id) else { return ranked };
         match matches.get(ranked.match_index) {
-            Some(Some(matched)) => RankedMatch { rule, matched, ..ranked },
+            Some(Some(matched)) => Ordered { rule, matched, ..ranked },
             _ => ranked,
         }
     }
@@ -98,7 +122,9 @@ mod tests {
             ("^/a\\.b(x|y){40}$", Some("/a\\.b.*")),
             ("/admin|/api", Some("/a.*")),
             ("/admins?", Some("/admin.*")),
-            ("(?i)/admin", None),
+            ("(?i)/admin", Some("(?i)/admin.*")),
+            ("(?i)(?:/team/.*+).*", Some("(?i)/team/.*")),
+            ("(?i)(?:/[a-z]+).*", None),
             (".*\\.php", None),
         ] {
             let path = PathMatch::Regex(Pattern::new(pattern).unwrap());

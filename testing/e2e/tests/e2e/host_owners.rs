@@ -6,7 +6,7 @@ use std::net::TcpStream;
 
 use portcullis_e2e::http::Connection;
 use portcullis_e2e::manifests::{config_map, gateway, ingress_class};
-use portcullis_e2e::{Case, Engine, Engines, TestCa, echo, program};
+use portcullis_e2e::{Case, CertAndKey, Engine, Engines, TestCa, echo, program};
 use rustls::{ClientConnection, StreamOwned};
 
 const LIST: &str = "shop.x.test: shop; *.apps.test: shop; free.apps.test: evil; empty.x.test: shop";
@@ -88,45 +88,48 @@ fn requests_for_a_listed_host_reach_only_its_namespaces() {
     engines.check(&[get("the Gateway's namespace stays", "shop.x.test", "/status").backend("default")]);
 }
 
+/// Each namespace has one of the certificates, which `evil` offers in Ingresses and in a ListenerSet.
+fn with_tls(port: u16, certificates: &[(&str, CertAndKey)]) -> String {
+    let listener = |hostname: &str| {
+        format!(
+            "{{name: https, protocol: HTTPS, port: {port}, {hostname} tls: {{certificateRefs: [{{name: cert}}]}}, \
+             allowedRoutes: {{namespaces: {{from: All}}}}}}"
+        )
+    };
+    let mut yaml = shared_gateway(&listener("")) + &ingress_class(&[]);
+    for (namespace, certificate) in certificates {
+        yaml += &in_namespace(namespace, &certificate.secret("cert"));
+    }
+    let ingresses = [
+        ("shop", "", "a.apps.test"),
+        ("evil", OLD, "a.apps.test"),
+        ("evil", OLD, "*.apps.test"),
+        ("evil", OLD, "free.apps.test"),
+    ];
+    for (namespace, age, host) in ingresses {
+        let name = host.replace('*', "all");
+        let _ = writeln!(
+            yaml,
+            "---\n{{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {{namespace: {namespace}, name: {name}, {age}}}, \
+             spec: {{ingressClassName: nginx, tls: [{{secretName: cert}}], rules: [{{host: '{host}'}}], \
+             defaultBackend: {{service: {{name: {namespace}, port: {{number: 80}}}}}}}}}}"
+        );
+    }
+    let _ = writeln!(
+        yaml,
+        "---\n{{{API}, kind: ListenerSet, metadata: {{namespace: evil, name: set, {OLD}}}, \
+         spec: {{parentRef: {{name: web, namespace: default}}, listeners: [{}]}}}}",
+        listener("hostname: '*.x.test',")
+    );
+    yaml + &route("HTTPRoute", ("shop", "cart"), "shop.x.test", "")
+}
+
 #[test]
 fn handshakes_for_a_listed_host_get_only_the_certificates_of_its_namespaces() {
     let ca = TestCa::default();
     let certificates =
         ["default", "shop", "evil"].map(|owner| (owner, ca.issue(&["*.x.test", "*.apps.test"])));
-    let manifests = |_, port| {
-        let listener = |hostname: &str| {
-            format!(
-                "{{name: https, protocol: HTTPS, port: {port}, {hostname} tls: {{certificateRefs: [{{name: cert}}]}}, \
-                 allowedRoutes: {{namespaces: {{from: All}}}}}}"
-            )
-        };
-        let mut yaml = shared_gateway(&listener("")) + &ingress_class(&[]);
-        for (namespace, certificate) in &certificates {
-            yaml += &in_namespace(namespace, &certificate.secret("cert"));
-        }
-        let ingresses = [
-            ("shop", "", "a.apps.test"),
-            ("evil", OLD, "a.apps.test"),
-            ("evil", OLD, "*.apps.test"),
-            ("evil", OLD, "free.apps.test"),
-        ];
-        for (namespace, age, host) in ingresses {
-            let name = host.replace('*', "all");
-            let _ = writeln!(
-                yaml,
-                "---\n{{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {{namespace: {namespace}, name: {name}, {age}}}, \
-                 spec: {{ingressClassName: nginx, tls: [{{secretName: cert}}], rules: [{{host: '{host}'}}], \
-                 defaultBackend: {{service: {{name: {namespace}, port: {{number: 80}}}}}}}}}}"
-            );
-        }
-        let _ = writeln!(
-            yaml,
-            "---\n{{{API}, kind: ListenerSet, metadata: {{namespace: evil, name: set, {OLD}}}, \
-             spec: {{parentRef: {{name: web, namespace: default}}, listeners: [{}]}}}}",
-            listener("hostname: '*.x.test',")
-        );
-        yaml + &route("HTTPRoute", ("shop", "cart"), "shop.x.test", "")
-    };
+    let manifests = |_, port| with_tls(port, &certificates);
     let Some(engines) = Engines::start_each(&Engine::ALL, |_| Vec::new(), manifests) else { return };
     let cases = [
         // The server name, the host, the namespace of the certificate, and the status.

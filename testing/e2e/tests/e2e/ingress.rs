@@ -7,6 +7,7 @@ mod config_map;
 mod convert;
 mod fail_closed;
 mod matching;
+mod namespaces;
 mod proxy_protocol;
 mod proxying;
 mod responses;

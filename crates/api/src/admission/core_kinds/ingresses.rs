@@ -7,6 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
 
 use super::{decode, reject};
+use crate::admission::salvage::intended_host;
 use crate::admission::{ValidationContext, metadata};
 use crate::ingress::{
     BackendPort, Ingress, IngressBackend, IngressPath, IngressRule, IngressTls, PathType, is_host, path_field,
@@ -79,10 +80,7 @@ fn rule(index: usize, rule: &Value, ctx: &mut ValidationContext) -> IngressRule 
         }
         paths.push(path);
     }
-    IngressRule {
-        host: host.trim().trim_end_matches('.').to_ascii_lowercase().into(),
-        paths: [paths, alternatives].concat(),
-    }
+    IngressRule { host: intended_host(host).into(), paths: [paths, alternatives].concat() }
 }
 
 fn path_type(entry: &Value) -> Option<PathType> {

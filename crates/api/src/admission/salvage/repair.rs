@@ -5,6 +5,7 @@
 
 use serde_json::{Map, Value, json};
 
+use super::intended_host;
 use crate::{
     kind::Kind,
     schema::{Field, Schema, Shape, Text, spec_field_names},
@@ -85,8 +86,6 @@ fn intended_text(schema: &Text, text: &str) -> Option<String> {
     if schema.limits.check(text).is_ok() {
         return None;
     }
-    let lower = text.trim().to_lowercase();
-    let host = lower.split_once("://").map_or(lower.as_str(), |(_, rest)| rest);
-    let host = host.split([':', '/']).next()?.trim_end_matches('.');
-    schema.limits.check(host).is_ok().then(|| host.to_owned())
+    let host = intended_host(text);
+    schema.limits.check(&host).is_ok().then_some(host)
 }

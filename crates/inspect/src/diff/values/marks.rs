@@ -39,6 +39,7 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("Listener", "routes", LeftOut),
     ("Listener", "grpcRoutes", LeftOut),
     ("RuleOptions", "pathRank", LeftOut),
+    ("RuleOptions", "catchAll", LeftOut),
     // They say which objects the settings come from.
     ("Listener", "id", LeftOut),
     ("ClientOptions", "effectivePolicy", LeftOut),

@@ -79,6 +79,14 @@ impl Contender<'_> {
             && self.ordered.rule.protections().eq(other.ordered.rule.protections())
     }
 
+    /// Whether only the ranks of their matches decide between both.
+    pub(super) fn shares_table_with(&self, other: &Contender<'_>) -> bool {
+        let is_call = |one: &Contender<'_>| matches!(one.ordered.matched.path, PathMatch::Call(_));
+        self.is_isolated == other.is_isolated
+            && self.hostname == other.hostname
+            && is_call(self) == is_call(other)
+    }
+
     /// Whether it adds nothing to an earlier one, like the 404 that each Ingress has for its host.
     fn repeats(&self, earlier: &Contender<'_>) -> bool {
         self.ordered.matched == earlier.ordered.matched

@@ -6,7 +6,7 @@ use portcullis_model::{
     Access, HeaderName, HeaderValue, Listener, PathMatch, ProtectionCategory, ProtectionComparer,
     ProtectionLoss, Protections, canonical_path,
 };
-use portcullis_routing::{Request, Scheme};
+use portcullis_routing::{Request, Scheme, order_between_namespaces};
 
 use super::contenders::{Contender, ListenerContenders, may_lose_protection};
 use super::findings::{Findings, Party, Taking};
@@ -109,8 +109,9 @@ impl<'m> Search<'_, 'm> {
         let headers = sample.headers();
         let RequestParts { method, query, .. } = &sample.parts;
         let request = Request::new(sample.host, sample.path, query, method, headers.as_slice());
-        let matching: Vec<&Contender<'m>> =
+        let mut matching: Vec<&Contender<'m>> =
             contenders.iter().copied().filter(|contender| contender.ordered.matches(&request)).collect();
+        put_winner_first(self.listener, &mut matching);
         let Some(winner) = matching.first().filter(|winner| !winner.is_isolated) else { return };
         for (position, protected) in matching.iter().enumerate().skip(1) {
             let Some(loss) = self.loss(protected, winner) else { continue };
@@ -156,6 +157,18 @@ impl<'m> Search<'_, 'm> {
         self.steps_left = self.steps_left.saturating_sub(steps);
         self.steps_left > 0
     }
+}
+
+/// The first of the contenders that match a request gets it, unless it is a catch-all and another namespace has a match.
+fn put_winner_first(listener: &Listener, matching: &mut [&Contender<'_>]) -> Option<()> {
+    let first = *matching.first().filter(|first| first.ordered.rule.catch_all().is_some())?;
+    let rivals = matching.iter().take_while(|other| other.shares_table_with(first));
+    let rivals: Vec<_> = rivals.map(|rival| rival.ordered).collect();
+    let deciding = rivals.get(*order_between_namespaces(listener.route_order, &rivals).first()?)?;
+    let namespace = &deciding.route.origin.namespace;
+    let winner = rivals.iter().position(|rival| rival.route.origin.namespace == *namespace)?;
+    matching.get_mut(..=winner)?.rotate_right(1);
+    Some(())
 }
 
 fn by_precedence<'g, 'm>(groups: &[&'g Group<'m>]) -> Vec<&'g Contender<'m>> {

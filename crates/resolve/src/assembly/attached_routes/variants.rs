@@ -203,12 +203,13 @@ impl RoutePlace<'_> {
         if let Some(applied) = traffic {
             rule = TrafficApplier { place: self, effects }.rule(rule, applied);
         }
-        // Only the rules of an Ingress have options of their own.
+        // Only the rules of an Ingress, and catch-alls, have options of their own.
         if let Some((own, options)) = own_options.zip(rule.options.as_mut()) {
             let options = Arc::make_mut(options);
             options.skips_access_log = own.skips_access_log;
             options.tracing = options.tracing.take().or_else(|| own.tracing.clone());
             options.path_rank.clone_from(&own.path_rank);
+            options.catch_all = own.catch_all;
             options.stream_idle_timeout = own.stream_idle_timeout.or(options.stream_idle_timeout);
         }
         rule.options = rule.options.map(intern_options);

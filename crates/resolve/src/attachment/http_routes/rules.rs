@@ -11,22 +11,25 @@ use portcullis_api::http_route::{HttpRouteRetry, HttpRouteRule, HttpRouteTimeout
 use portcullis_api::names::SectionName;
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{
-    self as model, Action, CookieMatch, Failure, FailureReason, Filter, Forward, Match, PathMatch, Rule,
-    RuleId, Timeouts, WeightedBackend,
+    self as model, Action, CatchAll, CookieMatch, Failure, FailureReason, Filter, Forward, Match, PathMatch,
+    Rule, RuleId, RuleOptions, Timeouts, WeightedBackend,
 };
 
 use super::backend_refs::BackendReader;
 use super::widening::Widen;
+use crate::attachment::policy_hierarchy::section_policies;
+use crate::attachment::route_attachment::CommonRouteSpec;
 use crate::attachment::routes::RouteBlock;
 use crate::base::causes::{
     INCOMPATIBLE_RULE_FILTERS, RULE_FILTER_UNUSED_BY_REDIRECT, RULE_NO_BACKENDS, RULE_RETRIES_LIMITED,
     RULE_ZERO_WEIGHT, UNSUPPORTED_RULE_VALUE,
 };
 use crate::base::finding::{Finding, messages};
-use crate::base::origin::origin;
+use crate::base::origin::{namespace_or, origin};
 use crate::base::pattern_budget::PatternCompiler;
 use crate::base::view::View;
 use crate::references::gateway_api_filters::{Filters, Scope, replaces_prefix, rewrite_conflict};
+use crate::references::policy_targets::protecting_kinds;
 use crate::references::sessions;
 
 /// Identifies one rule of an HTTPRoute or GRPCRoute.
@@ -40,8 +43,8 @@ pub(crate) struct RuleRef<'a> {
 pub(crate) struct ResolvedRule {
     /// The rule in the model. `None` if it has no valid match.
     pub(crate) rule: Option<Arc<Rule>>,
-    /// Whether a security filter or policy applies. Its invalid matches then still capture requests.
-    is_protected: bool,
+    /// Whether an invalid match was widened beyond the path that it names.
+    exceeds_path: bool,
     /// What makes the rule invalid.
     pub(crate) invalid: Vec<Finding>,
     /// References that do not resolve.
@@ -61,18 +64,26 @@ impl RuleRef<'_> {
         read_match: impl Fn(&M, &FieldPath, &PatternCompiler<'_>) -> Result<Match, Vec<Finding>>,
     ) -> ResolvedRule {
         let path = FieldPath::of("spec").field("rules").index(self.index);
-        let mut resolved_rule =
-            ResolvedRule { is_protected: self.is_protected(rule), ..ResolvedRule::default() };
+        let mut resolved_rule = ResolvedRule::default();
         let patterns = PatternCompiler::new(view, self.route);
-        let matches = resolved_rule.read_matches(matches, &path, patterns, any_path, read_match);
+        let is_protected = || self.is_protected(view, rule);
+        let matches = if matches.is_empty() {
+            vec![path_only_match(any_path())]
+        } else {
+            resolved_rule.read_matches(matches, &path, patterns, is_protected, read_match)
+        };
         self.resolve_with_matches(view, rule, matches, resolved_rule)
     }
 
-    fn is_protected(&self, rule: &HttpRouteRule) -> bool {
+    /// Whether a security filter or policy applies. Its invalid matches then still capture requests.
+    fn is_protected(&self, view: &View<'_>, rule: &HttpRouteRule) -> bool {
         let backend_filters = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
-        let mut policies = self.blocked.iter().flat_map(|blocked| &blocked.policies);
+        let mut blocks = self.blocked.iter().flat_map(|blocked| &blocked.policies);
+        let name = rule.name.as_ref().map(SectionName::shared);
+        let has_policy = |kind| !section_policies(view, kind, self.route, name.as_ref()).is_empty();
         rule.filters.iter().chain(backend_filters).any(|filter| filter.filter_type.may_protect())
-            || policies.any(|block| block.covers(rule.name.as_ref()))
+            || blocks.any(|block| block.covers(rule.name.as_ref()))
+            || protecting_kinds().any(has_policy)
     }
 
     /// Resolves the rest of a rule, given its matches.
@@ -119,10 +130,22 @@ impl RuleRef<'_> {
                     .retry
                     .as_deref()
                     .map(|source| Box::new(retry(source, &path, &mut resolved_rule.notes))),
-                options: None,
+                options: self.options(view, &resolved_rule),
             }));
         }
         resolved_rule
+    }
+
+    /// A widened rule closes no rule of another namespace, unless its own namespace has all of the route's parents.
+    fn options(&self, view: &View<'_>, resolved_rule: &ResolvedRule) -> Option<Arc<RuleOptions>> {
+        if !resolved_rule.exceeds_path {
+            return None;
+        }
+        let parents = CommonRouteSpec::read(view, self.route)?.all_parents(view, self.route);
+        let own = &self.route.namespace;
+        let is_guest = parents.iter().any(|parent| namespace_or(parent.namespace.as_ref(), own) != *own);
+        is_guest
+            .then(|| Arc::new(RuleOptions { catch_all: Some(CatchAll::Fallback), ..RuleOptions::default() }))
     }
 
     /// The rule's own session persistence, if it forwards requests.
@@ -151,26 +174,24 @@ impl RuleRef<'_> {
 }
 
 impl ResolvedRule {
-    /// The valid matches. A rule without matches gets one that matches everything.
+    /// The valid matches, and for a protected rule the widened invalid ones.
     fn read_matches<M: Widen>(
         &mut self,
         source: &[M],
         path: &FieldPath,
         patterns: PatternCompiler<'_>,
-        any_path: impl FnOnce() -> PathMatch,
+        is_protected: impl Fn() -> bool,
         read: impl Fn(&M, &FieldPath, &PatternCompiler<'_>) -> Result<Match, Vec<Finding>>,
     ) -> Vec<Match> {
-        if source.is_empty() {
-            return vec![path_only_match(any_path())];
-        }
         let mut matches = Vec::with_capacity(source.len());
         for (index, source) in source.iter().enumerate() {
             match read(source, &path.field("matches").index(index), &patterns) {
                 Ok(read) => matches.push(read),
                 Err(errors) => {
                     self.invalid.extend(errors);
-                    if self.is_protected {
+                    if is_protected() {
                         let widened = source.widened(&|part| read(part, path, &patterns).is_ok());
+                        self.exceeds_path |= !source.stays_within_path(&widened);
                         matches.extend(read(&widened, path, &patterns).ok());
                     }
                 }

@@ -14,6 +14,9 @@ use portcullis_api::http_route::{HttpPathMatch, HttpRouteMatch, PathMatchType};
 pub(crate) trait Widen: Sized {
     /// The match without its invalid conditions. `is_valid` is called on matches that have a single condition.
     fn widened(&self, is_valid: &dyn Fn(&Self) -> bool) -> Self;
+
+    /// Whether the widened match still names the beginning of the path, and has lost nothing else.
+    fn stays_within_path(&self, widened: &Self) -> bool;
 }
 
 impl Widen for HttpRouteMatch {
@@ -27,6 +30,11 @@ impl Widen for HttpRouteMatch {
         widened.method.take_if(|method| !is_valid(&Self { method: Some(method.clone()), ..any() }));
         widened
     }
+
+    fn stays_within_path(&self, widened: &Self) -> bool {
+        let keeps_conditions = *widened == Self { path: widened.path.clone(), ..self.clone() };
+        keeps_conditions && literal_prefix(&widened.path.value).len() > 1
+    }
 }
 
 impl Widen for GrpcRouteMatch {
@@ -37,6 +45,10 @@ impl Widen for GrpcRouteMatch {
         let mut headers = self.headers.clone();
         headers.retain(|header| is_valid(&Self { method: None, headers: vec![header.clone()] }));
         Self { method: method.flatten(), headers }
+    }
+
+    fn stays_within_path(&self, widened: &Self) -> bool {
+        widened.headers == self.headers && widened.method.is_some()
     }
 }
 

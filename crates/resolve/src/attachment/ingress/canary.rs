@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
-use portcullis_api::ingress::{IngressPath, path_field};
+use portcullis_api::ingress::{Ingress, IngressPath, path_field};
 use portcullis_model::{CookieMatch, HeaderMatch, ValueMatch};
 
 use super::backends::{cookie_name, report_unresolved};
-use super::hosts::{Host, claim_of};
+use super::host_claims::claim_of;
+use super::hosts::Host;
 use super::paths::search;
-use super::reader::AnnotationReader;
+use super::reader::{AnnotationReader, nginx_field};
+use crate::base::causes::INGRESS_HOST_NOT_OWNED;
 
 /// Which requests a canary gets.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,14 +80,21 @@ pub(super) fn check(reader: &mut AnnotationReader<'_>, hosts: &[Host]) {
             .filter_map(|key| view.ingress(&key))
             .collect();
         for (indexes, path) in reader.ingress.paths_of(&host.name) {
-            if !mains
-                .iter()
-                .flat_map(|main| main.paths_of(&host.name))
-                .any(|(_, other)| is_same_path(path, other))
-            {
+            let has_path =
+                |main: &&Arc<Ingress>| main.paths_of(&host.name).any(|(_, other)| is_same_path(path, other));
+            let mut namespaces =
+                mains.iter().filter(has_path).filter_map(|main| main.metadata.namespace.as_deref());
+            let Some(first) = namespaces.clone().next() else {
                 reader
                     .validator
                     .ignored(&path_field(indexes), "no main Ingress has this host, path and pathType");
+                continue;
+            };
+            if !reader.class.shares_hosts && !namespaces.any(|namespace| *namespace == *reader.key.namespace)
+            {
+                let problem =
+                    format_args!("it has no effect, because the main Ingress is in namespace {first}");
+                reader.validator.report(&INGRESS_HOST_NOT_OWNED, &nginx_field("canary"), problem);
             }
         }
     }

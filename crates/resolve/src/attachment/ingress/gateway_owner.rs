@@ -5,8 +5,8 @@ use std::sync::Arc;
 use portcullis_api::ingress::path_field;
 use portcullis_api::{Kind, Object};
 
+use super::paths::is_challenge_path;
 use super::reader::{AnnotationReader, Setting};
-use super::rules::ACME_PREFIX;
 use crate::attachment::listeners::DeclaredListeners;
 use crate::attachment::policy_hierarchy::listener_policies;
 use crate::attachment::route_attachment::ingress_attachment;
@@ -30,7 +30,7 @@ pub(super) fn may_skip_access_log(reader: &mut AnnotationReader<'_>, at: &Settin
 pub(super) fn report_guarded_challenge(reader: &mut AnnotationReader<'_>) -> Option<()> {
     let (view, gateway) = (reader.validator.view, &reader.class.gateway);
     let indexes = reader.ingress.rules.iter().enumerate().find_map(|(index, rule)| {
-        Some((index, rule.paths.iter().position(|one| one.path.starts_with(ACME_PREFIX))?))
+        Some((index, rule.paths.iter().position(|one| is_challenge_path(&one.path))?))
     })?;
     let attached = ingress_attachment(view, reader.key)?.listeners.ok()?;
     let declared = view.get(&DeclaredListeners { owner: gateway.clone() });

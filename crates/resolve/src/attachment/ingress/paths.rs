@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use portcullis_api::ingress::{IngressPath, PathType};
 use portcullis_model::{
-    PathMatch, PathRank, PathSource, Pattern, PatternError, Substitution, canonical_path,
+    CatchAll, PathMatch, PathRank, PathSource, Pattern, PatternError, Substitution, canonical_path,
 };
 
 /// The longest path or regular expression, in bytes, as in an HTTPRoute.
 const MAX_PATH_BYTES: usize = 1024;
+const ACME_PREFIX: &str = "/.well-known/acme-challenge";
 const METACHARACTERS: &str = r"\.+*?()|[]{}^$";
 
 /// Why a path cannot be used.
@@ -35,11 +36,14 @@ pub(super) enum LocationError {
 pub(super) struct Location {
     pub(super) path: PathMatch,
     pub(super) rank: PathRank,
+    /// Its precedence against another namespace that uses the host.
+    pub(super) catch_all: Option<CatchAll>,
 }
 
 impl Location {
     fn new(path: PathMatch, length: usize, source: PathSource) -> Location {
-        Location { path, rank: PathRank { length: u32::try_from(length).unwrap_or(u32::MAX), source } }
+        let rank = PathRank { length: u32::try_from(length).unwrap_or(u32::MAX), source };
+        Location { path, rank, catch_all: None }
     }
 
     /// All paths that nothing longer matches.
@@ -93,11 +97,6 @@ impl Location {
         Location::new(matched, path.len(), PathSource::Path(Reverse(Arc::clone(path))))
     }
 
-    /// The same paths, with the precedence of `/`.
-    pub(super) fn ranked_as_root(self) -> Location {
-        Location::new(self.path, 0, PathSource::Path(Reverse("/".into())))
-    }
-
     /// For `/a/`, the path `/a`, which nginx redirects unless it has a location of its own.
     pub(super) fn without_slash(path: &str) -> Option<Location> {
         let path = encoded(path.strip_suffix('/').filter(|rest| !rest.is_empty())?).ok()?;
@@ -123,6 +122,12 @@ impl Location {
             _ => Err(LocationError::Syntax),
         }
     }
+}
+
+/// Whether a path is that of ACME challenges, which are neither redirected to HTTPS nor authenticated.
+pub(super) fn is_challenge_path(path: &str) -> bool {
+    let rest = path.strip_prefix(ACME_PREFIX);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '('])) && !has_alternatives(path)
 }
 
 /// The text that all matches of an expression start with, found without parsing it.

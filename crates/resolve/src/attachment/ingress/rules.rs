@@ -1,24 +1,25 @@
 //! Builds the rules of each host of an Ingress.
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 
 use portcullis_api::FieldPath;
 use portcullis_api::ingress::{IngressBackend, IngressPath, path_field};
 use portcullis_model::{
-    Action, AuthorizationAction, AuthorizationRule, Directives, DynamicRewrite, Failure, FailureReason,
-    Filter, Forward, HostPattern, PathRewrite, PathSource, Redirect, ReplacementPath, Template,
-    WeightedBackend,
+    Action, AuthorizationAction, AuthorizationRule, CatchAll, Directives, DynamicRewrite, Failure,
+    FailureReason, Filter, Forward, HostPattern, PathRewrite, PathSource, Redirect, ReplacementPath,
+    Template, WeightedBackend,
 };
 
 use super::backends::{BackendResolver, report_unresolved};
 use super::canary::{Canary, is_same_path};
-use super::catch_all::{is_catch_all, precedes_sibling};
-use super::hosts::{HOST_PROTECTIONS, Host, HostProtections, is_too_large};
-use super::paths::{Location, LocationError, literal_start, substitution};
+use super::catch_all::is_catch_all;
+use super::host_claims::{HOST_PROTECTIONS, HostProtections, has_only_challenges, is_too_large};
+use super::hosts::Host;
+use super::paths::{Location, LocationError, is_challenge_path, literal_start, substitution};
 use super::reader::{AnnotationReader, Setting, nginx_field};
 use super::responses::{fixed_response, is_url};
 use super::schemes::{HostRule, RouteBuilder};
+use super::server_names::{ServerNames, client_auth_rival};
 use super::settings::IngressSettings;
 use super::snippets::{self, Snippet};
 use super::support::is_off;
@@ -26,9 +27,6 @@ use super::{access, error_pages, forward_auth, gateway_owner, geo_ip, passthroug
 use crate::attachment::routes::IngressRoutes;
 use crate::base::causes::{INGRESS_CLOSED, INGRESS_HOST_NOT_OWNED};
 use crate::base::origin::origin;
-
-/// Paths below it are neither redirected to HTTPS nor authenticated.
-pub(super) const ACME_PREFIX: &str = "/.well-known/acme-challenge";
 
 pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> IngressRoutes {
     let mut settings = IngressSettings::read(reader);
@@ -50,7 +48,7 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
         passthrough::report_bypass(reader, hosts, is_protected);
     }
     let passthrough = settings.protections.is_passthrough.then(|| {
-        let open = hosts.iter().filter(|host| host.is_owned && host.shared.closed_by.is_none());
+        let open = hosts.iter().filter(|host| host.shared.closed_by.is_none());
         passthrough::route(reader, &backends, open.map(|host| host.pattern.clone()).collect(), is_protected())
     });
     let error = reader.validator.first_message(&INGRESS_CLOSED);
@@ -67,7 +65,9 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
             rules: Vec::new(),
         };
         builder.add_all();
-        routes.add(host, &builder.rules);
+        let rules = builder.rules;
+        let names = ServerNames::of(reader, host, rules.iter().any(|rule| rule.location.catch_all.is_some()));
+        routes.add(host, &names, &rules);
     }
     report_unresolved(reader);
     gateway_owner::report_guarded_challenge(reader);
@@ -80,26 +80,21 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
 }
 
 /// Why an Ingress that is valid in itself fails on a host.
-fn host_error(
-    reader: &mut AnnotationReader<'_>,
-    Host { pattern, shared, is_owned, .. }: &Host,
-    own: &HostProtections,
-) -> Option<Arc<str>> {
-    let annotation = || {
-        HOST_PROTECTIONS
-            .into_iter()
-            .find(|name| reader.ingress.annotation(name).is_some_and(|value| !is_off(value)))
-    };
-    let (path, problem) = match &shared.closed_by {
-        Some(other) => (
-            FieldPath::of("spec").field("rules"),
-            format!("{other} has an error that covers all of {pattern}"),
-        ),
-        None if !is_owned => (nginx_field(annotation()?), format!("{pattern} belongs to another namespace")),
-        None if own.clone().or(&shared.protections) != shared.protections => {
-            (nginx_field(annotation()?), format!("an older Ingress sets it differently for {pattern}"))
-        }
-        None => return None,
+fn host_error(reader: &mut AnnotationReader<'_>, host: &Host, own: &HostProtections) -> Option<Arc<str>> {
+    let Host { pattern, shared, .. } = host;
+    let is_set = |name: &&str| reader.ingress.annotation(name).is_some_and(|value| !is_off(value));
+    let rules = || FieldPath::of("spec").field("rules");
+    let (path, problem) = if let Some(other) = &shared.closed_by {
+        (rules(), format!("{other} has a setting for all of {pattern} that cannot be enforced here"))
+    } else if !own.is_part_of(&shared.protections) {
+        let annotation = HOST_PROTECTIONS.into_iter().find(is_set)?;
+        (nginx_field(annotation), format!("an older Ingress sets it differently for {pattern}"))
+    } else {
+        let rival = client_auth_rival(reader, host)?;
+        (
+            rules(),
+            format!("namespace {rival} has another auth-tls-secret for {pattern}, and comes first there"),
+        )
     };
     reader.validator.invalid::<()>(&path, &problem);
     Some(problem.into())
@@ -120,17 +115,18 @@ impl<'b> HostBuilder<'b, '_> {
     fn add_all(&mut self) {
         let (ingress, host) = (self.reader.ingress, self.host);
         if !is_too_large(ingress) {
-            let mut paths: Vec<_> = ingress.paths_of(&host.name).collect();
-            if !host.is_owned {
-                // Catch-all expressions get equal ranks there, so that their order decides.
-                paths.sort_by_key(|(_, path)| Reverse(path.path.len()));
-            }
-            for (indexes, path) in paths {
+            for (indexes, path) in ingress.paths_of(&host.name) {
                 self.add_path(indexes, path);
             }
         }
-        for (location, snippet) in self.settings.server.locations.iter().filter(|_| host.is_owned) {
-            let rule = self.location_rule(location.clone(), snippet, without_content(snippet));
+        if self.falls_through() {
+            return;
+        }
+        // Those of the Gateway's namespace cover the paths of all.
+        let is_guest = self.reader.key.namespace != self.reader.class.gateway.namespace;
+        for (location, snippet) in &self.settings.server.locations {
+            let location = Location { catch_all: is_guest.then_some(CatchAll::Fallback), ..location.clone() };
+            let rule = self.location_rule(location, snippet, without_content(snippet));
             self.rules.push(rule);
         }
         let (root, rest) = (Location::root(PathSource::DefaultBackend), Location::root(PathSource::Implied));
@@ -152,6 +148,16 @@ impl<'b> HostBuilder<'b, '_> {
             };
             self.rules.push(rule);
         }
+    }
+
+    /// Whether the host's other requests go on to broader routes: it only answers ACME challenges for one of those.
+    fn falls_through(&self) -> bool {
+        let ingress = self.reader.ingress;
+        let rules = ingress.rules.iter().filter(|rule| rule.host == self.host.name);
+        !self.rules.is_empty()
+            && has_only_challenges(ingress, rules)
+            && self.host.shared.protections == HostProtections::default()
+            && self.host.shared.closed_by.is_none()
     }
 
     fn add_path(&mut self, indexes: (usize, usize), path: &IngressPath) {
@@ -182,45 +188,33 @@ impl<'b> HostBuilder<'b, '_> {
         is_regex: bool,
         field: impl Fn() -> FieldPath,
     ) -> Option<Location> {
-        let (is_foreign, text) = (!self.host.is_owned, &*path.path);
-        let error = match Location::of(path, is_regex) {
-            Ok(location) if is_foreign && is_regex && text != "/" && is_catch_all(text) => {
-                return Some(self.foreign_catch_all(location, text, &field()));
+        let text = &*path.path;
+        match Location::of(path, is_regex) {
+            Ok(location) if is_regex && text != "/" && is_catch_all(text) => {
+                if let Some(other) = &self.host.shared.neighbour {
+                    let host = &self.host.pattern;
+                    let problem = format_args!(
+                        "it has the precedence of / against the paths of namespace {other} on {host}"
+                    );
+                    self.reader.validator.report(&INGRESS_HOST_NOT_OWNED, &field(), problem);
+                }
+                Some(Location { catch_all: Some(CatchAll::Root), ..location })
             }
-            Ok(location) => return Some(location),
-            Err(error) => error,
-        };
-        self.reader.validator.invalid::<()>(&field(), &error);
-        let mut widened = Location::widened(&path.path);
-        // Another namespace may close only what it names and protects.
-        let names_no_path = literal_start(text).len() <= 1;
-        if is_foreign && (names_no_path || !self.is_protected()) && !self.guards_sibling(text) {
-            widened.rank = Location::root(PathSource::Implied).rank;
+            Ok(location) => Some(location),
+            Err(error) => {
+                self.reader.validator.invalid::<()>(&field(), &error);
+                let names_no_path = literal_start(text).len() <= 1;
+                let catch_all = (names_no_path || !self.may_protect()).then_some(CatchAll::Fallback);
+                let widened = Location { catch_all, ..Location::widened(&path.path) };
+                self.rules.push(HostRule::new(widened, closed(error.to_string().into())));
+                None
+            }
         }
-        self.rules.push(HostRule::new(widened, closed(error.to_string().into())));
-        None
     }
 
-    fn foreign_catch_all(&mut self, location: Location, path: &str, field: &FieldPath) -> Location {
-        let (location, effect) = match self.guards_sibling(path) {
-            true => (
-                location,
-                "it may guard another Ingress or a route of its namespace, so it precedes shorter paths although",
-            ),
-            false => (location.ranked_as_root(), "it has the precedence of /, because"),
-        };
-        let problem = format_args!("{effect} {} belongs to another namespace", self.host.pattern);
-        self.reader.validator.report(&INGRESS_HOST_NOT_OWNED, field, problem);
-        location
-    }
-
-    /// Whether a lower precedence could open a backend of this namespace. An error may stand for a protection.
-    fn guards_sibling(&self, path: &str) -> bool {
-        (self.is_protected() || self.error.is_some()) && precedes_sibling(self.reader, self.host, path)
-    }
-
-    fn is_protected(&self) -> bool {
-        self.settings.has_access_control() || self.forward_auth.is_some()
+    /// An error may stand for a protection.
+    fn may_protect(&self) -> bool {
+        self.settings.has_access_control() || self.forward_auth.is_some() || self.error.is_some()
     }
 
     /// The server snippet in effect. Without one of an Ingress, that is the ConfigMap's.
@@ -266,7 +260,7 @@ impl<'b> HostBuilder<'b, '_> {
         if self.error.is_some() {
             return rule;
         }
-        rule.allows_plaintext = path.starts_with(ACME_PREFIX);
+        rule.allows_plaintext = is_challenge_path(path);
         if !matches!(rule.action, Action::Forward(_)) {
             rule.filters
                 .extend(settings.filters.iter().filter(|filter| matches!(filter, Filter::Cors(_))).cloned());
@@ -333,8 +327,7 @@ impl<'b> HostBuilder<'b, '_> {
 
     /// The oldest canary of a path, unless its Service cannot be used.
     fn canary(&mut self, path: &IngressPath) -> Option<(Canary, WeightedBackend)> {
-        let mut canaries = self.host.shared.canaries.iter().filter(|_| self.host.is_owned);
-        canaries.find_map(|(key, canary)| {
+        self.host.shared.canaries.iter().find_map(|(key, canary)| {
             let ingress = self.reader.validator.view.ingress(key)?;
             let (_, same) = ingress.paths_of(&self.host.name).find(|(_, other)| is_same_path(path, other))?;
             let backend = self.backends.resolve(key, &same.backend);

@@ -5,14 +5,15 @@ use std::sync::Arc;
 use portcullis_api::ObjectKey;
 use portcullis_api::ingress::Ingress;
 use portcullis_model::{
-    Action, Age, Failure, FailureReason, Filter, HeaderMatch, HeaderName, HostPattern, HostTls, Match,
-    Origin, PathRewrite, PathSource, Pattern, Redirect, Route, Rule, RuleId, RuleOptions, Timeouts,
+    Action, Age, CatchAll, Failure, FailureReason, Filter, HeaderMatch, HeaderName, HostPattern, HostTls,
+    Match, Origin, PathRewrite, PathSource, Pattern, Redirect, Route, Rule, RuleId, RuleOptions, Timeouts,
     ValueMatch,
 };
 
 use super::canary::Condition;
 use super::hosts::Host;
 use super::paths::Location;
+use super::server_names::{ServerName, ServerNames, Sharing};
 use super::settings::{HttpsRedirect, IngressSettings};
 use crate::attachment::routes::HostRoute;
 use crate::base::age::age;
@@ -66,47 +67,53 @@ impl<'s> RouteBuilder<'s> {
         }
     }
 
-    pub(super) fn add(&mut self, host: &Host, rules: &[HostRule]) {
+    pub(super) fn add(&mut self, host: &Host, names: &ServerNames, rules: &[HostRule]) {
+        let is_like_host =
+            |alias: &&ServerName| alias.sharing == names.host.sharing && alias.tls == names.host.tls;
+        let (like_host, contested): (Vec<_>, Vec<_>) = names.aliases.iter().partition(is_like_host);
+        self.add_name(host, &names.host, &like_host, rules);
+        for alias in contested {
+            self.add_name(host, alias, &[], rules);
+        }
+        if let (Some(www), HostPattern::Exact(name)) = (&names.www, &host.pattern) {
+            let status = self.settings.https_redirect.status;
+            let to_host =
+                Redirect { scheme: None, hostname: Some(name.clone()), port: None, path: None, status };
+            let redirect = HostRule::new(Location::root(PathSource::Implied), Action::Redirect(to_host));
+            let rule = self.rule(www, &redirect);
+            for tls in [None, Some(www.tls.clone())] {
+                self.add_route(vec![www.pattern.clone()], vec![rule.clone()], tls);
+            }
+        }
+    }
+
+    /// Adds both routes for a name, which also serve the aliases that have the same settings.
+    fn add_name(&mut self, host: &Host, name: &ServerName, aliases: &[&ServerName], rules: &[HostRule]) {
         let redirect = &self.settings.https_redirect;
         let has_tls = (self.has_tls || host.shared.has_tls) && host.pattern != HostPattern::Any;
         let redirects = redirect.always || (redirect.with_tls && has_tls);
-        let (mut plaintext, mut tls) = (Vec::new(), Vec::new());
+        let mut plaintext = Vec::new();
+        let mut tls = Vec::new();
         for source in rules {
-            let base = self.rule(&host.pattern, source);
+            let base = self.rule(name, source);
             let secure = self.for_scheme(base.clone(), source, true);
             if source.allows_plaintext || !redirects {
                 plaintext.push(self.for_scheme(base, source, false));
             } else {
-                plaintext
-                    .extend(redirect.trusts_forwarded.then(|| behind_tls_proxy(secure.clone())).flatten());
-                plaintext.extend(source.condition.is_none().then(|| to_https(base, redirect)));
+                if redirect.trusts_forwarded {
+                    plaintext.extend(behind_tls_proxy(secure.clone()));
+                }
+                if source.condition.is_none() {
+                    plaintext.push(to_https(base, redirect));
+                }
             }
             // The backend may check client certificates, so it gets no request that the proxy has decrypted.
             tls.push(if host.shared.protections.is_passthrough { misdirected(secure) } else { secure });
         }
-        let hostnames: Vec<_> = std::iter::once(&host.pattern).chain(&host.shared.aliases).cloned().collect();
-        let clients = host.shared.protections.client_auth.as_ref().map(|auth| Arc::clone(&auth.validation));
+        let names = std::iter::once(name).chain(aliases.iter().copied());
+        let hostnames: Vec<_> = names.map(|name| name.pattern.clone()).collect();
         self.add_route(hostnames.clone(), plaintext, None);
-        self.add_route(
-            hostnames,
-            tls,
-            Some(HostTls { certificate: host.shared.certificate.clone(), clients }),
-        );
-        if let (Some(alias), HostPattern::Exact(name)) = (&host.shared.www_alias, &host.pattern) {
-            let to_host = Redirect {
-                scheme: None,
-                hostname: Some(name.clone()),
-                port: None,
-                path: None,
-                status: redirect.status,
-            };
-            let rule = self
-                .rule(alias, &HostRule::new(Location::root(PathSource::Implied), Action::Redirect(to_host)));
-            let tls = HostTls { certificate: host.shared.certificate.clone(), clients: None };
-            for tls in [None, Some(tls)] {
-                self.add_route(vec![alias.clone()], vec![rule.clone()], tls);
-            }
-        }
+        self.add_route(hostnames, tls, Some(name.tls.clone()));
     }
 
     pub(super) fn finish(self) -> Vec<HostRoute> {
@@ -115,10 +122,10 @@ impl<'s> RouteBuilder<'s> {
 
     fn rule(
         &self,
-        host: &HostPattern,
+        name: &ServerName,
         HostRule { location, condition, filters, action, skips_access_log, .. }: &HostRule,
     ) -> Rule {
-        let headers = Vec::from_iter(one_label(host));
+        let headers = Vec::from_iter(one_label(&name.pattern));
         let mut matched = Match {
             path: location.path.clone(),
             method: None,
@@ -133,6 +140,12 @@ impl<'s> RouteBuilder<'s> {
         }
         let options = RuleOptions {
             path_rank: Some(location.rank.clone()),
+            catch_all: match name.sharing {
+                Sharing::Unrestricted => None,
+                Sharing::Shared => location.catch_all,
+                Sharing::Yielding if location.catch_all == Some(CatchAll::Fallback) => location.catch_all,
+                Sharing::Yielding => Some(CatchAll::Alias),
+            },
             skips_access_log: *skips_access_log,
             tracing: self.settings.tracing.clone(),
             stream_idle_timeout: Some(self.settings.idle_timeout),
@@ -168,6 +181,13 @@ impl<'s> RouteBuilder<'s> {
             rule.id.index = index;
             Arc::new(rule)
         });
+        // Several hosts may have the same alias.
+        let has_name = |other: &&mut HostRoute| {
+            other.is_tls == is_tls && other.route.hostnames.first() == hostnames.first()
+        };
+        if let Some(existing) = self.routes.iter_mut().find(has_name) {
+            return Arc::make_mut(&mut existing.route).rules.extend(numbered);
+        }
         let route = Arc::new(Route {
             origin: self.origin.clone(),
             age: self.age,

@@ -10,7 +10,7 @@ use portcullis_model::{
 use super::backends::{self, Affinity};
 use super::compression::CompressionSettings;
 use super::headers::{self, HeaderSettings};
-use super::hosts::{self, HostProtections, MAX_PATHS};
+use super::host_claims::{self, HostProtections, MAX_PATHS};
 use super::paths::Location;
 use super::reader::{AnnotationReader, Setting};
 use super::responses::{self, is_url, redirect_to};
@@ -113,7 +113,7 @@ impl<'a> IngressSettings<'a> {
             idle_timeout: of_backend
                 .max(backends::seconds(reader, "client-body-timeout").unwrap_or_default()),
             tracing: tracing::of_rules(reader),
-            is_regex: hosts::is_regex(reader),
+            is_regex: host_claims::is_regex(reader),
             rewrite_target,
             https_redirect: HttpsRedirect {
                 with_tls: reader.is_on("ssl-redirect", true),
@@ -166,7 +166,7 @@ fn app_root(reader: &mut AnnotationReader<'_>) -> Option<(Location, Snippet)> {
 fn check_whole(reader: &mut AnnotationReader<'_>, headers: &HeaderSettings) {
     let (ingress, class) = (reader.ingress, reader.class);
     // The host's settings have these two. They are read here for their diagnostics.
-    hosts::aliases(reader);
+    host_claims::aliases(reader);
     reader.is_on("from-to-www-redirect", false);
     let field = |name| FieldPath::of("spec").field(name);
     if class.findings.iter().any(Finding::is_error) {
@@ -188,7 +188,7 @@ fn check_whole(reader: &mut AnnotationReader<'_>, headers: &HeaderSettings) {
         headers.response.iter().flat_map(|modifier| &modifier.set).map(|(_, value)| value.as_bytes().len());
     let bytes: usize = ingress.nginx_annotations().map(|(_, value)| value.len()).chain(of_headers).sum();
     let paths: usize = ingress.rules.iter().map(|rule| rule.paths.len().max(1)).sum();
-    if hosts::is_too_large(ingress) || bytes.saturating_mul(paths) > MAX_COPIED_BYTES {
+    if host_claims::is_too_large(ingress) || bytes.saturating_mul(paths) > MAX_COPIED_BYTES {
         let problem = format_args!(
             "it has more than {MAX_PATHS} paths, or too many for the size of its annotations: split it"
         );

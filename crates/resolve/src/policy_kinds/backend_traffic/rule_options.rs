@@ -37,6 +37,7 @@ pub(super) fn rule_options(
         effective_policy: None,
         filter_policies: Vec::new(),
         path_rank: None,
+        catch_all: None,
         skips_access_log: false,
     }
 }

@@ -11,15 +11,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use portcullis_model::{HostPattern, Match, PathMatch};
-use portcullis_routing::Ordered as RankedMatch;
 
 use super::predicate::{self, Conditions, Predicate};
 use super::{HostMatches, Step, first_of, hostnames, path_matcher, radix};
-use crate::filters::cors;
 use crate::routes::RuleContext;
 use crate::routes::matching::{header, normalized_path, normalized_prefix};
 use crate::routes::preflights::{responding_cors, responses};
 use crate::routes::proto::OnMatch;
+use crate::routes::ranked::RankedMatch;
 use crate::values::exact;
 
 /// The fan-out when a sequence of matches with and without CORS is split.
@@ -86,7 +85,7 @@ fn has_cors(ranked: &RankedMatch<'_>) -> bool {
 fn matches_non_cors(matches: &[&RankedMatch<'_>]) -> Option<Predicate> {
     let each = matches.iter().filter(|ranked| !has_cors(ranked)).flat_map(|ranked| {
         let key = literal_path_prefix(ranked.matched).unwrap_or_default();
-        let preflights = cors::preflight_matches(ranked.matched).into_iter();
+        let preflights = ranked.preflight_matches().into_iter();
         preflights.filter_map(move |route_match| {
             Some((key.clone(), Conditions::new(&route_match)?.into_predicate()?))
         })

@@ -116,7 +116,7 @@ fn check_reports_a_path_that_an_older_ingress_has() {
             "a catch-all",
             "Prefix a.test/ app",
             ("tenant/b", regex, "Prefix a.test/(.*) other"),
-            "PC0701 PC0905 PC0905",
+            "PC0905 PC0905",
         ),
         ("an exact path leaves the rest", "Exact a.test/ app", ("b", none, "Prefix a.test/ app"), ""),
         ("another host", "Prefix a.test/x app", ("b", none, "Prefix b.test/x app"), ""),
@@ -130,19 +130,19 @@ fn check_reports_a_path_that_an_older_ingress_has() {
 }
 
 #[test]
-fn check_tells_the_namespace_of_a_host_which_paths_another_one_takes() {
-    let protected = [("use-regex", "true"), ("whitelist-source-range", "192.0.2.0/24")];
+fn check_tells_both_namespaces_that_a_setting_for_a_whole_host_covers_only_one() {
     let objects = [
-        ingress_class(&[]),
-        ingress("a", &[], &["Prefix a.test/a app", "Prefix a.test/a/longer/path app"]),
-        ingress("tenant/b", &protected, &["Prefix a.test/(.*) other"]),
+        ingress_class(&[("allow-snippet-annotations", "true")]),
+        ingress("shop/a", &[("server-snippet", "allow 10.0.0.0/8; deny all;")], &["Prefix a.test/a app"]),
+        ingress("tenant/b", &[], &["Prefix a.test/b other"]),
+        portcullis_e2e::manifests::service("app", 1).replace("metadata: {", "metadata: {namespace: shop, "),
     ];
-    for (sibling, expected) in [("Prefix", "PC0701 PC0905 PC0905"), ("Exact", "PC0905 PC0905")] {
-        let sibling = ingress("tenant/c", &[], &[&format!("{sibling} a.test/c other")]);
-        let (_, mut codes, _) = check(&(objects.concat() + &sibling));
-        codes.sort();
-        assert_eq!(codes.join(" "), expected);
-    }
+    let shared = objects.concat().replace(
+        "portcullis.dev/config-map",
+        "portcullis.dev/shared-hosts: 'true', portcullis.dev/config-map",
+    );
+    assert_eq!(check(&objects.concat()).1, ["PC0905", "PC0905"]);
+    assert_eq!(check(&shared).1, [""; 0]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! A protection that is not enforced closes its paths, and no others.
 
-use portcullis_e2e::Engines;
 use portcullis_e2e::manifests::{ingress, ingress_class, policy, route_with_rules};
+use portcullis_e2e::{Engines, echo};
 
 use super::{BASIC_AUTH, SNIPPETS, get, start};
 
@@ -71,14 +71,15 @@ fn a_mistake_in_a_protection_never_leaves_its_path_to_a_broader_one() {
 }
 
 #[test]
-fn only_the_namespace_of_the_oldest_ingress_can_close_a_host() {
+fn no_namespace_but_the_gateways_can_close_a_host_for_others() {
     let objects = [
         ingress("a", &[], &["Prefix a.test/ app", "Prefix mtls.test/ app", "Prefix typo.test/ app"]),
         ingress("typo", &[("server-snipet", "location /x { deny all; }")], &["Prefix typo.test/t app"]),
         ingress("b", &[("auth-tls-secret", "default/ca")], &["Prefix mtls.test/b app"]),
         ingress("tenant/c", &[("auth-tls-secret", "tenant/ca")], &["Prefix a.test/c other"]),
         ingress("tenant/d", &[("server-snippet", "location / { return 418; }")], &["Prefix a.test/d other"]),
-        ingress("tenant/e", &[("app-root", "/e")], &["Prefix a.test/ other", "Prefix a.test/e other"]),
+        echo::service("third").replace("metadata: {", "metadata: {namespace: third, "),
+        ingress("third/e", &[("app-root", "/e")], &["Prefix a.test/ third", "Prefix a.test/e third"]),
     ];
     let Some(engines) = start(&[SNIPPETS], &objects) else { return };
     engines.check(&[
@@ -87,7 +88,7 @@ fn only_the_namespace_of_the_oldest_ingress_can_close_a_host() {
         get("the owner's path stays", "a.test/").backend("app"),
         get("the tenant's own paths", "a.test/c").status(500),
         get("the tenant's own paths", "a.test/d").status(500),
-        get("paths still merge", "a.test/e").backend("other"),
+        get("paths still merge", "a.test/e").backend("third"),
     ]);
     engines.replace_in_manifests(
         "portcullis.dev/config-map:",
@@ -156,7 +157,7 @@ fn another_namespace_neither_takes_an_alias_nor_closes_a_host_by_a_path() {
     let Some(engines) = start(&[SNIPPETS], &objects) else { return };
     engines.check(&[
         get("the alias", "alias.test/").backend("app"),
-        get("a newer rule on it", "alias.test/c").status(500),
+        get("a location covers the tenant's own path", "alias.test/c").status(418),
         get("the host", "a.test/x").backend("app"),
     ]);
 }

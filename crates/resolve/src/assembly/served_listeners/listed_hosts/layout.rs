@@ -89,7 +89,9 @@ impl Layout {
                     {
                         of_tls.push(hostname);
                     }
-                    _ => drop(of_https.insert(hostname, &mut part.misdirected)),
+                    _ => {
+                        of_https.insert(hostname, &mut part.misdirected);
+                    }
                 }
             }
         }

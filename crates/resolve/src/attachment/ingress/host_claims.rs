@@ -1,0 +1,276 @@
+//! What each Ingress contributes to its hosts.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+use portcullis_api::ingress::{Ingress, IngressRule, MAX_ALIASES, is_host};
+use portcullis_model::HostPattern;
+
+use super::canary::Canary;
+use super::class::ingress_class;
+use super::client_certificates::{self, HostClientAuth};
+use super::passthrough;
+use super::paths::is_challenge_path;
+use super::reader::{AnnotationReader, stray_protections};
+use super::snippets::{self, Snippet};
+use crate::attachment::host_owners::{HostAccess, host_access};
+use crate::base::age::CreationOrder;
+use crate::base::memo::Query;
+use crate::base::view::View;
+
+pub(super) const HOST_PROTECTIONS: [&str; 3] = ["auth-tls-secret", "server-snippet", "ssl-passthrough"];
+/// The most paths of an Ingress, and the most hosts.
+pub(super) const MAX_PATHS: usize = 512;
+
+/// What an Ingress contributes to its hosts. Most edits leave it as it is, and so touch no other Ingress.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct HostClaim {
+    pub(super) order: CreationOrder,
+    pub(super) gateway: ObjectKey,
+    /// The hostnames of the listeners that accept it.
+    listeners: Vec<HostPattern>,
+    pub(super) canary: Option<Canary>,
+    pub(super) is_regex: bool,
+    pub(super) has_tls: bool,
+    pub(super) aliases: Vec<Arc<str>>,
+    pub(super) redirects_www: bool,
+    pub(super) closes_hosts: bool,
+    pub(super) protections: HostProtections,
+    /// Whether it has nothing but the paths of ACME challenges, like the solver of cert-manager.
+    pub(super) is_solver: bool,
+}
+
+/// What the annotations of [`HOST_PROTECTIONS`] set for all Ingresses of a host.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct HostProtections {
+    /// A server snippet that has more than locations, without those.
+    pub(super) server: Option<Arc<Snippet>>,
+    pub(super) client_auth: Option<HostClientAuth>,
+    pub(super) is_passthrough: bool,
+}
+
+impl HostProtections {
+    /// Also returns the whole server snippet, which includes the ConfigMap's.
+    pub(super) fn read(reader: &mut AnnotationReader<'_>) -> (HostProtections, Snippet) {
+        let whole = snippets::server(reader);
+        let shared = Snippet { locations: Vec::new(), ..whole.clone() };
+        let is_set = reader.ingress.annotation("server-snippet").is_some() && shared != Snippet::default();
+        let client_auth = client_certificates::read(reader);
+        let is_passthrough = passthrough::is_on(reader);
+        (HostProtections { server: is_set.then(|| Arc::new(shared)), client_auth, is_passthrough }, whole)
+    }
+
+    /// Whether it restricts requests.
+    pub(super) fn checks_requests(&self) -> bool {
+        self.server.is_some() || self.client_auth.is_some()
+    }
+
+    /// Whether all that it sets is in effect under `in_effect`.
+    pub(super) fn is_part_of(&self, in_effect: &HostProtections) -> bool {
+        self.clone().or(in_effect) == *in_effect
+    }
+
+    /// Each setting from this, or else from `newer`.
+    pub(super) fn or(self, newer: &HostProtections) -> HostProtections {
+        HostProtections {
+            server: self.server.or_else(|| newer.server.clone()),
+            client_auth: self.client_auth.or_else(|| newer.client_auth.clone()),
+            is_passthrough: self.is_passthrough || newer.is_passthrough,
+        }
+    }
+}
+
+impl HostClaim {
+    pub(super) fn namespace(&self) -> &Arc<str> {
+        &self.order.key.namespace
+    }
+
+    /// Whether it has rules of its own, other than for a while.
+    pub(super) fn uses_hosts(&self) -> bool {
+        self.canary.is_none() && !self.is_solver
+    }
+
+    /// What the Gateway's host owners leave to it of a host.
+    pub(super) fn access(&self, view: &View<'_>, host: &HostPattern) -> HostAccess {
+        host_access(view, &self.gateway, self.namespace(), host)
+    }
+
+    pub(super) fn is_accepted_for(&self, host: &HostPattern) -> bool {
+        self.listeners.iter().any(|listener| listener.intersects(host))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct ClaimOf(ObjectKey);
+
+impl Query for ClaimOf {
+    type Value = Option<Arc<HostClaim>>;
+
+    /// Its findings are dropped here, and found again when the Ingress is lowered.
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        let ingress = view.ingress(&self.0)?;
+        let class = ingress_class(view, &ingress)?;
+        let reader = &mut AnnotationReader::new(view, &self.0, &ingress, &class);
+        let protections = HostProtections::read(reader).0;
+        let is_invalid = reader.validator.has_errors();
+        let mut listeners = passthrough::listener_hostnames(reader, false);
+        if protections.is_passthrough {
+            listeners.extend(passthrough::listener_hostnames(reader, true));
+        }
+        Some(Arc::new(HostClaim {
+            order: CreationOrder::new(&self.0, &ingress.metadata),
+            gateway: class.gateway.clone(),
+            listeners,
+            canary: reader.is_on("canary", false).then(|| Canary::read(reader)),
+            is_regex: is_regex(reader),
+            has_tls: !ingress.tls.is_empty(),
+            aliases: aliases(reader),
+            redirects_www: reader.is_on("from-to-www-redirect", false),
+            closes_hosts: is_invalid || closes_hosts(reader),
+            is_solver: ingress.tls.is_empty()
+                && protections == HostProtections::default()
+                && has_only_challenges(&ingress, ingress.rules.iter()),
+            protections,
+        }))
+    }
+}
+
+pub(super) fn claim_of(view: &View<'_>, key: &ObjectKey) -> Option<Arc<HostClaim>> {
+    Option::clone(&view.get(&ClaimOf(key.clone())))
+}
+
+/// Whether the settings of all namespaces count for a host. Never for a wildcard that covers a host with owners, whose
+/// requests another namespace's canary would get.
+pub(super) fn is_shared(reader: &AnnotationReader<'_>, host: &HostPattern) -> bool {
+    let gateway = &reader.class.gateway;
+    reader.class.shares_hosts
+        && !host_access(reader.validator.view, gateway, &gateway.namespace, host).covers_listed_name
+}
+
+/// Whether it has a protection that cannot be enforced, and that may cover more than the paths that it is known to have.
+fn closes_hosts(reader: &mut AnnotationReader<'_>) -> bool {
+    let ingress = reader.ingress;
+    reader.report_problems();
+    let has_lost_paths =
+        reader.validator.has_errors() && ingress.rules.iter().any(|rule| rule.paths.is_empty());
+    has_lost_paths
+        || is_too_large(ingress)
+        || stray_protections(ingress).iter().any(|(_, name)| HOST_PROTECTIONS.contains(name))
+}
+
+pub(super) fn is_too_large(ingress: &Ingress) -> bool {
+    ingress.rules.iter().map(|rule| rule.paths.len().max(1)).sum::<usize>() > MAX_PATHS
+}
+
+pub(super) fn is_regex(reader: &mut AnnotationReader<'_>) -> bool {
+    let mut paths = reader.ingress.rules.iter().flat_map(|rule| &rule.paths);
+    let rewrites =
+        reader.get("rewrite-target").is_some_and(|target| paths.any(|one| *one.path != *target.text));
+    reader.is_on("use-regex", false) || rewrites
+}
+
+pub(super) fn aliases(reader: &mut AnnotationReader<'_>) -> Vec<Arc<str>> {
+    let Some(value) = reader.get("server-alias") else { return Vec::new() };
+    let names: Vec<Arc<str>> = reader.ingress.aliases().collect();
+    if names.len() > MAX_ALIASES || names.iter().any(|name| name.starts_with('*') || !is_host(name)) {
+        return reader
+            .ignored(&value, format_args!("it must be at most {MAX_ALIASES} DNS names without wildcards"))
+            .unwrap_or_default();
+    }
+    names
+}
+
+/// Whether these rules of an Ingress have paths, and only those of ACME challenges.
+pub(super) fn has_only_challenges<'r>(
+    ingress: &Ingress,
+    mut rules: impl Iterator<Item = &'r IngressRule>,
+) -> bool {
+    let is_challenge = |rule: &IngressRule| {
+        !rule.paths.is_empty() && rule.paths.iter().all(|one| is_challenge_path(&one.path))
+    };
+    ingress.default_backend.is_none()
+        && ingress.annotation("server-snippet").is_none()
+        && rules.all(is_challenge)
+}
+
+/// The claims of those Ingresses that a Gateway accepts for a name, the oldest first.
+pub(super) fn accepted_claims(
+    view: &View<'_>,
+    gateway: &ObjectKey,
+    name: &str,
+    ingresses: &[ObjectKey],
+) -> Vec<Arc<HostClaim>> {
+    let pattern = HostPattern::parse(name);
+    let mut claims: Vec<_> = ingresses.iter().filter_map(|key| claim_of(view, key)).collect();
+    claims.retain(|claim| claim.gateway == *gateway && claim.is_accepted_for(&pattern));
+    claims.retain(|claim| !claim.access(view, &pattern).is_denied());
+    claims.sort_by(|one, other| one.order.cmp(&other.order));
+    claims
+}
+
+/// Query: the claims of the Ingresses that have a host on a Gateway.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct ClaimsOn {
+    pub(super) gateway: ObjectKey,
+    pub(super) host: Arc<str>,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct HostClaims {
+    /// The oldest first.
+    pub(super) all: Vec<Arc<HostClaim>>,
+    by_namespace: BTreeMap<Arc<str>, Vec<Arc<HostClaim>>>,
+    /// Of those that use the host.
+    pub(super) namespaces: TwoNamespaces,
+    /// Of those outside the Gateway's namespace whose settings for the whole host restrict requests.
+    pub(super) restricting: TwoNamespaces,
+}
+
+impl HostClaims {
+    /// The oldest first.
+    pub(super) fn of(&self, namespace: &str) -> &[Arc<HostClaim>] {
+        self.by_namespace.get(namespace).map_or(&[], Vec::as_slice)
+    }
+}
+
+impl Query for ClaimsOn {
+    type Value = HostClaims;
+
+    fn compute(&self, view: &View<'_>) -> HostClaims {
+        let all = accepted_claims(view, &self.gateway, &self.host, &view.ingresses_of(&self.host));
+        let mut claims = HostClaims::default();
+        for claim in &all {
+            let namespace = claim.namespace();
+            claims.by_namespace.entry(Arc::clone(namespace)).or_default().push(Arc::clone(claim));
+            if !claim.uses_hosts() {
+                continue;
+            }
+            claims.namespaces.add(namespace);
+            if claim.protections.checks_requests() && *namespace != self.gateway.namespace {
+                claims.restricting.add(namespace);
+            }
+        }
+        HostClaims { all, ..claims }
+    }
+}
+
+/// The first two of some namespaces. That is enough to name another one to each, and stays the same as more are added.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct TwoNamespaces(Vec<Arc<str>>);
+
+impl TwoNamespaces {
+    pub(super) fn add(&mut self, namespace: &Arc<str>) {
+        if self.0.len() < 2 && !self.0.contains(namespace) {
+            self.0.push(Arc::clone(namespace));
+        }
+    }
+
+    pub(super) fn first(&self) -> Option<&Arc<str>> {
+        self.0.first()
+    }
+
+    pub(super) fn other_than(&self, namespace: &str) -> Option<&Arc<str>> {
+        self.0.iter().find(|other| ***other != *namespace)
+    }
+}
