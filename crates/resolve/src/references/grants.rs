@@ -41,6 +41,15 @@ pub(crate) fn permits(
             .any(|grant| admits(grant, from, group, kind, name))
 }
 
+/// The objects of namespaces that are not watched, which a grant lets refer to `target`. Whether any exists is unknown.
+pub(crate) fn unwatched_referrers(view: &View<'_>, target: &ObjectKey) -> Vec<Referrer> {
+    let mut referrers = view.get(&UnwatchedGrantees { namespace: Arc::clone(&target.namespace) }).to_vec();
+    let kind = target.kind;
+    referrers
+        .retain(|from| permits(view, from, kind.group(), kind.as_str(), &target.namespace, &target.name));
+    referrers
+}
+
 /// Whether an object is the EnvoyProxy of a class of Envoy Gateway, where its telemetry backends need no grant. Only the
 /// cluster's operator can make it that.
 pub(crate) fn is_exempt(view: &View<'_>, referrer: &ObjectKey) -> bool {
@@ -97,5 +106,28 @@ impl Query for Grants {
     fn compute(&self, view: &View<'_>) -> Vec<ReferenceGrantSpec> {
         let keys = view.in_namespace(Kind::ReferenceGrant, &self.namespace);
         keys.iter().filter_map(|key| view.reference_grant(key)).map(|grant| grant.spec.clone()).collect()
+    }
+}
+
+/// Query: whom the grants of a namespace name in namespaces that are not watched.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct UnwatchedGrantees {
+    namespace: Arc<str>,
+}
+
+impl Query for UnwatchedGrantees {
+    type Value = Vec<Referrer>;
+
+    fn compute(&self, view: &View<'_>) -> Vec<Referrer> {
+        if view.watches_all() {
+            return Vec::new();
+        }
+        let grants = view.get(&Grants { namespace: Arc::clone(&self.namespace) });
+        let entries = grants.iter().flat_map(|grant| &grant.from);
+        let referrers = entries.filter(|from| !view.is_watched(from.namespace.as_str())).filter_map(|from| {
+            let kind = Kind::of(from.group.as_str(), from.kind.as_str())?;
+            Some(Referrer { kind, namespace: from.namespace.shared() })
+        });
+        referrers.collect()
     }
 }

@@ -73,17 +73,23 @@ then:
         ancestors: [{ref: gw, Accepted: False/Invalid ~ Service other/auth is in a namespace that this controller does not watch}]
       model: {rules: {r: [500 filter_unresolved]}}
 ---
-name: a grant for the policies of a namespace that is not watched is a warning, unless it is only for their references
+name: a grant for the policies of a namespace that is not watched blocks what they may select, unless it is only for their references
 engine: [cluster]
 given:
   - {ReferenceGrant: routes, from: &from [{group: gateway.envoyproxy.io, kind: SecurityPolicy, namespace: other}], to: [{group: gateway.networking.k8s.io, kind: HTTPRoute}]}
   - {ReferenceGrant: secrets, from: *from, to: [{group: "", kind: Secret}]}
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]}]}
 reports: {watched: [default]}
 expect:
+  HTTPRoute/r:
+    parents: [{ref: gw, portcullis.dev/PolicyNotApplied: True/NotEnforced ~ a SecurityPolicy of the namespace other may select it}]
+  model: {rules: {r: [500 filter_unresolved]}}
   ReferenceGrant/routes:
     findings: [PC0382]
     messages: ["no SecurityPolicy of the namespace other is enforced, because this controller does not watch it"]
   ReferenceGrant/secrets: {findings: []}
 then:
   - reports: {watched: [default, other]}
-    expect: {ReferenceGrant/routes: {findings: []}}
+    expect: {ReferenceGrant/routes: {findings: []}, model: {rules: {r: [redirect 302]}}}
+  - {reports: {watched: [default]}, remove: [ReferenceGrant/routes], expect: {model: {rules: {r: [redirect 302]}}}}

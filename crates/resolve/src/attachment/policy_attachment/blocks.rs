@@ -13,6 +13,7 @@ use crate::base::causes::PORT_SETTINGS_OF_OLDER_SET;
 use crate::base::finding::{Conditions, condition};
 use crate::base::memo::{Barrier, Query};
 use crate::base::view::View;
+use crate::references::grants::{Referrer, unwatched_referrers};
 use crate::references::policy_targets::{
     PolicyAttachment, ProtectedTraffic, attachments, has_section, protecting_kinds,
 };
@@ -56,6 +57,19 @@ impl PolicyBlock {
             policy: Kind::ClientTrafficPolicy,
             section: None,
             protection: ProtectedTraffic::Everything,
+        }
+    }
+
+    /// The block of an object that a policy of a namespace that is not watched may select.
+    fn for_unwatched(Referrer { kind, namespace }: &Referrer) -> PolicyBlock {
+        let message = format!(
+            "a {kind} of the namespace {namespace} may select it, but this controller does not watch that namespace, so its traffic is blocked"
+        );
+        PolicyBlock {
+            message: message.into(),
+            policy: *kind,
+            section: None,
+            protection: ProtectedTraffic::widest(*kind),
         }
     }
 
@@ -118,7 +132,7 @@ pub(crate) fn blocks_on(view: &View<'_>, target: &ObjectKey) -> Vec<PolicyBlock>
     }
 }
 
-/// Query: whether any policy of a protecting kind exists. Without one, routes need no query of their own.
+/// Query: whether any policy of a protecting kind may exist. Without one, routes need no query of their own.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct AnyProtectingKind;
 
@@ -130,7 +144,7 @@ impl Query for AnyProtectingKind {
     }
 
     fn compute(&self, view: &View<'_>) -> bool {
-        protecting_kinds().any(|kind| view.has_any(kind))
+        !view.watches_all() || protecting_kinds().any(|kind| view.has_any(kind))
     }
 }
 
@@ -155,7 +169,13 @@ impl Query for BlocksOn {
             Some(PolicyBlock::new(&policy, section, protection?))
         };
         let attached = protecting_kinds().flat_map(|kind| attachments(view, kind, target));
-        attached.filter_map(block).collect::<BTreeSet<_>>().into_iter().collect()
+        let unwatched = unwatched_referrers(view, target).into_iter().filter(|from| {
+            protecting_kinds().any(|kind| kind == from.kind)
+                && from.kind.target_kinds().contains(&target.kind)
+        });
+        let blocks =
+            attached.filter_map(block).chain(unwatched.map(|from| PolicyBlock::for_unwatched(&from)));
+        blocks.collect::<BTreeSet<_>>().into_iter().collect()
     }
 }
 

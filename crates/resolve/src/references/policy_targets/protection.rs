@@ -36,7 +36,7 @@ impl ProtectedTraffic {
     }
 
     /// The widest protection of a kind. It is assumed for a rejected policy, whose settings cannot be read.
-    pub(super) fn widest(kind: Kind) -> ProtectedTraffic {
+    pub(crate) fn widest(kind: Kind) -> ProtectedTraffic {
         match kind {
             Kind::ClientTrafficPolicy => ProtectedTraffic::ClientCertificates,
             _ => ProtectedTraffic::Everything,
