@@ -38,6 +38,9 @@
 {{/* The controllerName of the GatewayClass. */}}
 {{- define "portcullis.classController" -}}
 {{- $builtIn := ternary "portcullis.dev/envoy-gateway-controller" "portcullis.dev/gateway-controller" (eq (include "portcullis.isEnvoy" .) "true") }}
+{{- if has .Values.ownControllerName (list "portcullis.dev/gateway-controller" "portcullis.dev/envoy-gateway-controller" "portcullis.dev/ingress-controller" "k8s.io/ingress-nginx") }}
+{{- fail "ownControllerName is a built-in name: choose one under a domain of yours, such as example.com/internal, or leave it empty." }}
+{{- end }}
 {{- .Values.ownControllerName | default $builtIn }}
 {{- end }}
 

@@ -140,14 +140,13 @@ impl Query for HostAccessOf {
             owners.within(hosts).partition(|name| owners.owner(name, namespace) == Owner::Namespace);
         let exclusion = match owner {
             Owner::Others if own.is_empty() => {
-                Some(format!("{hosts} is listed for other namespaces than {namespace}"))
+                Some(format!("{hosts} is reserved, and no valid entry gives it to namespace {namespace}"))
             }
             Owner::Others => Some(format!("of {hosts}, namespace {namespace} gets only {}", named(&own))),
             Owner::Nobody | Owner::Namespace if foreign.is_empty() => None,
-            Owner::Nobody | Owner::Namespace => Some(format!(
-                "namespace {namespace} does not get the hosts that are listed for others: {}",
-                named(&foreign)
-            )),
+            Owner::Nobody | Owner::Namespace => {
+                Some(format!("namespace {namespace} does not get these reserved hosts: {}", named(&foreign)))
+            }
         };
         HostAccess {
             owner,

@@ -233,7 +233,7 @@ causes! {
         "use another hostname, or have the namespace added to the ConfigMap that the Gateway's annotation portcullis.dev/host-owners names";
     HOSTS_EXCLUDED = "PC0393" Warning "HostNotOwned",
         "the route or listener matches hosts that are listed for other namespaces, and does not get their requests",
-        "name only the namespace's own hosts; the others are served as usual";
+        "to silence this, list its hostnames and leave out the reserved ones; its other hosts are served as usual";
     // Routes.
     ROUTE_NO_MATCHING_PARENT = "PC0401" Error "NoMatchingParent",
         "no listener of the parent matches the parentRef's sectionName and port",

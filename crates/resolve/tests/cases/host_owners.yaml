@@ -23,7 +23,7 @@ expect:
         Accepted: True/Accepted
         portcullis.dev/HostsExcluded: True/HostNotOwned = of *.apps.test, namespace shop gets only shop.apps.test
   HTTPRoute/evil/exact:
-    parents: [{ref: gw, Accepted: False/HostNotOwned ~ shop.test is listed for other namespaces than evil ~ a.apps.test}]
+    parents: [{ref: gw, Accepted: False/HostNotOwned ~ shop.test is reserved ~ gives it to namespace evil ~ a.apps.test}]
   HTTPRoute/evil/mixed:
     parents: [{ref: gw, Accepted: True/Accepted, portcullis.dev/HostsExcluded: True/HostNotOwned ~ shop.test}]
   GRPCRoute/evil/calls:
@@ -179,3 +179,12 @@ then:
     expect:
       model:
         routes: {gw/web: [cart], gw/web@shop.test: [], evil/gw/any: [any], evil/apart/exact: [any]}
+---
+name: the annotation on a GatewayClass closes its Gateways to other namespaces
+given:
+  - {GatewayClass: portcullis, annotations: {portcullis.dev/host-owners: owners}}
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]}
+  - {HTTPRoute: team/r, parentRefs: [{name: gw, namespace: default}]}
+expect:
+  Gateway/gw: {ResolvedRefs: False/InvalidHostOwners ~ has no effect on GatewayClass/portcullis}
+  model: {routes: {gw/web: []}}

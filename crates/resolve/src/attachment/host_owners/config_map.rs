@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portcullis_api::gateway::{Gateway, HOST_OWNERS_ANNOTATION};
 use portcullis_api::spelling::nearest_within;
-use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::HostPattern;
 
 use super::syntax::{Entries, EntryError, MAX_LISTED_HOSTS, add_entries};
@@ -79,7 +79,8 @@ impl Query for HostListOf {
     type Value = Option<Arc<HostList>>;
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
-        let reference = config_map(&*view.gateway(&self.gateway)?)?;
+        let gateway = view.gateway(&self.gateway)?;
+        let reference = config_map(&gateway).or_else(|| on_class(view, &self.gateway, &gateway).map(Err))?;
         let mut list = HostList {
             namespace: Arc::clone(&self.gateway.namespace),
             entries: Entries::new(),
@@ -107,8 +108,19 @@ fn config_map(gateway: &Gateway) -> Option<Result<ObjectKey, String>> {
     let mut keys = in_metadata.chain(for_infrastructure.map(|key| &**key));
     let key = keys.find(|key| is_meant_as_annotation(key))?;
     Some(Err(format!(
-        "{key:?} has no effect there: did you mean {HOST_OWNERS_ANNOTATION} in metadata.annotations?"
+        "{key:?} has no effect there: the annotation is {HOST_OWNERS_ANNOTATION}, in metadata.annotations"
     )))
+}
+
+/// The problem, if the annotation is on the Gateway's class or on one of its IngressClasses.
+fn on_class(view: &View<'_>, key: &ObjectKey, gateway: &Gateway) -> Option<String> {
+    let class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.shared());
+    let has_annotation = |class: &ObjectKey| {
+        let annotations = view.object(class).and_then(|class| class.metadata().annotations.as_ref());
+        annotations.is_some_and(|annotations| annotations.contains_key(HOST_OWNERS_ANNOTATION))
+    };
+    let class = std::iter::once(class).chain(view.attached(Kind::IngressClass, key)).find(has_annotation)?;
+    Some(format!("{HOST_OWNERS_ANNOTATION} has no effect on {class}: it belongs on the Gateway"))
 }
 
 fn is_meant_as_annotation(key: &str) -> bool {

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
-use portcullis_model::HostPattern;
+use portcullis_model::{Certificate, HostPattern};
 
 use super::client_certificates::HostClientAuth;
 use super::host_certificates::{certificate, is_valid_for};
@@ -33,7 +33,7 @@ pub(super) struct HostUsers {
     pub(super) namespaces: TwoNamespaces,
     /// Those that have it as a host, and not only as an alias.
     pub(super) naming: TwoNamespaces,
-    /// Those with a route that is served over TLS.
+    /// Those with a route that is served over TLS, with a certificate that an Ingress can replace.
     pub(super) with_tls_routes: TwoNamespaces,
     /// The namespace whose certificate is presented. If it has none, that is the listener's.
     pub(super) certificate_owner: Option<Arc<str>>,
@@ -79,6 +79,9 @@ impl Query for UsersOf {
             if user.claim.is_none() && user.uses_tls {
                 result.with_tls_routes.add(user.namespace());
             }
+        }
+        if result.with_tls_routes.first().is_some() && self.is_named_by_listener(view) {
+            result.with_tls_routes = TwoNamespaces::default();
         }
         let client_auth = |user: &User| user.claim.as_ref()?.protections.client_auth.clone();
         result.client_auth =
@@ -145,13 +148,28 @@ impl UsersOf {
 
     fn has_listener_certificate(&self, view: &View<'_>) -> bool {
         let name = HostPattern::parse(&self.name);
+        self.listener_certificates(view).iter().any(|(_, certificate)| is_valid_for(certificate, &name))
+    }
+
+    /// Whether a listener or its certificate has this very name. No Ingress replaces such a certificate.
+    fn is_named_by_listener(&self, view: &View<'_>) -> bool {
+        let name = HostPattern::parse(&self.name);
+        let mut certificates = self.listener_certificates(view).into_iter();
+        certificates.any(|(hostname, certificate)| hostname == name || certificate.names().contains(&name))
+    }
+
+    /// Those of the listeners for the name, each with its listener's hostname.
+    fn listener_certificates(&self, view: &View<'_>) -> Vec<(HostPattern, Arc<Certificate>)> {
+        let name = HostPattern::parse(&self.name);
         let referrer = Referrer::of(&self.gateway);
         let listeners = view.get(&DeclaredListeners { owner: self.gateway.clone() });
-        let for_name = listeners.iter().filter(|listener| listener.hostname.intersects(&name));
-        let references =
-            for_name.filter_map(|listener| listener.tls.as_ref()).flat_map(|tls| &tls.certificates);
-        let mut loaded = references.filter_map(|one| certificates::certificate(view, &referrer, one).ok());
-        loaded.any(|certificate| is_valid_for(&certificate, &name))
+        let mut found = Vec::new();
+        for listener in listeners.iter().filter(|listener| listener.hostname.intersects(&name)) {
+            let references = listener.tls.iter().flat_map(|tls| &tls.certificates);
+            let loaded = references.filter_map(|one| certificates::certificate(view, &referrer, one).ok());
+            found.extend(loaded.map(|certificate| (listener.hostname.clone(), certificate)));
+        }
+        found
     }
 }
 

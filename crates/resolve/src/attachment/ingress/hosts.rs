@@ -98,8 +98,7 @@ impl SettingsOf {
 
     /// The name for `from-to-www-redirect`, unless an Ingress has it.
     fn www_alias(&self, view: &View<'_>) -> Option<Arc<str>> {
-        let name =
-            self.host.strip_prefix("www.").map_or_else(|| format!("www.{}", self.host).into(), Arc::from);
+        let name = www_counterpart(&self.host);
         let is_host = self.claims_on(view, &name).namespaces.first().is_some();
         let is_alias =
             !accepted_claims(view, &self.gateway, &name, &view.ingresses_with_alias(&name)).is_empty();
@@ -146,6 +145,11 @@ impl Query for SettingsOf {
     }
 }
 
+/// A host with `www.` if it has none, and otherwise without.
+fn www_counterpart(host: &str) -> Arc<str> {
+    host.strip_prefix("www.").map_or_else(|| format!("www.{host}").into(), Arc::from)
+}
+
 /// The hosts of an Ingress that a listener accepts.
 pub(super) fn attached(reader: &mut AnnotationReader<'_>) -> Vec<Host> {
     let view = reader.validator.view;
@@ -176,8 +180,8 @@ pub(super) fn attached(reader: &mut AnnotationReader<'_>) -> Vec<Host> {
             reader.validator.add(certificate(view, reader.ingress, &host.name).and_then(Result::err));
         }
         report_unserved_aliases(reader, &claim, &host);
-        if let Some(www) = host.shared.www_alias.as_ref().filter(|_| claim.redirects_www) {
-            report_excluded(reader, &claim, "from-to-www-redirect", www);
+        if claim.redirects_www && matches!(host.pattern, HostPattern::Exact(_)) {
+            report_excluded(reader, &claim, "from-to-www-redirect", &www_counterpart(&host.name));
         }
         if claim.uses_hosts() {
             report_neighbours(reader, &claim, &host);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::FieldPath;
+use portcullis_api::ingress::Ingress;
 use portcullis_model::{HostPattern, HostTls};
 
 use super::host_claims::is_shared;
@@ -18,7 +19,7 @@ pub(super) enum Sharing {
     Unrestricted,
     /// Catch-alls give way.
     Shared,
-    /// All give way, since it is an alias, and another namespace comes first there.
+    /// All give way: it is an alias and another namespace comes first there, or it is a guess at an invalid host.
     Yielding,
 }
 
@@ -64,12 +65,27 @@ impl ServerNames {
         if !has_catch_all {
             own.sharing = Sharing::Unrestricted;
         }
+        if is_guessed(reader, host) {
+            own.sharing = Sharing::Yielding;
+        }
         let aliases =
             host.shared.aliases.iter().map(|one| alias(reader, one, &wanted, own.sharing)).collect();
         let www = host.shared.www_alias.as_ref();
         let www = www.map(|name| server_name(reader, name, &HostTls { clients: None, ..wanted }));
         ServerNames { host: own, aliases, www }
     }
+}
+
+/// Whether the host is written as something else, such as a URL, outside the Gateway's namespace.
+fn is_guessed(reader: &AnnotationReader<'_>, host: &Host) -> bool {
+    let Ingress { rules, problems, .. } = reader.ingress;
+    let has_problem = |index: usize| {
+        problems
+            .iter()
+            .any(|problem| problem.path == FieldPath::of("spec").field("rules").index(index).field("host"))
+    };
+    let mut of_host = rules.iter().enumerate().filter(|(_, rule)| rule.host == host.name);
+    reader.key.namespace != reader.class.gateway.namespace && of_host.any(|(index, _)| has_problem(index))
 }
 
 fn unrestricted(name: &str, wanted: &HostTls) -> ServerName {

@@ -175,6 +175,8 @@ fn a_host_that_is_not_a_dns_name_keeps_the_requests_that_it_was_meant_for() {
     let objects = [
         ingress("open", &[], &["Prefix a.test/ app", "Prefix / app"]),
         ingress("guarded", &BASIC_AUTH, &["Prefix a.test/admin app"]),
+        web() + &ingress("web/site", &[], &["Prefix c.test/ app"]),
+        ingress("tenant/port", &BASIC_AUTH, &["Prefix c.test:80/ other"]),
         ingress("underscore", &BASIC_AUTH, &["Prefix b_b.test/admin app"]),
     ];
     let Some(engines) = start(&[], &objects) else { return };
@@ -187,7 +189,10 @@ fn a_host_that_is_not_a_dns_name_keeps_the_requests_that_it_was_meant_for() {
         r#""a.test:8080", http: {paths: [{path: "/admin""#,
     );
     engines.eventually(&get("a port", "a.test/admin").status(500));
-    engines.check(&[get("the host's other paths", "a.test/").backend("app")]);
+    engines.check(&[
+        get("the host's other paths", "a.test/").backend("app"),
+        get("a guess closes no path of another namespace", "c.test/").backend("app"),
+    ]);
 }
 
 #[test]
