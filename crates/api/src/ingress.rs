@@ -1,5 +1,6 @@
 //! Ingress and IngressClass (`networking.k8s.io/v1`).
 
+mod settings;
 pub mod snippet;
 
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Serialize;
 
 use crate::{Diagnostic, FieldPath, Kind, ObjectKey};
+pub use settings::{Annotation, ConfigKey, Definition, Role, Scope, Support, ValueType};
 
 /// The `controller` of our own IngressClasses.
 pub const CONTROLLER: &str = "portcullis.dev/ingress-controller";
@@ -20,8 +22,9 @@ pub const ANNOTATION_PREFIX: &str = "nginx.ingress.kubernetes.io/";
 pub const CONFIG_MAP_ANNOTATION: &str = "portcullis.dev/config-map";
 /// The annotation of an IngressClass that names the Service of `--default-backend-service`, as `namespace/name`.
 pub const DEFAULT_BACKEND_ANNOTATION: &str = "portcullis.dev/default-backend";
-/// The keys of ingress-nginx's ConfigMap that name further ConfigMaps.
-pub const REFERRING_KEYS: [&str; 2] = ["add-headers", "proxy-set-headers"];
+#[doc(hidden)]
+#[deprecated(note = "use `Definition::referent`")]
+pub const REFERRING_KEYS: [&str; 2] = [ConfigKey::AddHeaders.name(), ConfigKey::ProxySetHeaders.name()];
 /// The most names in `server-alias`.
 pub const MAX_ALIASES: usize = 16;
 
@@ -135,10 +138,24 @@ impl Ingress {
     }
 
     /// The value of one of them, unless it is empty.
+    pub fn value_of(&self, annotation: Annotation) -> Option<&str> {
+        self.value_by_name(annotation.name())
+    }
+
+    /// Whether one of them is set and not empty.
+    pub fn has(&self, annotation: Annotation) -> bool {
+        self.value_of(annotation).is_some()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `value_of`")]
     pub fn annotation(&self, name: &str) -> Option<&str> {
-        self.nginx_annotations()
-            .find(|(other, value)| *other == name && !value.is_empty())
-            .map(|(_, value)| value)
+        self.value_by_name(name)
+    }
+
+    fn value_by_name(&self, name: &str) -> Option<&str> {
+        let mut annotations = self.nginx_annotations();
+        annotations.find(|(other, value)| *other == name && !value.is_empty()).map(|(_, value)| value)
     }
 
     /// The key under which it is indexed as a child. Without a class, the name is empty.
@@ -159,8 +176,11 @@ impl Ingress {
 
     /// The names in `server-alias`, in lower case.
     pub fn aliases(&self) -> impl Iterator<Item = Arc<str>> {
-        let names =
-            self.annotation("server-alias").unwrap_or_default().split(',').flat_map(str::split_whitespace);
+        let names = self
+            .value_of(Annotation::ServerAlias)
+            .unwrap_or_default()
+            .split(',')
+            .flat_map(str::split_whitespace);
         names.map(|name| name.to_ascii_lowercase().into())
     }
 
@@ -191,20 +211,12 @@ impl Ingress {
         let services = self.services().map(|(name, _)| (Kind::Service, &**name));
         let certificates =
             self.tls.iter().filter_map(|tls| Some((Kind::Secret, tls.secret_name.as_deref()?)));
-        let annotated =
-            REFERRING_ANNOTATIONS.iter().filter_map(|(name, kind)| Some((*kind, self.annotation(name)?)));
+        let annotated = self
+            .nginx_annotations()
+            .filter_map(|(name, value)| Some((Annotation::from_name(name)?.definition().referent()?, value)));
         services.chain(certificates).chain(annotated).filter_map(|(kind, name)| self.local_object(kind, name))
     }
 }
-
-const REFERRING_ANNOTATIONS: [(&str, Kind); 6] = [
-    ("auth-tls-secret", Kind::Secret),
-    ("proxy-ssl-secret", Kind::Secret),
-    ("default-backend", Kind::Service),
-    ("auth-secret", Kind::Secret),
-    ("auth-proxy-set-headers", Kind::ConfigMap),
-    ("custom-headers", Kind::ConfigMap),
-];
 
 /// The field of a path, by the index of its rule and its own.
 pub fn path_field((rule, path): (usize, usize)) -> FieldPath {

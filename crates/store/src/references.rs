@@ -4,7 +4,7 @@
 
 use portcullis_api::indexed::IndexedValue;
 use portcullis_api::ingress::{
-    REFERRING_KEYS, class_config_map, class_default_backend, named_gateway, qualified_object,
+    ConfigKey, class_config_map, class_default_backend, named_gateway, qualified_object,
 };
 use portcullis_api::references::PolicyTargetRef;
 use portcullis_api::{Kind, Object, ObjectKey};
@@ -80,7 +80,8 @@ pub(crate) fn visit_references_by_kind(object: &Object, visit: &mut dyn FnMut(Ob
         }
         Object::ConfigMap(map) => {
             let named = |key| qualified_object(Kind::ConfigMap, map.data.as_ref()?.get(key)?);
-            REFERRING_KEYS.into_iter().filter_map(named).for_each(visit);
+            let keys = ConfigKey::ALL.iter().filter(|key| key.definition().referent().is_some());
+            keys.map(|key| key.name()).filter_map(named).for_each(visit);
         }
         _ => {}
     }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use portcullis_api::ingress::{Ingress, class_config_map, snippet};
+use portcullis_api::ingress::{Annotation, Ingress, Role, class_config_map, snippet};
 use portcullis_api::listener::Listener;
 use portcullis_api::xbackend::XBackendTlsMode;
 use portcullis_api::{Kind, Object};
@@ -13,26 +13,6 @@ use serde_json::{Value, json, to_value};
 
 /// The fields of a policy's spec that protect nothing.
 const NEUTRAL_POLICY_FIELDS: [&str; 5] = ["targetRef", "targetRefs", "targetSelectors", "mergeType", "cors"];
-
-/// How the names of the annotations start that neither protect nor decide which rule a request gets.
-const NEUTRAL_ANNOTATIONS: [&str; 16] = [
-    "affinity",
-    "canary-weight",
-    "client-body-buffer-size",
-    "cors-",
-    "enable-cors",
-    "load-balance",
-    "proxy-body-size",
-    "proxy-buffer",
-    "proxy-connect-timeout",
-    "proxy-cookie-",
-    "proxy-next-upstream",
-    "proxy-read-timeout",
-    "proxy-redirect-",
-    "proxy-send-timeout",
-    "session-cookie-",
-    "upstream-hash-by",
-];
 
 /// Whether an object may hold a protection.
 pub(super) fn is_protection(object: &Object) -> bool {
@@ -148,9 +128,12 @@ fn protecting_annotations(ingress: &Ingress) -> impl Iterator<Item = (&str, &str
         directive.block.is_none()
             && directive.words.first().is_some_and(|name| name == "add_header" || name == "more_set_headers")
     };
-    ingress.nginx_annotations().filter(move |(name, value)| match *name {
-        "configuration-snippet" => !snippet::parse(value).is_ok_and(|all| all.iter().all(adds_header)),
-        name => !NEUTRAL_ANNOTATIONS.iter().any(|start| name.starts_with(start)),
+    ingress.nginx_annotations().filter(move |(name, value)| match Annotation::from_name(name) {
+        Some(Annotation::ConfigurationSnippet) => {
+            !snippet::parse(value).is_ok_and(|all| all.iter().all(adds_header))
+        }
+        Some(annotation) => annotation.definition().role != Role::Neutral,
+        None => true,
     })
 }
 

@@ -1,5 +1,6 @@
 //! The settings of a rule that need a SecurityPolicy or a BackendTrafficPolicy.
 
+use portcullis_api::ingress::Annotation;
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 use portcullis_model::{
     AuthorizationAction, AuthorizationRule, AuthorizationRules, ClientRateLimit, Compression, ContentCoding,
@@ -65,9 +66,9 @@ impl RuleConverter<'_, '_> {
             &self.ingress.namespace,
             &*self.ingress.name,
         ));
-        let sets_headers =
-            |name| matches!(annotated, Some(Object::Ingress(ingress)) if ingress.annotation(name).is_some());
-        if auth.sign_in.is_some() || ["auth-snippet", "auth-proxy-set-headers"].into_iter().any(sets_headers)
+        let sets_headers = |name| matches!(annotated, Some(Object::Ingress(ingress)) if ingress.has(name));
+        if auth.sign_in.is_some()
+            || [Annotation::AuthSnippet, Annotation::AuthProxySetHeaders].into_iter().any(sets_headers)
         {
             return self.inexpressible("extAuth has neither auth-signin nor added headers");
         }

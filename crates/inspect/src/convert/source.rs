@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use portcullis_api::admission::admit;
 use portcullis_api::ingress::{
-    CONFIG_MAP_ANNOTATION, CONTROLLER, Ingress, IngressClass, class_config_map, is_default_class,
+    Annotation, CONFIG_MAP_ANNOTATION, CONTROLLER, Ingress, IngressClass, class_config_map, is_default_class,
     named_gateway,
 };
 use portcullis_api::{Kind, Object, ObjectKey, Severity};
@@ -128,9 +128,7 @@ impl<'i> Source<'i> {
                 .filter(|found| found.severity() > Severity::Info && found.rule.code != CERTIFICATE_UNUSABLE);
             shown.for_each(|found| conversion.differs(found.object.as_ref().unwrap_or(key), &found.message));
         }
-        for (key, _) in
-            self.ingresses().filter(|(_, ingress)| ingress.annotation("default-backend").is_some())
-        {
+        for (key, _) in self.ingresses().filter(|(_, ingress)| ingress.has(Annotation::DefaultBackend)) {
             conversion.differs(key, "default-backend is left out, with its error pages");
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::fmt;
 
+use portcullis_api::ingress::Annotation;
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey, Position};
 use portcullis_model::HostPattern;
 
@@ -98,7 +99,9 @@ fn rule_names(object: &Object) -> Vec<Option<String>> {
         GrpcRoute(route) => {
             route.spec.rules.iter().map(|rule| rule.name.as_deref().map(str::to_owned)).collect()
         }
-        Ingress(ingress) if ingress.annotation("canary") != Some("true") => vec![None; ingress.rules.len()],
+        Ingress(ingress) if ingress.value_of(Annotation::Canary) != Some("true") => {
+            vec![None; ingress.rules.len()]
+        }
         _ => Vec::new(),
     }
 }

@@ -1,6 +1,6 @@
 //! Lowers Ingresses to routes, with the meaning that ingress-nginx gives them.
 //!
-//! Read in this order: [`class`] (which Ingresses are ours), [`support`] (the table of annotations), [`reader`] and
+//! Read in this order: [`class`] (which Ingresses are ours), [`Annotation`] (the table), [`reader`] and
 //! [`settings`] (their values), [`hosts`] (what a namespace's Ingresses of a host share), [`host_users`] (what namespaces
 //! cannot but share), [`paths`] and [`rules`] (the result).
 
@@ -12,6 +12,7 @@ mod catch_all;
 mod class;
 mod client_certificates;
 mod compression;
+mod config;
 mod error_pages;
 mod forward_auth;
 mod gateway_defaults;
@@ -26,6 +27,7 @@ mod log_format;
 mod passthrough;
 mod paths;
 mod reader;
+mod reference;
 mod response_rewrites;
 mod responses;
 mod rules;
@@ -33,13 +35,13 @@ mod schemes;
 mod server_names;
 mod settings;
 mod snippets;
-mod support;
 mod tracing;
 mod variables;
 
 use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
+use portcullis_api::ingress::Annotation;
 
 use crate::attachment::routes::{IngressRoutes, ResolvedRoute, ServedRoute};
 use crate::base::origin::origin;
@@ -49,7 +51,7 @@ use reader::AnnotationReader;
 pub(crate) use class::{ClassOf, class_keys, ingress_class};
 pub(crate) use gateway_defaults::{default_tracing, gateway_defaults};
 pub(crate) use host_certificates::is_valid_for;
-pub use support::ingress_reference;
+pub use reference::ingress_reference;
 
 /// Resolves an Ingress. `None` if it does not exist or is not ours.
 pub(crate) fn read(view: &View<'_>, key: &ObjectKey) -> Option<ResolvedRoute> {
@@ -58,7 +60,7 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey) -> Option<ResolvedRoute> {
     let mut reader = AnnotationReader::new(view, key, &ingress, &class);
     reader.report_problems();
     let hosts = hosts::attached(&mut reader);
-    let routes = if reader.is_on("canary", false) {
+    let routes = if reader.is_on(Annotation::Canary, false) {
         canary::check(&mut reader, &hosts);
         IngressRoutes { origin: origin(key), hosts: Vec::new(), passthrough: None, clusters: Vec::new() }
     } else {

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
+use portcullis_api::ingress::{Annotation, ConfigKey};
 use portcullis_api::{Kind, Object};
 use portcullis_model::AuthorizationAction::{self, Allow, Deny};
 use portcullis_model::{
@@ -25,16 +26,17 @@ const DEFAULT_BODY_BYTES: u64 = 1 << 20;
 /// The rules of the annotations and the ConfigMap, in nginx's order.
 pub(super) fn address_rules(reader: &mut AnnotationReader<'_>) -> Vec<AuthorizationRule> {
     let mut rules = Vec::new();
-    if let Some(denied) = reader.inherited("denylist-source-range") {
+    if let Some(denied) = reader.inherited(Annotation::DenylistSourceRange) {
         rules.extend(address_rule(reader, &denied, Deny));
     }
-    if let Some(allowed) =
-        reader.get("allowlist-source-range").or_else(|| reader.inherited("whitelist-source-range"))
+    if let Some(allowed) = reader
+        .get(Annotation::AllowlistSourceRange)
+        .or_else(|| reader.inherited(Annotation::WhitelistSourceRange))
     {
         rules.extend(address_rule(reader, &allowed, Allow));
         rules.extend(address_rule(reader, &Setting { text: "all", ..allowed }, Deny));
     }
-    if let Some(satisfy) = reader.get("satisfy").filter(|value| value.text != "all") {
+    if let Some(satisfy) = reader.get(Annotation::Satisfy).filter(|value| value.text != "all") {
         reader.ignored::<()>(&satisfy, "a client must pass every check");
     }
     rules
@@ -53,7 +55,7 @@ pub(super) fn address_rule(
 
 /// The rules of the `block-` keys, which apply to every location.
 pub(super) fn blocked(reader: &mut AnnotationReader<'_>) -> Vec<AuthorizationRule> {
-    let addresses = reader.config("block-cidrs").and_then(|value| address_rule(reader, &value, Deny));
+    let addresses = reader.config(ConfigKey::BlockCidrs).and_then(|value| address_rule(reader, &value, Deny));
     reader.class.blocked_headers.iter().cloned().chain(addresses).collect()
 }
 
@@ -110,7 +112,7 @@ fn networks(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<Cl
 /// Says so if ingress-nginx took the client's address from a load balancer, and a listener does not. An allow list of
 /// private networks would then admit everyone.
 pub(super) fn client_address_problem(reader: &mut AnnotationReader<'_>) -> Option<String> {
-    let key = CLIENT_ADDRESS_KEYS.into_iter().find(|key| reader.is_configured(key, false))?;
+    let key = CLIENT_ADDRESS_KEYS.into_iter().find(|key| reader.is_configured(*key, false))?;
     let view = reader.validator.view;
     let by_default = view.get(&DefaultsOf(reader.class.gateway.clone())).iter().any(|it| it.finds_clients());
     let is_configured = |listener: &Arc<str>| {
@@ -137,19 +139,20 @@ pub(super) fn client_address_problem(reader: &mut AnnotationReader<'_>) -> Optio
 
 pub(super) fn rate_limit(
     reader: &mut AnnotationReader<'_>,
-    name: &'static str,
+    name: Annotation,
     unit: RateLimitUnit,
 ) -> Option<Filter> {
-    let (requests, exempt, status) = limit(reader, name, "limit-req-status-code")?;
-    let burst = requests * reader.number("limit-burst-multiplier", 1..=1000).unwrap_or(5);
+    let (requests, exempt, status) = limit(reader, name, ConfigKey::LimitReqStatusCode)?;
+    let burst = requests * reader.number(Annotation::LimitBurstMultiplier, 1..=1000).unwrap_or(5);
     let limit = ClientRateLimit { owner: origin(reader.key), requests, unit, burst, exempt, status };
     Some(Filter::ClientRateLimit(Arc::new(limit)))
 }
 
 pub(super) fn concurrency_limit(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
-    let value = reader.get("limit-connections").filter(|value| value.text != "0")?;
+    let value = reader.get(Annotation::LimitConnections).filter(|value| value.text != "0")?;
     reader.require_native(&value);
-    let (requests, exempt, status) = limit(reader, "limit-connections", "limit-conn-status-code")?;
+    let (requests, exempt, status) =
+        limit(reader, Annotation::LimitConnections, ConfigKey::LimitConnStatusCode)?;
     let limit = ClientConcurrencyLimit { owner: origin(reader.key), requests, exempt, status };
     Some(Filter::ClientConcurrencyLimit(Arc::new(limit)))
 }
@@ -157,20 +160,20 @@ pub(super) fn concurrency_limit(reader: &mut AnnotationReader<'_>) -> Option<Fil
 /// The number of requests, the exempt clients, and the status.
 fn limit(
     reader: &mut AnnotationReader<'_>,
-    name: &'static str,
-    status_key: &str,
+    name: Annotation,
+    status_key: ConfigKey,
 ) -> Option<(u32, ClientNetworks, u16)> {
     let value = reader.get(name).filter(|value| value.text != "0")?;
     let requests =
         reader.validator.integer(&value.path, value.text.parse().unwrap_or(0i64), 1..=1_000_000)?;
-    let exempt = reader.get("limit-allowlist").or_else(|| reader.get("limit-whitelist"));
+    let exempt = reader.get(Annotation::LimitAllowlist).or_else(|| reader.get(Annotation::LimitWhitelist));
     let exempt = exempt.map_or_else(|| Some(Vec::new().into()), |value| networks(reader, &value))?;
     let status = reader.config(status_key).and_then(|value| reader.in_range(&value, 400..=599));
     Some((requests, exempt, status.unwrap_or(503)))
 }
 
 pub(super) fn body_size(reader: &mut AnnotationReader<'_>) -> Option<u64> {
-    let value = reader.inherited("proxy-body-size")?;
+    let value = reader.inherited(Annotation::ProxyBodySize)?;
     size(value.text).or_else(|| reader.ignored(&value, "it is not a size such as 8m"))
 }
 
@@ -188,8 +191,8 @@ pub(super) fn size(text: &str) -> Option<u64> {
 }
 
 pub(super) fn basic_auth(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
-    let is_map = reader.get("auth-secret-type").is_some_and(|value| value.text == "auth-map");
-    let value = match (reader.get("auth-type"), reader.get("auth-secret")) {
+    let is_map = reader.get(Annotation::AuthSecretType).is_some_and(|value| value.text == "auth-map");
+    let value = match (reader.get(Annotation::AuthType), reader.get(Annotation::AuthSecret)) {
         (None, None) => return None,
         (Some(kind), Some(secret)) if kind.text == "basic" => secret,
         (Some(value), _) | (_, Some(value)) => {

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use portcullis_api::Kind;
+use portcullis_api::ingress::Annotation;
 use portcullis_model::{
     Alpn, Hostname, InheritedTls, TlsOptions, TlsVersion, Trust, UpstreamName, UpstreamProtocol, UpstreamTls,
 };
 
 use super::client_certificates::authorities;
-use super::reader::AnnotationReader;
-use super::support::is_off;
+use super::reader::{AnnotationReader, is_off};
 use crate::base::origin::origin;
 use crate::references::ca_bundles::entry;
 use crate::references::certificates::SecretCertificate;
@@ -21,16 +21,16 @@ pub(super) fn read(
     snippet_name: Option<Hostname>,
 ) -> UpstreamTls {
     let name = reader
-        .get("proxy-ssl-name")
+        .get(Annotation::ProxySslName)
         .and_then(|value| host_name(value.text).or_else(|| reader.ignored(&value, "it is not a DNS name")));
-    let (name, secret, view) = (name.or(snippet_name), reader.get("proxy-ssl-secret"), reader.validator.view);
-    let trust =
-        reader.get("proxy-ssl-verify").filter(|value| !is_off(value.text)).and_then(|verify| {
-            match (&secret, &name) {
-                (Some(secret), Some(_)) => authorities(reader, secret),
-                _ => reader.invalid(&verify, "it needs proxy-ssl-secret and proxy-ssl-name"),
-            }
-        });
+    let (name, secret, view) =
+        (name.or(snippet_name), reader.get(Annotation::ProxySslSecret), reader.validator.view);
+    let trust = reader.get(Annotation::ProxySslVerify).filter(|value| !is_off(value.text)).and_then(
+        |verify| match (&secret, &name) {
+            (Some(secret), Some(_)) => authorities(reader, secret),
+            _ => reader.invalid(&verify, "it needs proxy-ssl-secret and proxy-ssl-name"),
+        },
+    );
     let identity = secret.and_then(|named| {
         let key = reader.object(&named, Kind::Secret)?;
         let has_only_cas = view.secret(&key).is_some() && entry(view, &key, "tls.crt").is_err();
@@ -39,7 +39,7 @@ pub(super) fn read(
         reader.valid(&named, loaded.map_err(|problem| format!("{key} {problem}")))
     });
     let mut options = TlsOptions::for_backends();
-    if reader.get("proxy-ssl-protocols").is_some_and(|versions| versions.text == "TLSv1.3") {
+    if reader.get(Annotation::ProxySslProtocols).is_some_and(|versions| versions.text == "TLSv1.3") {
         options.min_version = TlsVersion::V1_3;
     }
     UpstreamTls {

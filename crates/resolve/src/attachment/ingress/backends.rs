@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_api::ingress::{BackendPort, IngressBackend, path_field};
+use portcullis_api::ingress::{Annotation, BackendPort, IngressBackend, path_field};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
     Cluster, ClusterKey, ConsistentHash, EndpointsKey, Failure, FailureReason, Filter, HashCookie, HashKey,
@@ -13,8 +13,7 @@ use portcullis_model::{
 };
 
 use super::backend_tls;
-use super::reader::{AnnotationReader, Setting};
-use super::support::is_off;
+use super::reader::{AnnotationReader, Setting, is_off};
 use super::variables::is_name_character;
 use crate::base::causes::{UNSUPPORTED_BACKEND_KIND, UNSUPPORTED_BACKEND_TYPE};
 use crate::base::finding::Finding;
@@ -44,16 +43,18 @@ impl<'a> BackendResolver<'a> {
         reader: &mut AnnotationReader<'a>,
         snippet_name: Option<Hostname>,
     ) -> BackendResolver<'a> {
-        let protocol =
-            reader.get("backend-protocol").and_then(|value| match value.text.to_ascii_uppercase().as_str() {
+        let protocol = reader.get(Annotation::BackendProtocol).and_then(|value| {
+            match value.text.to_ascii_uppercase().as_str() {
                 "HTTP" => None,
                 "HTTPS" => Some((UpstreamProtocol::Http1, true)),
                 "GRPC" => Some((UpstreamProtocol::Http2, false)),
                 "GRPCS" => Some((UpstreamProtocol::Http2, true)),
                 _ => reader.invalid(&value, "it must be HTTP, HTTPS, GRPC or GRPCS"),
-            });
+            }
+        });
         let (protocol, uses_tls) = protocol.unwrap_or((UpstreamProtocol::Http1, false));
-        if let Some(verify) = reader.get("proxy-ssl-verify").filter(|value| !uses_tls && !is_off(value.text))
+        if let Some(verify) =
+            reader.get(Annotation::ProxySslVerify).filter(|value| !uses_tls && !is_off(value.text))
         {
             reader.invalid::<()>(&verify, "it needs backend-protocol HTTPS or GRPCS");
         }
@@ -64,9 +65,9 @@ impl<'a> BackendResolver<'a> {
             tls: uses_tls.then(|| Arc::new(backend_tls::read(reader, protocol, snippet_name))),
             fallback: default_backend(reader),
             allows_external_names: reader.class.allows_external_names,
-            uses_cluster_ip: reader.is_on("service-upstream", false),
+            uses_cluster_ip: reader.is_on(Annotation::ServiceUpstream, false),
             traffic: TrafficPolicy {
-                connect_timeout: seconds(reader, "proxy-connect-timeout"),
+                connect_timeout: seconds(reader, Annotation::ProxyConnectTimeout),
                 load_balancer: load_balancer(reader).unwrap_or_default(),
                 ..TrafficPolicy::default()
             },
@@ -181,7 +182,7 @@ pub(super) fn first_port(view: &View<'_>, service: &ObjectKey) -> Option<Endpoin
 
 /// That of the annotation.
 pub(super) fn default_backend(reader: &mut AnnotationReader<'_>) -> Option<EndpointsKey> {
-    let value = reader.get("default-backend")?;
+    let value = reader.get(Annotation::DefaultBackend)?;
     let service = reader.ingress.local_object(Kind::Service, value.text);
     let endpoints = service.and_then(|service| first_port(reader.validator.view, &service));
     endpoints
@@ -209,18 +210,18 @@ pub(super) fn report_unresolved(reader: &mut AnnotationReader<'_>) {
         .for_each(|backend| check(backend, &|| FieldPath::of("spec").field("defaultBackend")));
 }
 
-pub(super) fn seconds(reader: &mut AnnotationReader<'_>, name: &'static str) -> Option<Duration> {
+pub(super) fn seconds(reader: &mut AnnotationReader<'_>, name: Annotation) -> Option<Duration> {
     reader.number(name, 1..=u32::MAX).map(|seconds| Duration::from_secs(seconds.into()))
 }
 
 fn load_balancer(reader: &mut AnnotationReader<'_>) -> Option<LoadBalancer> {
-    if let Some(value) = reader.get("upstream-hash-by") {
+    if let Some(value) = reader.get(Annotation::UpstreamHashBy) {
         let key = hash_key(value.text).or_else(|| {
             reader.ignored(&value, "its key must be $remote_addr, or one $http_, $cookie_ or $arg_ variable")
         });
         return key.map(|key| LoadBalancer::ConsistentHash(ConsistentHash::by(key)));
     }
-    let value = reader.inherited("load-balance")?;
+    let value = reader.inherited(Annotation::LoadBalance)?;
     match value.text {
         "round_robin" => Some(LoadBalancer::RoundRobin),
         "ewma" => Some(LoadBalancer::LeastRequest),
@@ -243,14 +244,14 @@ fn hash_key(text: &str) -> Option<HashKey> {
 
 pub(super) fn retry(reader: &mut AnnotationReader<'_>) -> Retry {
     // In nginx 0 tries every endpoint, whose number is not known here.
-    let tries = reader.number("proxy-next-upstream-tries", 1..=Retry::MAX_ATTEMPTS).unwrap_or(3);
+    let tries = reader.number(Annotation::ProxyNextUpstreamTries, 1..=Retry::MAX_ATTEMPTS).unwrap_or(3);
     let mut retry = Retry {
         codes: Vec::new(),
         attempts: tries - 1,
         backoff: Retry::DEFAULT_BACKOFF,
         options: RetryOptions::default(),
     };
-    let Some(value) = reader.inherited("proxy-next-upstream") else { return retry };
+    let Some(value) = reader.inherited(Annotation::ProxyNextUpstream) else { return retry };
     let has = |condition: &str| value.text.split_whitespace().any(|word| word == condition);
     retry.codes =
         [403, 404, 429, 500, 502, 503, 504].into_iter().filter(|code| has(&format!("http_{code}"))).collect();
@@ -267,7 +268,7 @@ pub(super) fn retry(reader: &mut AnnotationReader<'_>) -> Retry {
 }
 
 pub(super) fn mirror(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
-    let value = reader.get("mirror-target")?;
+    let value = reader.get(Annotation::MirrorTarget)?;
     let url = value.text.strip_suffix("$request_uri").map(|url| url.trim_end_matches('/'));
     let url = url.filter(|url| url.matches('/').count() == 2 && !url.contains(['$', '?']));
     let url =
@@ -286,16 +287,18 @@ pub(super) struct Affinity {
 
 impl Affinity {
     pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<Affinity> {
-        let kind = reader.get("affinity")?;
+        let kind = reader.get(Annotation::Affinity)?;
         if kind.text != "cookie" {
             return reader.ignored(&kind, "it must be cookie");
         }
-        let name = reader.get("session-cookie-name").and_then(|value| cookie_name(reader, &value));
-        let path = reader.get("session-cookie-path").and_then(|value| match is_cookie_path(value.text) {
-            true => Some(value.text.into()),
-            false => reader.ignored(&value, "it is not a path"),
-        });
-        let max_age = seconds(reader, "session-cookie-max-age").or(seconds(reader, "session-cookie-expires"));
+        let name = reader.get(Annotation::SessionCookieName).and_then(|value| cookie_name(reader, &value));
+        let path =
+            reader.get(Annotation::SessionCookiePath).and_then(|value| match is_cookie_path(value.text) {
+                true => Some(value.text.into()),
+                false => reader.ignored(&value, "it is not a path"),
+            });
+        let max_age = seconds(reader, Annotation::SessionCookieMaxAge)
+            .or(seconds(reader, Annotation::SessionCookieExpires));
         Some(Affinity { name: name.unwrap_or_else(|| "INGRESSCOOKIE".into()), path, max_age })
     }
 

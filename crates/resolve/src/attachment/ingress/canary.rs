@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
-use portcullis_api::ingress::{Ingress, IngressPath, path_field};
+use portcullis_api::ingress::{Annotation, Ingress, IngressPath, path_field};
 use portcullis_model::{CookieMatch, HeaderMatch, ValueMatch};
 
 use super::backends::{cookie_name, report_unresolved};
@@ -31,24 +31,28 @@ pub(super) enum Condition {
 impl Canary {
     pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Canary {
         let mut conditions = header_conditions(reader).unwrap_or_default();
-        if let Some(name) = reader.get("canary-by-cookie").and_then(|value| cookie_name(reader, &value)) {
+        if let Some(name) =
+            reader.get(Annotation::CanaryByCookie).and_then(|value| cookie_name(reader, &value))
+        {
             conditions
                 .extend(switches(|value| Condition::Cookie(CookieMatch { name: Arc::clone(&name), value })));
         }
-        let total = reader.number("canary-weight-total", 1..=1_000_000).unwrap_or(100);
-        let weight = reader.number("canary-weight", 0..=u32::MAX).unwrap_or(0).min(total);
+        let total = reader.number(Annotation::CanaryWeightTotal, 1..=1_000_000).unwrap_or(100);
+        let weight = reader.number(Annotation::CanaryWeight, 0..=u32::MAX).unwrap_or(0).min(total);
         Canary { conditions, weights: [total - weight, weight] }
     }
 }
 
 fn header_conditions(reader: &mut AnnotationReader<'_>) -> Option<Vec<(Condition, bool)>> {
-    let name = reader.get("canary-by-header")?;
+    let name = reader.get(Annotation::CanaryByHeader)?;
     let name = reader.validator.header_name(&name.path, name.text)?;
     let condition = |value| Condition::Header(HeaderMatch { name: name.clone(), value });
-    if let Some(value) = reader.get("canary-by-header-value") {
+    if let Some(value) = reader.get(Annotation::CanaryByHeaderValue) {
         return Some(vec![(condition(ValueMatch::Exact(value.text.into())), true)]);
     }
-    let Some(value) = reader.get("canary-by-header-pattern") else { return Some(switches(condition).into()) };
+    let Some(value) = reader.get(Annotation::CanaryByHeaderPattern) else {
+        return Some(switches(condition).into());
+    };
     let pattern = search(value.text, false).map_or_else(|error| reader.ignored(&value, error), Some)?;
     Some(vec![(condition(ValueMatch::Regex(pattern)), true)])
 }
@@ -94,7 +98,7 @@ pub(super) fn check(reader: &mut AnnotationReader<'_>, hosts: &[Host]) {
             {
                 let problem =
                     format_args!("it has no effect, because the main Ingress is in namespace {first}");
-                reader.validator.report(&INGRESS_HOST_NOT_OWNED, &nginx_field("canary"), problem);
+                reader.validator.report(&INGRESS_HOST_NOT_OWNED, &nginx_field(Annotation::Canary), problem);
             }
         }
     }

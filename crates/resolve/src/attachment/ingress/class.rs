@@ -1,21 +1,21 @@
 //! IngressClasses, and the ConfigMap of ingress-nginx.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_api::field_path::Step;
 use portcullis_api::ingress::{
-    ANNOTATION_PREFIX, CONFIG_MAP_ANNOTATION, DEFAULT_BACKEND_ANNOTATION, Ingress, IngressClass,
-    NGINX_CONTROLLER, class_config_map, class_controller, class_default_backend,
+    ANNOTATION_PREFIX, Annotation, CONFIG_MAP_ANNOTATION, ConfigKey, DEFAULT_BACKEND_ANNOTATION, Definition,
+    Ingress, IngressClass, NGINX_CONTROLLER, Scope, Support, class_config_map, class_controller,
+    class_default_backend,
 };
 use portcullis_api::spelling::nearest_within;
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
 use portcullis_model::{AuthorizationAction, AuthorizationRule, HeaderName};
 
+use super::config::NginxConfig;
 use super::gateway_defaults::{GatewayDefaults, requires_tls13};
 use super::paths::any_key;
-use super::reader::{CAUSES, annotation_field, config_field, parse_flag};
-use super::support::{CONFIG_KEYS, Support, is_off, support_of};
+use super::reader::{CAUSES, annotation_field, config_field, is_off, parse_flag};
 use crate::attachment::route_attachment::{GatewayOfClass, default_class};
 use crate::base::causes::{INGRESS_SETTING_UNKNOWN, INGRESS_TUNING_IGNORED};
 use crate::base::finding::Finding;
@@ -28,8 +28,6 @@ const PUBLISH_STATUS: &str = "portcullis.dev/publish-status";
 const SHARED_HOSTS: &str = "portcullis.dev/shared-hosts";
 const CONFIGURE_GATEWAY: &str = "portcullis.dev/configure-gateway";
 const EXTERNAL_NAMES: &str = "portcullis.dev/external-names";
-const PROTECTING_KEYS: [&str; 4] =
-    ["block-cidrs", "denylist-source-range", "global-auth-url", "whitelist-source-range"];
 
 /// A class that one of our Gateways serves.
 #[derive(Debug, PartialEq, Eq)]
@@ -37,8 +35,7 @@ pub(crate) struct ManagedIngressClass {
     pub(super) key: ObjectKey,
     pub(crate) gateway: ObjectKey,
     config_map: Option<ObjectKey>,
-    /// The entries of its ConfigMap that are not empty.
-    pub(super) config: BTreeMap<String, String>,
+    pub(super) config: NginxConfig,
     /// Whether the settings for a whole host cover the Ingresses of all namespaces.
     pub(super) shares_hosts: bool,
     pub(super) allows_external_names: bool,
@@ -166,15 +163,16 @@ fn report_unknown_annotations(validator: &mut Validator<'_>, class: &IngressClas
 }
 
 /// The protection that an unknown key may be meant as.
-fn intended_protection(name: &str) -> Option<&'static str> {
-    match name.strip_prefix(ANNOTATION_PREFIX).unwrap_or(name) {
-        "allowlist-source-range" => Some("whitelist-source-range"),
-        "auth-url" => Some("global-auth-url"),
-        name => nearest_within(2, name, PROTECTING_KEYS.into_iter()),
+fn intended_protection(name: &str) -> Option<ConfigKey> {
+    let name = name.strip_prefix(ANNOTATION_PREFIX).unwrap_or(name);
+    match Annotation::from_name(name) {
+        Some(Annotation::AllowlistSourceRange) => Some(ConfigKey::WhitelistSourceRange),
+        Some(Annotation::AuthUrl) => Some(ConfigKey::GlobalAuthUrl),
+        _ => ConfigKey::from_name(nearest_within(2, name, ConfigKey::protections().map(ConfigKey::name))?),
     }
 }
 
-fn config(validator: &mut Validator<'_>, class: &IngressClass) -> Option<BTreeMap<String, String>> {
+fn config(validator: &mut Validator<'_>, class: &IngressClass) -> Option<NginxConfig> {
     class.metadata.annotations.as_ref()?.get(CONFIG_MAP_ANNOTATION)?;
     let path = annotation_field(CONFIG_MAP_ANNOTATION);
     let key = class_config_map(class).or_else(|| validator.invalid(&path, "must be namespace/name"))?;
@@ -182,68 +180,72 @@ fn config(validator: &mut Validator<'_>, class: &IngressClass) -> Option<BTreeMa
         .view
         .config_map(&key)
         .or_else(|| validator.invalid(&path, format_args!("{key} {}", absence(validator.view, &key))))?;
-    let entries = map.data.iter().flatten().map(|(name, value)| (name.clone(), value.trim().to_owned()));
-    Some(entries.filter(|(_, value)| !value.is_empty()).collect())
+    Some(NginxConfig::new(&map))
 }
 
-fn blocked_headers(
-    validator: &mut Validator<'_>,
-    config: &BTreeMap<String, String>,
-) -> Vec<AuthorizationRule> {
-    let rule = |(key, header): (&str, &str)| {
+fn blocked_headers(validator: &mut Validator<'_>, config: &NginxConfig) -> Vec<AuthorizationRule> {
+    let rule = |(key, header): (ConfigKey, &str)| {
         let invalid = |error| validator.invalid(&config_field(key), error);
         let pattern = any_key(config.get(key)?.split(',')).map_or_else(invalid, Some)?;
         let header_pattern = Some((HeaderName::new(header)?, pattern));
         Some(AuthorizationRule {
-            name: key.into(),
+            name: key.name().into(),
             action: AuthorizationAction::Deny,
             header_pattern,
             ..AuthorizationRule::default()
         })
     };
-    [("block-user-agents", "user-agent"), ("block-referers", "referer")]
+    [(ConfigKey::BlockUserAgents, "user-agent"), (ConfigKey::BlockReferers, "referer")]
         .into_iter()
         .filter_map(rule)
         .collect()
 }
 
-fn report_keys(validator: &mut Validator<'_>, config: &BTreeMap<String, String>, configures_gateway: bool) {
-    for (name, value) in config {
+fn report_keys(validator: &mut Validator<'_>, config: &NginxConfig, configures_gateway: bool) {
+    for (name, value) in config.entries() {
         let path = config_field(name);
-        match support_of(CONFIG_KEYS, name) {
-            Some((Support::Gateway, _)) if !configures_gateway && !is_off(value) => {
-                let problem =
-                    format_args!("it has no effect unless the IngressClass has {CONFIGURE_GATEWAY}");
-                if name != "ssl-protocols" {
-                    validator.partly_ignored(&path, problem);
-                } else if requires_tls13(config) {
-                    validator.invalid::<()>(&path, problem);
-                }
-            }
-            Some((Support::NativeOrIgnored, _)) if validator.view.engine().is_envoy() => {
-                validator.ignored(&path, "only the native engine supports it");
-            }
-            Some((Support::Both | Support::Native | Support::NativeOrIgnored | Support::Gateway, _)) => {}
-            Some((Support::Closes, _)) if is_off(value) => {}
-            Some((Support::Closes, note)) => {
-                validator.invalid::<()>(&path, format_args!("it is not supported. {note}"));
-            }
-            Some((Support::Tuning, _)) => {
-                validator.report(&INGRESS_TUNING_IGNORED, &path, "it is not needed");
-            }
-            Some((Support::Removed, note)) => {
-                validator.report(&INGRESS_SETTING_UNKNOWN, &path, format_args!("it has no effect. {note}"));
-            }
-            Some((Support::AlwaysOn, _)) if !is_off(value) => {}
-            Some((Support::Ignored | Support::AlwaysOn, note)) => {
-                validator.partly_ignored(&path, format_args!("it has no effect. {note}"));
-            }
-            None => match intended_protection(name).filter(|intended| !config.contains_key(*intended)) {
+        let Some(key) = ConfigKey::from_name(name) else {
+            match intended_protection(name).filter(|intended| !config.has(*intended)) {
                 Some(intended) => {
-                    validator.invalid::<()>(&path, format_args!("it is unknown: did you mean {intended}?"));
+                    _ = validator
+                        .invalid::<()>(&path, format_args!("it is unknown: did you mean {intended}?"))
                 }
                 None => validator.partly_ignored(&path, "it has no effect"),
-            },
+            }
+            continue;
+        };
+        if key.definition().scope != Scope::Gateway || configures_gateway || is_off(value) {
+            report_support(validator, key, value);
+            continue;
+        }
+        let problem = format_args!("it has no effect unless the IngressClass has {CONFIGURE_GATEWAY}");
+        if key != ConfigKey::SslProtocols {
+            validator.partly_ignored(&path, problem);
+        } else if requires_tls13(config) {
+            validator.invalid::<()>(&path, problem);
+        }
+    }
+}
+
+fn report_support(validator: &mut Validator<'_>, key: ConfigKey, value: &str) {
+    let Definition { support, note, .. } = *key.definition();
+    let path = config_field(key);
+    match support {
+        Support::NativeOrIgnored if validator.view.engine().is_envoy() => {
+            validator.ignored(&path, "only the native engine supports it");
+        }
+        Support::Both | Support::Native | Support::NativeOrIgnored => {}
+        Support::Closes if is_off(value) => {}
+        Support::Closes => {
+            validator.invalid::<()>(&path, format_args!("it is not supported. {note}"));
+        }
+        Support::Tuning => validator.report(&INGRESS_TUNING_IGNORED, &path, "it is not needed"),
+        Support::Removed => {
+            validator.report(&INGRESS_SETTING_UNKNOWN, &path, format_args!("it has no effect. {note}"));
+        }
+        Support::AlwaysOn if !is_off(value) => {}
+        Support::Ignored | Support::AlwaysOn => {
+            validator.partly_ignored(&path, format_args!("it has no effect. {note}"));
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::Kind;
+use portcullis_api::ingress::Annotation;
 use portcullis_model::{
     CaSet, CertificateChecks, ClientCertificateCheck, ClientMode, ClientValidation, Filter,
 };
@@ -21,8 +22,9 @@ pub(super) struct HostClientAuth {
 }
 
 pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<HostClientAuth> {
-    let (verify, subject) = (reader.get("auth-tls-verify-client"), reader.get("auth-tls-match-cn"));
-    let named = reader.get("auth-tls-secret");
+    let (verify, subject) =
+        (reader.get(Annotation::AuthTlsVerifyClient), reader.get(Annotation::AuthTlsMatchCn));
+    let named = reader.get(Annotation::AuthTlsSecret);
     let mode = match verify.as_ref().map_or("on", |value| value.text) {
         "on" => ClientMode::AllowValidOnly,
         "optional" => ClientMode::VerifyIfGiven,
@@ -36,8 +38,9 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<HostClientAuth> 
         }
     };
     let Some(named) = named else { return reader.invalid(&verify.or(subject)?, "it needs auth-tls-secret") };
-    let error_page = reader.get("auth-tls-error-page").and_then(|url| read_template(reader, &url, url.text));
-    let passes_certificate = reader.is_on("auth-tls-pass-certificate-to-upstream", false);
+    let error_page =
+        reader.get(Annotation::AuthTlsErrorPage).and_then(|url| read_template(reader, &url, url.text));
+    let passes_certificate = reader.is_on(Annotation::AuthTlsPassCertificateToUpstream, false);
     let (secret, view) = (reader.object(&named, Kind::Secret)?, reader.validator.view);
     let filter = Filter::ClientCertificate(Arc::new(ClientCertificateCheck {
         secret: origin(&secret),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use portcullis_api::ingress::ConfigKey;
 use portcullis_model::{Compression, Compressor, ContentCoding, Filter};
 
 use super::headers::within_limit;
@@ -41,11 +42,11 @@ impl CodingSettings {
 
     fn configured(
         reader: &mut AnnotationReader<'_>,
-        [flag, min_length, types]: [&'static str; 3],
+        [flag, min_length, types]: [ConfigKey; 3],
     ) -> CodingSettings {
         CodingSettings {
             is_on: Some(reader.is_configured(flag, false)),
-            min_length: reader.number(min_length, 0..=u32::MAX),
+            min_length: reader.configured_number(min_length, 0..=u32::MAX),
             media_types: reader
                 .config(types)
                 .and_then(|at| media_types(reader, &at, at.text.split_whitespace())),
@@ -72,9 +73,12 @@ impl CompressionSettings {
         CompressionSettings {
             brotli: CodingSettings::configured(
                 reader,
-                ["enable-brotli", "brotli-min-length", "brotli-types"],
+                [ConfigKey::EnableBrotli, ConfigKey::BrotliMinLength, ConfigKey::BrotliTypes],
             ),
-            gzip: CodingSettings::configured(reader, ["use-gzip", "gzip-min-length", "gzip-types"]),
+            gzip: CodingSettings::configured(
+                reader,
+                [ConfigKey::UseGzip, ConfigKey::GzipMinLength, ConfigKey::GzipTypes],
+            ),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use portcullis_api::ingress::Annotation;
 use portcullis_model::{ClusterKey, ErrorPage, ErrorPages, Filter, UpstreamProtocol};
 
 use super::backends::{default_backend, first_port};
@@ -12,7 +13,7 @@ use super::snippets::{ErrorTarget, Snippet};
 /// The page of the annotations. It has none without `custom-http-errors`.
 pub(super) fn read(reader: &mut AnnotationReader<'_>) -> ErrorPages {
     let page = service_page(reader);
-    let disabled = page.as_ref().and_then(|_| reader.inherited("disable-proxy-intercept-errors"));
+    let disabled = page.as_ref().and_then(|_| reader.inherited(Annotation::DisableProxyInterceptErrors));
     match disabled.filter(|value| reader.flag(value) == Some(true)) {
         Some(value) if reader.validator.view.engine().is_envoy() => {
             reader.validator.partly_ignored(&value.path, "with Envoy, it turns off all error pages");
@@ -25,7 +26,7 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>) -> ErrorPages {
 }
 
 fn service_page(reader: &mut AnnotationReader<'_>) -> Option<(Vec<u16>, ErrorPage)> {
-    let value = reader.inherited("custom-http-errors")?;
+    let value = reader.inherited(Annotation::CustomHttpErrors)?;
     let statuses = statuses(value.items())
         .or_else(|| reader.ignored(&value, "it must list statuses from 300 to 599"))?;
     let of_class =
@@ -67,7 +68,7 @@ pub(super) fn filter(
             ErrorTarget::Named(name) => server.named_locations.get(name).cloned().or_else(|| {
                 let problem =
                     format_args!("error pages have no effect: no server-snippet has the location {name}");
-                reader.validator.partly_ignored(&nginx_field("configuration-snippet"), problem);
+                reader.validator.partly_ignored(&nginx_field(Annotation::ConfigurationSnippet), problem);
                 None
             })?,
         };

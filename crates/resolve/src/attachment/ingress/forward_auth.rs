@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use portcullis_api::ingress::{Annotation, ConfigKey};
 use portcullis_model::{Filter, ForwardAuth, HeaderName, HostPattern, ProxyHeaders, Template};
 
 use super::headers::{self, header_name, read_template, request_header, within_limit};
@@ -30,9 +31,9 @@ pub(super) fn filter(
     snippet: &Snippet,
 ) -> Option<Filter> {
     let is_global =
-        reader.is_on("enable-global-auth", true) && reader.ingress.annotation("auth-url").is_none();
+        reader.is_on(Annotation::EnableGlobalAuth, true) && !reader.ingress.has(Annotation::AuthUrl);
     let mut source = AuthReader { reader, is_global };
-    let url = source.get("auth-url")?;
+    let url = source.get(Annotation::AuthUrl)?;
     // All are read first, so that one error does not make the others seem unused.
     let (method, headers) = (source.method(), source.headers());
     let (response_headers, sign_in) = (source.response_headers(), source.sign_in());
@@ -80,12 +81,16 @@ struct AuthReader<'r, 'a> {
 }
 
 impl<'a> AuthReader<'_, 'a> {
-    fn get(&mut self, name: &'static str) -> Option<Setting<'a>> {
-        if self.is_global { self.reader.config(&format!("global-{name}")) } else { self.reader.get(name) }
+    fn get(&mut self, annotation: Annotation) -> Option<Setting<'a>> {
+        if self.is_global {
+            self.reader.config(ConfigKey::from_name(&format!("global-{annotation}"))?)
+        } else {
+            self.reader.get(annotation)
+        }
     }
 
     fn method(&mut self) -> Option<&'a str> {
-        let Some(value) = self.get("auth-method") else { return Some("GET") };
+        let Some(value) = self.get(Annotation::AuthMethod) else { return Some("GET") };
         if METHODS.contains(&value.text) {
             Some(value.text)
         } else {
@@ -95,13 +100,15 @@ impl<'a> AuthReader<'_, 'a> {
 
     fn headers(&mut self) -> Option<ProxyHeaders> {
         let mut headers = headers::fixed(&CHECK_HEADERS);
-        for name in ["auth-request-redirect", "auth-proxy-set-headers", "auth-snippet"] {
+        for name in
+            [Annotation::AuthRequestRedirect, Annotation::AuthProxySetHeaders, Annotation::AuthSnippet]
+        {
             let Some(value) = self.get(name) else { continue };
             let entries = match name {
-                "auth-request-redirect" => {
+                Annotation::AuthRequestRedirect => {
                     vec![("x-auth-request-redirect".to_owned(), value.text.to_owned())]
                 }
-                "auth-proxy-set-headers" => headers::entries(self.reader, &value)?,
+                Annotation::AuthProxySetHeaders => headers::entries(self.reader, &value)?,
                 _ => snippets::auth_headers(self.reader, &value, self.is_global)?,
             };
             for (name, text) in entries {
@@ -114,15 +121,15 @@ impl<'a> AuthReader<'_, 'a> {
     }
 
     fn response_headers(&mut self) -> Option<Vec<HeaderName>> {
-        let Some(value) = self.get("auth-response-headers") else { return Some(Vec::new()) };
+        let Some(value) = self.get(Annotation::AuthResponseHeaders) else { return Some(Vec::new()) };
         within_limit(self.reader, &value, value.items().count())?;
         value.items().map(|name| header_name(self.reader, &value, name)).collect()
     }
 
     /// The URL, with a parameter that leads back to the request unless it has that.
     fn sign_in(&mut self) -> Option<Template> {
-        let value = self.get("auth-signin")?;
-        let parameter = self.get("auth-signin-redirect-param").map_or("rd", |value| value.text);
+        let value = self.get(Annotation::AuthSignin)?;
+        let parameter = self.get(Annotation::AuthSigninRedirectParam).map_or("rd", |value| value.text);
         let has_parameter =
             |query: &str| query.split('&').any(|pair| pair.split('=').next() == Some(parameter));
         let separator = match value.text.split_once('?') {

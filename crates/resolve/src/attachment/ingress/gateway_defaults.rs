@@ -1,11 +1,10 @@
 //! The keys of the ConfigMap that configure listeners. They affect the Gateway's other routes too, so a class has to ask for them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ipnet::{IpNet, Ipv4Net};
-use portcullis_api::ingress::snippet;
+use portcullis_api::ingress::{ConfigKey, snippet};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
     AccessLog, ClientIpSource, ClientNetworks, ClientOptions, HeaderName, ProxyProtocolMode, TlsVersion,
@@ -14,7 +13,8 @@ use portcullis_model::{
 
 use super::access::parse_network;
 use super::class::ClassOf;
-use super::reader::{config_field, parse_flag};
+use super::config::NginxConfig;
+use super::reader::config_field;
 use super::{log_format, tracing};
 use crate::attachment::listeners::DeclaredListeners;
 use crate::base::memo::Query;
@@ -23,11 +23,8 @@ use crate::base::view::View;
 use crate::references::envoy_proxy::SettingsOf;
 
 /// The keys that say that clients connect through a load balancer.
-pub(super) const CLIENT_ADDRESS_KEYS: [&str; 3] =
-    ["use-proxy-protocol", "use-forwarded-headers", "enable-real-ip"];
-
-/// The key with the networks of that load balancer.
-const TRUSTED_NETWORKS_KEY: &str = "proxy-real-ip-cidr";
+pub(super) const CLIENT_ADDRESS_KEYS: [ConfigKey; 3] =
+    [ConfigKey::UseProxyProtocol, ConfigKey::UseForwardedHeaders, ConfigKey::EnableRealIp];
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct GatewayDefaults {
@@ -71,31 +68,31 @@ impl Query for DefaultsOf {
 }
 
 impl GatewayDefaults {
-    pub(super) fn read(validator: &mut Validator<'_>, config: &BTreeMap<String, String>) -> GatewayDefaults {
+    pub(super) fn read(validator: &mut Validator<'_>, config: &NginxConfig) -> GatewayDefaults {
         let is_envoy = validator.view.engine().is_envoy();
-        let mut warn = |key: &str, problem: &str| {
+        let mut warn = |key: ConfigKey, problem: &str| {
             validator.partly_ignored(&config_field(key), format_args!("it {problem}"));
         };
-        let is_on = |key: &str| config.get(key).and_then(|value| parse_flag(value)) == Some(true);
-        let mut number = |key: &str| {
+        let is_on = |key: ConfigKey| config.is_on(key);
+        let mut number = |key: ConfigKey| {
             config.get(key)?.parse::<u32>().map_err(|_| warn(key, "has no effect: it is not a number")).ok()
         };
         let seconds = |seconds: u32| (seconds > 0).then(|| Duration::from_secs(seconds.into()));
-        let (mut client, keep_alive) = (ClientOptions::default(), number("keep-alive"));
+        let (mut client, keep_alive) = (ClientOptions::default(), number(ConfigKey::KeepAlive));
         client.timeouts.http_idle = keep_alive.and_then(seconds);
-        client.timeouts.request_head = number("client-header-timeout").and_then(seconds);
-        let requests = if keep_alive == Some(0) { Some(1) } else { number("keep-alive-requests") };
+        client.timeouts.request_head = number(ConfigKey::ClientHeaderTimeout).and_then(seconds);
+        let requests = if keep_alive == Some(0) { Some(1) } else { number(ConfigKey::KeepAliveRequests) };
         client.connection.max_requests = requests.map(|count| count.max(1));
-        if is_on("use-proxy-protocol") {
+        if is_on(ConfigKey::UseProxyProtocol) {
             client.socket.proxy_protocol = Some(ProxyProtocolMode::Required);
         } else if CLIENT_ADDRESS_KEYS.into_iter().any(is_on) {
-            let source =
-                client_ip_source(config, is_envoy).map_err(|problem| warn(TRUSTED_NETWORKS_KEY, problem));
+            let source = client_ip_source(config, is_envoy)
+                .map_err(|problem| warn(ConfigKey::ProxyRealIpCidr, problem));
             client.client_ip.source = source.unwrap_or_default();
         }
-        let format = config.get("log-format-upstream").filter(|_| !is_on("disable-access-log"));
+        let format = config.get(ConfigKey::LogFormatUpstream).filter(|_| !is_on(ConfigKey::DisableAccessLog));
         let log = format.and_then(|text| {
-            log_format::access_log(text, is_envoy, &mut |problem| warn("log-format-upstream", problem))
+            log_format::access_log(text, is_envoy, &mut |problem| warn(ConfigKey::LogFormatUpstream, problem))
         });
         if client.socket.proxy_protocol.is_some() {
             client.proxy_protocol_peers = proxy_protocol_peers(validator, config).map(Arc::new);
@@ -126,38 +123,33 @@ impl GatewayDefaults {
     }
 }
 
-pub(super) fn requires_tls13(config: &BTreeMap<String, String>) -> bool {
-    config.get("ssl-protocols").is_some_and(|versions| !versions.contains("TLSv1.2"))
+pub(super) fn requires_tls13(config: &NginxConfig) -> bool {
+    config.get(ConfigKey::SslProtocols).is_some_and(|versions| !versions.contains("TLSv1.2"))
 }
 
 /// The load balancer's networks, by default `0.0.0.0/0` as in ingress-nginx. `None` if an entry is invalid.
-fn trusted_networks(config: &BTreeMap<String, String>) -> Option<Vec<IpNet>> {
-    let entries = config.get(TRUSTED_NETWORKS_KEY).map_or("0.0.0.0/0", String::as_str).split(',');
+fn trusted_networks(config: &NginxConfig) -> Option<Vec<IpNet>> {
+    let entries = config.get(ConfigKey::ProxyRealIpCidr).unwrap_or("0.0.0.0/0").split(',');
     entries.map(str::trim).filter(|entry| !entry.is_empty()).map(parse_network).collect()
 }
 
 /// The peers whose PROXY header is trusted. `None` for the default, which stands for all.
 ///
 /// An unusable list trusts nobody, and is an error: address lists would be applied to the load balancer.
-fn proxy_protocol_peers(
-    validator: &mut Validator<'_>,
-    config: &BTreeMap<String, String>,
-) -> Option<ClientNetworks> {
+fn proxy_protocol_peers(validator: &mut Validator<'_>, config: &NginxConfig) -> Option<ClientNetworks> {
     let networks = trusted_networks(config).unwrap_or_default();
     if networks.is_empty() {
         let problem = "it is not a list of CIDRs, so no PROXY header is trusted";
-        validator.invalid::<()>(&config_field(TRUSTED_NETWORKS_KEY), problem);
+        validator.invalid::<()>(&config_field(ConfigKey::ProxyRealIpCidr), problem);
     }
     let all_of_ipv4 = IpNet::V4(Ipv4Net::default());
     (!networks.contains(&all_of_ipv4)).then(|| networks.into())
 }
 
-fn client_ip_source(
-    config: &BTreeMap<String, String>,
-    is_envoy: bool,
-) -> Result<ClientIpSource, &'static str> {
+fn client_ip_source(config: &NginxConfig, is_envoy: bool) -> Result<ClientIpSource, &'static str> {
     let networks = trusted_networks(config).ok_or("is not a list of CIDRs, so no header is trusted")?;
-    let header = real_ip_header(config).or_else(|| HeaderName::new(config.get("forwarded-for-header")?));
+    let header =
+        real_ip_header(config).or_else(|| HeaderName::new(config.get(ConfigKey::ForwardedForHeader)?));
     match header.filter(|name| name.as_str() != "x-forwarded-for") {
         None => Ok(ClientIpSource::TrustedCidrs(networks)),
         Some(name) if networks.iter().any(|network| network.prefix_len() == 0) => {
@@ -171,8 +163,10 @@ fn client_ip_source(
 }
 
 /// The header that the ConfigMap's `server-snippet` names for all hosts.
-fn real_ip_header(config: &BTreeMap<String, String>) -> Option<HeaderName> {
-    snippet::parse(config.get("server-snippet")?).ok()?.iter().find_map(|directive| match &*directive.words {
+fn real_ip_header(config: &NginxConfig) -> Option<HeaderName> {
+    snippet::parse(config.get(ConfigKey::ServerSnippet)?).ok()?.iter().find_map(|directive| match &*directive
+        .words
+    {
         [name, header] if name == "real_ip_header" => HeaderName::new(header),
         _ => None,
     })

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use portcullis_api::ingress::ConfigKey;
 use portcullis_model::GeoDatabase::{self, AnonymousIp, Asn, City, Country, Isp};
 use portcullis_model::{Directive, GeoIpVariable, Template, TemplatePart};
 
@@ -79,7 +80,7 @@ fn database(
     name: &str,
     kinds: &[GeoDatabase],
 ) -> Option<Arc<str>> {
-    if !reader.is_configured("use-geoip2", false) {
+    if !reader.is_configured(ConfigKey::UseGeoip2, false) {
         return reader.invalid(at, format_args!("${name} needs use-geoip2 in the ConfigMap"));
     }
     reader.require_native(at)?;

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use portcullis_api::ingress::{REFERRING_KEYS, qualified_object};
+use portcullis_api::ingress::{Annotation, ConfigKey, qualified_object};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
     Cors, Filter, HeaderModifier, HeaderName, HeaderValue, Origins, ProxyHeaders, Template,
@@ -49,16 +49,20 @@ pub(super) enum BackendHost {
 impl HeaderSettings {
     pub(super) fn read(reader: &mut AnnotationReader<'_>) -> HeaderSettings {
         let mut headers = HeaderSettings::default();
-        for (annotation, name) in [("x-forwarded-prefix", "x-forwarded-prefix"), ("upstream-vhost", "host")] {
+        for (annotation, name) in
+            [(Annotation::XForwardedPrefix, "x-forwarded-prefix"), (Annotation::UpstreamVhost, "host")]
+        {
             reader.get(annotation).and_then(|value| headers.set_request(reader, &value, name, value.text));
         }
-        if let Some(value) = reader.config("hide-headers") {
+        if let Some(value) = reader.config(ConfigKey::HideHeaders) {
             value.items().for_each(|name| _ = headers.set_response(reader, &value, name, ""));
         }
-        for key in REFERRING_KEYS {
-            reader.config(key).and_then(|value| headers.set_global(reader, &value, key == "add-headers"));
+        for key in [ConfigKey::AddHeaders, ConfigKey::ProxySetHeaders] {
+            reader
+                .config(key)
+                .and_then(|value| headers.set_global(reader, &value, key == ConfigKey::AddHeaders));
         }
-        reader.get("custom-headers").and_then(|value| headers.set_custom(reader, &value));
+        reader.get(Annotation::CustomHeaders).and_then(|value| headers.set_custom(reader, &value));
         headers
     }
 
@@ -75,7 +79,7 @@ impl HeaderSettings {
     }
 
     fn set_custom(&mut self, reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<()> {
-        let allowed = reader.config("global-allowed-response-headers");
+        let allowed = reader.config(ConfigKey::GlobalAllowedResponseHeaders);
         for (name, value) in entries(reader, at)? {
             if !allowed.iter().flat_map(Setting::items).any(|allowed| allowed.eq_ignore_ascii_case(&name)) {
                 return reader
@@ -151,8 +155,8 @@ impl HeaderSettings {
         });
         let [plaintext, tls] = &*DEFAULTS;
         let mut headers = Arc::clone(if is_tls { tls } else { plaintext });
-        if reader.is_configured("use-forwarded-headers", false) {
-            let keeps_list = reader.is_configured("compute-full-forwarded-for", false);
+        if reader.is_configured(ConfigKey::UseForwardedHeaders, false) {
+            let keeps_list = reader.is_configured(ConfigKey::ComputeFullForwardedFor, false);
             Arc::make_mut(&mut headers).0.retain(|(name, _)| match name.as_str() {
                 "x-forwarded-host" | "x-forwarded-port" => false,
                 name => !(keeps_list && name == "x-forwarded-for"),
@@ -252,21 +256,21 @@ fn response_header(
 /// The filter that sets `Strict-Transport-Security`.
 pub(super) fn hsts(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     let age = reader
-        .config("hsts-max-age")
+        .config(ConfigKey::HstsMaxAge)
         .and_then(|value| reader.in_range(&value, 0..=u32::MAX))
         .unwrap_or(31_536_000);
     let subdomains =
-        if reader.is_configured("hsts-include-subdomains", true) { "; includeSubDomains" } else { "" };
-    let preload = if reader.is_configured("hsts-preload", false) { "; preload" } else { "" };
+        if reader.is_configured(ConfigKey::HstsIncludeSubdomains, true) { "; includeSubDomains" } else { "" };
+    let preload = if reader.is_configured(ConfigKey::HstsPreload, false) { "; preload" } else { "" };
     let value = HeaderValue::new(format!("max-age={age}{subdomains}{preload}").as_bytes())?;
     let set = vec![(HeaderName::new("strict-transport-security")?, value)];
     reader
-        .is_configured("hsts", true)
+        .is_configured(ConfigKey::Hsts, true)
         .then(|| Filter::ResponseHeaders(HeaderModifier { set, ..HeaderModifier::default() }))
 }
 
 pub(super) fn cors(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
-    if !reader.is_on("enable-cors", false) {
+    if !reader.is_on(Annotation::EnableCors, false) {
         return None;
     }
     let mut list = |name, default| {
@@ -274,8 +278,10 @@ pub(super) fn cors(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
         let items: Vec<Arc<str>> = value.items().map(Arc::from).collect();
         within_limit(reader, &value, items.len()).map(|()| (value.path, items))
     };
-    let (origins, methods) = (list("cors-allow-origin", "*")?, list("cors-allow-methods", CORS_METHODS)?);
-    let (allowed, exposed) = (list("cors-allow-headers", CORS_HEADERS)?, list("cors-expose-headers", "")?);
+    let (origins, methods) =
+        (list(Annotation::CorsAllowOrigin, "*")?, list(Annotation::CorsAllowMethods, CORS_METHODS)?);
+    let (allowed, exposed) =
+        (list(Annotation::CorsAllowHeaders, CORS_HEADERS)?, list(Annotation::CorsExposeHeaders, "")?);
     let is_any = origins.1.iter().any(|origin| &**origin == "*");
     let is_origin = |text: &&str| text.contains("://") && !text.replacen("://*.", "", 1).contains(['*', '$']);
     let (valid, invalid): (Vec<&str>, Vec<&str>) =
@@ -286,10 +292,10 @@ pub(super) fn cors(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     Some(Filter::Cors(Cors {
         origins: if is_any { Origins::Any } else { cors::origins(valid.into_iter()) },
         // nginx sends `*` with it, which browsers refuse. The filter would name each origin, and so allow them all.
-        credentials: reader.is_on("cors-allow-credentials", true) && !is_any,
+        credentials: reader.is_on(Annotation::CorsAllowCredentials, true) && !is_any,
         methods: cors::methods(&mut reader.validator, &methods.0, &methods.1),
         request_headers: cors::headers(&mut reader.validator, &allowed.0, &allowed.1),
         exposed_headers: cors::headers(&mut reader.validator, &exposed.0, &exposed.1),
-        max_age: Some(reader.number("cors-max-age", 0..=u32::MAX).unwrap_or(1_728_000)),
+        max_age: Some(reader.number(Annotation::CorsMaxAge, 0..=u32::MAX).unwrap_or(1_728_000)),
     }))
 }

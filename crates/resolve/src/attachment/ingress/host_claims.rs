@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
-use portcullis_api::ingress::{Ingress, IngressRule, MAX_ALIASES, is_host};
+use portcullis_api::ingress::{Annotation, Ingress, IngressRule, MAX_ALIASES, is_host};
 use portcullis_model::HostPattern;
 
 use super::canary::Canary;
@@ -19,7 +19,6 @@ use crate::base::age::CreationOrder;
 use crate::base::memo::Query;
 use crate::base::view::View;
 
-pub(super) const HOST_PROTECTIONS: [&str; 3] = ["auth-tls-secret", "server-snippet", "ssl-passthrough"];
 /// The most paths of an Ingress, and the most hosts.
 pub(super) const MAX_PATHS: usize = 512;
 
@@ -41,7 +40,7 @@ pub(super) struct HostClaim {
     pub(super) is_solver: bool,
 }
 
-/// What the annotations of [`HOST_PROTECTIONS`] set for all Ingresses of a host.
+/// What the annotations that [protect a host](Annotation::protects_host) set for all Ingresses of a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct HostProtections {
     /// A server snippet that has more than locations, without those.
@@ -55,7 +54,7 @@ impl HostProtections {
     pub(super) fn read(reader: &mut AnnotationReader<'_>) -> (HostProtections, Snippet) {
         let whole = snippets::server(reader);
         let shared = Snippet { locations: Vec::new(), ..whole.clone() };
-        let is_set = reader.ingress.annotation("server-snippet").is_some() && shared != Snippet::default();
+        let is_set = reader.ingress.has(Annotation::ServerSnippet) && shared != Snippet::default();
         let client_auth = client_certificates::read(reader);
         let is_passthrough = passthrough::is_on(reader);
         (HostProtections { server: is_set.then(|| Arc::new(shared)), client_auth, is_passthrough }, whole)
@@ -122,11 +121,11 @@ impl Query for ClaimOf {
             order: CreationOrder::new(&self.0, &ingress.metadata),
             gateway: class.gateway.clone(),
             listeners,
-            canary: reader.is_on("canary", false).then(|| Canary::read(reader)),
+            canary: reader.is_on(Annotation::Canary, false).then(|| Canary::read(reader)),
             is_regex: is_regex(reader),
             has_tls: !ingress.tls.is_empty(),
             aliases: aliases(reader),
-            redirects_www: reader.is_on("from-to-www-redirect", false),
+            redirects_www: reader.is_on(Annotation::FromToWwwRedirect, false),
             closes_hosts: is_invalid || closes_hosts(reader),
             is_solver: ingress.tls.is_empty()
                 && protections == HostProtections::default()
@@ -156,7 +155,7 @@ fn closes_hosts(reader: &mut AnnotationReader<'_>) -> bool {
         reader.validator.has_errors() && ingress.rules.iter().any(|rule| rule.paths.is_empty());
     has_lost_paths
         || is_too_large(ingress)
-        || stray_protections(ingress).iter().any(|(_, name)| HOST_PROTECTIONS.contains(name))
+        || stray_protections(ingress).iter().any(|(_, annotation)| annotation.protects_host())
 }
 
 pub(super) fn is_too_large(ingress: &Ingress) -> bool {
@@ -165,13 +164,14 @@ pub(super) fn is_too_large(ingress: &Ingress) -> bool {
 
 pub(super) fn is_regex(reader: &mut AnnotationReader<'_>) -> bool {
     let mut paths = reader.ingress.rules.iter().flat_map(|rule| &rule.paths);
-    let rewrites =
-        reader.get("rewrite-target").is_some_and(|target| paths.any(|one| *one.path != *target.text));
-    reader.is_on("use-regex", false) || rewrites
+    let rewrites = reader
+        .get(Annotation::RewriteTarget)
+        .is_some_and(|target| paths.any(|one| *one.path != *target.text));
+    reader.is_on(Annotation::UseRegex, false) || rewrites
 }
 
 pub(super) fn aliases(reader: &mut AnnotationReader<'_>) -> Vec<Arc<str>> {
-    let Some(value) = reader.get("server-alias") else { return Vec::new() };
+    let Some(value) = reader.get(Annotation::ServerAlias) else { return Vec::new() };
     let names: Vec<Arc<str>> = reader.ingress.aliases().collect();
     if names.len() > MAX_ALIASES || names.iter().any(|name| name.starts_with('*') || !is_host(name)) {
         return reader
@@ -189,9 +189,7 @@ pub(super) fn has_only_challenges<'r>(
     let is_challenge = |rule: &IngressRule| {
         !rule.paths.is_empty() && rule.paths.iter().all(|one| is_challenge_path(&one.path))
     };
-    ingress.default_backend.is_none()
-        && ingress.annotation("server-snippet").is_none()
-        && rules.all(is_challenge)
+    ingress.default_backend.is_none() && !ingress.has(Annotation::ServerSnippet) && rules.all(is_challenge)
 }
 
 /// The claims of those Ingresses that a Gateway accepts for a name, the oldest first.

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use portcullis_api::ingress::is_host;
+use portcullis_api::ingress::{Annotation, is_host};
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{Certificate, HostPattern};
 
@@ -181,7 +181,7 @@ pub(super) fn attached(reader: &mut AnnotationReader<'_>) -> Vec<Host> {
         }
         report_unserved_aliases(reader, &claim, &host);
         if claim.redirects_www && matches!(host.pattern, HostPattern::Exact(_)) {
-            report_excluded(reader, &claim, "from-to-www-redirect", &www_counterpart(&host.name));
+            report_excluded(reader, &claim, Annotation::FromToWwwRedirect, &www_counterpart(&host.name));
         }
         if claim.uses_hosts() {
             report_neighbours(reader, &claim, &host);
@@ -195,13 +195,13 @@ fn report_unserved_aliases(reader: &mut AnnotationReader<'_>, claim: &HostClaim,
     let is_served =
         |name: &Arc<str>| *name == host.name || host.shared.aliases.iter().any(|alias| alias.name == *name);
     for alias in claim.aliases.iter().filter(|name| !is_served(name)) {
-        if report_excluded(reader, claim, "server-alias", alias) {
+        if report_excluded(reader, claim, Annotation::ServerAlias, alias) {
             continue;
         }
         let problem = format_args!(
             "{alias} is not served: no listener accepts it, or another rule or Ingress takes precedence"
         );
-        reader.validator.partly_ignored(&nginx_field("server-alias"), problem);
+        reader.validator.partly_ignored(&nginx_field(Annotation::ServerAlias), problem);
     }
 }
 
@@ -209,7 +209,7 @@ fn report_unserved_aliases(reader: &mut AnnotationReader<'_>, claim: &HostClaim,
 fn report_excluded(
     reader: &mut AnnotationReader<'_>,
     claim: &HostClaim,
-    annotation: &str,
+    annotation: Annotation,
     name: &str,
 ) -> bool {
     let Some(exclusion) = claim.access(reader.validator.view, &HostPattern::parse(name)).exclusion else {
@@ -233,13 +233,13 @@ fn report_neighbours(
     }
     let is_guest = *claim.namespace() != claim.gateway.namespace;
     let Some(other) = shared.neighbour.as_ref().filter(|_| is_guest) else { return };
-    let has = |name| reader.ingress.annotation(name).is_some();
-    let regex = if has("use-regex") { "use-regex" } else { "rewrite-target" };
+    let has = |name| reader.ingress.has(name);
+    let regex = if has(Annotation::UseRegex) { Annotation::UseRegex } else { Annotation::RewriteTarget };
     for (name, is_set) in [
-        ("server-snippet", has("server-snippet")),
-        ("auth-tls-secret", claim.protections.client_auth.is_some()),
-        ("server-alias", has("server-alias")),
-        ("app-root", has("app-root")),
+        (Annotation::ServerSnippet, has(Annotation::ServerSnippet)),
+        (Annotation::AuthTlsSecret, claim.protections.client_auth.is_some()),
+        (Annotation::ServerAlias, has(Annotation::ServerAlias)),
+        (Annotation::AppRoot, has(Annotation::AppRoot)),
         (regex, claim.is_regex),
     ] {
         if is_set {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::FieldPath;
+use portcullis_api::ingress::Annotation;
 use portcullis_model::{HostPattern, L4Route, UpstreamProtocol};
 
 use super::backends::BackendResolver;
@@ -28,7 +29,8 @@ pub(super) fn listener_hostnames(reader: &AnnotationReader<'_>, is_passthrough: 
 
 /// Whether an Ingress asks for it. It is an error if a host has no listener for that.
 pub(super) fn is_on(reader: &mut AnnotationReader<'_>) -> bool {
-    let Some(value) = reader.get("ssl-passthrough").filter(|value| parse_flag(value.text) != Some(false))
+    let Some(value) =
+        reader.get(Annotation::SslPassthrough).filter(|value| parse_flag(value.text) != Some(false))
     else {
         return false;
     };
@@ -70,7 +72,7 @@ pub(super) fn route(
     hostnames: Vec<HostPattern>,
     is_protected: bool,
 ) -> Option<Arc<L4Route>> {
-    let (ingress, path) = (reader.ingress, nginx_field("ssl-passthrough"));
+    let (ingress, path) = (reader.ingress, nginx_field(Annotation::SslPassthrough));
     let paths = ingress.rules.iter().flat_map(|rule| &rule.paths);
     let mut roots = paths.filter(|path| &*path.path == "/").map(|path| &path.backend);
     let backend = roots.next().filter(|first| roots.all(|other| other == *first));

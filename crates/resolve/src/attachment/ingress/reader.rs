@@ -7,13 +7,14 @@ use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use portcullis_api::ingress::{ANNOTATION_PREFIX, Ingress};
+use portcullis_api::ingress::{
+    ANNOTATION_PREFIX, Annotation, ConfigKey, Definition, Ingress, Role, Support, ValueType,
+};
 use portcullis_api::spelling::{nearest, nearest_within};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::GeoIpVariable;
 
 use super::class::ManagedIngressClass;
-use super::support::{ANNOTATIONS, CONFIG_KEYS, Support, Table, is_off, support_of};
 use crate::base::causes::{
     INGRESS_CLOSED, INGRESS_SETTING_IGNORED, INGRESS_SETTING_UNKNOWN, INGRESS_TUNING_IGNORED,
 };
@@ -28,21 +29,6 @@ pub(super) static CAUSES: ValidationCauses = ValidationCauses {
     ignored: &INGRESS_SETTING_IGNORED,
     deprecated: &INGRESS_SETTING_IGNORED,
 };
-
-/// The annotations whose absence opens a path, so that a misspelt or misplaced one is an error.
-const PROTECTIONS: [&str; 11] = [
-    "allowlist-source-range",
-    "auth-secret",
-    "auth-tls-match-cn",
-    "auth-tls-secret",
-    "auth-type",
-    "auth-url",
-    "configuration-snippet",
-    "denylist-source-range",
-    "server-snippet",
-    "ssl-passthrough",
-    "whitelist-source-range",
-];
 
 /// The value of an annotation or a ConfigMap key. It is never empty.
 pub(super) struct Setting<'a> {
@@ -66,7 +52,7 @@ pub(super) struct AnnotationReader<'a> {
     pub(super) variables: Vec<Arc<str>>,
     /// Those that have been used, and that no directive sets yet.
     pub(super) geo_ip_variables: Vec<GeoIpVariable>,
-    read: Vec<&'static str>,
+    read: Vec<Annotation>,
 }
 
 impl<'a> AnnotationReader<'a> {
@@ -88,30 +74,27 @@ impl<'a> AnnotationReader<'a> {
     }
 
     /// An annotation, which then counts as having an effect.
-    pub(super) fn get(&mut self, name: &'static str) -> Option<Setting<'a>> {
-        let text = self.ingress.annotation(name)?;
-        self.is_supported(ANNOTATIONS, name).then_some(())?;
-        self.read.push(name);
-        Some(Setting { text, path: nginx_field(name) })
+    pub(super) fn get(&mut self, annotation: Annotation) -> Option<Setting<'a>> {
+        let text =
+            self.ingress.value_of(annotation).filter(|_| self.is_supported(annotation.definition()))?;
+        self.read.push(annotation);
+        Some(Setting { text, path: nginx_field(annotation) })
     }
 
     /// A key of the class's ConfigMap.
-    pub(super) fn config(&self, name: &str) -> Option<Setting<'a>> {
-        Some(Setting { text: self.class.config.get(name)?, path: config_field(name) })
-            .filter(|_| self.is_supported(CONFIG_KEYS, name))
+    pub(super) fn config(&self, key: ConfigKey) -> Option<Setting<'a>> {
+        let text = self.class.config.get(key).filter(|_| self.is_supported(key.definition()))?;
+        Some(Setting { text, path: config_field(key) })
     }
 
-    fn is_supported(&self, table: Table, name: &str) -> bool {
-        match support_of(table, name) {
-            Some((Support::Both | Support::Native | Support::Gateway, _)) => true,
-            Some((Support::NativeOrIgnored, _)) => !self.validator.view.engine().is_envoy(),
-            _ => false,
-        }
+    fn is_supported(&self, Definition { support, .. }: &Definition) -> bool {
+        let is_ignored = *support == Support::NativeOrIgnored && self.validator.view.engine().is_envoy();
+        support.is_implemented() && !is_ignored
     }
 
     /// An annotation, or else its default in the ConfigMap.
-    pub(super) fn inherited(&mut self, name: &'static str) -> Option<Setting<'a>> {
-        self.get(name).or_else(|| self.config(name))
+    pub(super) fn inherited(&mut self, annotation: Annotation) -> Option<Setting<'a>> {
+        self.get(annotation).or_else(|| self.config(annotation.default_key()?))
     }
 
     pub(super) fn flag(&mut self, value: &Setting<'_>) -> Option<bool> {
@@ -119,18 +102,24 @@ impl<'a> AnnotationReader<'a> {
     }
 
     /// An [inherited](Self::inherited) flag.
-    pub(super) fn is_on(&mut self, name: &'static str, default: bool) -> bool {
-        self.inherited(name).and_then(|value| self.flag(&value)).unwrap_or(default)
+    pub(super) fn is_on(&mut self, annotation: Annotation, default: bool) -> bool {
+        self.inherited(annotation).and_then(|value| self.flag(&value)).unwrap_or(default)
     }
 
     /// A flag that only the ConfigMap has.
-    pub(super) fn is_configured(&mut self, name: &str, default: bool) -> bool {
-        self.config(name).and_then(|value| self.flag(&value)).unwrap_or(default)
+    pub(super) fn is_configured(&mut self, key: ConfigKey, default: bool) -> bool {
+        self.config(key).and_then(|value| self.flag(&value)).unwrap_or(default)
     }
 
     /// An [inherited](Self::inherited) number.
-    pub(super) fn number(&mut self, name: &'static str, range: RangeInclusive<u32>) -> Option<u32> {
-        let value = self.inherited(name)?;
+    pub(super) fn number(&mut self, annotation: Annotation, range: RangeInclusive<u32>) -> Option<u32> {
+        let value = self.inherited(annotation)?;
+        self.in_range(&value, range)
+    }
+
+    /// A number that only the ConfigMap has.
+    pub(super) fn configured_number(&mut self, key: ConfigKey, range: RangeInclusive<u32>) -> Option<u32> {
+        let value = self.config(key)?;
         self.in_range(&value, range)
     }
 
@@ -201,43 +190,11 @@ impl<'a> AnnotationReader<'a> {
 
     /// Reports the annotations that have not been read. `reason` is for those that we support.
     pub(super) fn report_unread(&mut self, reason: &str) {
-        for (name, value) in self.ingress.nginx_annotations().filter(|(name, _)| !self.read.contains(name)) {
-            let (path, validator) = (nginx_field(name), &mut self.validator);
-            match support_of(ANNOTATIONS, name) {
-                _ if value.is_empty()
-                    && PROTECTIONS.contains(&name)
-                    && !name.ends_with("snippet")
-                    && !name.starts_with("deny") =>
-                {
-                    validator.invalid::<()>(
-                        &path,
-                        "it is empty, as after a template's missing value: set it or remove it",
-                    );
-                }
-                Some((Support::NativeOrIgnored, _)) if validator.view.engine().is_envoy() => {
-                    validator.ignored(&path, "only the native engine supports it");
-                }
-                Some((Support::Both | Support::Native | Support::NativeOrIgnored | Support::Gateway, _)) => {
-                    validator.ignored(&path, if value.is_empty() { "it is empty" } else { reason });
-                }
-                Some((Support::Closes, _)) if is_off(value) => {}
-                Some((Support::Closes, note)) => {
-                    validator.report(&INGRESS_CLOSED, &path, format_args!("it is not supported. {note}"));
-                }
-                Some((Support::Removed, note)) => validator.report(&INGRESS_SETTING_UNKNOWN, &path, note),
-                Some((Support::AlwaysOn, _)) if !is_off(value) => {}
-                Some((Support::Ignored | Support::AlwaysOn, note)) => {
-                    validator.partly_ignored(&path, format_args!("it has no effect. {note}"));
-                }
-                Some((Support::Tuning, note)) => validator.report(&INGRESS_TUNING_IGNORED, &path, note),
-                None if intended_protection(self.ingress, name).is_some() => {}
-                None => {
-                    let suggestion =
-                        intended_annotation(name).map(|known| format!(": did you mean {known}?"));
-                    let problem =
-                        format_args!("there is no such annotation{}", suggestion.unwrap_or_default());
-                    validator.report(&INGRESS_SETTING_UNKNOWN, &path, problem);
-                }
+        for (name, value) in self.ingress.nginx_annotations() {
+            match Annotation::from_name(name) {
+                Some(annotation) if self.read.contains(&annotation) => {}
+                Some(annotation) => self.report_unused(annotation, value, reason),
+                None => self.report_unknown(name),
             }
         }
         for (path, intended) in stray_protections(self.ingress) {
@@ -247,10 +204,53 @@ impl<'a> AnnotationReader<'a> {
             );
         }
     }
+
+    fn report_unused(&mut self, annotation: Annotation, value: &str, reason: &str) {
+        let Definition { support, role, note, value: value_type, .. } = *annotation.definition();
+        let path = nginx_field(annotation);
+        let validator = &mut self.validator;
+        // An empty snippet or deny list means what it says.
+        let may_be_empty = value_type == ValueType::Snippet || annotation == Annotation::DenylistSourceRange;
+        if value.is_empty() && role == Role::Protection && !may_be_empty {
+            validator.invalid::<()>(
+                &path,
+                "it is empty, as after a template's missing value: set it or remove it",
+            );
+            return;
+        }
+        match support {
+            Support::NativeOrIgnored if validator.view.engine().is_envoy() => {
+                validator.ignored(&path, "only the native engine supports it");
+            }
+            Support::Both | Support::Native | Support::NativeOrIgnored => {
+                validator.ignored(&path, if value.is_empty() { "it is empty" } else { reason });
+            }
+            Support::Closes if is_off(value) => {}
+            Support::Closes => {
+                validator.report(&INGRESS_CLOSED, &path, format_args!("it is not supported. {note}"))
+            }
+            Support::Removed => validator.report(&INGRESS_SETTING_UNKNOWN, &path, note),
+            Support::AlwaysOn if !is_off(value) => {}
+            Support::Ignored | Support::AlwaysOn => {
+                validator.partly_ignored(&path, format_args!("it has no effect. {note}"));
+            }
+            Support::Tuning => validator.report(&INGRESS_TUNING_IGNORED, &path, note),
+        }
+    }
+
+    /// A misspelt protection is an error instead, which [`stray_protections`] finds.
+    fn report_unknown(&mut self, name: &str) {
+        if intended_protection(self.ingress, name).is_some() {
+            return;
+        }
+        let suggestion = intended_annotation(name).map(|known| format!(": did you mean {known}?"));
+        let problem = format_args!("there is no such annotation{}", suggestion.unwrap_or_default());
+        self.validator.report(&INGRESS_SETTING_UNKNOWN, &nginx_field(name), problem);
+    }
 }
 
 /// The protections that are misspelt, have another prefix, or are among the labels, each with its right name.
-pub(super) fn stray_protections(ingress: &Ingress) -> Vec<(FieldPath, &'static str)> {
+pub(super) fn stray_protections(ingress: &Ingress) -> Vec<(FieldPath, Annotation)> {
     let mut found = Vec::new();
     for (field, entries) in
         [("annotations", &ingress.metadata.annotations), ("labels", &ingress.metadata.labels)]
@@ -274,19 +274,25 @@ fn split_key(key: &str) -> (&str, &str) {
     (prefix, name.trim_start_matches(|c: char| c.is_ascii_punctuation()))
 }
 
-fn intended_protection(ingress: &Ingress, name: &str) -> Option<&'static str> {
-    nearest_within(2, name, PROTECTIONS.into_iter()).filter(|intended| ingress.annotation(intended).is_none())
+fn intended_protection(ingress: &Ingress, name: &str) -> Option<Annotation> {
+    let nearest = nearest_within(2, name, Annotation::protections().map(Annotation::name))?;
+    Annotation::from_name(nearest).filter(|intended| !ingress.has(*intended))
 }
 
-fn intended_annotation(name: &str) -> Option<&'static str> {
+fn intended_annotation(name: &str) -> Option<Annotation> {
     // The nearest name would be `limit-whitelist`, which restricts nobody.
     if !name.starts_with("limit") && (name.contains("whitelist") || name.contains("allowlist")) {
-        return Some("allowlist-source-range");
+        return Some(Annotation::AllowlistSourceRange);
     }
     if matches!(name, "secure-backends" | "grpc-backend") {
-        return Some("backend-protocol"); // their successor
+        return Some(Annotation::BackendProtocol); // their successor
     }
-    nearest(name, ANNOTATIONS.iter().flat_map(|(_, names, _)| names.split(' ')))
+    Annotation::from_name(nearest(name, Annotation::ALL.iter().map(|known| known.name()))?)
+}
+
+/// Whether a value turns its setting off.
+pub(super) fn is_off(value: &str) -> bool {
+    ["", "0", "false", "off"].iter().any(|off| value.eq_ignore_ascii_case(off))
 }
 
 /// As Go's `strconv.ParseBool` reads it.
@@ -302,11 +308,11 @@ pub(super) fn annotation_field(key: &str) -> FieldPath {
     FieldPath::of("metadata").field("annotations").key(key)
 }
 
-pub(super) fn nginx_field(name: &str) -> FieldPath {
-    annotation_field(&format!("{ANNOTATION_PREFIX}{name}"))
+pub(super) fn nginx_field(name: impl AsRef<str>) -> FieldPath {
+    annotation_field(&format!("{ANNOTATION_PREFIX}{}", name.as_ref()))
 }
 
 /// A key of the class's ConfigMap, as messages name it.
-pub(super) fn config_field(name: &str) -> FieldPath {
-    FieldPath::of("ConfigMap").key(name)
+pub(super) fn config_field(name: impl AsRef<str>) -> FieldPath {
+    FieldPath::of("ConfigMap").key(name.as_ref())
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use portcullis_api::ingress::Annotation;
 use portcullis_model::{Directive, ResponseEdit, Substitution, Template, ValuePattern};
 
 use super::backend_tls::host_name;
@@ -14,8 +15,8 @@ pub(super) fn read(
     session_cookie: Option<&Arc<str>>,
 ) -> Vec<ResponseEdit> {
     let mut setting = |name| reader.inherited(name).filter(|value| !matches!(value.text, "off" | "default"));
-    let location = setting("proxy-redirect-from").zip(setting("proxy-redirect-to"));
-    let cookies = [setting("proxy-cookie-path"), setting("proxy-cookie-domain")];
+    let location = setting(Annotation::ProxyRedirectFrom).zip(setting(Annotation::ProxyRedirectTo));
+    let cookies = [setting(Annotation::ProxyCookiePath), setting(Annotation::ProxyCookieDomain)];
     let [path, domain] = cookies.map(|value| {
         let words = value.as_ref()?.text.split_whitespace().map(|word| word.trim_matches('"')).collect();
         Some((value?, words))
@@ -73,18 +74,18 @@ fn arguments(from: &str, to: &str) -> Option<(ValuePattern, Template)> {
 }
 
 fn session_attributes(reader: &mut AnnotationReader<'_>) -> Option<Arc<str>> {
-    let domain = reader.get("session-cookie-domain").and_then(|value| {
+    let domain = reader.get(Annotation::SessionCookieDomain).and_then(|value| {
         match host_name(value.text.trim_start_matches('.')) {
             Some(name) => Some(format!("; Domain={}", name.as_str())),
             None => reader.ignored(&value, "it is not a DNS name"),
         }
     });
-    let same_site = reader.get("session-cookie-samesite").and_then(|value| {
+    let same_site = reader.get(Annotation::SessionCookieSamesite).and_then(|value| {
         let mode = ["None", "Lax", "Strict"].into_iter().find(|mode| mode.eq_ignore_ascii_case(value.text));
         mode.map(|mode| format!("; SameSite={mode}"))
             .or_else(|| reader.ignored(&value, "it must be None, Lax or Strict"))
     });
-    let secure = reader.is_on("session-cookie-secure", false).then(|| "; Secure".to_owned());
+    let secure = reader.is_on(Annotation::SessionCookieSecure, false).then(|| "; Secure".to_owned());
     let attributes: String = [domain, same_site, secure].into_iter().flatten().collect();
     (!attributes.is_empty()).then(|| attributes.into())
 }

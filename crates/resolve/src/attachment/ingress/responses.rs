@@ -1,5 +1,6 @@
 //! The responses that an Ingress gives itself: redirects, and nginx's `return`.
 
+use portcullis_api::ingress::Annotation;
 use portcullis_model::{
     Action, CustomResponse, Directive, HeaderMutations, HeaderName, ResponseBody, Template,
 };
@@ -9,9 +10,11 @@ use super::reader::{AnnotationReader, Setting};
 
 /// The redirect that the annotations ask for, if any.
 pub(super) fn redirect(reader: &mut AnnotationReader<'_>) -> Option<Action> {
-    let (url, code, default) = match reader.get("temporal-redirect") {
-        Some(url) => (url, reader.get("temporal-redirect-code"), 302),
-        None => (reader.get("permanent-redirect")?, reader.get("permanent-redirect-code"), 301),
+    let (url, code, default) = match reader.get(Annotation::TemporalRedirect) {
+        Some(url) => (url, reader.get(Annotation::TemporalRedirectCode), 302),
+        None => {
+            (reader.get(Annotation::PermanentRedirect)?, reader.get(Annotation::PermanentRedirectCode), 301)
+        }
     };
     let status = code.and_then(|code| redirect_status(reader, &code)).unwrap_or(default);
     redirect_to(reader, &url, status, url.text)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::FieldPath;
-use portcullis_api::ingress::{IngressBackend, IngressPath, path_field};
+use portcullis_api::ingress::{Annotation, IngressBackend, IngressPath, path_field};
 use portcullis_model::{
     Action, AuthorizationAction, AuthorizationRule, CatchAll, Directives, DynamicRewrite, Failure,
     FailureReason, Filter, Forward, HostPattern, PathRewrite, PathSource, Redirect, ReplacementPath,
@@ -13,16 +13,15 @@ use portcullis_model::{
 use super::backends::{BackendResolver, report_unresolved};
 use super::canary::{Canary, is_same_path};
 use super::catch_all::is_catch_all;
-use super::host_claims::{HOST_PROTECTIONS, HostProtections, has_only_challenges, is_too_large};
+use super::host_claims::{HostProtections, has_only_challenges, is_too_large};
 use super::hosts::Host;
 use super::paths::{Location, LocationError, is_challenge_path, literal_start, substitution};
-use super::reader::{AnnotationReader, Setting, nginx_field};
+use super::reader::{AnnotationReader, Setting, is_off, nginx_field};
 use super::responses::{fixed_response, is_url};
 use super::schemes::{HostRule, RouteBuilder};
 use super::server_names::{ServerNames, client_auth_rival};
 use super::settings::IngressSettings;
 use super::snippets::{self, Snippet};
-use super::support::is_off;
 use super::{access, error_pages, forward_auth, gateway_owner, geo_ip, passthrough};
 use crate::attachment::routes::IngressRoutes;
 use crate::base::causes::{INGRESS_CLOSED, INGRESS_HOST_NOT_OWNED};
@@ -82,12 +81,13 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
 /// Why an Ingress that is valid in itself fails on a host.
 fn host_error(reader: &mut AnnotationReader<'_>, host: &Host, own: &HostProtections) -> Option<Arc<str>> {
     let Host { pattern, shared, .. } = host;
-    let is_set = |name: &&str| reader.ingress.annotation(name).is_some_and(|value| !is_off(value));
+    let is_set =
+        |annotation: &Annotation| reader.ingress.value_of(*annotation).is_some_and(|value| !is_off(value));
     let rules = || FieldPath::of("spec").field("rules");
     let (path, problem) = if let Some(other) = &shared.closed_by {
         (rules(), format!("{other} has a setting for all of {pattern} that cannot be enforced here"))
     } else if !own.is_part_of(&shared.protections) {
-        let annotation = HOST_PROTECTIONS.into_iter().find(is_set)?;
+        let annotation = Annotation::protections().filter(|one| one.protects_host()).find(is_set)?;
         (nginx_field(annotation), format!("an older Ingress sets it differently for {pattern}"))
     } else {
         let rival = client_auth_rival(reader, host)?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::FieldPath;
-use portcullis_api::ingress::Ingress;
+use portcullis_api::ingress::{Annotation, Ingress};
 use portcullis_model::{HostPattern, HostTls};
 
 use super::host_claims::is_shared;
@@ -130,10 +130,10 @@ fn alias(reader: &mut AnnotationReader<'_>, alias: &Alias, wanted: &HostTls, of_
     let users = users(reader, &alias.name).filter(|_| is_guest);
     if let Some(first) = users.as_ref().and_then(|users| users.ahead_of_alias(&alias.namespace)) {
         served.sharing = Sharing::Yielding;
-        if reader.ingress.annotation("server-alias").is_some() {
+        if reader.ingress.has(Annotation::ServerAlias) {
             let problem =
                 format_args!("on {}, it gets only what no path of namespace {first} matches", alias.name);
-            reader.validator.report(&INGRESS_HOST_NOT_OWNED, &nginx_field("server-alias"), problem);
+            reader.validator.report(&INGRESS_HOST_NOT_OWNED, &nginx_field(Annotation::ServerAlias), problem);
         }
     }
     served

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use portcullis_api::FieldPath;
+use portcullis_api::ingress::{Annotation, ConfigKey};
 use portcullis_model::{
     Action, AuthorizationRule, Directive, Directives, ErrorPages, Filter, RateLimitUnit, Retry, RuleTracing,
 };
@@ -79,7 +80,7 @@ impl<'a> IngressSettings<'a> {
         let mut location = path_snippet(reader, basic_auth.is_some());
         let edits = response_rewrites::read(reader, affinity.as_ref().map(|affinity| &affinity.name));
         location.directives.extend(edits.into_iter().map(Directive::Response));
-        let mut rewrite_target = reader.get("rewrite-target");
+        let mut rewrite_target = reader.get(Annotation::RewriteTarget);
         let has_groups =
             |url: &str| url.split('$').skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
         let rewritten = rewrite_target
@@ -89,13 +90,13 @@ impl<'a> IngressSettings<'a> {
         server.locations.splice(..0, app_root(reader));
         let filters = [
             headers::cors(reader),
-            access::rate_limit(reader, "limit-rps", RateLimitUnit::Second),
-            access::rate_limit(reader, "limit-rpm", RateLimitUnit::Minute),
+            access::rate_limit(reader, Annotation::LimitRps, RateLimitUnit::Second),
+            access::rate_limit(reader, Annotation::LimitRpm, RateLimitUnit::Minute),
             access::concurrency_limit(reader),
             backends::mirror(reader),
         ];
-        let timeouts =
-            ["proxy-read-timeout", "proxy-send-timeout"].map(|name| backends::seconds(reader, name));
+        let timeouts = [Annotation::ProxyReadTimeout, Annotation::ProxySendTimeout]
+            .map(|name| backends::seconds(reader, name));
         let of_backend = timeouts.into_iter().flatten().max().unwrap_or(DEFAULT_IDLE_TIMEOUT);
         check_whole(reader, &location.headers);
         IngressSettings {
@@ -110,18 +111,19 @@ impl<'a> IngressSettings<'a> {
             hsts: headers::hsts(reader),
             affinity,
             retry: backends::retry(reader),
-            idle_timeout: of_backend
-                .max(backends::seconds(reader, "client-body-timeout").unwrap_or_default()),
+            idle_timeout: of_backend.max(Duration::from_secs(
+                reader.configured_number(ConfigKey::ClientBodyTimeout, 1..=u32::MAX).unwrap_or(0).into(),
+            )),
             tracing: tracing::of_rules(reader),
             is_regex: host_claims::is_regex(reader),
             rewrite_target,
             https_redirect: HttpsRedirect {
-                with_tls: reader.is_on("ssl-redirect", true),
-                always: reader.is_on("force-ssl-redirect", false),
-                trusts_forwarded: reader.is_configured("use-forwarded-headers", false),
-                keeps_slash: reader.is_on("preserve-trailing-slash", false),
+                with_tls: reader.is_on(Annotation::SslRedirect, true),
+                always: reader.is_on(Annotation::ForceSslRedirect, false),
+                trusts_forwarded: reader.is_configured(ConfigKey::UseForwardedHeaders, false),
+                keeps_slash: reader.is_on(Annotation::PreserveTrailingSlash, false),
                 status: reader
-                    .config("http-redirect-code")
+                    .config(ConfigKey::HttpRedirectCode)
                     .and_then(|code| responses::redirect_status(reader, &code))
                     .unwrap_or(308),
             },
@@ -145,7 +147,8 @@ fn path_snippet(reader: &mut AnnotationReader<'_>, has_basic_auth: bool) -> Snip
         headers.request.0.extend(headers::fixed(&[("authorization", "")]).0);
     }
     let body_limit = access::body_size(reader);
-    let log_is_off = reader.get("enable-access-log").filter(|value| reader.flag(value) == Some(false));
+    let log_is_off =
+        reader.get(Annotation::EnableAccessLog).filter(|value| reader.flag(value) == Some(false));
     let skips_access_log = log_is_off.is_some_and(|value| gateway_owner::may_skip_access_log(reader, &value));
     snippets::configuration(
         reader,
@@ -154,7 +157,7 @@ fn path_snippet(reader: &mut AnnotationReader<'_>, has_basic_auth: bool) -> Snip
 }
 
 fn app_root(reader: &mut AnnotationReader<'_>) -> Option<(Location, Snippet)> {
-    let value = reader.get("app-root")?;
+    let value = reader.get(Annotation::AppRoot)?;
     let redirect = match value.text.starts_with('/') {
         true => redirect_to(reader, &value, 302, &format!("$scheme://$http_host{}", value.text)),
         false => reader.ignored(&value, "it must start with /"),
@@ -167,7 +170,7 @@ fn check_whole(reader: &mut AnnotationReader<'_>, headers: &HeaderSettings) {
     let (ingress, class) = (reader.ingress, reader.class);
     // The host's settings have these two. They are read here for their diagnostics.
     host_claims::aliases(reader);
-    reader.is_on("from-to-www-redirect", false);
+    reader.is_on(Annotation::FromToWwwRedirect, false);
     let field = |name| FieldPath::of("spec").field(name);
     if class.findings.iter().any(Finding::is_error) {
         reader

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_api::ingress::snippet::{self, Directive as Source};
+use portcullis_api::ingress::{Annotation, ConfigKey};
 use portcullis_model::{Action, AuthorizationRule, Directive, HeaderName, Hostname};
 
 use self::block::{BlockReader, Context};
@@ -73,13 +74,17 @@ pub(super) enum ErrorTarget {
 
 /// Adds the ConfigMap's `location-snippet` and `configuration-snippet` to what the other annotations set.
 pub(super) fn configuration(reader: &mut AnnotationReader<'_>, snippet: Snippet) -> Snippet {
-    let sources = [(reader.get("configuration-snippet"), false), (reader.config("location-snippet"), true)];
+    let sources = [
+        (reader.get(Annotation::ConfigurationSnippet), false),
+        (reader.config(ConfigKey::LocationSnippet), true),
+    ];
     read(reader, sources, Context::Path, snippet)
 }
 
 /// The `server-snippet` of the Ingress and of the ConfigMap.
 pub(super) fn server(reader: &mut AnnotationReader<'_>) -> Snippet {
-    let sources = [(reader.get("server-snippet"), false), (reader.config("server-snippet"), true)];
+    let sources =
+        [(reader.get(Annotation::ServerSnippet), false), (reader.config(ConfigKey::ServerSnippet), true)];
     let mut snippet = read(reader, sources, Context::Server, Snippet::default());
     // Other Ingresses of the host run its directives too.
     snippet.directives.extend(geo_ip::take_directives(reader));
@@ -120,7 +125,7 @@ pub(super) fn auth_headers(
 
 /// Also declares the variables that it sets.
 fn parse(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, is_global: bool) -> Option<Vec<Source>> {
-    if !is_global && !reader.is_configured("allow-snippet-annotations", false) {
+    if !is_global && !reader.is_configured(ConfigKey::AllowSnippetAnnotations, false) {
         return reader.invalid(at, "the class's ConfigMap does not set allow-snippet-annotations");
     }
     let block = reader.valid(at, snippet::parse(at.text))?;

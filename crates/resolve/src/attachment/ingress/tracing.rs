@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use portcullis_api::ingress::{Annotation, ConfigKey};
 use portcullis_model::{RuleTracing, SamplingFraction, Tracer, Tracing, UpstreamProtocol};
 
-use super::reader::{AnnotationReader, config_field, parse_flag};
+use super::config::NginxConfig;
+use super::reader::{AnnotationReader, config_field};
 use crate::base::validator::Validator;
 use crate::references::backends::ServiceCluster;
 
@@ -13,20 +15,23 @@ const MILLION: u32 = 1_000_000;
 
 /// The tracing of listeners, if the ConfigMap names a collector. Without `enable-opentelemetry`, it samples only the Ingresses
 /// that ask for it.
-pub(super) fn of_listeners(
-    validator: &mut Validator<'_>,
-    config: &BTreeMap<String, String>,
-) -> Option<Tracing> {
-    let has_host = config.contains_key("otlp-collector-host");
-    let path = config_field(if has_host { "otlp-collector-host" } else { "enable-opentelemetry" });
-    let value = |key: &str, default| config.get(key).map_or(default, String::as_str);
-    let is_enabled = parse_flag(value("enable-opentelemetry", "")) == Some(true);
-    let url = format!("http://{}:{}", value("otlp-collector-host", ""), value("otlp-collector-port", "4317"));
+pub(super) fn of_listeners(validator: &mut Validator<'_>, config: &NginxConfig) -> Option<Tracing> {
+    let has_host = config.has(ConfigKey::OtlpCollectorHost);
+    let path =
+        config_field(if has_host { ConfigKey::OtlpCollectorHost } else { ConfigKey::EnableOpentelemetry });
+    let value = |key: ConfigKey, default| config.get(key).unwrap_or(default);
+    let is_enabled = config.is_on(ConfigKey::EnableOpentelemetry);
+    let url = format!(
+        "http://{}:{}",
+        value(ConfigKey::OtlpCollectorHost, ""),
+        value(ConfigKey::OtlpCollectorPort, "4317")
+    );
     // An invalid collector must not close the class's Ingresses, so its findings are dropped.
     let collector = config
-        .get("otlp-collector-host")
+        .get(ConfigKey::OtlpCollectorHost)
         .and_then(|_| ServiceCluster::of_url(&mut Validator::new(validator.view), &path, &url));
-    let sampled = sampled_share(value("otel-sampler", "AlwaysOn"), value("otel-sampler-ratio", "0.01"));
+    let sampled =
+        sampled_share(value(ConfigKey::OtelSampler, "AlwaysOn"), value(ConfigKey::OtelSamplerRatio, "0.01"));
     let Some((ServiceCluster { mut cluster, .. }, random_share)) = collector.zip(sampled) else {
         if is_enabled || has_host {
             let problem =
@@ -40,7 +45,7 @@ pub(super) fn of_listeners(
         collector: cluster,
         // A sampler would override the shares, and so the annotation.
         tracer: Tracer::OpenTelemetry { headers: Vec::new(), attributes: BTreeMap::new(), sampler: None },
-        service_name: value("otel-service-name", "nginx").into(),
+        service_name: value(ConfigKey::OtelServiceName, "nginx").into(),
         client_share: SamplingFraction::NONE,
         random_share,
         overall_share: share(is_enabled),
@@ -51,7 +56,7 @@ pub(super) fn of_listeners(
 
 /// What the annotation `enable-opentelemetry` changes.
 pub(super) fn of_rules(reader: &mut AnnotationReader<'_>) -> Option<RuleTracing> {
-    let value = reader.get("enable-opentelemetry")?;
+    let value = reader.get(Annotation::EnableOpentelemetry)?;
     let is_enabled = reader.flag(&value)?;
     let has_collector = reader.class.defaults.as_ref().is_some_and(|defaults| defaults.tracing.is_some());
     if is_enabled && !has_collector {

@@ -1,0 +1,254 @@
+//! The table of annotations.
+
+use super::settings;
+
+settings! {
+    /// An annotation of ingress-nginx, whose name has the prefix `nginx.ingress.kubernetes.io/`.
+    Annotation;
+    Both,
+    "Every path of the host becomes a regular expression. The target may have `$1` to `$9`, or be a URL. \
+     Other variables in a path, and groups in a URL, need the native engine." => {
+        UseRegex = "use-regex", Flag, Host, Relevant;
+        RewriteTarget = "rewrite-target", Text, Host, Relevant;
+    }
+    Both, "Set `X-Forwarded-Prefix` and `Host`." => {
+        XForwardedPrefix = "x-forwarded-prefix", Text, Paths, Relevant;
+        UpstreamVhost = "upstream-vhost", Text, Paths, Relevant;
+    }
+    Both,
+    "Redirect HTTP to HTTPS. A final slash is dropped, unless it is preserved or a query follows." => {
+        SslRedirect = "ssl-redirect", Flag, Paths, Relevant;
+        ForceSslRedirect = "force-ssl-redirect", Flag, Paths, Relevant;
+        PreserveTrailingSlash = "preserve-trailing-slash", Flag, Paths, Relevant;
+    }
+    Both, "Redirect to a URL, which may have variables." => {
+        PermanentRedirect = "permanent-redirect", Url, Paths, Relevant;
+        PermanentRedirectCode = "permanent-redirect-code", Number, Paths, Relevant;
+        TemporalRedirect = "temporal-redirect", Url, Paths, Relevant;
+        TemporalRedirectCode = "temporal-redirect-code", Number, Paths, Relevant;
+    }
+    Both, "Redirect `/` or the `www.` name, and give a host further names, without wildcards." => {
+        AppRoot = "app-root", Text, Host, Relevant;
+        FromToWwwRedirect = "from-to-www-redirect", Flag, Host, Relevant;
+        ServerAlias = "server-alias", List, Host, Relevant;
+    }
+    Both,
+    "Divert requests from the Ingress with the same host and path, whose other annotations apply." => {
+        Canary = "canary", Flag, Paths, Relevant;
+        CanaryByHeader = "canary-by-header", Text, Paths, Relevant;
+        CanaryByHeaderValue = "canary-by-header-value", Text, Paths, Relevant;
+        CanaryByHeaderPattern = "canary-by-header-pattern", Text, Paths, Relevant;
+        CanaryByCookie = "canary-by-cookie", Text, Paths, Relevant;
+        CanaryWeight = "canary-weight", Number, Paths, Neutral;
+        CanaryWeightTotal = "canary-weight-total", Number, Paths, Neutral;
+    }
+    Both, "`HTTP`, `HTTPS`, `GRPC` or `GRPCS`. By default the certificate is not verified." => {
+        BackendProtocol = "backend-protocol", Text, Paths, Relevant;
+    }
+    Both, "Basic authentication. Envoy verifies only `{SHA}` hashes." => {
+        AuthType = "auth-type", Text, Paths, Protection;
+        AuthSecret = "auth-secret", Secret, Paths, Protection;
+        AuthSecretType = "auth-secret-type", Text, Paths, Relevant;
+    }
+    Both, "Forward authentication. An `https` URL is verified with the system's CAs." => {
+        AuthUrl = "auth-url", Url, Paths, Protection;
+        AuthMethod = "auth-method", Text, Paths, Relevant;
+        AuthResponseHeaders = "auth-response-headers", List, Paths, Relevant;
+        AuthProxySetHeaders = "auth-proxy-set-headers", ConfigMap, Paths, Relevant;
+        AuthRequestRedirect = "auth-request-redirect", Text, Paths, Relevant;
+        AuthSignin = "auth-signin", Url, Paths, Relevant;
+        AuthSigninRedirectParam = "auth-signin-redirect-param", Text, Paths, Relevant;
+        AuthSnippet = "auth-snippet", Snippet, Paths, Relevant;
+        EnableGlobalAuth = "enable-global-auth", Flag, Paths, Relevant;
+    }
+    Both, "Other clients, or the listed ones, get 403." => {
+        AllowlistSourceRange = "allowlist-source-range", Networks, Paths, Protection;
+        WhitelistSourceRange = "whitelist-source-range", Networks, Paths, Protection;
+        DenylistSourceRange = "denylist-source-range", Networks, Paths, Protection;
+    }
+    Both, "Only `all`. With `any`, which is a warning, a client must still pass every check." => {
+        Satisfy = "satisfy", Text, Paths, Relevant;
+    }
+    Both, "CORS. The origin `*` never allows credentials." => {
+        EnableCors = "enable-cors", Flag, Paths, Neutral;
+        CorsAllowOrigin = "cors-allow-origin", List, Paths, Neutral;
+        CorsAllowMethods = "cors-allow-methods", List, Paths, Neutral;
+        CorsAllowHeaders = "cors-allow-headers", List, Paths, Neutral;
+        CorsAllowCredentials = "cors-allow-credentials", Flag, Paths, Neutral;
+        CorsExposeHeaders = "cors-expose-headers", List, Paths, Neutral;
+        CorsMaxAge = "cors-max-age", Seconds, Paths, Neutral;
+    }
+    Both,
+    "Rate limits for each client address, Ingress and proxy. Envoy counts each host and scheme apart." => {
+        LimitRps = "limit-rps", Number, Paths, Relevant;
+        LimitRpm = "limit-rpm", Number, Paths, Relevant;
+        LimitBurstMultiplier = "limit-burst-multiplier", Number, Paths, Relevant;
+        LimitAllowlist = "limit-allowlist", Networks, Paths, Relevant;
+        LimitWhitelist = "limit-whitelist", Networks, Paths, Relevant;
+    }
+    Native, "A limit on the concurrent requests of a client address." => {
+        LimitConnections = "limit-connections", Number, Paths, Relevant;
+    }
+    Both, "Larger bodies get 413. They are not buffered." => {
+        ProxyBodySize = "proxy-body-size", Size, Paths, Neutral;
+    }
+    Both, "In seconds. The longer of the last two limits how long a request may pass no data." => {
+        ProxyConnectTimeout = "proxy-connect-timeout", Seconds, Paths, Neutral;
+        ProxyReadTimeout = "proxy-read-timeout", Seconds, Paths, Neutral;
+        ProxySendTimeout = "proxy-send-timeout", Seconds, Paths, Neutral;
+    }
+    Both, "Retries. Statuses are retried only with `non_idempotent`." => {
+        ProxyNextUpstream = "proxy-next-upstream", Text, Paths, Neutral;
+        ProxyNextUpstreamTries = "proxy-next-upstream-tries", Number, Paths, Neutral;
+    }
+    Both, "Sticky sessions." => {
+        Affinity = "affinity", Text, Paths, Neutral;
+        SessionCookieName = "session-cookie-name", Text, Paths, Neutral;
+        SessionCookiePath = "session-cookie-path", Text, Paths, Neutral;
+        SessionCookieMaxAge = "session-cookie-max-age", Seconds, Paths, Neutral;
+        SessionCookieExpires = "session-cookie-expires", Seconds, Paths, Neutral;
+    }
+    Both,
+    "`ewma` is least request. The key of a hash is the client's address, a header, a cookie or a query \
+     parameter." => {
+        LoadBalance = "load-balance", Text, Paths, Neutral;
+        UpstreamHashBy = "upstream-hash-by", Text, Paths, Neutral;
+        ServiceUpstream = "service-upstream", Flag, Paths, Relevant;
+    }
+    Both, "Response headers from a ConfigMap, if `global-allowed-response-headers` lists them." => {
+        CustomHeaders = "custom-headers", ConfigMap, Paths, Relevant;
+    }
+    Both, "Copies requests to a URL that ends in `$request_uri`. They keep their `Host`." => {
+        MirrorTarget = "mirror-target", Url, Paths, Relevant;
+    }
+    Both, "See [Snippets](ingress.md#snippets)." => {
+        ConfigurationSnippet = "configuration-snippet", Snippet, Paths, Protection;
+        ServerSnippet = "server-snippet", Snippet, Host, Protection;
+    }
+    Both, "See [Client certificates](ingress.md#client-certificates)." => {
+        AuthTlsSecret = "auth-tls-secret", Secret, Host, Protection;
+        AuthTlsVerifyClient = "auth-tls-verify-client", Text, Paths, Relevant;
+        AuthTlsMatchCn = "auth-tls-match-cn", Text, Paths, Protection;
+        AuthTlsErrorPage = "auth-tls-error-page", Url, Paths, Relevant;
+        AuthTlsPassCertificateToUpstream = "auth-tls-pass-certificate-to-upstream", Flag, Paths, Relevant;
+    }
+    NativeOrIgnored,
+    "With `false`, its requests are not logged, unless an EnvoyProxy configures the logs." => {
+        EnableAccessLog = "enable-access-log", Flag, Paths, Relevant;
+    }
+    Both, "Turns the ConfigMap's tracing on or off for the Ingress." => {
+        EnableOpentelemetry = "enable-opentelemetry", Flag, Paths, Relevant;
+    }
+    Both, "See [Passthrough](ingress.md#passthrough)." => {
+        SslPassthrough = "ssl-passthrough", Flag, Host, Protection;
+    }
+    Both,
+    "A client certificate, CAs and the name for HTTPS backends. Verification needs the Secret and the \
+     name. A BackendTLSPolicy takes precedence." => {
+        ProxySslSecret = "proxy-ssl-secret", Secret, Paths, Relevant;
+        ProxySslVerify = "proxy-ssl-verify", Text, Paths, Relevant;
+        ProxySslName = "proxy-ssl-name", Text, Paths, Relevant;
+        ProxySslProtocols = "proxy-ssl-protocols", Text, Paths, Relevant;
+    }
+    Both, "The Service for error pages, and in place of a backend without endpoints." => {
+        DefaultBackend = "default-backend", Service, Paths, Relevant;
+    }
+    Both, "See [Error pages](ingress.md#error-pages)." => {
+        CustomHttpErrors = "custom-http-errors", List, Paths, Relevant;
+        DisableProxyInterceptErrors = "disable-proxy-intercept-errors", Flag, Paths, Relevant;
+    }
+    Both,
+    "Rewrite `Set-Cookie`, `Location` and `Refresh`. With Envoy, a regular expression is a warning." => {
+        ProxyCookieDomain = "proxy-cookie-domain", Text, Paths, Neutral;
+        ProxyCookiePath = "proxy-cookie-path", Text, Paths, Neutral;
+        ProxyRedirectFrom = "proxy-redirect-from", Text, Paths, Neutral;
+        ProxyRedirectTo = "proxy-redirect-to", Text, Paths, Neutral;
+    }
+    Both, "Attributes of the session cookie." => {
+        SessionCookieDomain = "session-cookie-domain", Text, Paths, Neutral;
+        SessionCookieSamesite = "session-cookie-samesite", Text, Paths, Neutral;
+        SessionCookieSecure = "session-cookie-secure", Flag, Paths, Neutral;
+    }
+    Closes, "Run a WAF through an EnvoyExtensionPolicy." => {
+        EnableModsecurity = "enable-modsecurity", Flag, Paths, Relevant;
+        EnableOwaspCoreRules = "enable-owasp-core-rules", Flag, Paths, Relevant;
+        ModsecuritySnippet = "modsecurity-snippet", Snippet, Paths, Relevant;
+    }
+    Closes, "Use a BackendTrafficPolicy." => {
+        GlobalRateLimit = "global-rate-limit", Number, Paths, Relevant;
+    }
+    Closes, "Use a TCPRoute or UDPRoute." => {
+        StreamSnippet = "stream-snippet", Snippet, Paths, Relevant;
+    }
+    Ignored, "Intermediate CAs are accepted." => {
+        AuthTlsVerifyDepth = "auth-tls-verify-depth", Number, Paths, Relevant;
+        ProxySslVerifyDepth = "proxy-ssl-verify-depth", Number, Paths, Relevant;
+    }
+    Ignored, "Use a ClientTrafficPolicy." => {
+        SslCiphers = "ssl-ciphers", Text, Host, Relevant;
+        SslPreferServerCiphers = "ssl-prefer-server-ciphers", Flag, Host, Relevant;
+    }
+    Ignored, "Use an EnvoyProxy's `backendTLS`." => {
+        ProxySslCiphers = "proxy-ssl-ciphers", Text, Paths, Relevant;
+    }
+    Ignored, "Use a BackendTrafficPolicy." => {
+        LimitRate = "limit-rate", Number, Paths, Relevant;
+        LimitRateAfter = "limit-rate-after", Number, Paths, Relevant;
+    }
+    Ignored, "Use an HTTPRoute with a RequestRedirect." => {
+        UsePortInRedirects = "use-port-in-redirects", Flag, Paths, Relevant;
+        RelativeRedirects = "relative-redirects", Flag, Paths, Relevant;
+    }
+    Ignored, "An EnvoyProxy configures traces." => {
+        OpentelemetryOperationName = "opentelemetry-operation-name", Text, Paths, Relevant;
+        OpentelemetryTrustIncomingSpan = "opentelemetry-trust-incoming-span", Flag, Paths, Relevant;
+    }
+    Ignored, "A session stays on its endpoint while that is healthy." => {
+        AffinityCanaryBehavior = "affinity-canary-behavior", Text, Paths, Neutral;
+        SessionCookieConditionalSamesiteNone = "session-cookie-conditional-samesite-none", Flag, Paths, Neutral;
+    }
+    AlwaysOn, "A session moves to the endpoint that serves a retry." => {
+        SessionCookieChangeOnFailure = "session-cookie-change-on-failure", Flag, Paths, Neutral;
+    }
+    Ignored, "Every request is checked." => {
+        AuthCacheKey = "auth-cache-key", Text, Paths, Relevant;
+        AuthCacheDuration = "auth-cache-duration", Text, Paths, Relevant;
+    }
+    Ignored, "It is not implemented." => {
+        ConnectionProxyHeader = "connection-proxy-header", Text, Paths, Relevant;
+        FastcgiIndex = "fastcgi-index", Text, Paths, Relevant;
+        FastcgiParamsConfigmap = "fastcgi-params-configmap", ConfigMap, Paths, Relevant;
+        Http2PushPreload = "http2-push-preload", Flag, Paths, Relevant;
+        MirrorHost = "mirror-host", Text, Paths, Relevant;
+        MirrorRequestBody = "mirror-request-body", Text, Paths, Relevant;
+        ModsecurityTransactionId = "modsecurity-transaction-id", Text, Paths, Relevant;
+        ProxyNextUpstreamTimeout = "proxy-next-upstream-timeout", Seconds, Paths, Neutral;
+        UpstreamHashBySubset = "upstream-hash-by-subset", Flag, Paths, Neutral;
+        UpstreamHashBySubsetSize = "upstream-hash-by-subset-size", Number, Paths, Neutral;
+    }
+    Tuning, "The authorizer's cookies are always sent, and sessions are persistent." => {
+        AuthAlwaysSetCookie = "auth-always-set-cookie", Flag, Paths, Relevant;
+        AffinityMode = "affinity-mode", Text, Paths, Neutral;
+    }
+    Tuning, "`proxy-ssl-name` is always sent as SNI." => {
+        ProxySslServerName = "proxy-ssl-server-name", Text, Paths, Relevant;
+    }
+    Tuning, "The realm is the request's URL." => {
+        AuthRealm = "auth-realm", Text, Paths, Relevant;
+    }
+    Tuning, "Bodies are streamed, and connections are kept alive." => {
+        AuthKeepalive = "auth-keepalive", Number, Paths, Relevant;
+        AuthKeepaliveRequests = "auth-keepalive-requests", Number, Paths, Relevant;
+        AuthKeepaliveShareVars = "auth-keepalive-share-vars", Flag, Paths, Relevant;
+        AuthKeepaliveTimeout = "auth-keepalive-timeout", Seconds, Paths, Relevant;
+        ClientBodyBufferSize = "client-body-buffer-size", Size, Paths, Neutral;
+        EnableRewriteLog = "enable-rewrite-log", Flag, Paths, Relevant;
+        ProxyBuffering = "proxy-buffering", Text, Paths, Neutral;
+        ProxyBufferSize = "proxy-buffer-size", Size, Paths, Neutral;
+        ProxyBuffersNumber = "proxy-buffers-number", Number, Paths, Neutral;
+        ProxyBusyBuffersSize = "proxy-busy-buffers-size", Size, Paths, Relevant;
+        ProxyHttpVersion = "proxy-http-version", Text, Paths, Relevant;
+        ProxyMaxTempFileSize = "proxy-max-temp-file-size", Size, Paths, Relevant;
+        ProxyRequestBuffering = "proxy-request-buffering", Text, Paths, Relevant;
+    }
+}

@@ -1,0 +1,52 @@
+//! The reference page that says what becomes of each annotation and ConfigMap key.
+
+use std::fmt::Write;
+
+use portcullis_api::ingress::{Annotation, ConfigKey, Definition, Support, ValueType};
+
+/// The annotations and the ConfigMap keys of ingress-nginx, as two Markdown tables.
+#[must_use]
+pub fn ingress_reference() -> [String; 2] {
+    let annotations: Vec<_> = Annotation::ALL.iter().map(|one| one.definition()).collect();
+    let keys: Vec<_> = ConfigKey::ALL.iter().map(|one| one.definition()).collect();
+    [table(&annotations), table(&keys)]
+}
+
+/// A row for each group of settings.
+fn table(definitions: &[&Definition]) -> String {
+    let mut text = "| name | native | Envoy | notes |\n|---|---|---|---|\n".to_owned();
+    for group in definitions.chunk_by(|one, next| one.support == next.support && one.note == next.note) {
+        let Some(Definition { support, note, .. }) = group.first() else { continue };
+        let engines = match support {
+            Support::Both => "yes | yes",
+            Support::Native => "yes | 500",
+            Support::Closes => "500 | 500",
+            Support::NativeOrIgnored => "yes | warning",
+            Support::Ignored | Support::Removed => "warning | warning",
+            Support::AlwaysOn => "if true | if true",
+            Support::Tuning => "note | note",
+        };
+        let names: Vec<String> = group.iter().map(|one| name_with_type(one)).collect();
+        let _ = writeln!(text, "| {} | {engines} | {note} |", names.join(", "));
+    }
+    text
+}
+
+/// The type matters only if the value is used.
+fn name_with_type(Definition { name, value, support, .. }: &Definition) -> String {
+    let value = match value {
+        _ if !support.is_implemented() => None,
+        ValueType::Flag => Some("flag"),
+        ValueType::Number => Some("number"),
+        ValueType::Seconds => Some("seconds"),
+        ValueType::Size => Some("size"),
+        ValueType::Networks => Some("CIDRs"),
+        ValueType::List => Some("list"),
+        ValueType::Url => Some("URL"),
+        ValueType::Secret => Some("Secret"),
+        ValueType::ConfigMap => Some("ConfigMap"),
+        ValueType::Service => Some("Service"),
+        ValueType::Snippet | ValueType::Text => None,
+    };
+    value.map_or_else(|| format!("`{name}`"), |value| format!("`{name}` ({value})"))
+}
