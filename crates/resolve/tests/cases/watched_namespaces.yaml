@@ -91,5 +91,5 @@ expect:
   ReferenceGrant/secrets: {findings: []}
 then:
   - reports: {watched: [default, other]}
-    expect: {ReferenceGrant/routes: {findings: []}, model: {rules: {r: [redirect 302]}}}
-  - {reports: {watched: [default]}, remove: [ReferenceGrant/routes], expect: {model: {rules: {r: [redirect 302]}}}}
+    expect: {ReferenceGrant/routes: {findings: []}, model: {rules: {r: [redirect 302 https]}}}
+  - {reports: {watched: [default]}, remove: [ReferenceGrant/routes], expect: {model: {rules: {r: [redirect 302 https]}}}}
