@@ -31,15 +31,18 @@ pub enum ProxyFeature {
     ProxyProtocolPeers,
     /// An ExternalAuth filter that lists no response headers copies none. Proxies without it copy all.
     EmptyAuthHeaderList,
+    /// CORS origins whose wildcard stands for one label.
+    OriginLabels,
 }
 
 /// Each feature and its name, which never changes. No proxy is taken to have a feature that is missing here.
-const FEATURES: [(ProxyFeature, &str); 5] = [
+const FEATURES: [(ProxyFeature, &str); 6] = [
     (ProxyFeature::TrafficPolicies, "trafficPolicies"),
     (ProxyFeature::SecurityPolicies, "securityPolicies"),
     (ProxyFeature::Ingresses, "ingresses"),
     (ProxyFeature::ProxyProtocolPeers, "proxyProtocolPeers"),
     (ProxyFeature::EmptyAuthHeaderList, "emptyAuthHeaderList"),
+    (ProxyFeature::OriginLabels, "originLabels"),
 ];
 
 /// Proxies of the second release announce only filters. They have each of these features if they have the filter that was added

@@ -49,7 +49,7 @@ impl HttpFilter for ForwardAuthFilter {
             service: self.service,
             head,
             body: Bytes::new(),
-            timeout: None,
+            timeout: Some(ForwardAuth::TIMEOUT),
             failure_reason: Reason::AuthFailed,
         };
         let response = match host.send(check).await {

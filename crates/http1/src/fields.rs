@@ -282,6 +282,9 @@ impl Fields {
 
     /// Removes every line with an underscore in its name, and returns whether there was one.
     pub fn remove_underscored(&mut self) -> bool {
+        if !self.may_have_underscore {
+            return false;
+        }
         let (before, text) = (self.entries.len(), &self.text);
         self.entries.retain(|e| !e.name.slice(text).contains(&b'_')); // no known name has one
         self.entries.len() < before

@@ -24,7 +24,7 @@ pub use http::{
 pub use paths::NormalizedPath;
 
 use crate::serial::is_default;
-use crate::{ClientNetworks, EffectivePolicy, Http2Options};
+use crate::{ClientNetworks, EffectivePolicy, Http2Options, SchemeDetection};
 
 /// A listener's settings for client connections and for requests before route matching.
 ///
@@ -51,6 +51,9 @@ pub struct ClientOptions {
     /// How the client's address is determined.
     #[serde(skip_serializing_if = "is_default")]
     pub client_ip: ClientIpDetection,
+    /// How the scheme that the client used is determined.
+    #[serde(skip_serializing_if = "is_default")]
+    pub scheme: SchemeDetection,
     /// Handling of headers.
     #[serde(skip_serializing_if = "is_default")]
     pub headers: ClientHeaderOptions,

@@ -276,7 +276,7 @@ impl Filter {
         // Routes have these two filters too, but without options and globs.
         match self {
             Filter::Auth(auth) if auth.options.is_none() => None,
-            Filter::Cors(cors) if !matches!(cors.origins, Origins::Globs(_)) => None,
+            Filter::Cors(cors) if !matches!(cors.origins, Origins::Globs(_) | Origins::LabelGlobs(_)) => None,
             _ => self.kind().policy_field(),
         }
     }

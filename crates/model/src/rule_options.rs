@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
-use crate::{EffectivePolicy, SamplingFraction, SpanNames, Tag};
+use crate::{EffectivePolicy, Forwarding, Rule, SamplingFraction, SpanNames, Tag};
 
 /// The less common settings of a rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -35,6 +35,9 @@ pub struct RuleOptions {
     /// Whether its requests are left out of access logs.
     #[serde(skip_serializing_if = "is_default")]
     pub skips_access_log: bool,
+    /// Its use of the forwarding headers that the client sent. `None` leaves them as the listener has set them.
+    #[serde(skip_serializing_if = "is_default")]
+    pub forwarding: Option<Forwarding>,
     /// The precedence of a rule of an Ingress.
     #[serde(skip_serializing_if = "is_default")]
     pub path_rank: Option<PathRank>,
@@ -53,6 +56,15 @@ impl RuleOptions {
     /// The policies in effect on the rule, one entry for each kind.
     pub fn effective_policies(&self) -> impl Iterator<Item = &Arc<EffectivePolicy>> {
         self.filter_policies.iter().chain(&self.effective_policy)
+    }
+}
+
+impl Rule {
+    /// Its [`RuleOptions::forwarding`].
+    #[inline]
+    #[must_use]
+    pub fn forwarding(&self) -> Option<Forwarding> {
+        self.options.as_ref()?.forwarding
     }
 }
 

@@ -4,7 +4,7 @@
 //! to avoid allocations.
 //!
 //! Read in this order: [`client_options`] (the listener's settings), [`identity`] (forwarding headers),
-//! [`route`] (route matching), [`admission`] (load shedding),
+//! [`route`] (route matching), [`admission`] (load shedding), [`forwarding`] (the received forwarding headers),
 //! [`filters`] (the request hooks), [`reroute`] (recomputed routes),
 //! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in
 //! one task), [`response`] (sending responses and local replies), [`mirror`] (mirrored requests).
@@ -17,6 +17,7 @@ mod deadlines;
 mod endpoint;
 mod filters;
 mod forward;
+mod forwarding;
 mod grpc_timeout;
 mod identity;
 mod mirror;
@@ -274,7 +275,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         matched: &mut Option<RouteMatch<'a>>,
     ) -> Result<ExchangeOutcome, RequestError> {
         if !self.filters.active.follows_redirect()
-            && let Some(reply) = prepare(self.ctx, &mut self.scratch.request, self.record)?
+            && let Some(reply) = prepare(self.ctx, self.scratch, self.record)?
         {
             self.send_local(LocalResponse::Reply(reply)).await?;
             return Ok(ExchangeOutcome::Responded);
@@ -293,7 +294,9 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         let matched = matched.insert(routed?);
         self.namespace = Some(matched.namespace());
         self.admit(&matched.entry.rule().id.route)?;
+        self.check_method(matched)?;
         self.check_tunnel(matched)?;
+        self.apply_forwarding(matched.entry.rule());
         if !self.try_rule_hooks(matched) && Box::pin(self.run_rule_hooks(matched)).await?.is_break() {
             return Ok(ExchangeOutcome::Responded);
         }
@@ -307,6 +310,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 LocalResponse::direct(response, self.ctx.client, self.scratch, self.record, router)
             }
             CompiledAction::Forward(backends) => {
+                self.apply_forwarded_host(entry.rule());
                 if let Some(hooks) = RequestHooks::grpc_web(self.ctx, &self.scratch.request) {
                     Box::pin(self.run_request_hooks(hooks)).await?;
                 }
@@ -332,6 +336,14 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         };
         cancellable(self.cancelled(), pin!(self.send_local(local))).await?;
         Ok(ExchangeOutcome::Responded)
+    }
+
+    fn check_method(&self, matched: &RouteMatch<'a>) -> Result<(), RequestError> {
+        if self.scratch.request.method() == Method::Trace && matched.entry.rule().refuses_trace() {
+            let error = ProxyError::downstream(Stage::ReceiveHead, Reason::Unsupported);
+            return Err(RequestError { error, status: 405 });
+        }
+        Ok(())
     }
 
     /// Fails a CONNECT request or an upgrade that the rule does not allow.
@@ -393,16 +405,18 @@ impl<'a, D: Downstream> Exchange<'a, D> {
 /// Prepares a request for filters and route matching. Returns a reply if the listener responds itself.
 fn prepare(
     ctx: &ConnectionContext<'_>,
-    head: &mut RequestHead,
+    Scratch { request: head, received, .. }: &mut Scratch,
     record: &mut Record,
 ) -> Result<Option<Box<LocalReply>>, RequestError> {
     let Some(options) = ctx.options() else {
+        forwarding::save(head, received);
         identity::set_forwarding_headers(ctx, None, head, record);
         start_logging(ctx, head, record);
         return Ok(None);
     };
     let valid = client_options::prepare_head(options, head);
     operators::mutate_request(&options.headers, ctx.client, head, record);
+    forwarding::save(head, received);
     let detected = client_options::detect_client(&options.client_ip.source, head, record);
     identity::set_forwarding_headers(ctx, Some(options), head, record);
     operators::restore_forwarding_headers(&options.headers.early_request, head);

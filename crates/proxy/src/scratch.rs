@@ -4,7 +4,9 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use portcullis_http1::{BodyDecoder, ChunkLimits, HeadLimits, RequestHead, ResponseHead, ResponseParser};
+use portcullis_http1::{
+    BodyDecoder, ChunkLimits, Fields, HeadLimits, RequestHead, ResponseHead, ResponseParser,
+};
 
 use crate::budget::Budget;
 use crate::buffers::{self, Buffers, InBuf};
@@ -17,6 +19,8 @@ const POOL_SIZE: usize = 256;
 /// The heads, parsers and buffers of one exchange.
 pub(crate) struct Scratch {
     pub(crate) request: RequestHead,
+    /// The request's forwarding headers, as they were before the listener replaced them.
+    pub(crate) received: Fields,
     pub(crate) outgoing: Outgoing,
     pub(crate) parser: ResponseParser,
     pub(crate) response: ResponseHead,
@@ -46,6 +50,7 @@ impl Scratches {
         free.unwrap_or_else(|| {
             Box::new(Scratch {
                 request: RequestHead::new(),
+                received: Fields::new(),
                 outgoing: Outgoing::new(&self.buffers, &self.body_budget, &self.limits),
                 parser: ResponseParser::new(self.response_head),
                 response: ResponseHead::new(),

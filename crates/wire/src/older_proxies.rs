@@ -12,11 +12,13 @@ mod telemetry;
 
 use std::sync::Arc;
 
-use portcullis_ads::ProxyFeature::{EmptyAuthHeaderList, Ingresses, SecurityPolicies, TrafficPolicies};
+use portcullis_ads::ProxyFeature::{
+    EmptyAuthHeaderList, Ingresses, OriginLabels, SecurityPolicies, TrafficPolicies,
+};
 use portcullis_ads::ProxySupport;
 use portcullis_model::{
     Action, ClientIpSource, ClientMode, ClusterKey, ExternalAuth, Filter, FilterKind, FilterKinds,
-    ListenerFilters, Rule, Target, UpstreamName, WeightedBackend,
+    ListenerFilters, Origins, Rule, Target, UpstreamName, WeightedBackend,
 };
 
 use crate::body::{ClusterBody, ListenerBody, ProtocolBody, RouteBody, RouteTraffic, TrustBody};
@@ -42,14 +44,10 @@ fn would_copy_all_headers(auth: &ExternalAuth, proxy: ProxySupport) -> bool {
     !proxy.has(EmptyAuthHeaderList) && auth.removes_returned_headers()
 }
 
-fn is_of_ingress(rule: &Rule) -> bool {
-    rule.options.as_ref().is_some_and(|options| options.path_rank.is_some())
-}
-
 /// Whether some proxy may need another version of the rule.
 pub(crate) fn may_downgrade_rule(rule: &Rule) -> bool {
     !rule.filter_kinds().is_empty()
-        || is_of_ingress(rule)
+        || rule.is_of_ingress()
         || uses_route_filter_features(rule)
         || has_variants(rule.backends())
 }
@@ -70,9 +68,10 @@ pub(crate) fn downgrade_rule(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
         rule.filter_kinds().iter().filter(|kind| !proxy.filters.contains(*kind)).collect();
     let lacks_feature = lacks_settings(rule, proxy)
         || rule.auths().any(|auth| would_copy_all_headers(auth, proxy))
-        || (!proxy.has(Ingresses) && is_of_ingress(rule))
+        || (!proxy.has(Ingresses) && rule.is_of_ingress())
         || (!proxy.has(TrafficPolicies) && uses_route_filter_features(rule));
-    if missing.is_empty() && proxy.has(TrafficPolicies) && !lacks_feature {
+    let lacks_labels = !proxy.has(OriginLabels) && rule.filters.iter().any(has_origin_labels);
+    if missing.is_empty() && !lacks_labels && proxy.has(TrafficPolicies) && !lacks_feature {
         return None;
     }
     let (route, index) = (&rule.id.route, rule.id.index);
@@ -83,6 +82,9 @@ pub(crate) fn downgrade_rule(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     let mut downgraded = rule.clone();
     let is_supported = |filter: &Filter| proxy.filters.contains(filter.kind());
     downgraded.filters.retain(is_supported);
+    if lacks_labels {
+        use_plain_globs(&mut downgraded.filters);
+    }
     if let Action::Forward(forward) = &mut downgraded.action {
         forward.backends.iter_mut().for_each(|backend| backend.filters.retain(is_supported));
     }
@@ -93,6 +95,21 @@ pub(crate) fn downgrade_rule(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
         tracing::debug!(%route, index, ?missing, "a proxy serves this rule without its traffic policy; upgrade it");
         downgraded
     })
+}
+
+fn has_origin_labels(filter: &Filter) -> bool {
+    matches!(filter, Filter::Cors(cors) if matches!(cors.origins, Origins::LabelGlobs(_)))
+}
+
+/// The proxy then allows the origins that it allowed before the controller was upgraded.
+fn use_plain_globs(filters: &mut [Filter]) {
+    for filter in filters {
+        if let Filter::Cors(cors) = filter
+            && let Origins::LabelGlobs(globs) = &cors.origins
+        {
+            cors.origins = Origins::Globs(globs.clone());
+        }
+    }
 }
 
 fn use_plain_clusters_in(rule: &mut Rule) {

@@ -25,6 +25,7 @@ mod ext_proc;
 pub(crate) mod external_auth;
 mod fault;
 mod forward_auth;
+pub(crate) mod forwarding;
 mod headers;
 mod implied;
 mod jwt;
@@ -136,7 +137,8 @@ impl RouterSettings {
         path: &PathMatch,
         context: &RuleContext<'_>,
     ) -> RouterSettings {
-        let mut router = RouterSettings::default();
+        let mut router =
+            RouterSettings { host_rewrite: forwarding::host_rewrite(rule), ..RouterSettings::default() };
         for filter in router_filters(rule, backend_filters) {
             translator(filter).configure_router(&mut router, path, context);
             if filter.host().is_some() {

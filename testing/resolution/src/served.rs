@@ -282,7 +282,7 @@ fn listener_filters(model: &Model) -> Map<String, Value> {
 fn cors_text(cors: &Cors) -> String {
     let origins = match &cors.origins {
         Origins::Any => "*".to_owned(),
-        Origins::Globs(globs) => {
+        Origins::Globs(globs) | Origins::LabelGlobs(globs) => {
             listed(&ListOrWildcard::Only(globs.clone()), |glob| glob.as_str().to_owned())
         }
         Origins::Matching(patterns) => listed(&ListOrWildcard::Only(patterns.clone()), ToString::to_string),

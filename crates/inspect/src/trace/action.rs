@@ -395,7 +395,9 @@ fn cors_view(cors: &Cors, query: &RequestQuery) -> CorsView {
     CorsView {
         allow_origins: match &cors.origins {
             Origins::Any => vec!["*".to_owned()],
-            Origins::Globs(globs) => globs.iter().map(|glob| glob.as_str().to_owned()).collect(),
+            Origins::Globs(globs) | Origins::LabelGlobs(globs) => {
+                globs.iter().map(|glob| glob.as_str().to_owned()).collect()
+            }
             Origins::Matching(patterns) => patterns.iter().map(ToString::to_string).collect(),
         },
         allow_credentials: cors.credentials,

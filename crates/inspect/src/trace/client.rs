@@ -66,7 +66,9 @@ pub(super) fn set_forwarding_headers(options: &ClientOptions, query: &mut Reques
         }
         if !options.client_ip.source.trusts(peer) {
             remove(query, FORWARDED_FOR);
-            remove(query, FORWARDED_PROTO);
+            if !options.scheme.trusts_any_peer {
+                remove(query, FORWARDED_PROTO);
+            }
         }
         if !options.client_ip.skip_xff_append {
             add(query, FORWARDED_FOR, &peer.to_canonical().to_string());

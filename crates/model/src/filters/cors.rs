@@ -48,6 +48,8 @@ pub enum Origins {
     Matching(Vec<OriginPattern>),
     /// Those that match one of a SecurityPolicy's globs. Responses name the request's origin, even for the glob `*`.
     Globs(Vec<OriginGlob>),
+    /// The same for the globs of an Ingress, which match as in [`OriginGlob::matches_label`].
+    LabelGlobs(Vec<OriginGlob>),
 }
 
 /// An origin as a SecurityPolicy writes it. It is compared as text, in which one `*` stands for anything without a comma.
@@ -75,6 +77,22 @@ impl OriginGlob {
             origin.strip_prefix(prefix.as_bytes()).and_then(|rest| rest.strip_suffix(suffix.as_bytes()));
         middle.is_some_and(|middle| !middle.contains(&b','))
     }
+
+    /// Whether it matches an origin in any case, if the wildcard stands for one DNS label.
+    #[must_use]
+    pub fn matches_label(&self, origin: &[u8]) -> bool {
+        let Some((prefix, suffix)) = self.0.split_once('*') else {
+            return origin.eq_ignore_ascii_case(self.0.as_bytes());
+        };
+        let Some((start, rest)) = origin.split_at_checked(prefix.len()) else { return false };
+        let Some((label, end)) = rest.split_at_checked(rest.len().saturating_sub(suffix.len())) else {
+            return false;
+        };
+        start.eq_ignore_ascii_case(prefix.as_bytes())
+            && end.eq_ignore_ascii_case(suffix.as_bytes())
+            && !label.is_empty()
+            && label.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'-')
+    }
 }
 
 /// A scheme, host and port of origins; the host may begin with a wildcard.
@@ -101,6 +119,7 @@ impl Cors {
         match &self.origins {
             Origins::Any => true,
             Origins::Globs(globs) => globs.iter().any(|glob| glob.matches(origin)),
+            Origins::LabelGlobs(globs) => globs.iter().any(|glob| glob.matches_label(origin)),
             Origins::Matching(patterns) => {
                 let parts = std::str::from_utf8(origin).ok().and_then(split_origin);
                 parts.is_some_and(|parts| patterns.iter().any(|pattern| pattern.matches(parts)))

@@ -1,6 +1,7 @@
 //! Forward authentication, as by nginx's `auth_request`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -27,4 +28,9 @@ pub struct ForwardAuth {
     pub variables: Vec<(Arc<str>, HeaderName)>,
     /// Where a 401 redirects the client to.
     pub sign_in: Option<Template>,
+}
+
+impl ForwardAuth {
+    /// How long the service may take, including connecting. It is nginx's default `proxy_read_timeout`.
+    pub const TIMEOUT: Duration = Duration::from_secs(60);
 }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use portcullis_http1::{Known, KnownSet, RequestHead};
-use portcullis_model::{ClientOptions, Listener, RequestIdMode, XfccMode, XfccOptions};
+use portcullis_model::{ClientOptions, Listener, RequestIdMode, SchemeDetection, XfccMode, XfccOptions};
 use portcullis_routing::Scheme;
 use portcullis_telemetry::TlsFingerprints;
 
@@ -186,7 +186,10 @@ fn forward_client(client: &Client, options: Option<&ClientOptions>, head: &mut R
         (false, false) => replace(head, Known::XForwardedFor, client.ip.as_bytes()),
         (false, true) => replace(head, Known::XForwardedFor, b""),
     }
-    if !(is_proxy && head.fields.has(Known::XForwardedProto)) {
+    let scheme = options.map(|options| options.scheme).unwrap_or_default();
+    if scheme.uses_proxy_port && client.destination.port() == SchemeDetection::HTTPS_PORT {
+        replace(head, Known::XForwardedProto, b"https");
+    } else if !((is_proxy || scheme.trusts_any_peer) && head.fields.has(Known::XForwardedProto)) {
         replace(head, Known::XForwardedProto, client.proto());
     }
 }

@@ -32,6 +32,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 HooksOutcome::Replied => return Ok(ControlFlow::Break(())),
                 HooksOutcome::Rerouted(other) => {
                     (*matched, self.namespace) = (other, Some(other.namespace()));
+                    self.apply_forwarding(other.entry.rule());
                 }
             }
         }

@@ -7,6 +7,7 @@
 mod access;
 mod backend_tls;
 mod backends;
+mod bindings;
 mod canary;
 mod catch_all;
 mod class;
@@ -14,7 +15,9 @@ mod client_certificates;
 mod compression;
 mod config;
 mod error_pages;
+mod exempt_paths;
 mod forward_auth;
+mod forwarding;
 mod gateway_defaults;
 mod gateway_owner;
 mod geo_ip;
@@ -23,7 +26,10 @@ mod host_certificates;
 mod host_claims;
 mod host_users;
 mod hosts;
+mod http_snippet;
 mod log_format;
+mod maps;
+mod other_controllers;
 mod passthrough;
 mod paths;
 mod reader;
@@ -59,6 +65,7 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey) -> Option<ResolvedRoute> {
     let class = ingress_class(view, &ingress)?;
     let mut reader = AnnotationReader::new(view, key, &ingress, &class);
     reader.report_problems();
+    reader.report_forbidden();
     let hosts = hosts::attached(&mut reader);
     let routes = if reader.is_on(Annotation::Canary, false) {
         canary::check(&mut reader, &hosts);

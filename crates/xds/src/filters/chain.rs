@@ -30,8 +30,8 @@ use portcullis_model::{
 
 use super::authorization::is_geo_ip_lookup;
 use super::{
-    dynamic_rewrite, external_auth, implied, recompute, response_edits, route_guard, secret_parameters,
-    session, translator,
+    dynamic_rewrite, external_auth, forwarding, implied, recompute, response_edits, route_guard,
+    secret_parameters, session, translator,
 };
 use crate::ambiguous_paths;
 use crate::listeners::client_filters::LATE_HEADERS_FALLBACK;
@@ -152,7 +152,7 @@ pub(crate) fn for_virtual_host<'r>(
         chain.push(filter.extension());
         configs.extend(filter.config.per_host.map(|config| (filter.name, config)));
     }
-    if !is_route_final(context) && rules.clone().any(Rule::is_protected) {
+    if !is_route_final(context) && rules.clone().any(ambiguous_paths::is_needed_for) {
         chain.extend(ambiguous_paths::in_chain(context.listener));
     }
     let mut rule_filters: BTreeMap<_, _> = rules.flat_map(|rule| filters_in_order(rule, context)).collect();
@@ -224,6 +224,7 @@ fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, 
     if (rule.filter_kinds().is_empty() && moves.is_empty()) || matches!(rule.action, Action::Fail(_)) {
         return filters_in_order;
     }
+    filters_in_order.extend(forwarding::filter(rule, context).map(|filter| filter.at(0)));
     let order = FilterOrder::new(moves);
     let (mut sorted, routing_oidc) = (order.sort(&rule.filters), recompute::routing_oidc(rule, &order));
     sorted.retain(|filter| routing_oidc.is_none() || filter.kind() != FilterKind::Oidc);

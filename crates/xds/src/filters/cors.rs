@@ -132,8 +132,11 @@ fn allowed_origin(cors: &Cors) -> HeaderMatcher {
             format!("(?i)(?:{})", patterns.iter().map(expression).collect::<Vec<_>>().join("|"))
         }
         // An empty expression would match an empty Origin.
-        Origins::Globs(globs) if globs.is_empty() => r"\b\B".to_owned(),
+        Origins::Globs(globs) | Origins::LabelGlobs(globs) if globs.is_empty() => r"\b\B".to_owned(),
         Origins::Globs(globs) => globs.iter().map(glob_expression).collect::<Vec<_>>().join("|"),
+        Origins::LabelGlobs(globs) => {
+            format!("(?i)(?:{})", globs.iter().map(label_expression).collect::<Vec<_>>().join("|"))
+        }
     };
     header(ORIGIN, matcher(MatchPattern::SafeRegex(regex(expression))))
 }
@@ -141,6 +144,11 @@ fn allowed_origin(cors: &Cors) -> HeaderMatcher {
 /// An origin glob as a regular expression.
 pub(super) fn glob_expression(glob: &OriginGlob) -> String {
     regex_escape(glob.as_str()).replacen(r"\*", "[^,]*", 1)
+}
+
+/// The same, where the wildcard stands for one DNS label.
+fn label_expression(glob: &OriginGlob) -> String {
+    regex_escape(glob.as_str()).replacen(r"\*", "[a-z0-9-]+", 1)
 }
 
 /// An origin pattern as a regular expression. The scheme's default port is optional.

@@ -1,11 +1,11 @@
 -- Forward authentication, with the responses of the native filter.
-local NAMESPACE, TIMEOUT_MS = "portcullis.forward_auth", 10000
+local NAMESPACE = "portcullis.forward_auth"
 local NOT_COPIED = { connection = true, expect = true, te = true, upgrade = true, ["transfer-encoding"] = true }
 
 local function check_request(handle, auth, expand)
   local request = {}
   for name, value in pairs(handle:headers()) do
-    if not (NOT_COPIED[name] or name:find("^:") or name:find("^x%-envoy%-")) then
+    if not (NOT_COPIED[name] or name:find("^:") or name:find("^x%-envoy%-") or name:find("^x%-portcullis%-")) then
       request[name] = request[name] or {}
       table.insert(request[name], value)
     end
@@ -22,7 +22,7 @@ end
 
 local function authenticate(handle, auth)
   local expand = expander(handle)
-  local options = { timeout_ms = TIMEOUT_MS, return_duplicate_headers = true, send_xff = false }
+  local options = { timeout_ms = auth.timeout_ms, return_duplicate_headers = true, send_xff = false }
   local response = handle:httpCall(auth.cluster, check_request(handle, auth, expand), nil, options)
   local status, cookies = response[":status"], response["set-cookie"]
   local reply = { [":status"] = status, ["set-cookie"] = cookies, ["content-type"] = "text/plain" }

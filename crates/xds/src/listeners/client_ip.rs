@@ -3,12 +3,12 @@
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use envoy_types::pb::envoy::config::core::v3::{CidrRange, TypedExtensionConfig};
-use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{ForwardProtoConfig, HttpConnectionManager};
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::InternalAddressConfig;
 use envoy_types::pb::envoy::extensions::http::original_ip_detection::custom_header::v3::CustomHeaderConfig;
 use envoy_types::pb::envoy::extensions::http::original_ip_detection::xff::v3::{XffConfig, XffTrustedCidrs};
 use envoy_types::pb::envoy::r#type::v3::{HttpStatus, StatusCode};
-use portcullis_model::{ClientIpDetection, ClientIpSource, ClientOptions, RequestIdMode};
+use portcullis_model::{ClientIpDetection, ClientIpSource, ClientOptions, RequestIdMode, SchemeDetection};
 
 use super::header_mutations::{add, remove, set};
 use crate::values::{boolean, cidr_range, extension, number};
@@ -117,6 +117,20 @@ pub(super) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
         }
     }
     actions
+}
+
+/// The scheme by the PROXY header's port, where Envoy sets `X-Forwarded-Proto` itself.
+pub(super) fn scheme_by_port(detection: SchemeDetection) -> Option<ForwardProtoConfig> {
+    detection.uses_proxy_port.then(|| ForwardProtoConfig {
+        https_destination_ports: vec![SchemeDetection::HTTPS_PORT.into()],
+        ..ForwardProtoConfig::default()
+    })
+}
+
+/// The same where Envoy keeps the received header, which it does for any peer if it has a detection extension.
+pub(super) fn scheme_mutation(detection: SchemeDetection) -> Option<Action> {
+    let scheme = format!("%CEL(destination.port == {} ? 'https' : '')%", SchemeDetection::HTTPS_PORT);
+    detection.uses_proxy_port.then(|| set("x-forwarded-proto", &scheme))
 }
 
 /// Makes Envoy read the client's address as the native proxy does. It cannot read an address with a port, which some load

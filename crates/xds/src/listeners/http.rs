@@ -24,6 +24,7 @@ use super::{
     tracing, upgrades,
 };
 use crate::access_log::{self, LogPoint};
+use crate::filters::forwarding;
 use crate::filters::response_override::REDIRECT_HEADER;
 use crate::names;
 use crate::routes::{LISTENER_HEADER, UpstreamRecorder};
@@ -157,6 +158,7 @@ fn with_client_identity(
     let certificate = CertificateForwarding::new(mode, options.headers.xfcc.as_ref());
     certificate.configure(&mut manager);
     client_ip::configure(&mut manager, &options.client_ip);
+    manager.forward_proto_config = client_ip::scheme_by_port(options.scheme);
     let request_id = options.headers.request_id.unwrap_or(Generate);
     manager.generate_request_id = Some(boolean(matches!(request_id, Generate | PreserveOrGenerate)));
     manager.preserve_external_request_id = matches!(request_id, Preserve | PreserveOrGenerate);
@@ -176,7 +178,9 @@ fn early_mutations(
 ) -> TypedExtensionConfig {
     let actions = header_mutations::actions(&options.headers.early_request)
         .into_iter()
+        .chain(forwarding::early_mutations(options))
         .chain(client_ip::early_mutations(options))
+        .chain(client_ip::scheme_mutation(options.scheme))
         .chain(tls_listener.map(|name| header_mutations::set(LISTENER_HEADER, name)))
         .chain(client_ip::untrusted_removals(options))
         .chain([header_mutations::remove(REDIRECT_HEADER)])

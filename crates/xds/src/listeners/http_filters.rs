@@ -25,12 +25,7 @@ pub(super) fn for_listeners(
     filters.extend(alt_svc);
     filters.extend([ambiguous_paths::gate(), chain::placeholder()]);
     filters.extend(listeners.first().into_iter().flat_map(|first| client_filters::after_chain(first)));
-    let request_id = listeners.first().and_then(|first| first.client.headers.request_id);
-    filters.extend([
-        super::connection_auth::filter(),
-        upgrades::filter(request_id),
-        router(listeners, upstreams),
-    ]);
+    filters.extend([super::connection_auth::filter(), upgrades::filter(), router(listeners, upstreams)]);
     filters
 }
 

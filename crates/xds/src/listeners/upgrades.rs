@@ -23,7 +23,6 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::envoy::r#type::matcher::v3::{FilterStateMatcher, StringMatcher, filter_state_matcher};
 use envoy_types::pb::google::protobuf::Any;
-use portcullis_model::RequestIdMode;
 
 use super::connection_auth::filter_state_value;
 use super::header_mutations::{list, remove, set};
@@ -43,14 +42,15 @@ const CLIENT_VERSION: &str = "portcullis.version";
 /// What access logs show in `%RESPONSE_CODE_DETAILS%`.
 const POLICY: &str = "unsupported-upgrade";
 
-/// A key for HTTP/2 and HTTP/3 clients, which send none (RFC 8441 §5): 16 bytes in base64, from the random request ID.
+/// A key for HTTP/2 and HTTP/3 clients, which send none (RFC 8441 §5): 16 bytes in base64, from [`NONCE_HEADER`].
 /// CEL allows only small regular expressions.
 const WEBSOCKET_KEY: &str = concat!(
     "%CEL(request.protocol.startsWith('HTTP/1') ? '' : ",
-    r"re.extract(request.id, '^([0-f]+)-([0-f]+)-([0-f]+)-([0-f]+)-([0-f])', '\\1\\2\\3\\4\\5A=='))%"
+    "re.extract(request.headers['x-portcullis-nonce'], ",
+    r"'^([0-f]+)-([0-f]+)-([0-f]+)-([0-f]+)-([0-f])', '\\1\\2\\3\\4\\5A=='))%"
 );
 
-/// Holds a random ID for [`WEBSOCKET_KEY`] where the request ID may be missing or the client's.
+/// Holds a random ID for [`WEBSOCKET_KEY`]. The request ID may be missing, or the client's.
 const NONCE_HEADER: &str = "x-portcullis-nonce";
 
 /// The one upgrade type of the connection manager.
@@ -81,10 +81,10 @@ pub(super) fn early_mutations() -> [Action; 4] {
 }
 
 /// The filter that prepares an upgrade for the backend. It has to follow all filters that authorize requests.
-pub(super) fn filter(request_id: Option<RequestIdMode>) -> HttpFilter {
+pub(super) fn filter() -> HttpFilter {
     // Only HTTP/1.1 has upgrades, and most HTTP/2 servers lack extended CONNECT.
     let states = vec![alpn("http/1.1"), filter_state_value(CLIENT_VERSION, "envoy.string", "%PROTOCOL%")];
-    let filters = [set_filter_state(states), any(&deny_unsupported()), any(&backend_headers(request_id))];
+    let filters = [set_filter_state(states), any(&deny_unsupported()), any(&backend_headers())];
     let named = |config| TypedExtensionConfig { name: "step".to_owned(), typed_config: Some(config) };
     let filter_chain = Some(FilterChainConfiguration { typed_config: filters.map(named).into() });
     let run = action(any(&ExecuteFilterAction { filter_chain, ..ExecuteFilterAction::default() }));
@@ -103,19 +103,13 @@ pub(crate) fn for_http2_backend() -> (String, Any) {
 }
 
 /// Restores the client's protocol, and adds the key of a WebSocket.
-fn backend_headers(request_id: Option<RequestIdMode>) -> HeaderMutation {
-    let mut actions = vec![replace_upgrade(&format!("%REQ({ORIGINAL_UPGRADE_HEADER})%"))];
-    if matches!(request_id, None | Some(RequestIdMode::Generate)) {
-        actions.push(set("sec-websocket-key", WEBSOCKET_KEY));
-    } else {
-        let key = WEBSOCKET_KEY.replace("request.id", &format!("request.headers['{NONCE_HEADER}']"));
-        actions.extend([
-            set(NONCE_HEADER, "%UNIQUE_ID%"),
-            set("sec-websocket-key", &key),
-            remove(NONCE_HEADER),
-        ]);
-    }
-    let request_mutations = list(actions);
+fn backend_headers() -> HeaderMutation {
+    let request_mutations = list([
+        replace_upgrade(&format!("%REQ({ORIGINAL_UPGRADE_HEADER})%")),
+        set(NONCE_HEADER, "%UNIQUE_ID%"),
+        set("sec-websocket-key", WEBSOCKET_KEY),
+        remove(NONCE_HEADER),
+    ]);
     let mutations = Mutations { request_mutations, ..Mutations::default() };
     HeaderMutation { mutations: Some(mutations), ..HeaderMutation::default() }
 }

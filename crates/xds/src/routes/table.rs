@@ -17,6 +17,7 @@ use super::{
     rule, tree, virtual_host,
 };
 use crate::ambiguous_paths::CheckedListeners;
+use crate::filters::forwarding;
 use crate::filters::{chain, recompute, response_override};
 use crate::listeners::upgrades;
 use crate::patches::needs_route_lists;
@@ -65,8 +66,10 @@ impl Table<'_> {
         });
         let in_other_tables =
             self.tls_hostnames.iter().filter(|hostname| !table_hostnames.contains(hostname));
-        let removed =
-            INTERNAL_HEADERS.into_iter().chain(self.scheme.tls.then_some(misdirected::LISTENER_HEADER));
+        let removed = INTERNAL_HEADERS
+            .into_iter()
+            .chain(forwarding::COPIES)
+            .chain(self.scheme.tls.then_some(misdirected::LISTENER_HEADER));
         RouteTable {
             name: name.to_owned(),
             virtual_hosts: hosts.chain(misdirected_host(in_other_tables)).collect(),
@@ -89,7 +92,8 @@ impl Table<'_> {
         cache: &mut VirtualHostCache,
     ) -> Vec<Bytes> {
         let index = Index::new(listener);
-        let mut update = cache.begin_update(listener);
+        let serves_ingresses = listener.serves_ingresses();
+        let mut update = cache.begin_update(listener, serves_ingresses);
         let host = |group: &HostGroup<'_>| {
             let pattern = *group.hostnames.first()?;
             Some(update.host(pattern, group, upstreams, |upstreams| {
@@ -104,6 +108,7 @@ impl Table<'_> {
                     tls,
                     listener,
                     recomputes_routes,
+                    serves_ingresses,
                     upstreams,
                     upstream_scope,
                 };

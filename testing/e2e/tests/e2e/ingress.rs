@@ -6,6 +6,7 @@ mod commands;
 mod config_map;
 mod convert;
 mod fail_closed;
+mod forwarding;
 mod matching;
 mod namespaces;
 mod proxy_protocol;

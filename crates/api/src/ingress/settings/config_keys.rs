@@ -28,9 +28,20 @@ settings! {
         HideHeaders = "hide-headers", List, Class, Relevant;
         HttpRedirectCode = "http-redirect-code", Number, Class, Relevant;
     }
+    Both, "Keep the backend's `Server` header, and request headers with an underscore in their name." => {
+        AllowBackendServerHeader = "allow-backend-server-header", Flag, Class, Relevant;
+        EnableUnderscoresInHeaders = "enable-underscores-in-headers", Flag, Class, Relevant;
+    }
     Both, "What Ingresses may set." => {
         AllowSnippetAnnotations = "allow-snippet-annotations", Flag, Class, Relevant;
+        AnnotationsRiskLevel = "annotations-risk-level", Text, Class, Relevant;
         GlobalAllowedResponseHeaders = "global-allowed-response-headers", List, Class, Relevant;
+    }
+    Both,
+    "Paths whose text starts with one of these are exempt from authentication, or from the redirect to \
+     HTTPS. The default is `/.well-known/acme-challenge`." => {
+        NoAuthLocations = "no-auth-locations", List, Class, Relevant;
+        NoTlsRedirectLocations = "no-tls-redirect-locations", List, Class, Relevant;
     }
     Both, "These clients get 403." => {
         BlockCidrs = "block-cidrs", Networks, Class, Protection;
@@ -86,6 +97,7 @@ settings! {
     }
     Both, "[Snippets](ingress.md#snippets) for every host and every path." => {
         ServerSnippet = "server-snippet", Snippet, Class, Relevant;
+        HttpSnippet = "http-snippet", Snippet, Class, Relevant;
         LocationSnippet = "location-snippet", Snippet, Class, Relevant;
     }
     Both, "See [Settings for the Gateway](ingress.md#settings-for-the-gateway)." => {
@@ -104,15 +116,16 @@ settings! {
         OtelSampler = "otel-sampler", Text, Gateway, Relevant;
         OtelSamplerRatio = "otel-sampler-ratio", Text, Gateway, Relevant;
     }
-    Closes, "Use an EnvoyExtensionPolicy on the Gateway." => {
+    NeedsWaf, "Run a WAF through an EnvoyExtensionPolicy, or in front of the Gateway." => {
         EnableModsecurity = "enable-modsecurity", Flag, Class, Relevant;
         EnableOwaspModsecurityCrs = "enable-owasp-modsecurity-crs", Flag, Class, Relevant;
         ModsecuritySnippet = "modsecurity-snippet", Snippet, Class, Relevant;
+    }
+    Closes, "Use an EnvoyExtensionPolicy on the Gateway." => {
         Plugins = "plugins", List, Class, Relevant;
     }
     Closes, "Express it in policies on the Gateway." => {
         MainSnippet = "main-snippet", Snippet, Class, Relevant;
-        HttpSnippet = "http-snippet", Snippet, Class, Relevant;
         StreamSnippet = "stream-snippet", Snippet, Class, Relevant;
     }
     Closes, "Use the Gateway's `addresses`." => {
@@ -133,7 +146,6 @@ settings! {
     }
     AlwaysOn, "To turn it off, use a ClientTrafficPolicy on the Gateway." => {
         UseHttp2 = "use-http2", Flag, Class, Relevant;
-        EnableUnderscoresInHeaders = "enable-underscores-in-headers", Flag, Class, Relevant;
     }
     AlwaysOn, "To turn it off, configure traces with an EnvoyProxy." => {
         OtelSamplerParentBased = "otel-sampler-parent-based", Flag, Class, Relevant;
@@ -149,7 +161,6 @@ settings! {
         EnableOcsp = "enable-ocsp", Flag, Class, Relevant;
     }
     Tuning, "They concern nginx itself." => {
-        AnnotationsRiskLevel = "annotations-risk-level", Text, Class, Neutral;
         BrotliLevel = "brotli-level", Number, Class, Neutral;
         GzipLevel = "gzip-level", Number, Class, Neutral;
         SslEarlyData = "ssl-early-data", Flag, Class, Neutral;

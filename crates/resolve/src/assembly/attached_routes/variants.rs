@@ -209,6 +209,7 @@ impl RoutePlace<'_> {
             options.skips_access_log = own.skips_access_log;
             options.tracing = options.tracing.take().or_else(|| own.tracing.clone());
             options.path_rank.clone_from(&own.path_rank);
+            options.forwarding = own.forwarding;
             options.catch_all = own.catch_all;
             options.stream_idle_timeout = own.stream_idle_timeout.or(options.stream_idle_timeout);
         }

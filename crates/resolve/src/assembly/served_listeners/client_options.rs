@@ -21,11 +21,15 @@ use crate::policy_kinds::client_traffic::client_policy;
 /// The options of the listener with this index. A class of Envoy Gateway has its defaults for paths.
 pub(super) fn client_options(view: &View<'_>, owner: &ObjectKey, index: usize) -> Arc<ClientOptions> {
     let mut options = policy_options(view, owner, index);
-    // A policy has no field for these, so it must not lift the restriction.
-    if let Some(defaults) = gateway_defaults(view, owner, index)
-        && options.proxy_protocol_peers != defaults.client.proxy_protocol_peers
-    {
-        Arc::make_mut(&mut options).proxy_protocol_peers.clone_from(&defaults.client.proxy_protocol_peers);
+    // A policy has no field for these, so it must not undo them.
+    if let Some(defaults) = gateway_defaults(view, owner, index) {
+        let ClientOptions { proxy_protocol_peers, scheme, .. } = &*defaults.client;
+        if options.proxy_protocol_peers != *proxy_protocol_peers {
+            Arc::make_mut(&mut options).proxy_protocol_peers.clone_from(proxy_protocol_peers);
+        }
+        if options.scheme.uses_proxy_port != scheme.uses_proxy_port {
+            Arc::make_mut(&mut options).scheme.uses_proxy_port = scheme.uses_proxy_port;
+        }
     }
     let gateway = parent_of(view, owner).map(|key| view.get(&ManagedGateway { key }));
     let class = gateway.as_deref().and_then(Option::as_ref).map(|gateway| &gateway.class);

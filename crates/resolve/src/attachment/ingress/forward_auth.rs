@@ -5,6 +5,7 @@ use std::sync::Arc;
 use portcullis_api::ingress::{Annotation, ConfigKey};
 use portcullis_model::{Filter, ForwardAuth, HeaderName, HostPattern, ProxyHeaders, Template};
 
+use super::forwarding;
 use super::headers::{self, header_name, read_template, request_header, within_limit};
 use super::reader::{AnnotationReader, Setting};
 use super::snippets::{self, Snippet};
@@ -14,7 +15,7 @@ use crate::references::backends::ServiceCluster;
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
 
 /// What ingress-nginx tells the service about the request.
-const CHECK_HEADERS: [(&str, &str); 7] = [
+const CHECK_HEADERS: [(&str, &str); 8] = [
     ("x-original-url", "$scheme://$http_host$request_uri"),
     ("x-original-uri", "$request_uri"),
     ("x-original-method", "$request_method"),
@@ -22,6 +23,8 @@ const CHECK_HEADERS: [(&str, &str); 7] = [
     ("x-sent-from", "nginx-ingress-controller"),
     ("x-real-ip", "$remote_addr"),
     ("x-forwarded-for", "$remote_addr"),
+    // Services choose their rules by it, so it is the host that was routed, even with `use-forwarded-headers`.
+    ("x-forwarded-host", "$http_host"),
 ];
 
 /// The filter for one host, which the URL may name as `$host`.
@@ -35,8 +38,10 @@ pub(super) fn filter(
     let mut source = AuthReader { reader, is_global };
     let url = source.get(Annotation::AuthUrl)?;
     // All are read first, so that one error does not make the others seem unused.
-    let (method, headers) = (source.method(), source.headers());
-    let (response_headers, sign_in) = (source.response_headers(), source.sign_in());
+    let method = source.method();
+    let headers = source.headers();
+    let response_headers = source.response_headers();
+    let sign_in = source.sign_in();
     let (scheme, rest) =
         url.text.split_once("://").or_else(|| reader.invalid(&url, "must be an http or https URL"))?;
     let (authority, target) =
@@ -54,6 +59,11 @@ pub(super) fn filter(
     }
     let service =
         ServiceCluster::of_url(&mut reader.validator, &url.path, &format!("{scheme}://{authority}"))?;
+    if scheme.eq_ignore_ascii_case("https") && is_in_cluster(&authority) {
+        let problem = "unlike ingress-nginx, the proxy verifies its certificate, which the system's CAs are unlikely to \
+                       have signed: requests then get 500";
+        reader.validator.partly_ignored(&url.path, problem);
+    }
     let auth = ForwardAuth {
         cluster: service.cluster,
         authority: authority.into(),
@@ -68,6 +78,12 @@ pub(super) fn filter(
         return reader.invalid(&url, "Envoy lacks a variable in the auth- annotations");
     }
     Some(Filter::ForwardAuth(Arc::new(auth)))
+}
+
+/// Whether its host is the DNS name of a Service, for which no public CA issues certificates.
+fn is_in_cluster(authority: &str) -> bool {
+    let host = authority.split_once(':').map_or(authority, |(host, _)| host);
+    host.split('.').nth(2) == Some("svc")
 }
 
 fn has_only_envoy_variables(ForwardAuth { target, headers, sign_in, .. }: &ForwardAuth) -> bool {
@@ -100,6 +116,9 @@ impl<'a> AuthReader<'_, 'a> {
 
     fn headers(&mut self) -> Option<ProxyHeaders> {
         let mut headers = headers::fixed(&CHECK_HEADERS);
+        if forwarding::keeps_address_list(self.reader) {
+            headers.0.retain(|(name, _)| name.as_str() != "x-forwarded-for");
+        }
         for name in
             [Annotation::AuthRequestRedirect, Annotation::AuthProxySetHeaders, Annotation::AuthSnippet]
         {

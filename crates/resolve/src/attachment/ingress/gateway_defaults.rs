@@ -26,9 +26,12 @@ use crate::references::envoy_proxy::SettingsOf;
 pub(super) const CLIENT_ADDRESS_KEYS: [ConfigKey; 3] =
     [ConfigKey::UseProxyProtocol, ConfigKey::UseForwardedHeaders, ConfigKey::EnableRealIp];
 
+/// What `real_ip_header` calls the PROXY header.
+const PROXY_PROTOCOL: &str = "proxy_protocol";
+
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct GatewayDefaults {
-    /// For the listeners without a ClientTrafficPolicy. The others take only `proxy_protocol_peers`.
+    /// For the listeners without a ClientTrafficPolicy. The others take only what concerns the PROXY header.
     pub(crate) client: Arc<ClientOptions>,
     pub(crate) min_version: TlsVersion,
     /// For a Gateway whose EnvoyProxy has none.
@@ -43,8 +46,10 @@ pub(crate) fn gateway_defaults(
     owner: &ObjectKey,
     index: usize,
 ) -> Option<Arc<GatewayDefaults>> {
-    let query = (owner.kind == Kind::Gateway).then(|| DefaultsOf(owner.clone()))?;
-    let defaults = Option::clone(&view.get(&query))?;
+    if owner.kind != Kind::Gateway {
+        return None;
+    }
+    let defaults = Option::clone(&view.get(&DefaultsOf(owner.clone())))?;
     view.get(&DeclaredListeners { owner: owner.clone() }).get(index)?.accepts_ingresses.then_some(defaults)
 }
 
@@ -69,34 +74,14 @@ impl Query for DefaultsOf {
 
 impl GatewayDefaults {
     pub(super) fn read(validator: &mut Validator<'_>, config: &NginxConfig) -> GatewayDefaults {
+        let mut client = ClientOptions::default();
+        limit_connections(validator, config, &mut client);
+        find_clients(validator, config, &mut client);
         let is_envoy = validator.view.engine().is_envoy();
-        let mut warn = |key: ConfigKey, problem: &str| {
-            validator.partly_ignored(&config_field(key), format_args!("it {problem}"));
-        };
-        let is_on = |key: ConfigKey| config.is_on(key);
-        let mut number = |key: ConfigKey| {
-            config.get(key)?.parse::<u32>().map_err(|_| warn(key, "has no effect: it is not a number")).ok()
-        };
-        let seconds = |seconds: u32| (seconds > 0).then(|| Duration::from_secs(seconds.into()));
-        let (mut client, keep_alive) = (ClientOptions::default(), number(ConfigKey::KeepAlive));
-        client.timeouts.http_idle = keep_alive.and_then(seconds);
-        client.timeouts.request_head = number(ConfigKey::ClientHeaderTimeout).and_then(seconds);
-        let requests = if keep_alive == Some(0) { Some(1) } else { number(ConfigKey::KeepAliveRequests) };
-        client.connection.max_requests = requests.map(|count| count.max(1));
-        if is_on(ConfigKey::UseProxyProtocol) {
-            client.socket.proxy_protocol = Some(ProxyProtocolMode::Required);
-        } else if CLIENT_ADDRESS_KEYS.into_iter().any(is_on) {
-            let source = client_ip_source(config, is_envoy)
-                .map_err(|problem| warn(ConfigKey::ProxyRealIpCidr, problem));
-            client.client_ip.source = source.unwrap_or_default();
-        }
-        let format = config.get(ConfigKey::LogFormatUpstream).filter(|_| !is_on(ConfigKey::DisableAccessLog));
-        let log = format.and_then(|text| {
-            log_format::access_log(text, is_envoy, &mut |problem| warn(ConfigKey::LogFormatUpstream, problem))
-        });
-        if client.socket.proxy_protocol.is_some() {
-            client.proxy_protocol_peers = proxy_protocol_peers(validator, config).map(Arc::new);
-        }
+        let mut warn = |problem: &str| report(validator, ConfigKey::LogFormatUpstream, problem);
+        let format =
+            config.get(ConfigKey::LogFormatUpstream).filter(|_| !config.is_on(ConfigKey::DisableAccessLog));
+        let log = format.and_then(|text| log_format::access_log(text, is_envoy, &mut warn));
         let min_version = if requires_tls13(config) { TlsVersion::V1_3 } else { TlsVersion::V1_0 };
         GatewayDefaults {
             client: Arc::new(client),
@@ -108,18 +93,67 @@ impl GatewayDefaults {
 
     /// Whether the client's address is taken from this header, or from `proxy_protocol`.
     pub(super) fn finds_clients_in(&self, source: &str) -> bool {
-        let protocol = self.client.socket.proxy_protocol.map(|_| "proxy_protocol");
-        self.client
-            .client_ip
-            .source
-            .header_name()
-            .or(protocol)
-            .is_some_and(|own| own.eq_ignore_ascii_case(source))
+        if source.eq_ignore_ascii_case(PROXY_PROTOCOL) {
+            return self.client.socket.proxy_protocol.is_some();
+        }
+        self.client.client_ip.source.header_name().is_some_and(|own| own.eq_ignore_ascii_case(source))
     }
 
     /// Whether the client's address is taken from a load balancer.
     pub(super) fn finds_clients(&self) -> bool {
         self.client.socket.proxy_protocol.is_some() || self.client.client_ip.source != ClientIpSource::Peer
+    }
+}
+
+fn report(validator: &mut Validator<'_>, key: ConfigKey, problem: &str) {
+    validator.partly_ignored(&config_field(key), format_args!("it {problem}"));
+}
+
+fn number(validator: &mut Validator<'_>, config: &NginxConfig, key: ConfigKey) -> Option<u32> {
+    let number = config.get(key)?.parse().ok();
+    if number.is_none() {
+        report(validator, key, "has no effect: it is not a number");
+    }
+    number
+}
+
+fn limit_connections(validator: &mut Validator<'_>, config: &NginxConfig, client: &mut ClientOptions) {
+    let seconds = |seconds: u32| (seconds > 0).then(|| Duration::from_secs(seconds.into()));
+    let keep_alive = number(validator, config, ConfigKey::KeepAlive);
+    client.timeouts.http_idle = keep_alive.and_then(seconds);
+    client.timeouts.request_head =
+        number(validator, config, ConfigKey::ClientHeaderTimeout).and_then(seconds);
+    client.connection.max_requests = if keep_alive == Some(0) {
+        Some(1)
+    } else {
+        number(validator, config, ConfigKey::KeepAliveRequests).map(|count| count.max(1))
+    };
+}
+
+/// Sets where the listener finds the client's address and scheme.
+///
+/// With both `use-proxy-protocol` and `use-forwarded-headers`, the PROXY header names a proxy, whose headers name the client.
+fn find_clients(validator: &mut Validator<'_>, config: &NginxConfig, client: &mut ClientOptions) {
+    let has_proxy_header = config.is_on(ConfigKey::UseProxyProtocol);
+    let trusts_headers = config.is_on(ConfigKey::UseForwardedHeaders);
+    let reads_header = if has_proxy_header {
+        trusts_headers && real_ip_header(config).is_none_or(|name| name.as_str() != PROXY_PROTOCOL)
+    } else {
+        trusts_headers || config.is_on(ConfigKey::EnableRealIp)
+    };
+    if has_proxy_header {
+        client.socket.proxy_protocol = Some(ProxyProtocolMode::Required);
+        client.proxy_protocol_peers = proxy_protocol_peers(validator, config).map(Arc::new);
+        client.scheme.uses_proxy_port = true;
+    }
+    if reads_header {
+        match client_ip_source(config, validator.view.engine().is_envoy()) {
+            Ok(source) => {
+                client.client_ip.source = source;
+                client.scheme.trusts_any_peer = trusts_headers;
+            }
+            Err(problem) => report(validator, ConfigKey::ProxyRealIpCidr, problem),
+        }
     }
 }
 

@@ -1,16 +1,16 @@
 //! The headers of requests to backends, and of responses.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use portcullis_api::ingress::{Annotation, ConfigKey, qualified_object};
-use portcullis_api::{Kind, ObjectKey};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
-    Cors, Filter, HeaderModifier, HeaderName, HeaderValue, Origins, ProxyHeaders, Template,
+    Cors, Filter, HeaderModifier, HeaderName, HeaderValue, OriginGlob, Origins, ProxyHeaders, Template,
 };
 
-use super::geo_ip;
 use super::reader::{AnnotationReader, Setting, nginx_field};
 use super::variables::template;
+use super::{forwarding, geo_ip};
 use crate::references::filter_builders::cors;
 use crate::references::object_data;
 
@@ -52,30 +52,29 @@ impl HeaderSettings {
         for (annotation, name) in
             [(Annotation::XForwardedPrefix, "x-forwarded-prefix"), (Annotation::UpstreamVhost, "host")]
         {
-            reader.get(annotation).and_then(|value| headers.set_request(reader, &value, name, value.text));
+            if let Some(value) = reader.get(annotation) {
+                headers.set_request(reader, &value, name, value.text);
+            }
         }
         if let Some(value) = reader.config(ConfigKey::HideHeaders) {
-            value.items().for_each(|name| _ = headers.set_response(reader, &value, name, ""));
+            for name in value.items() {
+                headers.set_response(reader, &value, name, "");
+            }
         }
-        for key in [ConfigKey::AddHeaders, ConfigKey::ProxySetHeaders] {
-            reader
-                .config(key)
-                .and_then(|value| headers.set_global(reader, &value, key == ConfigKey::AddHeaders));
+        if let Some(value) = reader.config(ConfigKey::AddHeaders) {
+            for (name, text) in global_entries(reader, &value).unwrap_or_default() {
+                headers.set_response(reader, &value, &name, &text);
+            }
         }
-        reader.get(Annotation::CustomHeaders).and_then(|value| headers.set_custom(reader, &value));
+        if let Some(value) = reader.config(ConfigKey::ProxySetHeaders) {
+            for (name, text) in global_entries(reader, &value).unwrap_or_default() {
+                headers.set_request(reader, &value, &name, &text);
+            }
+        }
+        if let Some(value) = reader.get(Annotation::CustomHeaders) {
+            headers.set_custom(reader, &value);
+        }
         headers
-    }
-
-    fn set_global(
-        &mut self,
-        reader: &mut AnnotationReader<'_>,
-        at: &Setting<'_>,
-        is_response: bool,
-    ) -> Option<()> {
-        let key = qualified_object(Kind::ConfigMap, at.text)
-            .or_else(|| reader.invalid(at, "must be namespace/name"))?;
-        let set = if is_response { HeaderSettings::set_response } else { HeaderSettings::set_request };
-        entries_of(reader, at, &key)?.iter().try_for_each(|(name, value)| set(self, reader, at, name, value))
     }
 
     fn set_custom(&mut self, reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<()> {
@@ -131,37 +130,19 @@ impl HeaderSettings {
         value: &str,
     ) -> Option<()> {
         let header = response_header(reader, at, name, value)?;
-        self.response.push(match value.is_empty() {
-            true => HeaderModifier { remove: vec![header.0], ..HeaderModifier::default() },
-            false => HeaderModifier { set: vec![header], ..HeaderModifier::default() },
-        });
+        let mut change = HeaderModifier::default();
+        if value.is_empty() {
+            change.remove.push(header.0);
+        } else {
+            change.set.push(header);
+        }
+        self.response.push(change);
         within_limit(reader, at, self.response.len())
     }
 
     /// The filter for request headers, with those that ingress-nginx sends and the proxy itself does not.
     pub(super) fn request_filter(&self, reader: &mut AnnotationReader<'_>, is_tls: bool) -> Filter {
-        static DEFAULTS: LazyLock<[Arc<ProxyHeaders>; 2]> = LazyLock::new(|| {
-            ["80", "443"].map(|port| {
-                Arc::new(fixed(&[
-                    ("x-real-ip", "$remote_addr"),
-                    ("x-forwarded-for", "$remote_addr"),
-                    ("x-forwarded-host", "$http_host"),
-                    ("x-forwarded-port", port),
-                    ("x-forwarded-scheme", "$scheme"),
-                    ("x-scheme", "$scheme"),
-                    ("proxy", ""),
-                ]))
-            })
-        });
-        let [plaintext, tls] = &*DEFAULTS;
-        let mut headers = Arc::clone(if is_tls { tls } else { plaintext });
-        if reader.is_configured(ConfigKey::UseForwardedHeaders, false) {
-            let keeps_list = reader.is_configured(ConfigKey::ComputeFullForwardedFor, false);
-            Arc::make_mut(&mut headers).0.retain(|(name, _)| match name.as_str() {
-                "x-forwarded-host" | "x-forwarded-port" => false,
-                name => !(keeps_list && name == "x-forwarded-for"),
-            });
-        }
+        let mut headers = forwarding::default_headers(reader, is_tls);
         for (name, value) in &self.request.0 {
             Arc::make_mut(&mut headers).set(name.clone(), value.clone());
         }
@@ -193,6 +174,13 @@ pub(super) fn within_limit(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, 
 /// The entries of the ConfigMap that a value names.
 pub(super) fn entries(reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<Vec<(String, String)>> {
     let key = reader.object(at, Kind::ConfigMap)?;
+    entries_of(reader, at, &key)
+}
+
+/// The same for a key of the class's ConfigMap, which may name any namespace.
+fn global_entries(reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<Vec<(String, String)>> {
+    let key = qualified_object(Kind::ConfigMap, at.text)
+        .or_else(|| reader.invalid(at, "must be namespace/name"))?;
     entries_of(reader, at, &key)
 }
 
@@ -264,38 +252,60 @@ pub(super) fn hsts(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     let preload = if reader.is_configured(ConfigKey::HstsPreload, false) { "; preload" } else { "" };
     let value = HeaderValue::new(format!("max-age={age}{subdomains}{preload}").as_bytes())?;
     let set = vec![(HeaderName::new("strict-transport-security")?, value)];
-    reader
-        .is_configured(ConfigKey::Hsts, true)
-        .then(|| Filter::ResponseHeaders(HeaderModifier { set, ..HeaderModifier::default() }))
+    if !reader.is_configured(ConfigKey::Hsts, true) {
+        return None;
+    }
+    Some(Filter::ResponseHeaders(HeaderModifier { set, ..HeaderModifier::default() }))
 }
 
 pub(super) fn cors(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     if !reader.is_on(Annotation::EnableCors, false) {
         return None;
     }
-    let mut list = |name, default| {
-        let value = reader.get(name).unwrap_or_else(|| Setting { text: default, path: nginx_field(name) });
-        let items: Vec<Arc<str>> = value.items().map(Arc::from).collect();
-        within_limit(reader, &value, items.len()).map(|()| (value.path, items))
-    };
-    let (origins, methods) =
-        (list(Annotation::CorsAllowOrigin, "*")?, list(Annotation::CorsAllowMethods, CORS_METHODS)?);
-    let (allowed, exposed) =
-        (list(Annotation::CorsAllowHeaders, CORS_HEADERS)?, list(Annotation::CorsExposeHeaders, "")?);
-    let is_any = origins.1.iter().any(|origin| &**origin == "*");
-    let is_origin = |text: &&str| text.contains("://") && !text.replacen("://*.", "", 1).contains(['*', '$']);
-    let (valid, invalid): (Vec<&str>, Vec<&str>) =
-        origins.1.iter().map(|origin| &**origin).partition(is_origin);
-    if let Some(text) = invalid.first().filter(|_| !is_any) {
-        reader.validator.partly_ignored(&origins.0, format_args!("{text:?} is not an origin"));
-    }
+    let origins = cors_list(reader, Annotation::CorsAllowOrigin, "*")?;
+    let methods = cors_list(reader, Annotation::CorsAllowMethods, CORS_METHODS)?;
+    let allowed = cors_list(reader, Annotation::CorsAllowHeaders, CORS_HEADERS)?;
+    let exposed = cors_list(reader, Annotation::CorsExposeHeaders, "")?;
+    let origins = cors_origins(reader, &origins);
     Some(Filter::Cors(Cors {
-        origins: if is_any { Origins::Any } else { cors::origins(valid.into_iter()) },
         // nginx sends `*` with it, which browsers refuse. The filter would name each origin, and so allow them all.
-        credentials: reader.is_on(Annotation::CorsAllowCredentials, true) && !is_any,
-        methods: cors::methods(&mut reader.validator, &methods.0, &methods.1),
-        request_headers: cors::headers(&mut reader.validator, &allowed.0, &allowed.1),
-        exposed_headers: cors::headers(&mut reader.validator, &exposed.0, &exposed.1),
+        credentials: reader.is_on(Annotation::CorsAllowCredentials, true) && origins != Origins::Any,
+        origins,
+        methods: cors::methods(&mut reader.validator, &methods.path, &methods.items),
+        request_headers: cors::headers(&mut reader.validator, &allowed.path, &allowed.items),
+        exposed_headers: cors::headers(&mut reader.validator, &exposed.path, &exposed.items),
         max_age: Some(reader.number(Annotation::CorsMaxAge, 0..=u32::MAX).unwrap_or(1_728_000)),
     }))
+}
+
+/// The items of a `cors-` annotation.
+struct CorsList {
+    path: FieldPath,
+    items: Vec<Arc<str>>,
+}
+
+fn cors_list(reader: &mut AnnotationReader<'_>, name: Annotation, default: &'static str) -> Option<CorsList> {
+    let value = reader.get(name).unwrap_or_else(|| Setting { text: default, path: nginx_field(name) });
+    let items: Vec<Arc<str>> = value.items().map(Arc::from).collect();
+    within_limit(reader, &value, items.len())?;
+    Some(CorsList { path: value.path, items })
+}
+
+fn cors_origins(reader: &mut AnnotationReader<'_>, list: &CorsList) -> Origins {
+    let texts = list.items.iter().map(|origin| &**origin);
+    if texts.clone().any(|text| text == "*") {
+        return Origins::Any;
+    }
+    let (valid, invalid): (Vec<&str>, Vec<&str>) = texts.partition(|text| is_origin(text));
+    if let Some(text) = invalid.first() {
+        reader.validator.partly_ignored(&list.path, format_args!("{text:?} is not an origin"));
+    }
+    Origins::LabelGlobs(valid.into_iter().map(OriginGlob::new).collect())
+}
+
+/// Whether a browser could send it. The host's first label may be `*`.
+fn is_origin(text: &str) -> bool {
+    let Some((scheme, authority)) = text.split_once("://") else { return text == "null" };
+    let named = authority.strip_prefix("*.").unwrap_or(authority);
+    !scheme.contains(['*', '$']) && !named.contains(['*', '$', '/'])
 }

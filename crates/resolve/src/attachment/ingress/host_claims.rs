@@ -7,6 +7,7 @@ use portcullis_api::ObjectKey;
 use portcullis_api::ingress::{Annotation, Ingress, IngressRule, MAX_ALIASES, is_host};
 use portcullis_model::HostPattern;
 
+use super::backend_tls::HostBackendTls;
 use super::canary::Canary;
 use super::class::ingress_class;
 use super::client_certificates::{self, HostClientAuth};
@@ -36,6 +37,9 @@ pub(super) struct HostClaim {
     pub(super) redirects_www: bool,
     pub(super) closes_hosts: bool,
     pub(super) protections: HostProtections,
+    pub(super) backend_tls: Option<Arc<HostBackendTls>>,
+    /// Whether an annotation is above `annotations-risk-level`. Such a canary gets no requests.
+    pub(super) is_forbidden: bool,
     /// Whether it has nothing but the paths of ACME challenges, like the solver of cert-manager.
     pub(super) is_solver: bool,
 }
@@ -46,6 +50,10 @@ pub(super) struct HostProtections {
     /// A server snippet that has more than locations, without those.
     pub(super) server: Option<Arc<Snippet>>,
     pub(super) client_auth: Option<HostClientAuth>,
+    /// Whether it has `auth-tls-secret`, even with `auth-tls-verify-client: "off"`.
+    pub(super) has_client_ca: bool,
+    /// Whether `auth-tls-verify-client` is `off`.
+    pub(super) skips_client_auth: bool,
     pub(super) is_passthrough: bool,
 }
 
@@ -56,8 +64,17 @@ impl HostProtections {
         let shared = Snippet { locations: Vec::new(), ..whole.clone() };
         let is_set = reader.ingress.has(Annotation::ServerSnippet) && shared != Snippet::default();
         let client_auth = client_certificates::read(reader);
+        let has_client_ca = reader.ingress.has(Annotation::AuthTlsSecret);
         let is_passthrough = passthrough::is_on(reader);
-        (HostProtections { server: is_set.then(|| Arc::new(shared)), client_auth, is_passthrough }, whole)
+        (
+            HostProtections {
+                server: is_set.then(|| Arc::new(shared)),
+                client_auth,
+                has_client_ca,
+                is_passthrough,
+            },
+            whole,
+        )
     }
 
     /// Whether it restricts requests.
@@ -75,6 +92,8 @@ impl HostProtections {
         HostProtections {
             server: self.server.or_else(|| newer.server.clone()),
             client_auth: self.client_auth.or_else(|| newer.client_auth.clone()),
+            has_client_ca: self.has_client_ca || newer.has_client_ca,
+            skips_client_auth: self.skips_client_auth || newer.skips_client_auth,
             is_passthrough: self.is_passthrough || newer.is_passthrough,
         }
     }
@@ -111,8 +130,9 @@ impl Query for ClaimOf {
         let ingress = view.ingress(&self.0)?;
         let class = ingress_class(view, &ingress)?;
         let reader = &mut AnnotationReader::new(view, &self.0, &ingress, &class);
-        let protections = HostProtections::read(reader).0;
-        let is_invalid = reader.validator.has_errors();
+        let (protections, server) = HostProtections::read(reader);
+        let forbidden = reader.forbidden();
+        let is_invalid = reader.validator.has_errors() || forbidden.contains(&Annotation::ServerSnippet);
         let mut listeners = passthrough::listener_hostnames(reader, false);
         if protections.is_passthrough {
             listeners.extend(passthrough::listener_hostnames(reader, true));
@@ -124,13 +144,15 @@ impl Query for ClaimOf {
             canary: reader.is_on(Annotation::Canary, false).then(|| Canary::read(reader)),
             is_regex: is_regex(reader),
             has_tls: !ingress.tls.is_empty(),
-            aliases: aliases(reader),
+            aliases: if forbidden.contains(&Annotation::ServerAlias) { Vec::new() } else { aliases(reader) },
             redirects_www: reader.is_on(Annotation::FromToWwwRedirect, false),
             closes_hosts: is_invalid || closes_hosts(reader),
             is_solver: ingress.tls.is_empty()
                 && protections == HostProtections::default()
                 && has_only_challenges(&ingress, ingress.rules.iter()),
             protections,
+            backend_tls: HostBackendTls::read(reader, &server).map(Arc::new),
+            is_forbidden: !forbidden.is_empty(),
         }))
     }
 }
@@ -173,9 +195,9 @@ pub(super) fn is_regex(reader: &mut AnnotationReader<'_>) -> bool {
 pub(super) fn aliases(reader: &mut AnnotationReader<'_>) -> Vec<Arc<str>> {
     let Some(value) = reader.get(Annotation::ServerAlias) else { return Vec::new() };
     let names: Vec<Arc<str>> = reader.ingress.aliases().collect();
-    if names.len() > MAX_ALIASES || names.iter().any(|name| name.starts_with('*') || !is_host(name)) {
+    if names.len() > MAX_ALIASES || names.iter().any(|name| !is_host(name)) {
         return reader
-            .ignored(&value, format_args!("it must be at most {MAX_ALIASES} DNS names without wildcards"))
+            .ignored(&value, format_args!("it must be at most {MAX_ALIASES} DNS names"))
             .unwrap_or_default();
     }
     names

@@ -11,6 +11,7 @@ use portcullis_model::{
 };
 
 use super::canary::Condition;
+use super::forwarding;
 use super::hosts::Host;
 use super::paths::Location;
 use super::server_names::{ServerName, ServerNames, Sharing};
@@ -68,8 +69,12 @@ impl<'s> RouteBuilder<'s> {
     }
 
     pub(super) fn add(&mut self, host: &Host, names: &ServerNames, rules: &[HostRule]) {
-        let is_like_host =
-            |alias: &&ServerName| alias.sharing == names.host.sharing && alias.tls == names.host.tls;
+        // The rules of a wildcard have a condition for its number of labels.
+        let is_exact = |name: &ServerName| matches!(name.pattern, HostPattern::Exact(_));
+        let is_like_host = |alias: &&ServerName| {
+            let has_same_settings = alias.sharing == names.host.sharing && alias.tls == names.host.tls;
+            has_same_settings && is_exact(alias) && is_exact(&names.host)
+        };
         let (like_host, contested): (Vec<_>, Vec<_>) = names.aliases.iter().partition(is_like_host);
         self.add_name(host, &names.host, &like_host, rules);
         for alias in contested {
@@ -92,23 +97,29 @@ impl<'s> RouteBuilder<'s> {
         let redirect = &self.settings.https_redirect;
         let has_tls = (self.has_tls || host.shared.has_tls) && host.pattern != HostPattern::Any;
         let redirects = redirect.always || (redirect.with_tls && has_tls);
+        let protections = &host.shared.protections;
         let mut plaintext = Vec::new();
         let mut tls = Vec::new();
         for source in rules {
             let base = self.rule(name, source);
-            let secure = self.for_scheme(base.clone(), source, true);
+            let mut secure = self.for_scheme(base.clone(), source, true);
+            let mut plain = self.for_scheme(base.clone(), source, false);
+            if protections.has_client_ca && protections.client_auth.is_none() {
+                forwarding::deny_certificate(&mut secure.filters);
+                forwarding::deny_certificate(&mut plain.filters);
+            }
             if source.allows_plaintext || !redirects {
-                plaintext.push(self.for_scheme(base, source, false));
+                plaintext.push(plain);
             } else {
                 if redirect.trusts_forwarded {
-                    plaintext.extend(behind_tls_proxy(secure.clone()));
+                    plaintext.extend(behind_tls_proxy(plain));
                 }
                 if source.condition.is_none() {
                     plaintext.push(to_https(base, redirect));
                 }
             }
             // The backend may check client certificates, so it gets no request that the proxy has decrypted.
-            tls.push(if host.shared.protections.is_passthrough { misdirected(secure) } else { secure });
+            tls.push(if protections.is_passthrough { misdirected(secure) } else { secure });
         }
         let names = std::iter::once(name).chain(aliases.iter().copied());
         let hostnames: Vec<_> = names.map(|name| name.pattern.clone()).collect();
@@ -147,6 +158,7 @@ impl<'s> RouteBuilder<'s> {
                 Sharing::Yielding => Some(CatchAll::Alias),
             },
             skips_access_log: *skips_access_log,
+            forwarding: matches!(action, Action::Forward(_)).then_some(self.settings.forwarding.option),
             tracing: self.settings.tracing.clone(),
             stream_idle_timeout: Some(self.settings.idle_timeout),
             ..RuleOptions::default()
@@ -163,12 +175,19 @@ impl<'s> RouteBuilder<'s> {
     }
 
     fn for_scheme(&self, mut rule: Rule, source: &HostRule, is_tls: bool) -> Rule {
-        let request =
-            source.proxy_headers.as_ref().map(|[plaintext, tls]| if is_tls { tls } else { plaintext });
-        let request = request.filter(|_| matches!(rule.action, Action::Forward(_)));
-        let hsts = self.settings.hsts.as_ref().filter(|_| is_tls && !matches!(rule.action, Action::Fail(_)));
-        // First, so that a snippet can replace the header.
-        rule.filters = hsts.into_iter().chain(request).cloned().chain(rule.filters).collect();
+        // First, so that a snippet can replace these headers.
+        let mut filters = Vec::new();
+        if is_tls && !matches!(rule.action, Action::Fail(_)) {
+            filters.extend(self.settings.hsts.clone());
+        }
+        if matches!(rule.action, Action::Forward(_)) {
+            filters.extend(self.settings.forwarding.hides_server.clone());
+            if let Some([plaintext, tls]) = &source.proxy_headers {
+                filters.push(if is_tls { tls } else { plaintext }.clone());
+            }
+        }
+        filters.append(&mut rule.filters);
+        rule.filters = filters;
         rule
     }
 
@@ -206,6 +225,7 @@ fn one_label(host: &HostPattern) -> Option<HeaderMatch> {
     Some(HeaderMatch { name: HeaderName::new("host")?, value: ValueMatch::Regex(pattern) })
 }
 
+/// The rule for requests whose TLS a load balancer has terminated. As in ingress-nginx, their responses have no HSTS.
 fn behind_tls_proxy(mut rule: Rule) -> Option<Rule> {
     let is_https =
         HeaderMatch { name: HeaderName::new("x-forwarded-proto")?, value: ValueMatch::Exact("https".into()) };
@@ -218,12 +238,20 @@ fn misdirected(rule: Rule) -> Rule {
     let failure = Failure { status: 421, reason: FailureReason::RuleInvalid, message };
     match rule.action {
         Action::Fail(_) => rule,
-        _ => Rule { filters: Vec::new(), action: Action::Fail(failure), retry: None, ..rule },
+        _ => without_forwarding(rule, Action::Fail(failure)),
     }
+}
+
+/// A rule with the same matches, for an action that needs no backend.
+fn without_forwarding(mut rule: Rule, action: Action) -> Rule {
+    if let Some(options) = &mut rule.options {
+        Arc::make_mut(options).forwarding = None;
+    }
+    Rule { filters: Vec::new(), action, retry: None, ..rule }
 }
 
 fn to_https(rule: Rule, &HttpsRedirect { status, keeps_slash, .. }: &HttpsRedirect) -> Rule {
     let path = (!keeps_slash).then_some(PathRewrite::WithoutFinalSlash);
     let redirect = Redirect { scheme: Some("https".into()), hostname: None, port: None, path, status };
-    Rule { filters: Vec::new(), action: Action::Redirect(redirect), retry: None, ..rule }
+    without_forwarding(rule, Action::Redirect(redirect))
 }

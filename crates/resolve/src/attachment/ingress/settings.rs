@@ -10,6 +10,8 @@ use portcullis_model::{
 
 use super::backends::{self, Affinity};
 use super::compression::CompressionSettings;
+use super::exempt_paths::ExemptPaths;
+use super::forwarding::{self, ForwardingSettings};
 use super::headers::{self, HeaderSettings};
 use super::host_claims::{self, HostProtections, MAX_PATHS};
 use super::paths::Location;
@@ -17,6 +19,7 @@ use super::reader::{AnnotationReader, Setting};
 use super::responses::{self, is_url, redirect_to};
 use super::snippets::{self, Snippet};
 use super::{access, error_pages, gateway_owner, response_rewrites, tracing};
+use crate::base::causes::INGRESS_SETTING_UNKNOWN;
 use crate::base::finding::Finding;
 
 const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -28,6 +31,8 @@ pub(super) struct IngressSettings<'a> {
     pub(super) filters: Vec<Filter>,
     pub(super) compression: CompressionSettings,
     pub(super) basic_auth: Option<Filter>,
+    pub(super) without_auth: ExemptPaths<'a>,
+    pub(super) without_https_redirect: ExemptPaths<'a>,
     /// The directives of every path. Its action replaces forwarding.
     pub(super) location: Snippet,
     /// Its server snippet, whose locations include that of `app-root`.
@@ -36,6 +41,7 @@ pub(super) struct IngressSettings<'a> {
     pub(super) blocked: Vec<AuthorizationRule>,
     pub(super) error_pages: ErrorPages,
     pub(super) hsts: Option<Filter>,
+    pub(super) forwarding: ForwardingSettings,
     pub(super) affinity: Option<Affinity>,
     pub(super) retry: Retry,
     pub(super) idle_timeout: Duration,
@@ -50,7 +56,7 @@ pub(super) struct HttpsRedirect {
     /// If their host has `spec.tls`.
     pub(super) with_tls: bool,
     pub(super) always: bool,
-    /// Whether a load balancer may have terminated TLS, and says so in `X-Forwarded-Proto`.
+    /// Whether a load balancer may have terminated TLS, which the listener then states in `X-Forwarded-Proto`.
     pub(super) trusts_forwarded: bool,
     pub(super) keeps_slash: bool,
     pub(super) status: u16,
@@ -76,17 +82,13 @@ impl<'a> IngressSettings<'a> {
 
     pub(super) fn read(reader: &mut AnnotationReader<'a>) -> IngressSettings<'a> {
         let (protections, mut server) = HostProtections::read(reader);
-        let (basic_auth, affinity) = (access::basic_auth(reader), Affinity::read(reader));
+        let basic_auth = access::basic_auth(reader);
+        let affinity = Affinity::read(reader);
         let mut location = path_snippet(reader, basic_auth.is_some());
         let edits = response_rewrites::read(reader, affinity.as_ref().map(|affinity| &affinity.name));
         location.directives.extend(edits.into_iter().map(Directive::Response));
-        let mut rewrite_target = reader.get(Annotation::RewriteTarget);
-        let has_groups =
-            |url: &str| url.split('$').skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
-        let rewritten = rewrite_target
-            .take_if(|target| is_url(target.text) && !has_groups(target.text))
-            .and_then(|url| redirect_to(reader, &url, 302, url.text));
-        location.action = location.action.or(responses::redirect(reader)).or(rewritten);
+        let Redirection { redirect, rewrite_target } = Redirection::read(reader);
+        location.action = location.action.or(redirect);
         server.locations.splice(..0, app_root(reader));
         let filters = [
             headers::cors(reader),
@@ -100,6 +102,7 @@ impl<'a> IngressSettings<'a> {
         let of_backend = timeouts.into_iter().flatten().max().unwrap_or(DEFAULT_IDLE_TIMEOUT);
         check_whole(reader, &location.headers);
         IngressSettings {
+            forwarding: ForwardingSettings::read(reader, &location.headers),
             filters: filters.into_iter().flatten().collect(),
             compression: CompressionSettings::read(reader),
             location,
@@ -108,6 +111,8 @@ impl<'a> IngressSettings<'a> {
             blocked: access::blocked(reader),
             error_pages: error_pages::read(reader),
             basic_auth,
+            without_auth: ExemptPaths::read(reader, ConfigKey::NoAuthLocations),
+            without_https_redirect: ExemptPaths::read(reader, ConfigKey::NoTlsRedirectLocations),
             hsts: headers::hsts(reader),
             affinity,
             retry: backends::retry(reader),
@@ -120,13 +125,47 @@ impl<'a> IngressSettings<'a> {
             https_redirect: HttpsRedirect {
                 with_tls: reader.is_on(Annotation::SslRedirect, true),
                 always: reader.is_on(Annotation::ForceSslRedirect, false),
-                trusts_forwarded: reader.is_configured(ConfigKey::UseForwardedHeaders, false),
+                trusts_forwarded: forwarding::may_be_offloaded(reader),
                 keeps_slash: reader.is_on(Annotation::PreserveTrailingSlash, false),
                 status: reader
                     .config(ConfigKey::HttpRedirectCode)
                     .and_then(|code| responses::redirect_status(reader, &code))
                     .unwrap_or(308),
             },
+        }
+    }
+}
+
+/// What the redirect annotations and `rewrite-target` do to every path.
+#[derive(Default)]
+struct Redirection<'a> {
+    redirect: Option<Action>,
+    /// Unless it is a fixed URL, and so a redirect.
+    rewrite_target: Option<Setting<'a>>,
+}
+
+impl<'a> Redirection<'a> {
+    fn read(reader: &mut AnnotationReader<'a>) -> Redirection<'a> {
+        if reader.ingress.rules.is_empty() {
+            report_redirects_without_rules(reader);
+            return Redirection::default();
+        }
+        let has_groups =
+            |url: &str| url.split('$').skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
+        let mut rewrite_target = reader.get(Annotation::RewriteTarget);
+        let fixed_url = rewrite_target.take_if(|target| is_url(target.text) && !has_groups(target.text));
+        let to_fixed_url = fixed_url.and_then(|url| redirect_to(reader, &url, 302, url.text));
+        Redirection { redirect: responses::redirect(reader).or(to_fixed_url), rewrite_target }
+    }
+}
+
+/// ingress-nginx sends the requests for unknown hosts to the default backend, whatever these say.
+fn report_redirects_without_rules(reader: &mut AnnotationReader<'_>) {
+    for annotation in [Annotation::PermanentRedirect, Annotation::TemporalRedirect, Annotation::RewriteTarget]
+    {
+        if let Some(value) = reader.get(annotation) {
+            let problem = "it has no effect on an Ingress without rules";
+            reader.validator.report(&INGRESS_SETTING_UNKNOWN, &value.path, problem);
         }
     }
 }
@@ -142,7 +181,8 @@ fn denies_requests(snippet: &Snippet) -> bool {
 
 /// The directives that ingress-nginx writes for annotations, and then those of snippets.
 fn path_snippet(reader: &mut AnnotationReader<'_>, has_basic_auth: bool) -> Snippet {
-    let (mut headers, addresses) = (HeaderSettings::read(reader), access::address_rules(reader));
+    let mut headers = HeaderSettings::read(reader);
+    let addresses = access::address_rules(reader);
     if has_basic_auth {
         headers.request.0.extend(headers::fixed(&[("authorization", "")]).0);
     }
@@ -158,16 +198,17 @@ fn path_snippet(reader: &mut AnnotationReader<'_>, has_basic_auth: bool) -> Snip
 
 fn app_root(reader: &mut AnnotationReader<'_>) -> Option<(Location, Snippet)> {
     let value = reader.get(Annotation::AppRoot)?;
-    let redirect = match value.text.starts_with('/') {
-        true => redirect_to(reader, &value, 302, &format!("$scheme://$http_host{}", value.text)),
-        false => reader.ignored(&value, "it must start with /"),
-    };
-    Some((Location::app_root(), Snippet { action: Some(redirect?), ..Snippet::default() }))
+    if !value.text.starts_with('/') {
+        return reader.ignored(&value, "it must start with /");
+    }
+    let redirect = redirect_to(reader, &value, 302, &format!("$scheme://$http_host{}", value.text))?;
+    Some((Location::app_root(), Snippet { action: Some(redirect), ..Snippet::default() }))
 }
 
 /// Reports what is wrong with the class, or with the list of rules.
 fn check_whole(reader: &mut AnnotationReader<'_>, headers: &HeaderSettings) {
-    let (ingress, class) = (reader.ingress, reader.class);
+    let ingress = reader.ingress;
+    let class = reader.class;
     // The host's settings have these two. They are read here for their diagnostics.
     host_claims::aliases(reader);
     reader.is_on(Annotation::FromToWwwRedirect, false);

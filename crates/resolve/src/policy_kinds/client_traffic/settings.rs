@@ -2,7 +2,7 @@
 
 use portcullis_api::client_traffic_policy::{ClientTrafficPolicySpec, SchemeMode};
 use portcullis_api::{FieldPath, Object, ObjectKey};
-use portcullis_model::ClientOptions;
+use portcullis_model::{ClientOptions, SchemeDetection};
 
 use super::tls::{self, TlsSettings};
 use super::{connections, http};
@@ -66,6 +66,7 @@ impl Query for ClientSettingsOf {
         let options = ClientOptions {
             socket: connections::socket(v, &root, spec),
             proxy_protocol_peers: None,
+            scheme: SchemeDetection::default(),
             connection: connections::limits(v, &root, spec),
             timeouts: connections::timeouts(spec),
             client_ip: convert(

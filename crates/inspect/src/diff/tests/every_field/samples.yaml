@@ -255,7 +255,8 @@ groups:
         {keep-alive: "70", keep-alive-requests: "70", client-header-timeout: "70", ssl-protocols: TLSv1.3, log-format-upstream: $status,
          disable-access-log: "false", enable-opentelemetry: "true", otlp-collector-host: otel.test, otlp-collector-port: "431",
          otel-service-name: a, otel-sampler: TraceIdRatioBased, otel-sampler-ratio: "0.25", use-forwarded-headers: "true",
-         compute-full-forwarded-for: "true", proxy-real-ip-cidr: 10.0.0.1}
+         compute-full-forwarded-for: "true", allow-backend-server-header: "true", enable-underscores-in-headers: "true",
+         proxy-real-ip-cidr: 10.0.0.1}
     - {<<: *ingress, annotations: {nginx.ingress.kubernetes.io/enable-opentelemetry: "false"}}
   - name: the client's address from a header
     given:

@@ -1,0 +1,67 @@
+//! What backends are told about a request that has passed a load balancer, as ingress-nginx tells it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::serial::is_default;
+
+/// A rule's use of the forwarding headers that the client sent, which the listener has replaced before routing.
+///
+/// It applies before the rule's filters. Whatever its fields are:
+///
+/// - The received `X-Request-ID` is kept, unless the listener has a [`RequestIdMode`](crate::RequestIdMode).
+/// - `X-Original-Forwarded-For` and `X-Original-Forwarded-Host` are the received `X-Forwarded-For` and `X-Forwarded-Host`,
+///   or absent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Forwarding {
+    /// Where `X-Forwarded-Host` comes from, and what it is used for.
+    #[serde(skip_serializing_if = "is_default")]
+    pub host: ForwardedHost,
+    /// Whether a received `X-Forwarded-Port` is kept.
+    #[serde(skip_serializing_if = "is_default")]
+    pub keeps_port: bool,
+    /// Whether `X-Forwarded-Port` otherwise is the destination port in the PROXY header, instead of 80 or 443.
+    #[serde(skip_serializing_if = "is_default")]
+    pub uses_proxy_port: bool,
+    /// Whether headers with an underscore in their name are kept. Many backends read `X_User` as `X-User`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub keeps_underscores: bool,
+}
+
+impl Forwarding {
+    /// Whether it sets `X-Forwarded-Port`. Otherwise that is a constant, which a filter can set.
+    #[must_use]
+    pub fn sets_port(self) -> bool {
+        self.keeps_port || self.uses_proxy_port
+    }
+}
+
+/// The use of a received `X-Forwarded-Host`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ForwardedHost {
+    /// It is not used.
+    #[default]
+    Ignored,
+    /// Its first entry is the backend's `X-Forwarded-Host`.
+    Kept,
+    /// Its first entry is the backend's `Host` too. Routing and filters see the request's own.
+    ReplacesHost,
+}
+
+/// What tells a listener the scheme that the client used, besides the connection and a trusted proxy's `X-Forwarded-Proto`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SchemeDetection {
+    /// Whether the `X-Forwarded-Proto` of any peer counts.
+    #[serde(skip_serializing_if = "is_default")]
+    pub trusts_any_peer: bool,
+    /// Whether [`HTTPS_PORT`](Self::HTTPS_PORT) as the destination in a PROXY header means `https`, whatever the request says.
+    #[serde(skip_serializing_if = "is_default")]
+    pub uses_proxy_port: bool,
+}
+
+impl SchemeDetection {
+    /// The port on which a load balancer is taken to terminate TLS.
+    pub const HTTPS_PORT: u16 = 443;
+}

@@ -1,0 +1,105 @@
+//! A rule's [`Forwarding`], which uses the forwarding headers as they were before [`identity`](super::identity) replaced them.
+
+use portcullis_http1::{Fields, Known, KnownSet, RequestHead};
+use portcullis_model::{ForwardedHost, Forwarding, Rule};
+use portcullis_routing::Scheme;
+
+use super::{Client, Downstream, Exchange};
+
+const SAVED: KnownSet =
+    KnownSet::of(&[Known::XForwardedFor, Known::XForwardedHost, Known::XForwardedPort, Known::XRequestId]);
+
+/// The headers that tell the backend what was received, each with its source.
+const ORIGINALS: [(&[u8], Known); 2] = [
+    (b"x-original-forwarded-for", Known::XForwardedFor),
+    (b"x-original-forwarded-host", Known::XForwardedHost),
+];
+
+/// Replaces the content of `received` with the request's forwarding headers.
+#[inline]
+pub(super) fn save(head: &RequestHead, received: &mut Fields) {
+    received.clear();
+    if !head.fields.known().intersects(SAVED) {
+        return;
+    }
+    for (_, value, known) in head.fields.iter() {
+        if let Some(known) = known.filter(|known| SAVED.contains(*known) && !value.is_empty()) {
+            received.push_known(known, value);
+        }
+    }
+}
+
+impl<D: Downstream> Exchange<'_, D> {
+    /// Applies the rule's forwarding, except for the Host.
+    #[inline]
+    pub(super) fn apply_forwarding(&mut self, rule: &Rule) {
+        if let Some(forwarding) = rule.forwarding() {
+            self.restore_request_id();
+            apply(forwarding, self.ctx.client, &self.scratch.received, &mut self.scratch.request.fields);
+        }
+    }
+
+    /// Gives the backend the forwarded Host, if the rule asks for that. It follows the filters, which decide by the routed one.
+    #[inline]
+    pub(super) fn apply_forwarded_host(&mut self, rule: &Rule) {
+        if rule.forwarding().is_some_and(|forwarding| forwarding.host == ForwardedHost::ReplacesHost)
+            && let Some(host) = first_host(&self.scratch.received)
+        {
+            // An invalid one leaves the Host as it is.
+            _ = self.scratch.request.set_authority(host);
+        }
+    }
+
+    fn restore_request_id(&mut self) {
+        if let Some(id) = self.scratch.received.known_value(Known::XRequestId)
+            && self.ctx.options().is_none_or(|options| options.headers.request_id.is_none())
+        {
+            self.scratch.request.fields.set(Known::XRequestId.name().as_bytes(), id);
+            self.record.refresh_request_id(&self.scratch.request);
+        }
+    }
+}
+
+fn apply(forwarding: Forwarding, client: &Client, received: &Fields, fields: &mut Fields) {
+    if !forwarding.keeps_underscores {
+        fields.remove_underscored();
+    }
+    fields.remove_all_with_aliases(&ORIGINALS.iter().map(|(name, _)| *name));
+    for (name, source) in ORIGINALS {
+        for value in received.known_values(source) {
+            fields.push(name, value);
+        }
+    }
+    if forwarding.host != ForwardedHost::Ignored
+        && let Some(host) = first_host(received)
+    {
+        fields.set(Known::XForwardedHost.name().as_bytes(), host);
+    }
+    if forwarding.sets_port() {
+        set_port(forwarding, client, received, fields);
+    }
+}
+
+fn set_port(forwarding: Forwarding, client: &Client, received: &Fields, fields: &mut Fields) {
+    let name = Known::XForwardedPort.name().as_bytes();
+    if forwarding.keeps_port
+        && let Some(port) = received.known_value(Known::XForwardedPort)
+    {
+        fields.set(name, port);
+    } else if forwarding.uses_proxy_port {
+        fields.set(name, client.destination.port().to_string().as_bytes());
+    } else {
+        let port: &[u8] = match client.scheme {
+            Scheme::Http => b"80",
+            Scheme::Https => b"443",
+        };
+        fields.set(name, port);
+    }
+}
+
+/// The first entry of `X-Forwarded-Host`, which is the Host that the client sent to the first proxy.
+fn first_host(received: &Fields) -> Option<&[u8]> {
+    let list = received.known_value(Known::XForwardedHost)?;
+    let host = list.split(|byte| *byte == b',').next()?.trim_ascii();
+    (!host.is_empty()).then_some(host)
+}

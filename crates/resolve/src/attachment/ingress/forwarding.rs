@@ -1,0 +1,152 @@
+//! What backends are told about the client and its URL, for every combination of the keys about load balancers.
+//!
+//! The listener finds the address and the scheme: see [`gateway_defaults`](super::gateway_defaults). The rest belongs to the rule.
+
+use std::sync::{Arc, LazyLock};
+
+use portcullis_api::ingress::{Annotation, ConfigKey};
+use portcullis_model::{
+    Filter, ForwardedHost, Forwarding, HeaderModifier, HeaderName, ProxyHeaders, Template, TemplatePart,
+};
+
+use super::gateway_defaults::DefaultsOf;
+use super::headers::{HeaderSettings, fixed};
+use super::reader::{AnnotationReader, config_field};
+
+/// What a backend is told about a client that was not asked for a certificate.
+const WITHOUT_CERTIFICATE: [(&str, &str); 4] = [
+    ("ssl-client-verify", "NONE"),
+    ("ssl-client-subject-dn", ""),
+    ("ssl-client-issuer-dn", ""),
+    ("ssl-client-cert", ""),
+];
+
+/// What all rules of an Ingress that forward have.
+pub(super) struct ForwardingSettings {
+    pub(super) option: Forwarding,
+    /// The filter that removes the backend's `Server`.
+    pub(super) hides_server: Option<Filter>,
+}
+
+impl ForwardingSettings {
+    pub(super) fn read(reader: &mut AnnotationReader<'_>, headers: &HeaderSettings) -> ForwardingSettings {
+        let trusts_headers = reader.is_configured(ConfigKey::UseForwardedHeaders, false);
+        let sets_host = headers.host.is_some()
+            || headers.request.0.iter().any(|(name, _)| name.as_str() == "x-forwarded-host");
+        let host = if !trusts_headers {
+            ForwardedHost::Ignored
+        } else if sets_host {
+            ForwardedHost::Kept
+        } else {
+            ForwardedHost::ReplacesHost
+        };
+        let option = Forwarding {
+            host,
+            keeps_port: trusts_headers,
+            uses_proxy_port: reader.is_configured(ConfigKey::UseProxyProtocol, false),
+            keeps_underscores: reader.is_configured(ConfigKey::EnableUnderscoresInHeaders, false),
+        };
+        if option.uses_proxy_port {
+            report_redirect_loop(reader);
+        }
+        ForwardingSettings { option, hides_server: hides_server(reader) }
+    }
+}
+
+fn hides_server(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
+    if reader.is_configured(ConfigKey::AllowBackendServerHeader, false) {
+        return None;
+    }
+    let remove = vec![HeaderName::new("server")?];
+    Some(Filter::ResponseHeaders(HeaderModifier { remove, ..HeaderModifier::default() }))
+}
+
+/// Only a listener can take the scheme from the PROXY header, and a ClientTrafficPolicy has no field for that.
+fn report_redirect_loop(reader: &mut AnnotationReader<'_>) {
+    let defaults = reader.validator.view.get(&DefaultsOf(reader.class.gateway.clone()));
+    let finds_scheme = defaults.iter().any(|defaults| defaults.client.scheme.uses_proxy_port);
+    if !finds_scheme && reader.is_on(Annotation::ForceSslRedirect, false) {
+        let problem = "without portcullis.dev/configure-gateway, port 443 in a PROXY header does not mean HTTPS, \
+                       so force-ssl-redirect loops if the load balancer terminates TLS";
+        reader.validator.partly_ignored(&config_field(ConfigKey::UseProxyProtocol), problem);
+    }
+}
+
+/// Whether a request without TLS may have had it as far as the load balancer.
+pub(super) fn may_be_offloaded(reader: &mut AnnotationReader<'_>) -> bool {
+    reader.is_configured(ConfigKey::UseForwardedHeaders, false)
+        || reader.is_configured(ConfigKey::UseProxyProtocol, false)
+}
+
+/// Whether `X-Forwarded-For` is the listener's list, and not only the client's address.
+pub(super) fn keeps_address_list(reader: &mut AnnotationReader<'_>) -> bool {
+    reader.is_configured(ConfigKey::UseForwardedHeaders, false)
+        && reader.is_configured(ConfigKey::ComputeFullForwardedFor, false)
+}
+
+/// The request headers that neither the listener nor the rule's [`Forwarding`] sets as ingress-nginx does.
+pub(super) fn default_headers(reader: &mut AnnotationReader<'_>, is_tls: bool) -> Arc<ProxyHeaders> {
+    static DEFAULTS: LazyLock<[Arc<ProxyHeaders>; 2]> = LazyLock::new(|| {
+        ["80", "443"].map(|port| {
+            Arc::new(fixed(&[
+                ("x-real-ip", "$remote_addr"),
+                ("x-forwarded-for", "$remote_addr"),
+                ("x-forwarded-host", "$http_host"),
+                ("x-forwarded-port", port),
+                ("x-forwarded-scheme", "$scheme"),
+                ("x-scheme", "$scheme"),
+                ("proxy", ""),
+            ]))
+        })
+    });
+    let [plaintext, tls] = &*DEFAULTS;
+    let mut headers = Arc::clone(if is_tls { tls } else { plaintext });
+    if reader.is_configured(ConfigKey::UseForwardedHeaders, false) {
+        leave_out(&mut headers, "x-forwarded-host");
+    }
+    if keeps_address_list(reader) {
+        leave_out(&mut headers, "x-forwarded-for");
+    }
+    if may_be_offloaded(reader) {
+        leave_out(&mut headers, "x-forwarded-port");
+    } else if reader.is_configured(ConfigKey::EnableRealIp, false) {
+        // That key trusts the load balancer only with the address, but the listener also keeps its scheme.
+        let scheme = if is_tls { "https" } else { "http" };
+        let names = ["x-forwarded-proto", "x-forwarded-scheme", "x-scheme"];
+        for (name, value) in fixed(&names.map(|name| (name, scheme))).0 {
+            Arc::make_mut(&mut headers).set(name, value);
+        }
+    }
+    if let Some(source) = custom_address_header(reader)
+        && let Some(name) = HeaderName::new("x-original-forwarded-for")
+    {
+        Arc::make_mut(&mut headers).set(name, Template(vec![TemplatePart::Header(source)]));
+    }
+    headers
+}
+
+fn leave_out(headers: &mut Arc<ProxyHeaders>, name: &str) {
+    Arc::make_mut(headers).0.retain(|(other, _)| other.as_str() != name);
+}
+
+fn custom_address_header(reader: &AnnotationReader<'_>) -> Option<HeaderName> {
+    let name = HeaderName::new(reader.class.config.get(ConfigKey::ForwardedForHeader)?)?;
+    (name.as_str() != "x-forwarded-for").then_some(name)
+}
+
+/// Replaces the headers about a client certificate, for the backend and the authentication service of a host that has
+/// `auth-tls-secret` but asks for none. Both may trust those headers, so the client must not supply them.
+pub(super) fn deny_certificate(filters: &mut [Filter]) {
+    for filter in filters {
+        let headers = match filter {
+            Filter::ProxyHeaders(headers) => Arc::make_mut(headers),
+            Filter::ForwardAuth(auth) => &mut Arc::make_mut(auth).headers,
+            _ => continue,
+        };
+        for (name, value) in fixed(&WITHOUT_CERTIFICATE).0 {
+            if headers.0.iter().all(|(other, _)| *other != name) {
+                headers.0.push((name, value));
+            }
+        }
+    }
+}

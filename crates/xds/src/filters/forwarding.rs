@@ -1,0 +1,94 @@
+//! A rule's [`Forwarding`]. The listener replaces the forwarding headers before routing, so it first copies them.
+
+use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::{Action, RemoveOnMatch};
+use envoy_types::pb::envoy::config::route::v3::route_action::HostRewriteSpecifier;
+use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
+    HeaderMutation, HeaderMutationPerRoute, Mutations,
+};
+use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
+use portcullis_model::{ClientOptions, ForwardedHost, Forwarding, Rule};
+use serde_json::json;
+
+use super::chain::EnvoyFilter;
+use crate::listeners::header_mutations::{list, remove, set};
+use crate::names;
+use crate::routes::RuleContext;
+use crate::values::{any, matcher, regex};
+
+const FORWARDED_HOST: &str = "x-forwarded-host";
+const FORWARDED_PORT: &str = "x-forwarded-port";
+const REQUEST_ID: &str = "x-request-id";
+
+const RECEIVED_FOR: &str = "x-portcullis-received-for";
+const RECEIVED_HOST: &str = "x-portcullis-received-host";
+const RECEIVED_PORT: &str = "x-portcullis-received-port";
+const RECEIVED_ID: &str = "x-portcullis-received-id";
+
+/// The copies, which the route table removes.
+pub(crate) const COPIES: [&str; 4] = [RECEIVED_FOR, RECEIVED_HOST, RECEIVED_PORT, RECEIVED_ID];
+
+/// Copies the received headers. They must precede the listener's changes to those.
+///
+/// Setting an empty value changes nothing, so a client's own copies are removed first.
+pub(crate) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
+    let mut actions = Vec::from(COPIES.map(remove));
+    actions.push(copy("x-forwarded-for", RECEIVED_FOR));
+    actions.push(copy(FORWARDED_HOST, RECEIVED_HOST));
+    actions.push(copy(FORWARDED_PORT, RECEIVED_PORT));
+    if options.headers.request_id.is_none() {
+        actions.push(copy(REQUEST_ID, RECEIVED_ID));
+    }
+    actions
+}
+
+/// The filter that precedes the others of a rule with forwarding.
+pub(super) fn filter(rule: &Rule, context: &RuleContext<'_>) -> Option<EnvoyFilter> {
+    let forwarding = rule.forwarding()?;
+    let is_tls = context.listener.protocol.tls().is_some();
+    let request_mutations = list(actions(forwarding, is_tls));
+    let mutations = Some(Mutations { request_mutations, ..Mutations::default() });
+    let settings = any(&HeaderMutationPerRoute { mutations });
+    let key = names::digest(&json!([forwarding, is_tls]));
+    Some(EnvoyFilter::with_settings("forwarding", &key, any(&HeaderMutation::default()), settings, context))
+}
+
+/// The router's setting that gives the backend the forwarded Host, if the rule asks for that.
+pub(super) fn host_rewrite(rule: &Rule) -> Option<HostRewriteSpecifier> {
+    let replaces_host = rule.forwarding()?.host == ForwardedHost::ReplacesHost;
+    replaces_host.then(|| HostRewriteSpecifier::HostRewriteHeader(FORWARDED_HOST.to_owned()))
+}
+
+fn actions(forwarding: Forwarding, is_tls: bool) -> Vec<Action> {
+    let removed = if forwarding.keeps_underscores {
+        matcher(MatchPattern::SafeRegex(regex("x[-_]original[-_]forwarded[-_](?:for|host)".to_owned())))
+    } else {
+        matcher(MatchPattern::Contains("_".to_owned()))
+    };
+    let mut actions = vec![
+        Action::RemoveOnMatch(RemoveOnMatch { key_matcher: Some(removed) }),
+        copy(RECEIVED_ID, REQUEST_ID),
+    ];
+    for (source, name) in
+        [(RECEIVED_FOR, "x-original-forwarded-for"), (RECEIVED_HOST, "x-original-forwarded-host")]
+    {
+        actions.extend([remove(name), copy(source, name)]);
+    }
+    if forwarding.host != ForwardedHost::Ignored {
+        let first = format!(r"re.extract(request.headers['{RECEIVED_HOST}'], r'^([^, ]+)', r'\1')");
+        actions.push(set(FORWARDED_HOST, &format!("%CEL({first})%")));
+    }
+    if forwarding.uses_proxy_port {
+        actions.push(set(FORWARDED_PORT, "%DOWNSTREAM_LOCAL_PORT%"));
+    } else if forwarding.sets_port() {
+        actions.push(set(FORWARDED_PORT, if is_tls { "443" } else { "80" }));
+    }
+    if forwarding.keeps_port {
+        actions.push(copy(RECEIVED_PORT, FORWARDED_PORT));
+    }
+    actions
+}
+
+/// Changes nothing if the source is absent.
+fn copy(source: &str, name: &str) -> Action {
+    set(name, &format!("%REQ({source})%"))
+}
