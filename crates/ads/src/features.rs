@@ -159,6 +159,7 @@ mod tests {
                 "portcullis.dev/feature/ingresses",
                 "portcullis.dev/feature/proxyProtocolPeers",
                 "portcullis.dev/feature/emptyAuthHeaderList",
+                "portcullis.dev/feature/originLabels",
             ]
         );
     }

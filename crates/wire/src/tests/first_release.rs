@@ -140,6 +140,28 @@ fn client_validation_is_enforced_or_handshakes_fail() {
 }
 
 #[test]
+fn a_proxy_without_origin_labels_gets_plain_globs() {
+    use portcullis_model::{Cors, Filter, ListOrWildcard, OriginGlob, Origins};
+    let cors = |origins: fn(Vec<OriginGlob>) -> Origins| {
+        vec![Filter::Cors(Cors {
+            origins: origins(vec![OriginGlob::new("https://*.a.test")]),
+            credentials: true,
+            methods: ListOrWildcard::All,
+            request_headers: ListOrWildcard::All,
+            exposed_headers: ListOrWildcard::All,
+            max_age: None,
+        })]
+    };
+    let rules = vec![Arc::new(Rule { filters: cors(Origins::LabelGlobs), ..Rule::clone(&rule(0, 0, "/")) })];
+    let model = model(vec![Arc::new(Route { rules, ..Route::clone(&route(0)) })]);
+    let filters = |proxy| served_by(&model, proxy).routes.first().expect("a route").rules[0].filters.clone();
+    let names: Vec<_> =
+        FilterKind::VARIANTS.iter().map(|kind| format!("portcullis.dev/filter/{kind}")).collect();
+    assert_eq!(filters(ProxySupport::from_announcement(&names)), cors(Origins::Globs));
+    assert_eq!(filters(ProxySupport::with_filters(FilterKinds::ALL)), cors(Origins::LabelGlobs));
+}
+
+#[test]
 fn a_rule_of_an_ingress_gets_500_from_the_proxies_of_both_releases() {
     let path_rank = Some(PathRank { length: 0, source: PathSource::Implied });
     let options = Some(Arc::new(RuleOptions { path_rank, ..RuleOptions::default() }));

@@ -17,8 +17,7 @@ use super::{
     rule, tree, virtual_host,
 };
 use crate::ambiguous_paths::CheckedListeners;
-use crate::filters::forwarding;
-use crate::filters::{chain, recompute, response_override};
+use crate::filters::{chain, forwarding, recompute, response_override};
 use crate::listeners::upgrades;
 use crate::patches::needs_route_lists;
 use crate::values::boolean;
