@@ -93,7 +93,11 @@ fn trace(
         return Ok(());
     };
     query.path = query.canonical_path()?.into_owned();
-    let query = pass_listener_filters(&listener.filters, query, explanation)?;
+    let mut query = pass_listener_filters(&listener.filters, query, explanation)?;
+    if let Some(path) = matching::normalized_path(table, &query) {
+        explanation.request.path.clone_from(&path);
+        query.path = path;
+    }
     let arrival = Arrival { table, options, query: &query, client };
     if detail != Detail::Outcome {
         explanation.unjudged = evaluation::before_matching(arrival);
@@ -104,6 +108,11 @@ fn trace(
             explanation.candidates = candidates::collect(&table.lookup_traced(request), shadows, request);
         }
     })?;
+    if found.is_none() && table.is_probe(&query.path) {
+        let message = "a listener with Ingresses responds to this probe itself";
+        action::respond(explanation, 200, Reason::HealthCheck.as_str(), message);
+        return Ok(());
+    }
     let rule = found.ok_or_else(|| no_rule(table, explanation, detail))?;
     if detail != Detail::Outcome {
         return evaluation::record(model, arrival, rule, explanation);

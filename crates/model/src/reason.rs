@@ -122,7 +122,7 @@ reasons! {
     FlowLimit = "flow_limit",
     /// The client closed the connection or reset the stream.
     ClientClosed = "client_closed",
-    /// An unsupported upgrade or expectation.
+    /// An unsupported method, upgrade or expectation.
     Unsupported = "unsupported",
     /// The port has reached its connection limit.
     ConnectionLimit = "connection_limit",

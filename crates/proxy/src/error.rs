@@ -142,6 +142,7 @@ impl ProxyError {
     pub(crate) const fn status(&self) -> u16 {
         match self.reason {
             Reason::BadRequest | Reason::AmbiguousPath | Reason::CpuLimit | Reason::ProxyHeader => 400,
+            Reason::HealthCheck => 200,
             Reason::NoListener | Reason::NoRule => 404,
             Reason::ClientTimeout | Reason::ClientClosed => 408,
             Reason::BodyTooLarge => 413,

@@ -21,6 +21,7 @@ mod cookie;
 mod depths;
 mod host_listeners;
 mod hosts;
+mod ingress;
 mod key;
 mod keyed;
 mod l4;

@@ -23,6 +23,8 @@ pub struct ListenerTable<T> {
     calls: TablesByHost<WithCatchAlls<CallTable<T>>>,
     /// How many routes have a protected rule.
     protected_routes: usize,
+    /// How many routes come from Ingresses.
+    ingress_routes: usize,
 }
 
 /// The rule that matches a request.
@@ -71,7 +73,9 @@ impl<T> ListenerTable<T> {
     pub(crate) fn build(listener: &Arc<Listener>, compile: Compile<'_, T>) -> ListenerTable<T> {
         let (hosts, calls) = (TablesByHost::default(), TablesByHost::default());
         let protected_routes = count_protected(listener.routes.iter().chain(&listener.grpc_routes));
-        let mut table = ListenerTable { listener: Arc::clone(listener), hosts, calls, protected_routes };
+        let ingress_routes = count_of_ingresses(&listener.routes);
+        let mut table =
+            ListenerTable { listener: Arc::clone(listener), hosts, calls, protected_routes, ingress_routes };
         for route in &listener.routes {
             table.hosts.insert(listener.route_order, route, &entries(listener, route, compile));
         }
@@ -100,6 +104,7 @@ impl<T> ListenerTable<T> {
         let mut hosts = self.hosts.clone();
         let Difference { gone, new } = listener.routes.since(&old.routes);
         let protected_routes = self.protected_routes + count_protected(&new) - count_protected(&gone);
+        let ingress_routes = self.ingress_routes + count_of_ingresses(&new) - count_of_ingresses(&gone);
         gone.iter().for_each(|route| hosts.remove(route));
         let order = listener.route_order;
         new.iter().for_each(|route| hosts.insert(order, route, &entries(listener, route, compile)));
@@ -108,7 +113,11 @@ impl<T> ListenerTable<T> {
         let protected_routes = protected_routes + count_protected(&new) - count_protected(&gone);
         gone.iter().for_each(|route| calls.remove(route));
         new.iter().for_each(|route| calls.insert(order, route, &entries(listener, route, compile)));
-        ListenerTable { listener: Arc::clone(listener), hosts, calls, protected_routes }
+        ListenerTable { listener: Arc::clone(listener), hosts, calls, protected_routes, ingress_routes }
+    }
+
+    pub(crate) fn serves_ingresses(&self) -> bool {
+        self.ingress_routes > 0
     }
 
     pub(crate) fn has_protected_rules(&self) -> bool {
@@ -154,6 +163,10 @@ impl<T> ListenerTable<T> {
 
 fn count_protected<'r>(routes: impl IntoIterator<Item = &'r Arc<Route>>) -> usize {
     routes.into_iter().filter(|route| route.rules.iter().any(|rule| rule.is_protected())).count()
+}
+
+fn count_of_ingresses<'r>(routes: impl IntoIterator<Item = &'r Arc<Route>>) -> usize {
+    routes.into_iter().filter(|route| route.is_of_ingress()).count()
 }
 
 /// Compiles the rules of a route for a listener.

@@ -73,7 +73,8 @@ impl<'r, H: HeaderSource + ?Sized> Request<'r, H> {
     }
 
     /// The same request for another path.
-    pub(crate) fn with_path<'p>(&'p self, path: &'p str) -> Request<'p, H> {
+    #[must_use]
+    pub fn with_path<'p>(&'p self, path: &'p str) -> Request<'p, H> {
         Request::new(self.host, path, self.query, self.method, self.headers)
     }
 

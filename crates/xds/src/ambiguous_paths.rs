@@ -9,6 +9,9 @@
 //! A Lua filter can match routes again only once, so there is one filter for each
 //! variant. They share one name, and with it the one script (and Lua VM) of the route table.
 //!
+//! The first filter also stands for `ListenerTable::normalized_path`. It cannot move a request to another route, whose
+//! filters Envoy has not created, so it redirects to the normalized path with 307.
+//!
 //! The filters run after a Gateway listener's ExternalAuth filters, which may change what matches, and before a
 //! rule's:
 //!
@@ -107,7 +110,12 @@ fn may_be_ambiguous() -> Predicate {
     Predicate { match_type: Some(MatchType::NotMatcher(Box::new(Predicate { match_type: Some(ordinary) }))) }
 }
 
-/// The filters to put after those that may change the route, in the chain of a virtual host that has a protected rule.
+/// Whether the paths of a rule's listener have to be checked.
+pub(crate) fn is_needed_for(rule: &Rule) -> bool {
+    rule.is_protected() || rule.is_of_ingress()
+}
+
+/// The filters to put after those that may change the route, in the chain of a virtual host that [needs](is_needed_for) them.
 pub(crate) fn in_chain(listener: &Listener) -> impl Iterator<Item = TypedExtensionConfig> {
     filters(filter_name(listener))
 }
@@ -126,8 +134,8 @@ fn filters(name: &'static str) -> impl Iterator<Item = TypedExtensionConfig> {
     })
 }
 
-/// The metadata of a rule's routes: its protections, the paths that its authorization rules are stricter for, and
-/// whether it responds without a backend. None if there is nothing to say.
+/// The metadata of a rule's routes: its protections, the paths that its authorization rules are stricter for, whether it
+/// responds without a backend, and its identity if it is of an Ingress. None if there is nothing to say.
 pub(crate) fn rule_metadata(rule: &Rule, listener: &Listener) -> Option<Metadata> {
     let protections = rule.protections().map(|protection| match protection {
         Protection::Closed => flag("closed"),
@@ -141,7 +149,11 @@ pub(crate) fn rule_metadata(rule: &Rule, listener: &Listener) -> Option<Metadata
     let is_local = !matches!(rule.action, Action::Forward(_));
     let restricted = rule.authorization().and_then(path_condition::restricted_paths);
     let restricted = restricted.map(|conditions| ("restricted".to_owned(), conditions));
-    let fields: Vec<_> = protections.chain(restricted).chain(is_local.then(|| flag("local"))).collect();
+    let mut fields: Vec<_> = protections.chain(restricted).chain(is_local.then(|| flag("local"))).collect();
+    if rule.is_of_ingress() {
+        let identity = format!("{}/{}", rule.id.route, rule.id.index);
+        fields.push(("ingress".to_owned(), Kind::StringValue(identity)));
+    }
     (!fields.is_empty()).then(|| Metadata::default().with(filter_name(listener), fields))
 }
 
@@ -169,14 +181,20 @@ pub(crate) struct CheckedListeners {
     filters: Vec<Option<&'static str>>,
     /// Whether the gate is enabled for the table.
     gated: bool,
+    /// Otherwise only Ingresses need the script, and no path is rejected.
+    has_protected_rules: bool,
 }
 
 impl CheckedListeners {
     pub(crate) fn new(listeners: &[&Arc<Listener>]) -> CheckedListeners {
-        let checked =
-            |listener: &&Arc<Listener>| listener.has_protected_rules().then(|| filter_name(listener));
-        let filters: Vec<_> = listeners.iter().map(checked).collect();
-        CheckedListeners { gated: filters.contains(&Some(GATE_FILTER)), filters }
+        let mut filters = Vec::new();
+        let mut has_protected_rules = false;
+        for listener in listeners {
+            let is_protected = listener.has_protected_rules();
+            has_protected_rules |= is_protected;
+            filters.push((is_protected || listener.serves_ingresses()).then(|| filter_name(listener)));
+        }
+        CheckedListeners { gated: filters.contains(&Some(GATE_FILTER)), filters, has_protected_rules }
     }
 
     /// The table's configuration of filters: the script, which also enables the gate.
@@ -184,7 +202,10 @@ impl CheckedListeners {
         let used =
             [GATE_FILTER, IN_CHAIN_FILTER].into_iter().filter(|name| self.filters.contains(&Some(name)));
         let script = |name: &str| {
-            let source = text(format!("local MAX_VARIANTS = {MAX_PATH_VARIANTS}\n{SCRIPT}"));
+            let source = text(format!(
+                "local MAX_VARIANTS, HAS_PROTECTED_RULES = {MAX_PATH_VARIANTS}, {}\n{SCRIPT}",
+                self.has_protected_rules
+            ));
             let script = LuaPerRoute { r#override: Some(Override::SourceCode(source)), ..Default::default() };
             (name.to_owned(), any(&script))
         };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Action, HeaderName, HeaderValue, Reason, Rule};
+use portcullis_model::{Action, HeaderName, HeaderValue, Reason, Rule, ingress_path};
 use portcullis_routing::{ListenerTable, Matched, Preflight, Request};
 
 use super::explanation::Rejection;
@@ -25,6 +25,15 @@ impl<'t> RuleMatch<'t> {
     }
 }
 
+/// The path that the request goes on with, if an Ingress has it normalized.
+pub(super) fn normalized_path(table: &ListenerTable<()>, query: &RequestQuery) -> Option<String> {
+    // Most paths need no second lookup.
+    ingress_path(&query.path)?;
+    let host = query.host().ok()?;
+    let request = Request::new(&host, &query.path, query.query(), &query.method, &query.headers[..]);
+    table.normalized_path(&request, table.lookup(&request)?.entry().rule())
+}
+
 /// `None` if no rule matches. `on_lookup` sees the request as it is looked up.
 pub(super) fn find<'t>(
     table: &'t ListenerTable<()>,
@@ -45,6 +54,9 @@ pub(super) fn find<'t>(
         table
             .check_path(&request, matched.entry().rule())
             .map_err(|why| Rejection::with(400, Reason::AmbiguousPath, why.to_string()))?;
+    }
+    if request.method == "TRACE" && preflight.is_none() && matched.entry().rule().refuses_trace() {
+        return Err(Rejection::with(405, Reason::Unsupported, "an Ingress forwards no TRACE".to_owned()));
     }
     Ok(Some(RuleMatch { matched, is_preflight: preflight.is_some() }))
 }

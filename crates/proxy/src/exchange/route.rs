@@ -179,17 +179,42 @@ pub(super) fn lookup<'s>(
         None => None,
     };
     let preflight = announced.is_some();
-    let matched = match announced {
-        Some(matched) => matched,
-        None => {
-            let request = request()?;
-            let matched = listener.lookup(&request).ok_or(ProxyError::configuration(Reason::NoRule))?;
-            listener.check_path(&request, matched.entry().rule()).map_err(|_| AMBIGUOUS_PATH)?;
-            matched
-        }
+    let (matched, normalized) = match announced {
+        Some(matched) => (matched, None),
+        None => match_rule(listener, &request()?)?,
     };
     let routed = RouteMatch { listener, entry: matched.entry(), prefix_len: matched.prefix_len(), preflight };
-    Ok((routed, changed_path(path)))
+    Ok((routed, normalized.or_else(|| changed_path(path))))
+}
+
+/// The rule of a request that is no CORS preflight, and its path if an Ingress has had it normalized.
+#[inline]
+fn match_rule<'s>(
+    listener: &'s Listener,
+    request: &Request<'_, Headers<'_>>,
+) -> Result<(Matched<'s, CompiledRule>, Option<String>), ProxyError> {
+    let matched = listener.lookup(request).ok_or_else(|| no_rule(listener, request.path))?;
+    if let Some(path) = listener.normalized_path(request, matched.entry().rule()) {
+        return Ok((match_normalized(listener, &request.with_path(&path))?, Some(path)));
+    }
+    listener.check_path(request, matched.entry().rule()).map_err(|_| AMBIGUOUS_PATH)?;
+    Ok((matched, None))
+}
+
+#[cold]
+fn match_normalized<'s>(
+    listener: &'s Listener,
+    request: &Request<'_, Headers<'_>>,
+) -> Result<Matched<'s, CompiledRule>, ProxyError> {
+    let matched = listener.lookup(request).ok_or_else(|| no_rule(listener, request.path))?;
+    listener.check_path(request, matched.entry().rule()).map_err(|_| AMBIGUOUS_PATH)?;
+    Ok(matched)
+}
+
+/// What ends a request that no rule matches.
+#[cold]
+fn no_rule(listener: &Listener, path: &str) -> ProxyError {
+    ProxyError::configuration(if listener.is_probe(path) { Reason::HealthCheck } else { Reason::NoRule })
 }
 
 /// The actual request's method and header names, if this is a CORS preflight. Other requests cost one bit test.

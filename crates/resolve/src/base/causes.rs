@@ -581,6 +581,9 @@ causes! {
     INGRESS_SETTING_UNKNOWN = "PC0909" Warning "",
         "ingress-nginx 1.15 ignores this name or value too, so a migration loses nothing by it",
         "correct it or remove it";
+    INGRESS_PATH_BY_SEGMENTS = "PC0910" Info "",
+        "a protected ImplementationSpecific path matches whole segments, as in ingress-nginx, and not all that starts with its text",
+        "add any other path that needs the protection; pathType Prefix means the same and gets no note";
     // Routes whose parent is a Service.
     MESH_PARENT_NOT_FOUND = "PC1001" Error "NoMatchingParent",
         "the parent Service does not exist, or has no such TCP port",

@@ -31,23 +31,27 @@ local function canonical_escape(digits)
   return byte:find("[A-Za-z0-9._~-]") and byte or "%" .. digits:upper()
 end
 
--- The path at index 0, then its variants; nil if there are more than MAX_VARIANTS. Envoy matches escapes in the case that
--- they were sent in, so the canonical path is a variant if it differs.
+-- Mirrors portcullis_model::ingress_path.
+local function ingress_path(path)
+  return without_dots((path:gsub("%%(%x%x)", canonical_escape):gsub("%%2F", "/"):gsub("//+", "/")))
+end
+
+-- The path at index 0, then its variants, and whether those are all. The first is its ingress_path, if that differs. Envoy
+-- matches escapes in the case that they were sent in, so the canonical path is a variant if it differs.
 local function variants(path)
   local canonical = path:gsub("%%(%x%x)", canonical_escape)
-  local found, seen, index = { [0] = path }, { [canonical] = true }, 0
-  if canonical ~= path then found[1], index = canonical, 1 end
-  while found[index] do
-    for _, step in ipairs(STEPS) do
-      local variant = step(found[index])
-      if not seen[variant] then
-        if #found == MAX_VARIANTS then return nil end
-        found[#found + 1], seen[variant] = variant, true
-      end
-    end
+  local found, seen = { [0] = path }, { [path] = true }
+  local function add(variant)
+    if not seen[variant] then found[#found + 1], seen[variant] = variant, true end
+  end
+  add(ingress_path(path))
+  add(canonical)
+  local index = canonical == path and 0 or 1
+  while found[index] and #found <= MAX_VARIANTS do
+    for _, step in ipairs(STEPS) do add(step(found[index])) end
     index = index + 1
   end
-  return found
+  return found, #found <= MAX_VARIANTS
 end
 
 -- Whether a protection applies to a path; nil if only a regular expression could tell. See path_condition.rs.
@@ -60,7 +64,7 @@ local function covers(condition, path)
 end
 
 -- Mirrors Rule::lacks_protection_of. A route that responds locally needs no rate limit.
-local NOT_PROTECTIONS = { exempt = true, ["local"] = true, restricted = true }
+local NOT_PROTECTIONS = { exempt = true, ingress = true, ["local"] = true, restricted = true }
 local function lacks_protection(own, path, other, variant)
   for name, condition in pairs(other) do
     local is_required = not NOT_PROTECTIONS[name] and not (name:find("^limit/") and own:get("local"))
@@ -79,38 +83,60 @@ local function is_stricter(restricted, path, variant)
   return false
 end
 
--- The filters of a request run one after the other, so the last result is nearly always the one that is needed.
-local last_path, last_variants
 local PREFLIGHT = "access-control-request-method"
 
-local function is_safe(handle)
+-- The metadata of the route that the request would have with another target.
+local function metadata_for(handle, other_target)
   local headers = handle:headers()
   local target = headers:get(":path")
-  local path, query = target:match("^([^?]*)(.*)$")
-  if not (path:find("[;%%]") or path:find("//", 1, true) or path:find(ESCAPED_IN_RULES)) then return true end
-  local own = handle:route():metadata()
-  if own:get("closed") or own:get("exempt") then return true end
-  if path ~= last_path then last_path, last_variants = path, variants(path) end
-  if not last_variants then return false end
-  local variant = last_variants[tonumber(handle:filterContext():get("n"))]
-  if not variant then return true end
-  if is_stricter(own:get("restricted"), path, variant) then return false end
-
   -- The backend would get a CORS preflight request as a plain OPTIONS request.
   local announced = headers:get(PREFLIGHT)
   headers:remove(PREFLIGHT)
-  headers:replace(":path", variant .. query)
+  headers:replace(":path", other_target)
   handle:clearRouteCache()
   local other = handle:metadata()
   headers:replace(":path", target)
   if announced then headers:add(PREFLIGHT, announced) end
   handle:clearRouteCache()
-  return not lacks_protection(own, path, other, variant)
+  return other
+end
+
+-- The filters of a request run one after the other, so the last result is nearly always the one that is needed.
+local last_path, last_variants, are_all_variants
+
+local function rejection()
+  return { [":status"] = "400" }
+end
+
+-- The headers of the response that ends the request; nil if it may go on.
+local function response(handle)
+  local path, query = handle:headers():get(":path"):match("^([^?]*)(.*)$")
+  if not (path:find("[;%%]") or path:find("//", 1, true) or path:find(ESCAPED_IN_RULES)) then return nil end
+  local own = handle:route():metadata()
+  local number = tonumber(handle:filterContext():get("n"))
+  local ingress_rule = number == 1 and ingress_path(path) ~= path and own:get("ingress")
+  local is_checked = HAS_PROTECTED_RULES and not own:get("closed") and not own:get("exempt")
+  if not (ingress_rule or is_checked) then return nil end
+  if path ~= last_path then last_path, last_variants, are_all_variants = path, variants(path) end
+  if is_checked and not are_all_variants then return rejection() end
+  local variant = last_variants[number]
+  if not variant then return nil end
+
+  local other = metadata_for(handle, variant .. query)
+  if ingress_rule and other:get("ingress") ~= ingress_rule then
+    return { [":status"] = "307", location = variant .. query }
+  end
+  if is_checked and (is_stricter(own:get("restricted"), path, variant) or lacks_protection(own, path, other, variant)) then
+    return rejection()
+  end
 end
 
 -- Envoy lets a request pass when a script fails.
 function envoy_on_request(handle)
-  local ran, safe = pcall(is_safe, handle)
-  if not ran then handle:logErr(tostring(safe)) end
-  if not (ran and safe) then handle:respond({ [":status"] = "400" }, "") end
+  local ran, result = pcall(response, handle)
+  if not ran then
+    handle:logErr(tostring(result))
+    result = rejection()
+  end
+  if result then handle:respond(result, "") end
 end

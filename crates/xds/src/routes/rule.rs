@@ -10,7 +10,9 @@ use envoy_types::pb::envoy::config::route::v3::{
     DirectResponseAction, RouteAction, RouteMatch, WeightedCluster,
 };
 use envoy_types::pb::google::protobuf::Any;
-use portcullis_model::{Filter, PathMatch, Rule, UpstreamProtocol, WeightedBackend};
+use portcullis_model::{
+    Filter, INGRESS_PROBE_PATH, Match, PathMatch, Rule, UpstreamProtocol, WeightedBackend,
+};
 
 use super::destination::{self, Destination};
 use super::matching::{self, route_match};
@@ -23,7 +25,7 @@ use crate::filters::{
     self, HeaderSettings, RouterSettings, chain, credential, custom_response, redirect, session,
 };
 use crate::listeners::upgrades;
-use crate::values::{duration, number};
+use crate::values::{duration, exact, number};
 
 /// The response headers in which endpoints report their load (ORCA).
 const LOAD_REPORT_HEADERS: [&str; 3] =
@@ -72,6 +74,22 @@ pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec
     filters::expand_routes(rule, routes)
 }
 
+/// The [`routes`] of a match, after the one for TRACE if its rule refuses that.
+pub(super) fn routes_for_all_methods(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec<Route> {
+    let mut routes = routes(ranked, context);
+    if ranked.rule.refuses_trace() {
+        routes.insert(0, refused_trace(ranked, context));
+    }
+    routes
+}
+
+fn refused_trace(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Route {
+    let envoy_match = ranked.restrict(route_match(ranked.matched));
+    let route = Route { name: name(ranked), r#match: Some(envoy_match), ..Route::default() };
+    let route = matching::with_header_match(route, &matching::header(":method", exact("TRACE")));
+    exempt(direct_response(route, 405), context)
+}
+
 /// The name of a match's routes.
 pub(super) fn name(ranked: &RankedMatch<'_>) -> String {
     let id = &ranked.rule.id;
@@ -86,6 +104,13 @@ pub(super) fn catch_all(status: u16) -> Route {
 /// The route for requests that match no rule.
 pub(super) fn not_found(context: &RuleContext<'_>) -> Route {
     exempt(catch_all(404), context)
+}
+
+/// The route for the probes that no rule matches, on a listener with Ingresses.
+pub(super) fn probe(context: &RuleContext<'_>) -> Route {
+    let path = PathMatch::Exact(INGRESS_PROBE_PATH.into());
+    let matched = Match { path, method: None, headers: Vec::new(), query: Vec::new(), cookies: Vec::new() };
+    exempt(direct_response(Route { r#match: Some(route_match(&matched)), ..Route::default() }, 200), context)
 }
 
 /// Exempts a route that serves no rule from the ambiguous path check.

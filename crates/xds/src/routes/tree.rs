@@ -52,29 +52,30 @@ pub(super) fn can_express(matched: &Match) -> bool {
 }
 
 /// The tree of a virtual host whose matches it [`can_express`]. It tries the routes for `connect` requests, `first`
-/// (the 421 route of a TLS listener), CORS preflights, GRPCRoutes, HTTPRoutes and `last` (the 404 route). `hosts` are
+/// (the 421 route of a TLS listener), CORS preflights, GRPCRoutes, HTTPRoutes and `last` (for what no rule matches). `hosts` are
 /// sorted most specific first. `is_shared` means that the virtual host has several hostnames.
 pub(super) fn build(
     connect: Vec<Route>,
     first: Option<Route>,
     hosts: &[HostMatches<'_>],
-    last: Option<Route>,
+    last: &[Route],
     is_shared: bool,
     context: &RuleContext<'_>,
 ) -> Option<Matcher> {
     let routes = |host: &HostMatches<'_>, matches: &[RankedMatch<'_>]| {
         let context =
             RuleContext { hostname: if is_shared { host.hostname } else { context.hostname }, ..*context };
-        path_matcher(&matches.iter().flat_map(|ranked| rule::routes(ranked, &context)).collect::<Vec<_>>())
+        let routes = matches.iter().flat_map(|ranked| rule::routes_for_all_methods(ranked, &context));
+        path_matcher(&routes.collect::<Vec<_>>())
     };
     let grpc = hostnames::steps(hosts, |host| routes(host, &host.grpc));
     let grpc = first_of(grpc)
         .map(|then| Step { when: predicate::from_header_matcher(&matching::is_grpc_call()), then });
     let http = hostnames::steps(hosts, |host| routes(host, &host.http));
-    let as_steps = |route: Option<Route>| entries(route.as_slice()).map(Entry::step).collect::<Vec<_>>();
+    let as_steps = |routes: &[Route]| entries(routes).map(Entry::step).collect::<Vec<_>>();
     let steps = connect_step(connect)
         .into_iter()
-        .chain(as_steps(first))
+        .chain(as_steps(first.as_slice()))
         .chain(preflight::step(hosts, context))
         .chain(grpc)
         .chain(http);

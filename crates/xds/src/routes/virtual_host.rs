@@ -88,8 +88,14 @@ fn routing(
     if let ListenerFilters::Fail(failure) = &listener.filters {
         return (first.into_iter().chain([rule::catch_all(failure.status)]).collect(), None);
     }
+    let mut last = Vec::new();
+    if context.serves_ingresses {
+        last.push(rule::probe(context));
+    }
     // Filters run only for requests that have a route, so those that change it need a catch-all route.
-    let last = (!chain::is_route_final(context)).then(|| rule::not_found(context));
+    if !chain::is_route_final(context) {
+        last.push(rule::not_found(context));
+    }
     let connect = tunnels::connect_routes(first.as_ref(), hosts, context);
     if group.is_list || (group.hostnames.len() == 1 && all.len() <= MAX_LIST_ROUTES) {
         let routes = list(all, context);
@@ -97,7 +103,7 @@ fn routing(
             return (connect.into_iter().chain(first).chain(routes).chain(last).collect(), None);
         }
     }
-    (Vec::new(), tree::build(connect, first, hosts, last, group.hostnames.len() > 1, context))
+    (Vec::new(), tree::build(connect, first, hosts, &last, group.hostnames.len() > 1, context))
 }
 
 /// The routes for these matches, in their order.
@@ -106,7 +112,7 @@ fn list(ranked: &[RankedMatch<'_>], context: &RuleContext<'_>) -> Vec<Route> {
     let preflight_routes = if cors { preflights::routes(ranked, context) } else { Vec::new() };
     preflight_routes
         .into_iter()
-        .chain(ranked.iter().flat_map(|ranked| rule::routes(ranked, context)))
+        .chain(ranked.iter().flat_map(|ranked| rule::routes_for_all_methods(ranked, context)))
         .collect()
 }
 

@@ -9,6 +9,7 @@ mod fail_closed;
 mod forwarding;
 mod matching;
 mod namespaces;
+mod paths;
 mod proxy_protocol;
 mod proxying;
 mod responses;

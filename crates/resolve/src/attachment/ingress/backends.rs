@@ -180,6 +180,13 @@ pub(super) fn first_port(view: &View<'_>, service: &ObjectKey) -> Option<Endpoin
     .ok()
 }
 
+/// The default backend of the class, which the annotations of an Ingress do not reach.
+pub(super) fn backend_of_class(reader: &AnnotationReader<'_>) -> Option<WeightedBackend> {
+    let endpoints = first_port(reader.validator.view, reader.class.default_backend.as_ref()?)?;
+    let service = endpoints.origin.clone();
+    Some(weighted(service, Ok(endpoints), |key| ClusterKey::new(key, UpstreamProtocol::Http1)))
+}
+
 /// That of the annotation.
 pub(super) fn default_backend(reader: &mut AnnotationReader<'_>) -> Option<EndpointsKey> {
     let value = reader.get(Annotation::DefaultBackend)?;

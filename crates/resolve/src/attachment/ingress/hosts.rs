@@ -30,7 +30,10 @@ pub(super) struct Host {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct HostSettings {
     pub(super) is_regex: bool,
+    /// Whether it has `spec.tls`, or the wildcard that covers it has.
     pub(super) has_tls: bool,
+    /// The oldest Ingress, which alone decides what happens to the requests that no path matches.
+    pub(super) oldest: Option<ObjectKey>,
     pub(super) certificate: Option<Arc<Certificate>>,
     pub(super) aliases: Vec<Alias>,
     /// The name with or without `www.` that redirects to it.
@@ -96,6 +99,14 @@ impl SettingsOf {
         claim.aliases.iter().filter(is_free).map(alias).collect()
     }
 
+    /// Whether the wildcard for the host's first label has `spec.tls`, and so a certificate for the host.
+    fn has_wildcard_tls(&self, view: &View<'_>) -> bool {
+        let Some((_, parent)) = self.host.split_once('.') else { return false };
+        let claims = self.claims_on(view, &format!("*.{parent}").into());
+        let mut of_wildcard = self.own(&claims).iter().chain(self.inherited(&claims));
+        of_wildcard.any(|claim| claim.has_tls && claim.canary.is_none())
+    }
+
     /// The name for `from-to-www-redirect`, unless an Ingress has it.
     fn www_alias(&self, view: &View<'_>) -> Option<Arc<str>> {
         let name = www_counterpart(&self.host);
@@ -132,9 +143,10 @@ impl Query for SettingsOf {
         let namespace = self.namespace.as_deref();
         HostSettings {
             is_regex: mains.clone().any(|claim| claim.is_regex),
-            has_tls: mains.clone().any(|claim| claim.has_tls),
+            has_tls: mains.clone().any(|claim| claim.has_tls) || self.has_wildcard_tls(view),
+            oldest: own.clone().find(|claim| claim.uses_hosts()).map(|claim| claim.order.key.clone()),
             certificate: own.filter(|claim| claim.has_tls).find_map(load),
-            aliases: if is_exact { self.aliases(view, mains) } else { Vec::new() },
+            aliases: if self.host.is_empty() { Vec::new() } else { self.aliases(view, mains) },
             www_alias: if redirects_www { self.www_alias(view) } else { None },
             protections,
             canaries: self.own(&claims).iter().filter_map(canary).collect(),
@@ -173,7 +185,7 @@ pub(super) fn attached(reader: &mut AnnotationReader<'_>) -> Vec<Host> {
             reader.validator.add([Finding::new(&INGRESS_HOST_UNATTACHED, path, message)]);
             continue;
         }
-        let namespace = (!is_shared(reader, &pattern)).then(|| Arc::clone(claim.namespace()));
+        let namespace = if is_shared(reader, &pattern) { None } else { Some(Arc::clone(claim.namespace())) };
         let settings = SettingsOf { gateway: claim.gateway.clone(), host: Arc::clone(&name), namespace };
         let host = Host { name, pattern, shared: view.get(&settings) };
         if !host.name.is_empty() {

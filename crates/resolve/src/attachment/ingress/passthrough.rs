@@ -72,7 +72,8 @@ pub(super) fn route(
     hostnames: Vec<HostPattern>,
     is_protected: bool,
 ) -> Option<Arc<L4Route>> {
-    let (ingress, path) = (reader.ingress, nginx_field(Annotation::SslPassthrough));
+    let ingress = reader.ingress;
+    let path = nginx_field(Annotation::SslPassthrough);
     let paths = ingress.rules.iter().flat_map(|rule| &rule.paths);
     let mut roots = paths.filter(|path| &*path.path == "/").map(|path| &path.backend);
     let backend = roots.next().filter(|first| roots.all(|other| other == *first));
@@ -84,15 +85,16 @@ pub(super) fn route(
             .validator
             .invalid(&path, "access control cannot be applied to connections, and the Ingress has its own or that of the class's ConfigMap");
     }
-    (!hostnames.is_empty() && !reader.validator.has_errors()).then(|| {
-        Arc::new(L4Route {
-            origin: origin(reader.key),
-            age: age(&ingress.metadata),
-            hostnames,
-            backends: vec![backends.resolve_plain(backend, UpstreamProtocol::Tls)],
-            authorization: None,
-            effective_policy: None,
-            security_policy: None,
-        })
-    })
+    if hostnames.is_empty() || reader.validator.has_errors() {
+        return None;
+    }
+    Some(Arc::new(L4Route {
+        origin: origin(reader.key),
+        age: age(&ingress.metadata),
+        hostnames,
+        backends: vec![backends.resolve_plain(backend, UpstreamProtocol::Tls)],
+        authorization: None,
+        effective_policy: None,
+        security_policy: None,
+    }))
 }

@@ -8,6 +8,8 @@ use portcullis_api::ingress::{IngressPath, PathType};
 use portcullis_model::{
     CatchAll, PathMatch, PathRank, PathSource, Pattern, PatternError, Substitution, canonical_path,
 };
+use regex_syntax::ast::Ast;
+use regex_syntax::ast::parse::Parser;
 
 /// The longest path or regular expression, in bytes, as in an HTTPRoute.
 const MAX_PATH_BYTES: usize = 1024;
@@ -72,8 +74,8 @@ impl Location {
             PathType::Exact if !is_regex => {
                 Ok(Location::new(PathMatch::Exact(encoded(path)?.into()), 0, source))
             }
-            // nginx gets it with a final slash, and so prefers it to a prefix of the same text.
-            PathType::Prefix if !path.ends_with('/') => {
+            // nginx gets it with a final slash, and so prefers it to a `location` of the same text.
+            PathType::Prefix | PathType::ImplementationSpecific if !path.ends_with('/') => {
                 let source = PathSource::Path(Reverse(format!("{path}/").into()));
                 Ok(Location::new(PathMatch::Prefix(encoded(path)?.into()), path.len(), source))
             }
@@ -124,7 +126,7 @@ impl Location {
     }
 }
 
-/// Whether a path is that of ACME challenges, which are neither redirected to HTTPS nor authenticated.
+/// Whether a path is that of ACME challenges, which by default are neither redirected to HTTPS nor authenticated.
 pub(super) fn is_challenge_path(path: &str) -> bool {
     let rest = path.strip_prefix(ACME_PREFIX);
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '('])) && !has_alternatives(path)
@@ -149,7 +151,8 @@ pub(super) fn substitution(path: &str, target: &str) -> Result<Substitution, Loc
     if !is_printable || !target.split('$').skip(1).all(is_group) {
         return Err(LocationError::Target);
     }
-    let (pattern, replacement) = (format!("^{}", from_start(path)?), limited(target)?.replace('$', r"\"));
+    let pattern = format!("^{}", from_start(path)?);
+    let replacement = limited(target)?.replace('$', r"\");
     // In nginx, a group that does not exist is empty.
     Ok(Substitution::new(&pattern, &replacement)
         .or_else(|_| Substitution::new(&(pattern + &"()".repeat(9)), &replacement))?)
@@ -204,8 +207,17 @@ fn limited(text: &str) -> Result<&str, LocationError> {
 }
 
 /// Whether an expression has a `|` outside all groups and classes.
-fn has_alternatives(text: &str) -> bool {
-    let (mut depth, mut characters) = (0usize, text.chars());
+pub(super) fn has_alternatives(text: &str) -> bool {
+    match limited(text).map(|text| Parser::new().parse(text)) {
+        Ok(Ok(expression)) => matches!(expression, Ast::Alternation(_)),
+        _ => seems_to_have_alternatives(text),
+    }
+}
+
+/// The same for an expression that cannot be parsed, such as one with look-around.
+fn seems_to_have_alternatives(text: &str) -> bool {
+    let mut depth = 0usize;
+    let mut characters = text.chars();
     while let Some(next) = characters.next() {
         match next {
             '\\' => _ = characters.next(),
@@ -221,14 +233,32 @@ fn has_alternatives(text: &str) -> bool {
 
 /// nginx compares decoded paths, and we canonical ones.
 fn encoded(path: &str) -> Result<String, LocationError> {
-    let escape = |c: char| match c.is_ascii_control() || "% #?".contains(c) {
-        true => format!("%{:02X}", u32::from(c)),
-        false => c.to_string(),
-    };
+    let needs_escape = |c: char| c.is_ascii_control() || "% #?".contains(c);
+    let escape = |c: char| if needs_escape(c) { format!("%{:02X}", u32::from(c)) } else { c.to_string() };
     let text: String = limited(path)?.chars().map(escape).collect();
     canonical_path(&text).map(Cow::into_owned).map_err(|_| LocationError::Syntax)
 }
 
 pub(super) fn escaped(text: &str) -> String {
-    text.chars().flat_map(|c| METACHARACTERS.contains(c).then_some('\\').into_iter().chain([c])).collect()
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        if METACHARACTERS.contains(character) {
+            escaped.push('\\');
+        }
+        escaped.push(character);
+    }
+    escaped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_challenge_path_matches_nothing_outside_the_challenges() {
+        let is_challenge = |rest: &str| is_challenge_path(&format!("{ACME_PREFIX}{rest}"));
+        assert_eq!(["", "/token", "(/|$)(.*)", "/(a|b)", "/[|]"].map(is_challenge), [true; 5]);
+        let others = ["-x", "/.*|/admin", r"/[\](]|/admin", "/[](]|/admin", "/(?x)#(\n|/admin"];
+        assert_eq!(others.map(is_challenge), [false; 5]);
+    }
 }

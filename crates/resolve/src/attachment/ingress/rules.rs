@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use portcullis_api::FieldPath;
-use portcullis_api::ingress::{Annotation, IngressBackend, IngressPath, path_field};
+use portcullis_api::ingress::{Annotation, IngressBackend, IngressPath, PathType, path_field};
 use portcullis_model::{
     Action, AuthorizationAction, AuthorizationRule, CatchAll, Directives, DynamicRewrite, Failure,
     FailureReason, Filter, Forward, HostPattern, PathRewrite, PathSource, Redirect, ReplacementPath,
     Template, WeightedBackend,
 };
 
-use super::backends::{BackendResolver, report_unresolved};
+use super::backends::{BackendResolver, backend_of_class, report_unresolved};
 use super::canary::{Canary, is_same_path};
 use super::catch_all::is_catch_all;
 use super::host_claims::{HostProtections, has_only_challenges, is_too_large};
@@ -24,7 +24,9 @@ use super::settings::IngressSettings;
 use super::snippets::{self, Snippet};
 use super::{access, error_pages, forward_auth, gateway_owner, geo_ip, passthrough};
 use crate::attachment::routes::IngressRoutes;
-use crate::base::causes::{INGRESS_CLOSED, INGRESS_HOST_NOT_OWNED};
+use crate::base::causes::{
+    INGRESS_CLOSED, INGRESS_HOST_NOT_OWNED, INGRESS_PATH_BY_SEGMENTS, INGRESS_SETTING_UNKNOWN,
+};
 use crate::base::origin::origin;
 
 pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> IngressRoutes {
@@ -43,13 +45,13 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
             || settings.has_host_denial()
             || forward_auth.iter().any(Option::is_some)
     };
-    if !settings.protections.is_passthrough {
-        passthrough::report_bypass(reader, hosts, is_protected);
-    }
-    let passthrough = settings.protections.is_passthrough.then(|| {
+    let passthrough = if settings.protections.is_passthrough {
         let open = hosts.iter().filter(|host| host.shared.closed_by.is_none());
         passthrough::route(reader, &backends, open.map(|host| host.pattern.clone()).collect(), is_protected())
-    });
+    } else {
+        passthrough::report_bypass(reader, hosts, is_protected);
+        None
+    };
     let error = reader.validator.first_message(&INGRESS_CLOSED);
     let mut routes = RouteBuilder::new(reader.key, reader.ingress, &settings);
     for (host, forward_auth) in hosts.iter().zip(forward_auth) {
@@ -73,7 +75,7 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
     IngressRoutes {
         origin: origin(reader.key),
         hosts: routes.finish(),
-        passthrough: passthrough.flatten(),
+        passthrough,
         clusters: backends.variants.into_values().collect(),
     }
 }
@@ -111,9 +113,10 @@ struct HostBuilder<'b, 'a> {
     rules: Vec<HostRule>,
 }
 
-impl<'b> HostBuilder<'b, '_> {
+impl<'b, 'a> HostBuilder<'b, 'a> {
     fn add_all(&mut self) {
-        let (ingress, host) = (self.reader.ingress, self.host);
+        let ingress = self.reader.ingress;
+        let host = self.host;
         if !is_too_large(ingress) {
             for (indexes, path) in ingress.paths_of(&host.name) {
                 self.add_path(indexes, path);
@@ -129,25 +132,64 @@ impl<'b> HostBuilder<'b, '_> {
             let rule = self.location_rule(location, snippet, without_content(snippet));
             self.rules.push(rule);
         }
-        let (root, rest) = (Location::root(PathSource::DefaultBackend), Location::root(PathSource::Implied));
-        if self.rules.iter().any(|rule| rule.location.path == root.path) {
-            return;
+        let root = Location::root(PathSource::Implied);
+        if self.rules.iter().all(|rule| rule.location.path != root.path) {
+            self.add_root();
         }
-        if let Some(backend) = &ingress.default_backend {
-            let rule = self.forwarding_rule(root, "/", backend);
+    }
+
+    /// Adds the rule for the requests that no path matches. Of several, that of the oldest Ingress wins.
+    fn add_root(&mut self) {
+        if let Some(backend) = self.default_backend() {
+            let rule = self.forwarding_rule(Location::root(PathSource::DefaultBackend), "/", backend);
             self.rules.push(rule);
         } else if let Some(error) = self.error.clone().filter(|_| self.rules.is_empty()) {
-            self.rules.push(HostRule::new(rest, closed(error)));
-        } else if host.pattern != HostPattern::Any {
-            // The server's directives may yet find a path for it.
-            let rule = match self.server().directives.is_empty() && self.server().action.is_none()
-                || self.error.is_some()
-            {
-                true => HostRule::new(rest, not_found()),
-                false => self.location_rule(rest, &Snippet::default(), not_found()),
-            };
+            self.rules.push(HostRule::new(Location::root(PathSource::Implied), closed(error)));
+        } else if self.host.pattern != HostPattern::Any {
+            let rule = self.implied_root();
             self.rules.push(rule);
         }
+    }
+
+    /// `spec.defaultBackend`, unless an older Ingress has the host. Its protections would not cover this backend.
+    fn default_backend(&mut self) -> Option<&'a IngressBackend> {
+        let backend = self.reader.ingress.default_backend.as_ref()?;
+        let Host { pattern, shared, .. } = self.host;
+        match &shared.oldest {
+            Some(oldest) if oldest != self.reader.key && *pattern != HostPattern::Any => {
+                let field = FieldPath::of("spec").field("defaultBackend");
+                let problem = format_args!("it has no effect on {pattern}, which the older {oldest} has too");
+                self.reader.validator.report(&INGRESS_SETTING_UNKNOWN, &field, problem);
+                None
+            }
+            _ => Some(backend),
+        }
+    }
+
+    /// The path `/` that ingress-nginx adds to a host, with the annotations of its Ingress. It leads to the default backend
+    /// of the class, or to 404.
+    fn implied_root(&mut self) -> HostRule {
+        let root = Location::root(PathSource::Implied);
+        if self.error.is_some() {
+            return HostRule::new(root, not_found());
+        }
+        if let Some(backend) = backend_of_class(self.reader) {
+            let mut rule = self.path_rule(root, "/", forward(vec![backend]));
+            // Its cookie would replace that of the Ingress's own backends.
+            rule.filters.retain(|filter| !matches!(filter, Filter::Session(_)));
+            return rule;
+        }
+        let may_redirect = |snippet: &Snippet| snippet.action.is_some() || !snippet.directives.is_empty();
+        if may_redirect(&self.settings.location) {
+            return self.path_rule(root, "/", not_found());
+        }
+        // A 404 needs no protection, but the server's directives may yet find a path for the request.
+        let rule = if may_redirect(self.server()) {
+            self.location_rule(root, &Snippet::default(), not_found())
+        } else {
+            HostRule::new(root, not_found())
+        };
+        HostRule { allows_plaintext: self.settings.without_https_redirect.contains("/"), ..rule }
     }
 
     /// Whether the host's other requests go on to broader routes: it only answers ACME challenges for one of those.
@@ -177,7 +219,23 @@ impl<'b> HostBuilder<'b, '_> {
             if path.path.contains(['*', '(', '[']) {
                 self.reader.validator.partly_ignored(&field(), "without use-regex, it is matched as text");
             }
+            self.report_whole_segments(path, &field());
             self.rules.extend(slash_redirect(&path.path));
+        }
+    }
+
+    /// Notes a protection whose author may expect it to cover all that starts with the text, as it did in 0.2.0.
+    fn report_whole_segments(
+        &mut self,
+        IngressPath { path, path_type, .. }: &IngressPath,
+        field: &FieldPath,
+    ) {
+        let is_protected = self.settings.has_access_control() || self.forward_auth.is_some();
+        let was_text_prefix = *path_type == PathType::ImplementationSpecific && !path.ends_with('/');
+        if is_protected && was_text_prefix && !is_challenge_path(path) {
+            let problem =
+                format_args!("its protection covers {path} and {path}/x, but not {path}-x or {path}.x");
+            self.reader.validator.report(&INGRESS_PATH_BY_SEGMENTS, field, problem);
         }
     }
 
@@ -224,7 +282,8 @@ impl<'b> HostBuilder<'b, '_> {
 
     /// The rule of a location, with what it inherits. `action` applies unless a snippet has one.
     fn location_rule(&mut self, location: Location, snippet: &Snippet, action: Action) -> HostRule {
-        let (server, settings) = (self.server(), self.settings);
+        let server = self.server();
+        let settings = self.settings;
         let error_pages = error_pages::filter(self.reader, &settings.error_pages, snippet, server);
         if let Some(error) = &self.error {
             return HostRule::new(location, closed(Arc::clone(error)));
@@ -239,8 +298,9 @@ impl<'b> HostBuilder<'b, '_> {
             location: snippet.directives.clone(),
             body: snippet.sub_filters.within(&server.sub_filters),
         };
-        rule.filters
-            .extend((directives != Directives::default()).then(|| Filter::Directives(Arc::new(directives))));
+        if directives != Directives::default() {
+            rule.filters.push(Filter::Directives(Arc::new(directives)));
+        }
         rule.filters.extend(self.host.shared.protections.client_auth.iter().map(|auth| auth.filter.clone()));
         rule.filters.extend(server.headers.filters().chain(snippet.headers.filters()).chain(error_pages));
         // nginx responds before it checks access.
@@ -254,13 +314,18 @@ impl<'b> HostBuilder<'b, '_> {
     }
 
     fn forwarding_rule(&mut self, location: Location, path: &str, backend: &IngressBackend) -> HostRule {
-        let (settings, action) =
-            (self.settings, forward(vec![self.backends.resolve(self.reader.key, backend)]));
+        let backend = self.backends.resolve(self.reader.key, backend);
+        self.path_rule(location, path, forward(vec![backend]))
+    }
+
+    /// The rule of a path, with the annotations. `action` applies unless they have one.
+    fn path_rule(&mut self, location: Location, path: &str, action: Action) -> HostRule {
+        let settings = self.settings;
         let mut rule = self.location_rule(location, &settings.location, action);
         if self.error.is_some() {
             return rule;
         }
-        rule.allows_plaintext = is_challenge_path(path);
+        rule.allows_plaintext = settings.without_https_redirect.contains(path);
         if !matches!(rule.action, Action::Forward(_)) {
             rule.filters
                 .extend(settings.filters.iter().filter(|filter| matches!(filter, Filter::Cors(_))).cloned());
@@ -268,9 +333,10 @@ impl<'b> HostBuilder<'b, '_> {
         }
         rule.filters.extend(settings.filters.iter().cloned());
         rule.filters.extend(settings.compression.filter(&settings.location.gzip, &self.server().gzip));
-        if rule.allows_plaintext {
+        if is_challenge_path(path) {
             rule.filters.retain(|filter| !matches!(filter, Filter::ClientCertificate(_)));
-        } else {
+        }
+        if !settings.without_auth.contains(path) {
             rule.filters.extend(settings.basic_auth.iter().chain(&self.forward_auth).cloned());
         }
         rule.filters.extend(settings.affinity.as_ref().map(|affinity| affinity.filter(path)));

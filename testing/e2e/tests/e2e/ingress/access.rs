@@ -40,7 +40,7 @@ fn passwords_and_address_lists_guard_their_paths() {
         get("the backend does not get it", "a.test/admin")
             .header("authorization", ANN)
             .no_backend_header("authorization"),
-        get("an ambiguous path", "a.test//admin").status(400),
+        get("an ambiguous path", "a.test/admin;x").status(400),
         get("ACME is exempt", "a.test/.well-known/acme-challenge/x").backend("app"),
         get("a key for each user", "a.test/map").header("authorization", ANN).backend("app"),
         get("not listed", "a.test/office").header("x-forwarded-for", "10.0.0.1").status(403),

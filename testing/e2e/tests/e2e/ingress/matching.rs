@@ -36,7 +36,8 @@ fn paths_and_hosts_match_as_in_ingress_nginx() {
         get("exact before prefix", "a.test/pre").backend("one"),
         get("a prefix", "a.test/pre/x").backend("app"),
         get("of whole segments", "a.test/prex").status(404),
-        get("a prefix of the text", "a.test/textual").backend("app"),
+        get("ImplementationSpecific is a prefix", "a.test/text/x").backend("app"),
+        get("of whole segments too", "a.test/textual").status(404),
         get("the longer of two kinds", "a.test/text/deep/x").backend("one"),
         get("a missing slash", "a.test/slash?a=1")
             .status(301)
@@ -91,7 +92,7 @@ fn an_httproute_wins_a_tie_and_loses_to_a_longer_path() {
     engines.check(&[
         get("a tie", "a.test/same/x").backend("one").no_backend_header("x-real-ip"),
         get("longer", "a.test/same/deep").backend("app"),
-        get("longer than the root", "a.test/samey").backend("app"),
+        get("another segment", "a.test/samey").backend("one"),
         get("the route has the rest", "a.test/rest").backend("one"),
     ]);
 }

@@ -53,7 +53,7 @@ fn random_host(rng: &mut Rng, host: &str, backend: u16) -> (String, String) {
         let locations = match path_type {
             _ if is_regex => vec![format!("~* \"^{path}\"")],
             "Exact" => vec![format!("= {path}")],
-            "Prefix" if !path.ends_with('/') => vec![format!("{path}/"), format!("= {path}")],
+            _ if !path.ends_with('/') => vec![format!("{path}/"), format!("= {path}")],
             _ => vec![path.to_owned()],
         };
         // nginx refuses a repeated location.

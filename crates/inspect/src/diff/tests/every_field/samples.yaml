@@ -248,6 +248,11 @@ groups:
          global-auth-response-headers: X-User, global-auth-request-redirect: /back, global-auth-signin: "https://login.test/a",
          global-auth-signin-redirect-param: to, global-auth-snippet: "proxy_set_header X-B b;", force-ssl-redirect: "true"}
     - {<<: *ingress, tls: [], annotations: {nginx.ingress.kubernetes.io/enable-global-auth: "true"}}
+  - name: the exemptions of a class
+    given:
+    - {ConfigMap: nginx, data: {global-auth-url: "https://auth.test/a", no-auth-locations: /a, no-tls-redirect-locations: /a}}
+    - <<: *ingress
+      rules: [{host: a.test, http: {paths: [{path: /a, pathType: Prefix, backend: *backend}, {path: /b, pathType: Prefix, backend: *backend}]}}]
   - name: the settings of a class for its Gateway
     given:
     - ConfigMap: nginx

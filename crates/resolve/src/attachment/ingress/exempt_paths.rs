@@ -1,0 +1,33 @@
+//! `no-auth-locations` and `no-tls-redirect-locations`: the paths that the ConfigMap exempts from a check.
+
+use portcullis_api::ingress::ConfigKey;
+
+use super::paths::{has_alternatives, is_challenge_path};
+use super::reader::AnnotationReader;
+
+pub(super) enum ExemptPaths<'a> {
+    /// The default: those of ACME challenges.
+    Challenges,
+    /// Those whose text starts with one of these.
+    Listed(Vec<&'a str>),
+}
+
+impl<'a> ExemptPaths<'a> {
+    pub(super) fn read(reader: &AnnotationReader<'a>, key: ConfigKey) -> ExemptPaths<'a> {
+        match reader.config(key) {
+            Some(value) => ExemptPaths::Listed(value.items().collect()),
+            None => ExemptPaths::Challenges,
+        }
+    }
+
+    /// Whether a path, as its Ingress has it, is exempt. An expression such as `/open|/admin` is not, although it is in
+    /// ingress-nginx: it would let an Ingress exempt any path.
+    pub(super) fn contains(&self, path: &str) -> bool {
+        match self {
+            ExemptPaths::Challenges => is_challenge_path(path),
+            ExemptPaths::Listed(starts) => {
+                starts.iter().any(|start| path.starts_with(start)) && !has_alternatives(path)
+            }
+        }
+    }
+}
