@@ -195,7 +195,8 @@ fn match_rule<'s>(
 ) -> Result<(Matched<'s, CompiledRule>, Option<String>), ProxyError> {
     let matched = listener.lookup(request).ok_or_else(|| no_rule(listener, request.path))?;
     if let Some(path) = listener.normalized_path(request, matched.entry().rule()) {
-        return Ok((match_normalized(listener, &request.with_path(&path))?, Some(path)));
+        let matched = match_normalized(listener, &request.with_path(&path))?;
+        return Ok((matched, Some(path)));
     }
     listener.check_path(request, matched.entry().rule()).map_err(|_| AMBIGUOUS_PATH)?;
     Ok((matched, None))
