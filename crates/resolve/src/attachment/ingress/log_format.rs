@@ -116,13 +116,20 @@ impl Translator {
     }
 
     fn variable(&mut self, name: &str) -> Option<String> {
-        let (found, missing) = match PSEUDO_HEADERS.iter().find(|(known, ..)| *known == name) {
-            Some((_, _, of_envoy)) if self.is_envoy => (of_envoy.map(str::to_owned), &mut self.native_only),
-            Some((_, header, _)) => return Some(format!("%REQ({header})%")),
-            None => (operator(name), &mut self.unknown),
+        let Some((_, header, of_envoy)) = PSEUDO_HEADERS.iter().find(|(known, ..)| *known == name) else {
+            let operator = operator(name);
+            if operator.is_none() {
+                self.unknown.push(name.to_owned());
+            }
+            return operator;
         };
-        missing.extend(found.is_none().then(|| name.to_owned()));
-        found
+        if !self.is_envoy {
+            return Some(format!("%REQ({header})%"));
+        }
+        if of_envoy.is_none() {
+            self.native_only.push(name.to_owned());
+        }
+        of_envoy.map(str::to_owned)
     }
 }
 
@@ -139,7 +146,9 @@ fn with_quoted_variables(text: &str) -> String {
 }
 
 fn operator(name: &str) -> Option<String> {
-    name.chars().all(is_name_character).then_some(())?;
+    if !name.chars().all(is_name_character) {
+        return None;
+    }
     if let Some((_, operator)) =
         OPERATORS.iter().find(|(names, _)| names.split(' ').any(|known| known == name))
     {

@@ -16,27 +16,16 @@ const MILLION: u32 = 1_000_000;
 /// The tracing of listeners, if the ConfigMap names a collector. Without `enable-opentelemetry`, it samples only the Ingresses
 /// that ask for it.
 pub(super) fn of_listeners(validator: &mut Validator<'_>, config: &NginxConfig) -> Option<Tracing> {
-    let has_host = config.has(ConfigKey::OtlpCollectorHost);
-    let path =
-        config_field(if has_host { ConfigKey::OtlpCollectorHost } else { ConfigKey::EnableOpentelemetry });
-    let value = |key: ConfigKey, default| config.get(key).unwrap_or(default);
     let is_enabled = config.is_on(ConfigKey::EnableOpentelemetry);
-    let url = format!(
-        "http://{}:{}",
-        value(ConfigKey::OtlpCollectorHost, ""),
-        value(ConfigKey::OtlpCollectorPort, "4317")
-    );
-    // An invalid collector must not close the class's Ingresses, so its findings are dropped.
-    let collector = config
-        .get(ConfigKey::OtlpCollectorHost)
-        .and_then(|_| ServiceCluster::of_url(&mut Validator::new(validator.view), &path, &url));
-    let sampled =
-        sampled_share(value(ConfigKey::OtelSampler, "AlwaysOn"), value(ConfigKey::OtelSamplerRatio, "0.01"));
-    let Some((ServiceCluster { mut cluster, .. }, random_share)) = collector.zip(sampled) else {
-        if is_enabled || has_host {
-            let problem =
-                "no traces are sent: otlp-collector-host, its port or the sampler is missing or invalid";
-            validator.partly_ignored(&path, problem);
+    let collector = collector(validator, config);
+    let Some((ServiceCluster { mut cluster, .. }, random_share)) = collector.zip(sampled_share(config))
+    else {
+        let problem =
+            "no traces are sent: otlp-collector-host, its port or the sampler is missing or invalid";
+        if config.has(ConfigKey::OtlpCollectorHost) {
+            validator.partly_ignored(&config_field(ConfigKey::OtlpCollectorHost), problem);
+        } else if is_enabled {
+            validator.partly_ignored(&config_field(ConfigKey::EnableOpentelemetry), problem);
         }
         return None;
     };
@@ -45,13 +34,21 @@ pub(super) fn of_listeners(validator: &mut Validator<'_>, config: &NginxConfig) 
         collector: cluster,
         // A sampler would override the shares, and so the annotation.
         tracer: Tracer::OpenTelemetry { headers: Vec::new(), attributes: BTreeMap::new(), sampler: None },
-        service_name: value(ConfigKey::OtelServiceName, "nginx").into(),
+        service_name: config.get(ConfigKey::OtelServiceName).unwrap_or("nginx").into(),
         client_share: SamplingFraction::NONE,
         random_share,
         overall_share: share(is_enabled),
         tags: BTreeMap::new(),
         span_names: None,
     })
+}
+
+fn collector(validator: &Validator<'_>, config: &NginxConfig) -> Option<ServiceCluster> {
+    let host = config.get(ConfigKey::OtlpCollectorHost)?;
+    let port = config.get(ConfigKey::OtlpCollectorPort).unwrap_or("4317");
+    let path = config_field(ConfigKey::OtlpCollectorHost);
+    // An invalid collector must not close the class's Ingresses, so its findings are dropped.
+    ServiceCluster::of_url(&mut Validator::new(validator.view), &path, &format!("http://{host}:{port}"))
 }
 
 /// What the annotation `enable-opentelemetry` changes.
@@ -70,12 +67,13 @@ fn share(is_enabled: bool) -> SamplingFraction {
     if is_enabled { SamplingFraction::ALL } else { SamplingFraction::NONE }
 }
 
-fn sampled_share(name: &str, ratio: &str) -> Option<SamplingFraction> {
-    match name {
+fn sampled_share(config: &NginxConfig) -> Option<SamplingFraction> {
+    match config.get(ConfigKey::OtelSampler).unwrap_or("AlwaysOn") {
         "AlwaysOn" => Some(SamplingFraction::ALL),
         "AlwaysOff" => Some(SamplingFraction::NONE),
         "TraceIdRatioBased" => {
-            let ratio: f64 = ratio.parse().ok().filter(|ratio| (0.0..=1.0).contains(ratio))?;
+            let text = config.get(ConfigKey::OtelSamplerRatio).unwrap_or("0.01");
+            let ratio: f64 = text.parse().ok().filter(|ratio| (0.0..=1.0).contains(ratio))?;
             SamplingFraction::new((ratio * f64::from(MILLION)).round() as u32, MILLION)
         }
         _ => None,
