@@ -35,6 +35,7 @@ mod l4_route;
 mod listener;
 mod listener_options;
 mod matching;
+mod nginx_metrics;
 mod origin;
 mod path;
 mod path_variants;
@@ -97,6 +98,7 @@ pub use listener_options::{
     SamplingFraction, SpanNames, Statistics, Tag, Tracer, Tracing, XdsPatch, XdsPatchSet,
 };
 pub use matching::{CallMatch, CookieMatch, HeaderMatch, Match, PathMatch, QueryMatch, ValueMatch};
+pub use nginx_metrics::{CanaryLabel, NginxMetricLabels};
 pub use origin::{Age, Origin, QualifiedName, RuleId};
 pub use path::{PathError, ReplacementPath, canonical_path};
 pub use path_variants::{MAX_PATH_VARIANTS, TooManyVariants, path_variants};

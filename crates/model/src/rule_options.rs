@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
-use crate::{EffectivePolicy, Forwarding, Rule, SamplingFraction, SpanNames, Tag};
+use crate::{EffectivePolicy, Forwarding, NginxMetricLabels, Rule, SamplingFraction, SpanNames, Tag};
 
 /// The less common settings of a rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -38,6 +38,9 @@ pub struct RuleOptions {
     /// Its use of the forwarding headers that the client sent. `None` leaves them as the listener has set them.
     #[serde(skip_serializing_if = "is_default")]
     pub forwarding: Option<Forwarding>,
+    /// Set if its requests are counted in the `nginx_ingress_controller_*` metrics.
+    #[serde(skip_serializing_if = "is_default")]
+    pub nginx_metrics: Option<Arc<NginxMetricLabels>>,
     /// The precedence of a rule of an Ingress.
     #[serde(skip_serializing_if = "is_default")]
     pub path_rank: Option<PathRank>,

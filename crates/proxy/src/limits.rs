@@ -398,7 +398,8 @@ limits! {
     metric_series: usize = 2000, "metric-series",
         "Combinations of Gateway, route and backend that have metrics of their own, [shared by \
          namespaces](#namespaces). Further ones are counted together, with the label value overflow. Each is about 20 \
-         time series. The same as OpenTelemetry's cardinality limit.";
+         time series. The [metrics of ingress-nginx](observability.md#metrics-of-ingress-nginx) may have as many \
+         combinations again. The same as OpenTelemetry's cardinality limit.";
     telemetry_batches: usize = 64, "telemetry-batches",
         "OTLP batches in flight per worker, each of at most about 256 KiB. Further ones are dropped and counted. \
          Limits the memory that a slow collector ties up.";

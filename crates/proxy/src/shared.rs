@@ -12,7 +12,8 @@ use futures::future::BoxFuture;
 use portcullis_filters::StateRegistry;
 use portcullis_http_server::{Request, Response};
 use portcullis_telemetry::{
-    BuiltinLog, ConfiguredLogs, MeshReport, MetricFamily, TrafficRegistry, WorkerMetrics, XdsMetrics,
+    BuiltinLog, ConfiguredLogs, MeshReport, MetricFamily, NginxSeriesLimit, TrafficRegistry, WorkerMetrics,
+    XdsMetrics,
 };
 use tokio::sync::watch;
 
@@ -46,7 +47,9 @@ pub(crate) struct ProxyState {
     pub(crate) metrics: Vec<Arc<WorkerMetrics>>,
     /// Metrics by Gateway, route and backend.
     pub(crate) traffic: TrafficRegistry,
-    /// The counters of rules with a `routeStatName`.
+    /// The cap on the series of the `nginx_ingress_controller_*` metrics.
+    pub(crate) nginx_series: NginxSeriesLimit,
+    /// The counters of rules with a `routeStatName`, and those series.
     pub(crate) statistics: Arc<StateRegistry>,
     pub(crate) access_log: Option<BuiltinLog>,
     /// The access logs that listeners configure.
@@ -112,6 +115,7 @@ impl ProxyState {
             ),
             metrics: (0..options.workers).map(|_| Arc::default()).collect(),
             traffic: TrafficRegistry::new(options.workers, options.limits.metric_series),
+            nginx_series: NginxSeriesLimit::new(options.workers, options.limits.metric_series),
             balance: WorkerBalancer::new(options.workers),
             statistics: Arc::default(),
             mesh: MeshState::new(options.workers, options.locality.clone()),

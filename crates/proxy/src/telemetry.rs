@@ -5,6 +5,7 @@ mod date;
 pub(crate) mod endpoints;
 mod export;
 pub(crate) mod metrics;
+mod nginx_metrics;
 mod record;
 mod session;
 mod tap;

@@ -35,7 +35,8 @@ pub use entry::{L4Protocol, RequestEntry, RequestSummary, SessionEntry, TlsFinge
 pub use in_flight::InFlightRequest;
 pub use mesh::{MeshReport, PodState, ReportedPod};
 pub use metrics::{
-    ControllerMetrics, Counter, Decision, Decisions, Durations, MetricFamily, MetricSources, OverloadAction,
+    ControllerMetrics, Counter, Decision, Decisions, Durations, MetricFamily, MetricSources,
+    NginxMetricSources, NginxPathKey, NginxPathSeries, NginxRequest, NginxSeriesLimit, OverloadAction,
     OverloadReport, RequestOutcome, Resource, RouteCounters, SeriesSlot, StatusWriteMetrics, Traffic,
     TrafficCounters, TrafficKey, TrafficRegistry, TrafficTotals, WorkerMetrics, XdsMetrics,
     encode_prometheus,

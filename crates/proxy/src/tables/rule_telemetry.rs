@@ -6,10 +6,13 @@ use portcullis_filters::{SharedState, StateKey, StateRegistry};
 use portcullis_model::{Action, FilterKind, Rule, SecretParameters};
 use portcullis_telemetry::{RouteCounters, RuleTracer};
 
+use super::nginx_series::NginxSeries;
+
 /// What a rule adds to the record of its requests.
 #[derive(Debug)]
 pub(crate) struct RuleTelemetry {
     pub(crate) counters: Option<Arc<SharedState<StatName>>>,
+    pub(crate) nginx_series: Option<NginxSeries>,
     pub(crate) tracer: Option<Arc<RuleTracer>>,
     /// Whether its responses may have command operators.
     pub(crate) has_operators: bool,
@@ -38,8 +41,18 @@ impl RuleTelemetry {
             || matches!(rule.action, Action::Respond(_))
             || rule.filter_kinds().contains(FilterKind::ResponseOverride);
         let secret_parameters = SecretParameters::of(rule);
-        (secret_parameters.is_some() || counters.is_some() || tracer.is_some() || has_operators).then(|| {
-            Box::new(RuleTelemetry { counters, tracer, has_operators, expands_headers, secret_parameters })
-        })
+        let nginx_series = NginxSeries::compile(rule, registry);
+        let is_counted = counters.is_some() || nginx_series.is_some();
+        if !is_counted && secret_parameters.is_none() && tracer.is_none() && !has_operators {
+            return None;
+        }
+        Some(Box::new(RuleTelemetry {
+            counters,
+            nginx_series,
+            tracer,
+            has_operators,
+            expands_headers,
+            secret_parameters,
+        }))
     }
 }

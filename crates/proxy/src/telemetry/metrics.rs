@@ -2,13 +2,13 @@
 
 use portcullis_telemetry::{MetricFamily, MetricSources, encode_prometheus};
 
-use super::traffic;
+use super::{nginx_metrics, traffic};
 use crate::shared::ProxyState;
 use crate::tables::StatName;
 
 /// The body of `/metrics`.
 pub(crate) fn render(shared: &ProxyState) -> String {
-    encode_prometheus(&collect(shared))
+    encode_prometheus(&collect(shared)) + &nginx_metrics::render(shared)
 }
 
 /// The current value of every metric, summed over the workers.

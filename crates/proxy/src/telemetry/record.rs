@@ -10,10 +10,11 @@ use portcullis_http1::{Known, RequestHead, ResponseHead, Version};
 use portcullis_model::{Action, BindAddress, Listener, SecretParameters};
 use portcullis_routing::Entry;
 use portcullis_telemetry::{
-    ConfiguredLogs, Decisions, RequestCapture, RequestEntry, RequestOutcome, RequestSummary, Trace,
-    WorkerMetrics,
+    ConfiguredLogs, Decisions, NginxRequest, RequestCapture, RequestEntry, RequestOutcome, RequestSummary,
+    Trace, WorkerMetrics,
 };
 
+use super::nginx_metrics::NginxContext;
 use super::tap::{RetriedAttempt, TapContext};
 use super::{ConnectionLog, traffic, with_exporter};
 use crate::exchange::Client;
@@ -59,6 +60,8 @@ pub(crate) struct Record {
     pub(crate) log_context: Option<Box<LogContext>>,
     /// Present only if somebody was tapping when the request began.
     pub(crate) tap: Option<Box<TapContext>>,
+    /// Present only if its rule is counted in the `nginx_ingress_controller_*` metrics.
+    nginx: Option<Box<NginxContext>>,
     /// A trusted client asked for the debug header.
     pub(crate) wants_debug_header: bool,
     /// The response may have command operators, which can refer to the rule and the cluster.
@@ -116,6 +119,7 @@ impl Record {
             sent: 0,
             log_context: None,
             tap: None,
+            nginx: None,
             wants_debug_header: false,
             has_operators: false,
             expands_headers: false,
@@ -141,6 +145,28 @@ impl Record {
             let Record { status, received, sent, retries, decisions, .. } = *self;
             counters.count(&RequestOutcome { status, elapsed, received, sent, retries, decisions });
         }
+        if self.nginx.is_some() {
+            self.count_as_nginx(worker, elapsed);
+        }
+    }
+
+    #[inline(never)]
+    fn count_as_nginx(&self, worker: &Worker, duration: Duration) {
+        let telemetry = self.rule.as_ref().and_then(|entry| entry.compiled().telemetry.as_ref());
+        let series =
+            telemetry.and_then(|telemetry| telemetry.nginx_series.as_ref()?.of_backend(self.backend));
+        let Some((context, series)) = self.nginx.as_ref().zip(series) else { return };
+        let request = NginxRequest {
+            method: context.method,
+            status: self.status,
+            duration,
+            upstream_duration: context
+                .forwarded
+                .map(|forwarded| duration.saturating_sub(forwarded - self.started)),
+            request_bytes: context.request_head_bytes + self.received,
+            response_bytes: context.response_head_bytes + self.sent,
+        };
+        series.count(&series.key().0, &worker.shared.nginx_series, worker.index, &request);
     }
 
     #[inline]
@@ -166,6 +192,9 @@ impl Record {
     ) {
         self.has_operators |= telemetry.has_operators;
         self.expands_headers = telemetry.expands_headers;
+        if telemetry.nginx_series.is_some() {
+            self.nginx.get_or_insert_with(|| Box::new(NginxContext::new(head)));
+        }
         if let (Some(tracer), Some(log_context)) = (&telemetry.tracer, &mut self.log_context) {
             log_context.capture.apply_rule(tracer, head, client.scheme.as_str(), &|| worker.random());
             for earlier in &self.earlier_rules {
@@ -221,6 +250,9 @@ impl Record {
         if let Some(tap) = &mut self.tap {
             tap.forwarded.get_or_insert_with(Instant::now);
         }
+        if let Some(nginx) = &mut self.nginx {
+            nginx.forwarded.get_or_insert_with(Instant::now);
+        }
         if self.log_context.is_some() || self.has_operators {
             self.cluster = Some(Arc::clone(cluster));
         }
@@ -270,6 +302,9 @@ impl Record {
         }
         if let Some(tap) = &mut self.tap {
             tap.responded = Some(Instant::now());
+        }
+        if let Some(nginx) = &mut self.nginx {
+            nginx.set_response(head);
         }
     }
 

@@ -28,6 +28,7 @@ mod host_users;
 mod hosts;
 mod http_snippet;
 mod log_format;
+mod metric_labels;
 mod maps;
 mod other_controllers;
 mod passthrough;

@@ -15,8 +15,8 @@ pub fn encode_prometheus(families: &[MetricFamily]) -> String {
 }
 
 #[derive(Default)]
-struct Page {
-    text: String,
+pub(super) struct Page {
+    pub(super) text: String,
     /// The labels of the current series, encoded, without the braces.
     labels: String,
 }
@@ -29,8 +29,7 @@ impl Page {
             MetricValue::Gauge(_) => "gauge",
             MetricValue::Durations(_) => "histogram",
         };
-        let help = family.help.replace('\\', r"\\").replace('\n', r"\n");
-        self.text.extend(["# HELP ", &name, " ", &help, "\n# TYPE ", &name, " ", kind, "\n"]);
+        self.header(&name, kind, family.help);
         match &family.value {
             MetricValue::Counter(series) | MetricValue::Gauge(series) => {
                 for (labels, value) in series {
@@ -40,6 +39,11 @@ impl Page {
             }
             MetricValue::Durations(series) => self.histograms(&name, series),
         }
+    }
+
+    pub(super) fn header(&mut self, name: &str, kind: &str, help: &str) {
+        let help = help.replace('\\', r"\\").replace('\n', r"\n");
+        self.text.extend(["# HELP ", name, " ", &help, "\n# TYPE ", name, " ", kind, "\n"]);
     }
 
     fn histograms(&mut self, name: &str, series: &[(Labels, Durations)]) {
@@ -58,7 +62,7 @@ impl Page {
         }
     }
 
-    fn set_labels(&mut self, labels: &Labels) {
+    pub(super) fn set_labels(&mut self, labels: &Labels) {
         self.labels.clear();
         for (name, value) in labels {
             let separator = if self.labels.is_empty() { "" } else { "," };
@@ -69,7 +73,7 @@ impl Page {
     }
 
     /// A line of the current series. `extra_label` is encoded, or empty.
-    fn sample(&mut self, name: &str, extra_label: &str, value: &str) {
+    pub(super) fn sample(&mut self, name: &str, extra_label: &str, value: &str) {
         let (open, separator, close) = match (self.labels.is_empty(), extra_label.is_empty()) {
             (true, true) => ("", "", " "),
             (false, false) => ("{", ",", "} "),

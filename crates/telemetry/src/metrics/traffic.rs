@@ -13,6 +13,7 @@ use portcullis_model::Origin;
 
 use super::histogram::{Durations, combine};
 pub use counters::{Decision, Decisions, RequestOutcome, TrafficCounters};
+pub(super) use registry::has_share;
 pub use registry::{SeriesSlot, TrafficRegistry};
 
 /// What a series counts the requests of.

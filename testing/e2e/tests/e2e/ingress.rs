@@ -8,6 +8,7 @@ mod convert;
 mod fail_closed;
 mod forwarding;
 mod matching;
+mod metrics;
 mod namespaces;
 mod paths;
 mod proxy_protocol;
@@ -15,6 +16,7 @@ mod proxying;
 mod responses;
 mod snippets;
 mod tls;
+mod variables;
 
 use portcullis_e2e::manifests::{gateway, ingress_class, secret};
 use portcullis_e2e::{Case, Engine, Engines, echo};

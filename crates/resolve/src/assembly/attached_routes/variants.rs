@@ -207,6 +207,7 @@ impl RoutePlace<'_> {
         if let Some((own, options)) = own_options.zip(rule.options.as_mut()) {
             let options = Arc::make_mut(options);
             options.skips_access_log = own.skips_access_log;
+            options.nginx_metrics.clone_from(&own.nginx_metrics);
             options.tracing = options.tracing.take().or_else(|| own.tracing.clone());
             options.path_rank.clone_from(&own.path_rank);
             options.forwarding = own.forwarding;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portcullis_api::field_path::Step;
 use portcullis_api::ingress::{
     ANNOTATION_PREFIX, Annotation, CONFIG_MAP_ANNOTATION, ConfigKey, DEFAULT_BACKEND_ANNOTATION, Definition,
-    Ingress, IngressClass, NGINX_CONTROLLER, Scope, Support, class_config_map, class_controller,
+    Ingress, IngressClass, NGINX_CONTROLLER, Risk, Scope, Support, class_config_map, class_controller,
     class_default_backend,
 };
 use portcullis_api::spelling::nearest_within;
@@ -14,6 +14,7 @@ use portcullis_model::{AuthorizationAction, AuthorizationRule, HeaderName};
 
 use super::config::NginxConfig;
 use super::gateway_defaults::{GatewayDefaults, requires_tls13};
+use super::http_snippet::HttpSnippet;
 use super::paths::any_key;
 use super::reader::{CAUSES, annotation_field, config_field, is_off, parse_flag};
 use crate::attachment::route_attachment::{GatewayOfClass, default_class};
@@ -28,6 +29,45 @@ const PUBLISH_STATUS: &str = "portcullis.dev/publish-status";
 const SHARED_HOSTS: &str = "portcullis.dev/shared-hosts";
 const CONFIGURE_GATEWAY: &str = "portcullis.dev/configure-gateway";
 const EXTERNAL_NAMES: &str = "portcullis.dev/external-names";
+const NGINX_METRICS: &str = "portcullis.dev/nginx-metrics";
+const EXTERNAL_WAF: &str = "portcullis.dev/external-waf";
+pub(super) const SSL_PASSTHROUGH: &str = "portcullis.dev/ssl-passthrough";
+const FLAGS: [&str; 7] = [
+    CONFIGURE_GATEWAY,
+    EXTERNAL_NAMES,
+    EXTERNAL_WAF,
+    NGINX_METRICS,
+    PUBLISH_STATUS,
+    SHARED_HOSTS,
+    SSL_PASSTHROUGH,
+];
+
+/// Whether a WAF in front of the Gateway takes the place of ModSecurity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Waf {
+    Absent,
+    External,
+}
+
+impl Waf {
+    fn of(class: &IngressClass) -> Waf {
+        if flag(class, EXTERNAL_WAF) == Some(true) { Waf::External } else { Waf::Absent }
+    }
+
+    /// Reports a setting of ModSecurity.
+    pub(super) fn report_setting(self, validator: &mut Validator<'_>, path: &FieldPath) {
+        match self {
+            Waf::External => validator.partly_ignored(path, "ModSecurity is left to the WAF in front"),
+            Waf::Absent => {
+                let problem = format_args!(
+                    "it is not supported. Run a WAF through an EnvoyExtensionPolicy or in front of the \
+                     Gateway, and then set {EXTERNAL_WAF} on the IngressClass"
+                );
+                validator.invalid::<()>(path, problem);
+            }
+        }
+    }
+}
 
 /// A class that one of our Gateways serves.
 #[derive(Debug, PartialEq, Eq)]
@@ -39,7 +79,15 @@ pub(crate) struct ManagedIngressClass {
     /// Whether the settings for a whole host cover the Ingresses of all namespaces.
     pub(super) shares_hosts: bool,
     pub(super) allows_external_names: bool,
+    /// False for an ingress-nginx that ran without `--enable-ssl-passthrough`.
+    pub(super) allows_passthrough: bool,
+    pub(super) waf: Waf,
+    /// The highest that an annotation may have.
+    pub(super) risk_level: Risk,
+    pub(super) http_snippet: HttpSnippet,
     pub(crate) publishes_status: bool,
+    /// The label `controller_class`. `None` unless its Ingresses are counted in the metrics of ingress-nginx.
+    pub(super) metrics_class: Option<Arc<str>>,
     /// The Service for error pages.
     pub(super) default_backend: Option<ObjectKey>,
     /// The rules of `block-user-agents` and `block-referers`.
@@ -85,11 +133,17 @@ impl Query for ClassOf {
         }
         let config = config(&mut validator, &class).unwrap_or_default();
         let configures_gateway = flag(&class, CONFIGURE_GATEWAY) == Some(true);
-        report_keys(&mut validator, &config, configures_gateway);
+        let waf = Waf::of(&class);
+        report_keys(&mut validator, &config, configures_gateway, waf);
         Some(Arc::new(ManagedIngressClass {
             key: self.key.clone(),
             gateway,
             allows_external_names: flag(&class, EXTERNAL_NAMES) == Some(true),
+            allows_passthrough: flag(&class, SSL_PASSTHROUGH) != Some(false),
+            waf,
+            risk_level: risk_level(&mut validator, &config),
+            http_snippet: HttpSnippet::read(&mut validator, &config),
+            metrics_class: metrics_class(&mut validator, &class),
             default_backend: class_default_backend(&class),
             blocked_headers: blocked_headers(&mut validator, &config),
             defaults: configures_gateway.then(|| Arc::new(GatewayDefaults::read(&mut validator, &config))),
@@ -100,6 +154,17 @@ impl Query for ClassOf {
             findings: validator.finish(),
         }))
     }
+}
+
+fn metrics_class(validator: &mut Validator<'_>, class: &IngressClass) -> Option<Arc<str>> {
+    if flag(class, NGINX_METRICS) != Some(true) {
+        return None;
+    }
+    if validator.view.engine().is_envoy() {
+        validator.ignored(&annotation_field(NGINX_METRICS), "only the native engine has these metrics");
+        return None;
+    }
+    Some(class_controller(class).into())
 }
 
 fn unset_config_map() -> Finding {
@@ -135,26 +200,17 @@ fn flag(class: &IngressClass, name: &str) -> Option<bool> {
 
 /// A misspelt one may be the reference to the ConfigMap, and so to its protections.
 fn report_unknown_annotations(validator: &mut Validator<'_>, class: &IngressClass) {
-    let known = [
-        CONFIG_MAP_ANNOTATION,
-        CONFIGURE_GATEWAY,
-        DEFAULT_BACKEND_ANNOTATION,
-        EXTERNAL_NAMES,
-        PUBLISH_STATUS,
-        SHARED_HOSTS,
-    ];
+    let known = [CONFIG_MAP_ANNOTATION, DEFAULT_BACKEND_ANNOTATION];
     for (key, value) in class.metadata.annotations.iter().flatten() {
         let path = annotation_field(key);
-        match nearest_within(4, key, known.into_iter()) {
+        match nearest_within(4, key, known.into_iter().chain(FLAGS)) {
             Some(CONFIG_MAP_ANNOTATION) if key != CONFIG_MAP_ANNOTATION => {
                 validator.invalid::<()>(&path, format_args!("did you mean {CONFIG_MAP_ANNOTATION}?"));
             }
             Some(intended) if key != intended => {
                 validator.ignored(&path, format_args!("did you mean {intended}?"));
             }
-            Some(CONFIGURE_GATEWAY | EXTERNAL_NAMES | PUBLISH_STATUS | SHARED_HOSTS)
-                if parse_flag(value).is_none() =>
-            {
+            Some(name) if FLAGS.contains(&name) && parse_flag(value).is_none() => {
                 validator.ignored(&path, "it is neither true nor false");
             }
             _ => {}
@@ -183,6 +239,17 @@ fn config(validator: &mut Validator<'_>, class: &IngressClass) -> Option<NginxCo
     Some(NginxConfig::new(&map))
 }
 
+/// Without the key nothing is limited, so that `allow-snippet-annotations` is enough for snippets.
+fn risk_level(validator: &mut Validator<'_>, config: &NginxConfig) -> Risk {
+    let Some(text) = config.get(ConfigKey::AnnotationsRiskLevel) else { return Risk::Critical };
+    let level = Risk::ALL.into_iter().find(|risk| risk.name().eq_ignore_ascii_case(text));
+    level.unwrap_or_else(|| {
+        let problem = "it is none of Low, Medium, High and Critical, and so counts as Low";
+        validator.partly_ignored(&config_field(ConfigKey::AnnotationsRiskLevel), problem);
+        Risk::Low
+    })
+}
+
 fn blocked_headers(validator: &mut Validator<'_>, config: &NginxConfig) -> Vec<AuthorizationRule> {
     let rule = |(key, header): (ConfigKey, &str)| {
         let invalid = |error| validator.invalid(&config_field(key), error);
@@ -201,21 +268,20 @@ fn blocked_headers(validator: &mut Validator<'_>, config: &NginxConfig) -> Vec<A
         .collect()
 }
 
-fn report_keys(validator: &mut Validator<'_>, config: &NginxConfig, configures_gateway: bool) {
+fn report_keys(validator: &mut Validator<'_>, config: &NginxConfig, configures_gateway: bool, waf: Waf) {
     for (name, value) in config.entries() {
         let path = config_field(name);
         let Some(key) = ConfigKey::from_name(name) else {
             match intended_protection(name).filter(|intended| !config.has(*intended)) {
                 Some(intended) => {
-                    _ = validator
-                        .invalid::<()>(&path, format_args!("it is unknown: did you mean {intended}?"))
+                    validator.invalid::<()>(&path, format_args!("it is unknown: did you mean {intended}?"));
                 }
                 None => validator.partly_ignored(&path, "it has no effect"),
             }
             continue;
         };
         if key.definition().scope != Scope::Gateway || configures_gateway || is_off(value) {
-            report_support(validator, key, value);
+            report_support(validator, key, value, waf);
             continue;
         }
         let problem = format_args!("it has no effect unless the IngressClass has {CONFIGURE_GATEWAY}");
@@ -227,7 +293,7 @@ fn report_keys(validator: &mut Validator<'_>, config: &NginxConfig, configures_g
     }
 }
 
-fn report_support(validator: &mut Validator<'_>, key: ConfigKey, value: &str) {
+fn report_support(validator: &mut Validator<'_>, key: ConfigKey, value: &str, waf: Waf) {
     let Definition { support, note, .. } = *key.definition();
     let path = config_field(key);
     match support {
@@ -235,7 +301,8 @@ fn report_support(validator: &mut Validator<'_>, key: ConfigKey, value: &str) {
             validator.ignored(&path, "only the native engine supports it");
         }
         Support::Both | Support::Native | Support::NativeOrIgnored => {}
-        Support::Closes if is_off(value) => {}
+        Support::Closes | Support::NeedsWaf if is_off(value) => {}
+        Support::NeedsWaf => waf.report_setting(validator, &path),
         Support::Closes => {
             validator.invalid::<()>(&path, format_args!("it is not supported. {note}"));
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portcullis_api::FieldPath;
 use portcullis_api::ingress::{Annotation, IngressBackend, IngressPath, PathType, path_field};
 use portcullis_model::{
-    Action, AuthorizationAction, AuthorizationRule, CatchAll, Directives, DynamicRewrite, Failure,
+    Action, AuthorizationAction, AuthorizationRule, CatchAll, Directive, Directives, DynamicRewrite, Failure,
     FailureReason, Filter, Forward, HostPattern, PathRewrite, PathSource, Redirect, ReplacementPath,
     Template, WeightedBackend,
 };
@@ -15,6 +15,7 @@ use super::canary::{Canary, is_same_path};
 use super::catch_all::is_catch_all;
 use super::host_claims::{HostProtections, has_only_challenges, is_too_large};
 use super::hosts::Host;
+use super::metric_labels::label_rules;
 use super::paths::{Location, LocationError, is_challenge_path, literal_start, substitution};
 use super::reader::{AnnotationReader, Setting, is_off, nginx_field};
 use super::responses::{fixed_response, is_url};
@@ -22,7 +23,7 @@ use super::schemes::{HostRule, RouteBuilder};
 use super::server_names::{ServerNames, client_auth_rival};
 use super::settings::IngressSettings;
 use super::snippets::{self, Snippet};
-use super::{access, error_pages, forward_auth, gateway_owner, geo_ip, passthrough};
+use super::{access, bindings, error_pages, forward_auth, gateway_owner, geo_ip, maps, passthrough, variables};
 use crate::attachment::routes::IngressRoutes;
 use crate::base::causes::{
     INGRESS_CLOSED, INGRESS_HOST_NOT_OWNED, INGRESS_PATH_BY_SEGMENTS, INGRESS_SETTING_UNKNOWN,
@@ -36,7 +37,7 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
     let mut backends = BackendResolver::read(reader, backend_name);
     let forward_auth: Vec<_> =
         hosts.iter().map(|host| forward_auth::filter(reader, &host.pattern, &settings.location)).collect();
-    settings.location.directives.extend(geo_ip::take_directives(reader));
+    snippets::define_variables(reader, &mut settings.location);
     if !hosts.is_empty() {
         reader.report_unread("it needs another annotation, or another takes precedence");
     }
@@ -56,6 +57,7 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
     let mut routes = RouteBuilder::new(reader.key, reader.ingress, &settings);
     for (host, forward_auth) in hosts.iter().zip(forward_auth) {
         let error = error.clone().or_else(|| host_error(reader, host, &settings.protections));
+        let error = error.or(backends.enter_host(reader, host.shared.backend_tls.as_deref()).err());
         let mut builder = HostBuilder {
             reader,
             settings: &settings,
@@ -66,7 +68,8 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
             rules: Vec::new(),
         };
         builder.add_all();
-        let rules = builder.rules;
+        let mut rules = builder.rules;
+        label_rules(reader, host, None, &mut rules);
         let names = ServerNames::of(reader, host, rules.iter().any(|rule| rule.location.catch_all.is_some()));
         routes.add(host, &names, &rules);
     }
@@ -74,7 +77,7 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
     gateway_owner::report_guarded_challenge(reader);
     IngressRoutes {
         origin: origin(reader.key),
-        hosts: routes.finish(),
+        hosts: bindings::bind_listeners(reader, hosts, routes.finish()),
         passthrough,
         clusters: backends.variants.into_values().collect(),
     }
@@ -119,7 +122,9 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         let host = self.host;
         if !is_too_large(ingress) {
             for (indexes, path) in ingress.paths_of(&host.name) {
+                let earlier = self.rules.len();
                 self.add_path(indexes, path);
+                label_rules(self.reader, host, Some(path), self.rules.iter_mut().skip(earlier));
             }
         }
         if self.falls_through() {
@@ -141,7 +146,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
     /// Adds the rule for the requests that no path matches. Of several, that of the oldest Ingress wins.
     fn add_root(&mut self) {
         if let Some(backend) = self.default_backend() {
-            let rule = self.forwarding_rule(Location::root(PathSource::DefaultBackend), "/", backend);
+            let mut rule = self.forwarding_rule(Location::root(PathSource::DefaultBackend), "/", backend);
+            self.bind_backend(&mut rule, backend);
             self.rules.push(rule);
         } else if let Some(error) = self.error.clone().filter(|_| self.rules.is_empty()) {
             self.rules.push(HostRule::new(Location::root(PathSource::Implied), closed(error)));
@@ -214,6 +220,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         {
             rule = HostRule::new(rule.location, closed("its rewrite-target cannot be used".into()));
         }
+        self.bind_backend(&mut rule, &path.backend);
         self.add_with_canary(rule, path);
         if !is_regex {
             if path.path.contains(['*', '(', '[']) {
@@ -236,6 +243,14 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             let problem =
                 format_args!("its protection covers {path} and {path}/x, but not {path}-x or {path}.x");
             self.reader.validator.report(&INGRESS_PATH_BY_SEGMENTS, field, problem);
+        }
+    }
+
+    /// Gives `$service_name` and the like their values.
+    fn bind_backend(&self, rule: &mut HostRule, backend: &IngressBackend) {
+        if self.reader.uses.has_placeholders {
+            let filters = rule.filters.iter_mut().chain(rule.proxy_headers.iter_mut().flatten());
+            bindings::bind_backend(filters, &self.reader.key.namespace, backend);
         }
     }
 
@@ -303,8 +318,11 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         }
         rule.filters.extend(self.host.shared.protections.client_auth.iter().map(|auth| auth.filter.clone()));
         rule.filters.extend(server.headers.filters().chain(snippet.headers.filters()).chain(error_pages));
-        // nginx responds before it checks access.
-        if !matches!(rule.action, Action::Respond(_)) {
+        // nginx responds before it checks access, but after `block-user-agents` and `block-referers`.
+        if matches!(rule.action, Action::Respond(_)) {
+            let empty = Snippet::default();
+            rule.filters.extend(access::address_filter(&self.reader.class.blocked_headers, &empty, &empty));
+        } else {
             rule.filters.extend(access::body_limit(snippet, server));
             rule.filters.extend(access::address_filter(&settings.blocked, snippet, server));
             rule.proxy_headers =
@@ -349,8 +367,13 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             Filter::Directives(directives) => Some(directives),
             _ => None,
         });
-        let substitution = substitution(path, target.text);
-        if existing.is_none() && !is_url(target.text) && !matches!(substitution, Err(LocationError::Target)) {
+        let text = variables::with_numbered_groups(path, target.text);
+        let substitution = substitution(path, &text);
+        let needs_directive = existing.as_ref().is_some_and(|directives| !has_only_basic_edits(directives))
+            || self.settings.location.headers.reads_groups()
+            || is_url(&text)
+            || matches!(substitution, Err(LocationError::Target));
+        if !needs_directive {
             let path = Some(self.reader.valid(target, substitution)?);
             filters.push(Filter::DynamicRewrite(Box::new(DynamicRewrite {
                 path,
@@ -360,9 +383,10 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             return Some(());
         }
         self.reader.require_native(target)?;
-        let directive = snippets::rewrite(self.reader, target, &format!("(?i){path}"), target.text, "break")?;
-        if geo_ip::take_directives(self.reader).next().is_some() {
-            return self.reader.invalid(target, "it cannot have GeoIP variables");
+        let directive = snippets::rewrite(self.reader, target, &format!("(?i){path}"), &text, "break")?;
+        let has_maps = !maps::take_directives(self.reader).is_empty();
+        if geo_ip::take_directives(self.reader).next().is_some() || has_maps {
+            return self.reader.invalid(target, "it cannot have variables of GeoIP or the http-snippet");
         }
         match existing {
             Some(directives) => Arc::make_mut(directives).location.push(directive),
@@ -400,6 +424,10 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             backend.cluster().is_some().then(|| (canary.clone(), backend))
         })
     }
+}
+
+fn has_only_basic_edits(Directives { server, location, .. }: &Directives) -> bool {
+    server.iter().chain(location).all(Directive::is_basic_edit)
 }
 
 fn slash_redirect(path: &str) -> Option<HostRule> {

@@ -6,8 +6,8 @@ use portcullis_api::ObjectKey;
 use portcullis_api::ingress::Ingress;
 use portcullis_model::{
     Action, Age, CatchAll, Failure, FailureReason, Filter, HeaderMatch, HeaderName, HostPattern, HostTls,
-    Match, Origin, PathRewrite, PathSource, Pattern, Redirect, Route, Rule, RuleId, RuleOptions, Timeouts,
-    ValueMatch,
+    Match, NginxMetricLabels, Origin, PathRewrite, PathSource, Pattern, Redirect, Route, Rule, RuleId,
+    RuleOptions, Timeouts, ValueMatch,
 };
 
 use super::canary::Condition;
@@ -32,6 +32,7 @@ pub(super) struct HostRule {
     /// Whether it is exempt from the redirect to HTTPS.
     pub(super) allows_plaintext: bool,
     pub(super) skips_access_log: bool,
+    pub(super) metric_labels: Option<Arc<NginxMetricLabels>>,
 }
 
 impl HostRule {
@@ -45,6 +46,7 @@ impl HostRule {
             action,
             allows_plaintext,
             skips_access_log: false,
+            metric_labels: None,
         }
     }
 }
@@ -134,7 +136,7 @@ impl<'s> RouteBuilder<'s> {
     fn rule(
         &self,
         name: &ServerName,
-        HostRule { location, condition, filters, action, skips_access_log, .. }: &HostRule,
+        HostRule { location, condition, filters, action, skips_access_log, metric_labels, .. }: &HostRule,
     ) -> Rule {
         let headers = Vec::from_iter(one_label(&name.pattern));
         let mut matched = Match {
@@ -158,6 +160,7 @@ impl<'s> RouteBuilder<'s> {
                 Sharing::Yielding => Some(CatchAll::Alias),
             },
             skips_access_log: *skips_access_log,
+            nginx_metrics: metric_labels.clone(),
             forwarding: matches!(action, Action::Forward(_)).then_some(self.settings.forwarding.option),
             tracing: self.settings.tracing.clone(),
             stream_idle_timeout: Some(self.settings.idle_timeout),

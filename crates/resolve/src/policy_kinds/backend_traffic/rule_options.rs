@@ -39,6 +39,7 @@ pub(super) fn rule_options(
         path_rank: None,
         catch_all: None,
         skips_access_log: false,
+        nginx_metrics: None,
         forwarding: None,
     }
 }

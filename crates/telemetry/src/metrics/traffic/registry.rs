@@ -85,7 +85,7 @@ impl TrafficRegistry {
             return true;
         }
         let own = entries.keys().filter(|key| key.namespace() == namespace).count();
-        own + (entries.len() - own) / 2 < self.limit
+        has_share(own, entries.len(), self.limit)
     }
 
     /// Whether there are as many series as the limit, so that a namespace may get no more.
@@ -145,6 +145,11 @@ impl Entry {
     fn is_unused(&self) -> bool {
         Arc::strong_count(&self.series) == 1
     }
+}
+
+/// Whether a namespace that has `own` of all series may have one more: it gets the limit, less half of what the others have.
+pub(in crate::metrics) fn has_share(own: usize, total: usize, limit: usize) -> bool {
+    own + (total - own) / 2 < limit
 }
 
 fn new_series(workers: usize) -> Series {

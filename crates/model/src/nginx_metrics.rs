@@ -1,0 +1,35 @@
+//! The labels under which the rules of an Ingress appear in the `nginx_ingress_controller_*` metrics.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Origin;
+use crate::serial::is_default;
+
+/// The labels of a rule that its route's name and namespace do not give.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NginxMetricLabels {
+    /// The `spec.controller` of the IngressClass.
+    pub controller_class: Arc<str>,
+    /// The host as the Ingress has it, or `_` for none. It is never taken from a request.
+    pub host: Arc<str>,
+    /// The path as the Ingress has it.
+    pub path: Arc<str>,
+    /// The name of the path's Service, also for requests that go to a canary. Empty without one.
+    pub service: Arc<str>,
+    /// The canaries of the path.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub canaries: Vec<CanaryLabel>,
+}
+
+/// The label `canary` of the requests that go to a Service.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CanaryLabel {
+    /// The Service of the canary.
+    pub service: Origin,
+    /// `NAMESPACE-SERVICE-PORT`.
+    pub value: Arc<str>,
+}

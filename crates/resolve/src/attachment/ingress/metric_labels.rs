@@ -1,0 +1,57 @@
+//! The labels of rules in the `nginx_ingress_controller_*` metrics, if the class asks for those.
+
+use std::sync::Arc;
+
+use portcullis_api::ingress::{BackendPort, IngressBackend, IngressPath};
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{CanaryLabel, NginxMetricLabels};
+
+use super::canary::is_same_path;
+use super::hosts::Host;
+use super::reader::AnnotationReader;
+use super::schemes::HostRule;
+use crate::base::origin::origin;
+
+/// Gives the labels of a path to the rules that have none yet. Without a path, they count as `/` of the default backend.
+pub(super) fn label_rules<'r>(
+    reader: &AnnotationReader<'_>,
+    host: &Host,
+    path: Option<&IngressPath>,
+    rules: impl IntoIterator<Item = &'r mut HostRule>,
+) {
+    let Some(controller_class) = &reader.class.metrics_class else { return };
+    let backend = path.map(|path| &path.backend).or(reader.ingress.default_backend.as_ref());
+    let service = match backend {
+        Some(IngressBackend::Service(name, _)) => Arc::clone(name),
+        Some(IngressBackend::Other) | None => Arc::default(),
+    };
+    let mut canaries = path.map(|path| canaries(reader, host, path)).unwrap_or_default();
+    // The proxy tells a canary from the main backend by its Service.
+    canaries
+        .retain(|canary| canary.service.name != service || canary.service.namespace != reader.key.namespace);
+    let labels = Arc::new(NginxMetricLabels {
+        controller_class: Arc::clone(controller_class),
+        host: if host.name.is_empty() { "_".into() } else { Arc::clone(&host.name) },
+        path: path.map_or_else(|| "/".into(), |path| Arc::clone(&path.path)),
+        service,
+        canaries,
+    });
+    for rule in rules {
+        rule.metric_labels.get_or_insert_with(|| Arc::clone(&labels));
+    }
+}
+
+fn canaries(reader: &AnnotationReader<'_>, host: &Host, path: &IngressPath) -> Vec<CanaryLabel> {
+    let label = |key: &ObjectKey| {
+        let ingress = reader.validator.view.ingress(key)?;
+        let (_, same) = ingress.paths_of(&host.name).find(|(_, other)| is_same_path(path, other))?;
+        let IngressBackend::Service(name, port) = &same.backend else { return None };
+        let value = match port {
+            BackendPort::Number(port) => format!("{}-{name}-{port}", key.namespace),
+            BackendPort::Name(port) => format!("{}-{name}-{port}", key.namespace),
+        };
+        let service = ObjectKey::new(Kind::Service, &key.namespace, Arc::clone(name));
+        Some(CanaryLabel { service: origin(&service), value: value.into() })
+    };
+    host.shared.canaries.iter().filter_map(|(key, _)| label(key)).collect()
+}

@@ -1,0 +1,252 @@
+//! The Prometheus text. These metrics are not `MetricFamily`s: they have other buckets, lack the suffix `_total`, and are
+//! not exported over OTLP.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
+
+use portcullis_http1::Version;
+use portcullis_model::Certificate;
+
+use super::counters::{BYTES, Counters, Histogram, SECONDS, Scale};
+use super::process;
+use super::series::{NginxPathKey, NginxPathSeries, NginxSeriesLimit, RequestLabels};
+use crate::metrics::prometheus::Page;
+use crate::metrics::{Counter, Labels, WorkerMetrics, series};
+
+/// Everything that the `nginx_ingress_controller_*` metrics are read from.
+pub struct NginxMetricSources<'s> {
+    /// The paths of the Ingresses whose class asks for these metrics.
+    pub paths: BTreeMap<&'s NginxPathKey, &'s NginxPathSeries>,
+    /// The cap on their series.
+    pub limit: &'s NginxSeriesLimit,
+    /// The counters of each worker.
+    pub workers: &'s [Arc<WorkerMetrics>],
+    /// How many configurations have been applied.
+    pub configurations: u64,
+    /// Whether one of those Ingresses responds 500 because of an error in the configuration.
+    pub has_invalid_ingress: bool,
+    /// The certificate of each of their hosts that has its own, and under `_` that of the listener.
+    pub certificates: BTreeMap<String, &'s Certificate>,
+}
+
+/// The labels of a series, and each worker's counters.
+type Row<'s> = (Labels, &'s [Counters]);
+
+struct HistogramMetric {
+    name: &'static str,
+    help: &'static str,
+    scale: Scale,
+    select: fn(&Counters) -> &Histogram,
+}
+
+const HISTOGRAMS: [HistogramMetric; 4] = [
+    HistogramMetric {
+        name: "request_duration_seconds",
+        help: "Time from the request head to the end of the response.",
+        scale: SECONDS,
+        select: |counters| &counters.request_duration,
+    },
+    HistogramMetric {
+        name: "response_duration_seconds",
+        help: "Time from selecting a backend to the end of the response.",
+        scale: SECONDS,
+        select: |counters| &counters.response_duration,
+    },
+    HistogramMetric {
+        name: "request_size",
+        help: "Bytes of a request's head and body.",
+        scale: BYTES,
+        select: |counters| &counters.request_size,
+    },
+    HistogramMetric {
+        name: "response_size",
+        help: "Bytes of a response's head and body.",
+        scale: BYTES,
+        select: |counters| &counters.response_size,
+    },
+];
+
+impl NginxMetricSources<'_> {
+    /// The text to append to `/metrics`. Empty if there are no paths.
+    #[must_use]
+    pub fn encode(&self) -> String {
+        // Metrics of the process appear under one class only, or sums would count them twice.
+        let Some(class) = self.paths.keys().map(|key| &*key.controller_class).min() else {
+            return String::new();
+        };
+        let mut writer = Writer {
+            page: Page::default(),
+            name: String::new(),
+            namespace: process::namespace(),
+            pod: process::pod(),
+            class,
+        };
+        self.requests(&mut writer);
+        self.configuration(&mut writer);
+        self.process(&mut writer);
+        writer.page.text
+    }
+
+    fn requests(&self, writer: &mut Writer<'_>) {
+        let paths: Vec<_> = self.paths.iter().map(|(key, series)| (*key, series.all())).collect();
+        let mut rows: Vec<Row<'_>> = Vec::new();
+        for (key, all) in &paths {
+            rows.extend(all.iter().map(|(request, one)| (writer.labels_of(key, *request), &*one.workers)));
+        }
+        for (class, workers) in (1..=5).zip(&self.limit.overflow) {
+            if requests(workers) > 0 {
+                rows.push((writer.overflow_labels(class), &**workers));
+            }
+        }
+        writer.start("requests", "counter", "Requests of Ingresses.");
+        for (labels, workers) in &rows {
+            writer.sample(labels, &requests(workers));
+        }
+        for metric in &HISTOGRAMS {
+            writer.histograms(metric, &rows);
+        }
+    }
+
+    fn configuration(&self, writer: &mut Writer<'_>) {
+        let keys: Vec<_> = self.paths.keys().collect();
+        // It has no random seed, so replicas agree.
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(keys);
+        writer.start("config_hash", "gauge", "A hash of the hosts, paths and Services of the Ingresses.");
+        writer.process_sample(&[], &hash);
+        let help = "0 while an Ingress responds 500 because of an error in the configuration.";
+        writer.start("config_last_reload_successful", "gauge", help);
+        writer.process_sample(&[], &u8::from(!self.has_invalid_ingress));
+        writer.start("success", "counter", "Configurations applied.");
+        writer.process_sample(&[], &self.configurations);
+        writer.start(
+            "ssl_expire_time_seconds",
+            "gauge",
+            "When the certificate of a host expires, in Unix time.",
+        );
+        for (host, certificate) in &self.certificates {
+            let secret = certificate.origin();
+            let labels = labels(&[
+                ("class", writer.class),
+                ("host", host),
+                ("namespace", &secret.namespace),
+                ("secret_name", &secret.name),
+            ]);
+            writer.sample(&labels, &certificate.not_after());
+        }
+    }
+
+    fn process(&self, writer: &mut Writer<'_>) {
+        let sum =
+            |read: fn(&WorkerMetrics) -> u64| self.workers.iter().map(|worker| read(worker)).sum::<u64>();
+        writer.start("nginx_process_connections", "gauge", "Client connections that are open.");
+        writer.process_sample(&[("state", "active")], &sum(WorkerMetrics::open_connections));
+        writer.start("nginx_process_connections_total", "counter", "Client connections accepted.");
+        let connections = sum(WorkerMetrics::connections);
+        for state in ["accepted", "handled"] {
+            writer.process_sample(&[("state", state)], &connections);
+        }
+        writer.start("nginx_process_requests_total", "counter", "All requests, also those of routes.");
+        writer.process_sample(&[], &sum(all_requests));
+        if let Some(bytes) = process::resident_bytes() {
+            writer.start("nginx_process_resident_memory_bytes", "gauge", "Resident memory of the process.");
+            writer.process_sample(&[], &bytes);
+        }
+        if let Some(seconds) = process::cpu_seconds() {
+            writer.start("nginx_process_cpu_seconds_total", "counter", "CPU time of the process.");
+            writer.process_sample(&[], &seconds);
+        }
+    }
+}
+
+fn requests(workers: &[Counters]) -> u64 {
+    workers.iter().map(|counters| counters.requests.get()).sum()
+}
+
+fn all_requests(worker: &WorkerMetrics) -> u64 {
+    let versions = [Version::Http10, Version::Http11, Version::Http2, Version::Http3];
+    versions.into_iter().map(|version| worker.versions(version)).sum()
+}
+
+fn labels(pairs: &[(&'static str, &str)]) -> Labels {
+    series(pairs, ()).0
+}
+
+struct Writer<'s> {
+    page: Page,
+    /// The full name of the current metric.
+    name: String,
+    namespace: String,
+    pod: String,
+    /// The `controller_class` of what belongs to no path.
+    class: &'s str,
+}
+
+impl Writer<'_> {
+    fn start(&mut self, name: &str, kind: &str, help: &str) {
+        self.name = format!("nginx_ingress_controller_{name}");
+        self.page.header(&self.name, kind, help);
+    }
+
+    fn sample(&mut self, labels: &Labels, value: &impl ToString) {
+        self.page.set_labels(labels);
+        self.page.sample(&self.name, "", &value.to_string());
+    }
+
+    fn process_sample(&mut self, own: &[(&'static str, &str)], value: &impl ToString) {
+        let labels = self.with_controller(self.class, own);
+        self.sample(&labels, value);
+    }
+
+    fn histograms(&mut self, metric: &HistogramMetric, rows: &[Row<'_>]) {
+        self.start(metric.name, "histogram", metric.help);
+        let Scale { bounds, divisor } = metric.scale;
+        let [bucket, sum, count] = ["bucket", "sum", "count"].map(|suffix| format!("{}_{suffix}", self.name));
+        let bounds = bounds.iter().map(|bound| format!("le=\"{}\"", *bound as f64 / divisor));
+        let bounds: Vec<String> = bounds.chain(["le=\"+Inf\"".to_owned()]).collect();
+        for (labels, workers) in rows {
+            let histograms = || workers.iter().map(metric.select);
+            self.page.set_labels(labels);
+            let mut cumulative = 0;
+            for (index, bound) in bounds.iter().enumerate() {
+                let counters = histograms().filter_map(|histogram| histogram.buckets.get(index));
+                cumulative += counters.map(Counter::get).sum::<u64>();
+                self.page.sample(&bucket, bound, itoa::Buffer::new().format(cumulative));
+            }
+            let total: u64 = histograms().map(|histogram| histogram.sum.get()).sum();
+            self.page.sample(&sum, "", &(total as f64 / divisor).to_string());
+            self.page.sample(&count, "", itoa::Buffer::new().format(cumulative));
+        }
+    }
+
+    fn with_controller(&self, class: &str, own: &[(&'static str, &str)]) -> Labels {
+        let controller = [
+            ("controller_class", class),
+            ("controller_namespace", &*self.namespace),
+            ("controller_pod", &*self.pod),
+        ];
+        labels(&[&controller[..], own].concat())
+    }
+
+    fn labels_of(&self, key: &NginxPathKey, request: RequestLabels) -> Labels {
+        let status = request.status.to_string();
+        let own = [
+            ("namespace", &*key.ingress.namespace),
+            ("ingress", &*key.ingress.name),
+            ("host", &*key.host),
+            ("path", &*key.path),
+            ("service", &*key.service),
+            ("canary", &*key.canary),
+            ("method", request.method),
+            ("status", &*status),
+        ];
+        self.with_controller(&key.controller_class, &own)
+    }
+
+    fn overflow_labels(&self, status_class: u8) -> Labels {
+        let status = format!("{status_class}xx");
+        let lost =
+            ["namespace", "ingress", "host", "path", "service", "method"].map(|name| (name, "overflow"));
+        self.with_controller(self.class, &[&lost[..], &[("status", &*status)]].concat())
+    }
+}

@@ -1,0 +1,223 @@
+//! The series of a path: created by their first request, capped, and freed with the path.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use arc_swap::ArcSwap;
+use portcullis_http1::Method;
+use portcullis_model::{NginxMetricLabels, Origin};
+
+use super::counters::{Counters, NginxRequest};
+use crate::metrics::traffic::has_share;
+
+/// What nginx reports for a request that ended without a response.
+const CLIENT_CLOSED: u16 = 499;
+
+/// The labels that the configuration gives a series.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct NginxPathKey {
+    pub(super) ingress: Origin,
+    pub(super) controller_class: Arc<str>,
+    pub(super) host: Arc<str>,
+    pub(super) path: Arc<str>,
+    pub(super) service: Arc<str>,
+    /// Empty for the requests that do not go to a canary.
+    pub(super) canary: Arc<str>,
+}
+
+impl NginxPathKey {
+    /// The key of a rule's requests to a backend, or of those that reach none.
+    #[must_use]
+    pub fn new(ingress: &Origin, labels: &NginxMetricLabels, backend: Option<&Origin>) -> NginxPathKey {
+        let canary = labels.canaries.iter().find(|canary| Some(&canary.service) == backend);
+        NginxPathKey {
+            ingress: ingress.clone(),
+            controller_class: Arc::clone(&labels.controller_class),
+            host: Arc::clone(&labels.host),
+            path: Arc::clone(&labels.path),
+            service: Arc::clone(&labels.service),
+            canary: canary.map(|canary| Arc::clone(&canary.value)).unwrap_or_default(),
+        }
+    }
+}
+
+/// The labels that a request gives a series.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct RequestLabels {
+    pub(super) status: u16,
+    pub(super) method: &'static str,
+}
+
+impl RequestLabels {
+    fn of(request: &NginxRequest) -> RequestLabels {
+        let method = match request.method {
+            Method::Get => "GET",
+            Method::Head => "HEAD",
+            Method::Post => "POST",
+            Method::Put => "PUT",
+            Method::Delete => "DELETE",
+            Method::Connect => "CONNECT",
+            Method::Options => "OPTIONS",
+            Method::Trace => "TRACE",
+            Method::Patch => "PATCH",
+            // A client can invent any number of methods.
+            Method::Other => "OTHER",
+        };
+        let status = if request.status == 0 { CLIENT_CLOSED } else { request.status };
+        RequestLabels { status, method }
+    }
+}
+
+/// The series of one [`NginxPathKey`].
+#[derive(Debug, Default)]
+pub struct NginxPathSeries(ArcSwap<BTreeMap<RequestLabels, Arc<Series>>>);
+
+impl NginxPathSeries {
+    /// Counts a request on a worker. It takes a lock only if its series does not exist.
+    pub fn count(&self, key: &NginxPathKey, limit: &NginxSeriesLimit, worker: usize, request: &NginxRequest) {
+        let labels = RequestLabels::of(request);
+        let count = |workers: &[Counters]| {
+            if let Some(counters) = workers.get(worker) {
+                counters.count(request);
+            }
+        };
+        if let Some(series) = self.0.load().get(&labels) {
+            count(&series.workers);
+        } else if let Some(series) = self.insert(labels, &key.ingress.namespace, limit) {
+            count(&series.workers);
+        } else {
+            count(limit.overflow_of(labels.status));
+        }
+    }
+
+    /// `None` if the namespace has no room.
+    #[cold]
+    fn insert(
+        &self,
+        labels: RequestLabels,
+        namespace: &Arc<str>,
+        limit: &NginxSeriesLimit,
+    ) -> Option<Arc<Series>> {
+        // The lock also keeps two workers from inserting at once.
+        let mut usage = lock(&limit.usage);
+        let all = self.0.load_full();
+        if let Some(series) = all.get(&labels) {
+            return Some(Arc::clone(series));
+        }
+        let own = usage.by_namespace.get(namespace).copied().unwrap_or(0);
+        if !has_share(own, usage.total, limit.limit) {
+            return None;
+        }
+        usage.by_namespace.insert(Arc::clone(namespace), own + 1);
+        usage.total += 1;
+        let series = Arc::new(Series {
+            workers: new_counters(limit.workers),
+            namespace: Arc::clone(namespace),
+            usage: Arc::clone(&limit.usage),
+        });
+        let mut all = BTreeMap::clone(&all);
+        all.insert(labels, Arc::clone(&series));
+        self.0.store(Arc::new(all));
+        Some(series)
+    }
+
+    pub(super) fn all(&self) -> Arc<BTreeMap<RequestLabels, Arc<Series>>> {
+        self.0.load_full()
+    }
+}
+
+/// Each worker's counters of a series. Dropping it makes room for another.
+#[derive(Debug)]
+pub(super) struct Series {
+    pub(super) workers: Box<[Counters]>,
+    namespace: Arc<str>,
+    usage: Arc<Mutex<Usage>>,
+}
+
+impl Drop for Series {
+    fn drop(&mut self) {
+        let mut usage = lock(&self.usage);
+        usage.total -= 1;
+        if let Some(own @ 2..) = usage.by_namespace.remove(&self.namespace) {
+            usage.by_namespace.insert(Arc::clone(&self.namespace), own - 1);
+        }
+    }
+}
+
+/// How many series exist.
+#[derive(Debug, Default)]
+struct Usage {
+    total: usize,
+    by_namespace: BTreeMap<Arc<str>, usize>,
+}
+
+/// The cap on the series of all paths, and the counters of the requests that it leaves without one.
+#[derive(Debug)]
+pub struct NginxSeriesLimit {
+    workers: usize,
+    limit: usize,
+    usage: Arc<Mutex<Usage>>,
+    /// For each status class from 1xx to 5xx, so that the overall error rate stays right.
+    pub(super) overflow: [Box<[Counters]>; 5],
+}
+
+impl NginxSeriesLimit {
+    /// Each namespace may have `limit` series, less half of those that the others have.
+    #[must_use]
+    pub fn new(workers: usize, limit: usize) -> NginxSeriesLimit {
+        let overflow = std::array::from_fn(|_| new_counters(workers));
+        NginxSeriesLimit { workers, limit, usage: Arc::default(), overflow }
+    }
+
+    fn overflow_of(&self, status: u16) -> &[Counters] {
+        // RFC 9110 §15: a status above 599 is to be treated as a server error.
+        let class = usize::from(status / 100).clamp(1, 5);
+        self.overflow.get(class - 1).map(Box::as_ref).unwrap_or_default()
+    }
+}
+
+fn new_counters(workers: usize) -> Box<[Counters]> {
+    (0..workers).map(|_| Counters::default()).collect()
+}
+
+fn lock(usage: &Mutex<Usage>) -> MutexGuard<'_, Usage> {
+    usage.lock().unwrap_or_else(PoisonError::into_inner) // nothing can panic between its changes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A path of this namespace, after one request with each of 20 statuses.
+    fn path_with_traffic(namespace: &str, limit: &NginxSeriesLimit) -> NginxPathSeries {
+        let key = NginxPathKey {
+            ingress: Origin { kind: "Ingress".into(), namespace: namespace.into(), name: "a".into() },
+            controller_class: Arc::default(),
+            host: Arc::default(),
+            path: Arc::default(),
+            service: Arc::default(),
+            canary: Arc::default(),
+        };
+        let path = NginxPathSeries::default();
+        for status in 500..520 {
+            path.count(&key, limit, 0, &NginxRequest { status, ..NginxRequest::default() });
+        }
+        path
+    }
+
+    #[test]
+    fn namespaces_share_the_limit_and_a_removed_path_makes_room() {
+        let limit = NginxSeriesLimit::new(1, 8);
+        let paths = ["a", "b", "c"].map(|namespace| path_with_traffic(namespace, &limit));
+        assert_eq!(paths.each_ref().map(|path| path.all().len()), [8, 4, 2]);
+        assert_eq!(limit.overflow.each_ref().map(|workers| workers[0].requests.get()), [0, 0, 0, 0, 46]);
+        drop(paths);
+        assert_eq!(lock(&limit.usage).by_namespace, BTreeMap::new());
+        assert_eq!(path_with_traffic("c", &limit).all().len(), 8);
+    }
+
+    #[test]
+    fn a_request_without_a_response_has_status_499() {
+        assert_eq!(RequestLabels::of(&NginxRequest::default()), RequestLabels { status: 499, method: "GET" });
+    }
+}
