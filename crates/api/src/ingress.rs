@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Serialize;
 
 use crate::{Diagnostic, FieldPath, Kind, ObjectKey};
-pub use settings::{Annotation, ConfigKey, Definition, Role, Scope, Support, ValueType};
+pub use settings::{Annotation, ConfigKey, Definition, Risk, Role, Scope, Support, ValueType};
 
 /// The `controller` of our own IngressClasses.
 pub const CONTROLLER: &str = "portcullis.dev/ingress-controller";

@@ -19,6 +19,8 @@ pub struct Definition {
     pub scope: Scope,
     /// Whether it protects.
     pub role: Role,
+    /// The lowest `annotations-risk-level` that allows it.
+    pub risk: Risk,
     /// What each engine does with it.
     pub support: Support,
     /// What its group of settings does, or what to use in their place.
@@ -91,6 +93,37 @@ pub enum Role {
     Neutral,
 }
 
+/// How much an annotation lets the author of an Ingress do.
+///
+/// Source: ingress-nginx 1.15, "Annotations Scope and Risk".
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Risk {
+    /// Mostly flags and numbers.
+    Low,
+    /// Mostly names, paths and lists.
+    Medium,
+    /// Mostly URLs and host names.
+    High,
+    /// Snippets.
+    Critical,
+}
+
+impl Risk {
+    /// In ascending order.
+    pub const ALL: [Risk; 4] = [Risk::Low, Risk::Medium, Risk::High, Risk::Critical];
+
+    /// As `annotations-risk-level` spells it.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Risk::Low => "Low",
+            Risk::Medium => "Medium",
+            Risk::High => "High",
+            Risk::Critical => "Critical",
+        }
+    }
+}
+
 /// What the engines do with a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Support {
@@ -102,6 +135,8 @@ pub enum Support {
     NativeOrIgnored,
     /// It may protect, so its paths fail closed unless it is off.
     Closes,
+    /// As `Closes`, but a warning if the class says that a WAF stands in front.
+    NeedsWaf,
     /// A warning.
     Ignored,
     /// A warning if it is off.
@@ -144,11 +179,14 @@ impl Annotation {
 }
 
 /// Defines an enum from a table. A group is `support, note => { rows }`, and a row is `Variant = name, type, scope, role;`.
+/// A risk above `Low` follows the role.
 macro_rules! settings {
+    (@risk) => { super::Risk::Low };
+    (@risk $risk:ident) => { super::Risk::$risk };
     (
         $(#[$attribute:meta])* $enum:ident;
         $($support:ident, $note:literal => {
-            $($variant:ident = $name:literal, $value:ident, $scope:ident, $role:ident;)+
+            $($variant:ident = $name:literal, $value:ident, $scope:ident, $role:ident $(, $risk:ident)?;)+
         })+
     ) => {
         $(#[$attribute])*
@@ -171,6 +209,7 @@ macro_rules! settings {
                         value: super::ValueType::$value,
                         scope: super::Scope::$scope,
                         role: super::Role::$role,
+                        risk: settings!(@risk $($risk)?),
                         support: super::Support::$support,
                         note: $note,
                     },)+)+

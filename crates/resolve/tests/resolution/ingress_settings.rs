@@ -92,6 +92,7 @@ fn keys_reach_the_model() {
         (AUTH, "global-auth-snippet=proxy_set_header X-A b;", "HeaderName(\"x-a\")"),
         ("use-gzip=true", "gzip-min-length=77", "min_length: 77"),
         ("enable-brotli=true", "brotli-min-length=77", "min_length: 77"),
+        ("", "location-snippet=proxy_cookie_flags id secure httponly;", "\"id\", \"; Secure; HttpOnly\""),
         ("", "location-snippet=return 418;", "status: Some(418)"),
         ("", "ssl-protocols=TLSv1.3", "min_version: V1_3"),
         ("log-format-upstream=$status", "disable-access-log=true", "!/dev/stdout"),

@@ -9,36 +9,36 @@ settings! {
     "Every path of the host becomes a regular expression. The target may have `$1` to `$9`, or be a URL. \
      Other variables in a path, and groups in a URL, need the native engine." => {
         UseRegex = "use-regex", Flag, Host, Relevant;
-        RewriteTarget = "rewrite-target", Text, Host, Relevant;
+        RewriteTarget = "rewrite-target", Text, Host, Relevant, Medium;
     }
     Both, "Set `X-Forwarded-Prefix` and `Host`." => {
-        XForwardedPrefix = "x-forwarded-prefix", Text, Paths, Relevant;
+        XForwardedPrefix = "x-forwarded-prefix", Text, Paths, Relevant, Medium;
         UpstreamVhost = "upstream-vhost", Text, Paths, Relevant;
     }
     Both,
     "Redirect HTTP to HTTPS. A final slash is dropped, unless it is preserved or a query follows." => {
         SslRedirect = "ssl-redirect", Flag, Paths, Relevant;
-        ForceSslRedirect = "force-ssl-redirect", Flag, Paths, Relevant;
-        PreserveTrailingSlash = "preserve-trailing-slash", Flag, Paths, Relevant;
+        ForceSslRedirect = "force-ssl-redirect", Flag, Paths, Relevant, Medium;
+        PreserveTrailingSlash = "preserve-trailing-slash", Flag, Paths, Relevant, Medium;
     }
     Both, "Redirect to a URL, which may have variables." => {
-        PermanentRedirect = "permanent-redirect", Url, Paths, Relevant;
+        PermanentRedirect = "permanent-redirect", Url, Paths, Relevant, Medium;
         PermanentRedirectCode = "permanent-redirect-code", Number, Paths, Relevant;
-        TemporalRedirect = "temporal-redirect", Url, Paths, Relevant;
+        TemporalRedirect = "temporal-redirect", Url, Paths, Relevant, Medium;
         TemporalRedirectCode = "temporal-redirect-code", Number, Paths, Relevant;
     }
     Both, "Redirect `/` or the `www.` name, and give a host further names, without wildcards." => {
-        AppRoot = "app-root", Text, Host, Relevant;
+        AppRoot = "app-root", Text, Host, Relevant, Medium;
         FromToWwwRedirect = "from-to-www-redirect", Flag, Host, Relevant;
-        ServerAlias = "server-alias", List, Host, Relevant;
+        ServerAlias = "server-alias", List, Host, Relevant, High;
     }
     Both,
     "Divert requests from the Ingress with the same host and path, whose other annotations apply." => {
         Canary = "canary", Flag, Paths, Relevant;
-        CanaryByHeader = "canary-by-header", Text, Paths, Relevant;
-        CanaryByHeaderValue = "canary-by-header-value", Text, Paths, Relevant;
-        CanaryByHeaderPattern = "canary-by-header-pattern", Text, Paths, Relevant;
-        CanaryByCookie = "canary-by-cookie", Text, Paths, Relevant;
+        CanaryByHeader = "canary-by-header", Text, Paths, Relevant, Medium;
+        CanaryByHeaderValue = "canary-by-header-value", Text, Paths, Relevant, Medium;
+        CanaryByHeaderPattern = "canary-by-header-pattern", Text, Paths, Relevant, Medium;
+        CanaryByCookie = "canary-by-cookie", Text, Paths, Relevant, Medium;
         CanaryWeight = "canary-weight", Number, Paths, Neutral;
         CanaryWeightTotal = "canary-weight-total", Number, Paths, Neutral;
     }
@@ -47,35 +47,35 @@ settings! {
     }
     Both, "Basic authentication. Envoy verifies only `{SHA}` hashes." => {
         AuthType = "auth-type", Text, Paths, Protection;
-        AuthSecret = "auth-secret", Secret, Paths, Protection;
+        AuthSecret = "auth-secret", Secret, Paths, Protection, Medium;
         AuthSecretType = "auth-secret-type", Text, Paths, Relevant;
     }
     Both, "Forward authentication. An `https` URL is verified with the system's CAs." => {
-        AuthUrl = "auth-url", Url, Paths, Protection;
+        AuthUrl = "auth-url", Url, Paths, Protection, High;
         AuthMethod = "auth-method", Text, Paths, Relevant;
-        AuthResponseHeaders = "auth-response-headers", List, Paths, Relevant;
-        AuthProxySetHeaders = "auth-proxy-set-headers", ConfigMap, Paths, Relevant;
-        AuthRequestRedirect = "auth-request-redirect", Text, Paths, Relevant;
-        AuthSignin = "auth-signin", Url, Paths, Relevant;
-        AuthSigninRedirectParam = "auth-signin-redirect-param", Text, Paths, Relevant;
-        AuthSnippet = "auth-snippet", Snippet, Paths, Relevant;
+        AuthResponseHeaders = "auth-response-headers", List, Paths, Relevant, Medium;
+        AuthProxySetHeaders = "auth-proxy-set-headers", ConfigMap, Paths, Relevant, Medium;
+        AuthRequestRedirect = "auth-request-redirect", Text, Paths, Relevant, Medium;
+        AuthSignin = "auth-signin", Url, Paths, Relevant, High;
+        AuthSigninRedirectParam = "auth-signin-redirect-param", Text, Paths, Relevant, Medium;
+        AuthSnippet = "auth-snippet", Snippet, Paths, Relevant, Critical;
         EnableGlobalAuth = "enable-global-auth", Flag, Paths, Relevant;
     }
     Both, "Other clients, or the listed ones, get 403." => {
-        AllowlistSourceRange = "allowlist-source-range", Networks, Paths, Protection;
-        WhitelistSourceRange = "whitelist-source-range", Networks, Paths, Protection;
-        DenylistSourceRange = "denylist-source-range", Networks, Paths, Protection;
+        AllowlistSourceRange = "allowlist-source-range", Networks, Paths, Protection, Medium;
+        WhitelistSourceRange = "whitelist-source-range", Networks, Paths, Protection, Medium;
+        DenylistSourceRange = "denylist-source-range", Networks, Paths, Protection, Medium;
     }
     Both, "Only `all`. With `any`, which is a warning, a client must still pass every check." => {
         Satisfy = "satisfy", Text, Paths, Relevant;
     }
     Both, "CORS. The origin `*` never allows credentials." => {
         EnableCors = "enable-cors", Flag, Paths, Neutral;
-        CorsAllowOrigin = "cors-allow-origin", List, Paths, Neutral;
-        CorsAllowMethods = "cors-allow-methods", List, Paths, Neutral;
-        CorsAllowHeaders = "cors-allow-headers", List, Paths, Neutral;
+        CorsAllowOrigin = "cors-allow-origin", List, Paths, Neutral, Medium;
+        CorsAllowMethods = "cors-allow-methods", List, Paths, Neutral, Medium;
+        CorsAllowHeaders = "cors-allow-headers", List, Paths, Neutral, Medium;
         CorsAllowCredentials = "cors-allow-credentials", Flag, Paths, Neutral;
-        CorsExposeHeaders = "cors-expose-headers", List, Paths, Neutral;
+        CorsExposeHeaders = "cors-expose-headers", List, Paths, Neutral, Medium;
         CorsMaxAge = "cors-max-age", Seconds, Paths, Neutral;
     }
     Both,
@@ -89,47 +89,50 @@ settings! {
     Native, "A limit on the concurrent requests of a client address." => {
         LimitConnections = "limit-connections", Number, Paths, Relevant;
     }
-    Both, "Larger bodies get 413. They are not buffered." => {
-        ProxyBodySize = "proxy-body-size", Size, Paths, Neutral;
+    Both, "Larger bodies get 413." => {
+        ProxyBodySize = "proxy-body-size", Size, Paths, Neutral, Medium;
     }
-    Both, "In seconds. The longer of the last two limits how long a request may pass no data." => {
+    Both, "Unless it is `off`, a body without a length is buffered, up to 8 MiB, and sent with one." => {
+        ProxyRequestBuffering = "proxy-request-buffering", Text, Paths, Relevant;
+    }
+    Both, "In seconds: how long an attempt may wait for the endpoint to accept, to respond and to read." => {
         ProxyConnectTimeout = "proxy-connect-timeout", Seconds, Paths, Neutral;
         ProxyReadTimeout = "proxy-read-timeout", Seconds, Paths, Neutral;
         ProxySendTimeout = "proxy-send-timeout", Seconds, Paths, Neutral;
     }
-    Both, "Retries. Statuses are retried only with `non_idempotent`." => {
-        ProxyNextUpstream = "proxy-next-upstream", Text, Paths, Neutral;
+    Both, "Retries. A request that was sent is retried only if it is idempotent, or with `non_idempotent`." => {
+        ProxyNextUpstream = "proxy-next-upstream", Text, Paths, Neutral, Medium;
         ProxyNextUpstreamTries = "proxy-next-upstream-tries", Number, Paths, Neutral;
     }
     Both, "Sticky sessions." => {
         Affinity = "affinity", Text, Paths, Neutral;
-        SessionCookieName = "session-cookie-name", Text, Paths, Neutral;
-        SessionCookiePath = "session-cookie-path", Text, Paths, Neutral;
-        SessionCookieMaxAge = "session-cookie-max-age", Seconds, Paths, Neutral;
-        SessionCookieExpires = "session-cookie-expires", Seconds, Paths, Neutral;
+        SessionCookieName = "session-cookie-name", Text, Paths, Neutral, Medium;
+        SessionCookiePath = "session-cookie-path", Text, Paths, Neutral, Medium;
+        SessionCookieMaxAge = "session-cookie-max-age", Seconds, Paths, Neutral, Medium;
+        SessionCookieExpires = "session-cookie-expires", Seconds, Paths, Neutral, Medium;
     }
     Both,
     "`ewma` is least request. The key of a hash is the client's address, a header, a cookie or a query \
      parameter." => {
         LoadBalance = "load-balance", Text, Paths, Neutral;
-        UpstreamHashBy = "upstream-hash-by", Text, Paths, Neutral;
+        UpstreamHashBy = "upstream-hash-by", Text, Paths, Neutral, High;
         ServiceUpstream = "service-upstream", Flag, Paths, Relevant;
     }
     Both, "Response headers from a ConfigMap, if `global-allowed-response-headers` lists them." => {
-        CustomHeaders = "custom-headers", ConfigMap, Paths, Relevant;
+        CustomHeaders = "custom-headers", ConfigMap, Paths, Relevant, Medium;
     }
     Both, "Copies requests to a URL that ends in `$request_uri`. They keep their `Host`." => {
-        MirrorTarget = "mirror-target", Url, Paths, Relevant;
+        MirrorTarget = "mirror-target", Url, Paths, Relevant, High;
     }
     Both, "See [Snippets](ingress.md#snippets)." => {
-        ConfigurationSnippet = "configuration-snippet", Snippet, Paths, Protection;
-        ServerSnippet = "server-snippet", Snippet, Host, Protection;
+        ConfigurationSnippet = "configuration-snippet", Snippet, Paths, Protection, Critical;
+        ServerSnippet = "server-snippet", Snippet, Host, Protection, Critical;
     }
     Both, "See [Client certificates](ingress.md#client-certificates)." => {
-        AuthTlsSecret = "auth-tls-secret", Secret, Host, Protection;
-        AuthTlsVerifyClient = "auth-tls-verify-client", Text, Paths, Relevant;
-        AuthTlsMatchCn = "auth-tls-match-cn", Text, Paths, Protection;
-        AuthTlsErrorPage = "auth-tls-error-page", Url, Paths, Relevant;
+        AuthTlsSecret = "auth-tls-secret", Secret, Host, Protection, Medium;
+        AuthTlsVerifyClient = "auth-tls-verify-client", Text, Paths, Relevant, Medium;
+        AuthTlsMatchCn = "auth-tls-match-cn", Text, Paths, Protection, High;
+        AuthTlsErrorPage = "auth-tls-error-page", Url, Paths, Relevant, High;
         AuthTlsPassCertificateToUpstream = "auth-tls-pass-certificate-to-upstream", Flag, Paths, Relevant;
     }
     NativeOrIgnored,
@@ -144,11 +147,11 @@ settings! {
     }
     Both,
     "A client certificate, CAs and the name for HTTPS backends. Verification needs the Secret and the \
-     name. A BackendTLSPolicy takes precedence." => {
-        ProxySslSecret = "proxy-ssl-secret", Secret, Paths, Relevant;
-        ProxySslVerify = "proxy-ssl-verify", Text, Paths, Relevant;
-        ProxySslName = "proxy-ssl-name", Text, Paths, Relevant;
-        ProxySslProtocols = "proxy-ssl-protocols", Text, Paths, Relevant;
+     name. They cover the host's Ingresses without a Secret of their own. A BackendTLSPolicy takes precedence." => {
+        ProxySslSecret = "proxy-ssl-secret", Secret, Host, Relevant, Medium;
+        ProxySslVerify = "proxy-ssl-verify", Text, Host, Relevant;
+        ProxySslName = "proxy-ssl-name", Text, Host, Relevant, High;
+        ProxySslProtocols = "proxy-ssl-protocols", Text, Host, Relevant;
     }
     Both, "The Service for error pages, and in place of a backend without endpoints." => {
         DefaultBackend = "default-backend", Service, Paths, Relevant;
@@ -159,26 +162,29 @@ settings! {
     }
     Both,
     "Rewrite `Set-Cookie`, `Location` and `Refresh`. With Envoy, a regular expression is a warning." => {
-        ProxyCookieDomain = "proxy-cookie-domain", Text, Paths, Neutral;
-        ProxyCookiePath = "proxy-cookie-path", Text, Paths, Neutral;
-        ProxyRedirectFrom = "proxy-redirect-from", Text, Paths, Neutral;
-        ProxyRedirectTo = "proxy-redirect-to", Text, Paths, Neutral;
+        ProxyCookieDomain = "proxy-cookie-domain", Text, Paths, Neutral, Medium;
+        ProxyCookiePath = "proxy-cookie-path", Text, Paths, Neutral, Medium;
+        ProxyRedirectFrom = "proxy-redirect-from", Text, Paths, Neutral, Medium;
+        ProxyRedirectTo = "proxy-redirect-to", Text, Paths, Neutral, Medium;
+    }
+    NativeOrIgnored, "With `off`, the mirror gets no body. Envoy then mirrors nothing." => {
+        MirrorRequestBody = "mirror-request-body", Text, Paths, Relevant;
     }
     Both, "Attributes of the session cookie." => {
-        SessionCookieDomain = "session-cookie-domain", Text, Paths, Neutral;
+        SessionCookieDomain = "session-cookie-domain", Text, Paths, Neutral, Medium;
         SessionCookieSamesite = "session-cookie-samesite", Text, Paths, Neutral;
         SessionCookieSecure = "session-cookie-secure", Flag, Paths, Neutral;
     }
-    Closes, "Run a WAF through an EnvoyExtensionPolicy." => {
+    NeedsWaf, "Run a WAF through an EnvoyExtensionPolicy, or in front of the Gateway." => {
         EnableModsecurity = "enable-modsecurity", Flag, Paths, Relevant;
         EnableOwaspCoreRules = "enable-owasp-core-rules", Flag, Paths, Relevant;
-        ModsecuritySnippet = "modsecurity-snippet", Snippet, Paths, Relevant;
+        ModsecuritySnippet = "modsecurity-snippet", Snippet, Paths, Relevant, Critical;
     }
     Closes, "Use a BackendTrafficPolicy." => {
         GlobalRateLimit = "global-rate-limit", Number, Paths, Relevant;
     }
     Closes, "Use a TCPRoute or UDPRoute." => {
-        StreamSnippet = "stream-snippet", Snippet, Paths, Relevant;
+        StreamSnippet = "stream-snippet", Snippet, Paths, Relevant, Critical;
     }
     Ignored, "Intermediate CAs are accepted." => {
         AuthTlsVerifyDepth = "auth-tls-verify-depth", Number, Paths, Relevant;
@@ -189,7 +195,7 @@ settings! {
         SslPreferServerCiphers = "ssl-prefer-server-ciphers", Flag, Host, Relevant;
     }
     Ignored, "Use an EnvoyProxy's `backendTLS`." => {
-        ProxySslCiphers = "proxy-ssl-ciphers", Text, Paths, Relevant;
+        ProxySslCiphers = "proxy-ssl-ciphers", Text, Paths, Relevant, Medium;
     }
     Ignored, "Use a BackendTrafficPolicy." => {
         LimitRate = "limit-rate", Number, Paths, Relevant;
@@ -200,7 +206,7 @@ settings! {
         RelativeRedirects = "relative-redirects", Flag, Paths, Relevant;
     }
     Ignored, "An EnvoyProxy configures traces." => {
-        OpentelemetryOperationName = "opentelemetry-operation-name", Text, Paths, Relevant;
+        OpentelemetryOperationName = "opentelemetry-operation-name", Text, Paths, Relevant, Medium;
         OpentelemetryTrustIncomingSpan = "opentelemetry-trust-incoming-span", Flag, Paths, Relevant;
     }
     Ignored, "A session stays on its endpoint while that is healthy." => {
@@ -211,32 +217,31 @@ settings! {
         SessionCookieChangeOnFailure = "session-cookie-change-on-failure", Flag, Paths, Neutral;
     }
     Ignored, "Every request is checked." => {
-        AuthCacheKey = "auth-cache-key", Text, Paths, Relevant;
-        AuthCacheDuration = "auth-cache-duration", Text, Paths, Relevant;
+        AuthCacheKey = "auth-cache-key", Text, Paths, Relevant, Medium;
+        AuthCacheDuration = "auth-cache-duration", Text, Paths, Relevant, Medium;
     }
     Ignored, "It is not implemented." => {
         ConnectionProxyHeader = "connection-proxy-header", Text, Paths, Relevant;
-        FastcgiIndex = "fastcgi-index", Text, Paths, Relevant;
-        FastcgiParamsConfigmap = "fastcgi-params-configmap", ConfigMap, Paths, Relevant;
+        FastcgiIndex = "fastcgi-index", Text, Paths, Relevant, Medium;
+        FastcgiParamsConfigmap = "fastcgi-params-configmap", ConfigMap, Paths, Relevant, Medium;
         Http2PushPreload = "http2-push-preload", Flag, Paths, Relevant;
-        MirrorHost = "mirror-host", Text, Paths, Relevant;
-        MirrorRequestBody = "mirror-request-body", Text, Paths, Relevant;
-        ModsecurityTransactionId = "modsecurity-transaction-id", Text, Paths, Relevant;
+        MirrorHost = "mirror-host", Text, Paths, Relevant, High;
+        ModsecurityTransactionId = "modsecurity-transaction-id", Text, Paths, Relevant, High;
         ProxyNextUpstreamTimeout = "proxy-next-upstream-timeout", Seconds, Paths, Neutral;
         UpstreamHashBySubset = "upstream-hash-by-subset", Flag, Paths, Neutral;
         UpstreamHashBySubsetSize = "upstream-hash-by-subset-size", Number, Paths, Neutral;
     }
     Tuning, "The authorizer's cookies are always sent, and sessions are persistent." => {
         AuthAlwaysSetCookie = "auth-always-set-cookie", Flag, Paths, Relevant;
-        AffinityMode = "affinity-mode", Text, Paths, Neutral;
+        AffinityMode = "affinity-mode", Text, Paths, Neutral, Medium;
     }
     Tuning, "`proxy-ssl-name` is always sent as SNI." => {
         ProxySslServerName = "proxy-ssl-server-name", Text, Paths, Relevant;
     }
     Tuning, "The realm is the request's URL." => {
-        AuthRealm = "auth-realm", Text, Paths, Relevant;
+        AuthRealm = "auth-realm", Text, Paths, Relevant, Medium;
     }
-    Tuning, "Bodies are streamed, and connections are kept alive." => {
+    Tuning, "Responses are streamed, and connections are kept alive." => {
         AuthKeepalive = "auth-keepalive", Number, Paths, Relevant;
         AuthKeepaliveRequests = "auth-keepalive-requests", Number, Paths, Relevant;
         AuthKeepaliveShareVars = "auth-keepalive-share-vars", Flag, Paths, Relevant;
@@ -249,6 +254,5 @@ settings! {
         ProxyBusyBuffersSize = "proxy-busy-buffers-size", Size, Paths, Relevant;
         ProxyHttpVersion = "proxy-http-version", Text, Paths, Relevant;
         ProxyMaxTempFileSize = "proxy-max-temp-file-size", Size, Paths, Relevant;
-        ProxyRequestBuffering = "proxy-request-buffering", Text, Paths, Relevant;
     }
 }

@@ -7,6 +7,7 @@ settings! {
     ConfigKey;
     Both, "The defaults of the annotations." => {
         ProxyBodySize = "proxy-body-size", Size, Class, Relevant;
+        ProxyRequestBuffering = "proxy-request-buffering", Text, Class, Relevant;
         ProxyConnectTimeout = "proxy-connect-timeout", Seconds, Class, Relevant;
         ProxyReadTimeout = "proxy-read-timeout", Seconds, Class, Relevant;
         ProxySendTimeout = "proxy-send-timeout", Seconds, Class, Relevant;
@@ -35,6 +36,7 @@ settings! {
     Both, "What Ingresses may set." => {
         AllowSnippetAnnotations = "allow-snippet-annotations", Flag, Class, Relevant;
         AnnotationsRiskLevel = "annotations-risk-level", Text, Class, Relevant;
+        AnnotationValueWordBlocklist = "annotation-value-word-blocklist", List, Class, Relevant;
         GlobalAllowedResponseHeaders = "global-allowed-response-headers", List, Class, Relevant;
     }
     Both,
@@ -180,7 +182,6 @@ settings! {
         ProxyBufferSize = "proxy-buffer-size", Size, Class, Neutral;
         ProxyBuffering = "proxy-buffering", Text, Class, Neutral;
         ProxyBuffersNumber = "proxy-buffers-number", Number, Class, Neutral;
-        ProxyRequestBuffering = "proxy-request-buffering", Text, Class, Neutral;
         DisableIpv6Dns = "disable-ipv6-dns", Flag, Class, Neutral;
         EnableMultiAccept = "enable-multi-accept", Flag, Class, Neutral;
         ErrorLogLevel = "error-log-level", Text, Class, Neutral;

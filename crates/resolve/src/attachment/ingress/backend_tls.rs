@@ -1,15 +1,18 @@
 //! The `proxy-ssl-` annotations.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use portcullis_api::Kind;
 use portcullis_api::ingress::Annotation;
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
-    Alpn, Hostname, InheritedTls, TlsOptions, TlsVersion, Trust, UpstreamName, UpstreamProtocol, UpstreamTls,
+    Alpn, Certificate, Hostname, InheritedTls, TlsOptions, TlsVersion, Trust, UpstreamName, UpstreamProtocol,
+    UpstreamTls,
 };
 
 use super::client_certificates::authorities;
-use super::reader::{AnnotationReader, is_off};
+use super::reader::{AnnotationReader, Setting, is_off};
+use super::snippets::{self, Snippet};
 use crate::base::origin::origin;
 use crate::references::ca_bundles::entry;
 use crate::references::certificates::SecretCertificate;
@@ -23,21 +26,14 @@ pub(super) fn read(
     let name = reader
         .get(Annotation::ProxySslName)
         .and_then(|value| host_name(value.text).or_else(|| reader.ignored(&value, "it is not a DNS name")));
-    let (name, secret, view) =
-        (name.or(snippet_name), reader.get(Annotation::ProxySslSecret), reader.validator.view);
-    let trust = reader.get(Annotation::ProxySslVerify).filter(|value| !is_off(value.text)).and_then(
-        |verify| match (&secret, &name) {
-            (Some(secret), Some(_)) => authorities(reader, secret),
-            _ => reader.invalid(&verify, "it needs proxy-ssl-secret and proxy-ssl-name"),
-        },
-    );
-    let identity = secret.and_then(|named| {
-        let key = reader.object(&named, Kind::Secret)?;
-        let has_only_cas = view.secret(&key).is_some() && entry(view, &key, "tls.crt").is_err();
-        let loaded =
-            (!has_only_cas).then(|| Result::clone(&view.get(&SecretCertificate { key: key.clone() })))?;
-        reader.valid(&named, loaded.map_err(|problem| format!("{key} {problem}")))
+    let name = name.or(snippet_name);
+    let secret = reader.get(Annotation::ProxySslSecret);
+    let verify = reader.get(Annotation::ProxySslVerify).filter(|value| !is_off(value.text));
+    let trust = verify.and_then(|verify| match (&secret, &name) {
+        (Some(secret), Some(_)) => authorities(reader, secret),
+        _ => reader.invalid(&verify, "it needs proxy-ssl-secret and proxy-ssl-name"),
     });
+    let identity = secret.and_then(|named| identity(reader, &named));
     let mut options = TlsOptions::for_backends();
     if reader.get(Annotation::ProxySslProtocols).is_some_and(|versions| versions.text == "TLSv1.3") {
         options.min_version = TlsVersion::V1_3;
@@ -51,6 +47,65 @@ pub(super) fn read(
         inherits: InheritedTls::default(),
         alpn: (protocol == UpstreamProtocol::Http1).then(|| vec![Alpn::Http11]),
         identity,
+    }
+}
+
+/// The client certificate of a Secret, unless that has only CAs.
+fn identity(reader: &mut AnnotationReader<'_>, named: &Setting<'_>) -> Option<Arc<Certificate>> {
+    let view = reader.validator.view;
+    let key = reader.object(named, Kind::Secret)?;
+    if view.secret(&key).is_some() && entry(view, &key, "tls.crt").is_err() {
+        return None;
+    }
+    let loaded = Result::clone(&view.get(&SecretCertificate { key: key.clone() }));
+    reader.valid(named, loaded.map_err(|problem| format!("{key} {problem}")))
+}
+
+/// The settings of an Ingress with `proxy-ssl-secret`, for the Ingresses of its hosts that have none.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct HostBackendTls {
+    pub(super) owner: ObjectKey,
+    /// `None` if they ask for verification, and have an error.
+    tls: Option<UpstreamTls>,
+}
+
+impl HostBackendTls {
+    /// `server` is the Ingress's server snippet.
+    pub(super) fn read(reader: &mut AnnotationReader<'_>, server: &Snippet) -> Option<HostBackendTls> {
+        reader.get(Annotation::ProxySslSecret)?;
+        let snippet_name = snippets::configuration(reader, Snippet::default()).backend_name;
+        let tls = read(reader, UpstreamProtocol::Http1, snippet_name.or_else(|| server.backend_name.clone()));
+        let must_verify = reader.get(Annotation::ProxySslVerify).is_some_and(|value| !is_off(value.text));
+        let is_enforced = !must_verify || matches!(tls.trust, Trust::Given(_));
+        Some(HostBackendTls { owner: reader.key.clone(), tls: is_enforced.then_some(tls) })
+    }
+
+    pub(super) fn verifies(&self) -> bool {
+        self.tls.as_ref().is_none_or(|tls| matches!(tls.trust, Trust::Given(_)))
+    }
+
+    /// The settings of the reader's Ingress under these, given its own. The error says why there are none.
+    pub(super) fn cover(
+        &self,
+        reader: &mut AnnotationReader<'_>,
+        own: &UpstreamTls,
+    ) -> Result<UpstreamTls, Arc<str>> {
+        let Some(shared) = &self.tls else {
+            let problem = format!("the proxy-ssl-verify of {} covers it, and cannot be enforced", self.owner);
+            reader.validator.invalid::<()>(&FieldPath::of("spec").field("rules"), &problem);
+            return Err(problem.into());
+        };
+        let mut tls = own.clone();
+        tls.trust = shared.trust.clone();
+        tls.options.min_version = shared.options.min_version.max(own.options.min_version);
+        if self.verifies() || !matches!(own.server_name, UpstreamName::Given(_)) {
+            tls.server_name = shared.server_name.clone();
+        }
+        // With it, another namespace could log in to any backend that it can name.
+        if self.owner.namespace == reader.key.namespace {
+            tls.identity.clone_from(&shared.identity);
+        }
+        Ok(tls)
     }
 }
 

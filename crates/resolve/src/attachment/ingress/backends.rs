@@ -12,7 +12,7 @@ use portcullis_model::{
     SessionPersistence, Target, TrafficPolicy, Transport, UpstreamProtocol, UpstreamTls, WeightedBackend,
 };
 
-use super::backend_tls;
+use super::backend_tls::{self, HostBackendTls};
 use super::reader::{AnnotationReader, Setting, is_off};
 use super::variables::is_name_character;
 use crate::base::causes::{UNSUPPORTED_BACKEND_KIND, UNSUPPORTED_BACKEND_TYPE};
@@ -30,6 +30,8 @@ pub(super) struct BackendResolver<'a> {
     ingress: &'a ObjectKey,
     protocol: UpstreamProtocol,
     tls: Option<Arc<UpstreamTls>>,
+    /// What replaces `tls` on the current host, and the Ingress that it comes from.
+    host_tls: Option<(ObjectKey, Arc<UpstreamTls>)>,
     /// What replaces a backend without endpoints.
     fallback: Option<EndpointsKey>,
     allows_external_names: bool,
@@ -63,6 +65,7 @@ impl<'a> BackendResolver<'a> {
             ingress: reader.key,
             protocol,
             tls: uses_tls.then(|| Arc::new(backend_tls::read(reader, protocol, snippet_name))),
+            host_tls: None,
             fallback: default_backend(reader),
             allows_external_names: reader.class.allows_external_names,
             uses_cluster_ip: reader.is_on(Annotation::ServiceUpstream, false),
@@ -73,6 +76,21 @@ impl<'a> BackendResolver<'a> {
             },
             variants: BTreeMap::new(),
         }
+    }
+
+    /// Applies a host's `proxy-ssl-` settings to the backends that follow. The error closes the Ingress's paths there.
+    pub(super) fn enter_host(
+        &mut self,
+        reader: &mut AnnotationReader<'_>,
+        shared: Option<&HostBackendTls>,
+    ) -> Result<(), Arc<str>> {
+        self.host_tls = None;
+        if let Some((own, shared)) = self.tls.as_ref().zip(shared)
+            && !reader.ingress.has(Annotation::ProxySslSecret)
+        {
+            self.host_tls = Some((shared.owner.clone(), Arc::new(shared.cover(reader, own)?)));
+        }
+        Ok(())
     }
 
     /// A backend of `owner`, which is the Ingress or its canary.
@@ -111,8 +129,12 @@ impl<'a> BackendResolver<'a> {
             return key;
         }
         let plain = self.view.get(&ClusterOf { key: key.clone() });
-        let key = ClusterKey { variant: Some(self.ingress.to_string().into()), ..key };
-        let tls = plain.tls.clone().or_else(|| self.tls.clone());
+        let (variant, tls) = match &self.host_tls {
+            Some((owner, tls)) => (format!("{};{owner}", self.ingress), Some(Arc::clone(tls))),
+            None => (self.ingress.to_string(), self.tls.clone()),
+        };
+        let key = ClusterKey { variant: Some(variant.into()), ..key };
+        let tls = plain.tls.clone().or(tls);
         let policy =
             Arc::new(TrafficPolicy { retry_budget: plain.policy.retry_budget, ..self.traffic.clone() });
         self.variants.insert(

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use portcullis_api::Kind;
 use portcullis_api::ingress::Annotation;
 use portcullis_model::{
-    CaSet, CertificateChecks, ClientCertificateCheck, ClientMode, ClientValidation, Filter,
+    CaSet, CertificateChecks, ClientCertificateCheck, ClientMode, ClientValidation, Filter, Template,
+    TemplatePart,
 };
 
-use super::headers::read_template;
 use super::paths::search;
 use super::reader::{AnnotationReader, Setting};
+use super::variables;
 use crate::base::origin::origin;
 use crate::references::ca_bundles::{CRL_KEY, CaBundleOf, entry, revocation_lists};
 
@@ -22,8 +23,8 @@ pub(super) struct HostClientAuth {
 }
 
 pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<HostClientAuth> {
-    let (verify, subject) =
-        (reader.get(Annotation::AuthTlsVerifyClient), reader.get(Annotation::AuthTlsMatchCn));
+    let verify = reader.get(Annotation::AuthTlsVerifyClient);
+    let subject = reader.get(Annotation::AuthTlsMatchCn);
     let named = reader.get(Annotation::AuthTlsSecret);
     let mode = match verify.as_ref().map_or("on", |value| value.text) {
         "on" => ClientMode::AllowValidOnly,
@@ -38,10 +39,10 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<HostClientAuth> 
         }
     };
     let Some(named) = named else { return reader.invalid(&verify.or(subject)?, "it needs auth-tls-secret") };
-    let error_page =
-        reader.get(Annotation::AuthTlsErrorPage).and_then(|url| read_template(reader, &url, url.text));
+    let error_page = error_page(reader);
     let passes_certificate = reader.is_on(Annotation::AuthTlsPassCertificateToUpstream, false);
-    let (secret, view) = (reader.object(&named, Kind::Secret)?, reader.validator.view);
+    let secret = reader.object(&named, Kind::Secret)?;
+    let view = reader.validator.view;
     let filter = Filter::ClientCertificate(Arc::new(ClientCertificateCheck {
         secret: origin(&secret),
         mode,
@@ -56,6 +57,17 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<HostClientAuth> 
     let validation =
         Arc::new(ClientValidation { mode: ClientMode::AllowInsecureFallback, authorities, checks });
     Some(HostClientAuth { validation, filter })
+}
+
+fn error_page(reader: &mut AnnotationReader<'_>) -> Option<Template> {
+    let value = reader.get(Annotation::AuthTlsErrorPage)?;
+    let parsed = variables::of_ingress(reader, value.text);
+    let url = reader.valid(&value, parsed)?;
+    // The certificate is checked before any directive runs.
+    if url.0.iter().any(|part| matches!(part, TemplatePart::Variable(_))) {
+        return reader.ignored(&value, "one of its variables is supported only in a snippet");
+    }
+    Some(url)
 }
 
 /// The CAs of the Secret that a value names.

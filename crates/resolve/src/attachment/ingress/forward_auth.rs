@@ -44,8 +44,7 @@ pub(super) fn filter(
     let sign_in = source.sign_in();
     let (scheme, rest) =
         url.text.split_once("://").or_else(|| reader.invalid(&url, "must be an http or https URL"))?;
-    let (authority, target) =
-        rest.find(['/', '?']).and_then(|at| rest.split_at_checked(at)).unwrap_or((rest, ""));
+    let (authority, target) = split_target(rest);
     let authority =
         match (authority.strip_prefix("$host").or_else(|| authority.strip_prefix("$http_host")), host) {
             (Some(port), HostPattern::Exact(name)) if !port.starts_with(is_name_character) => {
@@ -68,7 +67,7 @@ pub(super) fn filter(
         cluster: service.cluster,
         authority: authority.into(),
         method: method?.into(),
-        target: read_template(reader, &url, &format!("/{}", target.strip_prefix('/').unwrap_or(target)))?,
+        target: read_template(reader, &url, &target)?,
         headers: headers?,
         response_headers: response_headers?,
         variables: snippet.auth_variables.clone(),
@@ -84,6 +83,14 @@ pub(super) fn filter(
 fn is_in_cluster(authority: &str) -> bool {
     let host = authority.split_once(':').map_or(authority, |(host, _)| host);
     host.split('.').nth(2) == Some("svc")
+}
+
+/// The authority and the target of a URL without its scheme. `$request_uri` brings its own slash.
+fn split_target(url: &str) -> (&str, String) {
+    let start = url.find(['/', '?']).into_iter().chain(url.find("$request_uri")).min();
+    let (authority, target) = start.and_then(|at| url.split_at_checked(at)).unwrap_or((url, ""));
+    let slash = if target.starts_with(['/', '$']) { "" } else { "/" };
+    (authority, format!("{slash}{target}"))
 }
 
 fn has_only_envoy_variables(ForwardAuth { target, headers, sign_in, .. }: &ForwardAuth) -> bool {

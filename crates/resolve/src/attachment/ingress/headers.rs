@@ -5,17 +5,22 @@ use std::sync::Arc;
 use portcullis_api::ingress::{Annotation, ConfigKey, qualified_object};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
-    Cors, Filter, HeaderModifier, HeaderName, HeaderValue, OriginGlob, Origins, ProxyHeaders, Template,
+    Cors, DynamicRewrite, Filter, HeaderModifier, HeaderName, HeaderValue, HostSource, OriginGlob, Origins,
+    ProxyHeaders, ResponseEdit, Substitution, Template, TemplatePart,
 };
 
 use super::reader::{AnnotationReader, Setting, nginx_field};
-use super::variables::template;
-use super::{forwarding, geo_ip};
+use super::snippets::with_groups;
+use super::variables::{self, template};
+use super::{bindings, forwarding};
 use crate::references::filter_builders::cors;
 use crate::references::object_data;
 
 /// The most headers that an Ingress may change in one direction.
 pub(super) const MAX_HEADERS: usize = 64;
+
+/// Carries a Host with variables to the router, which is the last to change a request.
+const HOST_CARRIER: &str = "x-upstream-vhost";
 
 const CORS_METHODS: &str = "GET, PUT, POST, DELETE, PATCH, OPTIONS";
 const CORS_HEADERS: &str = "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization";
@@ -38,23 +43,26 @@ pub(super) struct HeaderSettings {
     pub(super) host: Option<BackendHost>,
     /// One for each change, because a name may be changed repeatedly.
     pub(super) response: Vec<HeaderModifier>,
+    /// The entries of `add-headers` that depend on the request.
+    variable_response: Vec<(HeaderName, Template)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum BackendHost {
     OfRequest,
     Fixed(HeaderValue),
+    /// The value of [`HOST_CARRIER`].
+    Variable,
 }
 
 impl HeaderSettings {
     pub(super) fn read(reader: &mut AnnotationReader<'_>) -> HeaderSettings {
         let mut headers = HeaderSettings::default();
-        for (annotation, name) in
-            [(Annotation::XForwardedPrefix, "x-forwarded-prefix"), (Annotation::UpstreamVhost, "host")]
-        {
-            if let Some(value) = reader.get(annotation) {
-                headers.set_request(reader, &value, name, value.text);
-            }
+        if let Some(value) = reader.get(Annotation::XForwardedPrefix) {
+            headers.set_prefix(reader, &value);
+        }
+        if let Some(value) = reader.get(Annotation::UpstreamVhost) {
+            headers.set_host(reader, &value, value.text);
         }
         if let Some(value) = reader.config(ConfigKey::HideHeaders) {
             for name in value.items() {
@@ -63,7 +71,7 @@ impl HeaderSettings {
         }
         if let Some(value) = reader.config(ConfigKey::AddHeaders) {
             for (name, text) in global_entries(reader, &value).unwrap_or_default() {
-                headers.set_response(reader, &value, &name, &text);
+                headers.add_global(reader, &value, &name, &text);
             }
         }
         if let Some(value) = reader.config(ConfigKey::ProxySetHeaders) {
@@ -75,6 +83,49 @@ impl HeaderSettings {
             headers.set_custom(reader, &value);
         }
         headers
+    }
+
+    /// `$1` to `$9` are the groups of the path, once `rewrite-target` has matched it.
+    fn set_prefix(&mut self, reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<()> {
+        let value = with_groups(reader, at, at.text)?;
+        self.set_template(reader, at, HeaderName::new("x-forwarded-prefix")?, value)
+    }
+
+    /// Whether a request header has one of `$1` to `$9`.
+    pub(super) fn reads_groups(&self) -> bool {
+        let mut parts = self.request.0.iter().flat_map(|(_, value)| &value.0);
+        parts.any(|part| matches!(part, TemplatePart::Variable(name) if Substitution::GROUP_NAMES.contains(&&**name)))
+    }
+
+    /// An entry of `add-headers`.
+    fn add_global(
+        &mut self,
+        reader: &mut AnnotationReader<'_>,
+        at: &Setting<'_>,
+        name: &str,
+        text: &str,
+    ) -> Option<()> {
+        if reports_time(reader, at, name, text) {
+            return self.set_response(reader, at, name, "");
+        }
+        let value = read_template(reader, at, text)?;
+        if let Some(text) = value.to_text() {
+            return self.set_response(reader, at, name, &text);
+        }
+        if !value.is_basic() {
+            reader.require_native_for(at, "one of its variables")?;
+        }
+        self.variable_response.push((header_name(reader, at, name)?, value));
+        Some(())
+    }
+
+    /// The edits for the headers of `add-headers` that depend on the request, unless the Ingress replaces those.
+    pub(super) fn take_response_edits(&mut self) -> Vec<ResponseEdit> {
+        let mut headers = std::mem::take(&mut self.variable_response);
+        for (replaced, _) in self.response.iter().flat_map(|modifier| &modifier.set) {
+            headers.retain(|(name, _)| name != replaced);
+        }
+        headers.into_iter().map(|(name, value)| ResponseEdit::Set(name, value)).collect()
     }
 
     fn set_custom(&mut self, reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<()> {
@@ -99,25 +150,49 @@ impl HeaderSettings {
     ) -> Option<()> {
         match name.to_ascii_lowercase().as_str() {
             // What nginx needs for WebSockets, and what it does anyway.
-            "connection" | "upgrade" => {}
-            "host" if matches!(value, "$host" | "$http_host" | "$best_http_host") => {
-                self.host = Some(BackendHost::OfRequest);
-            }
-            "host"
-                if value.is_empty()
-                    || !value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:".contains(&byte)) =>
-            {
-                return reader.invalid(at, "the Host must be a fixed name");
-            }
-            "host" => self.host = HeaderValue::new(value.as_bytes()).map(BackendHost::Fixed),
+            "connection" | "upgrade" => Some(()),
+            "host" => self.set_host(reader, at, value),
             _ => {
+                let value = if reports_time(reader, at, name, value) { "" } else { value };
                 let (name, value) = request_header(reader, at, name, value)?;
-                if value.to_format().is_none() && reader.validator.view.engine().is_envoy() {
-                    return reader.invalid(at, "Envoy lacks one of its variables");
-                }
-                self.request.set(name, value);
+                self.set_template(reader, at, name, value)
             }
         }
+    }
+
+    /// It changes only the header, and never the endpoint or the name that TLS verifies.
+    fn set_host(&mut self, reader: &mut AnnotationReader<'_>, at: &Setting<'_>, text: &str) -> Option<()> {
+        self.request.0.retain(|(name, _)| name.as_str() != HOST_CARRIER);
+        let value = read_template(reader, at, text)?;
+        let is_allowed = |part: &TemplatePart| match part {
+            TemplatePart::Text(text) => text.chars().all(|c| c.is_ascii_alphanumeric() || "-._:".contains(c)),
+            _ => true,
+        };
+        if value.0.is_empty() || !value.0.iter().all(is_allowed) {
+            return reader.invalid(at, "the Host must be a name, with an optional port");
+        }
+        if matches!(*value.0, [TemplatePart::Host | TemplatePart::Authority]) {
+            self.host = Some(BackendHost::OfRequest);
+        } else if let Some(name) = value.to_text() {
+            self.host = HeaderValue::new(name.as_bytes()).map(BackendHost::Fixed);
+        } else {
+            self.host = Some(BackendHost::Variable);
+            self.set_template(reader, at, HeaderName::new(HOST_CARRIER)?, value)?;
+        }
+        Some(())
+    }
+
+    fn set_template(
+        &mut self,
+        reader: &mut AnnotationReader<'_>,
+        at: &Setting<'_>,
+        name: HeaderName,
+        value: Template,
+    ) -> Option<()> {
+        if reader.validator.view.engine().is_envoy() && !bindings::has_format(&value) {
+            return reader.invalid(at, "Envoy lacks one of its variables");
+        }
+        self.request.set(name, value);
         within_limit(reader, at, self.request.0.len())
     }
 
@@ -151,16 +226,35 @@ impl HeaderSettings {
 
     /// The other filters.
     pub(super) fn filters(&self) -> impl Iterator<Item = Filter> {
-        let host = match &self.host {
-            Some(BackendHost::Fixed(value)) => {
-                HeaderName::new("host").map(|name| vec![(name, value.clone())])
-            }
-            Some(BackendHost::OfRequest) | None => None,
-        };
-        let host =
-            host.map(|set| Filter::RequestHeaders(HeaderModifier { set, ..HeaderModifier::default() }));
+        let host = self.host.as_ref().and_then(BackendHost::filter);
         self.response.iter().cloned().map(Filter::ResponseHeaders).chain(host)
     }
+}
+
+impl BackendHost {
+    fn filter(&self) -> Option<Filter> {
+        match self {
+            BackendHost::OfRequest => None,
+            BackendHost::Fixed(value) => {
+                let set = vec![(HeaderName::new("host")?, value.clone())];
+                Some(Filter::RequestHeaders(HeaderModifier { set, ..HeaderModifier::default() }))
+            }
+            BackendHost::Variable => {
+                let host = Some(HostSource::Header(HeaderName::new(HOST_CARRIER)?));
+                let rewrite = DynamicRewrite { path: None, host, append_forwarded_host: false };
+                Some(Filter::DynamicRewrite(Box::new(rewrite)))
+            }
+        }
+    }
+}
+
+/// Warns of a header with a time, such as `X-Request-Start`. It is left out, since it only serves measurements.
+fn reports_time(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, name: &str, text: &str) -> bool {
+    let Some(variable) = variables::time_variable(text) else { return false };
+    reader
+        .validator
+        .partly_ignored(&at.path, format_args!("{name} is left out: ${variable} is not supported"));
+    true
 }
 
 pub(super) fn within_limit(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, count: usize) -> Option<()> {
@@ -225,8 +319,7 @@ pub(super) fn read_template(
     at: &Setting<'_>,
     text: &str,
 ) -> Option<Template> {
-    let template = reader.valid(at, template(text, &reader.variables))?;
-    geo_ip::note_variables(reader, at, &template).map(|()| template)
+    variables::read(reader, at, text)
 }
 
 fn response_header(
@@ -235,9 +328,6 @@ fn response_header(
     name: &str,
     value: &str,
 ) -> Option<(HeaderName, HeaderValue)> {
-    if value.contains('$') {
-        return reader.invalid(at, "variables in response headers are supported only in a snippet");
-    }
     Some((header_name(reader, at, name)?, reader.validator.header_value(&at.path, value.trim())?))
 }
 

@@ -38,7 +38,7 @@ pub(super) struct HostClaim {
     pub(super) closes_hosts: bool,
     pub(super) protections: HostProtections,
     pub(super) backend_tls: Option<Arc<HostBackendTls>>,
-    /// Whether an annotation is above `annotations-risk-level`. Such a canary gets no requests.
+    /// Whether it has an annotation that its class does not allow. Such a canary gets no requests.
     pub(super) is_forbidden: bool,
     /// Whether it has nothing but the paths of ACME challenges, like the solver of cert-manager.
     pub(super) is_solver: bool,
@@ -52,8 +52,6 @@ pub(super) struct HostProtections {
     pub(super) client_auth: Option<HostClientAuth>,
     /// Whether it has `auth-tls-secret`, even with `auth-tls-verify-client: "off"`.
     pub(super) has_client_ca: bool,
-    /// Whether `auth-tls-verify-client` is `off`.
-    pub(super) skips_client_auth: bool,
     pub(super) is_passthrough: bool,
 }
 
@@ -93,7 +91,6 @@ impl HostProtections {
             server: self.server.or_else(|| newer.server.clone()),
             client_auth: self.client_auth.or_else(|| newer.client_auth.clone()),
             has_client_ca: self.has_client_ca || newer.has_client_ca,
-            skips_client_auth: self.skips_client_auth || newer.skips_client_auth,
             is_passthrough: self.is_passthrough || newer.is_passthrough,
         }
     }
@@ -131,8 +128,7 @@ impl Query for ClaimOf {
         let class = ingress_class(view, &ingress)?;
         let reader = &mut AnnotationReader::new(view, &self.0, &ingress, &class);
         let (protections, server) = HostProtections::read(reader);
-        let forbidden = reader.forbidden();
-        let is_invalid = reader.validator.has_errors() || forbidden.contains(&Annotation::ServerSnippet);
+        let is_invalid = reader.validator.has_errors() || reader.is_forbidden(Annotation::ServerSnippet);
         let mut listeners = passthrough::listener_hostnames(reader, false);
         if protections.is_passthrough {
             listeners.extend(passthrough::listener_hostnames(reader, true));
@@ -144,7 +140,7 @@ impl Query for ClaimOf {
             canary: reader.is_on(Annotation::Canary, false).then(|| Canary::read(reader)),
             is_regex: is_regex(reader),
             has_tls: !ingress.tls.is_empty(),
-            aliases: if forbidden.contains(&Annotation::ServerAlias) { Vec::new() } else { aliases(reader) },
+            aliases: if reader.is_forbidden(Annotation::ServerAlias) { Vec::new() } else { aliases(reader) },
             redirects_www: reader.is_on(Annotation::FromToWwwRedirect, false),
             closes_hosts: is_invalid || closes_hosts(reader),
             is_solver: ingress.tls.is_empty()
@@ -152,7 +148,7 @@ impl Query for ClaimOf {
                 && has_only_challenges(&ingress, ingress.rules.iter()),
             protections,
             backend_tls: HostBackendTls::read(reader, &server).map(Arc::new),
-            is_forbidden: !forbidden.is_empty(),
+            is_forbidden: reader.has_forbidden(),
         }))
     }
 }

@@ -9,6 +9,7 @@ use portcullis_api::ingress::{Annotation, is_host};
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{Certificate, HostPattern};
 
+use super::backend_tls::HostBackendTls;
 use super::canary::Canary;
 use super::host_certificates::certificate;
 use super::host_claims::{
@@ -39,6 +40,7 @@ pub(super) struct HostSettings {
     /// The name with or without `www.` that redirects to it.
     pub(super) www_alias: Option<Arc<str>>,
     pub(super) protections: HostProtections,
+    pub(super) backend_tls: Option<Arc<HostBackendTls>>,
     /// The oldest first.
     pub(super) canaries: Vec<(ObjectKey, Canary)>,
     /// An Ingress with a protection for the whole host that cannot be enforced.
@@ -145,11 +147,17 @@ impl Query for SettingsOf {
             is_regex: mains.clone().any(|claim| claim.is_regex),
             has_tls: mains.clone().any(|claim| claim.has_tls) || self.has_wildcard_tls(view),
             oldest: own.clone().find(|claim| claim.uses_hosts()).map(|claim| claim.order.key.clone()),
+            backend_tls: mains.clone().find_map(|claim| claim.backend_tls.clone()),
             certificate: own.filter(|claim| claim.has_tls).find_map(load),
             aliases: if self.host.is_empty() { Vec::new() } else { self.aliases(view, mains) },
             www_alias: if redirects_www { self.www_alias(view) } else { None },
             protections,
-            canaries: self.own(&claims).iter().filter_map(canary).collect(),
+            canaries: self
+                .own(&claims)
+                .iter()
+                .filter(|claim| !claim.is_forbidden)
+                .filter_map(canary)
+                .collect(),
             closed_by: closing.map(|claim| claim.order.key.clone()),
             neighbour: namespace.and_then(|own| claims.namespaces.other_than(own)).cloned(),
             restricted_neighbour: namespace.and_then(|own| claims.restricting.other_than(own)).cloned(),
@@ -250,6 +258,7 @@ fn report_neighbours(
     for (name, is_set) in [
         (Annotation::ServerSnippet, has(Annotation::ServerSnippet)),
         (Annotation::AuthTlsSecret, claim.protections.client_auth.is_some()),
+        (Annotation::ProxySslVerify, claim.backend_tls.as_ref().is_some_and(|tls| tls.verifies())),
         (Annotation::ServerAlias, has(Annotation::ServerAlias)),
         (Annotation::AppRoot, has(Annotation::AppRoot)),
         (regex, claim.is_regex),

@@ -7,6 +7,7 @@ use portcullis_api::ingress::Annotation;
 use portcullis_model::{HostPattern, L4Route, UpstreamProtocol};
 
 use super::backends::BackendResolver;
+use super::class::SSL_PASSTHROUGH;
 use super::hosts::Host;
 use super::reader::{AnnotationReader, CAUSES, nginx_field, parse_flag};
 use crate::attachment::listeners::DeclaredListeners;
@@ -34,6 +35,11 @@ pub(super) fn is_on(reader: &mut AnnotationReader<'_>) -> bool {
     else {
         return false;
     };
+    if !reader.class.allows_passthrough {
+        let reason = format_args!("the IngressClass has {SSL_PASSTHROUGH}: \"false\", so TLS is terminated");
+        reader.validator.ignored(&value.path, reason);
+        return false;
+    }
     let listeners = listener_hostnames(reader, true);
     for host in reader.ingress.hosts().iter().map(|name| HostPattern::parse(name)) {
         if !matches!(host, HostPattern::Exact(_))

@@ -8,13 +8,15 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use portcullis_api::ingress::{
-    ANNOTATION_PREFIX, Annotation, ConfigKey, Definition, Ingress, Role, Support, ValueType,
+    ANNOTATION_PREFIX, Annotation, ConfigKey, Definition, Ingress, Risk, Role, Support, ValueType,
 };
 use portcullis_api::spelling::{nearest, nearest_within};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::GeoIpVariable;
 
 use super::class::ManagedIngressClass;
+use super::other_controllers;
+use super::variables::VariableUses;
 use crate::base::causes::{
     INGRESS_CLOSED, INGRESS_SETTING_IGNORED, INGRESS_SETTING_UNKNOWN, INGRESS_TUNING_IGNORED,
 };
@@ -52,6 +54,7 @@ pub(super) struct AnnotationReader<'a> {
     pub(super) variables: Vec<Arc<str>>,
     /// Those that have been used, and that no directive sets yet.
     pub(super) geo_ip_variables: Vec<GeoIpVariable>,
+    pub(super) uses: VariableUses,
     read: Vec<Annotation>,
 }
 
@@ -69,6 +72,7 @@ impl<'a> AnnotationReader<'a> {
             class,
             variables: Vec::new(),
             geo_ip_variables: Vec::new(),
+            uses: VariableUses::default(),
             read: Vec::new(),
         }
     }
@@ -165,10 +169,10 @@ impl<'a> AnnotationReader<'a> {
 
     /// The same for a part of a value.
     pub(super) fn require_native_for(&mut self, value: &Setting<'_>, part: &str) -> Option<()> {
-        match self.validator.view.engine().is_envoy() {
-            true => self.invalid(value, format_args!("only the native engine supports {part}")),
-            false => Some(()),
+        if self.validator.view.engine().is_envoy() {
+            return self.invalid(value, format_args!("only the native engine supports {part}"));
         }
+        Some(())
     }
 
     /// Reports a value that has no effect. Returns `None`, for the caller to pass on.
@@ -188,6 +192,43 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
+    /// Why the class does not allow an annotation that the Ingress has.
+    fn prohibition(&self, name: &str, value: &str) -> Option<String> {
+        let level = self.class.risk_level;
+        let risk = Annotation::from_name(name).map_or(Risk::Low, |annotation| annotation.definition().risk);
+        if risk > level {
+            return Some(format!(
+                "its risk is {}, and annotations-risk-level is {}",
+                risk.name(),
+                level.name()
+            ));
+        }
+        let word = self
+            .config(ConfigKey::AnnotationValueWordBlocklist)?
+            .items()
+            .find(|word| value.contains(word))?;
+        Some(format!("it has {word:?}, which is in annotation-value-word-blocklist"))
+    }
+
+    /// Whether the Ingress has this annotation, and the class does not allow it.
+    pub(super) fn is_forbidden(&self, annotation: Annotation) -> bool {
+        let value = self.ingress.value_of(annotation);
+        value.is_some_and(|value| self.prohibition(annotation.name(), value).is_some())
+    }
+
+    pub(super) fn has_forbidden(&self) -> bool {
+        self.ingress.nginx_annotations().any(|(name, value)| self.prohibition(name, value).is_some())
+    }
+
+    /// Such an annotation is still read, since it may decide which paths are closed.
+    pub(super) fn report_forbidden(&mut self) {
+        for (name, value) in self.ingress.nginx_annotations() {
+            if let Some(problem) = self.prohibition(name, value) {
+                self.validator.invalid::<()>(&nginx_field(name), problem);
+            }
+        }
+    }
+
     /// Reports the annotations that have not been read. `reason` is for those that we support.
     pub(super) fn report_unread(&mut self, reason: &str) {
         for (name, value) in self.ingress.nginx_annotations() {
@@ -197,6 +238,7 @@ impl<'a> AnnotationReader<'a> {
                 None => self.report_unknown(name),
             }
         }
+        other_controllers::report_protections(self);
         for (path, intended) in stray_protections(self.ingress) {
             self.validator.invalid::<()>(
                 &path,
@@ -225,9 +267,10 @@ impl<'a> AnnotationReader<'a> {
             Support::Both | Support::Native | Support::NativeOrIgnored => {
                 validator.ignored(&path, if value.is_empty() { "it is empty" } else { reason });
             }
-            Support::Closes if is_off(value) => {}
+            Support::Closes | Support::NeedsWaf if is_off(value) => {}
+            Support::NeedsWaf => self.class.waf.report_setting(validator, &path),
             Support::Closes => {
-                validator.report(&INGRESS_CLOSED, &path, format_args!("it is not supported. {note}"))
+                validator.report(&INGRESS_CLOSED, &path, format_args!("it is not supported. {note}"));
             }
             Support::Removed => validator.report(&INGRESS_SETTING_UNKNOWN, &path, note),
             Support::AlwaysOn if !is_off(value) => {}
@@ -258,6 +301,7 @@ pub(super) fn stray_protections(ingress: &Ingress) -> Vec<(FieldPath, Annotation
         for (key, _) in entries.iter().flatten().filter(|(_, value)| !is_off(value.trim())) {
             let (prefix, name) = split_key(key);
             if (prefix.contains("ingress") || prefix.contains("nginx"))
+                && !other_controllers::is_prefix(prefix)
                 && let Some(intended) = intended_protection(ingress, name)
             {
                 found.push((FieldPath::of("metadata").field(field).key(key), intended));

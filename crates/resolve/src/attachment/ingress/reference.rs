@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use portcullis_api::ingress::{Annotation, ConfigKey, Definition, Support, ValueType};
+use portcullis_api::ingress::{Annotation, ConfigKey, Definition, Risk, Support, ValueType};
 
 /// The annotations and the ConfigMap keys of ingress-nginx, as two Markdown tables.
 #[must_use]
@@ -20,7 +20,7 @@ fn table(definitions: &[&Definition]) -> String {
         let engines = match support {
             Support::Both => "yes | yes",
             Support::Native => "yes | 500",
-            Support::Closes => "500 | 500",
+            Support::Closes | Support::NeedsWaf => "500 | 500",
             Support::NativeOrIgnored => "yes | warning",
             Support::Ignored | Support::Removed => "warning | warning",
             Support::AlwaysOn => "if true | if true",
@@ -32,8 +32,8 @@ fn table(definitions: &[&Definition]) -> String {
     text
 }
 
-/// The type matters only if the value is used.
-fn name_with_type(Definition { name, value, support, .. }: &Definition) -> String {
+/// The type matters only if the value is used, and the risk only if it is above the lowest.
+fn name_with_type(Definition { name, value, support, risk, .. }: &Definition) -> String {
     let value = match value {
         _ if !support.is_implemented() => None,
         ValueType::Flag => Some("flag"),
@@ -48,5 +48,9 @@ fn name_with_type(Definition { name, value, support, .. }: &Definition) -> Strin
         ValueType::Service => Some("Service"),
         ValueType::Snippet | ValueType::Text => None,
     };
-    value.map_or_else(|| format!("`{name}`"), |value| format!("`{name}` ({value})"))
+    let mut details = Vec::from_iter(value.map(str::to_owned));
+    if *risk > Risk::Low {
+        details.push(format!("risk {}", risk.name()));
+    }
+    if details.is_empty() { format!("`{name}`") } else { format!("`{name}` ({})", details.join(", ")) }
 }

@@ -2,11 +2,14 @@
 
 use portcullis_api::ingress::Annotation;
 use portcullis_model::{
-    Action, CustomResponse, Directive, HeaderMutations, HeaderName, ResponseBody, Template,
+    Action, CustomResponse, Directive, HeaderMutations, HeaderName, ResponseBody, Substitution, Template,
+    TemplatePart,
 };
 
 use super::headers::read_template;
 use super::reader::{AnnotationReader, Setting};
+use super::snippets::Snippet;
+use super::variables;
 
 /// The redirect that the annotations ask for, if any.
 pub(super) fn redirect(reader: &mut AnnotationReader<'_>) -> Option<Action> {
@@ -18,6 +21,33 @@ pub(super) fn redirect(reader: &mut AnnotationReader<'_>) -> Option<Action> {
     };
     let status = code.and_then(|code| redirect_status(reader, &code)).unwrap_or(default);
     redirect_to(reader, &url, status, url.text)
+}
+
+/// What `app-root` makes of the path `/`. It protects nothing, so a value that cannot be used is a warning.
+pub(super) fn app_root(reader: &mut AnnotationReader<'_>) -> Option<Snippet> {
+    let value = reader.get(Annotation::AppRoot)?;
+    if !value.text.starts_with('/') {
+        return reader.ignored(&value, "it must start with /");
+    }
+    // No expression has matched by then, so the groups are empty.
+    let mut url = format!("$scheme://$http_host{}", value.text);
+    for group in Substitution::GROUP_NAMES {
+        url = url.replace(&format!("${group}"), "");
+    }
+    let url = match variables::of_ingress(reader, &url) {
+        Ok(url) => url,
+        Err(error) => return reader.ignored(&value, error),
+    };
+    if let Some(action) = fixed_response(302, &url) {
+        return Some(Snippet { action: Some(action), ..Snippet::default() });
+    }
+    if url.0.iter().any(|part| matches!(part, TemplatePart::Variable(_))) {
+        return reader.ignored(&value, "one of its variables is supported only in a snippet");
+    }
+    if reader.validator.view.engine().is_envoy() {
+        return reader.ignored(&value, "only the native engine supports one of its variables");
+    }
+    Some(Snippet { directives: vec![Directive::Return(302, url)], ..Snippet::default() })
 }
 
 pub(super) fn redirect_status(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<u16> {

@@ -23,7 +23,9 @@ use super::schemes::{HostRule, RouteBuilder};
 use super::server_names::{ServerNames, client_auth_rival};
 use super::settings::IngressSettings;
 use super::snippets::{self, Snippet};
-use super::{access, bindings, error_pages, forward_auth, gateway_owner, geo_ip, maps, passthrough, variables};
+use super::{
+    access, bindings, error_pages, forward_auth, gateway_owner, geo_ip, maps, passthrough, variables,
+};
 use crate::attachment::routes::IngressRoutes;
 use crate::base::causes::{
     INGRESS_CLOSED, INGRESS_HOST_NOT_OWNED, INGRESS_PATH_BY_SEGMENTS, INGRESS_SETTING_UNKNOWN,

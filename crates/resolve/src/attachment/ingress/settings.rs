@@ -197,12 +197,7 @@ fn path_snippet(reader: &mut AnnotationReader<'_>, has_basic_auth: bool) -> Snip
 }
 
 fn app_root(reader: &mut AnnotationReader<'_>) -> Option<(Location, Snippet)> {
-    let value = reader.get(Annotation::AppRoot)?;
-    if !value.text.starts_with('/') {
-        return reader.ignored(&value, "it must start with /");
-    }
-    let redirect = redirect_to(reader, &value, 302, &format!("$scheme://$http_host{}", value.text))?;
-    Some((Location::app_root(), Snippet { action: Some(redirect), ..Snippet::default() }))
+    Some((Location::app_root(), responses::app_root(reader)?))
 }
 
 /// Reports what is wrong with the class, or with the list of rules.

@@ -4,6 +4,7 @@
 //! conditions becomes filters that Envoy has too.
 
 mod block;
+mod cookie_flags;
 mod nested_locations;
 mod rewrite_module;
 mod sub_filter;
@@ -11,20 +12,22 @@ mod sub_filter;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use portcullis_api::FieldPath;
 use portcullis_api::ingress::snippet::{self, Directive as Source};
 use portcullis_api::ingress::{Annotation, ConfigKey};
 use portcullis_model::{Action, AuthorizationRule, Directive, HeaderName, Hostname};
 
 use self::block::{BlockReader, Context};
 use self::nested_locations::Precedence;
-pub(super) use self::rewrite_module::rewrite;
+pub(super) use self::rewrite_module::{rewrite, with_groups};
 use self::sub_filter::SubFilters;
 use super::compression::CodingSettings;
-use super::geo_ip;
 use super::headers::HeaderSettings;
 use super::paths::Location;
 use super::reader::{AnnotationReader, Setting};
+use super::{geo_ip, maps};
 use crate::base::causes::INGRESS_TUNING_IGNORED;
+use crate::base::validator::Validator;
 
 /// The most directives of a snippet, with those in its blocks.
 const MAX_DIRECTIVES: usize = 128;
@@ -33,11 +36,15 @@ const MAX_DIRECTIVES: usize = 128;
 const TUNING: &str = "chunked_transfer_encoding client_body_buffer_size client_header_buffer_size etag \
     gzip_buffers gzip_comp_level gzip_http_version gzip_proxied gzip_vary \
     large_client_header_buffers log_not_found proxy_buffer_size proxy_buffering proxy_buffers proxy_busy_buffers_size \
-    proxy_cache_bypass proxy_http_version proxy_request_buffering proxy_ssl_server_name server_tokens";
+    proxy_cache_bypass proxy_http_version proxy_request_buffering proxy_ssl_server_name server_tokens \
+    fastcgi_buffer_size fastcgi_buffers map_hash_bucket_size map_hash_max_size proxy_headers_hash_bucket_size \
+    proxy_headers_hash_max_size proxy_max_temp_file_size sendfile server_names_hash_bucket_size tcp_nodelay tcp_nopush \
+    types_hash_max_size variables_hash_bucket_size variables_hash_max_size";
 
 /// The other directives that neither route nor protect.
 const HARMLESS: &str = "access_log client_body_timeout client_header_timeout error_log expires grpc_read_timeout \
-    grpc_send_timeout gzip gzip_min_length gzip_types keepalive_timeout proxy_connect_timeout proxy_read_timeout proxy_send_timeout send_timeout";
+    grpc_send_timeout gzip gzip_min_length gzip_types keepalive_timeout proxy_connect_timeout proxy_read_timeout proxy_send_timeout send_timeout \
+    charset charset_types keepalive_requests override_charset proxy_ignore_headers proxy_no_cache source_charset";
 
 /// The directives of a server or a location.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -73,38 +80,68 @@ pub(super) enum ErrorTarget {
 }
 
 /// Adds the ConfigMap's `location-snippet` and `configuration-snippet` to what the other annotations set.
-pub(super) fn configuration(reader: &mut AnnotationReader<'_>, snippet: Snippet) -> Snippet {
-    let sources = [
-        (reader.get(Annotation::ConfigurationSnippet), false),
-        (reader.config(ConfigKey::LocationSnippet), true),
-    ];
-    read(reader, sources, Context::Path, snippet)
+pub(super) fn configuration(reader: &mut AnnotationReader<'_>, mut snippet: Snippet) -> Snippet {
+    let blocks = blocks(reader, Annotation::ConfigurationSnippet, ConfigKey::LocationSnippet);
+    read(reader, &blocks, Context::Path, &mut snippet);
+    let edits = snippet.headers.take_response_edits();
+    snippet.directives.splice(..0, edits.into_iter().map(Directive::Response));
+    snippet
 }
 
-/// The `server-snippet` of the Ingress and of the ConfigMap.
+/// The `server-snippet` of the Ingress and of the ConfigMap, after what they inherit from the `http-snippet`.
 pub(super) fn server(reader: &mut AnnotationReader<'_>) -> Snippet {
-    let sources =
-        [(reader.get(Annotation::ServerSnippet), false), (reader.config(ConfigKey::ServerSnippet), true)];
-    let mut snippet = read(reader, sources, Context::Server, Snippet::default());
+    let mut blocks = blocks(reader, Annotation::ServerSnippet, ConfigKey::ServerSnippet);
+    let inherited = &reader.class.http_snippet.inherited;
+    if let Some(at) = reader.config(ConfigKey::HttpSnippet).filter(|_| !inherited.is_empty()) {
+        blocks.insert(0, (at, inherited.clone()));
+    }
+    let mut snippet = Snippet::default();
+    reader.uses.is_in_server = true;
+    read(reader, &blocks, Context::Server, &mut snippet);
+    reader.uses.is_in_server = false;
     // Other Ingresses of the host run its directives too.
-    snippet.directives.extend(geo_ip::take_directives(reader));
+    define_variables(reader, &mut snippet);
     snippet
+}
+
+/// Adds the directives for the GeoIP and `map` variables that have been used since the last call.
+pub(super) fn define_variables(reader: &mut AnnotationReader<'_>, snippet: &mut Snippet) {
+    snippet.directives.splice(..0, maps::take_directives(reader));
+    snippet.directives.extend(geo_ip::take_directives(reader));
+}
+
+/// The directives of an annotation and of a key, each with its source.
+fn blocks<'a>(
+    reader: &mut AnnotationReader<'a>,
+    annotation: Annotation,
+    key: ConfigKey,
+) -> Vec<(Setting<'a>, Vec<Source>)> {
+    let mut blocks = Vec::new();
+    if let Some(at) = reader.get(annotation)
+        && let Some(block) = parse(reader, &at, false)
+    {
+        blocks.push((at, block));
+    }
+    if let Some(at) = reader.config(key)
+        && let Some(block) = parse(reader, &at, true)
+    {
+        blocks.push((at, block));
+    }
+    blocks
 }
 
 fn read(
     reader: &mut AnnotationReader<'_>,
-    sources: [(Option<Setting<'_>>, bool); 2],
+    blocks: &[(Setting<'_>, Vec<Source>)],
     context: Context,
-    mut snippet: Snippet,
-) -> Snippet {
-    let parsed = sources.map(|(at, is_global)| Some((parse(reader, at.as_ref()?, is_global)?, at?)));
-    for (block, at) in parsed.iter().flatten() {
-        BlockReader { reader, at, context, snippet: &mut snippet }.read(block);
+    snippet: &mut Snippet,
+) {
+    for (at, block) in blocks {
+        BlockReader { reader, at, context, snippet }.read(block);
     }
-    if let Some((_, at)) = parsed.iter().flatten().next() {
-        BlockReader { reader, at, context, snippet: &mut snippet }.finish();
+    if let Some((at, _)) = blocks.first() {
+        BlockReader { reader, at, context, snippet }.finish();
     }
-    snippet
 }
 
 /// The headers that `auth-snippet` sets.
@@ -117,7 +154,7 @@ pub(super) fn auth_headers(
     for directive in parse(reader, at, is_global)? {
         match (&*words(&directive), &directive.block) {
             (&["proxy_set_header", name, value], None) => headers.push((name.to_owned(), value.to_owned())),
-            _ => other(reader, at, &directive)?,
+            _ => report_other(&mut reader.validator, &at.path, &directive)?,
         }
     }
     Some(headers)
@@ -129,7 +166,8 @@ fn parse(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, is_global: bool) -
         return reader.invalid(at, "the class's ConfigMap does not set allow-snippet-annotations");
     }
     let block = reader.valid(at, snippet::parse(at.text))?;
-    let (mut pending, mut count) = (Vec::from_iter(&block), 0);
+    let mut pending = Vec::from_iter(&block);
+    let mut count = 0;
     while let Some(directive) = pending.pop() {
         pending.extend(directive.block.iter().flatten());
         count += 1;
@@ -143,26 +181,29 @@ fn parse(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, is_global: bool) -
     Some(block)
 }
 
-fn words(directive: &Source) -> Vec<&str> {
+pub(super) fn words(directive: &Source) -> Vec<&str> {
     directive.words.iter().map(String::as_str).collect()
 }
 
-fn other(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, directive: &Source) -> Option<()> {
+/// Reports a directive that has no filter. `None` if that is an error.
+pub(super) fn report_other(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    directive: &Source,
+) -> Option<()> {
     let name = directive.words.first().map_or("", String::as_str);
     let has_swallowed = words(directive).iter().any(|word| snippet::PROTECTING_DIRECTIVES.contains(word));
-    let is_in = |list: &str| {
-        directive.block.is_none() && !has_swallowed && list.split(' ').any(|known| known == name)
-    };
+    let is_simple = directive.block.is_none() && !has_swallowed;
+    let is_in = |list: &str| is_simple && list.split(' ').any(|known| known == name);
     if is_in(TUNING) {
-        reader.validator.report(
-            &INGRESS_TUNING_IGNORED,
-            &at.path,
-            format_args!("the directive {name} is not needed"),
-        );
+        validator.report(&INGRESS_TUNING_IGNORED, path, format_args!("the directive {name} is not needed"));
     } else if is_in(HARMLESS) {
-        reader.validator.partly_ignored(&at.path, format_args!("the directive {name} has no effect"));
+        validator.partly_ignored(path, format_args!("the directive {name} has no effect"));
+    } else if is_simple && name.starts_with("proxy_cache") {
+        let problem = format_args!("the directive {name} has no effect: requests are served without a cache");
+        validator.partly_ignored(path, problem);
     } else {
-        return reader.invalid(at, format_args!("this use of the directive {name:?} is not supported"));
+        return validator.invalid(path, format_args!("this use of the directive {name:?} is not supported"));
     }
     Some(())
 }

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{HeaderName, Template, TemplatePart};
+use portcullis_model::{Directive, HeaderName, Substitution, Template, TemplatePart};
 
-use super::geo_ip;
+use super::reader::{AnnotationReader, Setting};
+use super::{bindings, geo_ip, maps};
 
 /// The most variables in one string.
 const MAX_VARIABLES: usize = 32;
@@ -20,26 +21,107 @@ pub(super) enum TemplateError {
     TooManyVariables,
 }
 
-/// `declared` are the variables that snippets set.
+/// What the strings of an Ingress need, as far as they have been read.
+#[derive(Default)]
+pub(super) struct VariableUses {
+    /// Whether a server snippet is being read.
+    pub(super) is_in_server: bool,
+    /// Whether a string has a [placeholder](bindings).
+    pub(super) has_placeholders: bool,
+    /// The [maps] that are being lowered, the outermost first.
+    pub(super) open_maps: Vec<Arc<str>>,
+    /// The maps that no block evaluates yet, each after those that it reads.
+    pub(super) maps: Vec<(Arc<str>, Vec<Directive>)>,
+}
+
+/// A string of an Ingress, with all the variables that it can use. Its errors close the Ingress.
+pub(super) fn read(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, text: &str) -> Option<Template> {
+    let parsed = of_ingress(reader, text);
+    let template = reader.valid(at, parsed)?;
+    reader.uses.has_placeholders |= template.0.iter().any(|part| bindings::placeholder_name(part).is_some());
+    geo_ip::note_variables(reader, at, &template)?;
+    maps::note_variables(reader, at, &template)?;
+    Some(template)
+}
+
+/// The same, but nothing is reported, and nothing will set its variables.
+pub(super) fn of_ingress(reader: &AnnotationReader<'_>, text: &str) -> Result<Template, TemplateError> {
+    parse(text, |name| {
+        let is_mapped = reader.class.http_snippet.map(name).is_some();
+        if is_mapped || reader.variables.iter().any(|own| **own == *name) {
+            return Some(TemplatePart::Variable(name.into()));
+        }
+        bindings::part(reader, name)
+    })
+}
+
+/// A string with the variables of the request, and those in `declared`.
 pub(super) fn template(text: &str, declared: &[Arc<str>]) -> Result<Template, TemplateError> {
+    parse(text, |name| declared.iter().find(|own| ***own == *name).cloned().map(TemplatePart::Variable))
+}
+
+/// `other` gets the lower-case names that are not those of the request's variables.
+fn parse(text: &str, other: impl Fn(&str) -> Option<TemplatePart>) -> Result<Template, TemplateError> {
     if text.contains(|c: char| c.is_ascii_control() && c != '\t') {
         return Err(TemplateError::ControlCharacter);
     }
     if text.matches('$').count() > MAX_VARIABLES {
         return Err(TemplateError::TooManyVariables);
     }
-    let literal = |text: &str| (!text.is_empty()).then(|| TemplatePart::Text(text.into()));
     let mut pieces = text.split('$');
-    let mut parts = Vec::from_iter(pieces.next().and_then(literal));
+    let mut parts = vec![TemplatePart::Text(pieces.next().unwrap_or_default().into())];
     for (name, rest) in pieces.map(split_variable) {
-        let own = || {
-            declared.iter().find(|own| own.eq_ignore_ascii_case(name)).cloned().map(TemplatePart::Variable)
-        };
-        let part = variable(&name.to_ascii_lowercase()).or_else(own);
+        let lower_case = name.to_ascii_lowercase();
+        let part = variable(&lower_case).or_else(|| other(&lower_case));
         parts.push(part.ok_or_else(|| TemplateError::Unknown(name.to_owned()))?);
-        parts.extend(literal(rest));
+        parts.push(TemplatePart::Text(rest.into()));
     }
+    parts.retain(|part| !matches!(part, TemplatePart::Text(text) if text.is_empty()));
     Ok(Template(parts))
+}
+
+/// The first variable of a string that is a time or a duration.
+pub(super) fn time_variable(text: &str) -> Option<&str> {
+    const TIMES: [&str; 5] = ["msec", "request_time", "time_iso8601", "time_local", "upstream_response_time"];
+    text.split('$').skip(1).map(|rest| split_variable(rest).0).find(|name| TIMES.contains(name))
+}
+
+/// A `rewrite-target` with `$1` to `$9` in place of the names that the groups of its path have.
+pub(super) fn with_numbered_groups(path: &str, target: &str) -> String {
+    let names = group_names(path);
+    let mut pieces = target.split('$');
+    let mut numbered = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let (name, rest) = split_variable(piece);
+        let mut groups = names.iter().zip(Substitution::GROUP_NAMES);
+        numbered.push('$');
+        match groups.find(|(own, _)| **own == Some(name)) {
+            Some((_, number)) => numbered.extend([number, rest]),
+            None => numbered.push_str(piece),
+        }
+    }
+    numbered
+}
+
+/// An entry for each capturing group of an expression.
+fn group_names(expression: &str) -> Vec<Option<&str>> {
+    let mut names = Vec::new();
+    let mut characters = expression.chars();
+    while let Some(next) = characters.next() {
+        let rest = characters.as_str();
+        match next {
+            '\\' => _ = characters.next(),
+            '[' => _ = characters.find(|c| *c == ']'),
+            '(' if !rest.starts_with('?') => names.push(None),
+            '(' => {
+                if let Some(named) = rest.strip_prefix("?<").or_else(|| rest.strip_prefix("?P<")) {
+                    names.push(named.split('>').next());
+                }
+            }
+            _ => {}
+        }
+    }
+    names
 }
 
 /// The name at the start of what follows a `$`, and the rest. That of a group is one digit.
@@ -86,6 +168,17 @@ pub(super) fn is_name_character(c: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_named_group_gets_its_number() {
+        for (path, target, expected) in [
+            ("/a(/|$)(?<rest>.*)", "/$rest", "/$2"),
+            (r"/(?:a)\([(](?P<id>\d+)", "/${id}x/$host", "/$1x/$host"),
+            ("/(.*)", "/$1$rest", "/$1$rest"),
+        ] {
+            assert_eq!(with_numbered_groups(path, target), expected, "{path}");
+        }
+    }
 
     #[test]
     fn only_known_variables_become_operators() {

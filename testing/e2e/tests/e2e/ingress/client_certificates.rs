@@ -177,13 +177,26 @@ fn a_backend_is_verified_and_gets_a_client_certificate() {
             secret("other", &[("ca.crt", &other.pem())]),
             ingress("a", &[MTLS], &["Prefix a.x.test/ app"])
                 + &to("trusted", "clients")
-                + &to("untrusted", "other"),
+                + &to("untrusted", "other")
+                + &to("broken", "missing"),
+            ingress(
+                "without-secret",
+                &[("backend-protocol", "HTTPS"), ("upstream-vhost", "a.x.test")],
+                &[
+                    "Prefix trusted.test/b itself",
+                    "Prefix untrusted.test/b itself",
+                    "Prefix broken.test/b itself",
+                ],
+            ),
         ]
     });
     let Some(Site { engines, .. }) = site else { return };
     engines.check(&[
         get("its CA", "trusted.test/").backend_header("ssl-client-subject-dn", "CN=proxy"),
         get("another CA", "untrusted.test/").status(503),
+        get("the host's other Ingress", "trusted.test/b").backend_header("ssl-client-subject-dn", "CN=proxy"),
+        get("the host's other Ingress", "untrusted.test/b").status(503),
+        get("verification that cannot be enforced", "broken.test/b").status(500),
     ]);
 }
 

@@ -269,6 +269,14 @@ groups:
     - {EnvoyProxy: p, geoIP: {provider: {type: MaxMind, maxMind: {cityDbSource: {local: {path: /a.mmdb}}}}}}
     - {ConfigMap: nginx, data: {enable-real-ip: "true", forwarded-for-header: X-Client, use-geoip2: "true", allow-snippet-annotations: "true"}}
     - {<<: *ingress, annotations: {nginx.ingress.kubernetes.io/configuration-snippet: "proxy_set_header X-A $geoip2_city_country_code;"}}
+  - name: the risk level and the http-snippet
+    given:
+    - {ConfigMap: nginx, data: {annotations-risk-level: High, http-snippet: "add_header X-A b;"}}
+    - {<<: *ingress, annotations: {nginx.ingress.kubernetes.io/server-alias: b.test}}
+  - name: forbidden words
+    given:
+    - {ConfigMap: nginx, data: {annotation-value-word-blocklist: b.test}}
+    - {<<: *ingress, annotations: {nginx.ingress.kubernetes.io/server-alias: b.test}}
   - name: the client's address from the PROXY protocol
     given:
     - {ConfigMap: nginx, data: {use-proxy-protocol: "true", proxy-real-ip-cidr: 10.0.0.1}}

@@ -6,7 +6,7 @@ use portcullis_model::{
     Template, WeightedBackend,
 };
 
-use super::{ErrorTarget, Snippet, nested_locations, other, rewrite_module, words};
+use super::{ErrorTarget, Snippet, cookie_flags, nested_locations, report_other, rewrite_module, words};
 use crate::attachment::ingress::access::{address_rule, size};
 use crate::attachment::ingress::backend_tls::host_name;
 use crate::attachment::ingress::error_pages::statuses;
@@ -47,7 +47,7 @@ impl BlockReader<'_, '_> {
                 None => self.simple_directive(&words(directive)),
             };
             if result.is_none() && errors == self.reader.validator.error_count() {
-                other(self.reader, self.at, directive);
+                report_other(&mut self.reader.validator, &self.at.path, directive);
             }
         }
     }
@@ -57,7 +57,8 @@ impl BlockReader<'_, '_> {
         let mut nested = std::mem::take(&mut self.snippet.nested_locations);
         nested.sort_by_key(|(precedence, _)| *precedence);
         self.snippet.directives.splice(..0, nested.into_iter().map(|(_, directive)| directive));
-        let (mut headers, mut action) = (Vec::new(), None);
+        let mut headers = Vec::new();
+        let mut action = None;
         let lowered = self.snippet.directives.iter().try_for_each(|directive| {
             match directive {
                 Directive::Response(edit) => headers.push(fixed_header(edit)?),
@@ -132,16 +133,11 @@ impl BlockReader<'_, '_> {
     }
 
     fn simple_directive(&mut self, words: &[&str]) -> Option<()> {
-        let (reader, at) = (&mut *self.reader, self.at);
+        let reader = &mut *self.reader;
+        let at = self.at;
         match *words {
             [name @ ("allow" | "deny"), text] if self.context != Context::Conditional => {
-                let action =
-                    if name == "allow" { AuthorizationAction::Allow } else { AuthorizationAction::Deny };
-                self.snippet.addresses.push(address_rule(
-                    reader,
-                    &Setting { text, path: at.path.clone() },
-                    action,
-                )?);
+                self.address(name, text)?;
             }
             _ if self.context == Context::LimitExcept => return None,
             ["return" | "rewrite" | "set", ..] => {
@@ -170,20 +166,41 @@ impl BlockReader<'_, '_> {
                 if self.context == Context::Conditional =>
             {
                 for (header, value) in header_lines(name, lines)? {
-                    let (header, value) =
-                        (header_name(reader, at, header)?, rewrite_module::with_groups(reader, at, value)?);
+                    let header = header_name(reader, at, header)?;
+                    let value = rewrite_module::with_groups(reader, at, value)?;
                     self.snippet.directives.push(Directive::RequestHeader(header, value));
                 }
             }
             _ if self.context == Context::Conditional => return None,
+            ["proxy_cookie_flags", name, ref flags @ ..] => self.cookie_flags(name, flags),
             _ => self.setting(words)?,
         }
         Some(())
     }
 
+    fn address(&mut self, directive: &str, text: &str) -> Option<()> {
+        let action =
+            if directive == "allow" { AuthorizationAction::Allow } else { AuthorizationAction::Deny };
+        let rule = address_rule(self.reader, &Setting { text, path: self.at.path.clone() }, action)?;
+        self.snippet.addresses.push(rule);
+        Some(())
+    }
+
+    fn cookie_flags(&mut self, name: &str, flags: &[&str]) {
+        if let Some(edit) = cookie_flags::edit(name, flags) {
+            self.snippet.directives.push(Directive::Response(edit));
+        } else if name != "off" {
+            let problem =
+                "proxy_cookie_flags has no effect, unless it names a cookie and only adds attributes";
+            self.reader.validator.partly_ignored(&self.at.path, problem);
+        }
+    }
+
     /// The directives that cannot stand in `if`.
     fn setting(&mut self, words: &[&str]) -> Option<()> {
-        let (reader, at, snippet) = (&mut *self.reader, self.at, &mut *self.snippet);
+        let reader = &mut *self.reader;
+        let snippet = &mut *self.snippet;
+        let at = self.at;
         match *words {
             ["proxy_set_header" | "grpc_set_header", _, _] if self.context == Context::Server => {
                 reader.validator.partly_ignored(
@@ -221,20 +238,27 @@ impl BlockReader<'_, '_> {
                 snippet.intercepts_errors = Some(flag == "on");
             }
             ["proxy_pass", url] if self.context == Context::Location => self.proxy_pass(url)?,
-            ["proxy_ssl_name", name] if self.context != Context::Location => {
+            ["proxy_ssl_name" | "grpc_ssl_name", name] if self.context != Context::Location => {
                 snippet.backend_name = Some(host_name(name)?);
             }
-            ["real_ip_header", source] => {
-                if !reader.class.defaults.as_ref().is_some_and(|defaults| defaults.finds_clients_in(source)) {
-                    let problem = "real_ip_header must name the source that the ConfigMap configures for the whole Gateway";
-                    return reader.invalid(at, problem);
-                }
+            ["real_ip_header", source] => self.real_ip_header(source)?,
+            ["modsecurity", "on"] | ["modsecurity_rules" | "modsecurity_rules_file", _] => {
+                reader.class.waf.report_setting(&mut reader.validator, &at.path);
             }
             // The defaults.
-            ["real_ip_recursive", "on"] | ["proxy_ssl_verify" | "proxy_redirect", "off"] => {}
+            ["real_ip_recursive", "on"] | ["modsecurity" | "proxy_ssl_verify" | "proxy_redirect", "off"] => {}
             _ => return None,
         }
         Some(())
+    }
+
+    fn real_ip_header(&mut self, source: &str) -> Option<()> {
+        if self.reader.class.defaults.as_ref().is_some_and(|defaults| defaults.finds_clients_in(source)) {
+            return Some(());
+        }
+        let problem =
+            "real_ip_header must name the source that the ConfigMap configures for the whole Gateway";
+        self.reader.invalid(self.at, problem)
     }
 
     fn header(&mut self, name: &str, value: &str, is_added: bool) -> Option<()> {
@@ -258,10 +282,10 @@ impl BlockReader<'_, '_> {
                 status.unwrap_or(302),
                 read_template(self.reader, self.at, target)?,
             ))
+        } else if target.starts_with('@') && new_status == Some("") {
+            ErrorTarget::Named(target.to_owned())
         } else {
-            ErrorTarget::Named(
-                (target.starts_with('@') && new_status == Some("")).then(|| target.to_owned())?,
-            )
+            return None;
         };
         self.snippet.error_pages.push((statuses, target));
         Some(())

@@ -55,7 +55,8 @@ pub(super) fn conditional(
         }
         _ => return None,
     };
-    let (path, ignores_case) = (Template(vec![TemplatePart::Path]), arguments.first() == Some(&"~*"));
+    let path = Template(vec![TemplatePart::Path]);
+    let ignores_case = arguments.first() == Some(&"~*");
     let directive = rewrite_module::if_matches(reader, at, &path, (&pattern, ignores_case), block)?;
     Some((precedence, directive))
 }

@@ -63,7 +63,8 @@ pub(in crate::attachment::ingress) fn rewrite(
         "break" => RewriteFlag::Break,
         _ => return None,
     };
-    let (path, target) = (Template(vec![TemplatePart::Path]), with_groups(reader, at, target)?);
+    let path = Template(vec![TemplatePart::Path]);
+    let target = with_groups(reader, at, target)?;
     with_pattern(reader, at, &path, (pattern, false), |pattern| Directive::Rewrite { pattern, target, flag })
 }
 
@@ -112,7 +113,9 @@ pub(super) fn if_matches(
 fn without_parentheses<'w>(words: &[&'w str]) -> Option<Vec<&'w str>> {
     let mut words = words.to_vec();
     let last = words.pop()?.strip_suffix(')')?;
-    words.extend((!last.is_empty()).then_some(last));
+    if !last.is_empty() {
+        words.push(last);
+    }
     let first = words.first()?.strip_prefix('(')?;
     words.splice(..1, (!first.is_empty()).then_some(first));
     Some(words)
@@ -151,7 +154,7 @@ fn with_pattern(
 }
 
 /// A text in which `$1` to `$9` are known too.
-pub(super) fn with_groups(
+pub(in crate::attachment::ingress) fn with_groups(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
     text: &str,

@@ -1,0 +1,236 @@
+//! The `map` and `geo` variables of the `http-snippet`, as `set` and `if` at the start of the block that uses them.
+//!
+//! nginx evaluates one when it is first read. That gives the same value unless its input has changed by then, so such an
+//! input is an error.
+//!
+//! Source: the documentation of `ngx_http_map_module` and `ngx_http_geo_module`.
+
+use std::sync::Arc;
+
+use ipnet::{IpNet, Ipv4Net};
+use portcullis_api::ingress::snippet::Directive as Source;
+use portcullis_api::ingress::{Annotation, ConfigKey};
+use portcullis_model::{Directive, Substitution, Template, TemplatePart, ValueTest};
+
+use super::access::{client_address_problem, parse_network};
+use super::paths::{capturing, escaped};
+use super::reader::{AnnotationReader, Setting};
+use super::snippets::{with_groups, words};
+use super::variables;
+
+/// The most entries of a block that is used.
+const MAX_ENTRIES: usize = 128;
+/// The most maps that one block may use, directly or through others.
+const MAX_MAPS: usize = 8;
+
+/// Notes the maps that a template reads, for [`take_directives`]. One that cannot be evaluated exactly is an error.
+pub(super) fn note_variables(
+    reader: &mut AnnotationReader<'_>,
+    at: &Setting<'_>,
+    template: &Template,
+) -> Option<()> {
+    let class = reader.class;
+    for part in &template.0 {
+        if let TemplatePart::Variable(name) = part
+            && let Some(definition) = class.http_snippet.map(name)
+            && !reader.uses.maps.iter().any(|(noted, _)| noted == name)
+        {
+            let directives = MapReader { reader, at, name }.read(definition)?;
+            reader.uses.maps.push((Arc::clone(name), directives));
+        }
+    }
+    Some(())
+}
+
+/// The directives that set the variables noted since the last call. They must precede all others.
+pub(super) fn take_directives(reader: &mut AnnotationReader<'_>) -> Vec<Directive> {
+    std::mem::take(&mut reader.uses.maps).into_iter().flat_map(|(_, directives)| directives).collect()
+}
+
+struct MapReader<'r, 'a> {
+    reader: &'r mut AnnotationReader<'a>,
+    /// Where the variable is used.
+    at: &'r Setting<'r>,
+    name: &'r Arc<str>,
+}
+
+impl MapReader<'_, '_> {
+    fn read(&mut self, definition: &Source) -> Option<Vec<Directive>> {
+        let name = self.name;
+        self.reader.require_native_for(self.at, &format!("${name} of the http-snippet"))?;
+        let uses = &self.reader.uses;
+        if uses.open_maps.contains(name) || uses.open_maps.len() + uses.maps.len() >= MAX_MAPS {
+            return self.unsupported(&format!("it reads itself, or more than {MAX_MAPS} maps are used"));
+        }
+        if self.reader.variables.contains(name) {
+            return self.unsupported("a snippet sets it too");
+        }
+        let block = definition.block.as_deref().unwrap_or_default();
+        if block.len() > MAX_ENTRIES {
+            return self.unsupported(&format!("it has more than {MAX_ENTRIES} entries"));
+        }
+        let Some(entries) = block.iter().map(entry).collect::<Option<Vec<_>>>() else {
+            return self.unsupported("it has more than keys with their values");
+        };
+        self.reader.uses.open_maps.push(Arc::clone(name));
+        let directives = match *words(definition) {
+            ["map", input, _] => self.map(input, &entries),
+            ["geo", _] | ["geo", "$remote_addr", _] => self.geo(&entries),
+            _ => self.unsupported("only a map, or a geo of the client's address, is supported"),
+        };
+        self.reader.uses.open_maps.pop();
+        directives
+    }
+
+    /// A later directive overrides an earlier one: texts win over expressions, and of those the first.
+    fn map(&mut self, input: &str, entries: &[(&str, &str)]) -> Option<Vec<Directive>> {
+        let input = variables::read(self.reader, self.at, input)?;
+        self.require_constant(&input)?;
+        let mut default = Template::default();
+        let mut expressions = Vec::new();
+        let mut texts = Vec::new();
+        for &(key, text) in entries {
+            if let Some(expression) = key.strip_prefix('~') {
+                let value = with_groups(self.reader, self.at, text)?;
+                self.require_constant(&value)?;
+                let pattern = expression.strip_prefix('*').unwrap_or(expression);
+                let test = self.matches(pattern, expression.starts_with('*'))?;
+                expressions.insert(0, self.set_if(&input, test, value));
+                continue;
+            }
+            let value = variables::read(self.reader, self.at, text)?;
+            self.require_constant(&value)?;
+            if key == "default" {
+                default = value;
+            } else {
+                let key = key.strip_prefix('\\').unwrap_or(key);
+                let test = self.matches(&format!("^{}$", escaped(key)), true)?;
+                texts.push(self.set_if(&input, test, value));
+            }
+        }
+        let is_empty = ValueTest::Equals(Template::default());
+        let unless_empty = Directive::If { value: input, test: is_empty, invert: true, block: expressions };
+        let mut directives = vec![Directive::Set(Arc::clone(self.name), default), unless_empty];
+        directives.extend(texts);
+        Some(directives)
+    }
+
+    /// The narrowest network comes last, and so wins.
+    fn geo(&mut self, entries: &[(&str, &str)]) -> Option<Vec<Directive>> {
+        if let Some(problem) = client_address_problem(self.reader) {
+            return self.unsupported(&problem);
+        }
+        let mut default = Template::default();
+        let mut networks = Vec::new();
+        for &(key, text) in entries {
+            if text.contains(char::is_control) {
+                return self.unsupported("a value has control characters");
+            }
+            let value = Template(vec![TemplatePart::Text(text.into())]);
+            if key == "default" {
+                default = value;
+            } else if let Some(network) = parse_network(key) {
+                networks.push((network, value));
+            } else {
+                return self.unsupported(&format!("{key:?} is neither an address nor a CIDR"));
+            }
+        }
+        networks.sort_by_key(|(network, _)| network.prefix_len());
+        let client = Template(vec![TemplatePart::ClientIp]);
+        let mut directives = vec![Directive::Set(Arc::clone(self.name), default)];
+        for (network, value) in networks {
+            let expression = match network {
+                IpNet::V4(network) => ipv4_expression(network),
+                IpNet::V6(host) if host.prefix_len() == host.max_prefix_len() => format!("^{}$", host.addr()),
+                IpNet::V6(_) => return self.unsupported("it has an IPv6 network"),
+            };
+            let test = self.matches(&expression, false)?;
+            directives.push(self.set_if(&client, test, value));
+        }
+        Some(directives)
+    }
+
+    fn matches(&mut self, expression: &str, ignores_case: bool) -> Option<ValueTest> {
+        match capturing(expression, ignores_case) {
+            Ok(pattern) => Some(ValueTest::Matches(pattern)),
+            Err(error) => self.unsupported(&error.to_string()),
+        }
+    }
+
+    fn set_if(&self, input: &Template, test: ValueTest, value: Template) -> Directive {
+        let block = vec![Directive::Set(Arc::clone(self.name), value)];
+        Directive::If { value: input.clone(), test, invert: false, block }
+    }
+
+    /// Reports a template whose value a directive may change during the request.
+    fn require_constant(&mut self, template: &Template) -> Option<()> {
+        let reader = &*self.reader;
+        let may_change = |part: &TemplatePart| match part {
+            TemplatePart::Path
+            | TemplatePart::Query
+            | TemplatePart::QuerySeparator
+            | TemplatePart::Parameter(_) => {
+                reader.ingress.has(Annotation::RewriteTarget) || snippets_contain(reader, "rewrite")
+            }
+            TemplatePart::Header(_) | TemplatePart::Cookie(_) => snippets_contain(reader, "_input_headers"),
+            TemplatePart::Variable(name) => {
+                reader.variables.contains(name) && !Substitution::GROUP_NAMES.contains(&&**name)
+            }
+            _ => false,
+        };
+        if template.0.iter().any(may_change) {
+            return self.unsupported("the Ingress may change what it reads");
+        }
+        Some(())
+    }
+
+    fn unsupported<T>(&mut self, reason: &str) -> Option<T> {
+        let name = self.name;
+        self.reader.invalid(self.at, format_args!("${name} of the http-snippet cannot be used: {reason}"))
+    }
+}
+
+/// The key and the value. `None` for a parameter such as `hostnames` or `include`.
+fn entry(directive: &Source) -> Option<(&str, &str)> {
+    match (&*words(directive), &directive.block) {
+        (&[key, value], None) if key != "include" => Some((key, value)),
+        _ => None,
+    }
+}
+
+fn snippets_contain(reader: &AnnotationReader<'_>, word: &str) -> bool {
+    let own = [Annotation::ConfigurationSnippet, Annotation::ServerSnippet];
+    let own = own.map(|annotation| reader.ingress.value_of(annotation));
+    let of_class = [ConfigKey::LocationSnippet, ConfigKey::ServerSnippet];
+    let of_class = of_class.map(|key| reader.class.config.get(key));
+    own.into_iter().chain(of_class).flatten().any(|text| text.contains(word))
+}
+
+/// An expression for the addresses of a network, as `$remote_addr` writes them.
+fn ipv4_expression(network: Ipv4Net) -> String {
+    let ranges = network.network().octets().into_iter().zip(network.broadcast().octets());
+    let octet = |(first, last): (u8, u8)| {
+        if first == u8::MIN && last == u8::MAX {
+            return "[0-9]+".to_owned();
+        }
+        let values: Vec<String> = (first..=last).map(|value| value.to_string()).collect();
+        format!("(?:{})", values.join("|"))
+    };
+    format!("^{}$", ranges.map(octet).collect::<Vec<_>>().join(r"\."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_expression_of_a_network_has_each_octets_range() {
+        for (network, expected) in [
+            ("10.1.2.3/32", r"^(?:10)\.(?:1)\.(?:2)\.(?:3)$"),
+            ("10.5.0.0/14", r"^(?:10)\.(?:4|5|6|7)\.[0-9]+\.[0-9]+$"),
+            ("0.0.0.0/0", r"^[0-9]+\.[0-9]+\.[0-9]+\.[0-9]+$"),
+        ] {
+            assert_eq!(ipv4_expression(network.parse().unwrap()), expected);
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! The annotations of other Ingress controllers. ingress-nginx ignores them too, but their author may rely on one.
+
+use super::reader::{AnnotationReader, annotation_field, is_off};
+
+const PREFIXES: [&str; 15] = [
+    "alb.ingress.kubernetes.io",
+    "appgw.ingress.kubernetes.io",
+    "appprotect.f5.com",
+    "haproxy-ingress.github.io",
+    "haproxy.com",
+    "haproxy.org",
+    "haproxy.router.openshift.io",
+    "higress.io",
+    "ingress.pomerium.io",
+    "k8s.apisix.apache.org",
+    "konghq.com",
+    "nginx.com",
+    "nginx.org",
+    "projectcontour.io",
+    "traefik.ingress.kubernetes.io",
+];
+
+/// The words that the names of their protections have.
+const PROTECTING_WORDS: &str = "allow allowed allowlist auth blacklist blocklist cidrs deny denylist jwt limit \
+    middlewares plugins policies policy protect snippet snippets waf wafv2 whitelist";
+
+/// Whether the part of a key before its slash is that of another controller, and so no misspelling.
+pub(super) fn is_prefix(prefix: &str) -> bool {
+    PREFIXES.contains(&prefix)
+}
+
+pub(super) fn report_protections(reader: &mut AnnotationReader<'_>) {
+    for (key, value) in reader.ingress.metadata.annotations.iter().flatten() {
+        if is_protection(key) && !is_off(value.trim()) {
+            let reason = "it is for another controller, so what it protects is served without it";
+            reader.validator.ignored(&annotation_field(key), reason);
+        }
+    }
+}
+
+fn is_protection(key: &str) -> bool {
+    let Some((prefix, name)) = key.split_once('/') else { return false };
+    let has_word = |word: &str| name.split(['-', '_', '.']).any(|own| own == word);
+    let protects = || PROTECTING_WORDS.split_whitespace().any(has_word);
+    is_prefix(prefix) && protects() && !has_word("cors") && !has_word("ssl")
+}

@@ -1,0 +1,24 @@
+//! `proxy_cookie_flags`, as far as it adds attributes to a cookie that it names.
+
+use portcullis_model::{HeaderName, ResponseEdit};
+
+/// The edit for a name and its flags. `None` for a regular expression, and for a flag that removes an attribute.
+pub(super) fn edit(name: &str, flags: &[&str]) -> Option<ResponseEdit> {
+    if name.contains(['~', '$']) || HeaderName::new(name).is_none() {
+        return None;
+    }
+    let attributes: String = flags.iter().copied().map(attribute).collect::<Option<_>>()?;
+    (!attributes.is_empty()).then(|| ResponseEdit::CookieAttributes(name.into(), attributes.into()))
+}
+
+/// If a cookie has it already, clients take the last (RFC 6265, section 5.3).
+fn attribute(flag: &str) -> Option<&'static str> {
+    match flag.to_ascii_lowercase().as_str() {
+        "secure" => Some("; Secure"),
+        "httponly" => Some("; HttpOnly"),
+        "samesite=strict" => Some("; SameSite=Strict"),
+        "samesite=lax" => Some("; SameSite=Lax"),
+        "samesite=none" => Some("; SameSite=None"),
+        _ => None,
+    }
+}
