@@ -98,6 +98,14 @@ impl BodyFilter for BodyPrefix {
     }
 }
 
+/// What [`BodyBuffer::poll_collect`] has taken of a body.
+pub(crate) enum Collected {
+    /// All of it, without its trailers.
+    Whole(Bytes),
+    /// Its start, up to and including the chunk that did not fit.
+    Start(BodyChunk),
+}
+
 /// Collects a body, up to a limit. Its bytes count against the worker's budget until it is dropped.
 pub struct BodyBuffer {
     data: Vec<u8>,
@@ -145,6 +153,26 @@ impl BodyBuffer {
             self.cpu.run(|| self.data.extend_from_slice(&chunk.data));
             if chunk.is_last || self.data.len() > self.limit {
                 return Poll::Ready(Ok(BodyChunk { data: std::mem::take(&mut self.data).into(), ..chunk }));
+            }
+        }
+    }
+
+    /// Like [`Self::poll_fill`], but a spent budget ends the collection instead of the request.
+    pub(crate) fn poll_collect(
+        &mut self,
+        cx: &mut Context<'_>,
+        source: &mut dyn BodySource,
+    ) -> Poll<Result<Collected, Stop>> {
+        loop {
+            let chunk = ready!(self.cpu.poll_in_turn(cx, |cx| source.poll_chunk(cx)))?;
+            self.cpu.run(|| self.data.extend_from_slice(&chunk.data));
+            let fits = self.data.len() <= self.limit && self.reservation.grow(chunk.data.len());
+            if !fits {
+                let data = std::mem::take(&mut self.data).into();
+                return Poll::Ready(Ok(Collected::Start(BodyChunk { data, ..chunk })));
+            }
+            if chunk.is_last {
+                return Poll::Ready(Ok(Collected::Whole(std::mem::take(&mut self.data).into())));
             }
         }
     }

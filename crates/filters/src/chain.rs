@@ -19,6 +19,7 @@ use crate::host::{Host, ServiceId};
 use crate::implied;
 use crate::passed::{PassedFilter, RuleFilter};
 use crate::registry::CompiledFilter;
+use crate::request_buffer::UnsizedBodyFilter;
 use crate::router::RouterStep;
 
 /// The compiled filters of a listener, a rule or a backend.
@@ -111,6 +112,14 @@ impl Chain {
     #[must_use]
     pub fn grpc_web() -> Chain {
         Chain { filters: [CompiledFilter::GrpcWeb(Box::new(GrpcWebFilter))].into(), ..Chain::default() }
+    }
+
+    /// The chain that gives a body of unknown length a Content-Length. It runs last, so that nothing is buffered for a request
+    /// that is denied.
+    #[must_use]
+    pub fn unsized_body() -> Chain {
+        let filter = CompiledFilter::UnsizedBody(Box::new(UnsizedBodyFilter));
+        Chain { filters: [filter].into(), ..Chain::default() }
     }
 
     /// The clusters that its filters send requests to, indexed by [`ServiceId`].

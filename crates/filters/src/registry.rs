@@ -149,6 +149,7 @@ register! {
         GrpcWeb(crate::grpc_web::GrpcWebFilter),
         HealthCheck(crate::implied::HealthCheckFilter),
         LateHeaders(crate::implied::LateHeadersFilter),
+        UnsizedBody(crate::request_buffer::UnsizedBodyFilter),
     }
 }
 

@@ -108,9 +108,9 @@ pub use protection::{
     Access, Protection, ProtectionCategory, ProtectionComparer, ProtectionLoss, Protections, Reach,
 };
 pub use reason::Reason;
-pub use retry::{Retry, RetryOptions, RetryTrigger};
+pub use retry::{ResendPolicy, Retry, RetryOptions, RetryTrigger};
 pub use route::{Action, Failure, FailureReason, Forward, Route, Rule, Target, Timeouts, WeightedBackend};
-pub use rule_options::{CatchAll, PathRank, PathSource, RuleOptions, RuleTracing, Upgrade};
+pub use rule_options::{CatchAll, IngressProxying, PathRank, PathSource, RuleOptions, RuleTracing, Upgrade};
 pub use secret_parameters::SecretParameters;
 pub use shared_list::{Difference, Items, SharedList};
 pub use shared_map::SharedMap;

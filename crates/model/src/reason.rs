@@ -206,6 +206,8 @@ reasons! {
     Overloaded = "overloaded",
     /// The endpoint reset a gRPC call whose `grpc-timeout` had expired.
     DeadlineExceeded = "deadline_exceeded",
+    /// The backend of an Ingress responded with `X-Accel-Redirect`, which is not followed (502).
+    AccelRedirect = "accel_redirect",
 }
 
 impl From<crate::FailureReason> for Reason {

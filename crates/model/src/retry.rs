@@ -25,7 +25,7 @@ pub struct Retry {
     pub options: RetryOptions,
 }
 
-/// Retry settings that only Envoy Gateway's `retry` has.
+/// Retry settings that an HTTPRoute's `retry` lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RetryOptions {
@@ -36,6 +36,25 @@ pub struct RetryOptions {
     pub max_backoff: Option<Duration>,
     /// After this many attempts, a request moves on to the fallback backends. Zero leaves that to their health.
     pub attempts_per_priority: u32,
+    /// Further retries, of requests that an endpoint may have processed.
+    #[serde(skip_serializing_if = "is_default")]
+    pub resend: Option<ResendPolicy>,
+}
+
+/// When a request is retried although an endpoint has received it.
+///
+/// Source: nginx's `proxy_next_upstream`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ResendPolicy {
+    /// If the endpoint closes the connection, or resets the stream, without a response.
+    pub after_reset: bool,
+    /// If a timeout of [`IngressProxying`](crate::IngressProxying) expires before the response.
+    pub after_timeout: bool,
+    /// If the response has one of these statuses.
+    pub codes: Vec<u16>,
+    /// Whether this applies to every method, and not only to the idempotent ones (RFC 9110 §9.2.2).
+    pub any_method: bool,
 }
 
 /// A kind of failure that is retried.

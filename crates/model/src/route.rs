@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
 use crate::{
-    Age, CatchAll, ClusterKey, Cors, CustomResponse, ExternalAuth, Filter, FilterKinds, HostPattern, Match,
-    Mirror, Origin, PathRank, Redirect, Retry, RuleId, RuleOptions,
+    Age, CatchAll, ClusterKey, Cors, CustomResponse, ExternalAuth, Filter, FilterKinds, HostPattern,
+    IngressProxying, Match, Mirror, Origin, PathRank, Redirect, Retry, RuleId, RuleOptions,
 };
 
 /// A route as attached to one listener.
@@ -69,6 +69,13 @@ impl Rule {
     #[must_use]
     pub fn catch_all(&self) -> Option<CatchAll> {
         self.options.as_ref()?.catch_all
+    }
+
+    /// How it forwards requests, if it is a rule of an Ingress.
+    #[inline]
+    #[must_use]
+    pub fn proxying(&self) -> Option<&IngressProxying> {
+        self.options.as_ref()?.proxying.as_ref()
     }
 
     /// The kinds of its own filters and of its backends' filters.

@@ -47,6 +47,9 @@ pub struct RuleOptions {
     /// Set if it ranks as `/` against the rules of other namespaces.
     #[serde(skip_serializing_if = "is_default")]
     pub catch_all: Option<CatchAll>,
+    /// Set if it is a rule of an Ingress, and forwards requests.
+    #[serde(skip_serializing_if = "is_default")]
+    pub proxying: Option<IngressProxying>,
     /// Which policies the rule's settings came from.
     #[serde(skip_serializing_if = "is_default")]
     pub effective_policy: Option<Arc<EffectivePolicy>>,
@@ -69,6 +72,33 @@ impl Rule {
     pub fn forwarding(&self) -> Option<Forwarding> {
         self.options.as_ref()?.forwarding
     }
+}
+
+/// How a rule forwards requests to backends that were written for nginx.
+///
+/// A response with [`ACCEL_REDIRECT`](Self::ACCEL_REDIRECT) becomes a 502. nginx would follow it, which here could reach the
+/// paths of another namespace. Passed on, it would be an empty success in place of the content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct IngressProxying {
+    /// How long an attempt may wait for the next data of the response. It replaces the rule's idle timeout meanwhile.
+    #[serde(with = "crate::serial::time")]
+    pub read_timeout: Duration,
+    /// The same for an endpoint that does not read the request.
+    #[serde(with = "crate::serial::time")]
+    pub send_timeout: Duration,
+    /// Whether a body of unknown length is buffered, so that the backend gets a Content-Length. That never applies to gRPC
+    /// calls or upgrades.
+    pub buffers_bodies: bool,
+    /// Whether mirrors get the request's body.
+    pub mirrors_bodies: bool,
+}
+
+impl IngressProxying {
+    /// The response header with which a backend asks nginx to serve another path in place of its response.
+    pub const ACCEL_REDIRECT: &str = "x-accel-redirect";
+    /// The most bytes of a body that are buffered. It is as much as Envoy keeps of any request for a retry.
+    pub const MAX_BUFFER_BYTES: u32 = 8 << 20;
 }
 
 /// Ranks a rule as nginx ranks a location, whatever the listener's [`RouteOrder`](crate::RouteOrder). A regular expression

@@ -149,7 +149,10 @@ impl ProxyError {
             Reason::Unsupported => 501,
             Reason::Misdirected => 421,
             Reason::HeadTooLarge => 431,
-            Reason::UpstreamReset | Reason::UpstreamProtocol | Reason::AnswerTooLarge => 502,
+            Reason::UpstreamReset
+            | Reason::UpstreamProtocol
+            | Reason::AnswerTooLarge
+            | Reason::AccelRedirect => 502,
             Reason::NoEndpoint
             | Reason::EndpointForbidden
             | Reason::ZeroWeight

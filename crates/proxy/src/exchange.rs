@@ -311,7 +311,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
             }
             CompiledAction::Forward(backends) => {
                 self.apply_forwarded_host(entry.rule());
-                if let Some(hooks) = RequestHooks::grpc_web(self.ctx, &self.scratch.request) {
+                if let Some(hooks) = RequestHooks::before_forwarding(self.ctx, matched, &self.scratch.request)
+                {
                     Box::pin(self.run_request_hooks(hooks)).await?;
                 }
                 let ctx @ ConnectionContext { client, worker, .. } = self.ctx;

@@ -197,6 +197,14 @@ impl Directives {
     }
 }
 
+impl ErrorPage {
+    /// A page that has this status and no body.
+    #[must_use]
+    pub fn empty(status: u16) -> ErrorPage {
+        ErrorPage::Directives(vec![Directive::Return(status, Template::default())])
+    }
+}
+
 impl ErrorPages {
     /// The headers of the replaced response that a client needs to try again.
     pub const KEPT_HEADERS: [&str; 4] =

@@ -33,7 +33,7 @@ pub(super) struct Attempts<'r> {
     pub(super) picker: EndpointPicker,
     /// The deadline for all attempts together.
     deadline: Option<Instant>,
-    idempotent: bool,
+    pub(super) idempotent: bool,
     pub(super) requirement: ProtocolRequirement,
     /// The number of retries so far.
     retries: u32,
@@ -159,7 +159,8 @@ impl<'r> Attempts<'r> {
     ) -> Result<Next, ProxyError> {
         self.picker.policy().inspect(|policy| policy.on_failure(&error));
         let is_final = has_response
-            || matches!(error.reason, Reason::UpstreamOverflow | Reason::Overloaded | Reason::Idle);
+            || matches!(error.reason, Reason::UpstreamOverflow | Reason::Overloaded)
+            || (error.reason == Reason::Idle && !self.resends_after_timeout());
         if is_final || error.is_client_fault() || self.expired() || !outgoing.can_rewind() {
             return Err(error);
         }
@@ -185,6 +186,11 @@ impl<'r> Attempts<'r> {
             None => self.retries == 0 && self.picker.endpoints() > 1 && error.stage == Stage::Connect,
         };
         if retried { Ok(self.next_retry(error.stage == Stage::Connect)) } else { Err(error) }
+    }
+
+    fn resends_after_timeout(&self) -> bool {
+        let resend = self.policy().and_then(|retry| retry.options.resend.as_ref());
+        resend.is_some_and(|resend| resend.after_timeout)
     }
 
     /// The error that the client gets for a final failure.
@@ -225,6 +231,9 @@ impl<'r> Attempts<'r> {
     /// `unreachable`: the last connect failed, so ejected endpoints are a last resort.
     pub(super) fn next_retry(&mut self, unreachable: bool) -> Next {
         self.retries += 1;
+        if let Some(options) = &self.options {
+            options.on_retry();
+        }
         self.picker.next(unreachable);
         Next::Retry
     }

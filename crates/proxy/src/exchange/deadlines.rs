@@ -41,6 +41,18 @@ impl<P: PartialEq> IdleTimeout<P> {
         IdleTimeout { timeout, progress, until: None }
     }
 
+    /// Changes its length. A different one restarts it.
+    pub(super) fn set_timeout(&mut self, timeout: Duration) {
+        if timeout != self.timeout {
+            self.timeout = timeout;
+            self.restart();
+        }
+    }
+
+    pub(super) fn restart(&mut self) {
+        self.until = None;
+    }
+
     /// When it expires. `None` while the exchange does not wait for this side. Any change of `progress` restarts
     /// it.
     pub(super) fn until(&mut self, is_waiting: bool, progress: P) -> Option<Instant> {

@@ -35,6 +35,7 @@ pub(super) fn spawn_all(
     matched: RouteMatch<'_>,
 ) {
     let (worker, router) = (ctx.worker, bound.chain.router());
+    let has_body = matched.entry.rule().proxying().is_none_or(|proxying| proxying.mirrors_bodies);
     for mirror in
         router.sample_mirrors(&scratch.request, || worker.random()).filter_map(|id| bound.service(id))
     {
@@ -44,16 +45,21 @@ pub(super) fn spawn_all(
         };
         let formatter = RequestFormatter::new(ctx.client, &scratch.request, record);
         let expanded = record.expands_headers.then(|| router.for_request(&formatter));
-        let Ok(head) =
+        let Ok(mut head) =
             expanded.as_ref().unwrap_or(router).mirrored_head(&scratch.request, matched.prefix_len)
         else {
             return;
         };
+        if !has_body {
+            head.remove_body();
+        }
         worker.metrics.mirrored.add(1);
         let limit = worker.shared.options.limits.mirror_bytes.0;
         let budget = worker.body_budget(Some(matched.namespace()));
         let queue = Queue::new(&budget, limit, head.framing() == Framing::None);
-        scratch.outgoing.mirror(MirrorSender::new(&queue));
+        if has_body {
+            scratch.outgoing.mirror(MirrorSender::new(&queue));
+        }
         let cpu_share = || worker.cpu_share(Some(matched.namespace()));
         if head.framing() != Framing::None {
             scratch.outgoing.mirror_turns.get_or_insert_with(|| Box::new(cpu_share()));

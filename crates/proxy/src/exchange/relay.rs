@@ -81,7 +81,7 @@ enum State {
 
 /// What an exchange waits for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum WaitingFor {
+pub(super) enum WaitingFor {
     /// The client to send or read.
     Client,
     /// The endpoint to read.
@@ -323,6 +323,10 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             return Ok(());
         }
         let scratch = &mut *self.exchange.scratch;
+        if self.attempts.options.as_ref().is_some_and(|options| options.is_accel_redirect(&scratch.response))
+        {
+            return Err(ProxyError::configuration(Reason::AccelRedirect));
+        }
         scratch.outgoing.commit();
         scratch.response.strip_hop_by_hop();
         self.attempts.on_final_response(self.exchange.ctx, &mut scratch.response);
@@ -352,7 +356,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
 
     /// Whether the response can and should be retried.
     fn should_retry(&self, policy: &Retry) -> bool {
-        retry_triggers::covers_response(policy, &self.exchange.scratch.response)
+        retry_triggers::covers_response(policy, &self.exchange.scratch.response, self.attempts.idempotent)
             && self.exchange.scratch.outgoing.can_rewind()
             && !self.deadlines.expired()
     }
@@ -437,6 +441,11 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
                 [client.map(|at| (at, Reason::ClientTimeout)), endpoint.map(|at| (at, Reason::SendTimeout))]
             }
             Some(options) => {
+                options.select_idle_timeout(match (waits_for_client, waits_for_endpoint) {
+                    (true, _) => WaitingFor::Client,
+                    (false, true) => WaitingFor::Endpoint,
+                    (false, false) => WaitingFor::Response,
+                });
                 let until = options.idle_until(Some((down.progress(), progress.0, progress.1)));
                 let reason = if waits_for_client { Reason::ClientTimeout } else { Reason::Idle };
                 [self.receive_deadline().map(|at| (at, Reason::ClientTimeout)), until.map(|at| (at, reason))]

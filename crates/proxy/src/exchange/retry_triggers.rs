@@ -1,7 +1,7 @@
 //! Which responses and failures a retry policy covers.
 
 use portcullis_http1::{Known, ResponseHead};
-use portcullis_model::{Retry, RetryTrigger};
+use portcullis_model::{ResendPolicy, Retry, RetryTrigger};
 
 use crate::error::{ProxyError, Replay, Source, Stage};
 use crate::reason::Reason;
@@ -10,13 +10,14 @@ use crate::reason::Reason;
 const GRPC_UNAVAILABLE: u8 = 14;
 
 /// Whether a response is to be retried.
-pub(super) fn covers_response(policy: &Retry, response: &ResponseHead) -> bool {
+pub(super) fn covers_response(policy: &Retry, response: &ResponseHead, is_idempotent: bool) -> bool {
     let status = response.status();
     let grpc_status = response.fields.known_value(Known::GrpcStatus);
     let grpc_status = grpc_status.and_then(|code| std::str::from_utf8(code).ok()?.parse::<u8>().ok());
     let triggers =
         policy.options.triggers.as_deref().unwrap_or(&[RetryTrigger::GrpcStatus(GRPC_UNAVAILABLE)]);
     policy.codes.contains(&status)
+        || resend_policy(policy, is_idempotent).is_some_and(|resend| resend.codes.contains(&status))
         || triggers.iter().any(|trigger| match trigger {
             RetryTrigger::ServerError => status >= 500,
             RetryTrigger::GatewayError => matches!(status, 502..=504),
@@ -32,6 +33,14 @@ pub(super) fn covers_response(policy: &Retry, response: &ResponseHead) -> bool {
 /// Whether an attempt that got no response is to be retried. Without triggers, that is if the backend cannot have
 /// processed the request, or an idempotent request timed out.
 pub(super) fn covers_failure(policy: &Retry, error: &ProxyError, is_idempotent: bool) -> bool {
+    let is_resent = resend_policy(policy, is_idempotent).is_some_and(|resend| match error.reason {
+        Reason::UpstreamReset => resend.after_reset,
+        Reason::Idle => resend.after_timeout,
+        _ => false,
+    });
+    if is_resent {
+        return true;
+    }
     let is_connect = error.stage == Stage::Connect;
     let is_refused = matches!(error.replay, Replay::Unprocessed | Replay::ConnectionLimit);
     let Some(triggers) = &policy.options.triggers else {
@@ -45,4 +54,9 @@ pub(super) fn covers_failure(policy: &Retry, error: &ProxyError, is_idempotent: 
             RetryTrigger::RefusedStream => is_refused,
             RetryTrigger::Conflict | RetryTrigger::GrpcStatus(_) => false,
         })
+}
+
+/// The policy for a request that an endpoint may have processed, if there is one for its method.
+fn resend_policy(policy: &Retry, is_idempotent: bool) -> Option<&ResendPolicy> {
+    policy.options.resend.as_ref().filter(|resend| is_idempotent || resend.any_method)
 }

@@ -4,11 +4,12 @@ use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
 use portcullis_filters::replace_host;
-use portcullis_http1::{Known, RequestHead};
-use portcullis_model::DynamicRewrite;
+use portcullis_http1::{Known, RequestHead, ResponseHead};
+use portcullis_model::{DynamicRewrite, IngressProxying};
 
 use super::ConnectionContext;
 use super::deadlines::IdleTimeout;
+use super::relay::WaitingFor;
 use super::session::Session;
 use crate::tables::BackendOptions;
 use crate::tunnel::TunnelTimeouts;
@@ -21,6 +22,7 @@ type Progress = (u64, (u64, usize), u64);
 pub(super) struct StreamOptions<'r> {
     idle_timeout: Option<Duration>,
     idle: RefCell<IdleTimeout<Option<Progress>>>,
+    proxying: Option<&'r IngressProxying>,
     /// The end of the maximum stream duration.
     pub(super) deadline: Option<Instant>,
     pub(super) session: Option<Session<'r>>,
@@ -39,6 +41,7 @@ impl<'r> StreamOptions<'r> {
         StreamOptions {
             idle_timeout: config.stream_idle_timeout,
             idle: RefCell::new(IdleTimeout::new(config.stream_idle_timeout.unwrap_or_default(), None)),
+            proxying: config.proxying.as_ref(),
             deadline: config.max_stream_duration.and_then(|duration| started.checked_add(duration)),
             session: config.session.as_ref().map(read),
             host_rewrite: config
@@ -70,6 +73,33 @@ impl<'r> StreamOptions<'r> {
     /// When the stream idle timeout expires. Any change of `progress` restarts it; `None` stands for no connection yet.
     pub(super) fn idle_until(&self, progress: Option<Progress>) -> Option<Instant> {
         self.idle.borrow_mut().until(true, progress)
+    }
+
+    /// Selects the idle timeout for what the exchange now waits for. Only an Ingress has several.
+    pub(super) fn select_idle_timeout(&self, waiting: WaitingFor) {
+        let Some(proxying) = self.proxying else { return };
+        let timeout = match waiting {
+            WaitingFor::Client | WaitingFor::Batch => self.idle_timeout.unwrap_or_default(),
+            WaitingFor::Endpoint => proxying.send_timeout,
+            WaitingFor::Response => proxying.read_timeout,
+        };
+        self.idle.borrow_mut().set_timeout(timeout);
+    }
+
+    /// The idle timeouts of an Ingress apply to each attempt, and others to the whole request.
+    pub(super) fn on_retry(&self) {
+        if self.proxying.is_some() {
+            self.idle.borrow_mut().restart();
+        }
+    }
+
+    /// Whether the backend of an Ingress expects the proxy to serve another path in place of this response.
+    pub(super) fn is_accel_redirect(&self, response: &ResponseHead) -> bool {
+        self.proxying.is_some()
+            && response
+                .fields
+                .get(IngressProxying::ACCEL_REDIRECT.as_bytes())
+                .is_some_and(|path| !path.is_empty())
     }
 
     /// The timeouts that continue after an upgrade.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_model::{
-    DynamicRewrite, Filter, HostSource, Listener, Rule, SessionPersistence, WeightedBackend,
+    DynamicRewrite, Filter, HostSource, IngressProxying, Listener, Rule, SessionPersistence, WeightedBackend,
 };
 
 use super::rule::WeightedBackends;
@@ -15,6 +15,7 @@ pub(crate) struct BackendOptions {
     /// How long a request may pass no data. If set, it replaces `body-timeout` and `upstream-send-timeout`; zero
     /// disables it.
     pub(crate) stream_idle_timeout: Option<Duration>,
+    pub(crate) proxying: Option<IngressProxying>,
     /// Never zero.
     pub(crate) max_stream_duration: Option<Duration>,
     pub(crate) session: Option<SessionPersistence>,
@@ -34,6 +35,7 @@ impl BackendOptions {
             stream_idle_timeout: own
                 .and_then(|own| own.stream_idle_timeout)
                 .or(inherited.timeouts.stream_idle),
+            proxying: rule.proxying().copied(),
             max_stream_duration: max_stream_duration.filter(|duration| !duration.is_zero()),
             session: session(&rule.filters),
             host_rewrite: host_rewrite(&rule.filters),
@@ -45,7 +47,9 @@ impl BackendOptions {
     pub(super) fn for_backend(&self, backend: &WeightedBackend) -> Option<Box<BackendOptions>> {
         let session = session(&backend.filters).or_else(|| self.session.clone());
         let host_rewrite = host_rewrite(&backend.filters).or_else(|| self.host_rewrite.clone());
-        let has_timeout = self.stream_idle_timeout.is_some() || self.max_stream_duration.is_some();
+        let has_timeout = self.stream_idle_timeout.is_some()
+            || self.proxying.is_some()
+            || self.max_stream_duration.is_some();
         (has_timeout || session.is_some() || host_rewrite.is_some() || self.fallback.is_some())
             .then(|| Box::new(BackendOptions { session, host_rewrite, ..self.clone() }))
     }

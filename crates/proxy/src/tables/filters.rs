@@ -87,6 +87,16 @@ impl BoundChain {
         BoundChain { chain, services, fetchers: Box::default() }
     }
 
+    /// The chain that buffers a body of unknown length. It has no settings, so all rules share it.
+    pub(crate) fn unsized_body() -> &'static BoundChain {
+        static CHAIN: LazyLock<BoundChain> = LazyLock::new(|| BoundChain {
+            chain: Chain::unsized_body(),
+            services: Box::default(),
+            fetchers: Box::default(),
+        });
+        &CHAIN
+    }
+
     /// The chain that translates gRPC-Web. It has no settings, so all listeners share it.
     pub(crate) fn grpc_web() -> &'static BoundChain {
         static CHAIN: LazyLock<BoundChain> = LazyLock::new(|| BoundChain {

@@ -5,6 +5,7 @@
 //! cannot but share), [`paths`] and [`rules`] (the result).
 
 mod access;
+mod affinity;
 mod backend_tls;
 mod backends;
 mod bindings;
@@ -28,11 +29,12 @@ mod host_users;
 mod hosts;
 mod http_snippet;
 mod log_format;
-mod metric_labels;
 mod maps;
+mod metric_labels;
 mod other_controllers;
 mod passthrough;
 mod paths;
+mod proxying;
 mod reader;
 mod reference;
 mod response_rewrites;

@@ -30,7 +30,7 @@ use portcullis_model::{
 
 use super::authorization::is_geo_ip_lookup;
 use super::{
-    dynamic_rewrite, external_auth, forwarding, implied, recompute, response_edits, route_guard,
+    dynamic_rewrite, external_auth, forwarding, implied, proxying, recompute, response_edits, route_guard,
     secret_parameters, session, translator,
 };
 use crate::ambiguous_paths;
@@ -221,7 +221,8 @@ fn disable(name: &str) -> (String, Any) {
 fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, String), EnvoyFilter> {
     let mut filters_in_order = BTreeMap::new();
     let moves = &context.listener.tuning.filter_order;
-    if (rule.filter_kinds().is_empty() && moves.is_empty()) || matches!(rule.action, Action::Fail(_)) {
+    let is_plain = rule.filter_kinds().is_empty() && moves.is_empty() && rule.proxying().is_none();
+    if is_plain || matches!(rule.action, Action::Fail(_)) {
         return filters_in_order;
     }
     filters_in_order.extend(forwarding::filter(rule, context).map(|filter| filter.at(0)));
@@ -246,8 +247,9 @@ fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, 
             filters_in_order.extend(guard.map(|guard| guard.at(order.position(filter.kind()))));
         }
     }
-    // These depend on the backends' filters too.
+    // These depend on the backends' filters, or on the rule's options.
     for (kind, filters) in [
+        (FilterKind::ProxyHeaders, proxying::filters(rule, context)),
         (FilterKind::Session, session::for_backends(rule, context)),
         (FilterKind::DynamicRewrite, dynamic_rewrite::check::filters(rule, context)),
     ] {

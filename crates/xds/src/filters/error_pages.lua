@@ -32,18 +32,24 @@ local function replace_headers(headers, page, kept)
   end
 end
 
+-- The headers and the body of the page, which is empty without a service. Nothing if the service gives no response.
+local function fetch_page(handle, settings, request, status)
+  if settings.cluster == "" then return { [":status"] = status }, "" end
+  request[":method"], request[":path"], request["x-code"] = "GET", "/", status
+  local options = { timeout_ms = settings.timeout_ms, return_duplicate_headers = true, send_xff = false }
+  local page, body = handle:httpCall(settings.cluster, request, nil, options)
+  -- Only a response that the service gave has this header.
+  if page["x-envoy-upstream-service-time"] then return page, body end
+end
+
 function envoy_on_response(handle)
   local settings, status = handle:filterContext():get("settings"), handle:headers():get(":status")
   local saved = contains(settings.statuses, tonumber(status)) and handle:streamInfo():dynamicMetadata():get(NAMESPACE)
   if not saved then return end
   -- The body must be held before the call, or it would be streamed to the client meanwhile.
   local has_body = handle:requestHeaders():get(":method") ~= "HEAD" and handle:body(true)
-  local request = saved.request
-  request[":method"], request[":path"], request["x-code"] = "GET", "/", status
-  local options = { timeout_ms = settings.timeout_ms, return_duplicate_headers = true, send_xff = false }
-  local page, body = handle:httpCall(settings.cluster, request, nil, options)
-  -- Only a response that the service gave has this header.
-  if not page["x-envoy-upstream-service-time"] then return end
+  local page, body = fetch_page(handle, settings, saved.request, status)
+  if not page then return end
   body = body and #body <= settings.max_page_bytes and body or ""
   if has_body then handle:body(true):setBytes(body) end
   replace_headers(handle:headers(), page, settings.kept)

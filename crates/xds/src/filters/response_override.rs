@@ -128,11 +128,11 @@ fn pattern(condition: &StringMatch) -> MatchPattern {
     }
 }
 
-fn regex(regex: String) -> MatchPattern {
+pub(super) fn regex(regex: String) -> MatchPattern {
     MatchPattern::SafeRegex(RegexMatcher { regex, engine_type: Some(EngineType::GoogleRe2(GoogleRe2 {})) })
 }
 
-fn single(input: Any, pattern: MatchPattern) -> Predicate {
+pub(super) fn single(input: Any, pattern: MatchPattern) -> Predicate {
     let value = StringMatcher { match_pattern: Some(pattern), ignore_case: false };
     let single = SinglePredicate {
         input: Some(TypedExtensionConfig { name: "response".to_owned(), typed_config: Some(input) }),

@@ -15,7 +15,7 @@ use envoy_types::pb::envoy::extensions::retry::host::previous_hosts::v3::Previou
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::google::protobuf::UInt64Value;
 use portcullis_model::{
-    Alpn, Cluster, Filter, Listener, Retry, RetryTrigger, Rule, Timeouts, UpstreamProtocol,
+    Alpn, Cluster, Filter, Listener, ResendPolicy, Retry, RetryTrigger, Rule, Timeouts, UpstreamProtocol,
 };
 
 use super::RuleContext;
@@ -81,7 +81,12 @@ pub(super) fn route_policy(rule: &Rule, context: &RuleContext<'_>) -> Option<Ret
     if is_default(rule) {
         return None;
     }
-    let policy = policy(rule.retry.as_deref(), &rule.timeouts);
+    let mut policy = policy(rule.retry.as_deref(), &rule.timeouts);
+    policy.per_try_idle_timeout = rule.proxying().map(|proxying| duration(proxying.read_timeout));
+    let resend = rule.retry.as_ref().and_then(|retry| retry.options.resend.as_ref());
+    if let Some(resend) = resend.filter(|resend| resend.any_method) {
+        ResendConditions::of(resend).add_to(&mut policy);
+    }
     if rule.retry.is_none() && context.has_backend(rule, may_speak_http2) {
         return Some(with_http2_attempts(policy));
     }
@@ -109,21 +114,57 @@ pub(crate) fn service_retries(retry: &Retry) -> core::RetryPolicy {
     }
 }
 
-/// If a rule has both `retry` and a `backendRequest` timeout, puts copies of its routes first that match idempotent
-/// methods and also retry that timeout. Envoy cannot limit one retry condition to some methods. It counts a timeout
-/// as a reset, so other resets of these requests are retried too. A policy's own list of triggers is left as it is.
+/// If a rule retries idempotent requests after more failures than others, puts copies of its routes first that match
+/// those methods. Envoy cannot limit one retry condition to some methods.
 pub(super) fn with_idempotent_retries(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
-    let has_default_triggers = rule.retry.as_ref().is_some_and(|retry| retry.options.triggers.is_none());
-    if !has_default_triggers || rule.timeouts.backend_request.is_none() {
-        return routes;
-    }
+    let Some(further) = idempotent_conditions(rule) else { return routes };
     let is_idempotent = header(":method", matcher(MatchPattern::SafeRegex(regex(IDEMPOTENT))));
     let retrying = routes.clone().into_iter().filter_map(|mut route| {
         let Some(Action::Route(action)) = &mut route.action else { return None };
-        action.retry_policy.as_mut()?.retry_on.push_str(",reset");
+        further.add_to(action.retry_policy.as_mut()?);
         Some(with_header_match(route, &is_idempotent))
     });
     retrying.chain(routes).collect()
+}
+
+/// Retry conditions for a request that an endpoint may have processed.
+struct ResendConditions<'r> {
+    /// Envoy counts a timeout as a reset, so it retries both or neither.
+    resets_and_timeouts: bool,
+    codes: &'r [u16],
+}
+
+impl ResendConditions<'_> {
+    fn of(resend: &ResendPolicy) -> ResendConditions<'_> {
+        ResendConditions {
+            resets_and_timeouts: resend.after_reset && resend.after_timeout,
+            codes: &resend.codes,
+        }
+    }
+
+    fn add_to(&self, policy: &mut RetryPolicy) {
+        if self.resets_and_timeouts {
+            policy.retry_on.push_str(",reset");
+        }
+        if !self.codes.is_empty() {
+            policy.retry_on.push_str(",retriable-status-codes");
+            policy.retriable_status_codes.extend(self.codes.iter().copied().map(u32::from));
+        }
+    }
+}
+
+/// Those of a rule's resend policy, or else the `backendRequest` timeout. A policy's own list of triggers is left as it is.
+fn idempotent_conditions(rule: &Rule) -> Option<ResendConditions<'_>> {
+    let options = &rule.retry.as_ref()?.options;
+    let conditions = match &options.resend {
+        Some(resend) if resend.any_method => return None,
+        Some(resend) => ResendConditions::of(resend),
+        None => ResendConditions {
+            resets_and_timeouts: options.triggers.is_none() && rule.timeouts.backend_request.is_some(),
+            codes: &[],
+        },
+    };
+    (conditions.resets_and_timeouts || !conditions.codes.is_empty()).then_some(conditions)
 }
 
 fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {

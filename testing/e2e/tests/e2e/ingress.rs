@@ -1,6 +1,7 @@
 //! Ingresses on both engines. `extended` compares them with nginx.
 
 mod access;
+mod canaries;
 mod client_certificates;
 mod commands;
 mod config_map;
@@ -16,6 +17,7 @@ mod proxying;
 mod responses;
 mod snippets;
 mod tls;
+mod upstream;
 mod variables;
 
 use portcullis_e2e::manifests::{gateway, ingress_class, secret};

@@ -63,9 +63,21 @@ impl Comparison<'_, '_> {
             self.fields("direct response", "", &responses);
         }
         self.fields("rule", "", &options);
+        self.proxying();
         self.rule_filters();
         self.final_slash();
         self.policies_of_broken_rule();
+    }
+
+    /// Against a route, the idle timeout stands for the timeouts of an Ingress.
+    fn proxying(&mut self) {
+        let proxying = self.treatments.map(|it| it.rule.and_then(Rule::proxying));
+        if let Some(both) = proxying.both() {
+            self.fields("proxying", "", &both);
+            return;
+        }
+        let buffering = proxying.map(|proxying| proxying.filter(|proxying| proxying.buffers_bodies));
+        self.worded("request body", &buffering, |_, _| "buffered if it has no length".to_owned());
     }
 
     /// A broken rule has no filters, so only the fields of its policies show what it would have had.

@@ -61,6 +61,7 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("Listener", "protocol", Separate),
     ("Listener", "filters", Separate),
     ("RuleOptions", "streamIdleTimeout", Separate),
+    ("RuleOptions", "proxying", Separate),
     ("RuleOptions", "expandsHeaderOperators", Separate),
     ("Cluster", "tls", Separate),
     ("ForwardAuth", "responseHeaders", Unordered),
@@ -68,6 +69,7 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("AuthProtocol", "response_headers", Unordered),
     ("JwtProvider", "audiences", Unordered),
     ("Retry", "codes", Unordered),
+    ("ResendPolicy", "codes", Unordered),
     // They may hold credentials or code.
     ("BasicAuthentication", "users", Hidden("the users or their passwords", Object)),
     ("ApiKeyAuthentication", "keys", Hidden("the API keys", Object)),

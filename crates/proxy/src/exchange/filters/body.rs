@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use portcullis_filters::{BodyBuffer, BodyChunk, BodyFilter, BodySource, Stop};
@@ -13,6 +14,7 @@ use crate::exchange::request_body::FilteredRequestBody;
 use crate::exchange::{Downstream, Exchange};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
+use crate::telemetry::Record;
 
 const TOO_LARGE: ProxyError = ProxyError::downstream(Stage::ReceiveBody, Reason::BodyTooLarge);
 const TIMEOUT: ProxyError = ProxyError::downstream(Stage::ReceiveBody, Reason::ClientTimeout);
@@ -115,11 +117,18 @@ impl<D: Downstream> BodySource for FilterHost<'_, '_, D> {
             return chunk;
         }
         if !was_waiting || progress != down.progress() {
-            ctx.timer.set(ctx.worker.shared.options.limits.body_timeout);
+            ctx.timer
+                .set(ingress_body_timeout(record).unwrap_or(ctx.worker.shared.options.limits.body_timeout));
         }
         ready!(ctx.timer.poll_expired(cx));
         Poll::Ready(Err(self.client_failed(TIMEOUT)))
     }
+}
+
+/// How long the client of an Ingress may pause in its body, whether that is buffered or streamed.
+fn ingress_body_timeout(record: &Record) -> Option<Duration> {
+    let options = record.rule.as_ref()?.rule().options.as_ref()?;
+    options.proxying.and(options.stream_idle_timeout)
 }
 
 impl<D: Downstream> FilterHost<'_, '_, D> {

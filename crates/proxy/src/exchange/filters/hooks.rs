@@ -3,7 +3,8 @@
 use std::pin::pin;
 
 use portcullis_filters::{Stop, is_grpc_web};
-use portcullis_http1::RequestHead;
+use portcullis_http1::{Framing, Known, RequestHead};
+use portcullis_routing::is_grpc;
 
 use super::host::{FilterHost, RouteState};
 use crate::error::{ProxyError, Stage};
@@ -37,14 +38,32 @@ impl<'a> RequestHooks<'a> {
         Some(RequestHooks { bound, matched: Some(matched) })
     }
 
-    /// The hooks that translate a gRPC-Web call, if this is one and the listener has them. They never reply.
+    /// The hooks that follow those of a forwarding rule, if the request needs any. They never reply.
     #[inline]
-    pub(in crate::exchange) fn grpc_web(
+    pub(in crate::exchange) fn before_forwarding(
         ctx: &ConnectionContext<'_>,
+        matched: &RouteMatch<'_>,
         request: &RequestHead,
     ) -> Option<RequestHooks<'static>> {
+        Self::grpc_web(ctx, request).or_else(|| Self::unsized_body(matched, request))
+    }
+
+    /// The hooks that translate a gRPC-Web call, if this is one and the listener has them.
+    #[inline]
+    fn grpc_web(ctx: &ConnectionContext<'_>, request: &RequestHead) -> Option<RequestHooks<'static>> {
         (ctx.options()?.grpc_web && is_grpc_web(request))
             .then(|| RequestHooks { bound: BoundChain::grpc_web(), matched: None })
+    }
+
+    /// The hooks that buffer a body of unknown length, if the request has one and the rule asks for that.
+    /// The client of a gRPC call or an upgrade may wait for the response before it ends its body.
+    #[inline]
+    fn unsized_body(matched: &RouteMatch<'_>, request: &RequestHead) -> Option<RequestHooks<'static>> {
+        let is_buffered = request.framing() == Framing::Chunked
+            && matched.entry.rule().proxying().is_some_and(|proxying| proxying.buffers_bodies)
+            && request.upgrade().is_none()
+            && !request.fields.known_value(Known::ContentType).is_some_and(is_grpc);
+        is_buffered.then(|| RequestHooks { bound: BoundChain::unsized_body(), matched: None })
     }
 }
 

@@ -212,6 +212,7 @@ impl RoutePlace<'_> {
             options.path_rank.clone_from(&own.path_rank);
             options.forwarding = own.forwarding;
             options.catch_all = own.catch_all;
+            options.proxying = own.proxying;
             options.stream_idle_timeout = own.stream_idle_timeout.or(options.stream_idle_timeout);
         }
         rule.options = rule.options.map(intern_options);

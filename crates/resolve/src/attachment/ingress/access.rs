@@ -142,7 +142,7 @@ pub(super) fn rate_limit(
     name: Annotation,
     unit: RateLimitUnit,
 ) -> Option<Filter> {
-    let (requests, exempt, status) = limit(reader, name, ConfigKey::LimitReqStatusCode)?;
+    let ClientLimit { requests, exempt, status } = limit(reader, name, ConfigKey::LimitReqStatusCode)?;
     let burst = requests * reader.number(Annotation::LimitBurstMultiplier, 1..=1000).unwrap_or(5);
     let limit = ClientRateLimit { owner: origin(reader.key), requests, unit, burst, exempt, status };
     Some(Filter::ClientRateLimit(Arc::new(limit)))
@@ -151,30 +151,34 @@ pub(super) fn rate_limit(
 pub(super) fn concurrency_limit(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     let value = reader.get(Annotation::LimitConnections).filter(|value| value.text != "0")?;
     reader.require_native(&value);
-    let (requests, exempt, status) =
+    let ClientLimit { requests, exempt, status } =
         limit(reader, Annotation::LimitConnections, ConfigKey::LimitConnStatusCode)?;
     let limit = ClientConcurrencyLimit { owner: origin(reader.key), requests, exempt, status };
     Some(Filter::ClientConcurrencyLimit(Arc::new(limit)))
 }
 
-/// The number of requests, the exempt clients, and the status.
-fn limit(
-    reader: &mut AnnotationReader<'_>,
-    name: Annotation,
-    status_key: ConfigKey,
-) -> Option<(u32, ClientNetworks, u16)> {
+/// What the limits on rates and on concurrent requests have in common.
+struct ClientLimit {
+    requests: u32,
+    exempt: ClientNetworks,
+    status: u16,
+}
+
+fn limit(reader: &mut AnnotationReader<'_>, name: Annotation, status_key: ConfigKey) -> Option<ClientLimit> {
     let value = reader.get(name).filter(|value| value.text != "0")?;
     let requests =
         reader.validator.integer(&value.path, value.text.parse().unwrap_or(0i64), 1..=1_000_000)?;
     let exempt = reader.get(Annotation::LimitAllowlist).or_else(|| reader.get(Annotation::LimitWhitelist));
     let exempt = exempt.map_or_else(|| Some(Vec::new().into()), |value| networks(reader, &value))?;
     let status = reader.config(status_key).and_then(|value| reader.in_range(&value, 400..=599));
-    Some((requests, exempt, status.unwrap_or(503)))
+    Some(ClientLimit { requests, exempt, status: status.unwrap_or(503) })
 }
 
-pub(super) fn body_size(reader: &mut AnnotationReader<'_>) -> Option<u64> {
-    let value = reader.inherited(Annotation::ProxyBodySize)?;
-    size(value.text).or_else(|| reader.ignored(&value, "it is not a size such as 8m"))
+/// The limit of a path, in bytes. Every path has its own, so that of a server snippet covers only the snippet's locations.
+pub(super) fn body_size(reader: &mut AnnotationReader<'_>) -> u64 {
+    let Some(value) = reader.inherited(Annotation::ProxyBodySize) else { return DEFAULT_BODY_BYTES };
+    let limit = size(value.text).or_else(|| reader.ignored(&value, "it is not a size such as 8m"));
+    limit.unwrap_or(DEFAULT_BODY_BYTES)
 }
 
 pub(super) fn body_limit(location: &Snippet, server: &Snippet) -> Option<Filter> {

@@ -7,21 +7,21 @@ use std::time::Duration;
 use portcullis_api::ingress::{Annotation, BackendPort, IngressBackend, path_field};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
-    Cluster, ClusterKey, ConsistentHash, EndpointsKey, Failure, FailureReason, Filter, HashCookie, HashKey,
-    HeaderName, Hostname, LoadBalancer, Mirror, MirrorShare, Origin, Retry, RetryOptions, SessionCarrier,
-    SessionPersistence, Target, TrafficPolicy, Transport, UpstreamProtocol, UpstreamTls, WeightedBackend,
+    Cluster, ClusterKey, ConsistentHash, EndpointsKey, Failure, FailureReason, Hostname, LoadBalancer,
+    Origin, Target, TrafficPolicy, Transport, UpstreamProtocol, UpstreamTls, WeightedBackend,
 };
 
+use super::affinity::consistent_hash;
 use super::backend_tls::{self, HostBackendTls};
-use super::reader::{AnnotationReader, Setting, is_off};
-use super::variables::is_name_character;
+use super::hosts::Host;
+use super::reader::{AnnotationReader, is_off};
 use crate::base::causes::{UNSUPPORTED_BACKEND_KIND, UNSUPPORTED_BACKEND_TYPE};
+use crate::base::engine::Source;
 use crate::base::finding::Finding;
 use crate::base::origin::origin;
 use crate::base::view::View;
 use crate::references::backends::{
-    ClusterOf, EndpointsOf, Routing, ServiceCluster, UnresolvedBackend, external_name_endpoints,
-    ingress_port, with_routing,
+    ClusterOf, EndpointsOf, Routing, UnresolvedBackend, external_name_endpoints, ingress_port, with_routing,
 };
 
 /// Resolves the backends of one Ingress, and collects their cluster variants.
@@ -37,6 +37,8 @@ pub(super) struct BackendResolver<'a> {
     allows_external_names: bool,
     uses_cluster_ip: bool,
     traffic: TrafficPolicy,
+    /// The backends that other Ingresses of its hosts hash requests for, the oldest first.
+    shared_hashes: Vec<(IngressBackend, ConsistentHash)>,
     pub(super) variants: BTreeMap<ClusterKey, Arc<Cluster>>,
 }
 
@@ -74,8 +76,21 @@ impl<'a> BackendResolver<'a> {
                 load_balancer: load_balancer(reader).unwrap_or_default(),
                 ..TrafficPolicy::default()
             },
+            shared_hashes: Vec::new(),
             variants: BTreeMap::new(),
         }
+    }
+
+    /// Adopts the `upstream-hash-by` that other Ingresses of these hosts have for a backend, unless it has its own.
+    pub(super) fn share_hashes(&mut self, hosts: &[Host]) {
+        if matches!(self.traffic.load_balancer, LoadBalancer::ConsistentHash(_)) {
+            return;
+        }
+        let paths = hosts.iter().flat_map(|host| &host.shared.sticky_paths);
+        self.shared_hashes = paths
+            .filter(|path| path.is_in(&self.ingress.namespace))
+            .filter_map(|path| Some((path.backend.clone(), path.hash.clone()?)))
+            .collect();
     }
 
     /// Applies a host's `proxy-ssl-` settings to the backends that follow. The error closes the Ingress's paths there.
@@ -93,19 +108,42 @@ impl<'a> BackendResolver<'a> {
         Ok(())
     }
 
-    /// A backend of `owner`, which is the Ingress or its canary.
-    pub(super) fn resolve(&mut self, owner: &ObjectKey, backend: &IngressBackend) -> WeightedBackend {
-        let (service, endpoints) = service_endpoints(self.view, owner, backend, self.allows_external_names);
-        let is_down = || match &endpoints {
-            Ok(key) => self.view.get(&EndpointsOf { key: key.clone() }).endpoints.is_empty(),
+    /// A backend of the Ingress.
+    pub(super) fn resolve(&mut self, backend: &IngressBackend) -> WeightedBackend {
+        if let Some(fallback) = self.replacement(backend) {
+            let cluster = |key| ClusterKey::new(key, UpstreamProtocol::Http1);
+            return weighted(fallback.origin.clone(), Ok(fallback), cluster);
+        }
+        let mut traffic = self.traffic.clone();
+        if let Some((_, hash)) = self.shared_hashes.iter().find(|(hashed, _)| hashed == backend) {
+            traffic.load_balancer = LoadBalancer::ConsistentHash(hash.clone());
+        }
+        let (service, endpoints) =
+            service_endpoints(self.view, self.ingress, backend, self.allows_external_names);
+        weighted(service, endpoints, |key| self.cluster(key, traffic))
+    }
+
+    /// The Service of `default-backend`, while it takes the place of a backend without endpoints.
+    pub(super) fn replacement(&self, backend: &IngressBackend) -> Option<EndpointsKey> {
+        let fallback = self.fallback.as_ref()?;
+        let is_down = match service_endpoints(self.view, self.ingress, backend, self.allows_external_names).1
+        {
+            Ok(key) => self.view.get(&EndpointsOf { key }).endpoints.is_empty(),
             Err(error) => error.reason != FailureReason::BackendGuarded,
         };
-        match self.fallback.clone().filter(|_| owner == self.ingress && is_down()) {
-            Some(fallback) => weighted(fallback.origin.clone(), Ok(fallback), |key| {
-                ClusterKey::new(key, UpstreamProtocol::Http1)
-            }),
-            None => weighted(service, endpoints, |key| self.cluster(key)),
-        }
+        is_down.then(|| fallback.clone())
+    }
+
+    /// A backend of a canary of the Ingress. `None` if it cannot be used, or is known to have no endpoints.
+    pub(super) fn resolve_canary(
+        &mut self,
+        canary: &ObjectKey,
+        backend: &IngressBackend,
+    ) -> Option<WeightedBackend> {
+        let (service, endpoints) = service_endpoints(self.view, canary, backend, self.allows_external_names);
+        let endpoints = endpoints.ok().filter(|key| !lacks_endpoints(self.view, key))?;
+        let traffic = self.traffic.clone();
+        Some(weighted(service, Ok(endpoints), |key| self.cluster(key, traffic)))
     }
 
     /// A backend of the Ingress, without the effect of its annotations.
@@ -118,14 +156,14 @@ impl<'a> BackendResolver<'a> {
         weighted(service, endpoints, |key| ClusterKey::new(key, protocol))
     }
 
-    fn cluster(&mut self, endpoints: EndpointsKey) -> ClusterKey {
+    fn cluster(&mut self, endpoints: EndpointsKey, traffic: TrafficPolicy) -> ClusterKey {
         let endpoints = if self.uses_cluster_ip {
             with_routing(self.view, &endpoints, Routing::ClusterIp)
         } else {
             endpoints
         };
         let key = ClusterKey::new(endpoints, self.protocol);
-        if self.tls.is_none() && self.traffic.is_default() {
+        if self.tls.is_none() && traffic.is_default() {
             return key;
         }
         let plain = self.view.get(&ClusterOf { key: key.clone() });
@@ -135,14 +173,21 @@ impl<'a> BackendResolver<'a> {
         };
         let key = ClusterKey { variant: Some(variant.into()), ..key };
         let tls = plain.tls.clone().or(tls);
-        let policy =
-            Arc::new(TrafficPolicy { retry_budget: plain.policy.retry_budget, ..self.traffic.clone() });
+        let policy = Arc::new(TrafficPolicy { retry_budget: plain.policy.retry_budget, ..traffic });
         self.variants.insert(
             key.clone(),
             Arc::new(Cluster { key: key.clone(), tls, policy, ..Cluster::clone(&plain) }),
         );
         key
     }
+}
+
+/// Manifests usually have no EndpointSlices, which says nothing about the endpoints that their Services will have.
+fn lacks_endpoints(view: &View<'_>, key: &EndpointsKey) -> bool {
+    let service = ObjectKey::new(Kind::Service, &key.origin.namespace, Arc::clone(&key.origin.name));
+    let is_known =
+        view.engine().source != Source::Files || !view.attached(Kind::EndpointSlice, &service).is_empty();
+    is_known && view.get(&EndpointsOf { key: key.clone() }).endpoints.is_empty()
 }
 
 fn weighted(
@@ -192,14 +237,9 @@ fn service_endpoints(
 /// The endpoints of a Service's first port, which is what ingress-nginx takes of a default backend.
 pub(super) fn first_port(view: &View<'_>, service: &ObjectKey) -> Option<EndpointsKey> {
     let port = view.service(service)?.spec.as_ref()?.ports.as_ref()?.first()?.port.try_into().ok()?;
-    service_endpoints(
-        view,
-        service,
-        &IngressBackend::Service(Arc::clone(&service.name), BackendPort::Number(port)),
-        false,
-    )
-    .1
-    .ok()
+    let backend = IngressBackend::Service(Arc::clone(&service.name), BackendPort::Number(port));
+    let (_, endpoints) = service_endpoints(view, service, &backend, false);
+    endpoints.ok()
 }
 
 /// The default backend of the class, which the annotations of an Ingress do not reach.
@@ -232,11 +272,9 @@ pub(super) fn report_unresolved(reader: &mut AnnotationReader<'_>) {
             check(&path.backend, &|| path_field((rule, index)).field("backend"));
         }
     }
-    reader
-        .ingress
-        .default_backend
-        .iter()
-        .for_each(|backend| check(backend, &|| FieldPath::of("spec").field("defaultBackend")));
+    if let Some(backend) = &reader.ingress.default_backend {
+        check(backend, &|| FieldPath::of("spec").field("defaultBackend"));
+    }
 }
 
 pub(super) fn seconds(reader: &mut AnnotationReader<'_>, name: Annotation) -> Option<Duration> {
@@ -244,11 +282,8 @@ pub(super) fn seconds(reader: &mut AnnotationReader<'_>, name: Annotation) -> Op
 }
 
 fn load_balancer(reader: &mut AnnotationReader<'_>) -> Option<LoadBalancer> {
-    if let Some(value) = reader.get(Annotation::UpstreamHashBy) {
-        let key = hash_key(value.text).or_else(|| {
-            reader.ignored(&value, "its key must be $remote_addr, or one $http_, $cookie_ or $arg_ variable")
-        });
-        return key.map(|key| LoadBalancer::ConsistentHash(ConsistentHash::by(key)));
+    if reader.get(Annotation::UpstreamHashBy).is_some() {
+        return consistent_hash(reader).map(LoadBalancer::ConsistentHash);
     }
     let value = reader.inherited(Annotation::LoadBalance)?;
     match value.text {
@@ -256,97 +291,4 @@ fn load_balancer(reader: &mut AnnotationReader<'_>) -> Option<LoadBalancer> {
         "ewma" => Some(LoadBalancer::LeastRequest),
         _ => reader.ignored(&value, "it is neither round_robin nor ewma"),
     }
-}
-
-fn hash_key(text: &str) -> Option<HashKey> {
-    match text.strip_prefix('$').filter(|name| name.chars().all(is_name_character))?.split_once('_')? {
-        ("remote", "addr") | ("binary", "remote_addr") => Some(HashKey::SourceAddress),
-        (_, "") => None,
-        ("http", name) => HeaderName::new(&name.replace('_', "-")).map(HashKey::Header),
-        ("arg", name) => Some(HashKey::QueryParameter(name.into())),
-        ("cookie", name) => {
-            Some(HashKey::Cookie(HashCookie { name: name.into(), ttl: None, attributes: Default::default() }))
-        }
-        _ => None,
-    }
-}
-
-pub(super) fn retry(reader: &mut AnnotationReader<'_>) -> Retry {
-    // In nginx 0 tries every endpoint, whose number is not known here.
-    let tries = reader.number(Annotation::ProxyNextUpstreamTries, 1..=Retry::MAX_ATTEMPTS).unwrap_or(3);
-    let mut retry = Retry {
-        codes: Vec::new(),
-        attempts: tries - 1,
-        backoff: Retry::DEFAULT_BACKOFF,
-        options: RetryOptions::default(),
-    };
-    let Some(value) = reader.inherited(Annotation::ProxyNextUpstream) else { return retry };
-    let has = |condition: &str| value.text.split_whitespace().any(|word| word == condition);
-    retry.codes =
-        [403, 404, 429, 500, 502, 503, 504].into_iter().filter(|code| has(&format!("http_{code}"))).collect();
-    if has("off") {
-        retry.attempts = 0;
-    } else if !retry.codes.is_empty() && !has("non_idempotent") {
-        reader.validator.partly_ignored(
-            &value.path,
-            "statuses are retried only with non_idempotent, and then for all methods",
-        );
-        retry.codes.clear();
-    }
-    retry
-}
-
-pub(super) fn mirror(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
-    let value = reader.get(Annotation::MirrorTarget)?;
-    let url = value.text.strip_suffix("$request_uri").map(|url| url.trim_end_matches('/'));
-    let url = url.filter(|url| url.matches('/').count() == 2 && !url.contains(['$', '?']));
-    let url =
-        url.or_else(|| reader.ignored(&value, "it must be a scheme and a host, followed by $request_uri"))?;
-    let ServiceCluster { cluster, origin, port, .. } =
-        ServiceCluster::of_url(&mut reader.validator, &value.path, url)?;
-    Some(Filter::Mirror(Mirror { origin, port, cluster, share: MirrorShare::ALL }))
-}
-
-/// The cookie of sticky sessions.
-pub(super) struct Affinity {
-    pub(super) name: Arc<str>,
-    path: Option<Arc<str>>,
-    max_age: Option<Duration>,
-}
-
-impl Affinity {
-    pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<Affinity> {
-        let kind = reader.get(Annotation::Affinity)?;
-        if kind.text != "cookie" {
-            return reader.ignored(&kind, "it must be cookie");
-        }
-        let name = reader.get(Annotation::SessionCookieName).and_then(|value| cookie_name(reader, &value));
-        let path =
-            reader.get(Annotation::SessionCookiePath).and_then(|value| match is_cookie_path(value.text) {
-                true => Some(value.text.into()),
-                false => reader.ignored(&value, "it is not a path"),
-            });
-        let max_age = seconds(reader, Annotation::SessionCookieMaxAge)
-            .or(seconds(reader, Annotation::SessionCookieExpires));
-        Some(Affinity { name: name.unwrap_or_else(|| "INGRESSCOOKIE".into()), path, max_age })
-    }
-
-    /// The filter for a rule with this path.
-    pub(super) fn filter(&self, path: &str) -> Filter {
-        let path = self.path.clone().unwrap_or_else(|| if is_cookie_path(path) { path } else { "/" }.into());
-        let carrier =
-            SessionCarrier::Cookie { name: Arc::clone(&self.name), path, permanent: self.max_age.is_some() };
-        Filter::Session(SessionPersistence { carrier, absolute_timeout: self.max_age })
-    }
-}
-
-/// A cookie's name is a token, like a header's, but keeps its case.
-pub(super) fn cookie_name(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<Arc<str>> {
-    HeaderName::new(value.text)
-        .map(|_| value.text.into())
-        .or_else(|| reader.ignored(value, "it is not the name of a cookie"))
-}
-
-fn is_cookie_path(text: &str) -> bool {
-    text.starts_with('/') && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte))
 }

@@ -2,30 +2,53 @@
 
 use std::sync::Arc;
 
-use portcullis_api::ObjectKey;
-use portcullis_api::ingress::{Annotation, Ingress, IngressPath, path_field};
-use portcullis_model::{CookieMatch, HeaderMatch, ValueMatch};
+use portcullis_api::ingress::{Annotation, Ingress, IngressPath, PathType, path_field};
+use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_model::{
+    Action, CookieMatch, Filter, Forward, HeaderMatch, Pattern, SessionCarrier, SessionPersistence,
+    ValueMatch, WeightedBackend,
+};
 
-use super::backends::{cookie_name, report_unresolved};
+use super::affinity::{add_cookie_attributes, cookie_attributes, cookie_name};
+use super::backends::report_unresolved;
 use super::host_claims::claim_of;
 use super::hosts::Host;
 use super::paths::search;
 use super::reader::{AnnotationReader, nginx_field};
+use super::schemes::HostRule;
 use crate::base::causes::INGRESS_HOST_NOT_OWNED;
+
+/// The lowest `canary-weight-total`. As in ingress-nginx, a lower one counts as this.
+const MIN_TOTAL_WEIGHT: u32 = 100;
+/// What the name of the session cookie ends in for a canary's sessions.
+const SESSION_COOKIE_SUFFIX: &str = "-canary";
 
 /// Which requests a canary gets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Canary {
-    /// In order, each with whether its requests go to the canary. They precede the weight.
-    pub(super) conditions: Vec<(Condition, bool)>,
-    /// Of the main backend and of the canary.
-    pub(super) weights: [u32; 2],
+    /// In order, each with the side that its requests go to. They precede the weight.
+    conditions: Vec<(Condition, Side)>,
+    /// At most `total_weight`.
+    weight: u32,
+    total_weight: u32,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Condition {
     Header(HeaderMatch),
     Cookie(CookieMatch),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Side {
+    Main,
+    Canary,
+}
+
+/// The backends that share the requests of a path.
+pub(super) struct CanaryBackends {
+    pub(super) main: WeightedBackend,
+    pub(super) canary: WeightedBackend,
 }
 
 impl Canary {
@@ -37,33 +60,112 @@ impl Canary {
             conditions
                 .extend(switches(|value| Condition::Cookie(CookieMatch { name: Arc::clone(&name), value })));
         }
-        let total = reader.number(Annotation::CanaryWeightTotal, 1..=1_000_000).unwrap_or(100);
-        let weight = reader.number(Annotation::CanaryWeight, 0..=u32::MAX).unwrap_or(0).min(total);
-        Canary { conditions, weights: [total - weight, weight] }
+        let total = reader.number(Annotation::CanaryWeightTotal, 1..=1_000_000);
+        let total_weight = total.unwrap_or_default().max(MIN_TOTAL_WEIGHT);
+        let weight = reader.number(Annotation::CanaryWeight, 0..=u32::MAX).unwrap_or(0);
+        Canary { conditions, weight: weight.min(total_weight), total_weight }
+    }
+
+    /// What replaces the rule of the main Ingress: a rule for the sessions of each side, one for each condition, and one
+    /// with the weights.
+    pub(super) fn split(&self, mut rule: HostRule, backends: &CanaryBackends) -> Vec<HostRule> {
+        let sessions = Sessions::take(&mut rule.filters);
+        let to_side = |side, weight| {
+            let backend = if side == Side::Main { &backends.main } else { &backends.canary };
+            let filters = sessions.iter().map(|sessions| sessions.filter(side)).collect();
+            WeightedBackend { weight, filters, ..backend.clone() }
+        };
+        let of_sessions = sessions.iter().flat_map(Sessions::conditions);
+        let mut rules = Vec::new();
+        for (condition, side) in of_sessions.chain(self.conditions.iter().cloned()) {
+            let conditional = HostRule { condition: Some(condition), ..rule.clone() };
+            rules.push(forwarding(conditional, vec![to_side(side, 1)]));
+        }
+        let mut shares =
+            vec![to_side(Side::Main, self.total_weight - self.weight), to_side(Side::Canary, self.weight)];
+        shares.retain(|backend| backend.weight > 0);
+        rules.push(forwarding(rule, shares));
+        rules
     }
 }
 
-fn header_conditions(reader: &mut AnnotationReader<'_>) -> Option<Vec<(Condition, bool)>> {
+/// A rule with other backends. The session of a single backend is that of the rule.
+fn forwarding(mut rule: HostRule, mut backends: Vec<WeightedBackend>) -> HostRule {
+    if let [only] = &mut *backends {
+        rule.filters.append(&mut only.filters);
+    }
+    HostRule { action: Action::Forward(Forward { backends }), ..rule }
+}
+
+/// The sticky sessions of a path with a canary. Each side has a cookie of its own, because a rule can match a cookie's name,
+/// but cannot read its value.
+struct Sessions {
+    main: SessionPersistence,
+    main_cookie: Arc<str>,
+    canary_cookie: Arc<str>,
+}
+
+impl Sessions {
+    /// Takes the session out of a rule's filters, and has them give both cookies the same attributes.
+    fn take(filters: &mut Vec<Filter>) -> Option<Sessions> {
+        let index = filters.iter().position(|filter| matches!(filter, Filter::Session(_)))?;
+        let Filter::Session(main) = filters.remove(index) else { return None };
+        let SessionCarrier::Cookie { name, .. } = &main.carrier else { return None };
+        let main_cookie = Arc::clone(name);
+        let canary_cookie: Arc<str> = format!("{name}{SESSION_COOKIE_SUFFIX}").into();
+        if let Some(attributes) = cookie_attributes(filters, &main_cookie) {
+            add_cookie_attributes(filters, &canary_cookie, &attributes);
+        }
+        Some(Sessions { main, main_cookie, canary_cookie })
+    }
+
+    fn cookie(&self, side: Side) -> Arc<str> {
+        Arc::clone(if side == Side::Main { &self.main_cookie } else { &self.canary_cookie })
+    }
+
+    fn filter(&self, side: Side) -> Filter {
+        let mut session = self.main.clone();
+        if let SessionCarrier::Cookie { name, .. } = &mut session.carrier {
+            *name = self.cookie(side);
+        }
+        Filter::Session(session)
+    }
+
+    /// The main side comes first: a client has both cookies only if it moved there while the canary was away.
+    fn conditions(&self) -> Vec<(Condition, Side)> {
+        let has_cookie = |side| {
+            let value = ValueMatch::Regex(Pattern::new(".+").ok()?);
+            Some((Condition::Cookie(CookieMatch { name: self.cookie(side), value }), side))
+        };
+        [Side::Main, Side::Canary].into_iter().filter_map(has_cookie).collect()
+    }
+}
+
+fn header_conditions(reader: &mut AnnotationReader<'_>) -> Option<Vec<(Condition, Side)>> {
     let name = reader.get(Annotation::CanaryByHeader)?;
     let name = reader.validator.header_name(&name.path, name.text)?;
     let condition = |value| Condition::Header(HeaderMatch { name: name.clone(), value });
     if let Some(value) = reader.get(Annotation::CanaryByHeaderValue) {
-        return Some(vec![(condition(ValueMatch::Exact(value.text.into())), true)]);
+        return Some(vec![(condition(ValueMatch::Exact(value.text.into())), Side::Canary)]);
     }
     let Some(value) = reader.get(Annotation::CanaryByHeaderPattern) else {
         return Some(switches(condition).into());
     };
-    let pattern = search(value.text, false).map_or_else(|error| reader.ignored(&value, error), Some)?;
-    Some(vec![(condition(ValueMatch::Regex(pattern)), true)])
+    match search(value.text, false) {
+        Ok(pattern) => Some(vec![(condition(ValueMatch::Regex(pattern)), Side::Canary)]),
+        Err(error) => reader.ignored(&value, error),
+    }
 }
 
-fn switches(condition: impl Fn(ValueMatch) -> Condition) -> [(Condition, bool); 2] {
-    [("always", true), ("never", false)]
-        .map(|(text, is_canary)| (condition(ValueMatch::Exact(text.into())), is_canary))
+fn switches(condition: impl Fn(ValueMatch) -> Condition) -> [(Condition, Side); 2] {
+    [("always", Side::Canary), ("never", Side::Main)]
+        .map(|(text, side)| (condition(ValueMatch::Exact(text.into())), side))
 }
 
+/// `ImplementationSpecific` is the same as `Prefix`.
 pub(super) fn is_same_path(one: &IngressPath, other: &IngressPath) -> bool {
-    (&one.path, one.path_type) == (&other.path, other.path_type)
+    let is_exact = |path: &IngressPath| path.path_type == PathType::Exact;
+    one.path == other.path && is_exact(one) == is_exact(other)
 }
 
 /// Reports what is wrong with a canary.
@@ -71,6 +173,10 @@ pub(super) fn check(reader: &mut AnnotationReader<'_>, hosts: &[Host]) {
     Canary::read(reader);
     reader.report_unread("a canary has the settings of the main Ingress");
     report_unresolved(reader);
+    if reader.ingress.default_backend.is_some() {
+        let field = FieldPath::of("spec").field("defaultBackend");
+        reader.validator.ignored(&field, "a canary takes only the requests of the paths that it lists");
+    }
     let view = reader.validator.view;
     for host in hosts {
         let is_main = |key: &ObjectKey| {

@@ -2,50 +2,96 @@
 
 use std::sync::Arc;
 
-use portcullis_api::ingress::Annotation;
-use portcullis_model::{ClusterKey, ErrorPage, ErrorPages, Filter, UpstreamProtocol};
+use portcullis_api::ObjectKey;
+use portcullis_api::ingress::{Annotation, BackendPort, IngressBackend};
+use portcullis_model::{ClusterKey, ErrorPage, ErrorPages, Filter, ProxyHeaders, UpstreamProtocol};
 
 use super::backends::{default_backend, first_port};
 use super::headers;
 use super::reader::{AnnotationReader, nginx_field};
 use super::snippets::{ErrorTarget, Snippet};
 
-/// The page of the annotations. It has none without `custom-http-errors`.
+/// The pages of the annotations. There are none without `custom-http-errors`.
 pub(super) fn read(reader: &mut AnnotationReader<'_>) -> ErrorPages {
-    let page = service_page(reader);
-    let disabled = page.as_ref().and_then(|_| reader.inherited(Annotation::DisableProxyInterceptErrors));
+    let pages = custom_pages(reader).unwrap_or_default();
+    if pages.is_empty() {
+        return ErrorPages { pages, intercepts: false };
+    }
+    let disabled = reader.inherited(Annotation::DisableProxyInterceptErrors);
     match disabled.filter(|value| reader.flag(value) == Some(true)) {
         Some(value) if reader.validator.view.engine().is_envoy() => {
             reader.validator.partly_ignored(&value.path, "with Envoy, it turns off all error pages");
             ErrorPages { pages: Vec::new(), intercepts: false }
         }
-        disabled => {
-            ErrorPages { intercepts: page.is_some() && disabled.is_none(), pages: Vec::from_iter(page) }
-        }
+        disabled => ErrorPages { pages, intercepts: disabled.is_none() },
     }
 }
 
-fn service_page(reader: &mut AnnotationReader<'_>) -> Option<(Vec<u16>, ErrorPage)> {
+fn custom_pages(reader: &mut AnnotationReader<'_>) -> Option<Vec<(Vec<u16>, ErrorPage)>> {
     let value = reader.inherited(Annotation::CustomHttpErrors)?;
     let statuses = statuses(value.items())
         .or_else(|| reader.ignored(&value, "it must list statuses from 300 to 599"))?;
     let of_class =
         reader.class.default_backend.as_ref().and_then(|service| first_port(reader.validator.view, service));
-    let endpoints = default_backend(reader).or(of_class).or_else(|| {
-        reader.ignored(
-            &value,
-            "it needs the Service of default-backend, or of portcullis.dev/default-backend on the class",
-        )
-    })?;
-    let headers = headers::fixed(&[
+    let Some(endpoints) = default_backend(reader).or(of_class) else {
+        let problem = "its pages are empty without the Service of default-backend, or of \
+                       portcullis.dev/default-backend on the class";
+        reader.validator.partly_ignored(&value.path, problem);
+        return Some(empty_pages(statuses));
+    };
+    let page =
+        ErrorPage::Service(ClusterKey::new(endpoints, UpstreamProtocol::Http1), page_headers(reader.key));
+    Some(vec![(statuses, page)])
+}
+
+/// Pages that hide those of the backend, which may show its internals. Redirects and challenges need their headers, and stay.
+fn empty_pages(statuses: Vec<u16>) -> Vec<(Vec<u16>, ErrorPage)> {
+    let is_hidden = |status: &u16| *status >= 400 && !matches!(status, 401 | 407);
+    statuses.into_iter().filter(is_hidden).map(|status| (vec![status], ErrorPage::empty(status))).collect()
+}
+
+fn page_headers(ingress: &ObjectKey) -> ProxyHeaders {
+    headers::fixed(&[
         ("x-format", "$http_accept"),
         ("x-original-uri", "$request_uri"),
         ("x-request-id", "$req_id"),
         ("x-forwarded-for", "$remote_addr"),
-        ("x-namespace", &reader.key.namespace),
-        ("x-ingress-name", &reader.key.name),
+        ("x-namespace", &ingress.namespace),
+        ("x-ingress-name", &ingress.name),
+    ])
+}
+
+fn backend_headers(backend: &IngressBackend) -> ProxyHeaders {
+    let IngressBackend::Service(name, port) = backend else { return ProxyHeaders::default() };
+    let port = match port {
+        BackendPort::Number(number) => number.to_string(),
+        BackendPort::Name(name) => name.to_string(),
+    };
+    headers::fixed(&[("x-service-name", name), ("x-service-port", &port)])
+}
+
+/// Has a rule's requests for error pages name its backend.
+pub(super) fn name_backend(filters: &mut [Filter], backend: &IngressBackend) {
+    for filter in filters {
+        let Filter::ErrorPages(pages) = filter else { continue };
+        for (_, page) in &mut Arc::make_mut(pages).pages {
+            if let ErrorPage::Service(_, headers) = page {
+                headers.0.extend(backend_headers(backend).0);
+            }
+        }
+    }
+}
+
+/// Tells `default-backend` that it stands in for a backend without endpoints. Without `X-Code` it would respond 404.
+pub(super) fn outage_headers(ingress: &ObjectKey, backend: &IngressBackend) -> Filter {
+    let mut headers = headers::fixed(&[
+        ("x-code", "503"),
+        ("x-format", "$http_accept"),
+        ("x-namespace", &ingress.namespace),
+        ("x-ingress-name", &ingress.name),
     ]);
-    Some((statuses, ErrorPage::Service(ClusterKey::new(endpoints, UpstreamProtocol::Http1), headers)))
+    headers.0.extend(backend_headers(backend).0);
+    Filter::ProxyHeaders(Arc::new(headers))
 }
 
 pub(super) fn statuses<'t>(texts: impl Iterator<Item = &'t str>) -> Option<Vec<u16>> {
@@ -60,9 +106,9 @@ pub(super) fn filter(
     server: &Snippet,
 ) -> Option<Filter> {
     let mut pages = Vec::new();
-    for (statuses, target) in
-        if location.error_pages.is_empty() { &server.error_pages } else { &location.error_pages }
-    {
+    let of_snippet =
+        if location.error_pages.is_empty() { &server.error_pages } else { &location.error_pages };
+    for (statuses, target) in of_snippet {
         let block = match target {
             ErrorTarget::Redirect(redirect) => vec![redirect.clone()],
             ErrorTarget::Named(name) => server.named_locations.get(name).cloned().or_else(|| {

@@ -7,6 +7,7 @@ use portcullis_api::ObjectKey;
 use portcullis_api::ingress::{Annotation, Ingress, IngressRule, MAX_ALIASES, is_host};
 use portcullis_model::HostPattern;
 
+use super::affinity::StickyPath;
 use super::backend_tls::HostBackendTls;
 use super::canary::Canary;
 use super::class::ingress_class;
@@ -31,6 +32,7 @@ pub(super) struct HostClaim {
     /// The hostnames of the listeners that accept it.
     listeners: Vec<HostPattern>,
     pub(super) canary: Option<Canary>,
+    pub(super) sticky_paths: Vec<StickyPath>,
     pub(super) is_regex: bool,
     pub(super) has_tls: bool,
     pub(super) aliases: Vec<Arc<str>>,
@@ -138,6 +140,7 @@ impl Query for ClaimOf {
             gateway: class.gateway.clone(),
             listeners,
             canary: reader.is_on(Annotation::Canary, false).then(|| Canary::read(reader)),
+            sticky_paths: StickyPath::read(reader),
             is_regex: is_regex(reader),
             has_tls: !ingress.tls.is_empty(),
             aliases: if reader.is_forbidden(Annotation::ServerAlias) { Vec::new() } else { aliases(reader) },

@@ -9,6 +9,7 @@ use portcullis_api::ingress::{Annotation, is_host};
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{Certificate, HostPattern};
 
+use super::affinity::StickyPath;
 use super::backend_tls::HostBackendTls;
 use super::canary::Canary;
 use super::host_certificates::certificate;
@@ -43,6 +44,8 @@ pub(super) struct HostSettings {
     pub(super) backend_tls: Option<Arc<HostBackendTls>>,
     /// The oldest first.
     pub(super) canaries: Vec<(ObjectKey, Canary)>,
+    /// The oldest first.
+    pub(super) sticky_paths: Vec<StickyPath>,
     /// An Ingress with a protection for the whole host that cannot be enforced.
     pub(super) closed_by: Option<ObjectKey>,
     /// Another namespace that has paths on the host.
@@ -143,7 +146,9 @@ impl Query for SettingsOf {
         let load =
             |claim: &Arc<HostClaim>| certificate(view, &*view.ingress(&claim.order.key)?, &self.host)?.ok();
         let namespace = self.namespace.as_deref();
+        let sticky_paths = own.clone().flat_map(|claim| &claim.sticky_paths);
         HostSettings {
+            sticky_paths: sticky_paths.filter(|path| path.host == self.host).cloned().collect(),
             is_regex: mains.clone().any(|claim| claim.is_regex),
             has_tls: mains.clone().any(|claim| claim.has_tls) || self.has_wildcard_tls(view),
             oldest: own.clone().find(|claim| claim.uses_hosts()).map(|claim| claim.order.key.clone()),

@@ -14,29 +14,36 @@ pub(super) fn read(
     reader: &mut AnnotationReader<'_>,
     session_cookie: Option<&Arc<str>>,
 ) -> Vec<ResponseEdit> {
-    let mut setting = |name| reader.inherited(name).filter(|value| !matches!(value.text, "off" | "default"));
-    let location = setting(Annotation::ProxyRedirectFrom).zip(setting(Annotation::ProxyRedirectTo));
-    let cookies = [setting(Annotation::ProxyCookiePath), setting(Annotation::ProxyCookieDomain)];
-    let [path, domain] = cookies.map(|value| {
-        let words = value.as_ref()?.text.split_whitespace().map(|word| word.trim_matches('"')).collect();
-        Some((value?, words))
-    });
-    let location = location.map(|(from, to)| {
-        let words = vec![from.text, to.text];
-        (from, words)
-    });
-    let mut rewrite = |setting: Option<(Setting<'_>, Vec<&str>)>, edit| {
-        setting.and_then(|(at, words)| replacement(reader, &at, &words, edit))
-    };
-    let edits = [
-        rewrite(location, ResponseEdit::Location as NewEdit),
-        rewrite(path, ResponseEdit::CookiePath),
-        rewrite(domain, ResponseEdit::CookieDomain),
-        session_cookie.and_then(|name| {
-            Some(ResponseEdit::CookieAttributes(Arc::clone(name), session_attributes(reader)?))
-        }),
-    ];
-    edits.into_iter().flatten().collect()
+    let mut edits = Vec::new();
+    let from = setting(reader, Annotation::ProxyRedirectFrom);
+    let to = setting(reader, Annotation::ProxyRedirectTo);
+    if let Some((from, to)) = from.zip(to) {
+        edits.extend(replacement(reader, &from, &[from.text, to.text], ResponseEdit::Location));
+    }
+    edits.extend(cookie_edit(reader, Annotation::ProxyCookiePath, ResponseEdit::CookiePath));
+    edits.extend(cookie_edit(reader, Annotation::ProxyCookieDomain, ResponseEdit::CookieDomain));
+    if let Some(name) = session_cookie
+        && let Some(attributes) = session_attributes(reader)
+    {
+        edits.push(ResponseEdit::CookieAttributes(Arc::clone(name), attributes));
+    }
+    edits
+}
+
+/// A setting, unless it asks for no rewrite.
+fn setting<'a>(reader: &mut AnnotationReader<'a>, annotation: Annotation) -> Option<Setting<'a>> {
+    reader.inherited(annotation).filter(|value| !matches!(value.text, "off" | "default"))
+}
+
+/// The edit of a setting that has both the text and its replacement.
+fn cookie_edit(
+    reader: &mut AnnotationReader<'_>,
+    annotation: Annotation,
+    edit: NewEdit,
+) -> Option<ResponseEdit> {
+    let value = setting(reader, annotation)?;
+    let words: Vec<&str> = value.text.split_whitespace().map(|word| word.trim_matches('"')).collect();
+    replacement(reader, &value, &words, edit)
 }
 
 type NewEdit = fn(ValuePattern, Template) -> ResponseEdit;
@@ -73,7 +80,8 @@ fn arguments(from: &str, to: &str) -> Option<(ValuePattern, Template)> {
     Some((ValuePattern::Matching(pattern), template(to, &groups).ok()?))
 }
 
-fn session_attributes(reader: &mut AnnotationReader<'_>) -> Option<Arc<str>> {
+/// The attributes of the session cookie that its filter does not write, each after a semicolon.
+pub(super) fn session_attributes(reader: &mut AnnotationReader<'_>) -> Option<Arc<str>> {
     let domain = reader.get(Annotation::SessionCookieDomain).and_then(|value| {
         match host_name(value.text.trim_start_matches('.')) {
             Some(name) => Some(format!("; Domain={}", name.as_str())),

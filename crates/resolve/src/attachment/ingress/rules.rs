@@ -10,8 +10,9 @@ use portcullis_model::{
     Template, WeightedBackend,
 };
 
+use super::affinity::share_session;
 use super::backends::{BackendResolver, backend_of_class, report_unresolved};
-use super::canary::{Canary, is_same_path};
+use super::canary::{Canary, CanaryBackends, is_same_path};
 use super::catch_all::is_catch_all;
 use super::host_claims::{HostProtections, has_only_challenges, is_too_large};
 use super::hosts::Host;
@@ -37,6 +38,7 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
     let backend_name =
         settings.location.backend_name.clone().or_else(|| settings.server.backend_name.clone());
     let mut backends = BackendResolver::read(reader, backend_name);
+    backends.share_hashes(hosts);
     let forward_auth: Vec<_> =
         hosts.iter().map(|host| forward_auth::filter(reader, &host.pattern, &settings.location)).collect();
     snippets::define_variables(reader, &mut settings.location);
@@ -334,8 +336,22 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
     }
 
     fn forwarding_rule(&mut self, location: Location, path: &str, backend: &IngressBackend) -> HostRule {
-        let backend = self.backends.resolve(self.reader.key, backend);
-        self.path_rule(location, path, forward(vec![backend]))
+        let action = forward(vec![self.backends.resolve(backend)]);
+        let mut rule = self.path_rule(location, path, action);
+        error_pages::name_backend(&mut rule.filters, backend);
+        if !matches!(rule.action, Action::Forward(_)) {
+            return rule;
+        }
+        let ingress = self.reader.key;
+        if self.backends.replacement(backend).is_some() {
+            rule.filters.push(error_pages::outage_headers(ingress, backend));
+        }
+        if self.settings.affinity.is_none() {
+            let sticky =
+                self.host.shared.sticky_paths.iter().filter(|sticky| sticky.is_in(&ingress.namespace));
+            share_session(&mut rule.filters, path, backend, sticky);
+        }
+        rule
     }
 
     /// The rule of a path, with the annotations. `action` applies unless they have one.
@@ -400,30 +416,26 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         Some(())
     }
 
-    /// Adds a rule for each condition of the path's canary, and then the rule itself with the canary's weight.
-    fn add_with_canary(&mut self, mut rule: HostRule, path: &IngressPath) {
+    /// Adds the rule of a path, or those that share its requests with a canary.
+    fn add_with_canary(&mut self, rule: HostRule, path: &IngressPath) {
         if let Action::Forward(Forward { backends }) = &rule.action
-            && let Some((main, (Canary { conditions, weights }, canary))) =
-                backends.first().cloned().zip(self.canary(path))
+            && let Some(main) = backends.first().cloned()
+            && self.backends.replacement(&path.backend).is_none()
+            && let Some((settings, canary)) = self.canary(path)
         {
-            for (condition, is_canary) in conditions {
-                let action = forward(vec![if is_canary { &canary } else { &main }.clone()]);
-                self.rules.push(HostRule { condition: Some(condition), action, ..rule.clone() });
-            }
-            let shares = [main, canary].into_iter().zip(weights).filter(|(_, weight)| *weight > 0);
-            rule.action =
-                forward(shares.map(|(backend, weight)| WeightedBackend { weight, ..backend }).collect());
+            self.rules.extend(settings.split(rule, &CanaryBackends { main, canary }));
+        } else {
+            self.rules.push(rule);
         }
-        self.rules.push(rule);
     }
 
-    /// The oldest canary of a path, unless its Service cannot be used.
-    fn canary(&mut self, path: &IngressPath) -> Option<(Canary, WeightedBackend)> {
-        self.host.shared.canaries.iter().find_map(|(key, canary)| {
+    /// The oldest canary of a path whose Service can take requests.
+    fn canary(&mut self, path: &IngressPath) -> Option<(&'b Canary, WeightedBackend)> {
+        let host = self.host;
+        host.shared.canaries.iter().find_map(|(key, canary)| {
             let ingress = self.reader.validator.view.ingress(key)?;
-            let (_, same) = ingress.paths_of(&self.host.name).find(|(_, other)| is_same_path(path, other))?;
-            let backend = self.backends.resolve(key, &same.backend);
-            backend.cluster().is_some().then(|| (canary.clone(), backend))
+            let (_, same) = ingress.paths_of(&host.name).find(|(_, other)| is_same_path(path, other))?;
+            Some((canary, self.backends.resolve_canary(key, &same.backend)?))
         })
     }
 }

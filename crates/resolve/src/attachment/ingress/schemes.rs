@@ -163,7 +163,8 @@ impl<'s> RouteBuilder<'s> {
             nginx_metrics: metric_labels.clone(),
             forwarding: matches!(action, Action::Forward(_)).then_some(self.settings.forwarding.option),
             tracing: self.settings.tracing.clone(),
-            stream_idle_timeout: Some(self.settings.idle_timeout),
+            stream_idle_timeout: Some(self.settings.proxy.idle_timeout),
+            proxying: matches!(action, Action::Forward(_)).then_some(self.settings.proxy.proxying),
             ..RuleOptions::default()
         };
         Rule {
@@ -172,7 +173,7 @@ impl<'s> RouteBuilder<'s> {
             filters: filters.clone(),
             action: action.clone(),
             timeouts: Timeouts::default(),
-            retry: matches!(action, Action::Forward(_)).then(|| Box::new(self.settings.retry.clone())),
+            retry: matches!(action, Action::Forward(_)).then(|| Box::new(self.settings.proxy.retry.clone())),
             options: Some(Arc::new(options)),
         }
     }

@@ -1,20 +1,19 @@
 //! The annotations of an Ingress in the model's terms, independently of its hosts and paths.
 
-use std::time::Duration;
-
 use portcullis_api::FieldPath;
 use portcullis_api::ingress::{Annotation, ConfigKey};
 use portcullis_model::{
-    Action, AuthorizationRule, Directive, Directives, ErrorPages, Filter, RateLimitUnit, Retry, RuleTracing,
+    Action, AuthorizationRule, Directive, Directives, ErrorPages, Filter, RateLimitUnit, RuleTracing,
 };
 
-use super::backends::{self, Affinity};
+use super::affinity::Affinity;
 use super::compression::CompressionSettings;
 use super::exempt_paths::ExemptPaths;
 use super::forwarding::{self, ForwardingSettings};
 use super::headers::{self, HeaderSettings};
 use super::host_claims::{self, HostProtections, MAX_PATHS};
 use super::paths::Location;
+use super::proxying::{self, ProxySettings};
 use super::reader::{AnnotationReader, Setting};
 use super::responses::{self, is_url, redirect_to};
 use super::snippets::{self, Snippet};
@@ -22,7 +21,6 @@ use super::{access, error_pages, gateway_owner, response_rewrites, tracing};
 use crate::base::causes::INGRESS_SETTING_UNKNOWN;
 use crate::base::finding::Finding;
 
-const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The most bytes of annotations and response headers, times the number of paths. Every rule has a copy.
 const MAX_COPIED_BYTES: usize = 4 << 20;
 
@@ -43,8 +41,7 @@ pub(super) struct IngressSettings<'a> {
     pub(super) hsts: Option<Filter>,
     pub(super) forwarding: ForwardingSettings,
     pub(super) affinity: Option<Affinity>,
-    pub(super) retry: Retry,
-    pub(super) idle_timeout: Duration,
+    pub(super) proxy: ProxySettings,
     pub(super) tracing: Option<RuleTracing>,
     pub(super) is_regex: bool,
     pub(super) rewrite_target: Option<Setting<'a>>,
@@ -95,11 +92,9 @@ impl<'a> IngressSettings<'a> {
             access::rate_limit(reader, Annotation::LimitRps, RateLimitUnit::Second),
             access::rate_limit(reader, Annotation::LimitRpm, RateLimitUnit::Minute),
             access::concurrency_limit(reader),
-            backends::mirror(reader),
+            proxying::mirror(reader),
         ];
-        let timeouts = [Annotation::ProxyReadTimeout, Annotation::ProxySendTimeout]
-            .map(|name| backends::seconds(reader, name));
-        let of_backend = timeouts.into_iter().flatten().max().unwrap_or(DEFAULT_IDLE_TIMEOUT);
+        let proxy = ProxySettings::read(reader, &location);
         check_whole(reader, &location.headers);
         IngressSettings {
             forwarding: ForwardingSettings::read(reader, &location.headers),
@@ -115,10 +110,7 @@ impl<'a> IngressSettings<'a> {
             without_https_redirect: ExemptPaths::read(reader, ConfigKey::NoTlsRedirectLocations),
             hsts: headers::hsts(reader),
             affinity,
-            retry: backends::retry(reader),
-            idle_timeout: of_backend.max(Duration::from_secs(
-                reader.configured_number(ConfigKey::ClientBodyTimeout, 1..=u32::MAX).unwrap_or(0).into(),
-            )),
+            proxy,
             tracing: tracing::of_rules(reader),
             is_regex: host_claims::is_regex(reader),
             rewrite_target,
@@ -186,7 +178,7 @@ fn path_snippet(reader: &mut AnnotationReader<'_>, has_basic_auth: bool) -> Snip
     if has_basic_auth {
         headers.request.0.extend(headers::fixed(&[("authorization", "")]).0);
     }
-    let body_limit = access::body_size(reader);
+    let body_limit = Some(access::body_size(reader));
     let log_is_off =
         reader.get(Annotation::EnableAccessLog).filter(|value| reader.flag(value) == Some(false));
     let skips_access_log = log_is_off.is_some_and(|value| gateway_owner::may_skip_access_log(reader, &value));

@@ -38,6 +38,7 @@ pub(super) fn rule_options(
         filter_policies: Vec::new(),
         path_rank: None,
         catch_all: None,
+        proxying: None,
         skips_access_log: false,
         nginx_metrics: None,
         forwarding: None,

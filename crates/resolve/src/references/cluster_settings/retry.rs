@@ -54,7 +54,12 @@ pub(crate) fn retry(validator: &mut Validator<'_>, path: &FieldPath, source: &ap
             codes,
             attempts: attempts.min(Retry::MAX_ATTEMPTS),
             backoff,
-            options: RetryOptions { triggers: Some(triggers), max_backoff, attempts_per_priority },
+            options: RetryOptions {
+                triggers: Some(triggers),
+                max_backoff,
+                attempts_per_priority,
+                resend: None,
+            },
         },
         timeout: per_retry
             .and_then(|per_retry| Some(per_retry.timeout?.get()))

@@ -186,6 +186,8 @@ groups:
         nginx.ingress.kubernetes.io/proxy-send-timeout: "70"
         nginx.ingress.kubernetes.io/proxy-next-upstream: error http_503 non_idempotent
         nginx.ingress.kubernetes.io/proxy-next-upstream-tries: "2"
+        nginx.ingress.kubernetes.io/proxy-request-buffering: "off"
+        nginx.ingress.kubernetes.io/mirror-request-body: "off"
         nginx.ingress.kubernetes.io/load-balance: ewma
   - name: Ingresses with other load balancing
     given:
@@ -229,7 +231,7 @@ groups:
          proxy-next-upstream: http_503 non_idempotent, proxy-next-upstream-tries: "2", ssl-redirect: "true", load-balance: ewma, service-upstream: "true",
          preserve-trailing-slash: "true", whitelist-source-range: 10.0.0.0/2, denylist-source-range: 10.1.0.1, http-redirect-code: "301",
          custom-http-errors: "404", proxy-cookie-domain: a.test b.test, proxy-cookie-path: /a /b, proxy-redirect-from: "http://b.test/",
-         proxy-redirect-to: "https://a.test/"}
+         proxy-redirect-to: "https://a.test/", proxy-request-buffering: "off"}
   - name: the headers of a class
     given:
     - {ConfigMap: headers, data: {X-A: a}}

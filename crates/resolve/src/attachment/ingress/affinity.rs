@@ -1,0 +1,188 @@
+//! Cookie affinity and consistent hashing, which keep a client on one endpoint.
+//!
+//! In ingress-nginx both belong to a Service's port, whichever Ingress sets them. Here the Ingresses of one host share them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_api::ingress::{Annotation, IngressBackend};
+use portcullis_model::{
+    ConsistentHash, Directive, Directives, Filter, HashCookie, HashKey, HeaderName, ResponseEdit,
+    SessionCarrier, SessionPersistence,
+};
+
+use super::backends::seconds;
+use super::host_claims::MAX_PATHS;
+use super::reader::{AnnotationReader, Setting};
+use super::response_rewrites::session_attributes;
+use super::variables::is_name_character;
+
+const DEFAULT_COOKIE_NAME: &str = "INGRESSCOOKIE";
+
+/// The cookie of sticky sessions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Affinity {
+    pub(super) name: Arc<str>,
+    path: Option<Arc<str>>,
+    max_age: Option<Duration>,
+}
+
+impl Affinity {
+    pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<Affinity> {
+        let kind = reader.get(Annotation::Affinity)?;
+        if kind.text != "cookie" {
+            return reader.ignored(&kind, "it must be cookie");
+        }
+        let name = reader.get(Annotation::SessionCookieName).and_then(|value| cookie_name(reader, &value));
+        let path = reader.get(Annotation::SessionCookiePath).and_then(|value| {
+            if is_cookie_path(value.text) {
+                Some(value.text.into())
+            } else {
+                reader.ignored(&value, "it is not a path")
+            }
+        });
+        let max_age = seconds(reader, Annotation::SessionCookieMaxAge);
+        let expires = seconds(reader, Annotation::SessionCookieExpires);
+        let name = name.unwrap_or_else(|| DEFAULT_COOKIE_NAME.into());
+        Some(Affinity { name, path, max_age: max_age.or(expires) })
+    }
+
+    /// The filter for a rule with this path.
+    pub(super) fn filter(&self, path: &str) -> Filter {
+        let carrier = SessionCarrier::Cookie {
+            name: Arc::clone(&self.name),
+            path: self.cookie_path(path).into(),
+            permanent: self.max_age.is_some(),
+        };
+        Filter::Session(SessionPersistence { carrier, absolute_timeout: self.max_age })
+    }
+
+    fn cookie_path<'s>(&'s self, rule_path: &'s str) -> &'s str {
+        self.path.as_deref().unwrap_or(if is_cookie_path(rule_path) { rule_path } else { "/" })
+    }
+}
+
+/// A path whose Ingress keeps clients on the endpoints of its backend.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct StickyPath {
+    pub(super) host: Arc<str>,
+    namespace: Arc<str>,
+    path: Arc<str>,
+    pub(super) backend: IngressBackend,
+    affinity: Option<Affinity>,
+    cookie_attributes: Option<Arc<str>>,
+    pub(super) hash: Option<ConsistentHash>,
+}
+
+impl StickyPath {
+    /// Those of an Ingress.
+    pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Vec<StickyPath> {
+        let affinity = Affinity::read(reader);
+        let hash = consistent_hash(reader);
+        if affinity.is_none() && hash.is_none() {
+            return Vec::new();
+        }
+        let cookie_attributes = session_attributes(reader);
+        let paths = reader.ingress.rules.iter().flat_map(|rule| {
+            rule.paths.iter().map(|path| StickyPath {
+                host: Arc::clone(&rule.host),
+                namespace: Arc::clone(&reader.key.namespace),
+                path: Arc::clone(&path.path),
+                backend: path.backend.clone(),
+                affinity: affinity.clone(),
+                cookie_attributes: cookie_attributes.clone(),
+                hash: hash.clone(),
+            })
+        });
+        paths.take(MAX_PATHS).collect()
+    }
+
+    pub(super) fn is_in(&self, namespace: &str) -> bool {
+        *self.namespace == *namespace
+    }
+
+    /// Its affinity, if browsers send the cookie with the requests for `path`. Otherwise each of those would replace it.
+    fn affinity_for(&self, path: &str) -> Option<&Affinity> {
+        self.affinity.as_ref().filter(|affinity| {
+            let rest = path.strip_prefix(affinity.cookie_path(&self.path).trim_end_matches('/'));
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        })
+    }
+}
+
+/// Gives the filters of a path the session of the first sticky path with the same backend.
+pub(super) fn share_session<'s>(
+    filters: &mut Vec<Filter>,
+    path: &str,
+    backend: &IngressBackend,
+    sticky_paths: impl Iterator<Item = &'s StickyPath>,
+) {
+    let mut same_backend = sticky_paths.filter(|sticky| sticky.backend == *backend);
+    let Some((sticky, affinity)) = same_backend.find_map(|sticky| Some((sticky, sticky.affinity_for(path)?)))
+    else {
+        return;
+    };
+    filters.push(affinity.filter(&sticky.path));
+    if let Some(attributes) = &sticky.cookie_attributes {
+        add_cookie_attributes(filters, &affinity.name, attributes);
+    }
+}
+
+/// Has a rule add attributes, such as `; Secure`, to a cookie.
+pub(super) fn add_cookie_attributes(filters: &mut Vec<Filter>, name: &Arc<str>, attributes: &Arc<str>) {
+    let edit = Directive::Response(ResponseEdit::CookieAttributes(Arc::clone(name), Arc::clone(attributes)));
+    for filter in &mut *filters {
+        if let Filter::Directives(directives) = filter {
+            Arc::make_mut(directives).location.push(edit);
+            return;
+        }
+    }
+    filters.push(Filter::Directives(Arc::new(Directives { location: vec![edit], ..Directives::default() })));
+}
+
+/// What a rule adds to its session cookie.
+pub(super) fn cookie_attributes(filters: &[Filter], cookie: &str) -> Option<Arc<str>> {
+    let directives = filters.iter().find_map(|filter| match filter {
+        Filter::Directives(directives) => Some(directives),
+        _ => None,
+    })?;
+    directives.location.iter().find_map(|directive| match directive {
+        Directive::Response(ResponseEdit::CookieAttributes(name, attributes)) if **name == *cookie => {
+            Some(Arc::clone(attributes))
+        }
+        _ => None,
+    })
+}
+
+/// That of `upstream-hash-by`.
+pub(super) fn consistent_hash(reader: &mut AnnotationReader<'_>) -> Option<ConsistentHash> {
+    let value = reader.get(Annotation::UpstreamHashBy)?;
+    hash_key(value.text).map(ConsistentHash::by).or_else(|| {
+        reader.ignored(&value, "its key must be $remote_addr, or one $http_, $cookie_ or $arg_ variable")
+    })
+}
+
+fn hash_key(text: &str) -> Option<HashKey> {
+    let variable = text.strip_prefix('$').filter(|name| name.chars().all(is_name_character))?;
+    match variable.split_once('_')? {
+        ("remote", "addr") | ("binary", "remote_addr") => Some(HashKey::SourceAddress),
+        (_, "") => None,
+        ("http", name) => HeaderName::new(&name.replace('_', "-")).map(HashKey::Header),
+        ("arg", name) => Some(HashKey::QueryParameter(name.into())),
+        ("cookie", name) => {
+            Some(HashKey::Cookie(HashCookie { name: name.into(), ttl: None, attributes: Default::default() }))
+        }
+        _ => None,
+    }
+}
+
+/// A cookie's name is a token, like a header's, but keeps its case.
+pub(super) fn cookie_name(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<Arc<str>> {
+    HeaderName::new(value.text)
+        .map(|_| value.text.into())
+        .or_else(|| reader.ignored(value, "it is not the name of a cookie"))
+}
+
+fn is_cookie_path(text: &str) -> bool {
+    text.starts_with('/') && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte))
+}
