@@ -7,8 +7,8 @@ use portcullis_filters::{CompiledRedirect, rewritten};
 use portcullis_model::{
     Action, AuthProtocol, Compression, Cors, DynamicRewrite, Endpoint, EndpointState, Endpoints,
     ExternalAuth, Failure, Filter, FilterChain, HeaderModifier, HostSource, ListOrWildcard, Listener,
-    Locality, Mirror, Model, Origins, PathRewrite, Reason, Redirect, RedirectPortTooHigh, Retry, RewriteUrl,
-    Rule, Selection, Substitution, Target, Timeouts, WeightedBackend,
+    Locality, Mirror, Model, Origins, PathRewrite, Reason, Redirect, RedirectPortTooHigh, ResendPolicy,
+    Retry, RewriteUrl, Rule, Selection, Substitution, Target, Timeouts, WeightedBackend,
 };
 
 use super::explanation::{
@@ -422,7 +422,26 @@ fn headers(modifier: &HeaderModifier) -> HeadersView {
 }
 
 pub(crate) fn retry(retry: &Retry) -> RetryView {
-    RetryView { attempts: retry.attempts, codes: retry.codes.clone(), backoff: duration(retry.backoff) }
+    RetryView {
+        attempts: retry.attempts,
+        codes: retry.codes.clone(),
+        backoff: duration(retry.backoff),
+        resend: retry.options.resend.as_ref().and_then(resend),
+    }
+}
+
+/// `None` if it has no condition.
+fn resend(policy: &ResendPolicy) -> Option<String> {
+    let mut conditions = Vec::new();
+    if policy.after_reset {
+        conditions.push("reset".to_owned());
+    }
+    if policy.after_timeout {
+        conditions.push("timeout".to_owned());
+    }
+    conditions.extend(policy.codes.iter().map(u16::to_string));
+    let methods = if policy.any_method { "for any method" } else { "if idempotent" };
+    (!conditions.is_empty()).then(|| format!("{} {methods}", conditions.join(", ")))
 }
 
 fn timeouts(timeouts: &Timeouts) -> Option<TimeoutsView> {

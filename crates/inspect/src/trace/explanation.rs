@@ -425,6 +425,9 @@ pub struct RetryView {
     pub codes: Vec<u16>,
     /// The base backoff, as a Gateway API duration.
     pub backoff: String,
+    /// When the request of an Ingress is retried although an endpoint has received it, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resend: Option<String>,
 }
 
 /// A backend and its share.

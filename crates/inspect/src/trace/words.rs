@@ -176,11 +176,12 @@ pub(crate) fn timeouts(explanation: &Explanation) -> impl Iterator<Item = String
 pub(crate) fn retry(retry: &RetryView) -> String {
     let codes: Vec<String> = retry.codes.iter().map(u16::to_string).collect();
     let on = if codes.is_empty() { String::new() } else { format!(" or {}", codes.join(", ")) };
+    let resend = retry.resend.as_ref().map(|resend| format!("; on {resend}")).unwrap_or_default();
     match retry.attempts {
         0 => "none".to_owned(),
         attempts => {
             format!(
-                "up to {attempts}, on connection failure, refused stream{on}; base backoff {}",
+                "up to {attempts}, on connection failure, refused stream{on}{resend}; base backoff {}",
                 retry.backoff
             )
         }

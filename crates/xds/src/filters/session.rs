@@ -10,7 +10,7 @@ use envoy_types::pb::envoy::extensions::filters::http::stateful_session::v3::{
 };
 use envoy_types::pb::envoy::extensions::http::stateful_session::cookie::v3::CookieBasedSessionState;
 use envoy_types::pb::envoy::extensions::http::stateful_session::header::v3::HeaderBasedSessionState;
-use envoy_types::pb::envoy::r#type::http::v3::Cookie;
+use envoy_types::pb::envoy::r#type::http::v3::{Cookie, CookieAttribute};
 use envoy_types::pb::google::protobuf::value::Kind;
 use envoy_types::pb::google::protobuf::{Any, ListValue, Struct, Value};
 use portcullis_model::{Filter, Rule, SessionCarrier, SessionPersistence, WeightedBackend};
@@ -28,8 +28,10 @@ const SESSION_FILTER: &str = "session/1-state";
 const SCRIPT: &str = include_str!("session/session_cookie.lua");
 
 impl Translate for &SessionPersistence {
-    fn http_filters(&self, _index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        let filter = session_filter(&names::digest(self), enabled(self), context);
+    fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        let attributes = cookie_attributes(rule, context);
+        let key = attributes.iter().fold(names::digest(self), |key, attribute| key + "/" + &attribute.name);
+        let filter = session_filter(&key, enabled(self, attributes), context);
         max_age_removal([*self].into_iter(), context).into_iter().chain([filter]).collect()
     }
 }
@@ -44,8 +46,13 @@ pub(super) fn for_backends(rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyF
 }
 
 /// The per-route configuration for requests to a backend with session persistence.
-pub(crate) fn backend_config(backend: &WeightedBackend, context: &RuleContext<'_>) -> Option<(String, Any)> {
-    let settings = StatefulSessionPerRoute { r#override: Some(enabled(session_of(backend)?)) };
+pub(crate) fn backend_config(
+    rule: &Rule,
+    backend: &WeightedBackend,
+    context: &RuleContext<'_>,
+) -> Option<(String, Any)> {
+    let session = enabled(session_of(backend)?, cookie_attributes(rule, context));
+    let settings = StatefulSessionPerRoute { r#override: Some(session) };
     Some((backends_filter(context).name, any(&settings)))
 }
 
@@ -66,13 +73,21 @@ fn session_filter(key: &str, settings: Override, context: &RuleContext<'_>) -> E
     EnvoyFilter::with_settings(SESSION_FILTER, key, any(&StatefulSession::default()), settings, context)
 }
 
-fn enabled(session: &SessionPersistence) -> Override {
+/// The cookie of an Ingress is `Secure` over TLS, as in ingress-nginx.
+fn cookie_attributes(rule: &Rule, context: &RuleContext<'_>) -> Vec<CookieAttribute> {
+    if context.tls && rule.proxying().is_some() {
+        vec![CookieAttribute { name: "Secure".to_owned(), value: String::new() }]
+    } else {
+        Vec::new()
+    }
+}
+
+fn enabled(session: &SessionPersistence, attributes: Vec<CookieAttribute>) -> Override {
     let (carrier, state) = match &session.carrier {
         SessionCarrier::Cookie { name, path, .. } => {
             // Envoy counts whole seconds, and zero would mean no timeout.
             let ttl = session.absolute_timeout.map(|timeout| duration(timeout.max(Duration::from_secs(1))));
-            let cookie =
-                Cookie { name: name.to_string(), path: path.to_string(), ttl, attributes: Vec::new() };
+            let cookie = Cookie { name: name.to_string(), path: path.to_string(), ttl, attributes };
             ("cookie", any(&CookieBasedSessionState { cookie: Some(cookie) }))
         }
         SessionCarrier::Header(name) => {

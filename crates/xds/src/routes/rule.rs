@@ -249,7 +249,8 @@ fn backend_configs(
     ranked: &RankedMatch<'_>,
     context: &RuleContext<'_>,
 ) -> impl Iterator<Item = (String, Any)> {
-    upgrade_config(backend, ranked, context).into_iter().chain(session::backend_config(backend, context))
+    let session = session::backend_config(ranked.rule, backend, context);
+    upgrade_config(backend, ranked, context).into_iter().chain(session)
 }
 
 /// The per-route configuration that upgrades to this backend need, if any.
