@@ -3,25 +3,37 @@
 //! It starts from the rules that serving them would give, so annotations are parsed once. A host is converted whole or not at
 //! all: if one protected path were left out, a broader route would take its requests.
 //!
-//! Read in this order: `source` (resolving the input), `hosts`, `paths` (keeping nginx's order), `rules`, `filters`,
-//! `policies`, `backends`, `gateway`, `l4`.
+//! Read in this order: `source` (resolving the input), `gateway` and `l4`, `target` (what the output is applied to), `hosts`,
+//! `listeners`, `certificates`, `paths` (keeping nginx's order), `rules`, `filters`, `policies`, `limits`, `backends`,
+//! `assembly` (the objects of all hosts), `verification`.
 
+mod assembly;
 mod backends;
+mod certificates;
 mod filters;
 mod gateway;
 mod hosts;
 mod l4;
+mod limits;
+mod listeners;
 mod output;
 mod paths;
 mod policies;
 mod rules;
 mod source;
+mod target;
+mod verification;
 
 use portcullis_api::ObjectKey;
 use portcullis_controller_core::FatalError;
 
+use self::assembly::Assembly;
+use self::hosts::Plan;
 pub use self::output::Conversion;
+use self::output::Manifests;
 use self::source::Source;
+use self::target::Target;
+use self::verification::Verifier;
 use crate::Offline;
 
 /// What to convert.
@@ -53,7 +65,8 @@ impl ConvertOptions {
 /// Converts the Ingresses of one class.
 ///
 /// # Errors
-/// If the input cannot be read whole, lacks a ConfigMap that is named, or has nothing to convert.
+/// If the input cannot be read whole, lacks a ConfigMap that is named, or has nothing to convert; or if the ConfigMap's
+/// settings for clients would weaken a protection of an existing route.
 pub fn convert(input: &Offline, options: &ConvertOptions) -> Result<Conversion, FatalError> {
     let mut conversion = Conversion::default();
     let source = Source::resolve(input, options, &mut conversion)?;
@@ -62,7 +75,42 @@ pub fn convert(input: &Offline, options: &ConvertOptions) -> Result<Conversion, 
         return Err(FatalError::new(format!("no Ingress has the class {:?}", options.class))
             .hint("name their class with --class"));
     }
-    let parents = gateway::convert(&source, options, l4_listeners, &mut conversion);
-    hosts::convert(&source, &parents, &mut conversion);
+    gateway::convert(&source, options, l4_listeners, &mut conversion)?;
+    let target = Target::new(&source, &conversion.objects)?;
+    let mut plan = Plan::new(&source, &target);
+    let manifests = verified_manifests(&source, &target, &mut plan);
+    conversion.objects.by_key.extend(manifests.by_key);
+    report_hosts(plan, &mut conversion);
     Ok(conversion)
+}
+
+/// Leaves out hosts until the objects of the others pass the check.
+fn verified_manifests(source: &Source<'_>, target: &Target, plan: &mut Plan) -> Manifests {
+    let verifier = Verifier::new(target);
+    loop {
+        let assembly = Assembly::new(plan, &source.input.store);
+        let faults = verifier.faults(plan, &assembly);
+        if faults.is_empty() {
+            return assembly.manifests;
+        }
+        for (host, reason) in faults {
+            plan.hosts.insert(host, Err(reason));
+        }
+    }
+}
+
+fn report_hosts(plan: Plan, conversion: &mut Conversion) {
+    for (host, result) in plan.hosts {
+        match result {
+            Ok(converted) => {
+                conversion.converted_hosts += 1;
+                for (ingress, difference) in converted.differences {
+                    conversion.differs(ingress, difference);
+                }
+            }
+            Err(reason) => {
+                conversion.skipped.insert(format!("host {host}, so keep all of its Ingresses"), reason);
+            }
+        }
+    }
 }

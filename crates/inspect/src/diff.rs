@@ -6,7 +6,8 @@
 //!
 //! Read in this order: `input` (the two configurations), `entries` (which ports are compared), `changes` (the samples),
 //! `treatment` (what one side does with one), `verdict` (its groups, from `weakening`, `outages` and `exposure`), `settings`
-//! (its typed values, compared with `values` and `renames`), `undecided` (what is too costly to sample), `groups`, `output`.
+//! (its typed values, compared with `values` and `renames`), `undecided` (what is too costly to sample), `groups`, `output`,
+//! `requests`.
 
 mod changes;
 mod entries;
@@ -18,6 +19,7 @@ mod outages;
 mod output;
 mod ports;
 mod renames;
+mod requests;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -27,6 +29,7 @@ mod values;
 mod verdict;
 mod weakening;
 
+use portcullis_model::Origin;
 use serde::Serialize;
 
 use crate::samples::{Both, Matches, Side};
@@ -34,6 +37,7 @@ use changes::Collector;
 pub use groups::Group;
 pub use input::{Configuration, Input};
 use outages::Outage;
+pub(crate) use requests::ChangedRequest;
 
 /// The changes from one configuration to another. It serializes to the output of `diff -o json`, whose keys are a stable
 /// interface.
@@ -110,6 +114,9 @@ struct Requests {
     sample: Sample,
     /// The rules, and the policies and certificates that differ.
     sources: Vec<Source>,
+    /// The route that gets them on each side.
+    #[serde(skip)]
+    routes: Both<Option<Origin>>,
 }
 
 /// A request, as `explain` takes it.

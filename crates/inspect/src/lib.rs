@@ -17,9 +17,9 @@
 //!    - Resolved once: `offline`, with what only a running process knows from `acme` and `ports`
 //!    - Its health, for the dashboard too: [`overview`]
 //! 4. Commands
-//!    - About a configuration: [`check`], [`status`], [`translate`], [`convert`], and [`banner`], which run prints
+//!    - About a configuration: [`check`], [`status`], [`translate`], and [`banner`], which run prints
 //!    - About requests: [`explain`], [`route_tests`], [`diff`], [`tap`]
-//! 5. [`init`], which checks the files that it generates, and is the only module that writes any
+//! 5. Those that check what they generate with another command: [`convert`], and [`init`], the only module that writes files
 #![forbid(unsafe_code)]
 
 mod acme;

@@ -28,7 +28,7 @@ use crate::trace::Mesh;
 pub use cluster::ClusterSource;
 pub(crate) use consequences::listener_index;
 use consequences::without_consequences;
-pub(crate) use for_cluster::{ForCluster, placeholders};
+pub(crate) use for_cluster::{ForCluster, placeholders, placeholders_for_hosts};
 pub(crate) use parents::unserved_routes;
 use references::References;
 
@@ -109,6 +109,12 @@ impl Offline {
     pub(crate) fn read_text(text: &str) -> Self {
         let loaded = portcullis_files::read("-".as_ref(), text.as_bytes());
         Self::from_loaded(loaded, ServingOptions::default(), |_| Engine::native_from_files())
+    }
+
+    /// Resolves objects that are in no file, for an engine with all of its options.
+    pub(crate) fn of_store(store: Store, engine: Engine) -> Self {
+        let resolver = Resolver::new(engine.assuming_bound(), &store);
+        Self { store, sources: SourceMap::default(), admission: Vec::new(), resolver }
     }
 
     fn read_by(paths: &[PathBuf], options: ServingOptions, engine: impl FnOnce(&Store) -> Engine) -> Self {

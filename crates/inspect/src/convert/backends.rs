@@ -23,7 +23,11 @@ impl RuleConverter<'_, '_> {
             Target::Cluster(key) => key,
             Target::Fail(failure) => return self.inexpressible(&failure.message),
         };
-        let (service, is_url) = (&backend.origin, key.endpoints.origin.namespace.is_empty());
+        if !backend.filters.is_empty() {
+            return self.inexpressible("a route cannot keep a session on one side of a weighted canary");
+        }
+        let service = &backend.origin;
+        let is_url = key.endpoints.origin.namespace.is_empty();
         if !is_url && service.namespace != self.ingress.namespace {
             return self.inexpressible("its canary is in another namespace");
         }
@@ -41,10 +45,9 @@ impl RuleConverter<'_, '_> {
             }
             json!({"name": service.name, "port": backend.port})
         };
-        written
-            .as_object_mut()
-            .filter(|_| is_weighted)
-            .and_then(|fields| fields.insert("weight".into(), backend.weight.into()));
+        if is_weighted && let Some(fields) = written.as_object_mut() {
+            fields.insert("weight".into(), backend.weight.into());
+        }
         Ok(written)
     }
 
@@ -61,7 +64,7 @@ impl RuleConverter<'_, '_> {
         };
         let protocols = (key.protocol == UpstreamProtocol::Http2).then_some(["gateway.envoyproxy.io/h2c"]);
         let spec = json!({"endpoints": [endpoint], "appProtocols": protocols, "tls": self.tls(key).map(tls_settings)});
-        reference(&self.host.add(Kind::Backend, (self.ingress, ""), &spec))
+        reference(&self.add(Kind::Backend, spec))
     }
 
     fn tls(&self, key: &ClusterKey) -> Option<&UpstreamTls> {

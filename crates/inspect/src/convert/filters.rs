@@ -1,17 +1,19 @@
 //! The filters of a rule.
 
 use portcullis_model::{
-    Cors, Filter, HeaderModifier, HeaderName, HeaderValue, ListOrWildcard, Origins, ProxyHeaders,
-    SessionCarrier, SessionPersistence,
+    Cors, Filter, HeaderModifier, HeaderName, HeaderValue, ListOrWildcard, Mirror, Origins, ProxyHeaders,
+    Rule, SessionCarrier, SessionPersistence, Template,
 };
 use serde_json::{Value, json};
 
 use super::output::duration;
 use super::rules::{Inexpressible, RuleConverter, header};
+use super::source::Scheme;
 
 impl RuleConverter<'_, '_> {
-    pub(super) fn filter(&mut self, filter: &Filter) -> Result<(), Inexpressible> {
+    pub(super) fn filter(&mut self, filter: &Filter, rule: &Rule) -> Result<(), Inexpressible> {
         match filter {
+            Filter::ProxyHeaders(_) if rule.backends().is_empty() => {}
             Filter::ProxyHeaders(headers) => self.proxy_headers(headers),
             Filter::RequestHeaders(changes) => merge(&mut self.parts.request_headers, changes),
             Filter::ResponseHeaders(changes) => merge(&mut self.parts.response_headers, changes),
@@ -26,18 +28,14 @@ impl RuleConverter<'_, '_> {
                 );
             }
             Filter::Cors(settings) => {
+                if has_wildcard_label(&settings.origins) {
+                    self.differs("the wildcard of an allowed origin stands for any number of labels, not for one");
+                }
                 self.parts.filters.push(json!({"type": "CORS", "cors": cors(settings)}));
             }
-            Filter::Mirror(mirror) => {
-                let backend = self.backend_object(&mirror.cluster);
-                self.parts
-                    .filters
-                    .push(json!({"type": "RequestMirror", "requestMirror": {"backendRef": backend}}));
-            }
+            Filter::Mirror(mirror) => self.mirror(mirror, rule),
             Filter::Session(session) => self.session(session),
-            Filter::BodyLimit(_) => self.differs(
-                "request bodies have no limit, since requestBuffer would buffer them and exclude WebSockets",
-            ),
+            Filter::BodyLimit(limit) => self.body_limit(limit.limit, rule),
             Filter::ErrorPages(_) => self.differs("error pages are left out"),
             Filter::Directives(directives) if directives.may_protect() => {
                 return self.inexpressible(
@@ -51,7 +49,7 @@ impl RuleConverter<'_, '_> {
             Filter::Compression(compression) => self.compression(compression),
             Filter::ClientRateLimit(limit) => self.rate_limit(limit),
             Filter::AddressFilter(rules) => self.authorization(rules),
-            Filter::BasicAuth(users) => self.basic_auth(&users.secret),
+            Filter::BasicAuth(users) => self.basic_auth(&users.secret)?,
             Filter::ForwardAuth(auth) => self.external_auth(auth)?,
             Filter::ClientCertificate(_) => {
                 return self
@@ -67,6 +65,15 @@ impl RuleConverter<'_, '_> {
         Ok(())
     }
 
+    fn mirror(&mut self, mirror: &Mirror, rule: &Rule) {
+        if rule.proxying().is_some_and(|proxying| !proxying.mirrors_bodies) {
+            return self
+                .differs("its mirror is left out, because that of a route would get the bodies of requests");
+        }
+        let backend = self.backend_object(&mirror.cluster);
+        self.parts.filters.push(json!({"type": "RequestMirror", "requestMirror": {"backendRef": backend}}));
+    }
+
     fn session(&mut self, SessionPersistence { carrier, absolute_timeout }: &SessionPersistence) {
         let SessionCarrier::Cookie { name, path, permanent } = carrier else { return };
         let cookie = json!({"name": name, "path": path, "lifetimeType": permanent.then_some("Permanent")});
@@ -75,22 +82,28 @@ impl RuleConverter<'_, '_> {
         self.differs("sessionPersistence needs the experimental CRDs of the Gateway API");
     }
 
+    /// The text of a value that is the same for all requests of the rule.
+    fn constant(&self, value: &Template) -> Option<String> {
+        if value.to_string() != "$http_x_forwarded_proto" {
+            return value.to_text();
+        }
+        let scheme = if self.scheme == Scheme::Https { "https" } else { "http" };
+        Some(scheme.to_owned())
+    }
+
     /// A header that cannot be set is removed, because the backend may trust it.
     fn proxy_headers(&mut self, headers: &ProxyHeaders) {
         for (name, value) in &headers.0 {
-            let is_scheme = value.to_string() == "$http_x_forwarded_proto";
-            let text = value
-                .to_text()
-                .or_else(|| is_scheme.then(|| if self.is_tls { "https" } else { "http" }.to_owned()));
-            match (&text, name.as_str()) {
-                (None, "x-forwarded-for") => {
-                    self.differs("x-forwarded-for is that of any route, not only the client's address");
-                    continue;
-                }
-                (None, name) => self.differs(format_args!(
-                    "backends get no {name}, because its value depends on the request"
-                )),
-                (Some(_), _) => {}
+            let text = self.constant(value);
+            if text.is_none() && name.as_str() == "x-forwarded-for" {
+                self.differs("x-forwarded-for is that of any route, not only the client's address");
+                continue;
+            }
+            if text.is_none() {
+                self.differs(format_args!(
+                    "backends get no {}, because its value depends on the request",
+                    name.as_str()
+                ));
             }
             let mut change = HeaderModifier::default();
             match text.filter(|text| !text.is_empty()).and_then(|text| HeaderValue::new(text.as_bytes())) {
@@ -123,15 +136,22 @@ fn merge(all: &mut HeaderModifier, later: &HeaderModifier) {
     }
 }
 
-pub(super) fn header_modifier(
-    changes @ HeaderModifier { set, add, remove }: &HeaderModifier,
-) -> Option<Value> {
-    let [set, add] = [set, add].map(|all| {
-        Vec::from_iter(
-            all.iter().map(|(name, value)| header(name, &String::from_utf8_lossy(value.as_bytes()))),
-        )
-    });
-    (*changes != HeaderModifier::default()).then(|| json!({"set": set, "add": add, "remove": remove}))
+/// `None` if it changes nothing.
+pub(super) fn header_modifier(changes: &HeaderModifier) -> Option<Value> {
+    if *changes == HeaderModifier::default() {
+        return None;
+    }
+    Some(
+        json!({"set": header_list(&changes.set), "add": header_list(&changes.add), "remove": changes.remove}),
+    )
+}
+
+fn header_list(headers: &[(HeaderName, HeaderValue)]) -> Vec<Value> {
+    headers.iter().map(|(name, value)| header(name, &String::from_utf8_lossy(value.as_bytes()))).collect()
+}
+
+fn has_wildcard_label(origins: &Origins) -> bool {
+    matches!(origins, Origins::LabelGlobs(globs) if globs.iter().any(|glob| glob.as_str().contains('*')))
 }
 
 fn cors(Cors { origins, credentials, methods, request_headers, exposed_headers, max_age }: &Cors) -> Value {

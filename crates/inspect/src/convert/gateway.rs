@@ -3,146 +3,179 @@
 use std::collections::BTreeSet;
 
 use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_controller_core::FatalError;
 use portcullis_model::{ClientIpSource, ClientOptions, Listener, TlsVersion};
 use serde_json::{Value, json};
 
-use super::output::{duration, reference};
-use super::source::Source;
+use super::output::{duration, manifest, reference};
+use super::source::{Scheme, Source};
+use super::verification::check_client_policy;
 use super::{Conversion, ConvertOptions, l4};
 
 /// The most that the API allows on a listener.
 const MAX_CERTIFICATES: usize = 64;
 
-/// Returns the `parentRefs` for HTTP and for HTTPS.
+/// Adds the objects that concern the whole Gateway.
 pub(super) fn convert(
     source: &Source<'_>,
     options: &ConvertOptions,
     l4_listeners: Vec<Value>,
     conversion: &mut Conversion,
-) -> [Vec<Value>; 2] {
-    let (key, store, certificates) = (&source.gateway, &source.input.store, certificates(source, conversion));
-    let listeners = match store.get(key) {
-        Some(Object::Gateway(gateway)) => {
-            if !l4_listeners.is_empty() {
-                let spec =
-                    json!({"gatewayClassName": gateway.spec.gateway_class_name, "listeners": l4_listeners});
-                let added = conversion.add(store, &l4::gateway(source), &spec);
-                conversion.differs(
-                    added,
-                    "TCP and UDP services have a Gateway of their own, which may get another address",
-                );
-            }
-            report_unlisted(&certificates, conversion);
-            gateway.spec.listeners.iter().map(|listener| json!(listener)).collect()
-        }
-        _ => {
-            let listeners = new_listeners(&certificates, conversion);
-            let all = [listeners.clone(), l4_listeners].concat();
-            conversion.add(store, key, &json!({"gatewayClassName": options.gateway_class, "listeners": all}));
-            listeners
-        }
-    };
-    let field = |protocols: &[&str], name| {
-        let matching = listeners
-            .iter()
-            .filter(|one| protocols.iter().any(|protocol| one.get("protocol") == Some(&json!(protocol))));
-        matching.filter_map(|listener| listener.get(name)).collect::<Vec<_>>()
-    };
-    if let Some(listener) = source.listener(true) {
-        client_policy(source, listener, &field(&["HTTP", "HTTPS"], "name"), conversion);
+) -> Result<(), FatalError> {
+    conversion.differs(&source.gateway, "without any Ingress, /healthz on an unknown host gets 404");
+    let secrets = certificates(source);
+    for secret in &secrets {
+        conversion.differs(secret, "deleting an Ingress ends cert-manager's renewal of its certificate");
     }
-    ["HTTP", "HTTPS"].map(|protocol| {
-        let ports: BTreeSet<u64> = field(&[protocol], "port").into_iter().filter_map(Value::as_u64).collect();
-        ports
-            .iter()
-            .map(|port| json!({"name": &*key.name, "namespace": &*key.namespace, "port": port}))
-            .collect()
-    })
+    let store = &source.input.store;
+    let Some(Object::Gateway(gateway)) = store.get(&source.gateway) else {
+        let listeners = new_gateway(source, options, &secrets, l4_listeners, conversion);
+        return add_client_policy(source, &listeners, conversion);
+    };
+    if !l4_listeners.is_empty() {
+        let spec = json!({"gatewayClassName": gateway.spec.gateway_class_name, "listeners": l4_listeners});
+        let added = conversion.objects.add(store, &l4::gateway(source), spec);
+        conversion.differs(
+            added,
+            "TCP and UDP services have a Gateway of their own, which may get another address",
+        );
+    }
+    let listeners: Vec<Value> = gateway.spec.listeners.iter().map(|listener| json!(listener)).collect();
+    add_client_policy(source, &listeners, conversion)
 }
 
-/// The Secrets of `spec.tls`. Those of other namespaces get a ReferenceGrant.
-fn certificates(source: &Source<'_>, conversion: &mut Conversion) -> Vec<ObjectKey> {
+/// The Secrets of `spec.tls`.
+fn certificates(source: &Source<'_>) -> BTreeSet<ObjectKey> {
     let named = source.ingresses().flat_map(|(_, ingress)| {
         ingress.tls.iter().filter_map(|entry| ingress.local_object(Kind::Secret, entry.secret_name.as_ref()?))
     });
-    let secrets: BTreeSet<ObjectKey> = named.collect();
-    for secret in secrets.iter().filter(|secret| secret.namespace != source.gateway.namespace) {
-        let from = json!({"group": Kind::Gateway.group(), "kind": "Gateway", "namespace": &*source.gateway.namespace});
-        let grant = ObjectKey::new(Kind::ReferenceGrant, &secret.namespace, &*secret.name);
-        conversion.add(&source.input.store, &grant, &json!({"from": [from], "to": [reference(secret)]}));
-    }
-    for secret in &secrets {
-        conversion.differs(secret, "a listener's certificate serves all of its names, and deleting an Ingress ends cert-manager's renewal of it");
-    }
-    secrets.into_iter().collect()
+    named.collect()
 }
 
-fn report_unlisted(secrets: &[ObjectKey], conversion: &mut Conversion) {
-    for secret in secrets {
-        conversion.differs(secret, "add this certificate to an HTTPS listener before you delete its Ingress");
-    }
-}
-
-fn new_listeners(certificates: &[ObjectKey], conversion: &mut Conversion) -> Vec<Value> {
+/// Returns its listeners. The certificates for which it has no room get ListenerSets.
+fn new_gateway(
+    source: &Source<'_>,
+    options: &ConvertOptions,
+    secrets: &BTreeSet<ObjectKey>,
+    l4_listeners: Vec<Value>,
+    conversion: &mut Conversion,
+) -> Vec<Value> {
     let all = json!({"namespaces": {"from": "All"}});
     let mut listeners = vec![json!({"name": "http", "protocol": "HTTP", "port": 80, "allowedRoutes": all})];
-    let (listed, rest) = certificates.split_at_checked(MAX_CERTIFICATES).unwrap_or((certificates, &[]));
-    let references: Vec<_> =
-        listed.iter().map(|key| json!({"name": &*key.name, "namespace": &*key.namespace})).collect();
-    report_unlisted(rest, conversion);
+    let mut references = Vec::new();
+    for secret in secrets.iter().take(MAX_CERTIFICATES) {
+        references.push(json!({"name": &*secret.name, "namespace": &*secret.namespace}));
+        conversion.differs(secret, "a listener's certificate serves all of its names");
+        if secret.namespace != source.gateway.namespace {
+            grant(source, secret, conversion);
+        }
+    }
     if references.is_empty() {
         conversion.differs("every host", "no Ingress has a certificate, so nothing is written for HTTPS: add a Gateway that has one to the input, and name it with --gateway");
     } else {
-        listeners.push(json!({"name": "https", "protocol": "HTTPS", "port": 443, "allowedRoutes": all, "tls": {"certificateRefs": references}}));
+        let tls = json!({"certificateRefs": references});
+        listeners.push(
+            json!({"name": "https", "protocol": "HTTPS", "port": 443, "allowedRoutes": all, "tls": tls}),
+        );
     }
+    listeners.extend(l4_listeners);
+    let listener_sets = (secrets.len() > MAX_CERTIFICATES).then_some(&all);
+    let spec = json!({"gatewayClassName": options.gateway_class, "allowedListeners": listener_sets, "listeners": listeners});
+    conversion.objects.add(&source.input.store, &source.gateway, spec);
     listeners
 }
 
-fn client_policy(source: &Source<'_>, listener: &Listener, sections: &[&Value], conversion: &mut Conversion) {
-    let (gateway, store) = (&source.gateway, &source.input.store);
-    if !listener.access_logs.is_empty() {
+fn grant(source: &Source<'_>, secret: &ObjectKey, conversion: &mut Conversion) {
+    let from =
+        json!({"group": Kind::Gateway.group(), "kind": "Gateway", "namespace": &*source.gateway.namespace});
+    let key = ObjectKey::new(Kind::ReferenceGrant, &secret.namespace, &*secret.name);
+    conversion.objects.add(&source.input.store, &key, json!({"from": [from], "to": [reference(secret)]}));
+}
+
+/// `listeners` are all those of the Gateway.
+fn add_client_policy(
+    source: &Source<'_>,
+    listeners: &[Value],
+    conversion: &mut Conversion,
+) -> Result<(), FatalError> {
+    let Some(configured) = source.listener(Scheme::Https) else { return Ok(()) };
+    let gateway = &source.gateway;
+    let store = &source.input.store;
+    if !configured.access_logs.is_empty() {
         conversion.differs(gateway, "log-format-upstream is left out: an EnvoyProxy configures logs");
     }
-    let requires_tls13 =
-        listener.protocol.tls().is_some_and(|tls| tls.options.min_version == TlsVersion::V1_3);
-    if *listener.client == ClientOptions::default() && !requires_tls13 {
-        return;
+    let targets = client_policy_targets(source, listeners);
+    let has_settings = *configured.client != ClientOptions::default() || requires_tls13(configured);
+    if !has_settings || targets.is_empty() {
+        return Ok(());
     }
-    if listener.client.proxy_protocol_peers.is_some() {
+    report_client_differences(gateway, &configured.client, conversion);
+    if store.list(Kind::ClientTrafficPolicy).any(|policy| policy.key().namespace == gateway.namespace) {
+        conversion.differs(gateway, "the ConfigMap's settings for clients and their addresses are left out, because a ClientTrafficPolicy exists");
+        return Ok(());
+    }
+    let key = ObjectKey::new(Kind::ClientTrafficPolicy, &gateway.namespace, &*gateway.name);
+    let spec = client_policy(configured, &targets);
+    check_client_policy(source, &manifest(&key, spec.clone()))?;
+    let policy = conversion.objects.add(store, &key, spec);
+    let difference =
+        "the ConfigMap's settings for clients and their addresses apply to all routes of the Gateway";
+    conversion.differs(policy, difference);
+    Ok(())
+}
+
+/// The whole Gateway, so that it covers new ListenerSets. Or else only its HTTP and HTTPS listeners, if there are any others.
+fn client_policy_targets(source: &Source<'_>, listeners: &[Value]) -> Vec<Value> {
+    let is_http =
+        |listener: &Value| matches!(listener.get("protocol").and_then(Value::as_str), Some("HTTP" | "HTTPS"));
+    let has_listener_sets = source.input.store.list(Kind::ListenerSet).next().is_some();
+    if listeners.iter().all(is_http) && !has_listener_sets {
+        return vec![reference(&source.gateway)];
+    }
+    let section = |listener: &Value| json!({"group": Kind::Gateway.group(), "kind": "Gateway", "name": &*source.gateway.name, "sectionName": listener.get("name")});
+    listeners.iter().filter(|listener| is_http(listener)).map(section).collect()
+}
+
+fn requires_tls13(listener: &Listener) -> bool {
+    listener.protocol.tls().is_some_and(|tls| tls.options.min_version == TlsVersion::V1_3)
+}
+
+/// What a ClientTrafficPolicy has no field for.
+fn report_client_differences(gateway: &ObjectKey, client: &ClientOptions, conversion: &mut Conversion) {
+    if client.proxy_protocol_peers.is_some() {
         conversion.differs(gateway, "proxy-real-ip-cidr ends with the IngressClass, and any peer can then claim an address by the PROXY protocol: admit only the load balancer, or give the native proxy --trusted-proxies");
     }
-    if store.list(Kind::ClientTrafficPolicy).any(|policy| policy.key().namespace == gateway.namespace) {
-        return conversion.differs(gateway, "the ConfigMap's settings for clients and their addresses are left out, because a ClientTrafficPolicy exists");
+    if client.scheme.uses_proxy_port {
+        conversion.differs(gateway, "port 443 in a PROXY header means HTTPS only while the IngressClass exists: without it, a redirect to HTTPS loops if the load balancer terminates TLS");
     }
-    let ClientOptions { socket, connection, timeouts, client_ip, .. } = &*listener.client;
-    if let ClientIpSource::TrustedHeader { name, .. } = &client_ip.source {
-        let difference = format_args!(
+    if client.scheme.trusts_any_peer {
+        conversion.differs(gateway, "X-Forwarded-Proto counts only from the peers in proxy-real-ip-cidr");
+    }
+    if let ClientIpSource::TrustedHeader { name, .. } = &client.client_ip.source {
+        let difference = format!(
             "the client's address is read from X-Forwarded-For, not from {}: the load balancer must append to that",
             name.as_str()
         );
         conversion.differs(gateway, difference);
     }
-    let target = |section| json!({"group": Kind::Gateway.group(), "kind": "Gateway", "name": &*gateway.name, "sectionName": section});
+}
+
+fn client_policy(listener: &Listener, targets: &[Value]) -> Value {
+    let ClientOptions { socket, connection, timeouts, client_ip, .. } = &*listener.client;
+    let detection = match &client_ip.source {
+        ClientIpSource::TrustedCidrs(networks) | ClientIpSource::TrustedHeader { networks, .. } => {
+            json!({"xForwardedFor": {"trustedCIDRs": networks}})
+        }
+        ClientIpSource::Header { name, .. } => json!({"customHeader": {"name": name.as_str()}}),
+        ClientIpSource::Peer | ClientIpSource::TrustedHops(_) => Value::Null,
+    };
     let http = json!({"idleTimeout": timeouts.http_idle.map(duration), "requestHeadersReceivedTimeout": timeouts.request_head.map(duration)});
-    let spec = json!({
-        "targetRefs": sections.iter().map(target).collect::<Vec<_>>(),
+    json!({
+        "targetRefs": targets,
         "proxyProtocol": socket.proxy_protocol.map(|_| json!({})),
-        "clientIPDetection": match &client_ip.source {
-            ClientIpSource::TrustedCidrs(networks) | ClientIpSource::TrustedHeader { networks, .. } => json!({"xForwardedFor": {"trustedCIDRs": networks}}),
-            ClientIpSource::Header { name, .. } => json!({"customHeader": {"name": name.as_str()}}),
-            ClientIpSource::Peer | ClientIpSource::TrustedHops(_) => Value::Null,
-        },
+        "clientIPDetection": detection,
         "connection": connection.max_requests.map(|count| json!({"connectionLimit": {"maxRequestsPerConnection": count}})),
         "timeout": timeouts.http_idle.or(timeouts.request_head).map(|_| json!({"http": http})),
-        "tls": requires_tls13.then(|| json!({"minVersion": "1.3"})),
-    });
-    let policy = conversion.add(
-        store,
-        &ObjectKey::new(Kind::ClientTrafficPolicy, &gateway.namespace, &*gateway.name),
-        &spec,
-    );
-    conversion.differs(
-        policy,
-        "the ConfigMap's settings for clients and their addresses apply to all routes of the Gateway",
-    );
+        "tls": requires_tls13(listener).then(|| json!({"minVersion": "1.3"})),
+    })
 }

@@ -3,168 +3,185 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portcullis_api::admission::admit;
-use portcullis_api::{Kind, ObjectKey, Severity};
-use portcullis_model::{Action, FailureReason, HostPattern, Origin, Route};
-use serde_json::{Value, json};
+use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_model::{Action, FailureReason, HostPattern, Origin, Route, Rule};
+use serde_json::Value;
 
-use super::output::reference;
-use super::rules::{Inexpressible, Policies, RuleConverter};
-use super::source::Source;
-use super::{Conversion, paths};
+use super::listeners::Admissions;
+use super::output::Manifests;
+use super::paths;
+use super::rules::{ConvertedRule, Inexpressible, Policies, RuleConverter};
+use super::source::{HostRoutes, Scheme, Source};
+use super::target::Target;
 
 /// The most that the API allows in a route.
 const MAX_RULES: usize = 16;
 
-/// Converts one host, and remembers what it has added.
-pub(super) struct HostConverter<'c> {
-    pub(super) source: &'c Source<'c>,
-    conversion: &'c mut Conversion,
-    hostnames: &'c [HostPattern],
-    added: Vec<ObjectKey>,
+/// What all hosts are converted to.
+pub(super) struct Plan {
+    /// For a host that is left out, the reason.
+    pub(super) hosts: BTreeMap<HostPattern, Result<HostPlan, String>>,
+    /// What their routes refer to, such as Backends.
+    pub(super) referenced: Manifests,
+}
+
+#[derive(Default)]
+pub(super) struct HostPlan {
+    pub(super) routes: Vec<RoutePlan>,
+    /// Those of [`Plan::referenced`] that it needs.
+    pub(super) referenced: BTreeSet<ObjectKey>,
+    /// Each with the Ingress that it concerns.
     pub(super) differences: BTreeSet<(Origin, String)>,
 }
 
-pub(super) fn convert(source: &Source<'_>, parents: &[Vec<Value>; 2], conversion: &mut Conversion) {
-    let mut hosts: BTreeMap<&[HostPattern], Vec<(bool, &Arc<Route>)>> = BTreeMap::new();
-    for is_tls in [false, true] {
-        for route in source.listener(is_tls).into_iter().flat_map(|listener| &listener.routes) {
-            hosts.entry(&route.hostnames).or_default().push((is_tls, route));
+/// An HTTPRoute without its name and hostnames.
+#[derive(PartialEq)]
+pub(super) struct RoutePlan {
+    pub(super) ingress: Origin,
+    pub(super) scheme: Scheme,
+    pub(super) parents: Vec<Value>,
+    pub(super) policies: Policies,
+    pub(super) rules: Vec<Value>,
+}
+
+/// Converts one host.
+pub(super) struct HostConverter<'c> {
+    pub(super) source: &'c Source<'c>,
+    pub(super) target: &'c Target,
+    pub(super) host: &'c HostPattern,
+    pub(super) plan: HostPlan,
+    referenced: &'c mut Manifests,
+    /// Whether requests that match no path could reach another host's route.
+    has_broader_routes: bool,
+}
+
+impl Plan {
+    pub(super) fn new(source: &Source<'_>, target: &Target) -> Plan {
+        let admissions = Admissions::find(source, target);
+        let has_broader_routes = source.input.store.list(Kind::HttpRoute).next().is_some()
+            || source.hostnames().any(|host| !matches!(host, HostPattern::Exact(_)));
+        let mut referenced = Manifests::default();
+        let mut hosts = BTreeMap::new();
+        for (host, routes) in source.hosts() {
+            let plan = HostPlan::default();
+            let converter =
+                HostConverter { source, target, host, plan, referenced: &mut referenced, has_broader_routes };
+            hosts.insert(host.clone(), converter.convert(&routes, &admissions));
         }
+        Plan { hosts, referenced }
     }
-    for (hostnames, routes) in hosts {
-        let mut host =
-            HostConverter { source, conversion, hostnames, added: Vec::new(), differences: BTreeSet::new() };
-        let result = [false, true].into_iter().zip(parents).try_for_each(|(is_tls, parents)| {
-            let own = routes.iter().filter(|(other, _)| *other == is_tls);
-            host.convert_scheme(&own.map(|(_, route)| *route).collect::<Vec<_>>(), parents, is_tls)
-        });
-        host.finish(result);
+
+    /// The hosts that are not left out.
+    pub(super) fn converted(&self) -> impl Iterator<Item = (&HostPattern, &HostPlan)> {
+        self.hosts.iter().filter_map(|(host, plan)| Some((host, plan.as_ref().ok()?)))
     }
 }
 
 impl HostConverter<'_> {
-    /// Adds an object that is named after an Ingress.
-    pub(super) fn add(&mut self, kind: Kind, (ingress, suffix): (&Origin, &str), spec: &Value) -> ObjectKey {
-        let (wanted, count) = (
-            ObjectKey::new(kind, &ingress.namespace, format!("{}{suffix}", ingress.name)),
-            self.conversion.objects.len(),
-        );
-        let key = self.conversion.add(&self.source.input.store, &wanted, spec);
-        self.added.extend((self.conversion.objects.len() > count).then(|| key.clone()));
+    /// Adds an object that the host's routes refer to, and returns its name.
+    pub(super) fn add(&mut self, wanted: &ObjectKey, spec: Value) -> ObjectKey {
+        let key = self.referenced.add(&self.source.input.store, wanted, spec);
+        self.plan.referenced.insert(key.clone());
         key
     }
 
-    /// Rules of one Ingress with the same policies share a route.
+    fn convert(mut self, routes: &HostRoutes<'_>, admissions: &Admissions) -> Result<HostPlan, String> {
+        let listeners = admissions.of(self.host)?;
+        let http = listeners.parents(&self.source.gateway, Scheme::Http);
+        self.convert_scheme(&routes.http, &http, Scheme::Http).map_err(|error| error.to_string())?;
+        let https = self.https_parents(listeners, &routes.namespaces())?;
+        self.convert_scheme(&routes.https, &https, Scheme::Https).map_err(|error| error.to_string())?;
+        Ok(self.plan)
+    }
+
     fn convert_scheme(
         &mut self,
         routes: &[&Arc<Route>],
         parents: &[Value],
-        is_tls: bool,
+        scheme: Scheme,
     ) -> Result<(), Inexpressible> {
         if parents.is_empty() {
-            // Nothing is written, but the host must not count as converted if this scheme fails.
-            let mut rules = routes.iter().flat_map(|route| &route.rules);
-            return rules.try_for_each(|rule| match &rule.action {
-                Action::Fail(failure) if failure.reason != FailureReason::NoRule => {
-                    Err(Inexpressible::of(&rule.id.route, &failure.message))
-                }
-                _ => Ok(()),
-            });
+            return self.skip_scheme(routes, scheme);
         }
-        let mut groups: Vec<(&Origin, Policies, Vec<Value>)> = Vec::new();
         for (rule, path) in paths::ordered(routes) {
-            let is_not_found =
-                matches!(&rule.action, Action::Fail(failure) if failure.reason == FailureReason::NoRule);
-            if is_not_found && rule.filters.is_empty() && !self.has_broader_routes() {
+            let is_protected = rule.filters.iter().any(|filter| filter.protection_category().is_some());
+            if is_not_found(rule) && !is_protected && !self.has_broader_routes {
                 continue;
             }
-            let (ingress, (written, policies)) =
-                (&rule.id.route, RuleConverter::convert(self, rule, &path, is_tls)?);
-            match groups.iter_mut().find(|(other, same, rules)| {
-                *other == ingress && *same == policies && rules.len() < MAX_RULES
-            }) {
-                Some((.., rules)) => rules.push(written),
-                None => groups.push((ingress, policies, vec![written])),
-            }
-        }
-        let hostnames: Vec<_> = self
-            .hostnames
-            .iter()
-            .filter(|host| **host != HostPattern::Any)
-            .map(ToString::to_string)
-            .collect();
-        for (ingress, Policies { security, traffic }, rules) in groups {
-            let name = (ingress, if is_tls { "" } else { "-http" });
-            let route = self.add(
-                Kind::HttpRoute,
-                name,
-                &json!({"parentRefs": parents, "hostnames": hostnames, "rules": rules}),
-            );
-            for (kind, mut spec) in [(Kind::SecurityPolicy, security), (Kind::BackendTrafficPolicy, traffic)]
-            {
-                match (self.may_inherit(kind), kind) {
-                    _ if spec.is_empty() => continue,
-                    (true, Kind::SecurityPolicy) => {
-                        return Err(Inexpressible::of(
-                            ingress,
-                            "its SecurityPolicy would replace the Gateway's",
-                        ));
-                    }
-                    (true, _) if spec.contains_key("rateLimit") => {
-                        return Err(Inexpressible::of(ingress, "its rate limit could replace the Gateway's"));
-                    }
-                    (true, _) => _ = spec.insert("mergeType".into(), "StrategicMerge".into()),
-                    (false, _) => {}
-                }
-                spec.insert("targetRefs".into(), json!([reference(&route)]));
-                self.add(kind, name, &spec.into());
+            for mut converted in RuleConverter::convert(self, rule, &path, scheme)? {
+                self.keep_inherited(&rule.id.route, &mut converted.policies)?;
+                self.add_rule(&rule.id.route, parents, scheme, converted);
             }
         }
         Ok(())
     }
 
-    /// Whether requests that match no path could reach another host's route.
-    fn has_broader_routes(&self) -> bool {
-        let mut hosts = self
-            .source
-            .listener(false)
-            .into_iter()
-            .flat_map(|listener| &listener.routes)
-            .flat_map(|route| &route.hostnames);
-        self.source.input.store.list(Kind::HttpRoute).next().is_some()
-            || hosts.any(|host| !matches!(host, HostPattern::Exact(_)))
+    /// Nothing is written without a listener, but the host must not count as converted if this scheme fails.
+    fn skip_scheme(&mut self, routes: &[&Arc<Route>], scheme: Scheme) -> Result<(), Inexpressible> {
+        for rule in routes.iter().flat_map(|route| &route.rules) {
+            if let Action::Fail(failure) = &rule.action
+                && !is_not_found(rule)
+            {
+                return Err(Inexpressible::of(&rule.id.route, &failure.message));
+            }
+        }
+        for route in routes {
+            let difference = format!("no listener admits its routes for {}", scheme.protocol());
+            self.plan.differences.insert((route.origin.clone(), difference));
+        }
+        Ok(())
+    }
+
+    /// Rules of one Ingress with the same policies share a route.
+    fn add_rule(&mut self, ingress: &Origin, parents: &[Value], scheme: Scheme, converted: ConvertedRule) {
+        let ConvertedRule { rule, policies } = converted;
+        let alike = self.plan.routes.iter_mut().find(|route| {
+            route.ingress == *ingress
+                && route.scheme == scheme
+                && route.policies == policies
+                && route.rules.len() < MAX_RULES
+        });
+        match alike {
+            Some(route) => route.rules.push(rule),
+            None => self.plan.routes.push(RoutePlan {
+                ingress: ingress.clone(),
+                scheme,
+                parents: parents.to_vec(),
+                policies,
+                rules: vec![rule],
+            }),
+        }
+    }
+
+    /// Annotations add to the Gateway's policies, but a route's policy replaces them.
+    fn keep_inherited(&self, ingress: &Origin, policies: &mut Policies) -> Result<(), Inexpressible> {
+        if !policies.security.is_empty() && self.may_inherit(Kind::SecurityPolicy) {
+            return Err(Inexpressible::of(ingress, "its SecurityPolicy would replace the Gateway's"));
+        }
+        if !policies.traffic.is_empty() && self.may_inherit(Kind::BackendTrafficPolicy) {
+            if policies.traffic.contains_key("rateLimit") {
+                return Err(Inexpressible::of(ingress, "its rate limit could replace the Gateway's"));
+            }
+            policies.traffic.insert("mergeType".into(), "StrategicMerge".into());
+        }
+        Ok(())
     }
 
     /// Whether a policy of this kind may target the Gateway or one of its listeners.
     fn may_inherit(&self, kind: Kind) -> bool {
-        let gateway = &self.source.gateway;
-        self.source.input.store.list(kind).any(|policy| {
-            let Some(targets) = policy.policy() else { return false };
-            let is_named = targets
-                .references()
-                .any(|to| to.kind.as_str() == "Gateway" && *to.name.as_str() == *gateway.name);
-            (is_named && policy.key().namespace == gateway.namespace)
-                || targets.target_selectors.iter().any(|selector| selector.kind.as_str() == "Gateway")
-        })
+        self.source.input.store.list(kind).any(|policy| may_target(policy, &self.source.gateway))
     }
+}
 
-    /// Keeps what was added only if the whole host was converted, and an API server would accept all of it.
-    fn finish(self, result: Result<(), Inexpressible>) {
-        let rejection = self.added.iter().find_map(|key| {
-            let diagnostics = admit(self.conversion.objects.get(key)?.clone()).diagnostics;
-            let error = diagnostics.into_iter().find(|found| found.severity() == Severity::Error)?;
-            Some(format!("{key} would be invalid at {}: {}", error.path, error.message))
-        });
-        let Some(reason) = result.err().map(|error| error.to_string()).or(rejection) else {
-            self.conversion.converted_hosts += 1;
-            return self
-                .differences
-                .into_iter()
-                .for_each(|(ingress, difference)| self.conversion.differs(ingress, difference));
-        };
-        self.added.iter().for_each(|key| drop(self.conversion.objects.remove(key)));
-        let host = self.hostnames.first().map(ToString::to_string).unwrap_or_default();
-        self.conversion.skipped.insert(format!("host {host}, so keep all of its Ingresses"), reason);
-    }
+fn may_target(policy: &Object, gateway: &ObjectKey) -> bool {
+    let Some(targets) = policy.policy() else { return false };
+    let is_named =
+        targets.references().any(|to| to.kind.as_str() == "Gateway" && *to.name.as_str() == *gateway.name);
+    let has_selector = targets.target_selectors.iter().any(|selector| selector.kind.as_str() == "Gateway");
+    has_selector || (is_named && policy.key().namespace == gateway.namespace)
+}
+
+/// Whether it is the rule for the requests that match no path of its host.
+fn is_not_found(rule: &Rule) -> bool {
+    matches!(&rule.action, Action::Fail(failure) if failure.reason == FailureReason::NoRule)
 }

@@ -22,13 +22,15 @@ pub(super) fn convert(
     options: &ConvertOptions,
     conversion: &mut Conversion,
 ) -> Result<Vec<Value>, FatalError> {
-    let (mut listeners, gateway) = (Vec::new(), gateway(source));
+    let gateway = gateway(source);
+    let mut listeners = Vec::new();
     for (map, protocol, kind) in
         [(&options.tcp_services, "TCP", Kind::TcpRoute), (&options.udp_services, "UDP", Kind::UdpRoute)]
     {
         let Some(map) = map else { continue };
         for (port, target) in config_data(source.input, map)? {
-            let Some((port, (service, number))) = port.parse::<u16>().ok().zip(backend(source, target))
+            let Some((port, ServicePort { service, number })) =
+                port.parse::<u16>().ok().zip(backend(source, target))
             else {
                 let reason = "it must be namespace/service:port, without PROXY; a port's name needs its Service in the input";
                 conversion.skipped.insert(format!("{protocol} port {port}"), reason.to_owned());
@@ -41,13 +43,22 @@ pub(super) fn convert(
                 "parentRefs": [{"name": &*gateway.name, "namespace": &*gateway.namespace, "sectionName": name}],
                 "rules": [{"backendRefs": [{"name": &*service.name, "port": number}]}],
             });
-            conversion.add(&source.input.store, &ObjectKey::new(kind, &service.namespace, name), &spec);
+            conversion.objects.add(
+                &source.input.store,
+                &ObjectKey::new(kind, &service.namespace, name),
+                spec,
+            );
         }
     }
     Ok(listeners)
 }
 
-fn backend(source: &Source<'_>, target: &str) -> Option<(ObjectKey, u16)> {
+struct ServicePort {
+    service: ObjectKey,
+    number: u16,
+}
+
+fn backend(source: &Source<'_>, target: &str) -> Option<ServicePort> {
     let (name, port) = target.trim().trim_end_matches(':').split_once(':')?;
     let key = qualified_object(Kind::Service, name)?;
     let by_name = || {
@@ -55,5 +66,6 @@ fn backend(source: &Source<'_>, target: &str) -> Option<(ObjectKey, u16)> {
         let mut ports = service.spec.as_ref()?.ports.iter().flatten();
         ports.find(|one| one.name.as_deref() == Some(port))?.port.try_into().ok()
     };
-    port.parse().ok().or_else(by_name).map(|number| (key, number))
+    let number = port.parse().ok().or_else(by_name)?;
+    Some(ServicePort { service: key, number })
 }

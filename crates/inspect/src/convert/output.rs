@@ -2,15 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Display, Write};
+use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_store::Store;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 /// The result of a conversion.
 #[derive(Debug, Default)]
 pub struct Conversion {
-    pub(super) objects: BTreeMap<ObjectKey, Value>,
+    pub(super) objects: Manifests,
     /// Each with what it concerns.
     pub(super) differences: BTreeMap<String, BTreeSet<String>>,
     /// What was not converted, and why.
@@ -21,8 +22,9 @@ pub struct Conversion {
 impl Conversion {
     /// The manifests. Routes come last, so that applying them in order leaves none without its policies.
     pub fn manifests(&self) -> impl Iterator<Item = &Value> {
-        let with = |is_route| self.objects.iter().filter(move |(key, _)| key.kind.is_route() == is_route);
-        with(false).chain(with(true)).map(|(_, manifest)| manifest)
+        let others = self.objects.by_key.iter().filter(|(key, _)| !key.kind.is_route());
+        let routes = self.objects.by_key.iter().filter(|(key, _)| key.kind.is_route());
+        others.chain(routes).map(|(_, manifest)| manifest)
     }
 
     /// Whether nothing was left out.
@@ -42,40 +44,58 @@ impl Conversion {
         for (subject, reason) in &self.skipped {
             let _ = writeln!(text, "not converted: {subject}\n  {reason}");
         }
-        let (hosts, skipped, differences) =
-            (self.converted_hosts, self.skipped.len(), self.differences.len());
-        text + &format!("hosts converted: {hosts}; not converted: {skipped}; differences: {differences}\n")
+        let _ = writeln!(
+            text,
+            "hosts converted: {}; not converted: {}; differences: {}",
+            self.converted_hosts,
+            self.skipped.len(),
+            self.differences.len()
+        );
+        text
     }
 
     pub(super) fn differs(&mut self, subject: impl Display, difference: impl Display) {
         self.differences.entry(difference.to_string()).or_default().insert(subject.to_string());
     }
+}
 
-    /// Adds an object unless an equal one has that name, and returns its name. That gets a number if it is taken.
-    pub(super) fn add(&mut self, existing: &Store, wanted: &ObjectKey, spec: &Value) -> ObjectKey {
-        let mut key = wanted.clone();
-        for number in 2.. {
-            let manifest = manifest(&key, spec.clone());
-            if existing.get(&key).is_none()
-                && *self.objects.entry(key.clone()).or_insert_with(|| manifest.clone()) == manifest
-            {
-                break;
-            }
-            key = ObjectKey::new(key.kind, &key.namespace, format!("{}-{number}", wanted.name));
+/// New objects, of which no two in a namespace are equal.
+#[derive(Debug, Default)]
+pub(super) struct Manifests {
+    pub(super) by_key: BTreeMap<ObjectKey, Value>,
+    /// By kind, namespace and the text of the spec.
+    by_content: BTreeMap<(Kind, Arc<str>, String), ObjectKey>,
+}
+
+impl Manifests {
+    /// Adds an object unless its namespace has an equal one, and returns its name. That gets a number if it is taken.
+    pub(super) fn add(&mut self, existing: &Store, wanted: &ObjectKey, spec: Value) -> ObjectKey {
+        let content = (wanted.kind, Arc::clone(&wanted.namespace), spec.to_string());
+        if let Some(equal) = self.by_content.get(&content) {
+            return equal.clone();
         }
+        let mut key = wanted.clone();
+        let mut number = 1;
+        while existing.get(&key).is_some() || self.by_key.contains_key(&key) {
+            number += 1;
+            key = ObjectKey::new(wanted.kind, &wanted.namespace, format!("{}-{number}", wanted.name));
+        }
+        self.by_key.insert(key.clone(), manifest(&key, spec));
+        self.by_content.insert(content, key.clone());
         key
     }
 }
 
 /// An object, without the fields that are null or empty lists.
 pub(super) fn manifest(key: &ObjectKey, spec: Value) -> Value {
-    let metadata =
-        json!({"name": &*key.name, "namespace": Some(&*key.namespace).filter(|name| !name.is_empty())});
-    let mut object =
-        json!({"apiVersion": key.kind.api_version(), "kind": key.kind.as_str(), "metadata": metadata});
-    object.as_object_mut().and_then(|fields| {
-        fields.insert(if key.kind == Kind::Secret { "stringData" } else { "spec" }.into(), spec)
-    });
+    let namespace = Some(&*key.namespace).filter(|name| !name.is_empty());
+    let content = if key.kind == Kind::Secret { "stringData" } else { "spec" };
+    let mut fields = Map::new();
+    fields.insert("apiVersion".into(), json!(key.kind.api_version()));
+    fields.insert("kind".into(), json!(key.kind.as_str()));
+    fields.insert("metadata".into(), json!({"name": &*key.name, "namespace": namespace}));
+    fields.insert(content.into(), spec);
+    let mut object = Value::Object(fields);
     prune(&mut object);
     object
 }

@@ -12,30 +12,31 @@ use serde_json::{Value, json};
 /// It matches the empty text.
 const PADDING: &str = "(?:)";
 
+/// The rules for one path.
+struct Location<'r> {
+    path: &'r PathMatch,
+    rules: Vec<&'r Rule>,
+}
+
+/// What decides the precedence of a regular expression.
+struct Expression {
+    /// The literal text with which it starts.
+    start: String,
+    length: usize,
+}
+
+impl Location<'_> {
+    /// A path belongs to one Ingress, which may have several conditions for it, as for a canary.
+    fn has_room_for(&self, rule: &Rule) -> bool {
+        self.rules.iter().all(|other| other.id.route == rule.id.route && other.matches != rule.matches)
+    }
+}
+
 /// The rules of a host's routes with their paths, the highest precedence first. Those that can get no request are left out.
 pub(super) fn ordered<'r>(routes: &[&'r Arc<Route>]) -> Vec<(&'r Rule, Value)> {
-    let with_route = routes.iter().flat_map(|route| route.rules.iter().map(move |rule| (*route, &**rule)));
-    let mut all: Vec<_> =
-        with_route.filter_map(|(route, rule)| Some((route, rule, &rule.matches.first()?.path))).collect();
-    all.sort_by_key(|(route, rule, _)| {
-        (rule.path_rank().map(|rank| (Reverse(rank.length), &rank.source)), route.age, &route.origin)
-    });
-    let mut locations: Vec<(&PathMatch, Vec<&Rule>)> = Vec::new();
-    for (_, rule, path) in all {
-        match locations.iter_mut().find(|(other, _)| *other == path) {
-            Some((_, rules))
-                if rules
-                    .iter()
-                    .all(|other| other.id.route == rule.id.route && other.matches != rule.matches) =>
-            {
-                rules.push(rule);
-            }
-            Some(_) => {}
-            None => locations.push((path, vec![rule])),
-        }
-    }
-    let (mut lower, mut result) = (Vec::new(), Vec::new());
-    for (path, rules) in locations.into_iter().rev() {
+    let mut lower = Vec::new();
+    let mut result = Vec::new();
+    for Location { path, rules } in locations(routes).into_iter().rev() {
         let written = above(path, &mut lower);
         result.extend(rules.into_iter().rev().map(|rule| (rule, written.clone())));
     }
@@ -43,8 +44,31 @@ pub(super) fn ordered<'r>(routes: &[&'r Arc<Route>]) -> Vec<(&'r Rule, Value)> {
     result
 }
 
-/// A match that wins over the expressions in `lower`, each of which is its literal start and its length.
-fn above(path: &PathMatch, lower: &mut Vec<(String, usize)>) -> Value {
+/// The highest precedence first.
+fn locations<'r>(routes: &[&'r Arc<Route>]) -> Vec<Location<'r>> {
+    let mut all: Vec<(&Arc<Route>, &Rule)> = routes
+        .iter()
+        .copied()
+        .flat_map(|route| route.rules.iter().map(move |rule| (route, &**rule)))
+        .collect();
+    all.sort_by_key(|&(route, rule)| {
+        let rank = rule.path_rank().map(|rank| (Reverse(rank.length), &rank.source));
+        (rank, route.age, &route.origin)
+    });
+    let mut locations: Vec<Location<'r>> = Vec::new();
+    for (_, rule) in all {
+        let Some(path) = rule.matches.first().map(|first| &first.path) else { continue };
+        match locations.iter_mut().find(|location| location.path == path) {
+            Some(location) if location.has_room_for(rule) => location.rules.push(rule),
+            Some(_) => {}
+            None => locations.push(Location { path, rules: vec![rule] }),
+        }
+    }
+    locations
+}
+
+/// A match that wins over the expressions in `lower`. If it is an expression, it is added to them.
+fn above(path: &PathMatch, lower: &mut Vec<Expression>) -> Value {
     let mut expression = match path {
         PathMatch::Exact(text) => return json!({"type": "Exact", "value": text}),
         PathMatch::Prefix(text) => text.chars().map(escaped).collect::<String>() + "(?:/.*)?",
@@ -52,18 +76,15 @@ fn above(path: &PathMatch, lower: &mut Vec<(String, usize)>) -> Value {
         PathMatch::Call(_) => return Value::Null,
     };
     let start = literal_start(&expression);
-    let overlapping = lower.iter().filter(|(other, _)| other.starts_with(&start) || start.starts_with(other));
-    match (overlapping.map(|(_, length)| *length).max(), path) {
-        (None, PathMatch::Prefix(text)) => {
-            return json!({"type": "PathPrefix", "value": if text.is_empty() { "/" } else { text }});
-        }
-        (Some(length), _) => {
-            let missing = (length + 1).saturating_sub(expression.len());
-            expression += &PADDING.repeat(missing.div_ceil(PADDING.len()));
-        }
-        (None, _) => {}
+    let overlapping =
+        lower.iter().filter(|other| other.start.starts_with(&start) || start.starts_with(&other.start));
+    if let Some(longest) = overlapping.map(|other| other.length).max() {
+        let missing = (longest + 1).saturating_sub(expression.len());
+        expression += &PADDING.repeat(missing.div_ceil(PADDING.len()));
+    } else if let PathMatch::Prefix(text) = path {
+        return json!({"type": "PathPrefix", "value": if text.is_empty() { "/" } else { text }});
     }
-    lower.push((start, expression.len()));
+    lower.push(Expression { start, length: expression.len() });
     json!({"type": "RegularExpression", "value": expression})
 }
 

@@ -1,17 +1,19 @@
 //! The settings of a rule that need a SecurityPolicy or a BackendTrafficPolicy.
 
+use std::time::Duration;
+
 use portcullis_api::ingress::Annotation;
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 use portcullis_model::{
-    AuthorizationAction, AuthorizationRule, AuthorizationRules, ClientRateLimit, Compression, ContentCoding,
-    ForwardAuth, HashKey, LoadBalancer, Origin, RateLimitUnit, Rule, WeightedBackend,
+    AuthorizationAction, AuthorizationRule, AuthorizationRules, Compression, ContentCoding, ForwardAuth,
+    HashKey, LoadBalancer, Origin, Retry, Rule, WeightedBackend,
 };
 use serde_json::{Value, json};
 
 use super::output::duration;
 use super::rules::{Inexpressible, RuleConverter};
 
-const EVERYONE: [&str; 2] = ["0.0.0.0/0", "::/0"];
+pub(super) const EVERYONE: [&str; 2] = ["0.0.0.0/0", "::/0"];
 /// The idle timeout and the retries of an Ingress without annotations. No policy is written for them.
 const DEFAULT_IDLE_SECONDS: u64 = 60;
 const DEFAULT_RETRIES: u32 = 2;
@@ -33,43 +35,48 @@ impl RuleConverter<'_, '_> {
             .insert("authorization".into(), json!({"defaultAction": action(default), "rules": rules}));
     }
 
-    /// The users are copied only from a file, so that the output discloses nothing of a cluster.
-    pub(super) fn basic_auth(&mut self, secret: &Origin) {
-        let (input, mut key) =
-            (self.host.source.input, ObjectKey::new(Kind::Secret, &secret.namespace, &*secret.name));
-        let users =
-            match input.store.get(&key).filter(|_| input.sources.locate(&key, &FieldPath::ROOT).is_some()) {
-                Some(Object::Secret(secret)) => secret.get("auth"),
-                _ => None,
-            };
-        if let Some(users) = users {
-            key = self.host.add(
-                Kind::Secret,
-                (secret, "-htpasswd"),
-                &json!({".htpasswd": String::from_utf8_lossy(users)}),
-            );
-            self.differs(format_args!("the output has a copy of the password hashes, in {key}"));
-        } else {
+    pub(super) fn basic_auth(&mut self, secret: &Origin) -> Result<(), Inexpressible> {
+        let users = self.htpasswd_secret(ObjectKey::new(Kind::Secret, &secret.namespace, &*secret.name))?;
+        self.parts.policies.security.insert("basicAuth".into(), json!({"users": {"name": &*users.name}}));
+        Ok(())
+    }
+
+    /// The Secret that has the users of `key` where a SecurityPolicy reads them.
+    ///
+    /// They are copied only from a file, so that the output discloses nothing of a cluster.
+    fn htpasswd_secret(&mut self, key: ObjectKey) -> Result<ObjectKey, Inexpressible> {
+        let input = self.host.source.input;
+        let Some(Object::Secret(secret)) = input.store.get(&key) else {
             self.differs(format_args!(
                 "the routes respond with 500 until {key} has its users under the key .htpasswd"
             ));
+            return Ok(key);
+        };
+        let users = secret.get("auth");
+        if users.is_some() && users == secret.get(".htpasswd") {
+            return Ok(key);
         }
-        self.parts.policies.security.insert("basicAuth".into(), json!({"users": {"name": &*key.name}}));
+        let is_in_file = input.sources.locate(&key, &FieldPath::ROOT).is_some();
+        match users {
+            Some(users) if is_in_file => {
+                let wanted = ObjectKey::new(Kind::Secret, &key.namespace, format!("{}-htpasswd", key.name));
+                let copy = self.host.add(&wanted, json!({".htpasswd": String::from_utf8_lossy(users)}));
+                self.differs(format_args!("the output has a copy of the password hashes, in {copy}"));
+                Ok(copy)
+            }
+            None if secret.get(".htpasswd").is_some() => Ok(key),
+            _ => self.inexpressible(format_args!(
+                "a SecurityPolicy reads the key .htpasswd: copy the users of {key} to that"
+            )),
+        }
     }
 
     pub(super) fn external_auth(&mut self, auth: &ForwardAuth) -> Result<(), Inexpressible> {
         let Some(path) = auth.target.to_text() else {
             return self.inexpressible("its auth-url has variables");
         };
-        let annotated = self.host.source.input.store.get(&ObjectKey::new(
-            Kind::Ingress,
-            &self.ingress.namespace,
-            &*self.ingress.name,
-        ));
-        let sets_headers = |name| matches!(annotated, Some(Object::Ingress(ingress)) if ingress.has(name));
-        if auth.sign_in.is_some()
-            || [Annotation::AuthSnippet, Annotation::AuthProxySetHeaders].into_iter().any(sets_headers)
-        {
+        let adds_headers = self.has(Annotation::AuthSnippet) || self.has(Annotation::AuthProxySetHeaders);
+        if auth.sign_in.is_some() || adds_headers {
             return self.inexpressible("extAuth has neither auth-signin nor added headers");
         }
         self.differs("the authorizer gets the request's own method and Host, no X-Original-URL, and of the client's headers only \
@@ -82,26 +89,13 @@ impl RuleConverter<'_, '_> {
         Ok(())
     }
 
-    pub(super) fn rate_limit(&mut self, ClientRateLimit { requests, unit, .. }: &ClientRateLimit) {
-        self.differs(
-            "the rate limit counts for each rule, has no burst and no exempt clients, and responds with 429",
-        );
-        let limit = json!({"requests": requests, "unit": if *unit == RateLimitUnit::Second { "Second" } else { "Minute" }});
-        let rule = |network| json!({"clientSelectors": [{"sourceCIDR": {"type": "Distinct", "value": network}}], "limit": limit});
-        self.parts.rate_limits.extend(EVERYONE.map(rule));
-        self.parts
-            .policies
-            .traffic
-            .insert("rateLimit".into(), json!({"local": {"rules": self.parts.rate_limits}}));
-    }
-
     pub(super) fn compression(&mut self, Compression { compressors, media_types }: &Compression) {
         if !media_types.is_empty() {
             self.differs("the default media types are compressed, not the listed ones");
         }
         let written = compressors.iter().map(|one| {
-            let (kind, field) =
-                if one.coding == ContentCoding::Brotli { ("Brotli", "brotli") } else { ("Gzip", "gzip") };
+            let kind = if one.coding == ContentCoding::Brotli { "Brotli" } else { "Gzip" };
+            let field = kind.to_ascii_lowercase();
             json!({"type": kind, field: {}, "minContentLength": one.min_length})
         });
         self.parts.policies.traffic.insert("compressor".into(), written.collect());
@@ -110,36 +104,56 @@ impl RuleConverter<'_, '_> {
     /// Timeouts, retries and load balancing.
     pub(super) fn traffic_policy(&mut self, rule: &Rule) {
         self.differs(
-            "timeouts and retries that are not set are those of any route, not nginx's 60 s and three tries",
+            "timeouts and retries that are not set are those of any route, not nginx's 60 s and three tries; one idle timeout \
+             stands for reading and sending, and a request that an endpoint has received is retried only with non_idempotent",
         );
-        let cluster = rule
-            .backends()
-            .first()
-            .and_then(WeightedBackend::cluster)
-            .and_then(|key| self.host.source.resolved.model.clusters.get(key));
-        let idle = rule
-            .options
-            .as_ref()
-            .and_then(|options| options.stream_idle_timeout)
-            .filter(|time| time.as_secs() != DEFAULT_IDLE_SECONDS);
-        let http = idle.map(|time| json!({"streamIdleTimeout": duration(time), "requestTimeout": "0s"}));
-        let tcp = cluster
-            .and_then(|cluster| cluster.policy.connect_timeout)
-            .map(|time| json!({"connectTimeout": duration(time)}));
-        let retry = rule.retry.as_ref().filter(|retry| retry.attempts != DEFAULT_RETRIES || !retry.codes.is_empty()).map(|retry| {
-            let triggers = ["connect-failure"].into_iter().chain((!retry.codes.is_empty()).then_some("retriable-status-codes"));
-            json!({"numRetries": retry.attempts, "retryOn": {"triggers": Vec::from_iter(triggers), "httpStatusCodes": retry.codes}})
-        });
-        let fields = [
-            ("timeout", (http.is_some() || tcp.is_some()).then(|| json!({"http": http, "tcp": tcp}))),
-            ("retry", retry),
-            ("loadBalancer", cluster.and_then(|cluster| load_balancer(&cluster.policy.load_balancer))),
-        ];
-        self.parts
-            .policies
-            .traffic
-            .extend(fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
+        let source = self.host.source;
+        let key = rule.backends().first().and_then(WeightedBackend::cluster);
+        let policy =
+            key.and_then(|key| source.resolved.model.clusters.get(key)).map(|cluster| &cluster.policy);
+        let traffic = &mut self.parts.policies.traffic;
+        if let Some(timeout) = timeout(rule, policy.and_then(|policy| policy.connect_timeout)) {
+            traffic.insert("timeout".into(), timeout);
+        }
+        if let Some(retry) = rule.retry.as_deref().and_then(retry) {
+            traffic.insert("retry".into(), retry);
+        }
+        if let Some(balancer) = policy.and_then(|policy| load_balancer(&policy.load_balancer)) {
+            traffic.insert("loadBalancer".into(), balancer);
+        }
     }
+}
+
+/// `None` for the defaults.
+fn timeout(rule: &Rule, connect: Option<Duration>) -> Option<Value> {
+    let idle = rule.options.as_ref().and_then(|options| options.stream_idle_timeout);
+    let idle = idle.filter(|time| time.as_secs() != DEFAULT_IDLE_SECONDS);
+    if idle.is_none() && connect.is_none() {
+        return None;
+    }
+    let http = idle.map(|time| json!({"streamIdleTimeout": duration(time), "requestTimeout": "0s"}));
+    let tcp = connect.map(|time| json!({"connectTimeout": duration(time)}));
+    Some(json!({"http": http, "tcp": tcp}))
+}
+
+/// `None` for the default.
+fn retry(retry: &Retry) -> Option<Value> {
+    // A policy's triggers apply to every method.
+    let after_reset =
+        retry.options.resend.as_ref().is_some_and(|resend| resend.any_method && resend.after_reset);
+    if retry.attempts == DEFAULT_RETRIES && retry.codes.is_empty() && !after_reset {
+        return None;
+    }
+    let mut triggers = vec!["connect-failure"];
+    if after_reset {
+        triggers.push("reset");
+    }
+    if !retry.codes.is_empty() {
+        triggers.push("retriable-status-codes");
+    }
+    Some(
+        json!({"numRetries": retry.attempts, "retryOn": {"triggers": triggers, "httpStatusCodes": retry.codes}}),
+    )
 }
 
 fn action(action: AuthorizationAction) -> &'static str {
@@ -149,7 +163,8 @@ fn action(action: AuthorizationAction) -> &'static str {
 fn authorization_rule(rule: &AuthorizationRule) -> Value {
     // A JSON string is a CEL string too.
     let expression = rule.header_pattern.as_ref().map(|(name, pattern)| {
-        let (name, pattern) = (json!(name), json!(format!("^(?:{})$", pattern.as_str())));
+        let name = json!(name);
+        let pattern = json!(format!("^(?:{})$", pattern.as_str()));
         format!("{name} in request.headers && request.headers[{name}].matches({pattern})")
     });
     let networks =

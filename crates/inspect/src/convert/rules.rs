@@ -2,16 +2,18 @@
 
 use std::fmt::Display;
 
-use portcullis_api::Kind;
+use portcullis_api::ingress::Annotation;
+use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_model::{
-    Action, CustomResponse, FailureReason, HeaderModifier, HeaderName, Match, Origin, PathRewrite, Redirect,
-    ResponseBody, Rule, ValueMatch,
+    Action, CustomResponse, FailureReason, ForwardedHost, HeaderModifier, HeaderName, Match, Origin,
+    PathRewrite, Redirect, ResponseBody, Rule, ValueMatch,
 };
 use serde_json::{Map, Value, json};
 
 use super::filters::header_modifier;
 use super::hosts::HostConverter;
 use super::output::reference;
+use super::source::Scheme;
 
 /// Why a host has to stay with its Ingresses.
 #[derive(Debug, thiserror::Error)]
@@ -28,16 +30,21 @@ impl Inexpressible {
 }
 
 /// The fields of a rule's SecurityPolicy and BackendTrafficPolicy.
-#[derive(Default, PartialEq)]
+#[derive(Clone, Default, PartialEq)]
 pub(super) struct Policies {
     pub(super) security: Map<String, Value>,
     pub(super) traffic: Map<String, Value>,
 }
 
+pub(super) struct ConvertedRule {
+    pub(super) rule: Value,
+    pub(super) policies: Policies,
+}
+
 pub(super) struct RuleConverter<'r, 'c> {
     pub(super) host: &'r mut HostConverter<'c>,
     pub(super) ingress: &'r Origin,
-    pub(super) is_tls: bool,
+    pub(super) scheme: Scheme,
     pub(super) parts: RuleParts,
 }
 
@@ -49,63 +56,105 @@ pub(super) struct RuleParts {
     pub(super) request_headers: HeaderModifier,
     pub(super) response_headers: HeaderModifier,
     pub(super) rate_limits: Vec<Value>,
+    /// The `requestBuffer` of its BackendTrafficPolicy.
+    pub(super) request_buffer: Option<Value>,
     pub(super) session: Option<Value>,
     pub(super) policies: Policies,
 }
 
 impl<'r, 'c> RuleConverter<'r, 'c> {
+    /// A rule with a request buffer becomes two, since that refuses upgrades: the second takes those, without one.
     pub(super) fn convert(
         host: &'r mut HostConverter<'c>,
         rule: &'r Rule,
         path: &Value,
-        is_tls: bool,
-    ) -> Result<(Value, Policies), Inexpressible> {
+        scheme: Scheme,
+    ) -> Result<Vec<ConvertedRule>, Inexpressible> {
         let mut converter =
-            RuleConverter { host, ingress: &rule.id.route, is_tls, parts: RuleParts::default() };
-        let matches: Vec<Value> =
-            rule.matches.iter().map(|matched| converter.conditions(matched, path)).collect();
-        rule.filters.iter().try_for_each(|filter| converter.filter(filter))?;
-        if rule.options.as_ref().is_some_and(|options| options.skips_access_log) {
-            converter.differs("its requests are logged");
+            RuleConverter { host, ingress: &rule.id.route, scheme, parts: RuleParts::default() };
+        for filter in &rule.filters {
+            converter.filter(filter, rule)?;
         }
+        converter.report_options(rule);
+        converter.match_cookies(&rule.matches);
         let backends = converter.action(rule)?;
-        let RuleParts {
-            mut filters, extension, request_headers, response_headers, session, policies, ..
-        } = converter.parts;
-        filters.extend(
-            header_modifier(&request_headers)
-                .map(|it| json!({"type": "RequestHeaderModifier", "requestHeaderModifier": it})),
-        );
-        filters.extend(
-            header_modifier(&response_headers)
-                .map(|it| json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": it})),
-        );
+        let filters = converter.finish_filters();
+        let RuleParts { request_buffer, session, policies, .. } = converter.parts;
+        let with_condition = |condition: Option<&Value>| {
+            let matches: Vec<Value> =
+                rule.matches.iter().map(|one| route_match(one, path, condition)).collect();
+            json!({"matches": matches, "filters": filters, "backendRefs": backends, "sessionPersistence": session})
+        };
+        let Some(request_buffer) = request_buffer else {
+            return Ok(vec![ConvertedRule { rule: with_condition(None), policies }]);
+        };
+        let mut buffering = policies.clone();
+        buffering.traffic.insert("requestBuffer".into(), request_buffer);
+        let is_upgrade = json!({"name": "upgrade", "type": "RegularExpression", "value": ".+"});
+        Ok(vec![
+            ConvertedRule { rule: with_condition(None), policies: buffering },
+            ConvertedRule { rule: with_condition(Some(&is_upgrade)), policies },
+        ])
+    }
+
+    fn report_options(&mut self, rule: &Rule) {
+        if rule.options.as_ref().is_some_and(|options| options.skips_access_log) {
+            self.differs("its requests are logged");
+        }
+        if matches!(rule.action, Action::Forward(_)) {
+            self.differs(
+                "requests are handled as for any route: repeated slashes, TRACE, header names with _, chunked bodies and \
+                 X-Accel-Redirect pass, X-Request-ID is replaced, and there are no X-Original-Forwarded- headers",
+            );
+        }
+        if rule.forwarding().is_some_and(|it| it.sets_port() || it.host != ForwardedHost::Ignored) {
+            self.differs("the load balancer's X-Forwarded-Host, X-Forwarded-Port and PROXY port are handled as for any route");
+        }
+    }
+
+    /// The rule's filters, with those that several settings add to.
+    fn finish_filters(&mut self) -> Vec<Value> {
+        let mut filters = std::mem::take(&mut self.parts.filters);
+        if let Some(modifier) = header_modifier(&self.parts.request_headers) {
+            filters.push(json!({"type": "RequestHeaderModifier", "requestHeaderModifier": modifier}));
+        }
+        if let Some(modifier) = header_modifier(&self.parts.response_headers) {
+            filters.push(json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": modifier}));
+        }
+        let extension = std::mem::take(&mut self.parts.extension);
         if !extension.is_empty() {
-            let key = converter.host.add(Kind::HttpRouteFilter, (converter.ingress, ""), &extension.into());
+            let key = self.add(Kind::HttpRouteFilter, extension.into());
             filters.push(json!({"type": "ExtensionRef", "extensionRef": reference(&key)}));
         }
-        Ok((
-            json!({"matches": matches, "filters": filters, "backendRefs": backends, "sessionPersistence": session}),
-            policies,
-        ))
+        filters
+    }
+
+    /// Adds an object that is named after the Ingress.
+    pub(super) fn add(&mut self, kind: Kind, spec: Value) -> ObjectKey {
+        self.host.add(&ObjectKey::new(kind, &self.ingress.namespace, &*self.ingress.name), spec)
+    }
+
+    /// Whether the Ingress has this annotation.
+    pub(super) fn has(&self, annotation: Annotation) -> bool {
+        let key = ObjectKey::new(Kind::Ingress, &self.ingress.namespace, &*self.ingress.name);
+        matches!(self.host.source.input.store.get(&key), Some(Object::Ingress(ingress)) if ingress.has(annotation))
     }
 
     pub(super) fn differs(&mut self, difference: impl Display) {
-        self.host.differences.insert((self.ingress.clone(), difference.to_string()));
+        self.host.plan.differences.insert((self.ingress.clone(), difference.to_string()));
     }
 
     pub(super) fn inexpressible<T>(&self, reason: impl Display) -> Result<T, Inexpressible> {
         Err(Inexpressible::of(self.ingress, reason))
     }
 
-    fn conditions(&mut self, Match { headers, cookies, .. }: &Match, path: &Value) -> Value {
-        let condition = |name: &str, value: &ValueMatch| json!({"name": name, "value": value.as_str(), "type": matches!(value, ValueMatch::Regex(_)).then_some("RegularExpression")});
-        if !cookies.is_empty() {
+    /// Only an HTTPRouteFilter can match cookies.
+    fn match_cookies(&mut self, matches: &[Match]) {
+        for Match { cookies, .. } in matches.iter().filter(|one| !one.cookies.is_empty()) {
             let cookies: Vec<_> =
                 cookies.iter().map(|cookie| condition(&cookie.name, &cookie.value)).collect();
             self.parts.extension.insert("matches".into(), json!([{"cookies": cookies}]));
         }
-        json!({"path": path, "headers": headers.iter().map(|one| condition(one.name.as_str(), &one.value)).collect::<Vec<_>>()})
     }
 
     /// Returns the `backendRefs`.
@@ -126,7 +175,7 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
                 self.parts.filters.push(redirect_filter(redirect));
             }
             Action::Respond(response) => {
-                _ = self.parts.extension.insert("directResponse".into(), direct_response(response));
+                self.parts.extension.insert("directResponse".into(), direct_response(response));
             }
             Action::Fail(failure) if failure.reason == FailureReason::NoRule => {
                 self.parts.extension.insert("directResponse".into(), json!({"statusCode": failure.status}));
@@ -135,6 +184,17 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         }
         Ok(Vec::new())
     }
+}
+
+/// `further` is another condition on a header.
+fn route_match(matched: &Match, path: &Value, further: Option<&Value>) -> Value {
+    let own = matched.headers.iter().map(|one| condition(one.name.as_str(), &one.value));
+    json!({"path": path, "headers": own.chain(further.cloned()).collect::<Vec<_>>()})
+}
+
+fn condition(name: &str, value: &ValueMatch) -> Value {
+    let kind = matches!(value, ValueMatch::Regex(_)).then_some("RegularExpression");
+    json!({"name": name, "value": value.as_str(), "type": kind})
 }
 
 fn redirect_filter(Redirect { scheme, hostname, port, path, status }: &Redirect) -> Value {

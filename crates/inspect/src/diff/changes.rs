@@ -72,7 +72,12 @@ impl<'c> Collector<'c> {
         let host = matches.by_host.keys().next().map(|pattern| samples::host(pattern, matches));
         let Some((scheme, host)) = matches.schemes.first().zip(host) else { return };
         let sample = sample(entry, format!("{scheme}://{host}:{}", entry.port));
-        let requests = Requests { scope: format!("port {}", entry.port), sample, sources: Vec::new() };
+        let requests = Requests {
+            scope: format!("port {}", entry.port),
+            sample,
+            sources: Vec::new(),
+            routes: Both::default(),
+        };
         self.changes.entry(difference).or_default().push(requests);
     }
 
@@ -86,8 +91,12 @@ impl<'c> Collector<'c> {
     ) {
         let scheme = matches.schemes.first().copied().unwrap_or("http");
         let sample = sample(entry, format!("{scheme}://{}:{}", samples::host(hosts, matches), entry.port));
-        let requests =
-            Requests { scope: format!("host {hosts}, port {}", entry.port), sample, sources: Vec::new() };
+        let requests = Requests {
+            scope: format!("host {hosts}, port {}", entry.port),
+            sample,
+            sources: Vec::new(),
+            routes: Both::default(),
+        };
         self.changes.entry(difference).or_default().push(requests);
     }
 
@@ -227,7 +236,8 @@ impl<'c> Collector<'c> {
         };
         if self.seen.insert(key) {
             let sources = self.judge.sources(&treatments, &verdict);
-            let requests = Requests { scope: scope(entry, &treatments), sample, sources };
+            let routes = treatments.map(|it| it.winner.as_ref().map(|winner| winner.route.clone()));
+            let requests = Requests { scope: scope(entry, &treatments), sample, sources, routes };
             self.changes.entry(verdict.difference).or_default().push(requests);
         }
     }

@@ -130,6 +130,17 @@ impl Configuration {
         })
     }
 
+    /// A configuration that is compared as a cluster is: without the endpoints of Services, and certificates by their Secrets.
+    pub(crate) fn of_cluster_objects(offline: Offline) -> Configuration {
+        Configuration {
+            offline,
+            is_for_cluster: true,
+            is_cluster: true,
+            checkout: None,
+            assumed: BTreeSet::new(),
+        }
+    }
+
     #[cfg(test)]
     pub(super) fn of(text: &str) -> Configuration {
         let loaded = portcullis_files::read("-".as_ref(), text.as_bytes());

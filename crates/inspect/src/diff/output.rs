@@ -150,7 +150,7 @@ fn lines(Change { difference, requests, .. }: &Change, first: Option<&Difference
     lines
 }
 
-fn request_lines(Requests { scope, sample, sources }: &Requests) -> Vec<String> {
+fn request_lines(Requests { scope, sample, sources, .. }: &Requests) -> Vec<String> {
     let mut lines = vec![format!("  {scope}"), format!("    such as {sample}")];
     lines.extend(sources.iter().map(|source| format!("    {source}")));
     lines

@@ -61,6 +61,11 @@ pub(crate) fn placeholders(store: &Store) -> Result<Vec<Object>, FatalError> {
     External::find(store).placeholders(false)
 }
 
+/// The same, and each certificate has the names that Ingresses use it for.
+pub(crate) fn placeholders_for_hosts(store: &Store) -> Result<Vec<Object>, FatalError> {
+    External::find(store).placeholders(true)
+}
+
 impl ForCluster {
     /// Reads files and directories, for Envoy if `envoy` is set or a GatewayClass selects it.
     pub(crate) fn read(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use fastrand::Rng;
-use portcullis_e2e::manifests::{config_map, http_gateway, ingress, ingress_class, policy};
+use portcullis_e2e::manifests::{
+    config_map, gateway, http_gateway, ingress, ingress_class, policy, secured_route,
+};
 use portcullis_e2e::{Case, Engine, Engines, echo, ports, program};
 
-use super::{ANN, BASIC_AUTH, SNIPPETS, backends};
+use super::{ALL_NAMESPACES, ANN, BASIC_AUTH, SNIPPETS, backends};
 
 const HOSTS: usize = 60;
 const REQUESTS: usize = 2400;
@@ -114,9 +116,7 @@ fn converted_routes_respond_to_random_requests_as_their_ingresses_do() {
     assert_eq!(code, Some(0), "{problems}");
 
     let [before, after] = [ingresses, routes].map(|yaml| {
-        let manifests = |_, own: u16| {
-            http_gateway(own) + &backends + &yaml.replace(&format!("port: {port}"), &format!("port: {own}"))
-        };
+        let manifests = |_, own: u16| http_gateway(own) + &backends + &yaml;
         Engines::start_each(&[Engine::Native], |_| Vec::new(), manifests).unwrap()
     });
     let mut statuses = BTreeSet::new();
@@ -156,10 +156,11 @@ fn diff_shows_only_what_a_conversion_really_changes() {
     let expected = "\
 Changed
   - body limit: 413 for a body of more than 1048576 bytes
+  - request body: buffered if it has no length
   - request header: set x-forwarded-for: $remote_addr
   - request header: set x-forwarded-host: $http_host
   - request header: set x-real-ip: $remote_addr
-  - retries: up to 2, on connection failure, refused stream; base backoff 25ms
+  - retries: up to 2, on connection failure, refused stream; on reset, timeout if idempotent; base backoff 25ms
   - timeout: 60s without data
   + request header: remove x-forwarded-host
   + request header: remove x-real-ip
@@ -168,7 +169,7 @@ Changed
     host c.test, path prefix /a
 
 Changed
-    (as in the first Changed block: body limit, request header, retries)
+    (as in the first Changed block: body limit, request body, request header, retries)
     host e.test, path prefix /a
 
 Matches: 4 changed.";
@@ -247,4 +248,138 @@ fn without_a_class_the_gateway_and_l4_routes_are_written_too() {
     );
     let (code, problems, _) = run(&["check", "--for=cluster"], &objects);
     assert_eq!(code, Some(0), "{problems}");
+}
+
+/// Converts the manifests beside a host without problems, and expects `kept.test` to be left out for this reason.
+fn assert_left_out(yaml: String, reason: &str) {
+    let yaml = yaml + &ingress_class(&[]) + &ingress("open", &[], &["Prefix open.test/ app"]);
+    let (code, routes, report) = run(&["convert"], &yaml);
+    assert_eq!(
+        (code, routes.contains("open.test"), routes.contains("kept.test")),
+        (Some(1), true, false),
+        "{report}"
+    );
+    assert!(report.split_once("not converted: host kept.test").unwrap().1.contains(reason), "{report}");
+}
+
+fn kinds(objects: &str) -> Vec<&str> {
+    objects.lines().filter_map(|line| line.strip_prefix("kind: ")).collect()
+}
+
+#[test]
+fn a_host_is_left_out_if_its_routes_would_take_requests_from_an_existing_route() {
+    let route = "---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: admin}
+spec:
+  parentRefs: [{name: web}]
+  hostnames: [kept.test]
+  rules: [{matches: [{path: {value: /app/admin}}], backendRefs: [{name: one, port: 80}]}]
+";
+    let guard = policy("SecurityPolicy", "HTTPRoute", "admin", "basicAuth: {users: {name: admins}}");
+    let beside =
+        http_gateway(80) + route + &ingress("app", &[("use-regex", "true")], &["Prefix kept.test/app app"]);
+    assert_left_out(beside.clone() + &guard, "Protection lost: authentication");
+    assert_left_out(beside, "would move from HTTPRoute/default/admin to Ingress/default/app");
+}
+
+#[test]
+fn a_host_is_left_out_unless_the_listeners_admit_all_of_its_namespaces() {
+    let guarded =
+        ingress("tenant/admin", &[("allowlist-source-range", "10.0.0.0/8")], &["Prefix kept.test/admin app"]);
+    let open = ingress("site", &[], &["Prefix kept.test/ app"]);
+    assert_left_out(http_gateway(80) + &guarded, "no listener admits its HTTPRoutes");
+    let refusal = "the listener http does not admit its HTTPRoutes of namespace tenant";
+    assert_left_out(http_gateway(80) + &guarded + &open, refusal);
+
+    let with_owners = gateway(&format!("{{name: http, protocol: HTTP, port: 80, {ALL_NAMESPACES}}}"))
+        .replace("{name: web}", "{name: web, annotations: {portcullis.dev/host-owners: owners}}")
+        + &config_map("owners", &[("hosts", "kept.test: shop")]);
+    assert_left_out(with_owners + &guarded + &open, refusal);
+}
+
+#[test]
+fn a_host_is_left_out_if_a_catch_all_would_take_the_paths_of_another_namespace() {
+    let yaml = gateway(&format!("{{name: http, protocol: HTTP, port: 80, {ALL_NAMESPACES}}}"))
+        + &ingress("shop/api", &[], &["Prefix kept.test/api app"])
+        + &ingress("blog/all", &[("use-regex", "true")], &["ImplementationSpecific kept.test/(.*)(.*) app"]);
+    assert_left_out(yaml, "would move from Ingress/shop/api to Ingress/blog/all");
+}
+
+#[test]
+fn a_certificate_that_the_gateway_lacks_gets_a_listener_set_or_its_host_is_left_out() {
+    let with_certificate = |secret: &str| {
+        gateway(&format!(
+            "{{name: http, protocol: HTTP, port: 80}}, \
+             {{name: https, protocol: HTTPS, port: 443, tls: {{certificateRefs: [{{name: {secret}}}]}}}}"
+        ))
+    };
+    let site = ingress("site", &[], &["Prefix kept.test/ app"])
+        + "  tls: [{hosts: [kept.test], secretName: site}]\n";
+    let allowing_sets = with_certificate("default") + "  allowedListeners: {namespaces: {from: All}}\n";
+    let of_listener = policy("SecurityPolicy", "Gateway", "web", "authorization: {defaultAction: Deny}")
+        .replace("name: web}]", "name: web, sectionName: https}]");
+    assert_left_out(with_certificate("default") + &site, "allowedListeners");
+    assert_left_out(
+        allowing_sets.clone() + &of_listener + &site,
+        "SecurityPolicy/default/web of the listener https",
+    );
+
+    for (gateway, expected) in [
+        (with_certificate("site"), &["HTTPRoute", "HTTPRoute"][..]),
+        (allowing_sets, &["ListenerSet", "HTTPRoute", "HTTPRoute"]),
+    ] {
+        let (code, objects, report) = run(&["convert"], &(gateway.clone() + &ingress_class(&[]) + &site));
+        assert_eq!((code, kinds(&objects).as_slice()), (Some(0), expected), "{report}");
+        let (code, problems, _) = run(&["check", "--for=cluster"], &(gateway + &objects));
+        assert_eq!(code, Some(0), "{problems}");
+    }
+}
+
+#[test]
+fn hosts_share_equal_routes_and_routes_share_equal_policies() {
+    let yaml = http_gateway(80)
+        + &ingress_class(&[("proxy-read-timeout", "600")])
+        + &ingress("a", &[("server-alias", "www.a.test")], &["Prefix a.test/ one", "Prefix a.example/ one"])
+        + &ingress("b", &[], &["Prefix b.test/ two"]);
+    let (code, objects, report) = run(&["convert"], &yaml);
+    let expected = vec!["BackendTrafficPolicy", "HTTPRoute", "HTTPRoute"];
+    assert_eq!((code, kinds(&objects)), (Some(0), expected), "{report}");
+}
+
+#[test]
+fn converted_routes_keep_the_burst_and_a_small_body_limit() {
+    let shared = backends();
+    let ingresses = ingress_class(&[])
+        + &ingress(
+            "rate",
+            &[("limit-rpm", "1"), ("limit-burst-multiplier", "2")],
+            &["Prefix rate.test/ one"],
+        )
+        + &ingress("body", &[("proxy-body-size", "4")], &["Prefix body.test/ one"]);
+    let (code, routes, report) = run(&["convert"], &(http_gateway(80) + &shared + &ingresses));
+    assert_eq!(code, Some(0), "{report}");
+    let manifests = |_, port| http_gateway(port) + &shared + &routes;
+    let engines = Engines::start_each(&[Engine::Native], |_| Vec::new(), manifests).unwrap();
+    let status = |case: &Case| engines.send(Engine::Native, case).status;
+
+    let limited = Case::get("burst", "/").header("host", "rate.test");
+    assert_eq!([&limited; 4].map(status), [200, 200, 200, 429]);
+    let upload = |body: &str| Case::new("upload", "POST", "/").header("host", "body.test").body(body);
+    assert_eq!([&upload("1234"), &upload("12345")].map(status), [200, 413]);
+    let upgrade = Case::get("upgrade", "/").header("host", "body.test");
+    assert_eq!(status(&upgrade.header("connection", "upgrade").header("upgrade", "example")), 200);
+}
+
+#[test]
+fn settings_for_clients_that_would_weaken_an_existing_route_are_an_error() {
+    let allow_list = "authorization: {defaultAction: Deny, rules: [{action: Allow, principal: {clientCIDRs: [10.0.0.0/8]}}]}";
+    let yaml = http_gateway(80)
+        + &secured_route("admin", allow_list)
+        + &ingress_class(&[("use-forwarded-headers", "true")])
+        + &ingress("a", &[], &["Prefix a.test/ app"]);
+    let (code, objects, report) = run(&["convert"], &yaml);
+    assert_eq!((code, objects.as_str()), (Some(1), ""), "{report}");
+    assert!(report.contains("Protection lost: authorization (weakened)"), "{report}");
 }

@@ -1,0 +1,137 @@
+//! The objects of all converted hosts, without repetition: hosts with equal rules share a route, and routes a policy.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{HostPattern, Origin};
+use portcullis_store::Store;
+use serde_json::{Map, Value, json};
+
+use super::hosts::{Plan, RoutePlan};
+use super::listeners::hostnames;
+use super::output::{Manifests, reference};
+use super::source::Scheme;
+use crate::origin::origin;
+
+/// The most that the API allows in a route.
+const MAX_HOSTNAMES: usize = 16;
+
+#[derive(Default)]
+pub(super) struct Assembly<'p> {
+    pub(super) manifests: Manifests,
+    /// The hosts that need each object.
+    pub(super) hosts: BTreeMap<ObjectKey, BTreeSet<&'p HostPattern>>,
+    /// The Ingress that each route comes from.
+    pub(super) ingresses: BTreeMap<Origin, &'p Origin>,
+}
+
+/// A route, and the hosts that have it.
+struct SharedRoute<'p> {
+    plan: &'p RoutePlan,
+    hosts: BTreeSet<&'p HostPattern>,
+}
+
+/// A policy, and the routes that have it.
+struct SharedPolicy<'p> {
+    settings: &'p Map<String, Value>,
+    routes: Vec<ObjectKey>,
+}
+
+impl<'p> Assembly<'p> {
+    /// No object gets a name that `existing` has.
+    pub(super) fn new(plan: &'p Plan, existing: &Store) -> Assembly<'p> {
+        let mut assembly = Assembly::default();
+        for (host, host_plan) in plan.converted() {
+            for key in &host_plan.referenced {
+                let Some(manifest) = plan.referenced.by_key.get(key) else { continue };
+                assembly.manifests.by_key.insert(key.clone(), manifest.clone());
+                assembly.hosts.entry(key.clone()).or_default().insert(host);
+            }
+        }
+        let mut security = Vec::new();
+        let mut traffic = Vec::new();
+        for route in shared_routes(plan) {
+            let route_plan = route.plan;
+            let key = assembly.add_route(route, existing);
+            share_policy(&mut security, &route_plan.policies.security, &key);
+            share_policy(&mut traffic, &route_plan.policies.traffic, &key);
+        }
+        for policy in &security {
+            assembly.add_policy(Kind::SecurityPolicy, policy, existing);
+        }
+        for policy in &traffic {
+            assembly.add_policy(Kind::BackendTrafficPolicy, policy, existing);
+        }
+        assembly
+    }
+
+    fn add_route(&mut self, SharedRoute { plan, hosts }: SharedRoute<'p>, existing: &Store) -> ObjectKey {
+        let suffix = if plan.scheme == Scheme::Http { "-http" } else { "" };
+        let name = format!("{}{suffix}", plan.ingress.name);
+        let spec = json!({"parentRefs": plan.parents, "hostnames": hostnames(hosts.iter().copied()), "rules": plan.rules});
+        let key = self.manifests.add(
+            existing,
+            &ObjectKey::new(Kind::HttpRoute, &plan.ingress.namespace, name),
+            spec,
+        );
+        self.ingresses.insert(origin(&key), &plan.ingress);
+        self.hosts.insert(key.clone(), hosts);
+        key
+    }
+
+    /// It is named after its first route.
+    fn add_policy(&mut self, kind: Kind, policy: &SharedPolicy<'_>, existing: &Store) {
+        let Some(first) = policy.routes.iter().min() else { return };
+        let mut spec = policy.settings.clone();
+        spec.insert("targetRefs".into(), policy.routes.iter().map(reference).collect());
+        let key =
+            self.manifests.add(existing, &ObjectKey::new(kind, &first.namespace, &*first.name), spec.into());
+        let hosts =
+            policy.routes.iter().filter_map(|route| self.hosts.get(route)).flatten().copied().collect();
+        self.hosts.insert(key, hosts);
+    }
+}
+
+fn shared_routes(plan: &Plan) -> Vec<SharedRoute<'_>> {
+    let mut by_ingress: BTreeMap<&Origin, Vec<SharedRoute<'_>>> = BTreeMap::new();
+    for (host, host_plan) in plan.converted() {
+        for route in &host_plan.routes {
+            let routes = by_ingress.entry(&route.ingress).or_default();
+            match routes.iter_mut().find(|other| other.plan == route && other.has_room_for(host)) {
+                Some(other) => {
+                    other.hosts.insert(host);
+                }
+                None => routes.push(SharedRoute { plan: route, hosts: BTreeSet::from([host]) }),
+            }
+        }
+    }
+    by_ingress.into_values().flatten().collect()
+}
+
+impl SharedRoute<'_> {
+    /// A route for all hosts has no hostnames.
+    fn has_room_for(&self, host: &HostPattern) -> bool {
+        self.hosts.len() < MAX_HOSTNAMES
+            && *host != HostPattern::Any
+            && !self.hosts.contains(&HostPattern::Any)
+    }
+}
+
+/// A policy can only target the routes of its own namespace.
+fn share_policy<'p>(
+    policies: &mut Vec<SharedPolicy<'p>>,
+    settings: &'p Map<String, Value>,
+    route: &ObjectKey,
+) {
+    if settings.is_empty() {
+        return;
+    }
+    let equal = policies.iter_mut().find(|policy| {
+        policy.routes.first().is_some_and(|other| other.namespace == route.namespace)
+            && policy.settings == settings
+    });
+    match equal {
+        Some(policy) => policy.routes.push(route.clone()),
+        None => policies.push(SharedPolicy { settings, routes: vec![route.clone()] }),
+    }
+}

@@ -1,0 +1,117 @@
+//! The listeners that admit a host's routes.
+//!
+//! `allowedRoutes`, hostnames and host owners all decide that. So an empty route is resolved for each host and namespace.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{HostPattern, Listener, ListenerProtocol, Origin, Port};
+use serde_json::{Value, json};
+
+use super::output::manifest;
+use super::source::{Scheme, Source, put};
+use super::target::Target;
+use crate::origin::origin;
+
+/// The listeners that serve a host's HTTPRoutes, by their names in the Gateway.
+#[derive(Default)]
+pub(super) struct HostListeners(BTreeMap<String, Arc<Listener>>);
+
+/// Those of each host, by the namespaces of its Ingresses.
+pub(super) struct Admissions(BTreeMap<HostPattern, BTreeMap<Arc<str>, HostListeners>>);
+
+impl Admissions {
+    pub(super) fn find(source: &Source<'_>, target: &Target) -> Admissions {
+        let mut admissions: BTreeMap<HostPattern, BTreeMap<Arc<str>, HostListeners>> = BTreeMap::new();
+        let mut probes: BTreeMap<Origin, &HostPattern> = BTreeMap::new();
+        let mut manifests = Vec::new();
+        let parent = json!({"name": &*source.gateway.name, "namespace": &*source.gateway.namespace});
+        for (host, routes) in source.hosts() {
+            for namespace in routes.namespaces() {
+                let name = format!("portcullis-convert-{}", probes.len());
+                let key = ObjectKey::new(Kind::HttpRoute, namespace, name);
+                manifests
+                    .push(manifest(&key, json!({"parentRefs": [parent], "hostnames": hostnames([host])})));
+                probes.insert(origin(&key), host);
+                let of_host = admissions.entry(host.clone()).or_default();
+                of_host.insert(Arc::clone(namespace), HostListeners::default());
+            }
+        }
+        let probed = target.after(manifests.into_iter().filter_map(put));
+        for port in probed.resolver.resolved().model.ports.values() {
+            for listener in &port.listeners {
+                for route in &listener.routes {
+                    let Some(&host) = probes.get(&route.origin) else { continue };
+                    let found = admissions.get_mut(host).and_then(|all| all.get_mut(&route.origin.namespace));
+                    if let Some(found) = found
+                        && !is_hidden(listener, port, host)
+                    {
+                        found.0.insert(declared_name(listener).to_owned(), Arc::clone(listener));
+                    }
+                }
+            }
+        }
+        Admissions(admissions)
+    }
+
+    /// The listeners of a host, or why it cannot be converted.
+    ///
+    /// All of its namespaces need the same ones. Otherwise a broader path of one would get the requests of another.
+    pub(super) fn of(&self, host: &HostPattern) -> Result<&HostListeners, String> {
+        let by_namespace = || self.0.get(host).into_iter().flatten();
+        let all: BTreeSet<&String> = by_namespace().flat_map(|(_, listeners)| listeners.0.keys()).collect();
+        for (namespace, listeners) in by_namespace() {
+            if let Some(name) = all.iter().find(|name| !listeners.0.contains_key(name.as_str())) {
+                return Err(format!(
+                    "the listener {name} does not admit its HTTPRoutes of namespace {namespace}: see allowedRoutes and the host's owners"
+                ));
+            }
+        }
+        match by_namespace().next() {
+            Some((_, listeners)) if !all.is_empty() => Ok(listeners),
+            _ => Err(
+                "no listener admits its HTTPRoutes: see their hostnames, allowedRoutes and the host's owners"
+                    .to_owned(),
+            ),
+        }
+    }
+}
+
+impl HostListeners {
+    /// Each with its name.
+    pub(super) fn of(&self, scheme: Scheme) -> impl Iterator<Item = (&str, &Listener)> {
+        let all = self.0.iter().map(|(name, listener)| (name.as_str(), &**listener));
+        all.filter(move |(_, listener)| scheme_of(listener) == scheme)
+    }
+
+    /// The `parentRefs` of a route. They name no port, since HTTP and HTTPS may share one.
+    pub(super) fn parents(&self, gateway: &ObjectKey, scheme: Scheme) -> Vec<Value> {
+        let parent = |name: &str| json!({"name": &*gateway.name, "namespace": &*gateway.namespace, "sectionName": name});
+        self.of(scheme).map(|(name, _)| parent(name)).collect()
+    }
+}
+
+/// The `hostnames` of a route.
+pub(super) fn hostnames<'h>(hosts: impl IntoIterator<Item = &'h HostPattern>) -> Vec<String> {
+    hosts.into_iter().filter(|host| **host != HostPattern::Any).map(ToString::to_string).collect()
+}
+
+fn scheme_of(listener: &Listener) -> Scheme {
+    if matches!(listener.protocol, ListenerProtocol::Http) { Scheme::Http } else { Scheme::Https }
+}
+
+/// The copy that serves a name with host owners has that name appended.
+fn declared_name(listener: &Listener) -> &str {
+    let name: &str = &listener.id.name;
+    name.split_once('@').map_or(name, |(declared, _)| declared)
+}
+
+/// Whether a more specific listener gets all requests for the host.
+fn is_hidden(listener: &Listener, port: &Port, host: &HostPattern) -> bool {
+    let closer: Vec<HostPattern> =
+        host.covering().filter(|name| name.rank() > listener.hostname.rank()).collect();
+    port.listeners
+        .iter()
+        .any(|other| scheme_of(other) == scheme_of(listener) && closer.contains(&other.hostname))
+}

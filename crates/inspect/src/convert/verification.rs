@@ -1,0 +1,149 @@
+//! Checks the output as `check` and `diff` would, beside the routes and policies that exist.
+
+use std::collections::BTreeMap;
+
+use portcullis_api::admission::admit;
+use portcullis_api::{Diagnostic, Kind, ObjectKey};
+use portcullis_controller_core::FatalError;
+use portcullis_model::{HostPattern, Origin};
+use portcullis_store::Change;
+use serde_json::Value;
+
+use super::assembly::Assembly;
+use super::certificates::NEEDS_LISTENER_SET;
+use super::hosts::Plan;
+use super::source::{Source, put};
+use super::target::{Target, input_with_one_gateway, resolved};
+use crate::diff::{ChangedRequest, Configuration, Diff};
+use crate::offline::placeholders_for_hosts;
+use crate::origin::origin;
+
+/// The hosts that must be left out, each with the first reason.
+pub(super) type Faults = BTreeMap<HostPattern, String>;
+
+pub(super) struct Verifier<'t> {
+    target: &'t Target,
+    before: Configuration,
+}
+
+impl<'t> Verifier<'t> {
+    pub(super) fn new(target: &'t Target) -> Verifier<'t> {
+        Verifier { target, before: Configuration::of_cluster_objects(target.before()) }
+    }
+
+    /// It names only hosts that `plan` converts. With any, the check has to be repeated without them.
+    pub(super) fn faults(&self, plan: &Plan, assembly: &Assembly<'_>) -> Faults {
+        let mut faults = Faults::new();
+        let mut objects = Vec::new();
+        for (key, manifest) in &assembly.manifests.by_key {
+            let admitted = admit(manifest.clone());
+            add_error(&mut faults, assembly, key, &admitted.diagnostics);
+            objects.extend(admitted.object.map(Change::Put));
+        }
+        if !faults.is_empty() {
+            return faults;
+        }
+        let after = self.target.after(objects);
+        // The error of a ListenerSet explains those of its routes.
+        let mut keys: Vec<&ObjectKey> = assembly.hosts.keys().collect();
+        keys.sort_by_key(|key| key.kind != Kind::ListenerSet);
+        for key in keys {
+            if let Some(diagnostics) = after.resolver.resolved().diagnostics.get(key) {
+                add_error(&mut faults, assembly, key, diagnostics);
+            }
+        }
+        if !faults.is_empty() {
+            return faults;
+        }
+        let diff = Diff::between(&self.before, &Configuration::of_cluster_objects(after));
+        add_changed_requests(&mut faults, plan, assembly, &diff);
+        add_undecided(&mut faults, assembly, &diff);
+        faults
+    }
+}
+
+fn add_error(faults: &mut Faults, assembly: &Assembly<'_>, key: &ObjectKey, diagnostics: &[Diagnostic]) {
+    let Some(error) = diagnostics.iter().find(|found| found.is_error()) else { return };
+    let reason = if key.kind == Kind::ListenerSet {
+        format!("{NEEDS_LISTENER_SET}. But {}: {}", error.message, error.hint())
+    } else {
+        format!("{key} would be invalid at {}: {}", error.path, error.message)
+    };
+    add_for_object(faults, assembly, key, &reason);
+}
+
+fn add_for_object(faults: &mut Faults, assembly: &Assembly<'_>, key: &ObjectKey, reason: &str) {
+    for &host in assembly.hosts.get(key).into_iter().flatten() {
+        faults.entry(host.clone()).or_insert_with(|| reason.to_owned());
+    }
+}
+
+/// A request belongs to the most specific host that matches it. If that is left out, its Ingresses go on serving it.
+fn add_changed_requests(faults: &mut Faults, plan: &Plan, assembly: &Assembly<'_>, diff: &Diff) {
+    for request in diff.changed_requests() {
+        let requested = HostPattern::parse(request.host());
+        let owner = requested.covering().find_map(|name| plan.hosts.get_key_value(&name));
+        if let Some((host, Ok(_))) = owner
+            && let Some(reason) = fault_of(&request, assembly)
+        {
+            faults.entry(host.clone()).or_insert(reason);
+        }
+    }
+}
+
+fn fault_of(request: &ChangedRequest<'_>, assembly: &Assembly<'_>) -> Option<String> {
+    // The listener itself responds to probes while it has Ingresses.
+    if request.old_route.is_none() && request.new_route.is_none() {
+        return None;
+    }
+    if let Some(harm) = &request.harm {
+        return Some(format!("{request} would change. {harm}"));
+    }
+    let old = request.old_route?;
+    let new = request.new_route?;
+    let author: &Origin = assembly.ingresses.get(new).copied().unwrap_or(new);
+    if author == old {
+        return None;
+    }
+    Some(format!("{request} would move from {old} to {author}"))
+}
+
+/// The comparison has no result for a rule with too many kinds of requests.
+fn add_undecided(faults: &mut Faults, assembly: &Assembly<'_>, diff: &Diff) {
+    for undecided in diff.undecided_protections() {
+        for key in assembly.hosts.keys() {
+            let route = origin(key);
+            let Some(ingress) = assembly.ingresses.get(&route) else { continue };
+            if route.to_string() == undecided || ingress.to_string() == undecided {
+                let reason =
+                    format!("{ingress} has rules that are too complex to rule out the loss of a protection");
+                add_for_object(faults, assembly, key, &reason);
+            }
+        }
+    }
+}
+
+/// A ClientTrafficPolicy applies to the Gateway's existing routes too, so no host can be left out to spare those.
+pub(super) fn check_client_policy(source: &Source<'_>, policy: &Value) -> Result<(), FatalError> {
+    let mut before = input_with_one_gateway(source);
+    before.apply(source.analyzed_ingresses().map(|ingress| Change::Remove(ingress.key())));
+    let placeholders = placeholders_for_hosts(&before)?;
+    before.apply(placeholders.into_iter().map(Change::Put));
+    let mut after = before.clone();
+    after.apply(put(policy.clone()));
+    let diff = Diff::between(
+        &Configuration::of_cluster_objects(resolved(before)),
+        &Configuration::of_cluster_objects(resolved(after)),
+    );
+    for request in diff.changed_requests() {
+        if let Some(harm) = &request.harm {
+            let message = format!(
+                "the ConfigMap's settings for clients would change {request} of an existing route. {harm}"
+            );
+            return Err(
+                FatalError::new(message).hint("give the Gateway a ClientTrafficPolicy of your own first")
+            );
+        }
+    }
+    Ok(())
+}

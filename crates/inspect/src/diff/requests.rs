@@ -1,0 +1,57 @@
+//! The result of a comparison for a command that acts on it.
+
+use std::fmt;
+
+use portcullis_model::Origin;
+
+use super::{Diff, Group, Sample};
+
+/// The groups in which a request is less protected, or no longer works.
+const HARMFUL: [Group; 4] = [Group::LostProtection, Group::Outage, Group::ExposedBackend, Group::Removed];
+
+/// A sample that is served differently.
+pub(crate) struct ChangedRequest<'d> {
+    sample: &'d Sample,
+    /// In words, if it is less protected or no longer works.
+    pub(crate) harm: Option<String>,
+    pub(crate) old_route: Option<&'d Origin>,
+    pub(crate) new_route: Option<&'d Origin>,
+}
+
+impl Diff {
+    /// The most serious first.
+    pub(crate) fn changed_requests(&self) -> impl Iterator<Item = ChangedRequest<'_>> {
+        self.changes.iter().flat_map(|change| {
+            let is_harmful = HARMFUL.into_iter().any(|group| change.difference.is_in(group));
+            change.requests.iter().map(move |requests| ChangedRequest {
+                sample: &requests.sample,
+                harm: is_harmful.then(|| change.difference.heading()),
+                old_route: requests.routes.old.as_ref(),
+                new_route: requests.routes.new.as_ref(),
+            })
+        })
+    }
+
+    /// The routes for which the loss of a protection could not be ruled out, each as its [`Origin`] is displayed.
+    pub(crate) fn undecided_protections(&self) -> impl Iterator<Item = &str> {
+        self.may_change.iter().filter(|rule| rule.is_protected).map(|rule| rule.source.object.as_str())
+    }
+}
+
+impl ChangedRequest<'_> {
+    /// That of its URL, without the port.
+    pub(crate) fn host(&self) -> &str {
+        let url = self.sample.url.as_str();
+        let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+        rest.split_once([':', '/']).map_or(rest, |(host, _)| host)
+    }
+}
+
+impl fmt::Display for ChangedRequest<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.sample.method {
+            Some(method) => write!(f, "{method} {}", self.sample.url),
+            None => f.write_str(&self.sample.url),
+        }
+    }
+}
