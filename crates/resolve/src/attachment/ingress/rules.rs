@@ -189,12 +189,14 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             rule.filters.retain(|filter| !matches!(filter, Filter::Session(_)));
             return rule;
         }
-        let may_redirect = |snippet: &Snippet| snippet.action.is_some() || !snippet.directives.is_empty();
-        if may_redirect(&self.settings.location) {
+        let own = &self.settings.location;
+        let reads_request = |directive: &Directive| !matches!(directive, Directive::Response(_));
+        if own.action.is_some() || own.directives.iter().any(reads_request) {
             return self.path_rule(root, "/", not_found());
         }
         // A 404 needs no protection, but the server's directives may yet find a path for the request.
-        let rule = if may_redirect(self.server()) {
+        let server = self.server();
+        let rule = if server.action.is_some() || !server.directives.is_empty() {
             self.location_rule(root, &Snippet::default(), not_found())
         } else {
             HostRule::new(root, not_found())
