@@ -292,11 +292,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
             routed = Box::pin(route::route_in_turn(self.ctx, &mut self.scratch.request, self.record)).await;
         }
         let matched = matched.insert(routed?);
-        self.namespace = Some(matched.namespace());
-        self.admit(&matched.entry.rule().id.route)?;
-        self.check_method(matched)?;
-        self.check_tunnel(matched)?;
-        self.apply_forwarding(matched.entry.rule());
+        self.enter_rule(matched)?;
         if !self.try_rule_hooks(matched) && Box::pin(self.run_rule_hooks(matched)).await?.is_break() {
             return Ok(ExchangeOutcome::Responded);
         }
@@ -337,6 +333,17 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         };
         cancellable(self.cancelled(), pin!(self.send_local(local))).await?;
         Ok(ExchangeOutcome::Responded)
+    }
+
+    /// Admits the request to its rule, before that rule's filters run.
+    #[inline]
+    fn enter_rule(&mut self, matched: &RouteMatch<'a>) -> Result<(), RequestError> {
+        self.namespace = Some(matched.namespace());
+        self.admit(&matched.entry.rule().id.route)?;
+        self.check_method(matched)?;
+        self.check_tunnel(matched)?;
+        self.apply_forwarding(matched.entry.rule());
+        Ok(())
     }
 
     fn check_method(&self, matched: &RouteMatch<'a>) -> Result<(), RequestError> {

@@ -56,7 +56,7 @@ pub(super) fn can_express(matched: &Match) -> bool {
 /// sorted most specific first. `is_shared` means that the virtual host has several hostnames.
 pub(super) fn build(
     connect: Vec<Route>,
-    first: Option<Route>,
+    first: &[Route],
     hosts: &[HostMatches<'_>],
     last: &[Route],
     is_shared: bool,
@@ -75,7 +75,7 @@ pub(super) fn build(
     let as_steps = |routes: &[Route]| entries(routes).map(Entry::step).collect::<Vec<_>>();
     let steps = connect_step(connect)
         .into_iter()
-        .chain(as_steps(first.as_slice()))
+        .chain(as_steps(first))
         .chain(preflight::step(hosts, context))
         .chain(grpc)
         .chain(http);

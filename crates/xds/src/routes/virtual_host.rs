@@ -103,7 +103,7 @@ fn routing(
             return (connect.into_iter().chain(first).chain(routes).chain(last).collect(), None);
         }
     }
-    (Vec::new(), tree::build(connect, first, hosts, &last, group.hostnames.len() > 1, context))
+    (Vec::new(), tree::build(connect, first.as_slice(), hosts, &last, group.hostnames.len() > 1, context))
 }
 
 /// The routes for these matches, in their order.

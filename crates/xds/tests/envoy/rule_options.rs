@@ -60,7 +60,7 @@ async fn only_the_listed_triggers_are_retried() {
         let options = RetryOptions {
             triggers: Some(vec![*trigger]),
             max_backoff: Some(Duration::from_millis(2)),
-            attempts_per_priority: 0,
+            ..RetryOptions::default()
         };
         let retry = Retry { codes: vec![418], attempts: 2, backoff: Duration::from_secs(3600), options };
         edited(&format!("/{number}"), |rule| rule.retry = Some(Box::new(retry)))

@@ -208,9 +208,9 @@ fn limited(text: &str) -> Result<&str, LocationError> {
 
 /// Whether an expression has a `|` outside all groups and classes.
 pub(super) fn has_alternatives(text: &str) -> bool {
-    match limited(text).map(|text| Parser::new().parse(text)) {
-        Ok(Ok(expression)) => matches!(expression, Ast::Alternation(_)),
-        _ => seems_to_have_alternatives(text),
+    match limited(text).ok().and_then(|text| Parser::new().parse(text).ok()) {
+        Some(expression) => matches!(expression, Ast::Alternation(_)),
+        None => seems_to_have_alternatives(text),
     }
 }
 
