@@ -124,7 +124,7 @@ settings! {
     Both, "Copies requests to a URL that ends in `$request_uri`. They keep their `Host`." => {
         MirrorTarget = "mirror-target", Url, Paths, Relevant, High;
     }
-    Both, "See [Snippets](ingress.md#snippets)." => {
+    Both, "See [Snippets](ingress-snippets.md)." => {
         ConfigurationSnippet = "configuration-snippet", Snippet, Paths, Protection, Critical;
         ServerSnippet = "server-snippet", Snippet, Host, Protection, Critical;
     }

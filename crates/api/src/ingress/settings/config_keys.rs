@@ -87,7 +87,7 @@ settings! {
         BrotliTypes = "brotli-types", Text, Class, Relevant;
     }
     Native,
-    "Defines the [GeoIP variables](ingress.md#snippets). With Envoy, only their use is an error." => {
+    "Defines the [GeoIP variables](ingress-snippets.md). With Envoy, only their use is an error." => {
         UseGeoip2 = "use-geoip2", Flag, Class, Relevant;
     }
     Both, "Response and request headers from another ConfigMap." => {
@@ -97,7 +97,7 @@ settings! {
     Both, "A request may pass no data for at least this many seconds." => {
         ClientBodyTimeout = "client-body-timeout", Seconds, Class, Relevant;
     }
-    Both, "[Snippets](ingress.md#snippets) for every host and every path." => {
+    Both, "[Snippets](ingress-snippets.md) for every host and every path." => {
         ServerSnippet = "server-snippet", Snippet, Class, Relevant;
         HttpSnippet = "http-snippet", Snippet, Class, Relevant;
         LocationSnippet = "location-snippet", Snippet, Class, Relevant;
