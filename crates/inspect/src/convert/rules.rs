@@ -101,6 +101,9 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         if rule.options.as_ref().is_some_and(|options| options.skips_access_log) {
             self.differs("its requests are logged");
         }
+        if rule.options.as_ref().is_some_and(|options| options.nginx_metrics.is_some()) {
+            self.differs("its requests are not counted in the nginx_ingress_controller_* metrics");
+        }
         if matches!(rule.action, Action::Forward(_)) {
             self.differs(
                 "requests are handled as for any route: repeated slashes, TRACE, header names with _, chunked bodies and \
