@@ -86,8 +86,11 @@ fn add_certificates<'c>(all: &mut BTreeMap<String, &'c Certificate>, listener: &
         }
     };
     for host in &route.hostnames {
-        if let Some(certificate) = tls.host_certificate(host) {
-            add(host.to_string(), certificate);
+        let name = host.to_string();
+        let naming_host = tls.certificates.iter().filter(|certificate| certificate.rank_for(&name).is_some());
+        let of_listener = naming_host.max_by_key(|certificate| certificate.rank_for(&name));
+        if let Some(certificate) = tls.host_certificate(host).or(of_listener) {
+            add(name, certificate);
         }
     }
     for certificate in &tls.certificates {

@@ -26,7 +26,7 @@ pub struct NginxMetricSources<'s> {
     pub configurations: u64,
     /// Whether one of those Ingresses responds 500 because of an error in the configuration.
     pub has_invalid_ingress: bool,
-    /// The certificate of each of their hosts that has its own, and under `_` that of the listener.
+    /// The certificate of each of their hosts that has one, and under `_` that of the listener.
     pub certificates: BTreeMap<String, &'s Certificate>,
 }
 

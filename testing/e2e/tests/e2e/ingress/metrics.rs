@@ -114,10 +114,13 @@ fn each_host_has_the_expiry_of_its_certificate() {
     let ca = TestCa::default();
     let yaml = backends()
         + &class()
+        + "---\n"
         + &ca.issue(&["other.test"]).secret("fallback")
+        + "---\n"
         + &ca.issue(&["a.test"]).secret("site")
         + &ingress("a", &[], &["Prefix a.test/ app"])
-        + "  tls: [{secretName: site}]\n";
+        + "  tls: [{secretName: site}]\n"
+        + &ingress("b", &[], &["Prefix other.test/ app", "Prefix without.test/ app"]);
     let listener = format!(
         "{{name: https, protocol: HTTPS, port: {}, tls: {{certificateRefs: [{{name: fallback}}]}}}}",
         ports::free()
@@ -133,7 +136,8 @@ fn each_host_has_the_expiry_of_its_certificate() {
     };
     let of_listener = format!("k8s.io/ingress-nginx,_,default,fallback {}", expiry("fallback"));
     let of_host = format!("k8s.io/ingress-nginx,a.test,default,site {}", expiry("site"));
-    expect(&engines, "ssl_expire_time_seconds", &[&of_listener, &of_host]);
+    let named_by_listener = of_listener.replace('_', "other.test");
+    expect(&engines, "ssl_expire_time_seconds", &[&of_listener, &of_host, &named_by_listener]);
 }
 
 #[test]
