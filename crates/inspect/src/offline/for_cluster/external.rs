@@ -156,7 +156,9 @@ impl External {
                 ),
                 Kind::ConfigMap if uses.has_host_owners => ("data", json!({})),
                 // Its keys would be read as settings or headers.
-                Kind::ConfigMap if matches!(uses.referrer.kind, Kind::Ingress | Kind::IngressClass) => ("data", json!({})),
+                Kind::ConfigMap if matches!(uses.referrer.kind, Kind::Ingress | Kind::IngressClass | Kind::ConfigMap) => {
+                    ("data", json!({}))
+                }
                 Kind::ConfigMap => ("data", json!({"ca.crt": certificate, "lua": SCRIPT, "jwks": KEY_SET, "response.body": "body"})),
                 Kind::ClusterTrustBundle => ("spec", json!({"trustBundle": certificate})),
                 Kind::GatewayClass => ("spec", json!({"controllerName": NATIVE_CONTROLLER})),

@@ -260,3 +260,11 @@ fn check_warns_of_a_protection_that_passthrough_bypasses() {
         assert_eq!(codes.join(" "), expected);
     }
 }
+
+#[test]
+fn a_config_map_of_headers_that_is_not_in_the_files_closes_no_ingress_in_a_cluster() {
+    let class = ingress_class(&[("proxy-set-headers", "default/headers")]);
+    let yaml = http_gateway(80) + &class + &ingress("a", &[], &["Prefix a.test/ app"]);
+    let (exit, text) = run(&["check", "--for=cluster"], &yaml);
+    assert_eq!(exit, Some(0), "{text}");
+}
