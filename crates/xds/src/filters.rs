@@ -33,7 +33,7 @@ mod lua;
 pub(crate) mod mirror;
 mod module_source;
 pub(crate) mod oidc;
-mod proxying;
+pub(crate) mod proxying;
 mod rate_limit;
 pub(crate) mod recompute;
 pub(crate) mod redirect;

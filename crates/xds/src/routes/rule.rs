@@ -22,7 +22,7 @@ use super::{RuleContext, retry, split, timeouts, tracing, tunnels};
 use crate::ambiguous_paths;
 use crate::filters::dynamic_rewrite::check as rewrite_check;
 use crate::filters::{
-    self, HeaderSettings, RouterSettings, chain, credential, custom_response, redirect, session,
+    self, HeaderSettings, RouterSettings, chain, credential, custom_response, proxying, redirect, session,
 };
 use crate::listeners::upgrades;
 use crate::values::{duration, exact, number};
@@ -68,6 +68,7 @@ pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec
                     route.response_headers_to_remove.extend(LOAD_REPORT_HEADERS.map(str::to_owned));
                 }
             }
+            let routes = proxying::with_buffering(rule, routes);
             denied_upgrades.into_iter().chain(retry::with_idempotent_retries(rule, routes)).collect()
         }
     };

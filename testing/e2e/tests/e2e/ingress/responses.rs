@@ -59,7 +59,7 @@ fn a_service_gives_the_error_pages_and_stands_in_for_a_missing_backend() {
             .response_header("www-authenticate", "Basic realm=\"http://a.test/b\""),
         get("not intercepted", "a.test/c").status(404).response_body("own"),
         get("no error", "a.test/ok").backend("app"),
-        get("no Service", "a.test/missing").response_header("content-type", "text/html"),
+        get("no Service", "a.test/missing").status(503).response_header("content-type", "text/html"),
     ]);
 }
 
