@@ -103,12 +103,13 @@ impl HostConverter<'_> {
         if parents.is_empty() {
             return self.skip_scheme(routes, scheme);
         }
-        for (rule, path) in paths::ordered(routes) {
+        for ordered in paths::ordered(routes) {
+            let rule = ordered.rule;
             let is_protected = rule.filters.iter().any(|filter| filter.protection_category().is_some());
             if is_not_found(rule) && !is_protected && !self.has_broader_routes {
                 continue;
             }
-            for mut converted in RuleConverter::convert(self, rule, &path, scheme)? {
+            for mut converted in RuleConverter::convert(self, &ordered, scheme)? {
                 self.keep_inherited(&rule.id.route, &mut converted.policies)?;
                 self.add_rule(&rule.id.route, parents, scheme, converted);
             }

@@ -12,6 +12,14 @@ use serde_json::{Value, json};
 /// It matches the empty text.
 const PADDING: &str = "(?:)";
 
+/// A rule, and what gives it its precedence in a route.
+pub(super) struct OrderedRule<'r> {
+    pub(super) rule: &'r Rule,
+    pub(super) path: Value,
+    /// Conditions on headers that all of its requests meet.
+    pub(super) padding: Vec<Value>,
+}
+
 /// The rules for one path.
 struct Location<'r> {
     path: &'r PathMatch,
@@ -33,12 +41,23 @@ impl Location<'_> {
 }
 
 /// The rules of a host's routes with their paths, the highest precedence first. Those that can get no request are left out.
-pub(super) fn ordered<'r>(routes: &[&'r Arc<Route>]) -> Vec<(&'r Rule, Value)> {
+pub(super) fn ordered<'r>(routes: &[&'r Arc<Route>]) -> Vec<OrderedRule<'r>> {
     let mut lower = Vec::new();
     let mut result = Vec::new();
     for Location { path, rules } in locations(routes).into_iter().rev() {
         let written = above(path, &mut lower);
-        result.extend(rules.into_iter().rev().map(|rule| (rule, written.clone())));
+        let mut most_headers = 0;
+        for rule in rules.into_iter().rev() {
+            let headers = rule.matches.first().map_or(0, |first| first.headers.len());
+            let has_cookies = rule.matches.iter().all(|one| !one.cookies.is_empty());
+            let mut padding = Vec::new();
+            // In a route, headers count before cookies. But a canary's session precedes its header.
+            if has_cookies && headers < most_headers {
+                padding.push(json!({"name": "cookie", "type": "RegularExpression", "value": ".+"}));
+            }
+            most_headers = most_headers.max(headers);
+            result.push(OrderedRule { rule, path: written.clone(), padding });
+        }
     }
     result.reverse();
     result

@@ -13,6 +13,7 @@ use serde_json::{Map, Value, json};
 use super::filters::header_modifier;
 use super::hosts::HostConverter;
 use super::output::reference;
+use super::paths::OrderedRule;
 use super::source::Scheme;
 
 /// Why a host has to stay with its Ingresses.
@@ -66,10 +67,10 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
     /// A rule with a request buffer becomes two, since that refuses upgrades: the second takes those, without one.
     pub(super) fn convert(
         host: &'r mut HostConverter<'c>,
-        rule: &'r Rule,
-        path: &Value,
+        ordered: &OrderedRule<'r>,
         scheme: Scheme,
     ) -> Result<Vec<ConvertedRule>, Inexpressible> {
+        let rule = ordered.rule;
         let mut converter =
             RuleConverter { host, ingress: &rule.id.route, scheme, parts: RuleParts::default() };
         for filter in &rule.filters {
@@ -82,7 +83,7 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         let RuleParts { request_buffer, session, policies, .. } = converter.parts;
         let with_condition = |condition: Option<&Value>| {
             let matches: Vec<Value> =
-                rule.matches.iter().map(|one| route_match(one, path, condition)).collect();
+                rule.matches.iter().map(|one| route_match(one, ordered, condition)).collect();
             json!({"matches": matches, "filters": filters, "backendRefs": backends, "sessionPersistence": session})
         };
         let Some(request_buffer) = request_buffer else {
@@ -190,9 +191,10 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
 }
 
 /// `further` is another condition on a header.
-fn route_match(matched: &Match, path: &Value, further: Option<&Value>) -> Value {
+fn route_match(matched: &Match, ordered: &OrderedRule<'_>, further: Option<&Value>) -> Value {
     let own = matched.headers.iter().map(|one| condition(one.name.as_str(), &one.value));
-    json!({"path": path, "headers": own.chain(further.cloned()).collect::<Vec<_>>()})
+    let headers: Vec<Value> = own.chain(ordered.padding.iter().chain(further).cloned()).collect();
+    json!({"path": ordered.path, "headers": headers})
 }
 
 fn condition(name: &str, value: &ValueMatch) -> Value {

@@ -161,6 +161,7 @@ Changed
   - request header: set x-forwarded-host: $http_host
   - request header: set x-real-ip: $remote_addr
   - retries: up to 2, on connection failure, refused stream; on reset, timeout if idempotent; base backoff 25ms
+  - rule: forwarding: {}
   - timeout: 60s without data
   + request header: remove x-forwarded-host
   + request header: remove x-real-ip
@@ -169,7 +170,7 @@ Changed
     host c.test, path prefix /a
 
 Changed
-    (as in the first Changed block: body limit, request body, request header, retries)
+    (as in the first Changed block: body limit, request body, request header, retries, rule)
     host e.test, path prefix /a
 
 Matches: 4 changed.";
@@ -334,6 +335,22 @@ fn a_certificate_that_the_gateway_lacks_gets_a_listener_set_or_its_host_is_left_
         assert_eq!((code, kinds(&objects).as_slice()), (Some(0), expected), "{report}");
         let (code, problems, _) = run(&["check", "--for=cluster"], &(gateway + &objects));
         assert_eq!(code, Some(0), "{problems}");
+    }
+}
+
+#[test]
+fn a_session_keeps_its_side_of_a_canary_whatever_the_header_says() {
+    let ingresses = ingress_class(&[])
+        + &ingress("main", &[("affinity", "cookie")], &["Prefix a.test/ one"])
+        + &ingress("next", &[("canary", "true"), ("canary-by-header", "x-canary")], &["Prefix a.test/ two"]);
+    let shared = http_gateway(80) + &backends();
+    let routes = run(&["convert"], &(shared.clone() + &ingresses)).1;
+    for (cookie, backend) in
+        [("cookie: INGRESSCOOKIE=1", "100% Service default/one"), ("cookie: a=1", "100% Service default/two")]
+    {
+        let arguments = ["explain", "-H", "x-canary: always", "-H", cookie, "http://a.test/"];
+        let (_, explanation, errors) = run(&arguments, &(shared.clone() + &routes));
+        assert!(explanation.contains(backend), "{explanation}{errors}");
     }
 }
 
