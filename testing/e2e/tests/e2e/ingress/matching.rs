@@ -127,7 +127,7 @@ fn a_canary_is_chosen_by_header_then_cookie_then_weight() {
         ingress("main", &[("upstream-vhost", "inner")], &paths),
         canary(
             "a",
-            &[header, ("canary-by-cookie", "try"), ("canary-weight", "5"), ("canary-weight-total", "5")],
+            &[header, ("canary-by-cookie", "try"), ("canary-weight", "500"), ("canary-weight-total", "500")],
             "Prefix a.test/all one",
         ),
         canary("b", &[header, ("canary-by-header-value", "yes")], "Prefix a.test/value one"),
