@@ -131,12 +131,12 @@ impl Object {
         }
     }
 
-    /// The same object with nothing but the paths that it names.
-    fn plain(&self) -> Object {
+    /// The same object with nothing but the paths that it names, and this value of `use-regex`.
+    fn plain(&self, use_regex: &'static str) -> Object {
         let kind = match &self.kind {
             ObjectKind::Ingress { paths, .. } => ObjectKind::Ingress {
                 paths: paths.iter().map(|(_, plain)| (plain.unwrap_or("/none"), None)).collect(),
-                annotations: vec![("use-regex", "true")],
+                annotations: vec![("use-regex", use_regex)],
                 has_alias: false,
                 has_tls: false,
             },
@@ -244,19 +244,24 @@ fn treatments(model: &Model) -> Vec<(String, Option<Treatment>)> {
 }
 
 fn check(shop: &[Object], rival: &[Object]) -> Result<(), TestCaseError> {
-    let plain: Vec<Object> = rival.iter().map(Object::plain).collect();
-    let [before, after, with_plain] = [&[], rival, &plain].map(|rival| treatments(&model_of(shop, rival)));
+    let [before, after] = [&[], rival].map(|rival| treatments(&model_of(shop, rival)));
+    // An expression matches more than a prefix of the same text, but loses a tie with one.
+    let with_plain = ["true", "false"].map(|use_regex| {
+        let plain: Vec<Object> = rival.iter().map(|one| one.plain(use_regex)).collect();
+        treatments(&model_of(shop, &plain))
+    });
     // A handshake has one certificate and one set of CAs. A rival may get them if it has the host first, or the alias.
     let first = shop.iter().map(|one| one.created).max();
     let comes_first = |one: &&Object| one.host == ALIAS || (one.host == SHOP && Some(one.created) <= first);
     let may_take_certificate = rival.iter().any(|one| comes_first(&one));
     let may_take_client_ca =
         rival.iter().filter(comes_first).any(|one| one.has_annotation("auth-tls-secret"));
-    for (((request, before), (_, after)), (_, with_plain)) in before.iter().zip(&after).zip(&with_plain) {
+    for (index, ((request, before), (_, after))) in before.iter().zip(&after).enumerate() {
         let Some(before) = before else { continue };
         let Some(after) = after else { return Err(TestCaseError::fail(format!("{request} has no rule"))) };
         if after.is_of("rival") {
-            let is_named = with_plain.as_ref().is_some_and(|plain| plain.is_of("rival"));
+            let mut plain = with_plain.iter().filter_map(|all| all[index].1.as_ref());
+            let is_named = plain.any(|plain| plain.is_of("rival"));
             prop_assert!(is_named || !before.is_path(), "{request} is taken by {:?}", after.rule);
             continue;
         }
