@@ -46,10 +46,15 @@ fn random_host(rng: &mut Rng, host: &str, backend: u16) -> (String, String) {
     paths.truncate(rng.usize(1..6));
     paths.sort_by_key(|path| Reverse((path.len(), *path)));
     let (mut yaml, mut server, mut taken) = (String::new(), String::new(), BTreeSet::new());
+    let mut implied_root = "return 404;";
     for (index, path) in paths.into_iter().enumerate() {
         let path_type = rng.choice(["Exact", "Prefix", "ImplementationSpecific"]).unwrap();
         let settings = if is_regex && (index == 0 || rng.bool()) { &REGEX_SETTINGS[..] } else { &SETTINGS };
         let (name, value, directives) = rng.choice(settings).unwrap();
+        // The oldest Ingress responds to the paths that none has.
+        if index == 0 && directives.contains("return") {
+            implied_root = directives;
+        }
         let locations = match path_type {
             _ if is_regex => vec![format!("~* \"^{path}\"")],
             "Exact" => vec![format!("= {path}")],
@@ -72,7 +77,7 @@ fn random_host(rng: &mut Rng, host: &str, backend: u16) -> (String, String) {
         }
     }
     if !taken.contains("/") {
-        server += "location / { return 404; }";
+        server.extend(["location / { ", implied_root, " }"]);
     }
     (yaml, server)
 }
@@ -184,7 +189,8 @@ fn snippets_and_forward_authentication_give_the_responses_of_nginx() {
         );
         yaml += &ingress(&host, &[("auth-url", &url)], &[&format!("Prefix {host}/ oracle")]);
         servers.push(format!(
-            "server {{ listen 127.0.0.1:{port}; server_name {host}; location /a {{ {snippet} proxy_pass http://127.0.0.1:{backend}; }}
+            "server {{ listen 127.0.0.1:{port}; server_name {host}; location /a/ {{ {snippet} proxy_pass http://127.0.0.1:{backend}; }}
+             location = /a {{ {snippet} proxy_pass http://127.0.0.1:{backend}; }}
              location / {{ auth_request /_auth; proxy_pass http://127.0.0.1:{backend}; }}
              location = /_auth {{ internal; proxy_set_header X-Original-URI $request_uri; proxy_pass {url}; }} }}\n"
         ));
