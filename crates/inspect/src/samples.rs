@@ -147,9 +147,14 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         if !has_expression(stem) && !samples.iter().any(|path| has_expression(path)) {
             return Sampled { samples, is_complete: true };
         }
-        let found = self.search(stem);
-        let is_complete = found.is_some();
-        samples.extend(found.into_iter().flatten());
+        let mut searches = vec![self.search(stem)];
+        // If `/a/` is a stem too, the other paths of the prefix `/a` are in its region.
+        let with_slash = format!("{stem}/");
+        if self.is_stem(&with_slash) && !has_expression(&with_slash) {
+            searches.push(self.search(&with_slash));
+        }
+        let is_complete = searches.iter().all(Option::is_some);
+        samples.extend(searches.into_iter().flatten().flatten());
         Sampled { samples, is_complete }
     }
 

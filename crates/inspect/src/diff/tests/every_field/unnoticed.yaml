@@ -15,5 +15,6 @@
   mutations:
   - "HTTPRoute spec.hostnames* in backend_traffic_settings.yaml: rules share a cluster variant*"
   - "GRPCRoute spec.rules[].matches* in grpc_routes.yaml: a rule without matches takes every call*"
+  - "Ingress metadata.annotations{nginx.ingress.kubernetes.io/use-regex} * in samples.yaml: an Ingress with rewrites *"
 - reason: The rule denies, and so does the default action.
   mutations: ["SecurityPolicy spec.authorization.rules[].operation* in ineffective_protections.yaml: a * in a path *"]
