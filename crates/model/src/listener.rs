@@ -122,6 +122,10 @@ pub struct Listener {
     /// In the mesh, the namespace whose pods it serves. `None` for a Service's producer routes, and outside the mesh.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumer_namespace: Option<ConsumerNamespace>,
+    /// For Envoy, whether it must copy the received forwarding headers for the rules of Ingresses. It follows from the
+    /// IngressClasses and not from the routes, since a change makes Envoy drain the listener's connections.
+    #[serde(skip)]
+    pub copies_forwarding_headers: bool,
     /// Its protocol.
     pub protocol: ListenerProtocol,
     /// The certificate of a pending TLS-ALPN-01 challenge, for TCP clients that offer the ALPN protocol [`ACME_TLS_ALPN`].

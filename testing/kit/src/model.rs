@@ -25,6 +25,7 @@ impl ListenerBuilder {
             port: 80,
             hostname: HostPattern::Any,
             consumer_namespace: None,
+            copies_forwarding_headers: false,
             protocol: ListenerProtocol::Http,
             filters: ListenerFilters::default(),
             client_certificate: None,

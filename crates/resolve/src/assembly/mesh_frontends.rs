@@ -107,6 +107,7 @@ impl Query for FrontendListener {
             port,
             hostname: HostPattern::Any,
             consumer_namespace,
+            copies_forwarding_headers: false,
             protocol,
             acme_challenge: None,
             filters: ListenerFilters::default(),

@@ -79,6 +79,12 @@ impl ServedListener {
         }))
     }
 
+    fn copies_forwarding_headers(&self, view: &View<'_>, listener: &DeclaredListener) -> bool {
+        view.engine().is_envoy()
+            && listener.accepts_ingresses
+            && !view.attached(Kind::IngressClass, &self.owner).is_empty()
+    }
+
     /// Those of the EnvoyProxy, or else the one that an IngressClass configures.
     fn access_logs(&self, view: &View<'_>, index: usize, own: &Arc<[AccessLog]>) -> Arc<[AccessLog]> {
         let defaults = gateway_defaults(view, &self.owner, index).filter(|_| own.is_empty());
@@ -155,6 +161,7 @@ impl Query for ServedListener {
             hostname: listener.hostname.clone(),
             protocol,
             consumer_namespace: None,
+            copies_forwarding_headers: self.copies_forwarding_headers(view, listener),
             acme_challenge: tls.acme_challenge.clone(),
             filters,
             client_certificate: client_certificate.cloned(),

@@ -154,6 +154,7 @@ impl<'a> Builder<'a> {
             port: body.port,
             hostname: body.hostname(),
             consumer_namespace: body.consumer_namespace(),
+            copies_forwarding_headers: false,
             protocol,
             filters: self.filters(&body.filters)?,
             client_certificate: self.certificate(body.client_certificate.as_ref())?,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use envoy_types::pb::envoy::config::core::v3::{Http3ProtocolOptions, TypedExtensionConfig};
 use envoy_types::pb::envoy::config::listener::v3::{Filter, filter};
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
@@ -96,7 +97,9 @@ pub(super) fn network_filters(
         request_id_extension: request_id(listeners),
         ..request_settings::manager(&first.client, settings)
     };
-    let manager = with_client_identity(manager, first, downstream.server());
+    let copies_headers = listeners.iter().any(|listener| listener.copies_forwarding_headers);
+    let copies = if copies_headers { forwarding::early_mutations(&first.client) } else { Vec::new() };
+    let manager = with_client_identity(manager, first, downstream.server(), copies);
     connection_limit::before(network_filter(&manager), first)
 }
 
@@ -151,6 +154,7 @@ fn with_client_identity(
     mut manager: HttpConnectionManager,
     listener: &Listener,
     server: Option<&TlsServer>,
+    header_copies: Vec<Action>,
 ) -> HttpConnectionManager {
     use RequestIdMode::{Generate, Preserve, PreserveOrGenerate};
     let options = &listener.client;
@@ -164,7 +168,7 @@ fn with_client_identity(
     manager.preserve_external_request_id = matches!(request_id, Preserve | PreserveOrGenerate);
     let tls_listener = server.map(|_| names::tls_listener(listener));
     manager.early_header_mutation_extensions =
-        vec![early_mutations(options, tls_listener.as_deref(), &certificate)];
+        vec![early_mutations(options, header_copies, tls_listener.as_deref(), &certificate)];
     manager.http_filters.splice(..0, client_filters::before_chain(listener, certificate.leftover_header()));
     manager
 }
@@ -173,12 +177,13 @@ fn with_client_identity(
 /// client can.
 fn early_mutations(
     options: &ClientOptions,
+    header_copies: Vec<Action>,
     tls_listener: Option<&str>,
     certificate: &CertificateForwarding<'_>,
 ) -> TypedExtensionConfig {
     let actions = header_mutations::actions(&options.headers.early_request)
         .into_iter()
-        .chain(forwarding::early_mutations(options))
+        .chain(header_copies)
         .chain(client_ip::early_mutations(options))
         .chain(client_ip::scheme_mutation(options.scheme))
         .chain(tls_listener.map(|name| header_mutations::set(LISTENER_HEADER, name)))

@@ -65,9 +65,11 @@ impl Table<'_> {
         });
         let in_other_tables =
             self.tls_hostnames.iter().filter(|hostname| !table_hostnames.contains(hostname));
+        let has_copies = self.listeners.iter().any(|listener| listener.copies_forwarding_headers);
+        let copies = if has_copies { forwarding::COPIES.as_slice() } else { &[] };
         let removed = INTERNAL_HEADERS
             .into_iter()
-            .chain(forwarding::COPIES)
+            .chain(copies.iter().copied())
             .chain(self.scheme.tls.then_some(misdirected::LISTENER_HEADER));
         RouteTable {
             name: name.to_owned(),
