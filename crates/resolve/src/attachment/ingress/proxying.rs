@@ -8,7 +8,6 @@ use portcullis_model::{Filter, IngressProxying, Mirror, MirrorShare, ResendPolic
 use super::backends::seconds;
 use super::reader::AnnotationReader;
 use super::snippets::Snippet;
-use crate::base::causes::INGRESS_TUNING_IGNORED;
 use crate::references::backends::ServiceCluster;
 
 /// The default of `proxy-read-timeout`, `proxy-send-timeout` and `client-body-timeout`.
@@ -65,8 +64,9 @@ fn buffers_bodies(reader: &mut AnnotationReader<'_>, location: &Snippet) -> bool
         return true;
     }
     if let Some(limit) = reader.inherited(Annotation::ProxyBodySize) {
-        let problem = "with Envoy and a limit above 8m, a body without a Content-Length reaches the backend without one";
-        reader.validator.report(&INGRESS_TUNING_IGNORED, &limit.path, problem);
+        let problem = "with Envoy and a limit above 8m, a body without a Content-Length reaches the backend without one, \
+                       and some servers read that as empty. If this one does not, set proxy-request-buffering: \"off\"";
+        reader.validator.partly_ignored(&limit.path, problem);
     }
     false
 }

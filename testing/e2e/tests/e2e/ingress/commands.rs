@@ -51,6 +51,19 @@ fn check_counts_what_a_migration_loses() {
 }
 
 #[test]
+fn check_warns_of_bodies_that_envoy_cannot_buffer() {
+    for (settings, expected) in [
+        (&[("proxy-body-size", "8m")][..], ""),
+        (&[("proxy-body-size", "50m")], "PC0903"),
+        (&[("proxy-body-size", "50m"), ("proxy-request-buffering", "off")], ""),
+    ] {
+        let yaml = http_gateway(80) + &ingress_class(&[]) + &ingress("a", settings, &["Prefix a.test/ app"]);
+        let (_, codes, _) = check_with(&["--for=cluster", "--envoy"], &yaml);
+        assert_eq!(codes.join(" "), expected, "{settings:?}");
+    }
+}
+
+#[test]
 fn an_ingress_of_another_controller_is_one_warning_even_if_it_is_invalid_or_repeated() {
     let (exit, codes, _) = check(&ingress("a", &[], &["Wrong ${DOMAIN}/ app"]).repeat(2));
     assert_eq!((exit, &*codes.join(" ")), (Some(0), "PC0262"));
