@@ -103,7 +103,9 @@ impl HostConverter<'_> {
         if parents.is_empty() {
             return self.skip_scheme(routes, scheme);
         }
-        for ordered in paths::ordered(routes) {
+        let rules = paths::ordered(routes);
+        self.report_blocked_paths(&rules);
+        for ordered in rules {
             let rule = ordered.rule;
             let is_protected = rule.filters.iter().any(|filter| filter.protection_category().is_some());
             if is_not_found(rule) && !is_protected && !self.has_broader_routes {

@@ -390,6 +390,22 @@ fn converted_routes_keep_the_burst_and_a_small_body_limit() {
 }
 
 #[test]
+fn the_report_names_the_blocked_paths_that_a_repeated_slash_would_reach() {
+    let ingresses = ingress_class(&[])
+        + &ingress(
+            "a",
+            &[],
+            &["Prefix a.test/ one", "Prefix a.test/actuator missing", "Prefix a.test/b two"],
+        )
+        + &ingress("b", &[("permanent-redirect", "https://new.test/")], &["Prefix a.test/old one"])
+        + &ingress("c", &[], &["Prefix c.test/app one", "Prefix c.test/apart missing"]);
+    let (code, _, report) = run(&["convert"], &(http_gateway(80) + &backends() + &ingresses));
+    let after_reason = report.split("with a repeated slash, requests for ").skip(1);
+    let paths: BTreeSet<&str> = after_reason.filter_map(|rest| rest.split(' ').next()).collect();
+    assert_eq!((code, paths), (Some(0), BTreeSet::from(["/actuator", "/old"])), "{report}");
+}
+
+#[test]
 fn settings_for_clients_that_would_weaken_an_existing_route_are_an_error() {
     let allow_list = "authorization: {defaultAction: Deny, rules: [{action: Allow, principal: {clientCIDRs: [10.0.0.0/8]}}]}";
     let yaml = http_gateway(80)
