@@ -72,7 +72,8 @@ fn manifests(direct: u16, proxied: u16) -> String {
         echo::service("office"),
         ingress_class(&[("allow-snippet-annotations", "true")]),
         SNIPPETS.map(with_snippet).concat(),
-        ingress("office", &[("allowlist-source-range", "10.0.0.0/8")], &["Prefix a.test/office office"]),
+        // The first by name has no snippet, which would also respond to the paths that nothing matches.
+        ingress("access", &[("allowlist-source-range", "10.0.0.0/8")], &["Prefix a.test/office office"]),
         route("rules", rules),
         route("csrf", "csrf: {}"),
     ]

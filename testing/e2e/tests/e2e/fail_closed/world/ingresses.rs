@@ -34,7 +34,7 @@ impl Scenario {
         let users = self.add("", "Secret", "users", users);
 
         self.add_ingress("public", &[], ("Prefix", "/"));
-        let paths = [("Prefix", "/admin"), ("Exact", "/admin/users"), ("ImplementationSpecific", "/admin/u")];
+        let paths = [("Prefix", "/admin"), ("Exact", "/admin/users"), ("ImplementationSpecific", "/admin")];
         let path = rng.choice(paths).unwrap();
         let guarded = self.add_ingress("admin", rng.choice(PROTECTIONS).unwrap(), path);
         (self.protection, self.references) =
