@@ -1,6 +1,7 @@
 //! What backends are told about the client and its URL, for every combination of the keys about load balancers.
 //!
-//! The listener finds the address and the scheme: see [`gateway_defaults`](super::gateway_defaults). The rest belongs to the rule.
+//! The listener finds the address and the scheme: see [`gateway_defaults`](mod@super::gateway_defaults). The rest belongs to
+//! the rule.
 
 use std::sync::{Arc, LazyLock};
 
