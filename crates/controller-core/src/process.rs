@@ -9,7 +9,7 @@ use portcullis_files::SourceMap;
 use portcullis_model::{BindAddress, Model};
 use portcullis_resolve::{Engine, Resolved};
 use portcullis_store::{AcmeKey, Store};
-use portcullis_telemetry::{EndpointsReport, TrafficReader};
+use portcullis_telemetry::{EndpointsReport, TrafficReader, TrafficReportReader};
 
 /// What is served once every listener address has been bound or has failed to bind.
 #[derive(Debug)]
@@ -52,6 +52,7 @@ pub struct ProcessReader {
     snapshot: Box<ReadSnapshot>,
     endpoints: Box<ReadEndpoints>,
     traffic: Option<TrafficReader>,
+    reports: Option<TrafficReportReader>,
 }
 
 impl ProcessReader {
@@ -61,7 +62,18 @@ impl ProcessReader {
         endpoints: impl FnMut(&Snapshot) -> Option<EndpointsReport> + Send + Sync + 'static,
         traffic: Option<TrafficReader>,
     ) -> Self {
-        Self { snapshot: Box::new(snapshot), endpoints: Box::new(endpoints), traffic }
+        Self { snapshot: Box::new(snapshot), endpoints: Box::new(endpoints), traffic, reports: None }
+    }
+
+    /// Adds the result of [`Self::reports`].
+    #[must_use]
+    pub fn with_reports(self, reports: TrafficReportReader) -> Self {
+        Self { reports: Some(reports), ..self }
+    }
+
+    /// The reader of the traffic of all proxies that this process runs or configures.
+    pub fn reports(&self) -> Option<TrafficReportReader> {
+        self.reports.clone()
     }
 
     /// The current configuration: the same allocation while nothing changes. `None` until the first is loaded.

@@ -6,8 +6,8 @@
 //!
 //! Read in this order: `entry` (what is reported about a request), `access_log` and `writer` (log lines), `metrics`
 //! (counters and exposition), `capture` and `trace` (headers and spans), `sinks` and `otlp` (export), `in_flight`
-//! (format operators outside of logs). `endpoints`, `mesh`, `tap_filter` and `traffic_reader` are what the proxy shares with
-//! its views.
+//! (format operators outside of logs). `endpoints`, `mesh`, `tap_filter`, `traffic_reader` and `traffic_report` are what the
+//! proxy shares with its views.
 #![forbid(unsafe_code)]
 
 mod access_log;
@@ -24,6 +24,7 @@ mod sinks;
 mod tap_filter;
 mod trace;
 mod traffic_reader;
+mod traffic_report;
 mod writer;
 
 pub use access_log::{
@@ -47,4 +48,8 @@ pub use sinks::Sinks;
 pub use tap_filter::{TapFilter, TapFilterError};
 pub use trace::{RuleTracer, Trace};
 pub use traffic_reader::TrafficReader;
+pub use traffic_report::{
+    MissingFigure, OpenRequests, SeriesKey, SeriesReport, TrafficCoverage, TrafficReport, TrafficReportReader,
+    UnmatchedRequests, UnreadProxy,
+};
 pub use writer::{Destination, LogWriter};

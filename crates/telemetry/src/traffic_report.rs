@@ -1,0 +1,149 @@
+//! The traffic of one proxy or of several, in the form that views read, whichever engine counted it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_model::Origin;
+
+use crate::TrafficTotals;
+
+/// Counts since the start, which never decrease while their series exists, and the requests in flight now.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TrafficReport {
+    /// Those that have had a request, finished or not. No two have the same key.
+    pub series: Vec<SeriesReport>,
+    /// The requests that matched no rule. They are in no series.
+    pub unmatched: Vec<UnmatchedRequests>,
+    /// What the figures include.
+    pub coverage: TrafficCoverage,
+}
+
+/// What a series counts the requests of. A part is absent if the engine does not count by it, and all are absent for the
+/// requests beyond the limit on series.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SeriesKey {
+    /// The Gateway. In mesh mode, the parent Service.
+    pub gateway: Option<Origin>,
+    /// The HTTPRoute, GRPCRoute or Ingress.
+    pub route: Option<Origin>,
+    /// The object and port that the `backendRef` names. Also absent for requests that have not got as far as a backend.
+    pub backend: Option<(Origin, Option<u16>)>,
+}
+
+/// The figures of one series.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SeriesReport {
+    /// Which series it is.
+    pub key: SeriesKey,
+    /// Its finished requests.
+    pub totals: TrafficTotals,
+    /// Those that the proxy responded to with a 5xx status or cut short, by reason code. Its other 5xx are the backend's.
+    pub failures: BTreeMap<String, u64>,
+    /// Those that a limit of the proxy refused, such as a rate limit or a circuit breaker, by reason code. They are not
+    /// among the `failures`, whatever their status.
+    pub refusals: BTreeMap<String, u64>,
+    /// How many of the `refusals` had a 5xx status.
+    pub refusals_with_5xx: u64,
+    /// Its unfinished requests.
+    pub open: OpenRequests,
+}
+
+/// The requests that are in flight at the moment of a reading.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct OpenRequests {
+    /// All of them, including streamed responses and upgraded connections.
+    pub in_flight: u64,
+    /// Those that have been received whole and have no response head yet.
+    pub waiting: u64,
+    /// Those that have been waiting for at least [`Self::OVERDUE_AFTER`].
+    pub overdue: u64,
+    /// The longest wait. Zero if none is waiting.
+    pub longest_wait: Duration,
+}
+
+impl OpenRequests {
+    /// The wait from which a request counts as overdue.
+    pub const OVERDUE_AFTER: Duration = Duration::from_secs(5);
+
+    /// Adds those of another series, worker or proxy.
+    pub fn add(&mut self, other: &OpenRequests) {
+        self.in_flight = self.in_flight.saturating_add(other.in_flight);
+        self.waiting = self.waiting.saturating_add(other.waiting);
+        self.overdue = self.overdue.saturating_add(other.overdue);
+        self.longest_wait = self.longest_wait.max(other.longest_wait);
+    }
+}
+
+/// The requests for one host of a Gateway that matched no rule, and so got 404.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnmatchedRequests {
+    /// Absent if the engine does not count by it.
+    pub gateway: Option<Origin>,
+    /// In lower case, without a port. Clients choose it. Absent for the hosts beyond the limit, and if the engine does not
+    /// count by it.
+    pub host: Option<String>,
+    /// How many there have been.
+    pub requests: u64,
+}
+
+/// The proxies and the kinds of figures that a report includes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TrafficCoverage {
+    /// The proxies whose current figures it has.
+    pub proxies: usize,
+    /// The other proxies.
+    pub unread: Vec<UnreadProxy>,
+    /// What the engine of at least one proxy does not count.
+    pub missing: BTreeSet<MissingFigure>,
+}
+
+/// A proxy whose figures could not be read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnreadProxy {
+    /// The Gateway that it serves, if it serves only one.
+    pub gateway: Option<Origin>,
+    /// Its pod's name, or `Envoy` for a local one.
+    pub name: String,
+    /// Why, in words.
+    pub reason: String,
+}
+
+/// A kind of figure that an engine does not count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MissingFigure {
+    /// Traffic by route.
+    Routes,
+    /// Durations.
+    Latency,
+    /// The reason codes of some failures and refusals.
+    Reasons,
+    /// Which requests in flight are waiting, and for how long.
+    Waits,
+    /// The hosts of unmatched requests.
+    UnmatchedHosts,
+}
+
+/// Reads a process's [`TrafficReport`].
+#[derive(Clone)]
+pub struct TrafficReportReader(Arc<dyn Fn() -> TrafficReport + Send + Sync>);
+
+impl TrafficReportReader {
+    /// A reader that calls `read`, which must not keep a proxy alive.
+    pub fn new(read: impl Fn() -> TrafficReport + Send + Sync + 'static) -> Self {
+        Self(Arc::new(read))
+    }
+
+    /// It may block for about a second, so it must not be called on an async runtime's own threads.
+    #[must_use]
+    pub fn read(&self) -> TrafficReport {
+        self.0()
+    }
+}
+
+impl fmt::Debug for TrafficReportReader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("TrafficReportReader").finish_non_exhaustive()
+    }
+}
