@@ -5,11 +5,10 @@
 //!
 //! Read in this order: `source` (resolving the input), `gateway` and `l4`, `target` (what the output is applied to), `hosts`,
 //! `listeners`, `certificates`, `paths` (keeping nginx's order), `rules`, `filters`, `policies`, `limits`, `backends`,
-//! `blocked_paths`, `assembly` (the objects of all hosts), `verification`.
+//! `assembly` (the objects of all hosts), `verification`.
 
 mod assembly;
 mod backends;
-mod blocked_paths;
 mod certificates;
 mod filters;
 mod gateway;

@@ -103,9 +103,7 @@ impl HostConverter<'_> {
         if parents.is_empty() {
             return self.skip_scheme(routes, scheme);
         }
-        let rules = paths::ordered(routes);
-        self.report_blocked_paths(&rules);
-        for ordered in rules {
+        for ordered in paths::ordered(routes) {
             let rule = ordered.rule;
             let is_protected = rule.filters.iter().any(|filter| filter.protection_category().is_some());
             if is_not_found(rule) && !is_protected && !self.has_broader_routes {

@@ -1,7 +1,7 @@
 //! The configuration to which the output is applied: the input, with the Ingresses served by the Gateway of the routes.
 
 use portcullis_api::admission::admit;
-use portcullis_api::{Kind, Object};
+use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_controller_core::FatalError;
 use portcullis_resolve::{Engine, RateLimitService};
 use portcullis_store::{Change, Store};
@@ -16,6 +16,8 @@ pub(super) struct Target {
     /// With placeholders for what the input lacks.
     with_ingresses: Store,
     pub(super) without_ingresses: Store,
+    /// The Services that are placeholders.
+    assumed_services: Vec<ObjectKey>,
 }
 
 impl Target {
@@ -26,13 +28,33 @@ impl Target {
         store.apply(put(source.class_for(&source.gateway)));
         store.apply(source.analyzed_ingresses().cloned().map(Change::Put));
         let placeholders = placeholders_for_hosts(&store)?;
+        let assumed_services =
+            placeholders.iter().map(Object::key).filter(|key| key.kind == Kind::Service).collect();
         store.apply(placeholders.into_iter().map(Change::Put));
 
         let mut without_ingresses = store.clone();
         without_ingresses.apply(source.analyzed_ingresses().map(|ingress| Change::Remove(ingress.key())));
         let gateway = store.get(&source.gateway).and_then(accepting_ingresses);
         store.apply(gateway.map(Change::Put));
-        Ok(Target { with_ingresses: store, without_ingresses })
+        Ok(Target { with_ingresses: store, without_ingresses, assumed_services })
+    }
+
+    /// The same if the Services that the input lacks do not exist. `None` if it lacks none, or all.
+    pub(super) fn with_missing_services(&self) -> Option<Target> {
+        let services = self.with_ingresses.list(Kind::Service).count();
+        if self.assumed_services.is_empty() || self.assumed_services.len() == services {
+            return None;
+        }
+        let without_them = |store: &Store| {
+            let mut store = store.clone();
+            store.apply(self.assumed_services.iter().cloned().map(Change::Remove));
+            store
+        };
+        Some(Target {
+            with_ingresses: without_them(&self.with_ingresses),
+            without_ingresses: without_them(&self.without_ingresses),
+            assumed_services: Vec::new(),
+        })
     }
 
     /// What is served before the conversion.

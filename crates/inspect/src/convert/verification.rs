@@ -24,11 +24,18 @@ pub(super) type Faults = BTreeMap<HostPattern, String>;
 pub(super) struct Verifier<'t> {
     target: &'t Target,
     before: Configuration,
+    /// The same pair if the Services that the input lacks do not exist, which is a common way to block a path.
+    with_missing_services: Option<(Target, Configuration)>,
 }
 
 impl<'t> Verifier<'t> {
     pub(super) fn new(target: &'t Target) -> Verifier<'t> {
-        Verifier { target, before: Configuration::of_cluster_objects(target.before()) }
+        let before = |target: &Target| Configuration::of_cluster_objects(target.before());
+        let with_missing_services = target.with_missing_services().map(|target| {
+            let configuration = before(&target);
+            (target, configuration)
+        });
+        Verifier { target, before: before(target), with_missing_services }
     }
 
     /// It names only hosts that `plan` converts. With any, the check has to be repeated without them.
@@ -43,7 +50,7 @@ impl<'t> Verifier<'t> {
         if !faults.is_empty() {
             return faults;
         }
-        let after = self.target.after(objects);
+        let after = self.target.after(objects.clone());
         // The error of a ListenerSet explains those of its routes.
         let mut keys: Vec<&ObjectKey> = assembly.hosts.keys().collect();
         keys.sort_by_key(|key| key.kind != Kind::ListenerSet);
@@ -56,8 +63,13 @@ impl<'t> Verifier<'t> {
             return faults;
         }
         let diff = Diff::between(&self.before, &Configuration::of_cluster_objects(after));
-        add_changed_requests(&mut faults, plan, assembly, &diff);
+        add_changed_requests(&mut faults, plan, assembly, diff.changed_requests());
         add_undecided(&mut faults, assembly, &diff);
+        if let Some((target, before)) = &self.with_missing_services {
+            let diff = Diff::between(before, &Configuration::of_cluster_objects(target.after(objects)));
+            let opened = diff.changed_requests().filter(ChangedRequest::has_repeated_slash);
+            add_changed_requests(&mut faults, plan, assembly, opened);
+        }
         faults
     }
 }
@@ -79,8 +91,13 @@ fn add_for_object(faults: &mut Faults, assembly: &Assembly<'_>, key: &ObjectKey,
 }
 
 /// A request belongs to the most specific host that matches it. If that is left out, its Ingresses go on serving it.
-fn add_changed_requests(faults: &mut Faults, plan: &Plan, assembly: &Assembly<'_>, diff: &Diff) {
-    for request in diff.changed_requests() {
+fn add_changed_requests<'d>(
+    faults: &mut Faults,
+    plan: &Plan,
+    assembly: &Assembly<'_>,
+    requests: impl Iterator<Item = ChangedRequest<'d>>,
+) {
+    for request in requests {
         let requested = HostPattern::parse(request.host());
         let owner = requested.covering().find_map(|name| plan.hosts.get_key_value(&name));
         if let Some((host, Ok(_))) = owner
@@ -95,6 +112,12 @@ fn fault_of(request: &ChangedRequest<'_>, assembly: &Assembly<'_>) -> Option<Str
     // The listener itself responds to probes while it has Ingresses.
     if request.old_route.is_none() && request.new_route.is_none() {
         return None;
+    }
+    if request.harm.is_some() && request.has_repeated_slash() {
+        return Some(format!(
+            "{request} would reach a backend, since routes do not merge slashes. First give the Gateway a \
+             ClientTrafficPolicy with `path: {{}}`"
+        ));
     }
     if let Some(harm) = &request.harm {
         return Some(format!("{request} would change. {harm}"));

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use portcullis_model::HostPattern;
 
 use super::entries::Entry;
-use super::exposure::FurtherRequest;
+use super::exposure::{FurtherRequest, repeated_slash};
 use super::treatment::{RequestResult, Treatment, Winner};
 use super::undecided::UndecidedRules;
 use super::verdict::Judge;
@@ -159,47 +159,47 @@ impl<'c> Collector<'c> {
         fields: &Fields<'_>,
     ) {
         let sample = |path: &str| request_sample(sampling.entry, scheme, host, path, fields);
-        for FurtherRequest { method, path } in self.request(sampling, scheme, sample(path)) {
-            let mut further = sample(&path);
-            further.method = method.or(further.method);
-            self.request(sampling, scheme, further);
+        let mut further = BTreeSet::new();
+        let mut spellings = Vec::new();
+        trace(sampling, sample(path), |query, sample, treatments| {
+            further = self.further_requests(sampling.entry, scheme, query, &treatments);
+            spellings = repeated_slash::spellings(&treatments);
+            self.compare(sampling.entry, scheme, sample, treatments);
+        });
+        for FurtherRequest { method, path } in further {
+            let mut request = sample(&path);
+            request.method = method.or(request.method);
+            trace(sampling, request, |_, sample, treatments| {
+                self.compare(sampling.entry, scheme, sample, treatments);
+            });
+        }
+        // Any other change to these is of no interest, and every rule would have one.
+        for spelling in spellings {
+            self.samples += 1;
+            trace(sampling, sample(&spelling), |_, sample, treatments| {
+                if repeated_slash::is_opened(&treatments) {
+                    self.compare(sampling.entry, scheme, sample, treatments);
+                }
+            });
         }
     }
 
-    /// Returns further requests for the same host, the first time that its new rule has any.
-    fn request(
+    /// Further requests for the same host, the first time that the new rule of a request has any.
+    fn further_requests(
         &mut self,
-        sampling: &Sampling<'_, '_>,
+        entry: &Entry,
         scheme: &'static str,
-        sample: Sample,
+        query: &RequestQuery,
+        treatments: &Both<Treatment<'_>>,
     ) -> BTreeSet<FurtherRequest> {
-        let method = sample.method.as_deref().unwrap_or_default();
-        let Ok(query) = RequestQuery::new(method, &sample.url, &sample.headers) else {
-            return BTreeSet::new();
-        };
-        let explanations = sampling.explainers.map(|explainer| explainer.explain_in(&query, Detail::Outcome));
-        let has_l4_listener = explanations.old.has_l4_listener() || explanations.new.has_l4_listener();
-        let has_http_rule = explanations.old.has_http_rule() || explanations.new.has_http_rule();
-        // Then the sample of the connection shows the change.
-        if has_l4_listener && !has_http_rule {
-            return BTreeSet::new();
-        }
-        let mut treatments = explanations.map_with_side(|side, explanation| {
-            Treatment::of_request(&query, explanation, sampling.entry.models.get(side))
-        });
-        if treatments.old.is_of_ingress() || treatments.new.is_of_ingress() {
-            treatments.old.ignore_not_found_rule();
-            treatments.new.ignore_not_found_rule();
-        }
         let key = (scheme, query.server.clone(), treatments.new.winner.clone());
-        let mut further = BTreeSet::new();
-        if sampling.entry.call.is_none() && !self.extended.contains(&key) {
-            further = self.judge.further_requests(&treatments);
-            if !further.is_empty() {
-                self.extended.insert(key);
-            }
+        if entry.call.is_some() || self.extended.contains(&key) {
+            return BTreeSet::new();
         }
-        self.compare(sampling.entry, scheme, sample, treatments);
+        let further = self.judge.further_requests(treatments);
+        if !further.is_empty() {
+            self.extended.insert(key);
+        }
         further
     }
 
@@ -241,6 +241,31 @@ impl<'c> Collector<'c> {
             self.changes.entry(verdict.difference).or_default().push(requests);
         }
     }
+}
+
+/// Gives `examine` what each side does with a request, unless neither reads it.
+fn trace(
+    sampling: &Sampling<'_, '_>,
+    sample: Sample,
+    examine: impl FnOnce(&RequestQuery, Sample, Both<Treatment<'_>>),
+) {
+    let method = sample.method.as_deref().unwrap_or_default();
+    let Ok(query) = RequestQuery::new(method, &sample.url, &sample.headers) else { return };
+    let explanations = sampling.explainers.map(|explainer| explainer.explain_in(&query, Detail::Outcome));
+    let has_l4_listener = explanations.old.has_l4_listener() || explanations.new.has_l4_listener();
+    let has_http_rule = explanations.old.has_http_rule() || explanations.new.has_http_rule();
+    // Then the sample of the connection shows the change.
+    if has_l4_listener && !has_http_rule {
+        return;
+    }
+    let mut treatments = explanations.map_with_side(|side, explanation| {
+        Treatment::of_request(&query, explanation, sampling.entry.models.get(side))
+    });
+    if treatments.old.is_of_ingress() || treatments.new.is_of_ingress() {
+        treatments.old.ignore_not_found_rule();
+        treatments.new.ignore_not_found_rule();
+    }
+    examine(&query, sample, treatments);
 }
 
 /// What both rules match.

@@ -5,6 +5,7 @@
 
 mod old_access;
 mod path_mapping;
+pub(super) mod repeated_slash;
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -44,8 +45,9 @@ impl<'c> Exposure<'c> {
     /// The names of the backends that a sample exposes.
     pub(super) fn exposed(&mut self, treatments: &Both<Treatment<'_>>) -> Vec<String> {
         let mut names = Vec::new();
+        let is_opened = repeated_slash::is_opened(treatments);
         for (backend, path) in self.new_arrivals(treatments) {
-            if self.is_exposed(backend, path, &treatments.new) {
+            if is_opened || self.is_exposed(backend, path, &treatments.new) {
                 let port = backend.port.map(|port| format!(":{port}")).unwrap_or_default();
                 names.push(format!("{}{port}", Object::of(&backend.origin)));
             }

@@ -45,6 +45,10 @@ impl ChangedRequest<'_> {
         let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
         rest.split_once([':', '/']).map_or(rest, |(host, _)| host)
     }
+
+    pub(crate) fn has_repeated_slash(&self) -> bool {
+        self.sample.url.split_once("://").is_some_and(|(_, rest)| rest.contains("//"))
+    }
 }
 
 impl fmt::Display for ChangedRequest<'_> {

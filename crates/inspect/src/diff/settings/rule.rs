@@ -13,6 +13,7 @@ struct Parts<'r> {
     response: Option<&'r CustomResponse>,
     request_timeout: Option<Duration>,
     attempt_timeout: Option<Duration>,
+    response_head_timeout: Option<Duration>,
     idle_timeout: Option<Duration>,
     retry: Option<&'r Retry>,
     options: Option<&'r RuleOptions>,
@@ -35,7 +36,8 @@ impl Parts<'_> {
             response,
             idle_timeout: idle_timeout.filter(|_| forwards),
             request_timeout: request,
-            attempt_timeout: backend_request,
+            attempt_timeout: backend_request.filter(|_| !rule.times_only_response_head()),
+            response_head_timeout: backend_request.filter(|_| rule.times_only_response_head()),
             retry: retry.as_deref(),
             options: options.as_deref(),
         }
@@ -50,6 +52,7 @@ impl Comparison<'_, '_> {
         for (times, meaning) in [
             (parts.map(|parts| parts.request_timeout), "in total"),
             (parts.map(|parts| parts.attempt_timeout), "per attempt"),
+            (parts.map(|parts| parts.response_head_timeout), "for the response headers"),
             (parts.map(|parts| parts.idle_timeout), "without data"),
         ] {
             self.worded("timeout", &times, |_, time| format!("{} {meaning}", duration(*time)));
@@ -64,6 +67,7 @@ impl Comparison<'_, '_> {
         }
         self.fields("rule", "", &options);
         self.proxying();
+        self.forwarding();
         self.rule_filters();
         self.final_slash();
         self.policies_of_broken_rule();
@@ -78,6 +82,16 @@ impl Comparison<'_, '_> {
         }
         let buffering = proxying.map(|proxying| proxying.filter(|proxying| proxying.buffers_bodies));
         self.worded("request body", &buffering, |_, _| "buffered if it has no length".to_owned());
+    }
+
+    fn forwarding(&mut self) {
+        let forwarding = self.treatments.map(|it| it.rule.and_then(Rule::forwarding));
+        match forwarding.both() {
+            Some(both) => self.fields("forwarding headers", "", &both),
+            None => {
+                self.worded("forwarding headers", &forwarding, |_, _| "set as by ingress-nginx".to_owned())
+            }
+        }
     }
 
     /// A broken rule has no filters, so only the fields of its policies show what it would have had.

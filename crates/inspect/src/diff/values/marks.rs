@@ -54,6 +54,8 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("ExtAuthOptions", "authority", LeftOut),
     ("ExternalProcessor", "authority", LeftOut),
     ("Mirror", "port", LeftOut),
+    // It matters only with a port offset, which is an option of the process.
+    ("RuleOptions", "redirectHost", LeftOut),
     // They are state of a running installation.
     ("Listener", "acmeChallenge", LeftOut),
     ("OidcCookies", "key", LeftOut),
@@ -62,7 +64,9 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("Listener", "filters", Separate),
     ("RuleOptions", "streamIdleTimeout", Separate),
     ("RuleOptions", "proxying", Separate),
+    ("RuleOptions", "forwarding", Separate),
     ("RuleOptions", "expandsHeaderOperators", Separate),
+    ("RetryOptions", "timesOnlyResponseHead", Separate),
     ("Cluster", "tls", Separate),
     ("ForwardAuth", "responseHeaders", Unordered),
     ("ExternalAuth", "requestHeaders", Unordered),

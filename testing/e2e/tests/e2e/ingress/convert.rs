@@ -105,7 +105,9 @@ fn outcome(engines: &Engines, case: &Case) -> (u16, String) {
 
 #[test]
 fn converted_routes_respond_to_random_requests_as_their_ingresses_do() {
-    let (mut rng, backends, port) = (Rng::with_seed(37), backends(), ports::free());
+    let (mut rng, port) = (Rng::with_seed(37), ports::free());
+    // Without the policy, the hosts that redirect a path would be left out.
+    let backends = backends() + MERGED_SLASHES;
     let hosts = (0..HOSTS).map(|index| format!("h{index}.x.test")).chain(["*.x.test".to_owned()]);
     let ingresses =
         ingress_class(&[SNIPPETS]) + &hosts.map(|host| random_host(&mut rng, &host)).collect::<String>();
@@ -156,12 +158,12 @@ fn diff_shows_only_what_a_conversion_really_changes() {
     let expected = "\
 Changed
   - body limit: 413 for a body of more than 1048576 bytes
+  - forwarding headers: set as by ingress-nginx
   - request body: buffered if it has no length
   - request header: set x-forwarded-for: $remote_addr
   - request header: set x-forwarded-host: $http_host
   - request header: set x-real-ip: $remote_addr
   - retries: up to 2, on connection failure, refused stream; on reset, timeout if idempotent; base backoff 25ms
-  - rule: forwarding: {}
   - timeout: 60s without data
   + request header: remove x-forwarded-host
   + request header: remove x-real-ip
@@ -170,7 +172,7 @@ Changed
     host c.test, path prefix /a
 
 Changed
-    (as in the first Changed block: body limit, request body, request header, retries, rule)
+    (as in the first Changed block: body limit, forwarding headers, request body, request header, retries)
     host e.test, path prefix /a
 
 Matches: 4 changed.";
@@ -389,20 +391,39 @@ fn converted_routes_keep_the_burst_and_a_small_body_limit() {
     assert_eq!(status(&upgrade.header("connection", "upgrade").header("upgrade", "example")), 200);
 }
 
+/// A policy that has the Gateway merge slashes, as an Ingress does.
+const MERGED_SLASHES: &str = "---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: ClientTrafficPolicy
+metadata: {name: paths}
+spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}], path: {}}
+";
+
 #[test]
-fn the_report_names_the_blocked_paths_that_a_repeated_slash_would_reach() {
-    let ingresses = ingress_class(&[])
-        + &ingress(
-            "a",
-            &[],
-            &["Prefix a.test/ one", "Prefix a.test/actuator missing", "Prefix a.test/b two"],
-        )
-        + &ingress("b", &[("permanent-redirect", "https://new.test/")], &["Prefix a.test/old one"])
-        + &ingress("c", &[], &["Prefix c.test/app one", "Prefix c.test/apart missing"]);
-    let (code, _, report) = run(&["convert"], &(http_gateway(80) + &backends() + &ingresses));
-    let after_reason = report.split("with a repeated slash, requests for ").skip(1);
-    let paths: BTreeSet<&str> = after_reason.filter_map(|rest| rest.split(' ').next()).collect();
-    assert_eq!((code, paths), (Some(0), BTreeSet::from(["/actuator", "/old"])), "{report}");
+fn a_host_is_left_out_if_a_repeated_slash_would_open_a_blocked_path() {
+    let redirect = [("permanent-redirect", "https://new.test/")];
+    let ingresses = [
+        ingress_class(&[]),
+        ingress("missing", &[], &["Prefix missing.test/ one", "Prefix missing.test/actuator missing"]),
+        ingress("inner", &[], &["Prefix inner.test/app one", "Prefix inner.test/app/admin missing"]),
+        ingress("site", &[], &["Prefix exact.test/ one"]),
+        ingress("moved", &redirect, &["Exact exact.test/old one"]),
+        ingress("apart", &[], &["Prefix apart.test/app one", "Prefix apart.test/apart missing"]),
+        ingress("root", &[("app-root", "/app")], &["Prefix root.test/ one", "Prefix root.test/app/ two"]),
+    ];
+    let yaml = http_gateway(80) + &backends() + &ingresses.concat();
+    let (code, _, report) = run(&["convert"], &yaml);
+    let opened = report.lines().filter_map(|line| line.trim().split_once(" would reach a backend"));
+    let opened: Vec<&str> = opened.map(|(request, _)| request).collect();
+    let expected = [
+        "GET http://exact.test//old",
+        "GET http://inner.test/app//admin",
+        "GET http://missing.test//actuator",
+    ];
+    assert_eq!((code, opened), (Some(1), expected.into()), "{report}");
+
+    let (code, _, report) = run(&["convert"], &(yaml + MERGED_SLASHES));
+    assert_eq!(code, Some(0), "{report}");
 }
 
 #[test]
