@@ -56,6 +56,9 @@ pub struct ReportedEndpoint {
     /// The connections or requests that have failed since its last response, if any. Absent while it is ejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consecutive_failures: Option<u64>,
+    /// How long ago the last of the `consecutive_failures` was, in seconds. Absent without them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seconds_since_failure: Option<u64>,
 }
 
 impl ReportedBackend {

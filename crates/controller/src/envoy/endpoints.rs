@@ -40,7 +40,7 @@ impl EnvoyEndpoints {
         let (_, body) = response.recv().ok()?.ok()?;
         let started = Instant::now();
         let is_down = |address: &str| started.elapsed() < PROBING_TIME && probe_fails(address);
-        Some(self.history.report(serde_json::from_slice(&body).ok()?, is_down))
+        Some(self.history.report(serde_json::from_slice(&body).ok()?, started, is_down))
     }
 }
 
@@ -145,10 +145,23 @@ impl HostTotals {
 /// The totals and consecutive failures of each endpoint at the previous reading. Envoy has only totals, so failures count as
 /// consecutive if nothing succeeded between two readings. If something did, a probe tells which came last.
 #[derive(Default)]
-struct History(HashMap<(EndpointsKey, String), (HostTotals, u64)>);
+struct History(HashMap<(EndpointsKey, String), HostReading>);
+
+#[derive(Clone, Copy, Default)]
+struct HostReading {
+    totals: HostTotals,
+    consecutive_failures: u64,
+    /// The time of the last reading that found a new failure. Envoy does not say when it happened.
+    failed_at: Option<Instant>,
+}
 
 impl History {
-    fn report(&mut self, clusters: Clusters, is_down: impl Fn(&str) -> bool) -> EndpointsReport {
+    fn report(
+        &mut self,
+        clusters: Clusters,
+        now: Instant,
+        is_down: impl Fn(&str) -> bool,
+    ) -> EndpointsReport {
         let mut backends: BTreeMap<EndpointsKey, BTreeMap<String, HostTotals>> = BTreeMap::new();
         for cluster in clusters.cluster_statuses {
             let Some(key) = cluster.backend() else { continue };
@@ -164,9 +177,14 @@ impl History {
             let endpoints = hosts.into_iter().map(|(address, totals)| {
                 let host = (key.clone(), address.clone());
                 let before = previous.get(&host).copied().unwrap_or_default();
-                let failures = consecutive_failures(before, totals, || is_down(&address));
-                self.0.insert(host, (totals, failures));
-                endpoint(address, totals, failures)
+                let has_new_failure = totals.connect_failures > before.totals.connect_failures;
+                let reading = HostReading {
+                    totals,
+                    consecutive_failures: consecutive_failures(before, totals, || is_down(&address)),
+                    failed_at: if has_new_failure { Some(now) } else { before.failed_at },
+                };
+                self.0.insert(host, reading);
+                endpoint(address, reading, now)
             });
             ReportedBackend::new(&key, endpoints.collect())
         });
@@ -175,7 +193,7 @@ impl History {
 }
 
 fn consecutive_failures(
-    (before, failures): (HostTotals, u64),
+    HostReading { totals: before, consecutive_failures: failures, .. }: HostReading,
     now: HostTotals,
     is_down: impl FnOnce() -> bool,
 ) -> u64 {
@@ -190,8 +208,9 @@ fn consecutive_failures(
     }
 }
 
-fn endpoint(address: String, totals: HostTotals, failures: u64) -> ReportedEndpoint {
-    let HostTotals { is_ejected, is_unhealthy, .. } = totals;
+fn endpoint(address: String, reading: HostReading, now: Instant) -> ReportedEndpoint {
+    let HostTotals { is_ejected, is_unhealthy, .. } = reading.totals;
+    let is_failing = reading.consecutive_failures > 0 && !is_ejected;
     ReportedEndpoint {
         address,
         // Envoy is sent only the endpoints that it should use.
@@ -201,7 +220,8 @@ fn endpoint(address: String, totals: HostTotals, failures: u64) -> ReportedEndpo
         ejected_for_seconds: is_ejected.then_some(0),
         slow_start: false,
         unhealthy: is_unhealthy,
-        consecutive_failures: (failures > 0 && !is_ejected).then_some(failures),
+        consecutive_failures: is_failing.then_some(reading.consecutive_failures),
+        seconds_since_failure: reading.failed_at.filter(|_| is_failing).map(|at| (now - at).as_secs()),
     }
 }
 
@@ -214,15 +234,17 @@ mod tests {
     #[test]
     fn failures_are_consecutive_until_something_succeeds() {
         let mut history = History::default();
-        // Connection attempts, those that failed, those that are open, and responses; then whether a probe is due and fails.
+        let mut now = Instant::now();
+        // Connection attempts, those that failed, those that are open, and responses; then whether a probe is due and fails;
+        // then the failures, and the seconds since the last.
         for ([total, failed, open, responses], probe, expected) in [
-            ([2, 2, 0, 0], None, Some(2)),
-            ([2, 2, 0, 0], None, Some(2)),
-            ([5, 5, 0, 0], None, Some(5)),
+            ([2, 2, 0, 0], None, Some((2, 0))),
+            ([2, 2, 0, 0], None, Some((2, 10))),
+            ([5, 5, 0, 0], None, Some((5, 0))),
             ([6, 5, 1, 0], None, None),
             ([7, 6, 0, 9], Some(false), None),
-            ([8, 7, 0, 9], None, Some(1)),
-            ([12, 10, 0, 11], Some(true), Some(3)),
+            ([8, 7, 0, 9], None, Some((1, 0))),
+            ([12, 10, 0, 11], Some(true), Some((3, 0))),
         ] {
             let stats = [
                 ("cx_total", total),
@@ -236,11 +258,13 @@ mod tests {
                 {"name": "portcullis_admin", "host_statuses": [{"address": {"pipe": {"path": "/admin.sock"}}}]},
                 {"name": "http1:Service/default/shop:80?retries", "host_statuses": hosts},
             ]});
-            let report = history.report(serde_json::from_value(clusters).unwrap(), |_| probe.unwrap());
+            now += Duration::from_secs(10);
+            let report = history.report(serde_json::from_value(clusters).unwrap(), now, |_| probe.unwrap());
             let [backend] = &report.backends[..] else { panic!("{report:?}") };
             let [endpoint] = &backend.endpoints[..] else { panic!("{report:?}") };
             assert_eq!((&*backend.name, &*endpoint.address), ("shop", "[::1]:81"));
-            assert_eq!(endpoint.consecutive_failures, expected, "after {total} attempts");
+            let failures = (endpoint.consecutive_failures, endpoint.seconds_since_failure);
+            assert_eq!(failures, expected.unzip(), "after {total} attempts");
         }
     }
 }

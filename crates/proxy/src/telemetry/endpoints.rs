@@ -50,5 +50,6 @@ fn endpoint(status: &EndpointStatus) -> ReportedEndpoint {
         slow_start: status.warming,
         unhealthy: status.unhealthy,
         consecutive_failures: (status.failures > 0 && status.ejected.is_none()).then_some(status.failures),
+        seconds_since_failure: status.seconds_since_failure.filter(|_| status.ejected.is_none()),
     }
 }

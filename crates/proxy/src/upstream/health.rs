@@ -71,6 +71,8 @@ pub(crate) struct Health {
     failures: AtomicU32,
     /// Failures since its last response. Unlike `failures`, it does not restart at the ejection threshold. Only reported.
     failure_streak: AtomicU64,
+    /// When the last of those was, in the clock's milliseconds.
+    failed_at: AtomicU64,
     /// It fails its active health check, or is new and waits for its first.
     is_unhealthy: AtomicBool,
     policy: HealthPolicy,
@@ -100,6 +102,7 @@ impl Health {
             state: AtomicU64::new(state.pack()),
             failures: AtomicU32::new(0),
             failure_streak: AtomicU64::new(0),
+            failed_at: AtomicU64::new(0),
             is_unhealthy: AtomicBool::new(false),
             policy,
             slow_start: AtomicU64::new(policy.slow_start),
@@ -203,7 +206,10 @@ impl Health {
 
     /// Records a failure of the endpoint.
     pub(crate) fn failed(&self) {
-        self.failure_streak.fetch_add(1, Ordering::Relaxed);
+        if let Some(set) = self.set.upgrade() {
+            self.failed_at.store(set.now(), Ordering::Relaxed);
+        }
+        self.failure_streak.fetch_add(1, Ordering::Release);
         if let Some(detection) = &*self.detection.load() {
             return self.record_local_failure(detection);
         }
@@ -214,6 +220,12 @@ impl Health {
         }
         self.failures.store(0, Ordering::Relaxed);
         self.eject();
+    }
+
+    /// The whole seconds since its last failure, if it has not responded since.
+    fn seconds_since_failure(&self, now: u64) -> Option<u64> {
+        let has_failed = self.failure_streak.load(Ordering::Acquire) > 0;
+        has_failed.then(|| now.saturating_sub(self.failed_at.load(Ordering::Relaxed)) / 1000)
     }
 
     fn eject(&self) {

@@ -42,6 +42,8 @@ pub(crate) struct EndpointStatus {
     pub(crate) unhealthy: bool,
     /// Failures since its last response.
     pub(crate) failures: u64,
+    /// How long ago the last of those was.
+    pub(crate) seconds_since_failure: Option<u64>,
 }
 
 impl EndpointStatus {
@@ -54,6 +56,8 @@ impl EndpointStatus {
             self.warming |= other.warming;
             self.unhealthy |= other.unhealthy;
             self.failures = self.failures.max(other.failures);
+            self.seconds_since_failure =
+                self.seconds_since_failure.into_iter().chain(other.seconds_since_failure).min();
         }
         is_same
     }
@@ -147,6 +151,7 @@ impl EndpointSets {
                 warming: matches!(state, HealthState::SlowStart { .. }),
                 unhealthy: member.health.is_unhealthy(),
                 failures: member.health.failure_streak.load(Ordering::Relaxed),
+                seconds_since_failure: member.health.seconds_since_failure(now),
             }
         });
         statuses.collect()
