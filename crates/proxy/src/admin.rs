@@ -1,4 +1,5 @@
-//! The admin endpoint: `/metrics`, `/endpoints`, `/mesh`, `/readyz` and `/livez`, on a thread that serves no traffic.
+//! The admin endpoint: `/metrics`, `/traffic`, `/endpoints`, `/mesh`, `/readyz` and `/livez`, on a thread that serves no
+//! traffic.
 //!
 //! `/tap` and `/ui/` are private: they respond only to clients that [`AdminAccess`](crate::AdminAccess) admits.
 
@@ -26,7 +27,7 @@ use crate::inherited::InheritedFds;
 use crate::listen::dual_stack::{bind_dual_stack, with_ipv4_fallback};
 use crate::proxy::StartError;
 use crate::shared::{Phase, ProxyState};
-use crate::telemetry::{endpoints, metrics};
+use crate::telemetry::{endpoints, metrics, report};
 
 /// The bound admin address.
 pub(crate) struct AdminSocket {
@@ -98,7 +99,7 @@ impl StreamingHandler for AdminHandler {
 
 impl AdminHandler {
     fn public_response(&self, request: &Request) -> Response {
-        let (status, content_type, body) = route(&request.head, &self.0);
+        let (status, content_type, body) = route(request, &self.0);
         if let Some((coding, min_bytes)) = self.0.config().sinks.exposition.and_then(Exposition::compression)
             && status == 200
             && body.len() as u64 >= min_bytes
@@ -149,8 +150,26 @@ fn json(serialized: serde_json::Result<String>) -> (u16, &'static str, String) {
     }
 }
 
+const METRICS_DISABLED: &str = "an EnvoyProxy says telemetry.metrics.prometheus.disable\n";
+
+fn hides_metrics(shared: &ProxyState) -> bool {
+    shared.config().sinks.exposition == Some(Exposition::Hidden)
+}
+
+/// A client that may not see the private pages learns no more than from `/metrics`, which names no host.
+fn traffic(request: &Request, shared: &ProxyState) -> (u16, &'static str, String) {
+    if shared.options.admin_access.check(request).is_ok() {
+        json(serde_json::to_string(&report::read(shared)))
+    } else if hides_metrics(shared) {
+        (404, TEXT, METRICS_DISABLED.into())
+    } else {
+        json(serde_json::to_string(&report::read(shared).without_hosts()))
+    }
+}
+
 /// The status, content type and body of the response.
-fn route(head: &Parts, shared: &ProxyState) -> (u16, &'static str, String) {
+fn route(request: &Request, shared: &ProxyState) -> (u16, &'static str, String) {
+    let head = &request.head;
     if !matches!(head.method, Method::GET | Method::HEAD) {
         return (405, TEXT, "only GET and HEAD\n".into());
     }
@@ -167,10 +186,9 @@ fn route(head: &Parts, shared: &ProxyState) -> (u16, &'static str, String) {
             Phase::Serving => files_check(head),
             Phase::NotReady | Phase::Draining => (503, TEXT, "draining\n".into()),
         },
-        "/metrics" if shared.config().sinks.exposition == Some(Exposition::Hidden) => {
-            (404, TEXT, "an EnvoyProxy says telemetry.metrics.prometheus.disable\n".into())
-        }
+        "/metrics" if hides_metrics(shared) => (404, TEXT, METRICS_DISABLED.into()),
         "/metrics" => (200, TEXT, metrics::render(shared)),
+        "/traffic" => traffic(request, shared),
         "/endpoints" => json(serde_json::to_string(&endpoints::report(shared))),
         "/mesh" => match shared.mesh_report.get() {
             Some(read) => json(serde_json::to_string(&read())),

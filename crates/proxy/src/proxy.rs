@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use portcullis_http_server::Handler;
 use portcullis_model::{BindAddress, Locality, Model};
 use portcullis_telemetry::{
-    BuiltinLog, ConfiguredLogs, LogWriter, MetricFamily, OpenLogError, TrafficReader,
+    BuiltinLog, ConfiguredLogs, LogWriter, MetricFamily, OpenLogError, TrafficReader, TrafficReportReader,
 };
 
 use crate::admin;
@@ -23,7 +23,7 @@ use crate::options::{Drain, ProxyOptions, SessionKey};
 use crate::quic::{DrainingRelays, HandoverState};
 use crate::shared::{ClusterSync, Phase, ProxyState};
 use crate::tap::TapEnd;
-use crate::telemetry::traffic;
+use crate::telemetry::{report, traffic};
 
 /// How often a draining proxy checks for open connections.
 const DRAIN_POLL: Duration = Duration::from_millis(20);
@@ -193,6 +193,12 @@ impl ProxyHandle {
     #[must_use]
     pub fn traffic(&self) -> TrafficReader {
         traffic::reader(&self.shared)
+    }
+
+    /// A reader of the traffic report, as `/traffic` serves it. The report is empty once the proxy has stopped.
+    #[must_use]
+    pub fn traffic_reports(&self) -> TrafficReportReader {
+        report::reader(&self.shared)
     }
 
     /// Where the admin endpoint listens.

@@ -7,6 +7,7 @@ mod export;
 pub(crate) mod metrics;
 mod nginx_metrics;
 mod record;
+pub(crate) mod report;
 mod session;
 mod tap;
 pub(crate) mod traffic;

@@ -1,5 +1,8 @@
 //! The traffic of one proxy or of several, in the form that views read, whichever engine counted it.
 
+mod json;
+
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -7,7 +10,7 @@ use std::time::Duration;
 
 use portcullis_model::Origin;
 
-use crate::TrafficTotals;
+use crate::{TrafficKey, TrafficTotals};
 
 /// Counts since the start, which never decrease while their series exists, and the requests in flight now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,6 +21,23 @@ pub struct TrafficReport {
     pub unmatched: Vec<UnmatchedRequests>,
     /// What the figures include.
     pub coverage: TrafficCoverage,
+}
+
+impl TrafficReport {
+    /// The report without the hosts of its unmatched requests, which are then counted by Gateway.
+    #[must_use]
+    pub fn without_hosts(mut self) -> TrafficReport {
+        let mut by_gateway = BTreeMap::new();
+        for UnmatchedRequests { gateway, requests, .. } in self.unmatched {
+            let sum: &mut u64 = by_gateway.entry(gateway).or_default();
+            *sum = sum.saturating_add(requests);
+        }
+        let sums = by_gateway.into_iter();
+        self.unmatched =
+            sums.map(|(gateway, requests)| UnmatchedRequests { gateway, host: None, requests }).collect();
+        self.coverage.missing.insert(MissingFigure::UnmatchedHosts);
+        self
+    }
 }
 
 /// What a series counts the requests of. A part is absent if the engine does not count by it, and all are absent for the
@@ -32,6 +52,17 @@ pub struct SeriesKey {
     pub backend: Option<(Origin, Option<u16>)>,
 }
 
+impl From<TrafficKey> for SeriesKey {
+    fn from(key: TrafficKey) -> SeriesKey {
+        match key {
+            TrafficKey::Route { gateway, route, backend, .. } => {
+                SeriesKey { gateway: Some(gateway), route: Some(route), backend }
+            }
+            TrafficKey::Overflow => SeriesKey::default(),
+        }
+    }
+}
+
 /// The figures of one series.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SeriesReport {
@@ -41,6 +72,8 @@ pub struct SeriesReport {
     pub totals: TrafficTotals,
     /// Those that the proxy responded to with a 5xx status or cut short, by reason code. Its other 5xx are the backend's.
     pub failures: BTreeMap<String, u64>,
+    /// How many of the `failures` had no 5xx status: responses that were cut short, and gRPC errors.
+    pub failures_without_5xx: u64,
     /// Those that a limit of the proxy refused, such as a rate limit or a circuit breaker, by reason code. They are not
     /// among the `failures`, whatever their status.
     pub refusals: BTreeMap<String, u64>,
@@ -48,6 +81,39 @@ pub struct SeriesReport {
     pub refusals_with_5xx: u64,
     /// Its unfinished requests.
     pub open: OpenRequests,
+}
+
+impl SeriesReport {
+    /// Adds the figures of another series or proxy. The key stays.
+    pub fn add(&mut self, other: &SeriesReport) {
+        self.totals.add(&other.totals);
+        add_by_reason(&mut self.failures, &other.failures);
+        self.failures_without_5xx = self.failures_without_5xx.saturating_add(other.failures_without_5xx);
+        add_by_reason(&mut self.refusals, &other.refusals);
+        self.refusals_with_5xx = self.refusals_with_5xx.saturating_add(other.refusals_with_5xx);
+        self.open.add(&other.open);
+    }
+
+    /// Adds up the series that have the same key, and sorts them by it.
+    pub fn merge(all: impl IntoIterator<Item = SeriesReport>) -> Vec<SeriesReport> {
+        let mut merged: BTreeMap<SeriesKey, SeriesReport> = BTreeMap::new();
+        for series in all {
+            match merged.entry(series.key.clone()) {
+                Entry::Occupied(mut known) => known.get_mut().add(&series),
+                Entry::Vacant(new) => {
+                    new.insert(series);
+                }
+            }
+        }
+        merged.into_values().collect()
+    }
+}
+
+fn add_by_reason(sums: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>) {
+    for (reason, count) in counts {
+        let sum = sums.entry(reason.clone()).or_default();
+        *sum = sum.saturating_add(*count);
+    }
 }
 
 /// The requests that are in flight at the moment of a reading.

@@ -88,6 +88,34 @@ impl Durations {
         })
     }
 
+    /// Builds a reading from buckets, each with its upper bound in microseconds, if any, and its count. They need not be
+    /// this histogram's: each goes to the bucket that includes its bound.
+    #[must_use]
+    pub fn from_buckets(
+        buckets: impl IntoIterator<Item = (Option<u64>, u64)>,
+        total_micros: u64,
+    ) -> Durations {
+        let mut durations = Durations { micros: total_micros, ..Durations::default() };
+        for (upper, count) in buckets {
+            let index = BOUNDS.partition_point(|bound| upper.is_none_or(|upper| *bound < upper));
+            if let Some(bucket) = durations.buckets.get_mut(index) {
+                *bucket = bucket.saturating_add(count);
+            }
+        }
+        durations
+    }
+
+    /// The buckets that are not empty, as [`from_buckets`](Self::from_buckets) takes them.
+    pub(crate) fn used_buckets(&self) -> impl Iterator<Item = (Option<u64>, u64)> {
+        let bounds = BOUNDS.into_iter().map(Some).chain([None]);
+        bounds.zip(self.buckets).filter(|(_, count)| *count > 0)
+    }
+
+    /// The sum of all observations.
+    pub(crate) fn total_micros(&self) -> u64 {
+        self.micros
+    }
+
     /// The number of observations.
     #[must_use]
     pub fn count(&self) -> u64 {
