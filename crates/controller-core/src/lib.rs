@@ -1,13 +1,14 @@
 //! What the control loop shares with the views of a configuration, so that they agree without the views depending on the
 //! loop or on the proxy.
 //!
-//! Start with [`Snapshot`] and [`ProcessReader`] (what a view reads of a process). Then [`conditions`] and
-//! [`condition_tracker`] (statuses as a cluster stores them), [`bootstrap`] and [`metric_sinks`] (how Envoy is started),
+//! Start with [`Snapshot`], [`ChangeHistory`] and [`ProcessReader`] (what a view reads of a process). Then
+//! [`conditions`] and [`condition_tracker`] (statuses as a cluster stores them), [`bootstrap`] and [`metric_sinks`] (how Envoy is started),
 //! [`expiry`] (when to warn of a certificate), and [`FatalError`] (how a command fails).
 #![forbid(unsafe_code)]
 
 mod address;
 pub mod bootstrap;
+mod change_history;
 pub mod condition_tracker;
 pub mod conditions;
 mod error;
@@ -19,6 +20,7 @@ mod process;
 mod setup;
 
 pub use address::reachable;
+pub use change_history::{ChangeHistory, ChangeRecorder, ConfigurationChange, Edit};
 pub use error::FatalError;
 pub use installation::Installation;
 pub use origin::object_key;

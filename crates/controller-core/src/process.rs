@@ -11,6 +11,8 @@ use portcullis_resolve::{Engine, Resolved};
 use portcullis_store::{AcmeKey, Store};
 use portcullis_telemetry::{EndpointsReport, TrafficReader, TrafficReportReader};
 
+use crate::ChangeHistory;
+
 /// What is served once every listener address has been bound or has failed to bind.
 #[derive(Debug)]
 pub struct Startup {
@@ -53,6 +55,7 @@ pub struct ProcessReader {
     endpoints: Box<ReadEndpoints>,
     traffic: Option<TrafficReader>,
     reports: Option<TrafficReportReader>,
+    changes: ChangeHistory,
 }
 
 impl ProcessReader {
@@ -62,13 +65,30 @@ impl ProcessReader {
         endpoints: impl FnMut(&Snapshot) -> Option<EndpointsReport> + Send + Sync + 'static,
         traffic: Option<TrafficReader>,
     ) -> Self {
-        Self { snapshot: Box::new(snapshot), endpoints: Box::new(endpoints), traffic, reports: None }
+        Self {
+            snapshot: Box::new(snapshot),
+            endpoints: Box::new(endpoints),
+            traffic,
+            reports: None,
+            changes: ChangeHistory::default(),
+        }
     }
 
     /// Adds the result of [`Self::reports`].
     #[must_use]
     pub fn with_reports(self, reports: TrafficReportReader) -> Self {
         Self { reports: Some(reports), ..self }
+    }
+
+    /// Adds the result of [`Self::changes`].
+    #[must_use]
+    pub fn with_changes(self, changes: ChangeHistory) -> Self {
+        Self { changes, ..self }
+    }
+
+    /// The recent changes to the configuration.
+    pub fn changes(&self) -> ChangeHistory {
+        self.changes.clone()
     }
 
     /// The reader of the traffic of all proxies that this process runs or configures.

@@ -11,17 +11,18 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use portcullis_acme::CertificateManager;
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
-use portcullis_controller_core::Snapshot;
 use portcullis_controller_core::condition_tracker::{self, ConditionTracker};
+use portcullis_controller_core::{ChangeRecorder, Snapshot};
 use portcullis_downloads::Downloader;
 use portcullis_downloads::limits::STARTUP_WAIT;
 use portcullis_files::rules::IO_FAILING;
 use portcullis_files::{SourceMap, Update};
 use portcullis_io::{Failure, FailureChanges};
 use portcullis_model::{BindAddress, Model};
-use portcullis_resolve::{Engine, FleetSettings, Resolver, Status};
+use portcullis_resolve::{Engine, FleetSettings, Resolver, Source, Status};
 use portcullis_store::{
     BindFailure, BindOutcome, BindPoint, Change, ChangeSet, Report, ReportKey, Store, Transport,
 };
@@ -65,6 +66,7 @@ pub(crate) struct Reconciler {
     /// The parse and admission diagnostics of the files.
     admission: Arc<[Diagnostic]>,
     snapshots: SnapshotRequests,
+    history: ChangeRecorder,
     statuses: ConditionTracker,
     echo_backends: Option<EchoBackends>,
     /// Whether the engine has received a first model, even an empty one.
@@ -116,6 +118,7 @@ impl Reconciler {
             sources,
             admission: Arc::default(),
             snapshots: SnapshotRequests::new(),
+            history: ChangeRecorder::default(),
             statuses: ConditionTracker::default(),
             echo_backends,
             started: false,
@@ -153,7 +156,8 @@ impl Reconciler {
             set.merge(self.store.apply([report]));
         }
         let mut result = ApplyResult::default();
-        let mut is_unpublished = !self.started;
+        let is_first = !self.started;
+        let mut is_unpublished = is_first;
         let mut has_new_model = false;
         let startup_deadline = (!self.started).then(|| Instant::now() + STARTUP_WAIT);
         // Resolving can produce reports, which change the store again. Repeat until nothing changes.
@@ -178,6 +182,8 @@ impl Reconciler {
             set = self.store.apply(reports);
         }
         self.log_changes(&result.changed_objects);
+        let has_effect = has_new_model || !result.changed_objects.is_empty();
+        self.record_change(&result.changes, !is_first && (has_effect || self.is_from_files()));
         if has_new_model && may_change_certificates(&result.changes) {
             self.expiry_log.update(&self.resolver.resolved().model);
         }
@@ -185,6 +191,26 @@ impl Reconciler {
             self.metrics.reconciled(began.elapsed());
         }
         Ok(result)
+    }
+
+    fn is_from_files(&self) -> bool {
+        self.resolver.engine().source == Source::Files
+    }
+
+    /// Keeps the history up to date. In a cluster, endpoints come and go, and many objects concern no Gateway.
+    fn record_change(&mut self, changes: &ChangeSet, is_shown: bool) {
+        let is_from_files = self.is_from_files();
+        let rejected = changes.reports.iter().filter_map(|report| match report {
+            ReportKey::Refused(object) => Some(object),
+            _ => None,
+        });
+        let keys = changes.objects.iter().chain(rejected);
+        let keys = keys.filter(|key| is_from_files || key.kind != Kind::EndpointSlice);
+        if is_shown {
+            self.history.record(keys, &self.store, Timestamp::now());
+        } else {
+            self.history.skip(keys, &self.store);
+        }
     }
 
     /// Cancels the ACME orders in progress, and starts no more.
@@ -219,7 +245,7 @@ impl Reconciler {
 
     /// A reader for another thread. It gets replies while the control loop is idle, in [`Self::next_reports`].
     pub(crate) fn snapshot_reader(&self) -> SnapshotReader {
-        self.snapshots.reader()
+        self.snapshots.reader(self.history.history())
     }
 
     /// Objects, statuses and the model are shared, so this copies only the maps that hold them.

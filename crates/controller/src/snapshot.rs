@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use portcullis_controller_core::Snapshot;
+use portcullis_controller_core::{ChangeHistory, ProcessReader, Snapshot};
+use portcullis_telemetry::{EndpointsReport, TrafficReader};
 
 /// How long a reader waits for a busy control loop, before it makes do with its previous copy.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -39,9 +40,9 @@ impl SnapshotRequests {
         self.receiver.recv().await
     }
 
-    pub(crate) fn reader(&self) -> SnapshotReader {
+    pub(crate) fn reader(&self, changes: ChangeHistory) -> SnapshotReader {
         let (version, requests) = (Arc::clone(&self.version), self.sender.clone());
-        SnapshotReader { version, requests, latest_version: 0, latest: None }
+        SnapshotReader { version, requests, latest_version: 0, latest: None, changes }
     }
 }
 
@@ -51,9 +52,20 @@ pub(crate) struct SnapshotReader {
     requests: tokio::sync::mpsc::Sender<Reply>,
     latest_version: u64,
     latest: Option<Arc<Snapshot>>,
+    changes: ChangeHistory,
 }
 
 impl SnapshotReader {
+    /// Joins it with what only the engine knows.
+    pub(crate) fn into_process_reader(
+        mut self,
+        endpoints: impl FnMut(&Snapshot) -> Option<EndpointsReport> + Send + Sync + 'static,
+        traffic: Option<TrafficReader>,
+    ) -> ProcessReader {
+        let changes = self.changes.clone();
+        ProcessReader::new(move || self.read(), endpoints, traffic).with_changes(changes)
+    }
+
     /// The current state: the same allocation while nothing changes. Blocks for at most [`REPLY_TIMEOUT`].
     pub(crate) fn read(&mut self) -> Option<Arc<Snapshot>> {
         // Read before the copy is made, so that a change in between causes another copy instead of being missed.
@@ -96,7 +108,7 @@ mod tests {
     #[test]
     fn a_copy_is_made_once_per_change_and_outlives_the_control_loop() {
         let mut requests = SnapshotRequests::new();
-        let mut reader = requests.reader();
+        let mut reader = requests.reader(ChangeHistory::default());
         assert!(reader.read().is_none(), "there is no configuration yet");
         assert!(requests.receiver.is_empty());
 

@@ -8,6 +8,10 @@ const MIN_CHART_SECONDS = 10;
 const MAX_TAP_ROWS = 200;
 /** The tap draws at most this often, however many requests arrive. */
 const TAP_DRAW_INTERVAL_MS = 200;
+const WAITING_INTERVAL_MS = 2000;
+const MAX_WAITING_ROWS = 10;
+/** A shorter wait is an ordinary request on its way. */
+const MIN_WAIT_MS = 1000;
 
 /** @typedef {"rate" | "rejections" | "errors" | "latency"} Series */
 /** @typedef {{time: number} & Record<Series | "p50" | "p99", number | null>} Sample `latency` is the 95th percentile. */
@@ -33,6 +37,11 @@ const TAP_DRAW_INTERVAL_MS = 200;
  * @property {unknown[]} retries
  */
 /** @typedef {TappedRequest | {type: "dropped", count: number} | {type: "end", reason: string}} TapLine */
+/**
+ * @typedef {Pick<TappedRequest, "client" | "method" | "authority" | "path" | "route" | "backend" | "endpoint">
+ *   & {type: "waiting", waiting_ms: number, waits_for: string}} WaitingRequest
+ */
+/** @typedef {WaitingRequest | {type: "summary", waiting: number}} WaitingLine */
 
 /**
  * An element that the template guarantees.
@@ -165,30 +174,76 @@ function drawChart(figure, samples, seconds) {
   }
 }
 
+/** @param {string} url */
+const get = (url) => fetch(url, { signal: AbortSignal.timeout(2 * REFRESH_INTERVAL_MS) });
+
 /** @param {HTMLElement} charts */
 async function updateCharts(charts) {
-  const response = await fetch(charts.dataset.source ?? "", { signal: AbortSignal.timeout(2 * REFRESH_INTERVAL_MS) });
   /** @type {Sample[]} */
-  const samples = await response.json();
+  const samples = await (await get(charts.dataset.source ?? "")).json();
+  /** @type {number[]} */
+  const changeAges = await (await get("/ui/changes.json")).json();
   if (samples.length === 0) return;
   const seconds = Math.max(MIN_CHART_SECONDS, samples[samples.length - 1].time - samples[0].time);
   const isIdle = samples.every((sample) => sample.rate === 0);
   find("#chart-span").textContent = `${isIdle ? "no requests in the " : ""}last ${Math.round(seconds)} s`;
   charts.querySelectorAll("figure").forEach((figure) => drawChart(figure, samples, seconds));
+  const marks = changeAges.filter((age) => age <= seconds).map((age) => `M${100 - (100 * age) / seconds},0V100`);
+  charts.querySelectorAll("path.changes").forEach((path) => path.setAttribute("d", marks.join("")));
+}
+
+/** @type {(label: string, className: string, ...children: (Node | string)[]) => HTMLElement} */
+const cell = (label, className, ...children) => element("td", { "data-label": label, class: className }, ...children);
+/** @param {string} id `Kind/namespace/name` */
+const withoutKind = (id) => id.slice(id.indexOf("/") + 1);
+/** @param {TappedRequest | WaitingRequest} request */
+const requestLine = ({ method, authority, path }) => element("code", {}, `${method ?? ""} ${authority ?? ""}${path ?? ""}`);
+/** @param {string} route */
+const routeLink = (route) => element("a", { href: `/ui/route?${new URLSearchParams({ id: route })}` }, withoutKind(route));
+/** @param {TappedRequest | WaitingRequest} request */
+const backendCell = ({ backend, endpoint }) =>
+  cell("Backend", "", ...(backend ? [withoutKind(backend), " ", element("small", {}, endpoint ?? "")] : []));
+/** @param {string} address */
+const withoutPort = (address) => address.replace(/:\d+$/, "");
+
+/** @param {WaitingRequest} request */
+function waitingRow(request) {
+  return element(
+    "tr",
+    {},
+    element("th", { scope: "row" }, requestLine(request)),
+    cell("Client", "", withoutPort(request.client)),
+    cell("Route", "", request.route ? routeLink(request.route) : ""),
+    backendCell(request),
+    cell("Waits for", "", request.waits_for),
+    cell("Waiting", "number", duration(request.waiting_ms)),
+  );
+}
+
+/**
+ * Shows the requests that have waited longest, unless a filter is about how requests end.
+ * @param {URLSearchParams} filters
+ */
+async function updateWaiting(filters) {
+  if (filters.get("status") || filters.get("reason")) return;
+  const given = new URLSearchParams([...filters].filter(([, value]) => value));
+  const response = await get(`/tap/waiting?${given}`);
+  /** @type {WaitingLine[]} */
+  const lines = response.ok ? (await response.text()).split("\n").filter(Boolean).map((line) => JSON.parse(line)) : [];
+  const requests = lines.filter((line) => line.type === "waiting").filter((request) => request.waiting_ms >= MIN_WAIT_MS);
+  const total = lines.find((line) => line.type === "summary")?.waiting ?? 0;
+  find("#waiting").hidden = requests.length === 0;
+  find("#waiting-state").textContent = `${total} now, the longest first`;
+  find("#waiting tbody").replaceChildren(...requests.slice(0, MAX_WAITING_ROWS).map(waitingRow));
 }
 
 /** @param {TappedRequest} request */
 function tapRow(request) {
-  /** @type {(label: string, className: string, ...children: (Node | string)[]) => HTMLElement} */
-  const cell = (label, className, ...children) => element("td", { "data-label": label, class: className }, ...children);
-  /** @param {string} id `Kind/namespace/name` */
-  const withoutKind = (id) => id.slice(id.indexOf("/") + 1);
-  const { status, route, backend } = request;
-  const target = element("code", {}, `${request.method ?? ""} ${request.authority ?? ""}${request.path ?? ""}`);
+  const { status, route } = request;
+  const target = requestLine(request);
   // The query stays out of the link, since it may have credentials.
   const url = `${request.authority ?? ""}${request.path?.split("?")[0] ?? ""}`;
   const explain = new URLSearchParams({ method: request.method ?? "", url, listener: request.listener ?? "" });
-  const routeLink = route && element("a", { href: `/ui/route?${new URLSearchParams({ id: route })}` }, withoutKind(route));
   const decisions = [
     ...request.filters.map(({ filter, outcome, policy }) =>
       element("span", {}, `${filter}: ${outcome} `, element("small", {}, withoutKind(policy ?? ""))),
@@ -201,10 +256,10 @@ function tapRow(request) {
     "tr",
     {},
     element("th", { scope: "row" }, request.authority ? element("a", { href: `/ui/explain?${explain}`, title: "Explain" }, target) : target),
-    cell("Client", "", request.client_pod ?? request.client.replace(/:\d+$/, "")),
+    cell("Client", "", request.client_pod ?? withoutPort(request.client)),
     cell("Status", !status || status >= 500 ? "failing" : status >= 400 ? "degraded" : "healthy", `${status || "none"}`),
-    cell("Route", "", ...(routeLink ? [routeLink, " ", element("small", {}, `rule ${request.rule}`)] : [])),
-    cell("Backend", "", ...(backend ? [withoutKind(backend), " ", element("small", {}, request.endpoint ?? "")] : [])),
+    cell("Route", "", ...(route ? [routeLink(route), " ", element("small", {}, `rule ${request.rule}`)] : [])),
+    backendCell(request),
     cell("Decisions", "", ...decisions.flatMap((text) => (text ? [element("div", {}, text)] : []))),
     cell("Duration", "number", duration(request.duration_ms)),
     cell("Time", "number", new Date(request.time).toLocaleTimeString(undefined, { hour12: false })),
@@ -277,6 +332,7 @@ function startTap(form) {
   toggle.addEventListener("click", () => (running ? running.abort() : run()));
   addEventListener("pagehide", () => running?.abort());
   run();
+  poll(WAITING_INTERVAL_MS, async () => (running ? updateWaiting(filters) : undefined));
 }
 
 addEventListener("keydown", (event) => {

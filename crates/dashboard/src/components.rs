@@ -6,13 +6,16 @@ use std::collections::HashMap;
 use askama::Template;
 use askama::filters::HtmlSafe;
 use portcullis_inspect::overview::{
-    BackendId, BackendSummary, EndpointHealth, Health, Mode, Overview, PolicySummary, Problem,
+    BackendId, BackendSummary, EndpointHealth, Health, Overview, PolicySummary, Problem, READING_INTERVAL,
+    TrafficProblem,
 };
 use portcullis_model::{ListenerId, Origin};
 
+use crate::coverage;
 use crate::format::count;
-use crate::limits::{BACKEND_ENDPOINTS, UNGROUPED_PROBLEMS};
+use crate::limits::{BACKEND_ENDPOINTS, SUSPECT_CHANGE_AGE, UNGROUPED_PROBLEMS};
 use crate::pages::PageContext;
+use crate::pages::changes::{age, change_link};
 use crate::paging::Excerpt;
 use crate::parameters::link;
 
@@ -22,6 +25,7 @@ use crate::parameters::link;
 pub(crate) struct HealthBadge {
     /// Also the CSS class, and the ID of the icon.
     pub(crate) name: &'static str,
+    word: &'static str,
     /// Whether the word is visible, and not only for screen readers.
     has_label: bool,
 }
@@ -33,11 +37,16 @@ impl HealthBadge {
             Health::Degraded => "degraded",
             Health::Failing => "failing",
         };
-        HealthBadge { name, has_label: false }
+        HealthBadge { name, word: name, has_label: false }
     }
 
     pub(crate) fn labelled(health: Health) -> HealthBadge {
         HealthBadge { has_label: true, ..HealthBadge::icon(health) }
+    }
+
+    pub(crate) fn of_backend(overview: &Overview, backend: &BackendSummary) -> HealthBadge {
+        let badge = HealthBadge::labelled(overview.backend_health(backend));
+        if backend.is_unknown() { HealthBadge { word: "unknown", ..badge } } else { badge }
     }
 }
 
@@ -121,32 +130,36 @@ pub(crate) struct ProblemRow<'a> {
     object: Option<NameLink>,
     /// A link to the other problems with this code, if they are left out.
     similar: Option<NameLink>,
+    /// Where a problem of traffic leads.
+    next_steps: Vec<NameLink>,
 }
 
 impl<'a> ProblemList<'a> {
-    pub(crate) fn whole(overview: &Overview, problems: impl IntoIterator<Item = &'a Problem>) -> Self {
+    pub(crate) fn whole(context: &PageContext<'_>, problems: impl IntoIterator<Item = &'a Problem>) -> Self {
         ProblemList {
-            rows: problems.into_iter().map(|problem| ProblemRow::new(overview, problem, 0)).collect(),
+            rows: problems.into_iter().map(|problem| ProblemRow::new(context, problem, 0)).collect(),
         }
     }
 
     /// A long list shows only the first problem of each code, so that a thousand alike do not hide another.
-    pub(crate) fn grouped(overview: &Overview, mut problems: Vec<&'a Problem>) -> Self {
+    pub(crate) fn grouped(context: &PageContext<'_>, mut problems: Vec<&'a Problem>) -> Self {
         if problems.len() <= UNGROUPED_PROBLEMS {
-            return ProblemList::whole(overview, problems);
+            return ProblemList::whole(context, problems);
         }
         let mut counts: HashMap<&str, usize> = HashMap::new();
         problems.retain(|problem| {
             *counts.entry(problem.code).and_modify(|others| *others += 1).or_default() == 0
         });
         let others = |problem: &Problem| counts.get(problem.code).copied().unwrap_or_default();
-        let rows = problems.into_iter().map(|problem| ProblemRow::new(overview, problem, others(problem)));
+        let rows = problems.into_iter().map(|problem| ProblemRow::new(context, problem, others(problem)));
         ProblemList { rows: rows.collect() }
     }
 }
 
 impl<'a> ProblemRow<'a> {
-    fn new(overview: &Overview, problem: &'a Problem, others: usize) -> Self {
+    fn new(context: &PageContext<'_>, problem: &'a Problem, others: usize) -> Self {
+        let overview = context.overview;
+        let of_traffic = overview.traffic_problems().iter().find(|found| found.problem == *problem);
         let similar =
             || NameLink::new(format!("{} more like this", count(others)), "/ui/problems", "q", problem.code);
         ProblemRow {
@@ -154,8 +167,25 @@ impl<'a> ProblemRow<'a> {
             badge: HealthBadge::icon(problem.health),
             object: problem.object.as_ref().map(|object| NameLink::object(overview, object)),
             similar: (others > 0).then(similar),
+            next_steps: of_traffic.map(|found| next_steps(context, found)).unwrap_or_default(),
         }
     }
+}
+
+/// The tap of its requests, and the change that came just before it.
+fn next_steps(context: &PageContext<'_>, found: &TrafficProblem) -> Vec<NameLink> {
+    let mut links = Vec::new();
+    if context.has_tap {
+        let filter = found.tap_filter.iter().map(|(name, value)| (*name, value.as_str()));
+        links.push(NameLink { text: "Show these requests".to_owned(), href: Some(link("/ui/tap", filter)) });
+    }
+    // It began at some time after `since`, and before the next reading.
+    let began_by = found.since.checked_add(READING_INTERVAL).unwrap_or(found.since);
+    let earliest = found.since.checked_sub(SUSPECT_CHANGE_AGE).unwrap_or(found.since);
+    if let Some(change) = context.changes.iter().find(|change| (earliest..=began_by).contains(&change.time)) {
+        links.push(change_link(change, "What changed just before".to_owned()));
+    }
+    links
 }
 
 /// The endpoints of a backend with their states, the least healthy first.
@@ -202,25 +232,31 @@ pub(crate) struct TrafficCharts {
     source: String,
     unavailable: Option<&'static str>,
     has_overflow: bool,
+    last_change: Option<NameLink>,
+    notes: Vec<String>,
 }
 
 impl TrafficCharts {
     /// The charts of one route, or of all.
     pub(crate) fn new(context: &PageContext<'_>, route: Option<&Origin>) -> TrafficCharts {
         let id = route.map(ToString::to_string).unwrap_or_default();
-        let unavailable = match (&context.traffic, context.overview.mode) {
-            (None, Mode::Fleets) => {
-                Some("This controller carries no traffic. Each fleet's pods export their own metrics.")
-            }
-            (None, _) => Some("Envoy carries the traffic, and has the figures in its own statistics."),
-            (Some(_), _) if route.is_some_and(|route| !is_http_route(route)) => {
-                Some("Requests are counted for HTTPRoutes and GRPCRoutes only.")
-            }
-            (Some(_), _) => None,
+        let unavailable = match route {
+            _ if context.traffic.is_none() => Some("This process serves no traffic."),
+            Some(route) if !is_http_route(route) => Some("Only HTTP requests are counted."),
+            Some(_) if !context.has_route_traffic() => Some("Envoy counts by backend: see the table below."),
+            _ => None,
         };
+        let last_change = context.changes.first();
         let has_overflow =
             route.is_some() && context.traffic.as_ref().is_some_and(|traffic| traffic.has_overflow);
-        TrafficCharts { source: link("/ui/traffic.json", [("id", id.as_str())]), unavailable, has_overflow }
+        TrafficCharts {
+            source: link("/ui/traffic.json", [("id", id.as_str())]),
+            unavailable,
+            has_overflow,
+            last_change: last_change
+                .map(|change| change_link(change, format!("Last change {}", age(context, change)))),
+            notes: coverage::notes(context.overview),
+        }
     }
 }
 

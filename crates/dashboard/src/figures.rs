@@ -3,14 +3,15 @@
 use askama::Template;
 use askama::filters::HtmlSafe;
 use portcullis_inspect::overview::{Overview, ProtectionSummary, RouteSummary};
-use portcullis_telemetry::Durations;
+use portcullis_telemetry::{Durations, OpenRequests};
 
 use crate::components::NameLink;
+use crate::format::counter;
 use crate::limits::CELL_ITEMS;
 use crate::paging::Excerpt;
 use crate::traffic::Sample;
 
-/// The current rate, success rate and latency.
+/// The current rate, success rate, latency and requests in flight.
 #[derive(Template)]
 #[template(path = "components/figures.html")]
 pub(crate) struct TrafficCells {
@@ -20,12 +21,16 @@ pub(crate) struct TrafficCells {
     rejections: Option<String>,
     p50: String,
     p95: Option<String>,
+    in_flight: String,
+    /// The requests without a response yet, and the longest wait.
+    waiting: Option<String>,
+    has_overdue: bool,
 }
 
 impl HtmlSafe for TrafficCells {}
 
 impl TrafficCells {
-    pub(crate) fn new(sample: Option<Sample>) -> TrafficCells {
+    pub(crate) fn new(sample: Option<Sample>, open: Option<OpenRequests>) -> TrafficCells {
         let cell = |text: Option<String>| text.unwrap_or_else(|| "–".to_owned());
         let errors = sample.and_then(|it| it.errors);
         TrafficCells {
@@ -39,8 +44,17 @@ impl TrafficCells {
                 .map(|share| format!("{}% 4xx", rounded(share, 3))),
             p50: cell(sample.and_then(|sample| sample.p50).map(percentile)),
             p95: sample.and_then(|sample| sample.p95).map(percentile),
+            in_flight: cell(open.map(|open| counter(open.in_flight))),
+            waiting: open.and_then(waiting),
+            has_overdue: open.is_some_and(|open| open.overdue > 0),
         }
     }
+}
+
+/// Such as `170 waiting, up to 34 s`. Waits below a second are no news.
+pub(crate) fn waiting(open: OpenRequests) -> Option<String> {
+    let longest = open.longest_wait.as_secs();
+    (longest > 0).then(|| format!("{} waiting, up to {longest} s", counter(open.waiting)))
 }
 
 /// To this many significant digits, but to no more decimals than the number 1 would get.

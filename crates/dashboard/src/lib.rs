@@ -6,11 +6,12 @@
 //! configuration.
 //!
 //! Read in this order: [`Dashboard`] (the paths), `pages` (one module per page, each with its file in `templates/`),
-//! `components` and `figures` (what pages share), `parameters` and `paging` (search and pages), `traffic` and `recent` (the figures), `response`
-//! (headers) and `limits`.
+//! `components` and `figures` (what pages share), `parameters` and `paging` (search and pages), `traffic`, `recent` and
+//! `coverage` (the figures), `response` (headers) and `limits`.
 #![forbid(unsafe_code)]
 
 mod components;
+mod coverage;
 mod figures;
 mod format;
 mod limits;
@@ -25,32 +26,67 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use http::StatusCode;
-use portcullis_inspect::overview::{Observer, Overview};
+use jiff::Timestamp;
+use portcullis_inspect::overview::{Observer, Overview, READING_INTERVAL};
 use portcullis_inspect::{AcmeReport, PortsReport, RunningView};
+use portcullis_telemetry::TrafficReport;
 
+use limits::CHART_WINDOW;
 use pages::PageContext;
+use pages::changes::Comparisons;
 use parameters::Parameters;
 use recent::{RecentTraffic, Subject};
 use response::Response;
-use traffic::{RouteTraffic, TrafficHistory};
+use traffic::{CurrentTraffic, Reading, TrafficHistory};
 
 const STYLE_SHEET: &str = include_str!("../assets/dashboard.css");
 const SCRIPT: &str = include_str!("../assets/dashboard.js");
 const ICON: &str = include_str!("../assets/icon.svg");
 
-/// The dashboard of one process. Between requests it only reads the traffic counters, every ten seconds.
+/// The dashboard of one process. Between requests it only reads the traffic counters, every five seconds.
 pub struct Dashboard {
-    observer: Observer,
+    source: Arc<Source>,
     history: Mutex<TrafficHistory>,
-    recent: Arc<Mutex<RecentTraffic>>,
+    comparisons: Comparisons,
+}
+
+/// What the pages share with the thread that reads the traffic.
+struct Source {
+    observer: Observer,
+    recent: Mutex<RecentTraffic>,
+}
+
+impl Source {
+    fn read_traffic(&self) -> Option<TrafficReport> {
+        let report = self.observer.read_traffic()?;
+        self.recent().record(&report, Instant::now());
+        Some(report)
+    }
+
+    fn recent(&self) -> MutexGuard<'_, RecentTraffic> {
+        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes readings on a thread of its own, for as long as the dashboard is kept.
+    fn follow_traffic(self: &Arc<Self>) {
+        let source = Arc::downgrade(self);
+        let follow = move || {
+            while source.upgrade().and_then(|source| source.read_traffic()).is_some() {
+                std::thread::sleep(READING_INTERVAL);
+            }
+        };
+        // Without the thread, readings are taken only while a page is open.
+        let _ = std::thread::Builder::new().name("dashboard".to_owned()).spawn(follow);
+    }
 }
 
 impl Dashboard {
     /// A dashboard that shows what `observer` sees.
     #[must_use]
     pub fn new(observer: Observer) -> Dashboard {
-        let recent = observer.traffic_reader().map(RecentTraffic::follow).unwrap_or_default();
-        Dashboard { observer, history: Mutex::default(), recent }
+        let source = Arc::new(Source { observer, recent: Mutex::default() });
+        source.follow_traffic();
+        Dashboard { source, history: Mutex::default(), comparisons: Comparisons::default() }
     }
 
     /// The response to a GET request for `/ui` or a path below it. `query` is without its `?`.
@@ -65,6 +101,7 @@ impl Dashboard {
             "/ui/dashboard.js" => response::text(StatusCode::OK, response::JAVASCRIPT, SCRIPT),
             "/ui/icon.svg" => response::text(StatusCode::OK, response::SVG, ICON),
             "/ui/traffic.json" => self.chart_data(&parameters),
+            "/ui/changes.json" => response::json(&self.change_ages()),
             AcmeReport::PATH => self.with_overview(|overview| response::json(&overview.acme_report())),
             PortsReport::PATH => self.with_overview(|overview| response::json(&overview.ports_report())),
             Overview::ENDPOINTS_PATH => {
@@ -86,25 +123,29 @@ impl Dashboard {
     }
 
     fn with_overview(&self, respond: impl FnOnce(&Overview) -> Response) -> Response {
-        self.observer.overview().map_or_else(pages::message::loading, |overview| respond(&overview))
+        self.source.observer.overview().map_or_else(pages::message::loading, |overview| respond(&overview))
     }
 
     fn page(&self, path: &str, parameters: &Parameters) -> Response {
-        let Some(overview) = self.observer.overview() else { return pages::message::loading() };
-        let entries = self.observer.traffic();
-        entries.iter().for_each(|entries| self.recent().record(entries, Instant::now()));
-        let (traffic, latest) = (entries.map(|entries| RouteTraffic::new(&entries)), self.recent().latest());
-        let has_tap = self.observer.has_tap();
-        pages::render(path, &PageContext { overview: &overview, traffic, latest, has_tap, parameters })
-    }
-
-    fn recent(&self) -> MutexGuard<'_, RecentTraffic> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+        let observer = &self.source.observer;
+        let report = self.source.read_traffic();
+        let Some(overview) = observer.overview() else { return pages::message::loading() };
+        let latest = self.source.recent().latest();
+        let context = PageContext {
+            overview: &overview,
+            traffic: report.as_ref().map(CurrentTraffic::new),
+            latest,
+            has_tap: observer.has_tap(),
+            changes: &observer.changes(),
+            comparisons: &self.comparisons,
+            parameters,
+        };
+        pages::render(path, &context)
     }
 
     /// Samples the traffic of the route `id`, or of all routes, and returns its recent samples.
     fn chart_data(&self, parameters: &Parameters) -> Response {
-        let Some(entries) = self.observer.traffic() else {
+        let Some(report) = self.source.read_traffic() else {
             return response::text(
                 StatusCode::NOT_FOUND,
                 response::TEXT,
@@ -112,9 +153,18 @@ impl Dashboard {
             );
         };
         let route = parameters.object("id");
-        let totals = traffic::sum(&entries, route.as_ref());
+        let subject = route.clone().map_or(Subject::All, Subject::Route);
+        let now = Instant::now();
+        let earlier = || self.source.recent().samples(&subject, now);
         let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
-        let (subject, now) = (route.clone().map_or(Subject::All, Subject::Route), Instant::now());
-        response::json(&history.sample(route, totals, now, || self.recent().samples(&subject, now)))
+        response::json(&history.sample(route.clone(), Reading::of(&report, route.as_ref()), now, earlier))
+    }
+
+    /// How long ago each change within a chart's window was, in seconds.
+    fn change_ages(&self) -> Vec<f64> {
+        let now = Timestamp::now();
+        let changes = self.source.observer.changes();
+        let ages = changes.iter().map(|change| now.duration_since(change.time).as_secs_f64());
+        ages.filter(|age| *age <= CHART_WINDOW.as_secs_f64()).collect()
     }
 }

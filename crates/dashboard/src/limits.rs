@@ -11,6 +11,17 @@ pub(crate) const BACKEND_ENDPOINTS: usize = 10;
 /// The problems that a page lists before it shows only one for each code.
 pub(crate) const UNGROUPED_PROBLEMS: usize = 5;
 
+/// The changes on one page.
+pub(crate) const PAGE_CHANGES: usize = 10;
+/// The objects that are listed for one change.
+pub(crate) const CHANGE_OBJECTS: usize = 10;
+/// A page starts no comparison after this long. Each takes as long as `portcullis diff`.
+pub(crate) const COMPARISON_TIME: Duration = Duration::from_secs(1);
+/// The text of one comparison.
+pub(crate) const MAX_COMPARISON_BYTES: usize = 16 * 1024;
+/// A problem links to the last change within this long before it.
+pub(crate) const SUSPECT_CHANGE_AGE: Duration = Duration::from_secs(120);
+
 /// The Gateways on one page of the map.
 pub(crate) const MAP_GATEWAYS: usize = 5;
 /// The listeners of a Gateway on the map.
@@ -20,8 +31,6 @@ pub(crate) const MAP_ROUTES: usize = 5;
 
 /// How far back a chart goes.
 pub(crate) const CHART_WINDOW: Duration = Duration::from_secs(120);
-/// How often traffic is read while no page is open.
-pub(crate) const BACKGROUND_INTERVAL: Duration = Duration::from_secs(10);
 /// The least time that the figures of a table row cover. It is below the script's refresh interval of five seconds.
 pub(crate) const MIN_ROW_INTERVAL: Duration = Duration::from_secs(4);
 /// The busiest routes and backends, whose history is kept while their charts are closed.

@@ -2,6 +2,7 @@
 
 mod backends;
 mod certificates;
+pub(crate) mod changes;
 pub(crate) mod explain;
 mod gateway;
 mod map;
@@ -15,21 +16,24 @@ mod tap;
 
 use std::sync::Arc;
 
-use portcullis_inspect::overview::{Health, Mode, Overview};
+use portcullis_inspect::overview::{ConfigurationChange, Health, Mode, Overview};
 use portcullis_model::Origin;
+use portcullis_telemetry::MissingFigure;
 
+use self::changes::Comparisons;
 use crate::components::HealthBadge;
 use crate::figures::TrafficCells;
 use crate::format::count;
 use crate::parameters::Parameters;
 use crate::recent::{Interval, Subject};
 use crate::response::Response;
-use crate::traffic::{RequestCounts, RouteTraffic};
+use crate::traffic::{CurrentTraffic, RequestCounts};
 
 /// The navigation: each section's name and path.
-const SECTIONS: [(&str, &str); 8] = [
+const SECTIONS: [(&str, &str); 9] = [
     ("Overview", "/ui/"),
     ("Problems", "/ui/problems"),
+    ("Changes", "/ui/changes"),
     ("Routes", "/ui/routes"),
     ("Backends", "/ui/backends"),
     ("Policies", "/ui/policies"),
@@ -41,10 +45,13 @@ const SECTIONS: [(&str, &str); 8] = [
 /// What a page is made from.
 pub(crate) struct PageContext<'a> {
     pub(crate) overview: &'a Overview,
-    /// `None` if this process carries no traffic.
-    pub(crate) traffic: Option<RouteTraffic>,
+    /// `None` if this process has no traffic figures.
+    pub(crate) traffic: Option<CurrentTraffic>,
     pub(crate) latest: Arc<Interval>,
     pub(crate) has_tap: bool,
+    /// The newest first.
+    pub(crate) changes: &'a [Arc<ConfigurationChange>],
+    pub(crate) comparisons: &'a Comparisons,
     pub(crate) parameters: &'a Parameters,
 }
 
@@ -52,6 +59,7 @@ pub(crate) fn render(path: &str, context: &PageContext<'_>) -> Response {
     match path {
         "/ui/" => overview::render(context),
         "/ui/problems" => problems::render(context),
+        "/ui/changes" => changes::render(context),
         "/ui/gateway" => gateway::render(context),
         "/ui/routes" => routes::render(context),
         "/ui/route" => route::render(context),
@@ -66,12 +74,23 @@ pub(crate) fn render(path: &str, context: &PageContext<'_>) -> Response {
 
 impl PageContext<'_> {
     fn counts(&self, route: &Origin) -> RequestCounts {
-        self.traffic.as_ref().map(|traffic| traffic.of(route)).unwrap_or_default()
+        let subject = Subject::Route(route.clone());
+        self.traffic.as_ref().map(|traffic| traffic.of(&subject)).unwrap_or_default()
     }
 
-    /// `None` if this process carries no traffic. Only HTTP requests are counted.
+    /// Whether the engine counts requests by route.
+    pub(crate) fn has_route_traffic(&self) -> bool {
+        let coverage = self.overview.traffic_coverage();
+        coverage.is_some_and(|coverage| !coverage.missing.contains(&MissingFigure::Routes))
+    }
+
+    /// `None` if this process has no traffic figures. Only HTTP requests are counted.
     fn figures(&self, subject: &Subject, is_http: bool) -> Option<TrafficCells> {
-        self.traffic.as_ref().map(|_| TrafficCells::new(self.latest.sample(subject, 0.0).filter(|_| is_http)))
+        let traffic = self.traffic.as_ref()?;
+        if !is_http {
+            return Some(TrafficCells::new(None, None));
+        }
+        Some(TrafficCells::new(self.latest.sample(subject, 0.0), Some(traffic.of(subject).open)))
     }
 
     /// Orders routes by how much attention they need: by health, then errors, then requests.

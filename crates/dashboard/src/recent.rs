@@ -2,15 +2,15 @@
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portcullis_inspect::overview::BackendId;
 use portcullis_model::Origin;
-use portcullis_telemetry::{Traffic, TrafficKey, TrafficReader, TrafficTotals};
+use portcullis_telemetry::{SeriesKey, TrafficReport, TrafficTotals};
 
-use crate::limits::{BACKGROUND_INTERVAL, CHART_WINDOW, MIN_ROW_INTERVAL, REMEMBERED_SUBJECTS};
-use crate::traffic::Sample;
+use crate::limits::{CHART_WINDOW, MIN_ROW_INTERVAL, REMEMBERED_SUBJECTS};
+use crate::traffic::{Sample, Unmatched};
 
 /// What traffic is summed for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -18,6 +18,14 @@ pub(crate) enum Subject {
     All,
     Route(Origin),
     Backend(BackendId),
+}
+
+impl Subject {
+    /// Those that a series counts towards.
+    pub(crate) fn all_of(key: &SeriesKey) -> impl Iterator<Item = Subject> {
+        let backend = key.backend.clone().map(|(object, port)| Subject::Backend(BackendId { object, port }));
+        [Some(Subject::All), key.route.clone().map(Subject::Route), backend].into_iter().flatten()
+    }
 }
 
 /// The traffic between two readings, for the subjects that had any.
@@ -50,44 +58,28 @@ impl Interval {
 #[derive(Default)]
 pub(crate) struct RecentTraffic {
     last_reading: Option<(Instant, HashMap<Subject, TrafficTotals>)>,
+    /// As of the last reading.
+    unmatched: Unmatched,
     /// Each with its end, oldest first.
     intervals: VecDeque<(Instant, Arc<Interval>)>,
 }
 
 impl RecentTraffic {
-    /// Takes readings on a thread of its own, for as long as the result is kept.
-    pub(crate) fn follow(reader: TrafficReader) -> Arc<Mutex<RecentTraffic>> {
-        let recent = Arc::new(Mutex::new(RecentTraffic::default()));
-        let shared = Arc::downgrade(&recent);
-        let sample = move || {
-            while let Some(recent) = shared.upgrade() {
-                let entries = reader.read();
-                recent.lock().unwrap_or_else(PoisonError::into_inner).record(&entries, Instant::now());
-                drop((recent, entries));
-                std::thread::sleep(BACKGROUND_INTERVAL);
-            }
-        };
-        // Without the thread, readings are taken only while a page is open.
-        let _ = std::thread::Builder::new().name("dashboard".to_owned()).spawn(sample);
-        recent
-    }
-
     /// Ends an interval, unless that would be too short to mean much.
-    pub(crate) fn record(&mut self, entries: &[Traffic], now: Instant) {
+    pub(crate) fn record(&mut self, report: &TrafficReport, now: Instant) {
         if self.last_reading.as_ref().is_some_and(|(time, _)| now.duration_since(*time) < MIN_ROW_INTERVAL) {
             return;
         }
-        let totals = by_subject(entries);
+        let totals = by_subject(report);
+        let unmatched = Unmatched::of(report);
         if let Some((time, earlier)) = &self.last_reading {
             let since = |(subject, now): (&Subject, &TrafficTotals)| {
                 let added = earlier.get(subject).map_or_else(|| now.clone(), |earlier| now.since(earlier));
                 (added.requests() > 0).then(|| (subject.clone(), added))
             };
-            let interval = Interval {
-                length: now.duration_since(*time),
-                added: totals.iter().filter_map(since).collect(),
-                is_truncated: false,
-            };
+            let mut added: HashMap<Subject, TrafficTotals> = totals.iter().filter_map(since).collect();
+            unmatched.add_since(&self.unmatched, added.entry(Subject::All).or_default());
+            let interval = Interval { length: now.duration_since(*time), added, is_truncated: false };
             if let Some((_, previous)) =
                 self.intervals.back_mut().filter(|(_, it)| it.added.len() > REMEMBERED_SUBJECTS)
             {
@@ -97,6 +89,7 @@ impl RecentTraffic {
             self.intervals.push_back((now, Arc::new(interval)));
         }
         self.last_reading = Some((now, totals));
+        self.unmatched = unmatched;
     }
 
     pub(crate) fn latest(&self) -> Arc<Interval> {
@@ -112,17 +105,11 @@ impl RecentTraffic {
     }
 }
 
-fn by_subject(entries: &[Traffic]) -> HashMap<Subject, TrafficTotals> {
+fn by_subject(report: &TrafficReport) -> HashMap<Subject, TrafficTotals> {
     let mut sums: HashMap<Subject, TrafficTotals> = HashMap::new();
-    for Traffic { key, totals, .. } in entries {
-        let mut add = |subject| sums.entry(subject).or_default().add(totals);
-        add(Subject::All);
-        if let TrafficKey::Route { route, backend, .. } = key {
-            add(Subject::Route(route.clone()));
-            backend
-                .clone()
-                .into_iter()
-                .for_each(|(object, port)| add(Subject::Backend(BackendId { object, port })));
+    for series in &report.series {
+        for subject in Subject::all_of(&series.key) {
+            sums.entry(subject).or_default().add(&series.totals);
         }
     }
     sums
@@ -130,6 +117,8 @@ fn by_subject(entries: &[Traffic]) -> HashMap<Subject, TrafficTotals> {
 
 #[cfg(test)]
 mod tests {
+    use portcullis_telemetry::SeriesReport;
+
     use super::*;
 
     fn route(name: usize) -> Origin {
@@ -137,20 +126,16 @@ mod tests {
     }
 
     /// Route `n` has had `n * factor` requests.
-    fn entries(routes: usize, factor: u64) -> Vec<Traffic> {
-        let entry = |name| Traffic {
-            key: TrafficKey::Route {
-                gateway: route(0),
-                route: route(name),
-                backend: None,
-                client_namespace: None,
-            },
+    fn entries(routes: usize, factor: u64) -> TrafficReport {
+        let series = |name| SeriesReport {
+            key: SeriesKey { route: Some(route(name)), ..SeriesKey::default() },
             totals: TrafficTotals {
                 responses: [0, 0, name as u64 * factor, 0, 0, 0],
                 ..TrafficTotals::default()
             },
+            ..SeriesReport::default()
         };
-        (0..routes).map(entry).collect()
+        TrafficReport { series: (0..routes).map(series).collect(), ..TrafficReport::default() }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Traffic figures: totals by route, and the samples of the live charts.
+//! Traffic figures: the current ones by route and backend, and the samples of the live charts.
 //!
 //! The proxy only counts. A sample is the difference between two readings. An open chart has one for each second, after
 //! those that [`recent`](crate::recent) has.
@@ -7,60 +7,95 @@ use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use portcullis_model::Origin;
-use portcullis_telemetry::{Traffic, TrafficKey, TrafficTotals};
+use portcullis_telemetry::{OpenRequests, SeriesKey, TrafficReport, TrafficTotals};
 use serde::Serialize;
 
 use crate::limits::{CHART_WINDOW, MAX_CHARTED_ROUTES, MAX_SAMPLE_INTERVAL, MIN_SAMPLE_INTERVAL};
+use crate::recent::Subject;
 
-/// A route's requests since the process started.
+/// The requests of a route or backend since the process started, and those in flight.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RequestCounts {
     pub(crate) requests: u64,
     /// Responses with a 5xx status.
     pub(crate) errors: u64,
+    pub(crate) open: OpenRequests,
 }
 
-/// The counts of every route that has had traffic, over all its Gateways and backends.
+/// The counts of every route and backend that has had traffic.
 #[derive(Debug)]
-pub(crate) struct RouteTraffic {
-    routes: HashMap<Origin, RequestCounts>,
+pub(crate) struct CurrentTraffic {
+    counts: HashMap<Subject, RequestCounts>,
     /// Whether some requests were counted without their route, because the limit on series was reached.
     pub(crate) has_overflow: bool,
 }
 
-impl RouteTraffic {
-    pub(crate) fn new(entries: &[Traffic]) -> RouteTraffic {
-        let mut routes: HashMap<Origin, RequestCounts> = HashMap::new();
-        for entry in entries {
-            let Some(route) = route_of(entry) else { continue };
-            let counts = routes.entry(route.clone()).or_default();
-            counts.requests += entry.totals.requests();
-            counts.errors += entry.totals.errors();
+impl CurrentTraffic {
+    pub(crate) fn new(report: &TrafficReport) -> CurrentTraffic {
+        let mut counts: HashMap<Subject, RequestCounts> = HashMap::new();
+        for series in &report.series {
+            for subject in Subject::all_of(&series.key) {
+                let sum = counts.entry(subject).or_default();
+                sum.requests = sum.requests.saturating_add(series.totals.requests());
+                sum.errors = sum.errors.saturating_add(series.totals.errors());
+                sum.open.add(&series.open);
+            }
         }
-        let has_overflow =
-            entries.iter().any(|entry| route_of(entry).is_none() && entry.totals.requests() > 0);
-        RouteTraffic { routes, has_overflow }
+        let has_overflow = report.series.iter().any(|series| series.key == SeriesKey::default());
+        CurrentTraffic { counts, has_overflow }
     }
 
-    pub(crate) fn of(&self, route: &Origin) -> RequestCounts {
-        self.routes.get(route).copied().unwrap_or_default()
+    pub(crate) fn of(&self, subject: &Subject) -> RequestCounts {
+        self.counts.get(subject).copied().unwrap_or_default()
     }
 }
 
-fn route_of(entry: &Traffic) -> Option<&Origin> {
-    match &entry.key {
-        TrafficKey::Route { route, .. } => Some(route),
-        TrafficKey::Overflow => None,
+/// The requests that matched no rule, by Gateway and host. Idle hosts leave a report, so their sum can decrease.
+#[derive(Default)]
+pub(crate) struct Unmatched(HashMap<(Option<Origin>, Option<String>), u64>);
+
+impl Unmatched {
+    pub(crate) fn of(report: &TrafficReport) -> Unmatched {
+        let hosts = report.unmatched.iter();
+        Unmatched(hosts.map(|it| ((it.gateway.clone(), it.host.clone()), it.requests)).collect())
+    }
+
+    /// Adds those since an earlier reading to `totals`, as the 404 responses that they got.
+    pub(crate) fn add_since(&self, earlier: &Unmatched, totals: &mut TrafficTotals) {
+        for (host, requests) in &self.0 {
+            let added = requests.saturating_sub(earlier.0.get(host).copied().unwrap_or_default());
+            totals.responses[4] = totals.responses[4].saturating_add(added);
+        }
     }
 }
 
-/// The totals of one route, or of all.
-pub(crate) fn sum(entries: &[Traffic], route: Option<&Origin>) -> TrafficTotals {
-    let mut totals = TrafficTotals::default();
-    for entry in entries.iter().filter(|entry| route.is_none() || route_of(entry) == route) {
-        totals.add(&entry.totals);
+/// The counters of one chart.
+#[derive(Default)]
+pub(crate) struct Reading {
+    totals: TrafficTotals,
+    unmatched: Unmatched,
+}
+
+impl Reading {
+    /// Those of one route, or of all requests.
+    pub(crate) fn of(report: &TrafficReport, route: Option<&Origin>) -> Reading {
+        let mut reading = Reading::default();
+        for series in &report.series {
+            if route.is_none() || series.key.route.as_ref() == route {
+                reading.totals.add(&series.totals);
+            }
+        }
+        if route.is_none() {
+            reading.unmatched = Unmatched::of(report);
+        }
+        reading
     }
-    totals
+
+    fn since(&self, earlier: &Reading) -> TrafficTotals {
+        let mut added = self.totals.since(&earlier.totals);
+        self.unmatched.add_since(&earlier.unmatched, &mut added);
+        added
+    }
 }
 
 /// The traffic between two readings. An interval without requests has no error share and no latency.
@@ -107,7 +142,7 @@ pub(crate) struct TrafficHistory(HashMap<Option<Origin>, SampleSeries>);
 struct SampleSeries {
     started_at: Instant,
     read_at: Instant,
-    totals: TrafficTotals,
+    reading: Reading,
     samples: VecDeque<Sample>,
 }
 
@@ -116,13 +151,13 @@ impl TrafficHistory {
     pub(crate) fn sample(
         &mut self,
         route: Option<Origin>,
-        totals: TrafficTotals,
+        reading: Reading,
         now: Instant,
         earlier: impl FnOnce() -> VecDeque<Sample>,
     ) -> Vec<Sample> {
         self.0.retain(|_, series| now.duration_since(series.read_at) <= MAX_SAMPLE_INTERVAL);
         if let Some(series) = self.0.get_mut(&route) {
-            series.record(totals, now);
+            series.record(reading, now);
             return series.samples.iter().copied().collect();
         }
         if self.0.len() >= MAX_CHARTED_ROUTES
@@ -133,21 +168,22 @@ impl TrafficHistory {
         }
         let samples = earlier();
         self.0
-            .insert(route, SampleSeries { started_at: now, read_at: now, totals, samples: samples.clone() });
+            .insert(route, SampleSeries { started_at: now, read_at: now, reading, samples: samples.clone() });
         samples.into()
     }
 }
 
 impl SampleSeries {
-    fn record(&mut self, totals: TrafficTotals, now: Instant) {
+    fn record(&mut self, reading: Reading, now: Instant) {
         let interval = now.duration_since(self.read_at);
         if interval < MIN_SAMPLE_INTERVAL {
             return;
         }
         let time = now.duration_since(self.started_at).as_secs_f64();
-        self.samples.push_back(Sample::new(time, &totals.since(&self.totals), interval));
+        self.samples.push_back(Sample::new(time, &reading.since(&self.reading), interval));
         self.samples.retain(|sample| time - sample.time <= CHART_WINDOW.as_secs_f64());
-        (self.totals, self.read_at) = (totals, now);
+        self.reading = reading;
+        self.read_at = now;
     }
 }
 
@@ -155,8 +191,19 @@ impl SampleSeries {
 mod tests {
     use super::*;
 
-    fn totals(successes: u64, errors: u64) -> TrafficTotals {
-        TrafficTotals { responses: [0, 0, successes, 0, 0, errors], ..TrafficTotals::default() }
+    fn totals(successes: u64, errors: u64) -> Reading {
+        let totals = TrafficTotals { responses: [0, 0, successes, 0, 0, errors], ..TrafficTotals::default() };
+        Reading { totals, ..Reading::default() }
+    }
+
+    #[test]
+    fn unmatched_requests_are_4xx_even_if_another_host_has_left_the_report() {
+        let reading = |successes, hosts: &[(&str, u64)]| {
+            let hosts = hosts.iter().map(|(host, requests)| ((None, Some((*host).to_owned())), *requests));
+            Reading { unmatched: Unmatched(hosts.collect()), ..totals(successes, 0) }
+        };
+        let added = reading(30, &[("a", 15)]).since(&reading(10, &[("a", 5), ("gone", 100)]));
+        assert_eq!(added.responses, [0, 0, 20, 0, 10, 0]);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use portcullis_controller_core::FatalError;
 use portcullis_files::rules::{NOT_CHECKED, PROTECTION_NOT_CHECKED};
 
 use crate::offline::{ForCluster, Offline, ServingOptions};
-use crate::overview::backend_diagnostics;
+use crate::overview::{backend_diagnostics, traffic};
 use crate::render::{Paint, diagnostics_text, tally};
 use crate::{admin, lint};
 
@@ -60,6 +60,9 @@ impl Report {
         found.extend(expired.into_iter().map(|finding| offline.sources.with_position(finding)));
         found.retain(|finding| *finding.rule != lint::NO_ENDPOINTS);
         found.extend(backend_diagnostics(&offline, &live));
+        found.extend(
+            traffic::diagnostics(admin).into_iter().map(|finding| offline.sources.with_position(finding)),
+        );
         Ok(Self::new(sorted(found), &offline))
     }
 

@@ -7,14 +7,16 @@
 //! Read in this order: `input` (the two configurations), `entries` (which ports are compared), `changes` (the samples),
 //! `treatment` (what one side does with one), `verdict` (its groups, from `weakening`, `outages` and `exposure`), `settings`
 //! (its typed values, compared with `values` and `renames`), `undecided` (what is too costly to sample), `groups`, `output`,
-//! `requests`.
+//! `requests`, `history`.
 
 mod changes;
 mod entries;
 mod exposure;
 mod groups;
+mod history;
 mod host_owners;
 mod input;
+mod losses;
 mod outages;
 mod output;
 mod ports;

@@ -6,6 +6,7 @@ mod host_certificates;
 mod hostnames;
 mod namespace_budgets;
 mod request_buffers;
+mod route_annotations;
 mod rules;
 mod shadowed;
 mod taken_requests;
@@ -24,8 +25,9 @@ pub(crate) use client_ip::peer_address_on_envoy;
 pub(crate) use namespace_budgets::unlimited_on_envoy;
 pub(crate) use portcullis_controller_core::expiry::{EXPIRY_WARNING_SECONDS, is_automatic};
 pub(crate) use rules::{
-    BACKEND_DEGRADED, BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, EXTERNAL_OBJECT,
-    NO_ENDPOINTS, OBJECT_PROBABLY_MISSING, RULES,
+    BACKEND_DEGRADED, BACKEND_DOWN, BACKEND_UNKNOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON,
+    EXTERNAL_OBJECT, NO_ENDPOINTS, OBJECT_PROBABLY_MISSING, RULES, TRAFFIC_ERRORS, TRAFFIC_REFUSED,
+    TRAFFIC_UNMATCHED, TRAFFIC_WAITING,
 };
 
 /// Lints a resolved configuration. `now` is in seconds since the Unix epoch. See [`lint_ports`] for `known`.
@@ -38,6 +40,7 @@ pub(crate) fn lint(
     let ports = distinct_ports(&resolved.model);
     let mut found = lint_ports(&ports, store, now, known);
     found.extend(host_certificates::lint(&ports, store, resolved));
+    found.extend(route_annotations::lint(store));
     found.extend(unused::lint(store, resolved));
     found
 }

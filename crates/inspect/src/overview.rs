@@ -3,7 +3,7 @@
 //! An [`Overview`] is plain data without secrets. An [`Observer`] takes it from a running process, on request.
 //!
 //! Read in this order: `summary` (the types), `configuration` (what changes only with the configuration: `gateways`, `routes`,
-//! `policies`, `certificates`), `backends` (live health), `problems`, `observer`.
+//! `policies`, `certificates`), `backends` (live health), `traffic`, `problems`, `observer`.
 
 mod backends;
 mod certificates;
@@ -16,6 +16,7 @@ mod routes;
 mod summary;
 #[cfg(test)]
 mod tests;
+pub(crate) mod traffic;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -26,10 +27,11 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use portcullis_api::ObjectKey;
+pub use portcullis_controller_core::ConfigurationChange;
 use portcullis_controller_core::{FatalError, Snapshot, object_key};
 use portcullis_model::Origin;
 use portcullis_resolve::{Engine, Placement, Source};
-use portcullis_telemetry::EndpointsReport;
+use portcullis_telemetry::{EndpointsReport, TrafficCoverage};
 use serde_json::Value;
 
 pub use crate::effective_policies::{PolicyField, PolicySummary};
@@ -45,6 +47,7 @@ pub use summary::{
     GatewaySummary, Health, ListenerSummary, Mode, PolicyUse, Problem, ProtectionSummary, RouteSummary,
     RuleAction, RuleSummary,
 };
+pub use traffic::{READING_INTERVAL, TrafficProblem};
 
 /// The state of a gateway at one moment.
 #[derive(Clone)]
@@ -73,6 +76,8 @@ pub struct Overview {
     unhealthy: HashMap<Origin, Health>,
     configuration: Arc<Configuration>,
     live: Option<EndpointsReport>,
+    traffic_problems: Vec<TrafficProblem>,
+    traffic_coverage: Option<TrafficCoverage>,
 }
 
 impl Overview {
@@ -89,12 +94,14 @@ impl Overview {
         Overview::with_endpoints(offline, None)
     }
 
-    /// Like [`Self::of_offline`], with the endpoint states of the process with this admin address, if it knows them.
+    /// Like [`Self::of_offline`], with the endpoint states and the traffic problems of the process with this admin address,
+    /// if it knows them.
     ///
     /// # Errors
     /// If the admin endpoint cannot be queried.
     pub fn of_running(offline: &Offline, admin: SocketAddr) -> Result<Overview, FatalError> {
-        Ok(Overview::with_endpoints(offline, admin::known_endpoints(admin)?))
+        let overview = Overview::with_endpoints(offline, admin::known_endpoints(admin)?);
+        Ok(overview.with_traffic(traffic::fetch(admin), None))
     }
 
     fn with_endpoints(offline: &Offline, live: Option<EndpointsReport>) -> Overview {
@@ -123,9 +130,43 @@ impl Overview {
             unhealthy: HashMap::new(),
             configuration,
             live,
+            traffic_problems: Vec::new(),
+            traffic_coverage: None,
         };
         overview.unhealthy = problems::unhealthy_objects(&overview);
         overview
+    }
+
+    fn with_traffic(mut self, found: Vec<TrafficProblem>, coverage: Option<TrafficCoverage>) -> Overview {
+        self.traffic_coverage = coverage;
+        if !found.is_empty() {
+            let added = found.iter().map(|found| found.problem.clone());
+            self.problems = problems::sorted(std::mem::take(&mut self.problems).into_iter().chain(added));
+            self.traffic_problems = found;
+            self.unhealthy = problems::unhealthy_objects(&self);
+        }
+        self
+    }
+
+    /// Those of [`Self::problems`] that traffic shows, with more about each.
+    pub fn traffic_problems(&self) -> &[TrafficProblem] {
+        &self.traffic_problems
+    }
+
+    /// What its traffic figures include. `None` without any.
+    pub fn traffic_coverage(&self) -> Option<&TrafficCoverage> {
+        self.traffic_coverage.as_ref()
+    }
+
+    /// A backend's health by its endpoints and by its traffic. One route of several does not make it fail.
+    pub fn backend_health(&self, backend: &BackendSummary) -> Health {
+        let own = self.traffic_problems.iter().filter(|found| found.backend.as_ref() == Some(&backend.id));
+        let by_traffic = own.map(|TrafficProblem { problem, .. }| {
+            let is_all_traffic =
+                backend.routes.len() == 1 || problem.object.as_ref() == Some(&backend.id.object);
+            if is_all_traffic { problem.health } else { Health::Degraded }
+        });
+        by_traffic.fold(backend.health, Health::max)
     }
 
     /// The health of any object. That of a route includes its backends, and that of a Gateway its listeners.

@@ -26,6 +26,10 @@ impl RunningView {
     /// string. Earlier releases respond with the statuses, which are no string.
     pub const IO_FAILURES_FORMAT: &str = "io-failures";
 
+    /// The `format` of [`Status`](Self::Status) that gives the problems that traffic shows, as a JSON list. Earlier releases
+    /// respond with the statuses, which are no such list.
+    pub const TRAFFIC_FORMAT: &str = "traffic";
+
     /// Asks the process with this admin address.
     ///
     /// # Errors

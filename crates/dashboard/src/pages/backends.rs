@@ -44,7 +44,7 @@ impl<'a> BackendRow<'a> {
     pub(super) fn new(context: &PageContext<'_>, backend: &'a BackendSummary) -> Self {
         let overview = context.overview;
         BackendRow {
-            badge: HealthBadge::labelled(backend.health),
+            badge: HealthBadge::of_backend(overview, backend),
             name: NameLink::backend(overview, &backend.id).text,
             kind: &backend.id.object.kind,
             readiness: readiness(backend),
@@ -60,7 +60,7 @@ impl<'a> BackendRow<'a> {
 pub(super) fn render(context: &PageContext<'_>) -> Response {
     let (overview, search) = (context.overview, context.parameters.search());
     let mut backends: Vec<_> = overview.backends.iter().filter(|one| search.matches(|| texts(one))).collect();
-    backends.sort_by_key(|backend| Reverse(backend.health));
+    backends.sort_by_cached_key(|backend| Reverse(overview.backend_health(backend)));
     let total = plural(backends.len(), "backend");
     let (backends, pager) = paginate(backends, PAGE_ROWS, context.parameters);
     let page = BackendsPage {

@@ -54,7 +54,7 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         layout: Layout { title: gateway.object.qualified_name().to_string(), ..context.layout("Overview") },
         gateway,
         badge: HealthBadge::labelled(overview.health(&gateway.object)),
-        problems: problems(overview, gateway),
+        problems: problems(context, gateway),
         search: context.parameters.get("q"),
         total,
         port_offset: overview.port_offset,
@@ -66,7 +66,8 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
 }
 
 /// Those of the Gateway, its ListenerSets and their certificates.
-fn problems<'a>(overview: &'a Overview, gateway: &GatewaySummary) -> ProblemList<'a> {
+fn problems<'a>(context: &PageContext<'a>, gateway: &GatewaySummary) -> ProblemList<'a> {
+    let overview = context.overview;
     let used = gateway
         .listeners
         .iter()
@@ -76,7 +77,7 @@ fn problems<'a>(overview: &'a Overview, gateway: &GatewaySummary) -> ProblemList
         .problems
         .iter()
         .filter(|one| one.object.as_ref().is_some_and(|object| objects.contains(object)));
-    ProblemList::grouped(overview, found.collect())
+    ProblemList::grouped(context, found.collect())
 }
 
 /// Such as `HTTPS :8443`, with the port that clients use. A listener that the port offset leaves without one has only its protocol.

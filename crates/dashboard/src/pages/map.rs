@@ -16,10 +16,11 @@ use super::PageContext;
 use super::gateway::protocol_and_port;
 use super::route::{action_text, backend_health, backend_shares};
 use crate::components::{HealthBadge, NameLink, readiness};
-use crate::figures::protection_kinds;
+use crate::figures::{protection_kinds, waiting};
 use crate::format::{count, counter};
 use crate::limits::{CELL_ITEMS, MAP_GATEWAYS, MAP_LISTENERS, MAP_ROUTES};
 use crate::paging::{Pager, paginate};
+use crate::traffic::RequestCounts;
 
 #[derive(Template)]
 #[template(path = "components/map.html")]
@@ -161,7 +162,10 @@ fn route_node(context: &PageContext<'_>, route: &RouteSummary) -> MapNode {
         let by = if guards.is_empty() { "" } else { " · guarded by " };
         detail = format!("{detail} · {}{by}{}", kinds.join(", "), guards.join(", "));
     }
-    let errors = context.counts(&route.object).errors;
+    let RequestCounts { errors, open, .. } = context.counts(&route.object);
+    if let Some(waiting) = waiting(open) {
+        detail = format!("{detail} · {waiting}");
+    }
     if errors > 0 {
         detail = format!("{detail} · {} × 5xx", counter(errors));
     }

@@ -44,10 +44,12 @@ impl HealthTally {
 
 pub(super) fn render(context: &PageContext<'_>) -> Response {
     let overview = context.overview;
+    let has_unread_proxies = overview.traffic_coverage().is_some_and(|coverage| !coverage.unread.is_empty());
     let page = OverviewPage {
         layout: context.layout("Overview"),
         badge: HealthBadge::icon(overview.problems.first().map_or(Health::Healthy, |worst| worst.health)),
         headline: match overview.problems.len() {
+            0 if has_unread_proxies => "No known problems".to_owned(),
             0 => "No problems".to_owned(),
             number => plural(number, "problem"),
         },
@@ -63,14 +65,18 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
                 "/ui/routes",
                 overview.routes.iter().map(|one| overview.health(&one.object)),
             ),
-            HealthTally::new("backend", "/ui/backends", overview.backends.iter().map(|one| one.health)),
+            HealthTally::new(
+                "backend",
+                "/ui/backends",
+                overview.backends.iter().map(|one| overview.backend_health(one)),
+            ),
             HealthTally::new(
                 "certificate",
                 "/ui/certificates",
                 overview.certificates.iter().map(|one| one.health),
             ),
         ],
-        problems: ProblemList::grouped(overview, overview.problems.iter().collect()),
+        problems: ProblemList::grouped(context, overview.problems.iter().collect()),
         charts: TrafficCharts::new(context, None),
         map: GatewayMap::new(context),
     };

@@ -27,7 +27,7 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         context.overview.problems.iter().filter(|one| search.matches(|| texts(one))).collect();
     let total = plural(found.len(), "problem");
     let (found, pager) = paginate(found, PAGE_ROWS, context.parameters);
-    let problems = ProblemList::whole(context.overview, found);
+    let problems = ProblemList::whole(context, found);
     let (layout, search) = (context.layout("Problems"), context.parameters.get("q"));
     response::html(StatusCode::OK, &ProblemsPage { layout, search, total, problems, pager })
 }

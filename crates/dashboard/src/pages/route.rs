@@ -57,7 +57,7 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         has_traffic: context.traffic.is_some(),
         explain_link: sample_url(overview, route).map(|url| link("/ui/explain", [("url", url.as_str())])),
         tap_link: can_tap.then(|| link("/ui/tap", [("route", name.as_str())])),
-        problems: problems(overview, route),
+        problems: problems(context, route),
         charts: TrafficCharts::new(context, Some(&route.object)),
         rules: route.rules.iter().map(|rule| rule_row(overview, rule)).collect(),
         backends: backends.map(|backend| BackendRow::new(context, backend)).collect(),
@@ -82,7 +82,7 @@ fn shares_of(rule: &RuleSummary) -> &[BackendShare] {
 
 pub(super) fn backend_health(overview: &Overview, share: &BackendShare) -> Health {
     let usable = overview.backend(&share.backend).filter(|_| share.error.is_none());
-    usable.map_or(Health::Failing, |backend| backend.health)
+    usable.map_or(Health::Failing, |backend| overview.backend_health(backend))
 }
 
 /// What a rule does instead of forwarding; empty if it forwards.
@@ -96,14 +96,15 @@ pub(super) fn action_text(action: &RuleAction) -> String {
 }
 
 /// Those of the route and of its backends.
-fn problems<'a>(overview: &'a Overview, route: &RouteSummary) -> ProblemList<'a> {
+fn problems<'a>(context: &PageContext<'a>, route: &RouteSummary) -> ProblemList<'a> {
+    let overview = context.overview;
     let objects: BTreeSet<_> =
         backend_shares(route).map(|share| &share.backend.object).chain([&route.object]).collect();
     let found = overview
         .problems
         .iter()
         .filter(|one| one.object.as_ref().is_some_and(|object| objects.contains(object)));
-    ProblemList::whole(overview, found)
+    ProblemList::whole(context, found)
 }
 
 fn rule_row<'a>(overview: &Overview, rule: &'a RuleSummary) -> RuleRow<'a> {

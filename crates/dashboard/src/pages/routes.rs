@@ -63,7 +63,7 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         "errors" => routes.sort_by_cached_key(|route| Reverse(context.counts(&route.object).errors)),
         _ => routes.sort_by_cached_key(|route| Reverse(context.overview.health(&route.object))),
     }
-    let (total, has_traffic) = (plural(routes.len(), "route"), context.traffic.is_some());
+    let (total, has_traffic) = (plural(routes.len(), "route"), context.has_route_traffic());
     let (routes, pager) = paginate(routes, PAGE_ROWS, parameters);
     let orders = ORDERS.into_iter().take(if has_traffic { ORDERS.len() } else { 2 });
     let page = RoutesPage {
@@ -102,6 +102,8 @@ fn row<'a>(context: &PageContext<'_>, route: &'a RouteSummary) -> RouteRow<'a> {
         matches: Excerpt::new(matches.into_iter(), CELL_ITEMS),
         backends: Excerpt::new(backends, CELL_ITEMS),
         protection: ProtectionCell::new(overview, route),
-        figures: context.figures(&Subject::Route(route.object.clone()), is_http_route(&route.object)),
+        figures: context
+            .figures(&Subject::Route(route.object.clone()), is_http_route(&route.object))
+            .filter(|_| context.has_route_traffic()),
     }
 }

@@ -1,4 +1,4 @@
-//! The live tap. The page is only its form and table; the script reads `/tap` and fills in the rows.
+//! The live tap. The page is only its form and table; the script reads `/tap` and `/tap/waiting`, and fills in the rows.
 
 use askama::Template;
 use http::StatusCode;
@@ -7,11 +7,13 @@ use super::{Layout, PageContext};
 use crate::response::{self, Response};
 
 /// The filters of `/tap`: the parameter, its label, and an example.
-const FILTERS: [(&str, &str, &str); 4] = [
+const FILTERS: [(&str, &str, &str); 6] = [
     ("host", "Host", "shop.example.com"),
     ("route", "Route", "namespace/name"),
+    ("backend", "Backend", "namespace/name"),
     ("path", "Path prefix", "/api"),
     ("status", "Status", "404 or 5xx"),
+    ("reason", "Reason", "rate_limited"),
 ];
 
 #[derive(Template)]
@@ -20,7 +22,7 @@ struct TapPage<'a> {
     layout: Layout,
     has_tap: bool,
     /// Each of [`FILTERS`] with its value.
-    filters: [(&'static str, &'static str, &'static str, &'a str); 4],
+    filters: [(&'static str, &'static str, &'static str, &'a str); 6],
 }
 
 pub(super) fn render(context: &PageContext<'_>) -> Response {

@@ -153,8 +153,7 @@ impl Configuration {
         }))
     }
 
-    #[cfg(test)]
-    pub(super) fn of_files(offline: Offline) -> Configuration {
+    pub(crate) fn of_files(offline: Offline) -> Configuration {
         Configuration {
             offline,
             is_for_cluster: false,
@@ -249,7 +248,7 @@ impl Configuration {
         self.model().ports.is_empty() && self.model().fleets.values().all(|ports| ports.is_empty())
     }
 
-    pub(super) fn model(&self) -> &Model {
+    pub(crate) fn model(&self) -> &Model {
         &self.offline.resolver.resolved().model
     }
 

@@ -56,8 +56,20 @@ rules! {
         "check that the application is running, and listens on the address and port of its endpoints";
     BACKEND_DEGRADED = "PC0731" Warning: "some endpoints of a backend are failing",
         "check the instances that the message names; the others take their requests";
+    BACKEND_UNKNOWN = "PC0732" Warning: "a backend was failing when it last got a request, and has had none since",
+        "send it a request, or give it an active health check";
+    TRAFFIC_ERRORS = "PC0750" Warning: "many requests get a 5xx status",
+        "the application's log explains its own errors, and the reason code those of the proxy";
+    TRAFFIC_REFUSED = "PC0751" Warning: "a limit of the proxy refuses many requests",
+        "find the clients that cause it, or raise the limit that the reason code names";
+    TRAFFIC_WAITING = "PC0752" Warning: "requests wait far longer than usual",
+        "check the application and what it depends on, and give the route a timeout";
+    TRAFFIC_UNMATCHED = "PC0753" Warning: "many requests match no rule",
+        "look for a route that was removed or narrowed; `portcullis explain URL` says why no rule matches";
     BUFFER_ABOVE_BUDGET = "PC0740" Warning: "the limit of requestBuffer is above the native proxy's default memory for bodies",
-        "lower it, and limit large uploads with --limit body-bytes, unless the proxy runs with a higher --limit copied-bytes";
+        "lower it, and limit large uploads with the route's annotation portcullis.dev/max-body-size, unless the proxy runs with a higher --limit copied-bytes";
+    ANNOTATION_WITHOUT_EFFECT = "PC0741" Warning: "an annotation for routes is misspelt or in the wrong place, so it has no effect",
+        "write it in metadata.annotations of each HTTPRoute or GRPCRoute that it is meant for";
     UNLIMITED_ON_ENVOY = "PC0802" Warning: "Envoy has no budgets for namespaces, so this policy can stall or end a proxy that others share",
         "unless you trust the namespace with that, give it a Gateway of its own, or use the native engine";
     PEER_ADDRESS_ON_ENVOY = "PC0803" Warning: "Envoy tells a gRPC authorization service the connection's peer, not the client of clientIPDetection",

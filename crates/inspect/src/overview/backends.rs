@@ -12,10 +12,13 @@ use portcullis_telemetry::{EndpointsReport, ReportedBackend, ReportedEndpoint};
 use super::configuration::ServedListeners;
 use super::{BackendId, BackendSummary, EndpointHealth, EndpointSummary, Health};
 use crate::Offline;
-use crate::lint::{BACKEND_DEGRADED, BACKEND_DOWN};
+use crate::lint::{BACKEND_DEGRADED, BACKEND_DOWN, BACKEND_UNKNOWN};
 
 /// The most endpoints that a message names.
 const MAX_LISTED: usize = 3;
+
+/// How long a failed attempt says that an endpoint is unreachable, in seconds.
+const FAILURE_LIFETIME: u64 = 60;
 
 const NO_ENDPOINTS_HINT: &str = "in a cluster, check that the Service selects pods that are ready; with files, add an \
                                  EndpointSlice with a ready address, or try run --echo";
@@ -109,6 +112,7 @@ fn live_state(endpoint: &ReportedEndpoint) -> EndpointHealth {
     match endpoint {
         ReportedEndpoint { unhealthy: true, .. } => EndpointHealth::Unhealthy,
         ReportedEndpoint { ejected_for_seconds: Some(_), .. } => EndpointHealth::Ejected,
+        ReportedEndpoint { seconds_since_failure: Some(FAILURE_LIFETIME..), .. } => EndpointHealth::Unknown,
         ReportedEndpoint { consecutive_failures: Some(_), .. } => EndpointHealth::Unreachable,
         ReportedEndpoint { state, .. } if state == "draining" => EndpointHealth::Draining,
         ReportedEndpoint { slow_start: true, .. } => EndpointHealth::SlowStart,
@@ -116,16 +120,15 @@ fn live_state(endpoint: &ReportedEndpoint) -> EndpointHealth {
     }
 }
 
+/// A backend is down if no endpoint is healthy, and at least one is known not to be.
 fn health(endpoints: &[EndpointSummary]) -> Health {
-    match failing(endpoints).count() {
-        all if all == endpoints.len() => Health::Failing,
-        0 => Health::Healthy,
-        _ => Health::Degraded,
-    }
+    let worst = endpoints.iter().map(|endpoint| endpoint.state.health()).max().unwrap_or(Health::Failing);
+    if failing(endpoints).count() == endpoints.len() { worst } else { worst.min(Health::Degraded) }
 }
 
+/// Including those that were failing when they were last tried.
 fn failing(endpoints: &[EndpointSummary]) -> impl Iterator<Item = &EndpointSummary> {
-    endpoints.iter().filter(|endpoint| endpoint.state.health() == Health::Failing)
+    endpoints.iter().filter(|endpoint| endpoint.state.health() != Health::Healthy)
 }
 
 /// The diagnostics of the backends that are down or degraded on a running proxy, for `check`.
@@ -167,6 +170,7 @@ fn finding(backend: &BackendSummary) -> Diagnostic {
         if failing > MAX_LISTED { format!(", and {} more", failing - MAX_LISTED) } else { String::new() };
     let (rule, verdict) = match health {
         Health::Failing => (&BACKEND_DOWN, "is down".to_owned()),
+        _ if backend.is_unknown() => (&BACKEND_UNKNOWN, "has had no request since it failed".to_owned()),
         Health::Degraded | Health::Healthy => {
             (&BACKEND_DEGRADED, format!("has lost {failing} of {} endpoints", endpoints.len()))
         }

@@ -1,12 +1,13 @@
-//! Takes overviews of the running process. It has no thread or timer: while nobody asks, it does nothing.
+//! Takes overviews of the running process. It has no thread or timer of its own.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use portcullis_controller_core::{ProcessReader, Snapshot};
-use portcullis_telemetry::{Traffic, TrafficReader};
+use portcullis_controller_core::{ChangeHistory, ConfigurationChange, ProcessReader, Snapshot};
+use portcullis_telemetry::{Traffic, TrafficReader, TrafficReport, TrafficReportReader};
 
+use super::traffic::{Moment, TrafficMonitor};
 use super::{Configuration, Overview};
 use crate::Offline;
 
@@ -20,6 +21,9 @@ const LIFETIME_PER_COST: u32 = 4;
 pub struct Observer {
     state: Mutex<ObserverState>,
     traffic: Option<TrafficReader>,
+    reports: Option<TrafficReportReader>,
+    monitor: Mutex<TrafficMonitor>,
+    changes: ChangeHistory,
 }
 
 struct ObserverState {
@@ -36,14 +40,25 @@ enum SnapshotSource {
 impl Observer {
     /// Observes the process that `process` reads.
     pub fn new(process: ProcessReader) -> Observer {
-        let (traffic, source) = (process.traffic(), SnapshotSource::Process(process));
-        Observer { traffic, state: Mutex::new(ObserverState { source, latest: None }) }
+        Observer {
+            traffic: process.traffic(),
+            reports: process.reports(),
+            monitor: Mutex::default(),
+            changes: process.changes(),
+            state: Mutex::new(ObserverState { source: SnapshotSource::Process(process), latest: None }),
+        }
     }
 
     /// Observes a configuration that is not served, so it has neither traffic nor live health.
     pub fn offline(offline: &Offline) -> Observer {
         let source = SnapshotSource::Offline(Arc::new(offline.snapshot()));
-        Observer { traffic: None, state: Mutex::new(ObserverState { source, latest: None }) }
+        Observer {
+            traffic: None,
+            reports: None,
+            monitor: Mutex::default(),
+            changes: ChangeHistory::default(),
+            state: Mutex::new(ObserverState { source, latest: None }),
+        }
     }
 
     /// A recent overview, or `None` until the first configuration is loaded. It blocks, so it must not be called on an async
@@ -55,18 +70,49 @@ impl Observer {
         if let Some((overview, _)) = state.latest.as_ref().filter(|(_, until)| started < *until) {
             return Some(Arc::clone(overview));
         }
-        let overview = Arc::new(state.take_overview()?);
+        let overview = Arc::new(self.add_traffic(state.take_overview()?));
         let lifetime = MIN_LIFETIME.max(started.elapsed() * LIFETIME_PER_COST);
         state.latest = Some((Arc::clone(&overview), Instant::now() + lifetime));
         Some(overview)
     }
 
-    /// The current totals by Gateway, route and backend. `None` unless requests pass through this process.
+    fn add_traffic(&self, overview: Overview) -> Overview {
+        if self.reports.is_none() {
+            return overview;
+        }
+        let monitor = self.monitor();
+        let problems = monitor.problems(&overview.configuration);
+        overview.with_traffic(problems, Some(monitor.coverage().clone()))
+    }
+
+    /// Reads the traffic of the process's proxies, if it has any. Overviews have the problems that these readings show, so
+    /// call it every [`READING_INTERVAL`](super::READING_INTERVAL). It blocks, as [`Self::overview`] does.
+    pub fn read_traffic(&self) -> Option<TrafficReport> {
+        let reports = self.reports.as_ref()?;
+        // Locked first, so that readings are recorded in their order.
+        let mut monitor = self.monitor();
+        let report = reports.read();
+        monitor.record(&report, Moment::now());
+        Some(report)
+    }
+
+    fn monitor(&self) -> MutexGuard<'_, TrafficMonitor> {
+        self.monitor.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The recent changes to the configuration, the newest first.
+    pub fn changes(&self) -> Vec<Arc<ConfigurationChange>> {
+        self.changes.read()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `read_traffic`")]
     pub fn traffic(&self) -> Option<Vec<Traffic>> {
         self.traffic.as_ref().map(TrafficReader::read)
     }
 
-    /// The source of [`Self::traffic`], for a thread that samples it.
+    #[doc(hidden)]
+    #[deprecated(note = "use `read_traffic`")]
     pub fn traffic_reader(&self) -> Option<TrafficReader> {
         self.traffic.clone()
     }

@@ -6,7 +6,10 @@ use std::collections::HashMap;
 use portcullis_api::{Diagnostic, FieldPath, Severity};
 use portcullis_model::Origin;
 
-use super::{BackendShare, CertificateSummary, Health, Overview, Problem, RouteSummary, RuleAction};
+use super::{
+    BackendShare, BackendSummary, CertificateSummary, Health, Overview, Problem, RouteSummary, RuleAction,
+    traffic,
+};
 use crate::lint::{BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, is_automatic};
 use crate::origin::origin;
 
@@ -66,7 +69,10 @@ pub(super) fn of_certificate_users(certificate: &CertificateSummary) -> Vec<Prob
 /// Worst first. Outages that began without an edit come before errors in the configuration, which may be many and old.
 pub(super) fn sorted(problems: impl Iterator<Item = Problem>) -> Vec<Problem> {
     let mut problems: Vec<Problem> = problems.collect();
-    let is_outage = |problem: &Problem| [BACKEND_DOWN.code, CERTIFICATE_EXPIRED.code].contains(&problem.code);
+    let is_outage = |problem: &Problem| {
+        [BACKEND_DOWN.code, CERTIFICATE_EXPIRED.code].contains(&problem.code)
+            || traffic::CODES.contains(&problem.code)
+    };
     problems.sort_by_key(|problem| (Reverse(problem.health), !is_outage(problem), problem.code));
     problems
 }
@@ -82,8 +88,16 @@ pub(super) fn unhealthy_objects(overview: &Overview) -> HashMap<Origin, Health> 
     let by_rules = overview.routes.iter().flat_map(|route| {
         route.rules.iter().map(move |rule| (&route.object, action_health(&rule.action, overview)))
     });
+    // An engine that does not count by route reports on the backend.
+    let by_backend_traffic = overview.traffic_problems.iter().flat_map(|found| {
+        let own =
+            found.backend.as_ref().filter(|backend| found.problem.object.as_ref() == Some(&backend.object));
+        let routes =
+            own.and_then(|backend| overview.backend(backend)).map_or(&[][..], |backend| &backend.routes);
+        routes.iter().map(|route| (route, Health::Degraded))
+    });
     let mut unhealthy: HashMap<Origin, Health> = HashMap::new();
-    for (object, health) in by_problems.chain(by_listeners).chain(by_rules) {
+    for (object, health) in by_problems.chain(by_listeners).chain(by_rules).chain(by_backend_traffic) {
         if health != Health::Healthy {
             unhealthy.entry(object.clone()).and_modify(|known| *known = health.max(*known)).or_insert(health);
         }
@@ -103,6 +117,9 @@ pub(super) fn worst_rule(route: &RouteSummary, overview: &Overview) -> Option<(H
             let shares = shares.map(|share| (share_health(share, overview), &share.backend));
             match shares.min_by_key(|(health, _)| Reverse(*health)) {
                 Some((Health::Failing, backend)) => format!("forwards to {backend}, which is down"),
+                Some((_, backend)) if overview.backend(backend).is_some_and(BackendSummary::is_unknown) => {
+                    format!("forwards to {backend}, whose state is unknown")
+                }
                 Some((_, backend)) => format!("forwards to {backend}, which has failing endpoints"),
                 None => "has no backend that takes traffic".to_owned(),
             }

@@ -192,6 +192,13 @@ pub struct BackendSummary {
     pub routes: Arc<[Origin]>,
 }
 
+impl BackendSummary {
+    /// Whether some endpoints were failing when they were last tried, and none is known to fail now.
+    pub fn is_unknown(&self) -> bool {
+        self.endpoints.iter().map(|endpoint| endpoint.state).max() == Some(EndpointHealth::Unknown)
+    }
+}
+
 /// An endpoint of a backend.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointSummary {
@@ -210,6 +217,8 @@ pub enum EndpointHealth {
     SlowStart,
     /// It is terminating, but still serves.
     Draining,
+    /// The last attempt to reach it failed, but that was long ago.
+    Unknown,
     /// The last attempt to reach it failed. It still gets requests.
     Unreachable,
     /// Outlier detection has ejected it.
@@ -225,6 +234,7 @@ impl EndpointHealth {
             Self::Ready => "ready",
             Self::SlowStart => "slow start",
             Self::Draining => "draining",
+            Self::Unknown => "unknown",
             Self::Unreachable => "unreachable",
             Self::Ejected => "ejected",
             Self::Unhealthy => "unhealthy",
@@ -235,6 +245,7 @@ impl EndpointHealth {
     pub const fn health(self) -> Health {
         match self {
             Self::Ready | Self::SlowStart | Self::Draining => Health::Healthy,
+            Self::Unknown => Health::Degraded,
             Self::Unreachable | Self::Ejected | Self::Unhealthy => Health::Failing,
         }
     }

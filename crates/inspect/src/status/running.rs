@@ -1,11 +1,13 @@
 //! What a running process responds to `status`.
 
+use std::net::SocketAddr;
+
 use portcullis_controller_core::conditions;
 use portcullis_files::rules::{IO_FAILING, NOT_WATCHED, UNREADABLE};
 use serde_json::Value;
 
 use super::{status_table, statuses_json_with_policies, statuses_text_with_policies};
-use crate::overview::Overview;
+use crate::overview::{Overview, traffic};
 use crate::render::{Paint, diagnostics_text};
 use crate::{EffectivePolicies, RunningView};
 
@@ -19,6 +21,7 @@ impl Overview {
             "table" => status_table(&items, self, Paint::PLAIN).into(),
             "text" => statuses_text_with_policies(&items, &policies(), Paint::PLAIN).into(),
             RunningView::IO_FAILURES_FORMAT => self.io_failures_text().into(),
+            RunningView::TRAFFIC_FORMAT => traffic::json(self.traffic_problems()),
             _ => statuses_json_with_policies(&items, &policies()),
         }
     }
@@ -28,4 +31,9 @@ impl Overview {
         let failures = self.admission().iter().filter(|found| rules.contains(&found.rule));
         diagnostics_text(&Vec::from_iter(failures.cloned()), Paint::PLAIN)
     }
+}
+
+/// The problems that the traffic of a running process shows, as `check` prints diagnostics. Conditions say nothing of them.
+pub fn traffic_problems_text(admin: SocketAddr, paint: Paint) -> String {
+    diagnostics_text(&traffic::diagnostics(admin), paint)
 }

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use portcullis_controller_core::conditions::{ObjectStatus, is_problem};
-use portcullis_telemetry::escape;
+use portcullis_telemetry::{UnreadProxy, escape};
 use serde_json::Value;
 
 use super::statuses::{addresses, list, reference_text, string};
 use crate::offline::ACME_CODES;
-use crate::overview::{Health, Overview, Problem};
+use crate::overview::{Health, Overview, Problem, traffic};
 use crate::render::Paint;
 
 /// How many healthy objects of a kind get a row. More would scroll the problems away.
@@ -75,7 +75,14 @@ pub fn status_table(items: &[ObjectStatus], overview: &Overview, paint: Paint) -
     for (kind, count) in healthy.into_iter().filter(|(_, count)| *count > MAX_HEALTHY_ROWS) {
         let _ = writeln!(text, "{:<8}  {kind}: {} more", paint.good("Healthy"), count - MAX_HEALTHY_ROWS);
     }
-    text + "\n" + &hints + &totals(&rows)
+    text + "\n" + &hints + &unread_proxies(overview) + &totals(&rows)
+}
+
+fn unread_proxies(overview: &Overview) -> String {
+    let unread = overview.traffic_coverage().map_or(&[][..], |coverage| &coverage.unread);
+    let Some(UnreadProxy { name, reason, .. }) = unread.first() else { return String::new() };
+    let note = format!("The traffic of {name}{} is not known: {reason}.", and_more(unread.len() - 1));
+    format!("{}\n", escape::line(&note))
 }
 
 /// The rows by object name, worst first. An object without a status has a row if it has a problem.
@@ -108,9 +115,12 @@ fn row_name(problem: &Problem) -> String {
     name.unwrap_or_else(|| "-".to_owned())
 }
 
-/// The worst problem, and those of ACME: they say why a certificate has expired.
+/// The worst problem; those of ACME, which say why a certificate has expired; and those of traffic.
 fn shown_problems<'p>(problems: &[&'p Problem]) -> Vec<&'p Problem> {
-    let causes = problems.iter().skip(1).filter(|problem| ACME_CODES.contains(&problem.code));
+    let causes = problems
+        .iter()
+        .skip(1)
+        .filter(|problem| ACME_CODES.contains(&problem.code) || traffic::CODES.contains(&problem.code));
     problems.first().into_iter().chain(causes).copied().take(MAX_ROW_PROBLEMS).collect()
 }
 

@@ -8,7 +8,9 @@ use clap::{Args, ValueEnum};
 use portcullis_controller::{FatalError, conditions};
 use portcullis_inspect::overview::Overview;
 use portcullis_inspect::render::{Paint, diagnostics_text};
-use portcullis_inspect::status::{status_table, statuses_json_with_policies, statuses_text_with_policies};
+use portcullis_inspect::status::{
+    status_table, statuses_json_with_policies, statuses_text_with_policies, traffic_problems_text,
+};
 use portcullis_inspect::{EffectivePolicies, Offline, RunningView, mesh_nodes_text};
 
 use crate::exit::{self, Outcome};
@@ -95,6 +97,7 @@ impl Status {
         print_notes(&offline, running.as_ref(), format);
         if let Some(admin) = self.admin {
             print_io_failures(admin);
+            print_traffic_problems(admin, format);
         }
         if paths.is_empty() && offline.resolver.engine().mesh.is_some() {
             self.print_mesh_nodes(format)?;
@@ -114,6 +117,7 @@ impl Status {
         if format != Format::Table {
             print_io_failures(admin);
         }
+        print_traffic_problems(admin, format);
         Ok(Outcome::Clean)
     }
 
@@ -132,6 +136,13 @@ impl Status {
 fn print_io_failures(admin: SocketAddr) {
     if let Ok(failures) = RunningView::Status.fetch(admin, &[("format", RunningView::IO_FAILURES_FORMAT)]) {
         output::print_error(failures.as_str().unwrap_or_default());
+    }
+}
+
+/// On standard error, unless the table has them.
+fn print_traffic_problems(admin: SocketAddr, format: Format) {
+    if format != Format::Table {
+        output::print_error(&traffic_problems_text(admin, Paint::stderr()));
     }
 }
 

@@ -1,5 +1,7 @@
 //! The dashboard, driven in Chromium. Every page that a test opens must be free of CSP violations and script errors.
 
+mod on_call;
+
 use portcullis_e2e::{Browser, DashboardSession, Engine, Engines, echo, http, manifests, ports};
 use portcullis_testkit::{CertificateBuilder, wait_for};
 use serde_json::json;
@@ -104,7 +106,10 @@ fn three_incidents_are_on_the_first_page_and_lead_to_their_details() {
         "{name: cart-v2}\nspec: {parentRefs: [{name: web}], ",
         "{name: cart-v2}\nspec: {",
     );
-    session.expect(".problems .tag", &["PC0710", "PC0730", "PC0417"]);
+    wait_for("the new problem, and that of the errors", || {
+        assert_eq!(send(&engines, "/shop"), 503);
+        session.texts(".problems .tag") == ["PC0710", "PC0730", "PC0750", "PC0417"]
+    });
 }
 
 #[test]
@@ -243,7 +248,7 @@ fn check_that_errors_are_noticed(session: &mut DashboardSession, engines: &Engin
 }
 
 #[test]
-fn with_envoy_the_pages_say_that_they_have_no_traffic() {
+fn with_envoy_the_pages_say_what_they_lack() {
     // Envoy is downloaded while there is a network.
     if portcullis_envoy::for_test().is_none() || Browser::ran_isolated() {
         return;
@@ -251,16 +256,15 @@ fn with_envoy_the_pages_say_that_they_have_no_traffic() {
     let Some(engines) = incidents(&[Engine::Envoy], "") else { return };
     let Some(mut session) = DashboardSession::start(&engines, Engine::Envoy) else { return };
     session.open("/ui/route?id=HTTPRoute/default/cart");
-    let reason =
-        "No traffic figures here. Envoy carries the traffic, and has the figures in its own statistics.";
-    session.expect("#traffic :is(p, figure), .controls a", &["Explain a request", reason]);
-    session.follow("Routes");
-    session.expect("thead th", &["Route", "Health", "Hostnames", "Matches", "Backends", "Protection"]);
+    session.expect(".controls a", &["Explain a request"]);
+    let missing = "Not available here: most reason codes; the age of waiting requests, which is estimated; the hosts of \
+                   unmatched requests.";
+    session.expect("#coverage p", &[missing]);
     assert_eq!(http::get(engines.process(Engine::Envoy).admin, "localhost", "/").unwrap().status, 302);
     session.follow("Tap");
     assert!(session.texts("main p")[0].starts_with("There is nothing to tap"));
     for (path, status) in
-        [("/ui", 302), ("/ui/traffic.json", 404), ("/ui/route?id=x", 404), ("/ui/explain?url=ftp://a", 400)]
+        [("/ui", 302), ("/ui/traffic.json", 200), ("/ui/route?id=x", 404), ("/ui/explain?url=ftp://a", 400)]
     {
         let response = http::get(engines.process(Engine::Envoy).admin, "localhost", path).unwrap();
         assert_eq!(response.status, status, "{path}");

@@ -1,0 +1,238 @@
+//! The recent changes to a process's configuration.
+//!
+//! Only the versions of the changed objects are kept, so a change costs what it touches. A view rebuilds an earlier
+//! configuration from the current one.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use portcullis_api::{Object, ObjectKey};
+use portcullis_store::{Change, Report, ReportKey, Store};
+
+/// The most changes that are kept.
+const MAX_CHANGES: usize = 100;
+/// The most changed objects that are kept, over all changes. The latest change is kept whatever its size.
+const MAX_OBJECTS: usize = 2_000;
+/// Edits within this long of a change's start belong to it, as do the objects of one `kubectl apply`.
+const MERGE_WITHIN: Duration = Duration::from_secs(2);
+
+/// Objects that changed together. It includes Secrets, so it has no `Debug`.
+#[derive(Clone)]
+pub struct ConfigurationChange {
+    /// Counts from 1.
+    pub number: u64,
+    /// When the process applied its first edit.
+    pub time: Timestamp,
+    /// The edit of each object.
+    pub edits: BTreeMap<ObjectKey, Edit>,
+}
+
+/// The change of one object.
+#[derive(Clone)]
+pub struct Edit {
+    before: Version,
+    after: Version,
+}
+
+/// What a store has of an object. An edit that admission rejects leaves a report, and may leave the previous object.
+#[derive(Clone, Default, PartialEq)]
+struct Version {
+    object: Option<Object>,
+    rejection: Option<Report>,
+}
+
+impl Edit {
+    /// What happened to the object, as one word.
+    #[must_use]
+    pub fn verb(&self) -> &'static str {
+        if self.after.rejection.is_some() {
+            "rejected"
+        } else if self.after.object.is_none() {
+            "removed"
+        } else if self.before == Version::default() {
+            "added"
+        } else {
+            "changed"
+        }
+    }
+}
+
+impl Version {
+    fn of(key: &ObjectKey, store: &Store) -> Version {
+        let rejection = store.report(&ReportKey::Refused(key.clone())).cloned();
+        Version { object: store.get(key).cloned(), rejection }
+    }
+
+    fn changes(&self, key: &ObjectKey) -> [Change; 2] {
+        let retraction = || Change::Retract(ReportKey::Refused(key.clone()));
+        [
+            self.object.clone().map_or_else(|| Change::Remove(key.clone()), Change::Put),
+            self.rejection.clone().map_or_else(retraction, Change::Report),
+        ]
+    }
+}
+
+impl ConfigurationChange {
+    /// Gives its objects the versions that they had before it.
+    pub fn undo(&self, store: &mut Store) {
+        store.apply(self.edits.iter().flat_map(|(key, edit)| edit.before.changes(key)));
+    }
+
+    /// Gives its objects the versions that they had after it.
+    pub fn redo(&self, store: &mut Store) {
+        store.apply(self.edits.iter().flat_map(|(key, edit)| edit.after.changes(key)));
+    }
+}
+
+/// A view's handle to the changes.
+#[derive(Clone, Default)]
+pub struct ChangeHistory(Arc<Mutex<VecDeque<Arc<ConfigurationChange>>>>);
+
+impl ChangeHistory {
+    /// The newest first. A change is the same allocation until another edit joins it.
+    #[must_use]
+    pub fn read(&self) -> Vec<Arc<ConfigurationChange>> {
+        self.changes().iter().cloned().collect()
+    }
+
+    fn changes(&self) -> MutexGuard<'_, VecDeque<Arc<ConfigurationChange>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner) // valid after every single change
+    }
+
+    fn add(&self, edits: BTreeMap<ObjectKey, Edit>, time: Timestamp) {
+        let mut changes = self.changes();
+        let is_recent = |latest: &ConfigurationChange| {
+            Duration::try_from(time.duration_since(latest.time)).is_ok_and(|age| age < MERGE_WITHIN)
+        };
+        if let Some(latest) = changes.front_mut().filter(|latest| is_recent(latest)) {
+            let mut merged = ConfigurationChange::clone(latest);
+            for (key, edit) in edits {
+                let before = merged.edits.remove(&key).map_or(edit.before, |earlier| earlier.before);
+                merged.edits.insert(key, Edit { before, after: edit.after });
+            }
+            *latest = Arc::new(merged);
+        } else {
+            let number = changes.front().map_or(1, |latest| latest.number + 1);
+            changes.push_front(Arc::new(ConfigurationChange { number, time, edits }));
+        }
+        let mut objects = 0;
+        let fitting = changes.iter().take(MAX_CHANGES).take_while(|change| {
+            objects += change.edits.len();
+            objects <= MAX_OBJECTS
+        });
+        let kept = fitting.count().max(1);
+        changes.truncate(kept);
+    }
+}
+
+/// The control loop's end.
+#[derive(Default)]
+pub struct ChangeRecorder {
+    /// Of every object, as it was last seen.
+    versions: HashMap<ObjectKey, Version>,
+    history: ChangeHistory,
+}
+
+impl ChangeRecorder {
+    /// The handle for views.
+    #[must_use]
+    pub fn history(&self) -> ChangeHistory {
+        self.history.clone()
+    }
+
+    /// Records the versions that `store` has of these objects as a change.
+    pub fn record<'k>(&mut self, keys: impl Iterator<Item = &'k ObjectKey>, store: &Store, time: Timestamp) {
+        let edits: BTreeMap<ObjectKey, Edit> =
+            keys.filter_map(|key| Some((key.clone(), self.update(key, store)?))).collect();
+        if !edits.is_empty() {
+            self.history.add(edits, time);
+        }
+    }
+
+    /// Notes their versions without recording a change, as for the first configuration.
+    pub fn skip<'k>(&mut self, keys: impl Iterator<Item = &'k ObjectKey>, store: &Store) {
+        for key in keys {
+            self.update(key, store);
+        }
+    }
+
+    fn update(&mut self, key: &ObjectKey, store: &Store) -> Option<Edit> {
+        let after = Version::of(key, store);
+        let before = if after == Version::default() {
+            self.versions.remove(key)
+        } else {
+            self.versions.insert(key.clone(), after.clone())
+        };
+        let before = before.unwrap_or_default();
+        (before != after).then_some(Edit { before, after })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portcullis_api::admission::admit;
+    use serde_json::json;
+
+    use super::*;
+
+    fn config_map(name: &str, value: &str) -> Object {
+        let metadata = json!({"name": name, "namespace": "default"});
+        let manifest =
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"a": value}});
+        admit(manifest).object.unwrap()
+    }
+
+    #[derive(Default)]
+    struct Process {
+        store: Store,
+        recorder: ChangeRecorder,
+    }
+
+    impl Process {
+        fn apply(&mut self, second: i64, changes: impl IntoIterator<Item = Change>) {
+            let set = self.store.apply(changes);
+            self.recorder.record(set.objects.iter(), &self.store, Timestamp::from_second(second).unwrap());
+        }
+
+        fn history(&self) -> Vec<String> {
+            let edits = |change: &ConfigurationChange| {
+                Vec::from_iter(change.edits.iter().map(|(key, edit)| format!("{} {}", key.name, edit.verb())))
+            };
+            let changes = self.recorder.history().read();
+            changes.iter().map(|change| format!("{}: {}", change.number, edits(change).join(", "))).collect()
+        }
+    }
+
+    #[test]
+    fn edits_that_come_together_are_one_change_which_can_be_undone() {
+        let mut process = Process::default();
+        process.apply(0, [Change::Put(config_map("a", "1"))]);
+        process.apply(10, [Change::Put(config_map("a", "2"))]);
+        process.apply(11, [Change::Put(config_map("a", "3")), Change::Put(config_map("b", "1"))]);
+        process.apply(12, [Change::Remove(config_map("b", "").key())]);
+        assert_eq!(process.history(), ["3: b removed", "2: a changed, b added", "1: a added"]);
+
+        for change in process.recorder.history().read().iter().take(2) {
+            change.undo(&mut process.store);
+        }
+        assert_eq!(Vec::from_iter(process.store.objects().cloned()), [config_map("a", "1")]);
+    }
+
+    #[test]
+    fn the_oldest_changes_go_beyond_either_limit_but_never_the_latest() {
+        let mut process = Process::default();
+        for second in 0..150 {
+            process.apply(10 * second, [Change::Put(config_map("a", &second.to_string()))]);
+        }
+        assert_eq!(process.history().len(), MAX_CHANGES);
+        let many = |count: usize, value| {
+            (0..count).map(move |name| Change::Put(config_map(&name.to_string(), value)))
+        };
+        process.apply(2_000, many(MAX_OBJECTS - 3, "1"));
+        assert_eq!(process.history().len(), 4);
+        process.apply(3_000, many(MAX_OBJECTS + 1, "2"));
+        assert_eq!(process.history().len(), 1);
+    }
+}

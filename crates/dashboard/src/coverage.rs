@@ -1,0 +1,42 @@
+//! What the traffic figures leave out, in words.
+
+use portcullis_inspect::overview::{Mode, Overview};
+use portcullis_telemetry::{MissingFigure, TrafficCoverage, UnreadProxy};
+
+use crate::format::{count, plural};
+use crate::limits::CELL_ITEMS;
+
+/// One sentence for the proxies that are counted, one for each that is not, and one for the missing figures.
+pub(crate) fn notes(overview: &Overview) -> Vec<String> {
+    let Some(TrafficCoverage { proxies, unread, missing }) = overview.traffic_coverage() else {
+        return Vec::new();
+    };
+    let mut notes = Vec::new();
+    if overview.mode == Mode::Fleets {
+        notes.push(format!("The figures are the sums of {}.", plural(*proxies, "proxy pod")));
+    }
+    notes.extend(unread.iter().take(CELL_ITEMS).map(unread_note));
+    if unread.len() > CELL_ITEMS {
+        notes.push(format!("Neither is that of {} more.", count(unread.len() - CELL_ITEMS)));
+    }
+    if !missing.is_empty() {
+        let figures: Vec<&str> = missing.iter().map(|figure| name(*figure)).collect();
+        notes.push(format!("Not available here: {}.", figures.join("; ")));
+    }
+    notes
+}
+
+fn unread_note(UnreadProxy { gateway, name, reason }: &UnreadProxy) -> String {
+    let gateway = gateway.as_ref().map(|gateway| format!(" of {gateway}")).unwrap_or_default();
+    format!("The traffic of {name}{gateway} is not included: {reason}.")
+}
+
+fn name(figure: MissingFigure) -> &'static str {
+    match figure {
+        MissingFigure::Routes => "figures by route",
+        MissingFigure::Latency => "latency",
+        MissingFigure::Reasons => "most reason codes",
+        MissingFigure::Waits => "the age of waiting requests, which is estimated",
+        MissingFigure::UnmatchedHosts => "the hosts of unmatched requests",
+    }
+}

@@ -1,0 +1,40 @@
+//! A change that a running process has applied, as `diff` would report it.
+
+use std::sync::Arc;
+
+use portcullis_controller_core::{ConfigurationChange, Snapshot};
+use portcullis_resolve::Source;
+use portcullis_store::Store;
+
+use super::{Configuration, Diff};
+use crate::Offline;
+use crate::overview::Overview;
+
+impl Diff {
+    /// Compares the configurations before and after the change `number` of `history`, which has the newest first. Both are
+    /// rebuilt from that of `overview`, and resolved. `None` if there is no such change.
+    pub fn of_change(overview: &Overview, history: &[Arc<ConfigurationChange>], number: u64) -> Option<Diff> {
+        let change = history.iter().find(|change| change.number == number)?;
+        let snapshot = overview.snapshot();
+        let mut store = snapshot.store.clone();
+        // The snapshot may be older than the latest changes.
+        for change in history.iter().rev() {
+            change.redo(&mut store);
+        }
+        for later in history.iter().take_while(|later| later.number > number) {
+            later.undo(&mut store);
+        }
+        let new = configuration(snapshot, store.clone());
+        change.undo(&mut store);
+        Some(Diff::between(&configuration(snapshot, store), &new))
+    }
+}
+
+fn configuration(snapshot: &Snapshot, store: Store) -> Configuration {
+    let offline = Offline::of_store(store, snapshot.engine.clone());
+    if snapshot.engine.source == Source::Files {
+        Configuration::of_files(offline)
+    } else {
+        Configuration::of_cluster_objects(offline)
+    }
+}

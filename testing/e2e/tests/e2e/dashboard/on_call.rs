@@ -1,0 +1,163 @@
+//! Faults that only traffic shows, and the changes before them.
+
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::net::{TcpListener, TcpStream};
+
+use portcullis_e2e::{Browser, DashboardSession, Engine, Engines, echo, http, manifests, program};
+use portcullis_testkit::wait_for;
+
+/// More than a problem needs.
+const REQUESTS: usize = 12;
+
+/// A gateway whose route `hanging` gets no response, `failing` gets 500, and `limited` may have one request an hour.
+fn faults(engine: Engine, hanging: &TcpListener) -> Option<Engines> {
+    let limit = "rateLimit: {local: {rules: [{limit: {requests: 1, unit: Hour}}]}}";
+    let rest = [
+        manifests::prefix("hanging", "/hanging", hanging.local_addr().unwrap().port()),
+        manifests::prefix("failing", "/failing", echo::spawn(|_| echo::response(500, "", ""))),
+        echo::service("app"),
+        manifests::route("cart", ""),
+        manifests::route("limited", ""),
+        manifests::policy("BackendTrafficPolicy", "HTTPRoute", "limited", limit),
+    ];
+    Engines::start_each(&[engine], |_| Vec::new(), |_, port| manifests::http_gateway(port) + &rest.concat())
+}
+
+fn send(engines: &Engines, engine: Engine, path: &str) {
+    for _ in 0..REQUESTS {
+        http::get(engines.address(engine), "a.test", path).unwrap();
+    }
+}
+
+/// Requests that wait for as long as the result is kept.
+fn hang(engines: &Engines, engine: Engine) -> Vec<TcpStream> {
+    let request = |_| {
+        let mut client = TcpStream::connect(engines.address(engine)).unwrap();
+        client.write_all(b"GET /hanging HTTP/1.1\r\nHost: a.test\r\n\r\n").unwrap();
+        client
+    };
+    (0..REQUESTS).map(request).collect()
+}
+
+/// The standard output and standard error of `status --admin`.
+fn status(engines: &Engines, engine: Engine, arguments: &[&str]) -> (String, String) {
+    let admin = engines.process(engine).admin.to_string();
+    let output = program::output([&["status", "--admin", &admin], arguments].concat());
+    (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
+}
+
+/// The state, object and code of each row of the table that has a traffic problem.
+fn traffic_rows(table: &str) -> Vec<String> {
+    let rows = table.lines().map(|line| line.split_whitespace().take(3).collect::<Vec<_>>());
+    rows.filter(|row| row.get(2).is_some_and(|code| code.starts_with("PC075")))
+        .map(|row| row.join(" "))
+        .collect()
+}
+
+#[test]
+fn faults_of_traffic_are_on_the_first_page_and_lead_to_their_requests() {
+    if Browser::ran_isolated() {
+        return;
+    }
+    let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
+    let engines = faults(Engine::Native, &hanging).unwrap();
+    let Some(mut session) = DashboardSession::start(&engines, Engine::Native) else { return };
+    session.open("/ui/");
+    session.expect("h1", &["No problems"]);
+    let waiting = hang(&engines, Engine::Native);
+    wait_for("the problems", || {
+        for path in ["/failing", "/limited"] {
+            send(&engines, Engine::Native, path);
+        }
+        session.texts(".problems .tag") == ["PC0750", "PC0751", "PC0752"]
+    });
+    let routes = ["failing", "limited", "hanging"].map(|name| format!("HTTPRoute default/{name}"));
+    assert_eq!(session.texts(".problems p a"), routes);
+
+    let expected = [
+        "Failing HTTPRoute/default/failing PC0750",
+        "Failing HTTPRoute/default/hanging PC0752",
+        "Failing HTTPRoute/default/limited PC0751",
+    ];
+    let file = engines.file(Engine::Native);
+    for files in [&[][..], &[file.to_str().unwrap()]] {
+        let (table, _) = status(&engines, Engine::Native, &[files, &["-o", "table"]].concat());
+        assert_eq!(traffic_rows(&table), expected, "{table}");
+        let (_, notes) = status(&engines, Engine::Native, &[files, &["-o", "json"]].concat());
+        assert_eq!(notes.matches("warning[PC075").count(), 3, "{notes}");
+    }
+
+    let admin = engines.process(Engine::Native).admin.to_string();
+    let checked = program::output(["check", file.to_str().unwrap(), "--admin", &admin]);
+    assert_eq!(String::from_utf8(checked.stdout).unwrap().matches("warning[PC075").count(), 3);
+
+    session.follow("HTTPRoute default/hanging");
+    session.expect(
+        "#backends :is([data-label=Health] .badge, [data-label='In flight'] div)",
+        &["failing", "12"],
+    );
+    session.follow("Show these requests");
+    session.expect("#waiting [data-label='Waits for']", &["response"; 10]);
+
+    drop(waiting);
+    session.open("/ui/route?id=HTTPRoute/default/hanging");
+    wait_for("the end of the wait", || {
+        session.texts(".problems .message").iter().all(|message| !message.contains("are waiting"))
+    });
+}
+
+#[test]
+fn an_edit_that_leaves_requests_unmatched_is_marked_and_explained() {
+    if Browser::ran_isolated() {
+        return;
+    }
+    let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
+    let engines = faults(Engine::Native, &hanging).unwrap();
+    let Some(mut session) = DashboardSession::start(&engines, Engine::Native) else { return };
+    session.open("/ui/changes");
+    session.expect(".empty", &["The configuration has not changed since this process started."]);
+    session.open("/ui/");
+    engines.replace_in_manifests("/cart", "/basket");
+    wait_for("the problem and the chart", || {
+        send(&engines, Engine::Native, "/cart");
+        let has_mark = session.evaluate("Boolean(document.querySelector('path.changes').getAttribute('d'))");
+        has_mark == true
+            && session.texts(".problems .tag, [data-series=rejections] .value") == ["PC0753", "100%"]
+    });
+    session.follow("What changed just before");
+    session.expect(".change li", &["changed HTTPRoute default/cart"]);
+    let [text] = &session.texts(".change pre")[..] else { panic!() };
+    assert!(text.starts_with("No longer served"), "{text}");
+    assert!(text.ends_with("Matches: 1 no longer served, 1 newly served."), "{text}");
+
+    // A later change leaves the comparison of the earlier one as it is, and the problem clears.
+    engines.replace_in_manifests("/basket", "/cart");
+    session.open("/ui/changes");
+    wait_for("both changes", || session.texts(".change pre").get(1) == Some(text));
+    session.open("/ui/");
+    wait_for("the end of the problem", || {
+        send(&engines, Engine::Native, "/cart");
+        session.texts("h1") == ["No problems"]
+    });
+}
+
+#[test]
+fn envoys_statistics_show_errors_refusals_waits_and_unmatched_requests() {
+    let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
+    let Some(engines) = faults(Engine::Envoy, &hanging) else { return };
+    let mut waiting = Vec::new();
+    wait_for("the problems", || {
+        for path in ["/failing", "/limited", "/nothing"] {
+            send(&engines, Engine::Envoy, path);
+        }
+        let (_, notes) = status(&engines, Engine::Envoy, &["-o", "json"]);
+        // From the first problem on, Envoy is known to be read.
+        if waiting.is_empty() && !notes.is_empty() {
+            waiting = hang(&engines, Engine::Envoy);
+        }
+        let codes = notes.lines().filter_map(|line| line.strip_prefix("warning[")?.get(..6));
+        let codes: BTreeSet<&str> = codes.collect();
+        if codes.iter().eq(&["PC0750", "PC0751", "PC0752", "PC0753"]) { Ok(()) } else { Err(notes) }
+    });
+}
