@@ -2,11 +2,17 @@
 groups:
   - name: portcullis-traffic
     rules:
+      # These four have the shares of the dashboard's problems PC0750 to PC0753.
       - alert: PortcullisRouteErrors
+        # Requests that end before a backend is chosen are a share of all of their route's.
         expr: |
-          sum by (job, gateway, route, backend) (rate(portcullis_http_requests_total{class="5xx"}[5m]))
-            / sum by (job, gateway, route, backend) (rate(portcullis_http_requests_total[5m]))
-            > 0.05
+          (
+            sum by (job, gateway, route, backend) (rate(portcullis_http_requests_total{class="5xx", backend!="none"}[5m]))
+              / sum by (job, gateway, route, backend) (rate(portcullis_http_requests_total[5m]))
+            or sum by (job, gateway, route, backend) (rate(portcullis_http_requests_total{class="5xx", backend="none"}[5m]))
+              / ignoring (backend) group_left sum by (job, gateway, route) (rate(portcullis_http_requests_total[5m]))
+          ) >= 0.05
+            and sum by (job, gateway, route, backend) (increase(portcullis_http_requests_total{class="5xx"}[5m])) >= 10
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -14,6 +20,44 @@ groups:
           description: >-
             {{ $value | humanizePercentage }} of the requests of {{ $labels.route }} on {{ $labels.gateway }} to backend
             {{ $labels.backend }} get a 5xx status. `portcullis tap --status 5xx` shows why.
+      - alert: PortcullisRouteRefusals
+        expr: |
+          sum by (job, gateway, route) (rate(portcullis_http_refusals_total[5m]))
+            / sum by (job, gateway, route) (rate(portcullis_http_requests_total[5m])) >= 0.2
+            and sum by (job, gateway, route) (increase(portcullis_http_refusals_total[5m])) >= 10
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A limit of the proxy refuses a fifth of a route's requests.
+          description: >-
+            {{ $value | humanizePercentage }} of the requests of {{ $labels.route }} on {{ $labels.gateway }} are refused.
+            The label `reason` of portcullis_http_refusals_total names the limit.
+      - alert: PortcullisRouteWaiting
+        # Long polls are overdue too, but they end well. Then the route is left to PortcullisRouteSlow.
+        expr: |
+          sum by (job, gateway, route, backend) (portcullis_http_requests_overdue) >= 3
+            unless sum by (job, gateway, route, backend) (increase(portcullis_http_request_duration_seconds_count[5m]))
+              - sum by (job, gateway, route, backend) (increase(portcullis_http_request_duration_seconds_bucket{le=~"5|5.0"}[5m]))
+              > sum by (job, gateway, route, backend) (increase(portcullis_http_requests_total{class=~"5xx|none"}[5m]) or 0 * portcullis_http_requests_overdue)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Requests are waiting for a response that does not come.
+          description: >-
+            {{ $value }} requests of {{ $labels.route }} on {{ $labels.gateway }} to backend {{ $labels.backend }} have
+            waited for over 5 seconds. `portcullis tap --waiting` lists them.
+      - alert: PortcullisUnmatchedRequests
+        expr: |
+          sum by (job, gateway) (increase(portcullis_http_unmatched_requests_total[5m])) >= 10
+            unless sum by (job, gateway) (rate(portcullis_http_unmatched_requests_total[5m]))
+              < 0.05 / 0.95 * sum by (job, gateway) (rate(portcullis_http_requests_total[5m]))
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: More than 5 % of a Gateway's requests match no rule.
+          description: >-
+            Requests to {{ $labels.gateway }} get 404 from the proxy. The dashboard names their hosts, and
+            `portcullis tap --unmatched` shows them.
       - alert: PortcullisRouteSlow
         expr: |
           histogram_quantile(0.95,

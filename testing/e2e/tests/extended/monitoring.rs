@@ -19,12 +19,21 @@ use serde_json::{Value, json};
 /// Prometheus starts to scrape after five seconds, and a rate needs two samples.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The path of each route and its status. There is room for a series for all but the last.
-const REQUESTS: [(&str, u16); 6] =
-    [("/healthy", 200), ("/dead", 503), ("/auth", 403), ("/limited", 500), ("/slow", 200), ("/extra", 200)];
+/// The path of each route and its status. There is room for a series for all but the last: the first needs none, and the
+/// second two.
+const REQUESTS: [(&str, u16); 8] = [
+    ("/nothing", 404),
+    ("/busy", 429),
+    ("/healthy", 200),
+    ("/dead", 503),
+    ("/auth", 403),
+    ("/limited", 500),
+    ("/slow", 200),
+    ("/extra", 200),
+];
 
 /// The alerts that the faults must fire, with the values of [`LABELS`].
-const FIRING: [&str; 11] = [
+const FIRING: [&str; 13] = [
     "PortcullisAuthErrors proxy HTTPRoute/default/auth",
     "PortcullisCertificateExpiring proxy expired",
     "PortcullisConfigurationRejected proxy HTTPRoute",
@@ -35,12 +44,15 @@ const FIRING: [&str; 11] = [
     "PortcullisRateLimitErrors proxy HTTPRoute/default/limited",
     "PortcullisRouteErrors proxy HTTPRoute/default/dead Service/default/dead:80",
     "PortcullisRouteErrors proxy HTTPRoute/default/limited none",
+    "PortcullisRouteRefusals proxy HTTPRoute/default/busy",
     "PortcullisRouteSlow proxy HTTPRoute/default/slow Service/default/app:80",
+    "PortcullisUnmatchedRequests proxy",
 ];
 const LABELS: [&str; 6] = ["alertname", "job", "route", "backend", "secret", "kind"];
 
 /// The alerts that `monitoring/cluster_alerts.yaml` fires, each with the series that it reads.
-const UNIT_TESTED: [(&str, &str); 4] = [
+const UNIT_TESTED: [(&str, &str); 5] = [
+    ("PortcullisRouteWaiting", r#"portcullis_http_requests_overdue{route="HTTPRoute/default/healthy"}"#),
     ("PortcullisIoFailing", r#"portcullis_io_failures{job="proxy",operation="read_manifests"}"#),
     (
         "PortcullisOverloaded",
@@ -86,6 +98,7 @@ fn faults(port: u16, app: &Backend, closed: u16) -> String {
         route("invalid", "").replace("name: app", "name: missing"),
         secured_route("auth", "extAuth: {http: {backendRefs: [{name: dead, port: 80}]}}"),
         traffic_policy("limited", "rateLimit: {global: {rules: [{limit: {requests: 1, unit: Hour}}]}}"),
+        traffic_policy("busy", "rateLimit: {local: {rules: [{limit: {requests: 1, unit: Hour}}]}}"),
         traffic_policy("slow", "faultInjection: {delay: {fixedDelay: 1100ms}}"),
     ]
     .concat()
@@ -165,10 +178,12 @@ fn staged_faults_fire_exactly_their_alerts_and_every_dashboard_query_has_data() 
     let prometheus = Prometheus::start(folder.path(), &jobs, &rules_without_delay());
     let queries = dashboard_queries();
     assert_eq!(queries.len(), 27);
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    assert_eq!(http::get(address, "a.test", "/busy").unwrap().status, 200);
     let mut round = 0;
     wait_within(TIMEOUT, "the alerts fire and the queries have data", || {
         for (path, status) in REQUESTS {
-            let response = http::get(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), "a.test", path).unwrap();
+            let response = http::get(address, "a.test", path).unwrap();
             assert_eq!(response.status, status, "{path}");
         }
         round += 1; // an edit, so that there is a reconcile time

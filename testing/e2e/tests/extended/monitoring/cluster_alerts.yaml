@@ -37,3 +37,24 @@ tests:
           - {labels: '{alertname="PortcullisOverloaded", job="shedding"}', value: 1}
           - {labels: '{alertname="PortcullisEnvoyOverloaded", job="memory"}', value: 1}
           - {labels: '{alertname="PortcullisEnvoyOverloaded", job="connections"}', value: 1}
+  - interval: 1m
+    input_series:
+      - {series: 'portcullis_http_requests_overdue{job="hanging"}', values: 170+0x20}
+      - {series: 'portcullis_http_requests_overdue{job="few"}', values: 2+0x20}
+      - {series: 'portcullis_http_requests_overdue{job="long-polls"}', values: 170+0x20}
+      - {series: 'portcullis_http_request_duration_seconds_count{job="long-polls"}', values: 0+300x20}
+      - {series: 'portcullis_http_request_duration_seconds_bucket{job="long-polls", le="5.0"}', values: 0+10x20}
+      - {series: 'portcullis_http_requests_overdue{job="abandoned"}', values: 170+0x20}
+      - {series: 'portcullis_http_request_duration_seconds_count{job="abandoned"}', values: 0+300x20}
+      - {series: 'portcullis_http_request_duration_seconds_bucket{job="abandoned", le="5.0"}', values: 0+0x20}
+      - {series: 'portcullis_http_requests_total{job="abandoned", class="none"}', values: 0+300x20}
+      - {series: 'portcullis_http_requests_total{job="quiet", class="5xx", backend="a"}', values: 0+1x20}
+      - {series: 'portcullis_http_requests_total{job="rare", class="5xx", backend="none"}', values: 0+10x20}
+      - {series: 'portcullis_http_requests_total{job="rare", class="2xx", backend="a"}', values: 0+1000x20}
+      - {series: 'portcullis_http_unmatched_requests_total{job="rare"}', values: 0+10x20}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="PortcullisRouteWaiting", job="hanging"}', value: 1}
+          - {labels: '{alertname="PortcullisRouteWaiting", job="abandoned"}', value: 1}
