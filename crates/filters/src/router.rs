@@ -49,6 +49,13 @@ impl RouterStep {
         Ok(())
     }
 
+    /// Whether it rewrites the host or the path.
+    #[inline]
+    #[must_use]
+    pub fn rewrites_url(&self) -> bool {
+        self.rewrite.hostname.is_some() || self.rewrite.path.is_some() || !self.dynamic_rewrites.is_empty()
+    }
+
     /// Whether it rewrites requests with regular expressions, and so needs a [`CpuLimit`].
     #[inline]
     #[must_use]

@@ -1,6 +1,8 @@
-//! The client of a running proxy's `/tap`: live requests, as JSON lines or as a [`TapTable`].
+//! The client of a running proxy's `/tap`: live requests, as JSON lines or as a [`TapTable`], and the
+//! [`WaitingRequests`].
 
 mod table;
+mod waiting;
 
 use std::io::{BufRead, BufReader, ErrorKind, Read};
 use std::net::SocketAddr;
@@ -8,8 +10,10 @@ use std::net::SocketAddr;
 use portcullis_controller_core::FatalError;
 use portcullis_telemetry::TapFilter;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
 pub use self::table::{TapTable, TappedRequest};
+pub use self::waiting::WaitingRequests;
 use crate::admin::AdminResponse;
 
 /// The most bytes of an error response that are shown.
@@ -53,9 +57,13 @@ impl TapClient {
         admin: SocketAddr,
         parameters: impl IntoIterator<Item = (&'p str, &'p String)>,
     ) -> Result<TapClient, FatalError> {
-        let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).finish();
+        let query = query(parameters);
         TapFilter::parse(&query).map_err(|error| FatalError::usage(error.to_string()))?;
-        let response = AdminResponse::get(admin, &format!("/tap?{query}")).map_err(|error| {
+        TapClient::get(admin, &format!("/tap?{query}"))
+    }
+
+    fn get(admin: SocketAddr, target: &str) -> Result<TapClient, FatalError> {
+        let response = AdminResponse::get(admin, target).map_err(|error| {
             let message = match error.kind() {
                 ErrorKind::ConnectionRefused => format!("nothing is listening at {admin}"),
                 _ => format!("cannot tap {admin}: {error}"),
@@ -73,6 +81,10 @@ impl TapClient {
     /// # Errors
     /// If the connection closes before [`TapEvent::End`], or the line is malformed.
     pub fn next_event(&mut self) -> Result<(TapEvent, String), FatalError> {
+        self.next_line()
+    }
+
+    fn next_line<T: DeserializeOwned>(&mut self) -> Result<(T, String), FatalError> {
         let (admin, mut line) = (self.admin, String::new());
         if self.lines.read_line(&mut line).is_err() || !line.ends_with('\n') {
             return Err(FatalError::new(format!("the connection to the proxy at {admin} was lost")));
@@ -84,6 +96,10 @@ impl TapClient {
             }
         }
     }
+}
+
+fn query<'p>(parameters: impl IntoIterator<Item = (&'p str, &'p String)>) -> String {
+    form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).finish()
 }
 
 /// The error for a response that is not a tap. Portcullis gives its reason in one line of text.

@@ -1,7 +1,7 @@
 //! The admin endpoint: `/metrics`, `/traffic`, `/endpoints`, `/mesh`, `/readyz` and `/livez`, on a thread that serves no
 //! traffic.
 //!
-//! `/tap` and `/ui/` are private: they respond only to clients that [`AdminAccess`](crate::AdminAccess) admits.
+//! `/tap`, `/tap/waiting` and `/ui/` are private: they respond only to clients that [`AdminAccess`](crate::AdminAccess) admits.
 
 mod compression;
 mod tap;
@@ -80,7 +80,10 @@ impl StreamingHandler for AdminHandler {
             redirect.headers_mut().insert(LOCATION, HeaderValue::from_static("/ui/"));
             return redirect.map(Body::Whole);
         }
-        let is_private = matches!(path, "/tap" | "/ui") || path.starts_with("/ui/");
+        if matches!(path, "/metrics" | "/traffic") {
+            self.0.surveys.recount().await;
+        }
+        let is_private = matches!(path, "/tap" | "/tap/waiting" | "/ui") || path.starts_with("/ui/");
         if !is_private || !matches!(request.head.method, Method::GET | Method::HEAD) {
             return self.public_response(&request).map(Body::Whole);
         }
@@ -89,6 +92,9 @@ impl StreamingHandler for AdminHandler {
         }
         if path == "/tap" {
             return tap::respond(&request, &self.0);
+        }
+        if path == "/tap/waiting" {
+            return tap::list_waiting(&request, &self.0).await.map(Body::Whole);
         }
         match self.0.ui.get() {
             Some(ui) => ui(request).await.map(Body::Whole),
@@ -159,11 +165,11 @@ fn hides_metrics(shared: &ProxyState) -> bool {
 /// A client that may not see the private pages learns no more than from `/metrics`, which names no host.
 fn traffic(request: &Request, shared: &ProxyState) -> (u16, &'static str, String) {
     if shared.options.admin_access.check(request).is_ok() {
-        json(serde_json::to_string(&report::read(shared)))
+        json(serde_json::to_string(&report::with_hosts(shared)))
     } else if hides_metrics(shared) {
         (404, TEXT, METRICS_DISABLED.into())
     } else {
-        json(serde_json::to_string(&report::read(shared).without_hosts()))
+        json(serde_json::to_string(&report::without_hosts(shared)))
     }
 }
 

@@ -7,7 +7,8 @@
 //! [`route`] (route matching), [`admission`] (load shedding), [`forwarding`] (the received forwarding headers),
 //! [`filters`] (the request hooks), [`reroute`] (recomputed routes),
 //! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in
-//! one task), [`response`] (sending responses and local replies), [`mirror`] (mirrored requests).
+//! one task), [`response`] (sending responses and local replies), [`mirror`] (mirrored requests), [`progress`] and
+//! [`unmatched`] (what views learn).
 
 mod admission;
 mod attempts;
@@ -23,6 +24,7 @@ mod identity;
 mod mirror;
 mod operators;
 mod outgoing;
+mod progress;
 mod relay;
 mod request_body;
 mod reroute;
@@ -33,6 +35,7 @@ mod session;
 mod stream_options;
 mod streaming_call;
 mod subrequest_client;
+mod unmatched;
 mod upgrades;
 pub(crate) mod websocket;
 
@@ -195,6 +198,9 @@ pub(crate) async fn run<D: Downstream>(
         if !exchange.filters.wants_redirect() || exchange.down.response_started() {
             let route = matched.map(|matched| (&**matched.listener, &**matched.entry));
             exchange.record.count_routed(ctx.worker, route);
+            if matches!(exchange.record.reason, Reason::NoRule | Reason::NoListener) {
+                unmatched::count(ctx, &exchange.scratch.request, exchange.record.started);
+            }
             return ended;
         }
         exchange.follow_redirect();
@@ -309,6 +315,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 self.apply_forwarded_host(entry.rule());
                 if let Some(hooks) = RequestHooks::before_forwarding(self.ctx, matched, &self.scratch.request)
                 {
+                    self.count_for_route(matched);
                     Box::pin(self.run_request_hooks(hooks)).await?;
                 }
                 let ctx @ ConnectionContext { client, worker, .. } = self.ctx;
@@ -321,7 +328,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                         false => spawn(),
                     }
                 }
-                match self.forward(policy, backend, prefix_len).await {
+                match self.forward(policy, backend, Some(matched)).await {
                     Ok(_) if self.filters.is_stopped() => {}
                     ended => return ended,
                 }
@@ -392,6 +399,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
     /// Sends the response for a failed request, if one is still possible. Returns the error that ended the request.
     async fn send_error(&mut self, RequestError { mut error, status }: RequestError) -> ProxyError {
         self.record.reason = error.reason;
+        self.record.is_server_error = status >= 500;
         if error.reason == Reason::Overloaded {
             self.down.on_shed();
         }

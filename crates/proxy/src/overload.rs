@@ -6,7 +6,7 @@
 //! [`ledger`], which says whose requests to reject or cancel. Connections without a request belong to no route, so
 //! [`idle`] ranks them by client address and age.
 //!
-//! Far from the limits, a request only enters and leaves its route's account.
+//! Far from the limits, a request only enters and leaves its route's account, and notes its [`progress`] there.
 
 mod accounts;
 mod descriptors;
@@ -15,6 +15,7 @@ mod ledger;
 mod manager;
 mod memory;
 mod pressure;
+mod progress;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -30,6 +31,7 @@ pub(crate) use self::descriptors::{CountedSocket, Descriptors};
 use self::ledger::Ledger;
 pub(crate) use self::manager::OverloadManager;
 use self::memory::{MemoryMonitor, MemorySample};
+pub(crate) use self::progress::{Activity, RequestDetails, RequestProgress, Wait};
 
 /// How often the limits are read again: a pod can be resized. Shedding has ended after this long without an action.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);

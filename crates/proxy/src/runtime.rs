@@ -18,7 +18,7 @@ use crate::listen::acceptor::Acceptor;
 use crate::listen::{AcceptedConnection, OpenPort};
 use crate::mesh::{PodCommand, Pods};
 use crate::shared::ProxyState;
-use crate::telemetry::export;
+use crate::telemetry::{answer_surveys, export};
 use crate::upstream::Cluster;
 use crate::worker::Worker;
 use crate::{accept, fetch, quic};
@@ -112,6 +112,7 @@ async fn run(index: usize, shared: Arc<ProxyState>, commands: mpsc::UnboundedRec
     tokio::task::spawn_local(close_wanted(Rc::clone(&worker), Rc::clone(&pods)));
     tokio::task::spawn_local(manage_overload(Rc::clone(&worker), Rc::clone(&pods)));
     tokio::task::spawn_local(Rc::clone(&worker).schedule_filters());
+    tokio::task::spawn_local(answer_surveys(Rc::clone(&worker)));
     let exporting = tokio::task::spawn_local(export(Rc::clone(&worker)));
     run_commands(Rc::clone(&worker), &pods, commands).await;
     worker.exports.close();

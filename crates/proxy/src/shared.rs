@@ -2,6 +2,7 @@
 
 mod limit_log;
 mod mesh;
+pub(crate) mod surveys;
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -12,14 +13,15 @@ use futures::future::BoxFuture;
 use portcullis_filters::StateRegistry;
 use portcullis_http_server::{Request, Response};
 use portcullis_telemetry::{
-    BuiltinLog, ConfiguredLogs, MeshReport, MetricFamily, NginxSeriesLimit, TrafficRegistry, WorkerMetrics,
-    XdsMetrics,
+    BuiltinLog, ConfiguredLogs, MeshReport, MetricFamily, NginxSeriesLimit, TrafficRegistry, UnmatchedCounts,
+    WorkerMetrics, XdsMetrics,
 };
 use tokio::sync::watch;
 
 pub(crate) use self::limit_log::ClosingLimit;
 use self::limit_log::LimitLog;
 use self::mesh::MeshState;
+use self::surveys::Surveys;
 use crate::listen::balance::WorkerBalancer;
 use crate::listen::connection_counts::ConnectionCounts;
 use crate::listen::exhaustion::FdExhaustion;
@@ -47,6 +49,8 @@ pub(crate) struct ProxyState {
     pub(crate) metrics: Vec<Arc<WorkerMetrics>>,
     /// Metrics by Gateway, route and backend.
     pub(crate) traffic: TrafficRegistry,
+    pub(crate) unmatched: UnmatchedCounts,
+    pub(crate) surveys: Surveys,
     /// The cap on the series of the `nginx_ingress_controller_*` metrics.
     pub(crate) nginx_series: NginxSeriesLimit,
     /// The counters of rules with a `routeStatName`, and those series.
@@ -115,6 +119,8 @@ impl ProxyState {
             ),
             metrics: (0..options.workers).map(|_| Arc::default()).collect(),
             traffic: TrafficRegistry::new(options.workers, options.limits.metric_series),
+            unmatched: UnmatchedCounts::default(),
+            surveys: Surveys::new(options.workers),
             nginx_series: NginxSeriesLimit::new(options.workers, options.limits.metric_series),
             balance: WorkerBalancer::new(options.workers),
             statistics: Arc::default(),

@@ -17,11 +17,11 @@ mod rule_series;
 mod rule_telemetry;
 mod secret_names;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use hashbrown::HashMap;
 use portcullis_filters::StateRegistry;
-use portcullis_model::{BindAddress, Model, Port, SecretParameters};
+use portcullis_model::{BindAddress, Model, Origin, Port, SecretParameters};
 use portcullis_routing::{ListenerTable, PortTable};
 
 pub(crate) use backend_options::BackendOptions;
@@ -86,9 +86,19 @@ pub(crate) struct ServedPort {
     /// One listener for each distinct combination of protocol, access logs and client certificate on this port.
     representatives: Port,
     secret_names: SecretNames,
+    sole_gateway: OnceLock<Option<Origin>>,
 }
 
 impl ServedPort {
+    /// The Gateway of its listeners, unless they have several.
+    pub(crate) fn sole_gateway(&self) -> Option<&Origin> {
+        let find = || {
+            let mut gateways = self.table.listeners().into_iter().map(|table| &table.listener().id.gateway);
+            gateways.next().filter(|first| gateways.all(|other| other == *first)).cloned()
+        };
+        self.sole_gateway.get_or_init(find).as_ref()
+    }
+
     /// The listener with the highest precedence.
     pub(crate) fn first_listener(&self) -> Option<&Arc<portcullis_model::Listener>> {
         self.representatives.listeners.first()

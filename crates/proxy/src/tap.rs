@@ -10,6 +10,7 @@ use std::task::{Context, Poll, Waker};
 
 use arc_swap::ArcSwap;
 use futures::Stream;
+use portcullis_model::WeightedBackend;
 use portcullis_telemetry::{RequestEntry, TapFilter};
 
 use crate::limits::Limits;
@@ -85,11 +86,14 @@ impl Taps {
         self.disabled.get_or_init(|| explanation);
     }
 
+    /// Fails if this process has no tap.
+    pub(crate) fn check_enabled(&self) -> Result<(), TapError> {
+        self.disabled.get().map_or(Ok(()), |explanation| Err(TapError::Disabled(explanation)))
+    }
+
     /// Opens a tap, which gets the requests that start from now on.
     pub(crate) fn subscribe(self: &Arc<Self>, filter: TapFilter) -> Result<Subscription, TapError> {
-        if let Some(explanation) = self.disabled.get() {
-            return Err(TapError::Disabled(explanation));
-        }
+        self.check_enabled()?;
         let end = lock(&self.end);
         if self.open.load().len() >= self.max_taps {
             return Err(TapError::TooMany(self.max_taps));
@@ -106,9 +110,16 @@ impl Taps {
     }
 
     /// Queues a request's line for each tap that selects it. `render` is called only if one of them has room.
-    pub(crate) fn publish(&self, entry: &RequestEntry<'_>, render: impl Fn() -> String) {
+    pub(crate) fn publish(
+        &self,
+        entry: &RequestEntry<'_>,
+        backend: Option<&WeightedBackend>,
+        render: impl Fn() -> String,
+    ) {
+        let backend = backend.map(|backend| (&backend.origin, backend.port));
+        let selects = |filter: &TapFilter| filter.matches(entry) && filter.matches_backend(backend);
         let mut line = None;
-        for tap in self.open.load().iter().filter(|tap| tap.filter.matches(entry)) {
+        for tap in self.open.load().iter().filter(|tap| selects(&tap.filter)) {
             // The line is rendered outside the lock, which other workers wait for.
             let has_room = lock(&tap.queue).lines.len() < self.queue_bytes;
             let line = has_room.then(|| &*line.get_or_insert_with(&render));

@@ -9,8 +9,10 @@ mod nginx_metrics;
 mod record;
 pub(crate) mod report;
 mod session;
+mod survey;
 mod tap;
 pub(crate) mod traffic;
+pub(crate) mod waiting;
 
 pub(crate) use connection::ConnectionLog;
 pub(crate) use date::http_date;
@@ -19,3 +21,4 @@ use export::with_exporter;
 pub(crate) use portcullis_telemetry::{L4Protocol, RequestId, RequestSummary};
 pub(crate) use record::{LogContext, Record};
 pub(crate) use session::SessionRecord;
+pub(crate) use survey::answer_surveys;

@@ -142,6 +142,16 @@ impl<T> ListenerTable<T> {
             .or_else(|| best_match(&self.hosts, request))
     }
 
+    /// Whether the listener or one of its routes has exactly this hostname, rather than a wildcard.
+    #[must_use]
+    pub fn names_host(&self, host: &str) -> bool {
+        let is_named =
+            |pattern: &HostPattern| matches!(pattern, HostPattern::Exact(name) if name.as_str() == host);
+        is_named(&self.listener.hostname)
+            || self.hosts.matching(host).any(|table| is_named(table.hostname()))
+            || self.calls.matching(host).any(|table| is_named(table.hostname()))
+    }
+
     /// The HTTPRoutes.
     pub(crate) fn hosts(&self) -> &TablesByHost<WithCatchAlls<PathTable<T>>> {
         &self.hosts

@@ -93,6 +93,13 @@ impl RequestSummary {
         ranges.map(|range: Range<usize>| self.text.get(range).unwrap_or_default())
     }
 
+    /// The method.
+    #[must_use]
+    pub fn method(&self) -> &str {
+        let [method, ..] = self.parts();
+        method
+    }
+
     /// The authority, with its port if the client sent one.
     #[must_use]
     pub fn authority(&self) -> &str {

@@ -36,11 +36,11 @@ pub use entry::{L4Protocol, RequestEntry, RequestSummary, SessionEntry, TlsFinge
 pub use in_flight::InFlightRequest;
 pub use mesh::{MeshReport, PodState, ReportedPod};
 pub use metrics::{
-    ControllerMetrics, Counter, Decision, Decisions, Durations, MetricFamily, MetricSources,
-    NginxMetricSources, NginxPathKey, NginxPathSeries, NginxRequest, NginxSeriesLimit, OverloadAction,
-    OverloadReport, RequestOutcome, Resource, RouteCounters, SeriesSlot, StatusWriteMetrics, Traffic,
-    TrafficCounters, TrafficKey, TrafficRegistry, TrafficTotals, WorkerMetrics, XdsMetrics,
-    encode_prometheus,
+    ControllerMetrics, Counter, Decision, Decisions, Durations, Fault, MetricFamily, MetricSources,
+    NginxMetricSources, NginxPathKey, NginxPathSeries, NginxRequest, NginxSeriesLimit, OpenKey,
+    OverloadAction, OverloadReport, RequestOutcome, Resource, RouteCounters, SeriesId, SeriesSlot,
+    StatusWriteMetrics, Traffic, TrafficCounters, TrafficKey, TrafficReading, TrafficRegistry, TrafficTotals,
+    UnmatchedCounts, WorkerMetrics, XdsMetrics, encode_prometheus,
 };
 pub use otlp::{Batch, Collector, ExportQueue, ExportTarget, Exporter, MetricReader};
 pub use request_id::RequestId;
@@ -49,7 +49,7 @@ pub use tap_filter::{TapFilter, TapFilterError};
 pub use trace::{RuleTracer, Trace};
 pub use traffic_reader::TrafficReader;
 pub use traffic_report::{
-    MissingFigure, OpenRequests, SeriesKey, SeriesReport, TrafficCoverage, TrafficReport, TrafficReportReader,
-    UnmatchedRequests, UnreadProxy,
+    MissingFigure, OpenRequests, SeriesKey, SeriesReport, TrafficCoverage, TrafficReport,
+    TrafficReportReader, UnmatchedRequests, UnreadProxy,
 };
 pub use writer::{Destination, LogWriter};

@@ -24,7 +24,7 @@ pub use overload::{OverloadAction, OverloadReport, Resource};
 pub use prometheus::encode_prometheus;
 pub use route::RouteCounters;
 pub use traffic::{
-    Decision, Decisions, RequestOutcome, SeriesSlot, Traffic, TrafficCounters, TrafficKey, TrafficRegistry,
-    TrafficTotals,
+    Decision, Decisions, Fault, OpenKey, RequestOutcome, SeriesId, SeriesSlot, Traffic, TrafficCounters,
+    TrafficKey, TrafficReading, TrafficRegistry, TrafficTotals, UnmatchedCounts,
 };
 pub use xds::XdsMetrics;

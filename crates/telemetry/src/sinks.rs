@@ -46,6 +46,12 @@ impl<C> Sinks<C> {
         self.logs.get_key_value(service).or_else(replacement)?.1.as_ref()
     }
 
+    /// Whether metrics are exported to any collector.
+    #[must_use]
+    pub fn exports_metrics(&self) -> bool {
+        !self.metrics.is_empty()
+    }
+
     fn for_metrics(listener: &Listener, open: OpenChannel<'_, C>) -> Sinks<C> {
         let metrics = listener.tuning.metric_sinks.iter().filter_map(|sink| {
             let target = ExportTarget {

@@ -2,25 +2,35 @@
 
 use std::ops::RangeInclusive;
 
-use portcullis_model::{HostPattern, Origin};
+use portcullis_model::{HostPattern, Origin, Reason};
 use portcullis_routing::Authority;
 
-use crate::RequestEntry;
+use crate::{RequestEntry, RequestSummary, SeriesKey};
 
-/// Selects requests by host, route, path and status. A request must match one value of each parameter that has any.
+/// Selects requests by host, route, backend, path, status and reason code. A request must match one value of each parameter
+/// that has any.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TapFilter {
     hosts: Vec<HostPattern>,
     routes: Vec<String>,
+    backends: Vec<BackendName>,
     path_prefixes: Vec<String>,
     statuses: Vec<RangeInclusive<u16>>,
+    reasons: Vec<Reason>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct BackendName {
+    name: String,
+    /// `None` for any.
+    port: Option<u16>,
 }
 
 /// Why a query is not a [`TapFilter`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TapFilterError {
     /// There is no such parameter.
-    #[error("unknown parameter {0:?}: expected host, route, path or status")]
+    #[error("unknown parameter {0:?}: expected host, route, backend, path, status or reason")]
     UnknownParameter(String),
     /// A value can match no request.
     #[error("invalid {parameter} {value:?}: expected {expected}")]
@@ -51,18 +61,39 @@ impl TapFilter {
         Ok(filter)
     }
 
+    /// Like [`parse`](Self::parse), for the requests that are waiting.
+    ///
+    /// # Errors
+    /// Also if there is a status or a reason, which those do not have yet.
+    pub fn parse_waiting(query: &str) -> Result<TapFilter, TapFilterError> {
+        let filter = TapFilter::parse(query)?;
+        let mut parameters = form_urlencoded::parse(query.as_bytes());
+        match parameters.find(|(name, value)| matches!(&**name, "status" | "reason") && !value.is_empty()) {
+            Some((parameter, value)) => Err(TapFilterError::InvalidValue {
+                parameter: parameter.into(),
+                value: value.into(),
+                expected: "none, because a waiting request has not ended",
+            }),
+            None => Ok(filter),
+        }
+    }
+
     fn add(&mut self, name: &str, value: &str) -> Result<(), TapFilterError> {
         let invalid =
             |expected| TapFilterError::InvalidValue { parameter: name.into(), value: value.into(), expected };
         match name {
-            "host" | "route" | "path" | "status" if value.is_empty() => {}
+            "host" | "route" | "backend" | "path" | "status" | "reason" if value.is_empty() => {}
             "host" => self
                 .hosts
                 .push(host(value).ok_or_else(|| invalid("a name such as app.example.com or *.example.com"))?),
-            "route" if value.split('/').count() <= 3 && !value.split('/').any(str::is_empty) => {
-                self.routes.push(value.into());
-            }
+            "route" if is_object_name(value) => self.routes.push(value.into()),
             "route" => return Err(invalid("NAME, NAMESPACE/NAME or KIND/NAMESPACE/NAME")),
+            "backend" => self
+                .backends
+                .push(BackendName::parse(value).ok_or_else(|| invalid("[[KIND/]NAMESPACE/]NAME[:PORT]"))?),
+            "reason" => {
+                self.reasons.push(reason(value).ok_or_else(|| invalid("a code such as connect_refused"))?)
+            }
             // The query is never matched: it may hold credentials.
             "path" if value.starts_with('/') && !value.contains('?') => self.path_prefixes.push(value.into()),
             "path" => return Err(invalid("a prefix that starts with / and has no query")),
@@ -74,19 +105,59 @@ impl TapFilter {
         Ok(())
     }
 
-    /// Whether the filter selects this request.
+    /// Whether the filter selects this request, apart from its backend, which an entry does not have.
     pub fn matches(&self, entry: &RequestEntry<'_>) -> bool {
+        is_empty_or_any(&self.statuses, |statuses| statuses.contains(&entry.status))
+            && is_empty_or_any(&self.reasons, |reason| *reason == entry.reason)
+            && self.matches_request(entry.summary, entry.route)
+    }
+
+    /// Whether the filter selects a request with this backend and port.
+    #[must_use]
+    pub fn matches_backend(&self, backend: Option<(&Origin, Option<u16>)>) -> bool {
+        is_empty_or_any(&self.backends, |wanted| {
+            backend.is_some_and(|(object, port)| {
+                is_named(object, &wanted.name) && (wanted.port.is_none() || wanted.port == port)
+            })
+        })
+    }
+
+    /// Whether the filter selects a waiting request, which is counted under `key`.
+    #[must_use]
+    pub fn matches_waiting(&self, summary: &RequestSummary, key: &SeriesKey) -> bool {
+        self.matches_backend(key.backend.as_ref().map(|(object, port)| (object, *port)))
+            && self.matches_request(Some(summary), key.route.as_ref())
+    }
+
+    fn matches_request(&self, summary: Option<&RequestSummary>, route: Option<&Origin>) -> bool {
         let has_host = |pattern: &HostPattern| {
-            let authority = entry.summary.and_then(|summary| Authority::parse(summary.authority()).ok());
+            let authority = summary.and_then(|summary| Authority::parse(summary.authority()).ok());
             authority.is_some_and(|authority| pattern.matches(&authority.host))
         };
-        let has_prefix =
-            |prefix: &String| entry.summary.is_some_and(|summary| summary.path().starts_with(prefix));
-        is_empty_or_any(&self.statuses, |statuses| statuses.contains(&entry.status))
-            && is_empty_or_any(&self.path_prefixes, has_prefix)
-            && is_empty_or_any(&self.routes, |name| entry.route.is_some_and(|route| is_named(route, name)))
+        let has_prefix = |prefix: &String| summary.is_some_and(|summary| summary.path().starts_with(prefix));
+        is_empty_or_any(&self.path_prefixes, has_prefix)
+            && is_empty_or_any(&self.routes, |name| route.is_some_and(|route| is_named(route, name)))
             && is_empty_or_any(&self.hosts, has_host)
     }
+}
+
+impl BackendName {
+    fn parse(text: &str) -> Option<BackendName> {
+        let (name, port) = match text.split_once(':') {
+            Some((name, port)) => (name, Some(port.parse().ok()?)),
+            None => (text, None),
+        };
+        is_object_name(name).then(|| BackendName { name: name.into(), port })
+    }
+}
+
+/// Whether it has the form `NAME`, `NAMESPACE/NAME` or `KIND/NAMESPACE/NAME`.
+fn is_object_name(text: &str) -> bool {
+    text.split('/').count() <= 3 && !text.split('/').any(str::is_empty)
+}
+
+fn reason(code: &str) -> Option<Reason> {
+    Reason::ALL.iter().copied().find(|reason| reason.as_str() == code)
 }
 
 fn is_empty_or_any<T>(values: &[T], matches: impl FnMut(&T) -> bool) -> bool {
@@ -110,8 +181,8 @@ fn statuses(text: &str) -> Option<RangeInclusive<u16>> {
     text.parse().ok().filter(|status| matches!(status, 0 | 100..=999)).map(|status| status..=status)
 }
 
-/// Whether `name` is the route's `NAME`, `NAMESPACE/NAME` or `KIND/NAMESPACE/NAME`.
-fn is_named(route: &Origin, name: &str) -> bool {
-    let parts = [&route.name, &route.namespace, &route.kind];
+/// Whether `name` is the object's `NAME`, `NAMESPACE/NAME` or `KIND/NAMESPACE/NAME`.
+fn is_named(object: &Origin, name: &str) -> bool {
+    let parts = [&object.name, &object.namespace, &object.kind];
     name.rsplit('/').zip(parts).all(|(given, part)| given.eq_ignore_ascii_case(part))
 }

@@ -23,23 +23,6 @@ pub struct TrafficReport {
     pub coverage: TrafficCoverage,
 }
 
-impl TrafficReport {
-    /// The report without the hosts of its unmatched requests, which are then counted by Gateway.
-    #[must_use]
-    pub fn without_hosts(mut self) -> TrafficReport {
-        let mut by_gateway = BTreeMap::new();
-        for UnmatchedRequests { gateway, requests, .. } in self.unmatched {
-            let sum: &mut u64 = by_gateway.entry(gateway).or_default();
-            *sum = sum.saturating_add(requests);
-        }
-        let sums = by_gateway.into_iter();
-        self.unmatched =
-            sums.map(|(gateway, requests)| UnmatchedRequests { gateway, host: None, requests }).collect();
-        self.coverage.missing.insert(MissingFigure::UnmatchedHosts);
-        self
-    }
-}
-
 /// What a series counts the requests of. A part is absent if the engine does not count by it, and all are absent for the
 /// requests beyond the limit on series.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -150,7 +133,7 @@ pub struct UnmatchedRequests {
     /// In lower case, without a port. Clients choose it. Absent for the hosts beyond the limit, and if the engine does not
     /// count by it.
     pub host: Option<String>,
-    /// How many there have been.
+    /// How many there have been. A host that has been idle for a minute may be dropped, and then starts again at zero.
     pub requests: u64,
 }
 

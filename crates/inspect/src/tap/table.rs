@@ -8,7 +8,7 @@ use crate::render::Paint;
 /// The columns between the duration and the request, and their initial widths in characters.
 const COLUMNS: [(&str, usize); 4] = [("REASON", 17), ("ROUTE", 20), ("BACKEND", 20), ("ENDPOINT", 15)];
 /// A column grows to at most this many characters. A longer value shifts only its own line.
-const MAX_WIDTH: usize = 48;
+pub(super) const MAX_WIDTH: usize = 48;
 
 /// The fields of a request's line that the table shows.
 #[derive(Debug, Default, Deserialize)]
@@ -115,11 +115,11 @@ impl TappedRequest {
 }
 
 /// `namespace/name` of `Kind/namespace/name`.
-fn without_kind(object: &str) -> &str {
+pub(super) fn without_kind(object: &str) -> &str {
     object.split_once('/').map_or(object, |(_, name)| name)
 }
 
-fn duration(millis: f64) -> String {
+pub(super) fn duration(millis: f64) -> String {
     if millis < 1000.0 { format!("{millis:.1}ms") } else { format!("{:.1}s", millis / 1000.0) }
 }
 

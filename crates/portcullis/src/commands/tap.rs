@@ -7,12 +7,14 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use portcullis_controller::FatalError;
 use portcullis_inspect::render::Paint;
-use portcullis_inspect::tap::{TapClient, TapEvent, TapTable};
+use portcullis_inspect::tap::{TapClient, TapEvent, TapTable, WaitingRequests};
 use portcullis_telemetry::escape;
 
 use crate::exit::Outcome;
 use crate::options::{DEFAULT_ADMIN, values};
 use crate::output::{self, Output};
+
+const UNMATCHED_REASONS: &str = "no_rule,no_listener";
 
 /// Stream live requests from a running native proxy, with the decisions made about each
 #[derive(Args, Debug)]
@@ -20,9 +22,11 @@ use crate::output::{self, Output};
   portcullis tap
   portcullis tap --host shop.localhost --status 5xx
   portcullis tap --route shop/cart --count 10 -o json
+  portcullis tap --waiting --backend cart
 
-A request is shown when it ends, if it matches every kind of filter that is given. In a cluster,
-first run kubectl port-forward to the admin port of a proxy's pod.")]
+A request is shown when it ends, if it matches every kind of filter that is given. For requests
+that hang, use --waiting. In a cluster, first run kubectl port-forward to the admin port of a
+proxy's pod.")]
 pub(crate) struct Tap {
     /// Admin address of the proxy
     #[arg(long, value_name = "HOST:PORT", default_value_t = DEFAULT_ADMIN, value_parser = values::resolved_address)]
@@ -33,12 +37,24 @@ pub(crate) struct Tap {
     /// Only requests that match this route (repeatable)
     #[arg(long, value_name = "[[KIND/]NAMESPACE/]NAME", value_parser = NonEmptyStringValueParser::new())]
     route: Vec<String>,
+    /// Only requests that go to this backend (repeatable)
+    #[arg(long, value_name = "[[KIND/]NAMESPACE/]NAME[:PORT]", value_parser = NonEmptyStringValueParser::new())]
+    backend: Vec<String>,
     /// Only requests whose path starts with this (repeatable)
     #[arg(long, value_name = "PREFIX", value_parser = NonEmptyStringValueParser::new())]
     path: Vec<String>,
     /// Only responses with this status or class, such as 404 or 5xx; 0 is no response (comma-separated)
     #[arg(long, value_name = "STATUS", value_parser = NonEmptyStringValueParser::new())]
     status: Vec<String>,
+    /// Only requests that end with this reason code, such as rate_limited (comma-separated)
+    #[arg(long, value_name = "CODE", value_parser = NonEmptyStringValueParser::new())]
+    reason: Vec<String>,
+    /// Only requests that match no rule; short for --reason no_rule,no_listener
+    #[arg(long, conflicts_with = "reason")]
+    unmatched: bool,
+    /// List the requests that are waiting for a response now, the oldest first, and exit
+    #[arg(long, conflicts_with_all = ["status", "reason", "unmatched"])]
+    waiting: bool,
     /// Exit after this many requests
     #[arg(short = 'n', long, value_name = "N")]
     count: Option<NonZeroU64>,
@@ -49,11 +65,34 @@ pub(crate) struct Tap {
 
 impl Tap {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let filters =
-            [("host", &self.host), ("route", &self.route), ("path", &self.path), ("status", &self.status)];
+        let unmatched = vec![UNMATCHED_REASONS.to_owned()];
+        let filters = [
+            ("host", &self.host),
+            ("route", &self.route),
+            ("backend", &self.backend),
+            ("path", &self.path),
+            ("status", &self.status),
+            ("reason", if self.unmatched { &unmatched } else { &self.reason }),
+        ];
         let parameters =
             filters.into_iter().flat_map(|(name, values)| values.iter().map(move |value| (name, value)));
-        let mut tap = TapClient::open(self.admin, parameters)?;
+        if self.waiting {
+            let limit = self.count.and_then(|count| usize::try_from(count.get()).ok()).unwrap_or(usize::MAX);
+            self.list(&WaitingRequests::read(self.admin, parameters, limit)?)
+        } else {
+            self.stream(TapClient::open(self.admin, parameters)?)
+        }
+    }
+
+    fn list(&self, requests: &WaitingRequests) -> Result<Outcome, FatalError> {
+        let text =
+            if self.output == Output::Text { requests.table(Paint::stdout()) } else { requests.json() };
+        output::print_if_open(&text)?;
+        output::print_error(&requests.notes());
+        Ok(Outcome::Clean)
+    }
+
+    fn stream(&self, mut tap: TapClient) -> Result<Outcome, FatalError> {
         output::print_error(&format!("Tapping {}. Press Ctrl-C to stop.\n", self.admin));
         let mut table = (self.output == Output::Text).then(|| TapTable::new(Paint::stdout()));
         let mut is_open = table.as_mut().map_or(Ok(true), |table| output::print_if_open(&table.heading()))?;

@@ -19,13 +19,14 @@ use super::deadlines::Deadlines;
 use super::endpoint::{Endpoint, Http1, Http2};
 use super::operators::modify_request;
 use super::relay::{Relay, RelayOutcome};
+use super::route::RouteMatch;
 use super::{
     ConnectionContext, Downstream, Exchange, ExchangeOutcome, Outgoing, RequestError, until_disconnected,
 };
 use crate::batching::{self, IoPolled};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Replay, Stage};
-use crate::overload::{Admission, cancellable};
+use crate::overload::{Activity, Admission, Wait, cancellable};
 use crate::reason::Reason;
 use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
 use crate::timer::with_timeout;
@@ -36,20 +37,24 @@ use crate::upstream::{
 };
 
 impl<D: Downstream> Exchange<'_, D> {
-    /// Sends a request to a backend and relays its response.
+    /// Sends a request to a backend and relays its response. The proxy's own requests have not `matched` a rule.
     pub(super) async fn forward(
         &mut self,
         rule: &RoutePolicy,
         backend: &Backend,
-        prefix_len: Option<usize>,
+        matched: Option<&RouteMatch<'_>>,
     ) -> Result<ExchangeOutcome, RequestError> {
-        self.record.backend = Some(backend.index);
+        self.set_backend(matched, backend.index);
         let cluster = match &backend.target {
             CompiledTarget::Cluster(cluster) => cluster,
             CompiledTarget::Fail(response) => return Err(response.into()),
         };
         let routers = [rule.filters.router(), backend.filters.router()];
         if routers.iter().any(Option::is_some) {
+            if routers.iter().flatten().any(|router| router.rewrites_url()) {
+                self.keep_details();
+            }
+            let prefix_len = matched.and_then(|matched| matched.prefix_len);
             let request = &mut self.scratch.request;
             let mut modify = || modify_request(routers, self.ctx.client, request, self.record, prefix_len);
             let modified = match routers.iter().flatten().any(|router| router.has_substitutions()) {
@@ -91,11 +96,12 @@ impl<D: Downstream> Exchange<'_, D> {
                 Next::Retry => {
                     self.ctx.worker.metrics.retries.add(1);
                     self.record.retries += 1;
+                    self.note_wait(Wait::Retry);
                     let cancelled = self.cancelled();
                     let waited = cancellable(cancelled, pin!(attempts.backoff(self.ctx, self.down))).await;
                     waited.map_err(|error| attempts.final_error(error))?;
                     if attempts.fail_over(self.ctx, &self.scratch.request, self.record).is_some() {
-                        self.record.backend = Some(attempts.backend.index);
+                        self.set_backend(matched, attempts.backend.index);
                         self.record.set_cluster(attempts.cluster);
                     }
                 }
@@ -141,7 +147,8 @@ impl<D: Downstream> Exchange<'_, D> {
             self.scratch.outgoing.keep_for_replay();
         }
         let target = attempts.target(self.ctx, &self.scratch.request)?;
-        if let Some(options) = &attempts.options {
+        if let Some(options) = attempts.options.as_ref().filter(|options| options.rewrites_host()) {
+            self.keep_details();
             options.rewrite_host(&mut self.scratch.request, &target.target);
         }
         self.record_attempt(&target);
@@ -175,6 +182,7 @@ impl<D: Downstream> Exchange<'_, D> {
             }
             // Boxed, so that it does not enlarge the task of every connection.
             None => {
+                self.note_wait(Wait::Connection);
                 let cancelled = self.cancelled();
                 let connecting = Box::pin(connect(self.ctx, self.down, &target, attempts, &deadlines));
                 cancellable(cancelled, connecting).await?
@@ -277,13 +285,14 @@ impl Attempt<'_> {
         Ok(Some(ExchangeOutcome::Responded))
     }
 
-    fn switched<D>(
+    fn switched<D: Downstream>(
         &self,
         exchange: &mut Exchange<'_, D>,
         stream: UpstreamStream,
         from_endpoint: InBuf,
     ) -> ExchangeOutcome {
         let timeouts = self.attempts.options.as_ref().map(|options| options.tunnel_timeouts(exchange.ctx));
+        exchange.note_activity(Activity::Running);
         let admission = exchange.admission.take().map(Box::new);
         ExchangeOutcome::Switched(stream, TunnelStart { from_endpoint, timeouts, admission })
     }

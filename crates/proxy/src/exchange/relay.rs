@@ -21,7 +21,7 @@ use super::{Downstream, Exchange, retry_triggers, websocket};
 use crate::batching;
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
-use crate::overload::Backlog;
+use crate::overload::{Activity, Backlog, Wait};
 use crate::reason::Reason;
 
 /// The transfer of an exchange's request and response, with one endpoint.
@@ -164,6 +164,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         {
             return Poll::Ready(self.on_request_error(client_closed));
         }
+        self.exchange.note_activity(self.activity(sending));
         let is_backlogged = sending == WaitingFor::Endpoint || receiving == WaitingFor::Client;
         let backlog = if is_backlogged { Backlog::Full } else { Backlog::Empty };
         if let Some(admission) = &self.exchange.admission
@@ -173,6 +174,19 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         }
         let client = (sending == WaitingFor::Client && !self.is_grpc_call) || receiving == WaitingFor::Client;
         self.poll_deadlines(cx, client, sending == WaitingFor::Endpoint)
+    }
+
+    /// What the request does while it is pending. `sending` is what its body waits for.
+    fn activity(&self, sending: WaitingFor) -> Activity {
+        match (self.state, sending) {
+            (State::Head, WaitingFor::Client) => Activity::Uploading,
+            (State::Head, WaitingFor::Endpoint) if !self.exchange.scratch.outgoing.is_bodiless() => {
+                Activity::Waiting(Wait::Send)
+            }
+            (State::Head, _) => Activity::Waiting(Wait::Response),
+            (State::SendHead, _) => Activity::Waiting(Wait::Filter),
+            _ => Activity::Running,
+        }
     }
 
     /// If a filter of the request body has ended the request, its response replaces the endpoint's.

@@ -18,6 +18,7 @@ use super::{Client, ConnectionContext, Downstream, Exchange, has_body};
 use crate::budget::Reservation;
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Stage};
+use crate::overload::Activity;
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::telemetry::{Record, http_date};
@@ -109,6 +110,7 @@ impl<D: Downstream> Exchange<'_, D> {
             let send = poll_fn(|cx| {
                 if !self.down.response_started() {
                     ready!(self.poll_send_head(cx, &mut options))?;
+                    self.note_activity(Activity::Running);
                 }
                 ready!(body.poll_write(cx, self))?;
                 self.down.poll_flush(cx)

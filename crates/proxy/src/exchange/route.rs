@@ -111,6 +111,18 @@ pub(super) fn find_listener<'s>(
     Ok(listener.listener())
 }
 
+/// A request's canonical host, which is empty if it is invalid, and its listener. For telemetry: it changes nothing.
+pub(super) fn host_and_listener<'s, 'h>(
+    ctx: &ConnectionContext<'s>,
+    head: &'h RequestHead,
+) -> (Cow<'h, str>, Option<&'s Arc<Listener>>) {
+    let authority =
+        text(head.authority().unwrap_or_default()).ok().and_then(|text| Authority::parse(text).ok());
+    let host = authority.map(|authority| authority.host).unwrap_or_default();
+    let listener = ctx.served.and_then(|served| listener(ctx, served, &host).ok());
+    (host, listener)
+}
+
 /// A request's canonical authority and path, and its listener.
 struct RequestTarget<'s, 'h> {
     authority: Authority<'h>,

@@ -51,6 +51,11 @@ impl<'r> StreamOptions<'r> {
         }
     }
 
+    /// Whether the Host depends on the endpoint.
+    pub(super) fn rewrites_host(&self) -> bool {
+        self.host_rewrite.is_some()
+    }
+
     /// Sets the Host for an attempt. An endpoint without a hostname gets the request's own.
     pub(super) fn rewrite_host(&self, request: &mut RequestHead, target: &Target) {
         if let Some(((rewrite, _), hostname)) = self.host_rewrite.as_ref().zip(target.hostname.as_ref()) {

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
 use std::future::poll_fn;
+use std::ops::Range;
 use std::pin::pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
@@ -13,6 +14,7 @@ use slab::Slab;
 
 use super::ledger::{Ledger, PARTS_PER_DESCRIPTOR, Usage};
 use super::manager::OverloadManager;
+use super::progress::RequestProgress;
 use crate::error::ProxyError;
 
 /// The memory of a request without its head and body: its task, its state and its sockets. In bytes.
@@ -84,7 +86,7 @@ struct Cap {
     resource: Resource,
 }
 
-struct OpenRequest {
+pub(super) struct OpenRequest {
     /// Later requests have higher ones.
     number: u64,
     head_bytes: usize,
@@ -93,9 +95,17 @@ struct OpenRequest {
     has_endpoint_socket: bool,
     is_cancelled: bool,
     waker: Option<Waker>,
+    pub(super) progress: RequestProgress,
 }
 
 impl OpenRequest {
+    /// Wakes its task to describe it, if it waits and has not done so.
+    pub(super) fn ask_for_details(&mut self) {
+        if self.progress.ask_for_details() {
+            self.waker.iter().for_each(Waker::wake_by_ref);
+        }
+    }
+
     fn usage(&self) -> Usage {
         if self.is_cancelled {
             return Usage::default(); // it ends when its task runs next
@@ -178,6 +188,18 @@ impl Account {
         holders.len()
     }
 
+    /// Visits the requests in a range of places. False if there are no further places.
+    pub(super) fn visit(&self, places: Range<usize>, mut visit: impl FnMut(&mut OpenRequest)) -> bool {
+        let mut requests = self.requests.borrow_mut();
+        let count = requests.capacity();
+        for place in places.start..places.end.min(count) {
+            if let Some(request) = requests.get_mut(place) {
+                visit(request);
+            }
+        }
+        places.end < count
+    }
+
     /// Frees spare memory. Returns whether the account is still needed.
     pub(super) fn sweep(&self) -> bool {
         let mut requests = self.requests.borrow_mut();
@@ -210,6 +232,7 @@ impl Admission {
             has_endpoint_socket: true,
             is_cancelled: false,
             waker: None,
+            progress: RequestProgress::default(),
         });
         Admission { manager: Rc::clone(manager), account, key }
     }
@@ -218,6 +241,14 @@ impl Admission {
     pub(crate) fn share_endpoint_socket(&self) {
         if let Some(request) = self.account.requests.borrow_mut().get_mut(self.key) {
             request.has_endpoint_socket = false;
+        }
+    }
+
+    /// Changes what is known about the request's progress.
+    #[inline]
+    pub(crate) fn update_progress(&self, update: impl FnOnce(&mut RequestProgress)) {
+        if let Some(request) = self.account.requests.borrow_mut().get_mut(self.key) {
+            update(&mut request.progress);
         }
     }
 

@@ -14,13 +14,13 @@ use portcullis_model::Origin;
 use portcullis_telemetry::{OverloadAction, Resource};
 use tokio::sync::Notify;
 
-use super::accounts::{Account, Admission, RequestCost};
+use super::accounts::{Account, Admission, OpenRequest, RequestCost};
 use super::descriptors::Descriptors;
 use super::idle::WaitingConnections;
 use super::ledger::{PARTS_PER_DESCRIPTOR, Usage};
 use super::memory::{MAX_SAMPLE_INTERVAL, MemorySample};
 use super::pressure::{CONNECTION_DESCRIPTORS, Level, MEMORY, REQUEST_DESCRIPTORS, WORTH_SHEDDING, share};
-use super::{OverloadState, lock};
+use super::{OverloadState, RequestProgress, lock};
 use crate::error::ProxyError;
 use crate::timer::{ClientHash, Wheel};
 
@@ -51,6 +51,10 @@ const HEAVY_CLIENT: usize = 25;
 
 /// With no more memory than this, in bytes, a few hundred slow clients could fill it with the kernel's socket buffers.
 const SMALL_MEMORY_LIMIT: usize = 1 << 30;
+
+/// A walk over the open requests looks at this many of an account's places at a time. It lets other tasks run after about
+/// as many requests.
+const VISITED_AT_ONCE: usize = 1024;
 
 /// The addresses of a route's namespace and name, which are cheaper to hash than their text. Its account keeps them
 /// allocated, so they cannot come to mean another route.
@@ -308,6 +312,37 @@ impl OverloadManager {
 
     fn schedule_now(&self) {
         self.schedule.set(Schedule { at: Instant::now(), ..self.schedule.get() });
+    }
+
+    /// Visits each open request, with the route or listener of its account. Other tasks run in between.
+    pub(crate) async fn visit_requests(&self, mut visit: impl FnMut(&Origin, &RequestProgress)) {
+        self.walk(|route, request| visit(route, &request.progress)).await;
+    }
+
+    /// Has the tasks of waiting requests put their details into their [`RequestProgress`].
+    pub(crate) async fn collect_details(&self) {
+        self.walk(|_, request| request.ask_for_details()).await;
+        tokio::task::yield_now().await; // tasks run in the order in which they were woken
+    }
+
+    async fn walk(&self, mut visit: impl FnMut(&Origin, &mut OpenRequest)) {
+        let accounts: Vec<_> = self.accounts.borrow().values().cloned().collect();
+        let mut visited = 0;
+        for account in accounts {
+            for first in (0..).step_by(VISITED_AT_ONCE) {
+                let has_more = account.visit(first..first + VISITED_AT_ONCE, |request| {
+                    visited += 1;
+                    visit(&account.route, request);
+                });
+                if visited >= VISITED_AT_ONCE {
+                    visited = 0;
+                    tokio::task::yield_now().await;
+                }
+                if !has_more {
+                    break;
+                }
+            }
+        }
     }
 
     /// Forgets routes without requests.

@@ -1,6 +1,6 @@
 //! Builds a [`Config`] from a model, sharing unchanged parts with the previous one.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use hashbrown::HashMap;
 use portcullis_filters::StateRegistry;
@@ -132,6 +132,7 @@ impl Builder {
             }),
             quic: representatives.serves_http3(),
             has_plaintext,
+            sole_gateway: OnceLock::new(),
             representatives,
             secret_names: previous.secret_names.update(&changes),
         })

@@ -31,6 +31,10 @@ pub(crate) async fn export(worker: Rc<Worker>) {
     while !queue.is_closed() {
         let _ = timeout(LINGER, queue.ready()).await; // send in either case
         if let Some(reader) = reader.as_mut().filter(|reader| reader.is_due() || queue.is_closed()) {
+            // The other workers may have stopped before the last export.
+            if worker.config().sinks().exports_metrics() && !queue.is_closed() {
+                worker.shared.surveys.recount().await;
+            }
             reader.export(worker.config().sinks(), queue, || metrics::collect(&worker.shared));
         }
         while in_flight.try_join_next().is_some() {}

@@ -11,7 +11,7 @@ pub(crate) fn render(shared: &ProxyState) -> String {
     encode_prometheus(&collect(shared)) + &nginx_metrics::render(shared)
 }
 
-/// The current value of every metric, summed over the workers.
+/// The current value of every metric, summed over the workers. Open requests are as those last counted them.
 pub(crate) fn collect(shared: &ProxyState) -> Vec<MetricFamily> {
     let config = shared.config();
     let listeners = config.ports.values().flat_map(|served| served.table.listeners());
@@ -36,7 +36,8 @@ pub(crate) fn collect(shared: &ProxyState) -> Vec<MetricFamily> {
     families.extend(shared.overload.report().families());
     let routes = shared.statistics.all::<StatName>();
     families.extend(MetricFamily::route_responses(routes.iter().map(|route| (&*route.key().0, &***route))));
-    families.extend(MetricFamily::of_traffic(&traffic::read(shared), shared.options.limits.metric_series));
+    families.extend(traffic::reading(shared).families(shared.options.limits.metric_series));
+    families.push(shared.unmatched.family());
     families.extend(shared.controller_metrics.get().into_iter().flat_map(|collect| collect()));
     families.extend(shared.cluster_sync.get().map(|read| MetricFamily::cluster_staleness(read().staleness)));
     families.extend(shared.mesh_report.get().map(|read| MetricFamily::mesh_pods(&read())));

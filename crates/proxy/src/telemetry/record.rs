@@ -10,8 +10,8 @@ use portcullis_http1::{Known, RequestHead, ResponseHead, Version};
 use portcullis_model::{Action, BindAddress, Listener, SecretParameters};
 use portcullis_routing::Entry;
 use portcullis_telemetry::{
-    ConfiguredLogs, Decisions, NginxRequest, RequestCapture, RequestEntry, RequestOutcome, RequestSummary,
-    Trace, WorkerMetrics,
+    ConfiguredLogs, Decisions, Fault, NginxRequest, RequestCapture, RequestEntry, RequestOutcome,
+    RequestSummary, Trace, WorkerMetrics,
 };
 
 use super::nginx_metrics::NginxContext;
@@ -52,6 +52,8 @@ pub(crate) struct Record {
     /// 0 until a response has started.
     pub(crate) status: u16,
     pub(crate) reason: Reason,
+    /// It ended with an error that calls for a 5xx status, whichever status the client got.
+    pub(crate) is_server_error: bool,
     /// Request body bytes.
     pub(crate) received: u64,
     /// Response body bytes.
@@ -115,6 +117,7 @@ impl Record {
             decisions: Decisions::default(),
             status: 0,
             reason: Reason::Ok,
+            is_server_error: false,
             received: 0,
             sent: 0,
             log_context: None,
@@ -144,6 +147,11 @@ impl Record {
         {
             let Record { status, received, sent, retries, decisions, .. } = *self;
             counters.count(&RequestOutcome { status, elapsed, received, sent, retries, decisions });
+            if self.reason != Reason::Ok
+                && let Some(fault) = Fault::of(self.reason, status, self.is_server_error)
+            {
+                counters.count_fault(fault);
+            }
         }
         if self.nginx.is_some() {
             self.count_as_nginx(worker, elapsed);
@@ -282,7 +290,7 @@ impl Record {
     /// Forgets the rule and the outcome of a request that is routed again.
     pub(crate) fn restart(&mut self) {
         (self.rule, self.cluster, self.endpoint, self.reason) = (None, None, None, Reason::Ok);
-        (self.backend, self.expands_headers) = (None, false);
+        (self.backend, self.expands_headers, self.is_server_error) = (None, false, false);
     }
 
     /// Prepares the logging of a request that could not be parsed.
@@ -340,8 +348,10 @@ impl Record {
 
     #[cold]
     fn publish(&self, tap: &TapContext, worker: &Worker) {
-        let (entry, rule) = (self.entry_with_pod(worker), self.rule.as_ref().map(|entry| entry.rule()));
-        worker.shared.taps.publish(&entry, || tap.line(&entry, rule.map(|rule| &**rule), self.backend));
+        let entry = self.entry_with_pod(worker);
+        let rule = self.rule.as_ref().map(|entry| &**entry.rule());
+        let backend = rule.zip(self.backend).and_then(|(rule, index)| rule.backends().get(index as usize));
+        worker.shared.taps.publish(&entry, backend, || tap.line(&entry, rule, backend));
     }
 
     /// The entry for the built-in access log and the tap, which name the client pod.

@@ -67,11 +67,15 @@ impl From<&FilterOutcome> for FilterField {
 }
 
 impl TapContext {
-    /// The JSON line, with its line feed. `backend` is the index of the selected one among the rule's.
-    pub(super) fn line(&self, entry: &RequestEntry<'_>, rule: Option<&Rule>, backend: Option<u32>) -> String {
+    /// The JSON line, with its line feed.
+    pub(super) fn line(
+        &self,
+        entry: &RequestEntry<'_>,
+        rule: Option<&Rule>,
+        backend: Option<&WeightedBackend>,
+    ) -> String {
         let millis = |at: Instant| (at - entry.started).as_micros() as f64 / 1000.0;
         let outcomes = self.filters.at_end(entry.reason);
-        let backend = rule.zip(backend).and_then(|(rule, index)| rule.backends().get(index as usize));
         let mut access_log = json_fields(entry);
         if let Some(Value::String(target)) = access_log.get_mut("path") {
             target.truncate(shown_length(target, rule));
@@ -79,7 +83,7 @@ impl TapContext {
         let line = RequestLine {
             access_log,
             rule_name: rule.and_then(|rule| rule.id.name.as_deref()),
-            backend: backend.map(backend_name),
+            backend: backend.map(|backend| backend_name(&backend.origin, backend.port)),
             error: failure(rule, backend).map(|failure| &*failure.message),
             filters: outcomes.iter().map(FilterField::from).collect(),
             ended_by: outcomes
@@ -128,6 +132,6 @@ fn failure<'r>(rule: Option<&'r Rule>, backend: Option<&'r WeightedBackend>) -> 
     }
 }
 
-fn backend_name(WeightedBackend { origin, port, .. }: &WeightedBackend) -> String {
+pub(super) fn backend_name(origin: &Origin, port: Option<u16>) -> String {
     port.map_or_else(|| origin.to_string(), |port| format!("{origin}:{port}"))
 }

@@ -1,13 +1,14 @@
 //! Metrics by Gateway, route and backend: finding a request's series, reading them, and freeing those of routes that
 //! are gone.
 
+use std::cell::LazyCell;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use portcullis_model::{Listener, Origin, Route};
 use portcullis_routing::Entry;
-use portcullis_telemetry::{Traffic, TrafficCounters, TrafficKey, TrafficReader};
+use portcullis_telemetry::{Traffic, TrafficCounters, TrafficKey, TrafficReader, TrafficReading};
 
 use crate::shared::ProxyState;
 use crate::tables::{self, CompiledRule, Config};
@@ -25,7 +26,7 @@ pub(crate) fn reader(shared: &Arc<ProxyState>) -> TrafficReader {
 
 /// This worker's counters for a rule's backend. Only the first request reads the listener and the route.
 #[inline]
-pub(super) fn counters<'s>(
+pub(crate) fn counters<'s>(
     worker: &'s Worker,
     listener: &tables::Listener,
     entry: &'s Entry<CompiledRule>,
@@ -55,7 +56,13 @@ fn key(
     }
 }
 
-pub(super) fn read(shared: &ProxyState) -> Vec<Traffic> {
+/// The series, with the open requests as the workers last counted them.
+pub(super) fn reading(shared: &ProxyState) -> TrafficReading {
+    prune(shared);
+    TrafficReading::new(&shared.traffic, shared.surveys.counts())
+}
+
+fn read(shared: &ProxyState) -> Vec<Traffic> {
     prune(shared);
     shared.traffic.read()
 }
@@ -65,7 +72,19 @@ pub(crate) async fn prune_periodically(shared: &ProxyState) {
     loop {
         tokio::time::sleep(PRUNE_INTERVAL).await;
         prune(shared);
+        prune_unmatched(shared);
     }
+}
+
+fn prune_unmatched(shared: &ProxyState) {
+    let config = shared.config();
+    let gateways = LazyCell::new(|| {
+        let listeners = config.ports.values().flat_map(|port| port.table.listeners());
+        listeners
+            .map(|table| &table.listener().id.gateway)
+            .collect::<HashSet<_, foldhash::fast::RandomState>>()
+    });
+    shared.unmatched.prune(Instant::now(), |gateway| gateways.contains(gateway));
 }
 
 fn prune(shared: &ProxyState) {

@@ -382,3 +382,25 @@ fn endpoints_are_listed_with_their_state() {
         expected["backends"].get(0)
     );
 }
+
+#[test]
+fn an_endpoint_is_listed_with_the_age_of_its_last_failure_until_it_responds() {
+    let (backend, hangs_up) = flaky_backend("web");
+    let (running, clock) = start(&gateway(&[backend.address]));
+    let age = || {
+        let report = running.proxy.endpoints().read().unwrap();
+        report
+            .backends
+            .iter()
+            .flat_map(|backend| &backend.endpoints)
+            .find_map(|one| one.seconds_since_failure)
+    };
+    hangs_up.store(true, Ordering::SeqCst);
+    for seconds in [70, 3] {
+        assert_eq!(failures(&running, "/", 1), 1);
+        clock.advance(Duration::from_secs(seconds));
+        assert_eq!(age(), Some(seconds));
+    }
+    hangs_up.store(false, Ordering::SeqCst);
+    assert_eq!((failures(&running, "/", 1), age()), (0, None));
+}

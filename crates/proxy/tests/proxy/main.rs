@@ -46,6 +46,7 @@ mod tls_routes;
 mod traffic_policy;
 mod udp;
 mod upstream_tls;
+mod waiting;
 mod websocket_streams;
 mod window_growth;
 mod workers;

@@ -1,11 +1,16 @@
 //! HTTP traffic by Gateway, route and backend.
 //!
 //! A *series* here is all counters of one such combination. `registry` creates, caps and frees them, `counters` is
-//! what a worker writes, and `families` turns readings into metrics.
+//! what a worker writes, with the `faults` among its requests, and `unmatched` has the requests of no series. A `reading`
+//! adds the requests in flight. `families` and `health_families` turn it into metrics.
 
 mod counters;
 mod families;
+mod faults;
+mod health_families;
+mod reading;
 mod registry;
+mod unmatched;
 
 use std::sync::Arc;
 
@@ -13,8 +18,15 @@ use portcullis_model::Origin;
 
 use super::histogram::{Durations, combine};
 pub use counters::{Decision, Decisions, RequestOutcome, TrafficCounters};
+pub use faults::Fault;
+pub use reading::{OpenKey, TrafficReading};
 pub(super) use registry::has_share;
 pub use registry::{SeriesSlot, TrafficRegistry};
+pub use unmatched::UnmatchedCounts;
+
+/// Identifies a series within its registry. It is cheaper to keep than a [`TrafficKey`], and is never used again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct SeriesId(u64);
 
 /// What a series counts the requests of.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

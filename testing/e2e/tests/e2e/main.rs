@@ -59,3 +59,4 @@ mod takeover;
 mod takeover_http3;
 mod tap;
 mod tls_options;
+mod traffic_report;

@@ -212,14 +212,14 @@ fn the_tap_hides_likely_credentials_that_the_access_log_shows() {
 
 #[test]
 fn a_request_must_match_one_value_of_each_filter() {
-    let fixture = Fixture::start(&[]);
+    let fixture = Fixture::start(&["--limit", "taps=12"]);
     let requests = [
         ("a.test", "/plain/1"),
         ("B.x.test:80", "/plain/2"),
         ("a.test", "/broken"),
         ("b.x.test", "/nothing"),
     ];
-    let cases: [(&str, &[&str]); 7] = [
+    let cases: [(&str, &[&str]); 11] = [
         ("--host *.x.test", &["/plain/2", "/nothing"]),
         ("--host b.X.test --route plain", &["/plain/2"]),
         ("--route default/broken --route other/plain", &["/broken"]),
@@ -227,6 +227,10 @@ fn a_request_must_match_one_value_of_each_filter() {
         ("--path /plain/2 --path /no", &["/plain/2", "/nothing"]),
         ("--status 5xx,404", &["/broken", "/nothing"]),
         ("--status 4xx", &["/nothing"]),
+        ("--backend gone", &["/broken"]),
+        ("--backend app:81,Service/default/gone:80", &["/broken"]),
+        ("--reason backend_invalid,no_rule", &["/broken", "/nothing"]),
+        ("--unmatched", &["/nothing"]),
     ];
     let taps = cases.map(|(filter, paths)| fixture.tap(&format!("{filter} -o json --count {}", paths.len())));
     let table = fixture.tap("--count 1");

@@ -12,6 +12,7 @@ use super::host::FilterHost;
 use crate::error::{ProxyError, Stage};
 use crate::exchange::request_body::FilteredRequestBody;
 use crate::exchange::{Downstream, Exchange};
+use crate::overload::Activity;
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::telemetry::Record;
@@ -36,6 +37,7 @@ pub(super) async fn receive<D: Downstream>(
         }
         replace(host, body)?;
     } else if !host.exchange.scratch.outgoing.is_buffered() {
+        host.note(Activity::Uploading);
         let buffered = host.exchange.buffer_body(limit).await;
         host.exchange.record.received = host.exchange.scratch.outgoing.body_bytes();
         buffered.map_err(|error| host.client_failed(error))?;
@@ -120,7 +122,10 @@ impl<D: Downstream> BodySource for FilterHost<'_, '_, D> {
             ctx.timer
                 .set(ingress_body_timeout(record).unwrap_or(ctx.worker.shared.options.limits.body_timeout));
         }
-        ready!(ctx.timer.poll_expired(cx));
+        if ctx.timer.poll_expired(cx).is_pending() {
+            self.note(Activity::Uploading);
+            return Poll::Pending;
+        }
         Poll::Ready(Err(self.client_failed(TIMEOUT)))
     }
 }

@@ -24,6 +24,7 @@ use crate::exchange::reroute::rematch;
 use crate::exchange::route::RouteMatch;
 use crate::exchange::streaming_call::CallHandle;
 use crate::exchange::{Downstream, Exchange, RequestError, until_disconnected};
+use crate::overload::{Activity, Wait};
 use crate::reason::Reason;
 use crate::shared::Phase;
 use crate::timer::Timer;
@@ -58,6 +59,13 @@ impl<'a, 'e, D> FilterHost<'a, 'e, D> {
     pub(super) fn client_failed(&mut self, error: ProxyError) -> Stop {
         self.client_error = Some(error);
         Stop::ClientFailed
+    }
+}
+
+impl<D: Downstream> FilterHost<'_, '_, D> {
+    /// Notes what the request does while a hook waits.
+    pub(super) fn note(&self, activity: Activity) {
+        self.exchange.note_filtering(self.hooks.matched.as_ref(), activity);
     }
 }
 
@@ -159,6 +167,7 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     async fn wait_for<T>(&mut self, future: impl Future<Output = T>) -> Result<T, Stop> {
+        self.note(Activity::Waiting(Wait::Filter));
         let output = until_disconnected(self.exchange.down, pin!(future)).await;
         output.map_err(|error| self.client_failed(error))
     }
@@ -209,6 +218,7 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
+        self.note(Activity::Waiting(Wait::Processor)); // other filters use `wait_for` or `send`
         self.exchange.down.poll_disconnected(cx).map(|error| self.client_failed(error))
     }
 
@@ -218,6 +228,8 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     async fn send(&mut self, subrequest: Subrequest) -> Result<Subresponse, Stop> {
         let reason = subrequest.failure_reason;
+        let wait = if reason == Reason::RateLimitFailed { Wait::RateLimit } else { Wait::Authorization };
+        self.note(Activity::Waiting(wait));
         // Boxed, so that filters that send nothing do not pay for the size of this future.
         Box::pin(subrequest::forward(self, subrequest)).await.map_err(|failure| {
             if failure.error.is_client_fault() {

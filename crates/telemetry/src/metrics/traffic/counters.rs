@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use portcullis_model::{FilterKind, ProtectionKind, Reason};
 
-use super::TrafficTotals;
+use super::faults::FaultCounts;
+use super::{Fault, SeriesId, TrafficTotals};
 use crate::metrics::Counter;
 use crate::metrics::counters::count;
 use crate::metrics::histogram::DurationHistogram;
@@ -92,8 +93,9 @@ pub struct RequestOutcome {
 
 /// One worker's counters of a series. They are aligned so that no two workers write to the same cache line.
 #[derive(Debug, Default)]
-#[repr(align(128))]
+#[repr(C, align(128))] // in this order, so that `series` shares a cache line with what each request writes
 pub struct TrafficCounters {
+    series: SeriesId,
     responses: [Counter; 6],
     received_bytes: Counter,
     sent_bytes: Counter,
@@ -101,9 +103,26 @@ pub struct TrafficCounters {
     retries: Counter,
     auth: [Counter; Decision::ALL.len()],
     rate_limit: [Counter; Decision::ALL.len()],
+    pub(super) faults: FaultCounts,
 }
 
 impl TrafficCounters {
+    pub(super) fn new(series: SeriesId) -> TrafficCounters {
+        TrafficCounters { series, ..TrafficCounters::default() }
+    }
+
+    /// The series that they belong to.
+    #[inline]
+    #[must_use]
+    pub fn series(&self) -> SeriesId {
+        self.series
+    }
+
+    /// Counts what went wrong with a request, in addition to [`count`](Self::count).
+    pub fn count_fault(&self, fault: Fault) {
+        self.faults.count(fault);
+    }
+
     /// Counts a request. Only their worker may call this.
     #[inline]
     pub fn count(&self, request: &RequestOutcome) {
@@ -140,8 +159,8 @@ mod tests {
 
     /// The manual states this size.
     #[test]
-    fn a_series_takes_768_bytes_per_worker() {
-        assert_eq!(size_of::<TrafficCounters>(), 768);
+    fn a_series_takes_896_bytes_per_worker() {
+        assert_eq!(size_of::<TrafficCounters>(), 896);
     }
 
     #[test]

@@ -1,8 +1,16 @@
 //! The metrics of the series: `portcullis_http_…{gateway,route,backend}`.
 
+use std::sync::Arc;
+
+use portcullis_model::Origin;
+
 use super::{Decision, Traffic, TrafficKey, TrafficTotals};
+use crate::SeriesKey;
 use crate::metrics::route::STATUS_CLASSES;
 use crate::metrics::{Labels, MetricFamily, MetricValue};
+
+const LABELS: [&str; 3] = ["gateway", "route", "backend"];
+const NONE: &str = "none";
 
 impl MetricFamily {
     /// The metrics by Gateway, route and backend, and how many of the `limit` series are in use.
@@ -86,30 +94,34 @@ impl Readings<'_> {
 }
 
 /// Objects are written as in the logs. Each has a slash, so none can be mistaken for `none` or `overflow`.
-fn labels(key: &TrafficKey) -> Labels {
-    let values = match key {
-        TrafficKey::Overflow => ["overflow"; 3].map(str::to_owned),
-        TrafficKey::Route { gateway, route, backend, .. } => {
-            let backend = match backend {
-                Some((object, Some(port))) => format!("{object}:{port}"),
-                Some((object, None)) => object.to_string(),
-                None => "none".to_owned(),
-            };
-            [format!("{}/{}", gateway.namespace, gateway.name), route.to_string(), backend]
-        }
+pub(super) fn labels(key: &TrafficKey) -> Labels {
+    let TrafficKey::Route { client_namespace, .. } = key else {
+        return LABELS.into_iter().map(|name| (name, "overflow".into())).collect();
     };
-    let mut labels: Labels =
-        ["gateway", "route", "backend"].into_iter().zip(values.map(Into::into)).collect();
-    if let TrafficKey::Route { client_namespace: Some(namespace), .. } = key {
-        labels.push(("client_namespace", namespace.to_string().into()));
+    let mut labels = labels_of(&key.clone().into());
+    if let Some(namespace) = client_namespace {
+        labels.push(("client_namespace", Arc::clone(namespace)));
     }
     labels
 }
 
+pub(super) fn labels_of(key: &SeriesKey) -> Labels {
+    let route = key.route.as_ref().map_or_else(|| NONE.to_owned(), Origin::to_string);
+    let backend = match &key.backend {
+        Some((object, Some(port))) => format!("{object}:{port}"),
+        Some((object, None)) => object.to_string(),
+        None => NONE.to_owned(),
+    };
+    let values = [gateway_label(key.gateway.as_ref()), route, backend];
+    LABELS.into_iter().zip(values.map(Into::into)).collect()
+}
+
+pub(super) fn gateway_label(gateway: Option<&Origin>) -> String {
+    gateway.map_or_else(|| NONE.to_owned(), |gateway| format!("{}/{}", gateway.namespace, gateway.name))
+}
+
 #[cfg(test)]
 mod tests {
-    use portcullis_model::Origin;
-
     use super::*;
     use crate::encode_prometheus;
 

@@ -3,11 +3,13 @@
 //! A compiled rule keeps its series in [`SeriesSlot`]s, so only a slot's first request takes the registry's lock. A
 //! rule that is compiled again has empty slots, and finds the same series by their keys.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use super::{Traffic, TrafficCounters, TrafficKey, TrafficTotals};
+use super::reading::SeriesReading;
+use super::{SeriesId, Traffic, TrafficCounters, TrafficKey, TrafficTotals};
+use crate::{OpenRequests, SeriesKey};
 
 /// The counters of each worker.
 type Series = Arc<[TrafficCounters]>;
@@ -20,6 +22,8 @@ pub struct TrafficRegistry {
     overflow: Series,
     /// Starts at 1, and increases whenever series are removed, so that slots that overflowed try again.
     epoch: AtomicU64,
+    /// The ID of the next series. That of the overflow series is 0.
+    next_id: AtomicU64,
 }
 
 #[derive(Debug)]
@@ -45,8 +49,9 @@ impl TrafficRegistry {
         TrafficRegistry {
             entries: Mutex::default(),
             limit,
-            overflow: new_series(workers),
+            overflow: new_series(workers, SeriesId(0)),
             epoch: AtomicU64::new(1),
+            next_id: AtomicU64::new(1),
         }
     }
 
@@ -74,8 +79,10 @@ impl TrafficRegistry {
             return &self.overflow;
         }
         let workers = self.overflow.len();
-        let entry =
-            entries.entry(key).or_insert_with(|| Entry { series: new_series(workers), examined_at: None });
+        let entry = entries.entry(key).or_insert_with(|| {
+            let id = SeriesId(self.next_id.fetch_add(1, Ordering::Relaxed));
+            Entry { series: new_series(workers, id), examined_at: None }
+        });
         entry.examined_at = None;
         slot.series.get_or_init(|| Arc::clone(&entry.series))
     }
@@ -125,15 +132,32 @@ impl TrafficRegistry {
     /// Reads every series that has had a request, in the order of their keys.
     #[must_use]
     pub fn read(&self) -> Vec<Traffic> {
+        let all = self.read_all().into_iter().map(|reading| reading.traffic);
+        all.filter(|traffic| traffic.totals.requests() > 0).collect()
+    }
+
+    /// What each series counts, except for the overflow series.
+    #[must_use]
+    pub fn keys(&self) -> HashMap<SeriesId, SeriesKey> {
+        self.entries().iter().map(|(key, entry)| (id_of(&entry.series), key.clone().into())).collect()
+    }
+
+    /// Reads all series, without their requests in flight.
+    pub(super) fn read_all(&self) -> Vec<SeriesReading> {
         let mut all: Vec<(TrafficKey, Series)> =
             self.entries().iter().map(|(key, entry)| (key.clone(), Arc::clone(&entry.series))).collect();
         all.push((TrafficKey::Overflow, Arc::clone(&self.overflow)));
         let readings = all.into_iter().map(|(key, series)| {
             let mut totals = TrafficTotals::default();
             series.iter().for_each(|counters| totals.add(&counters.read()));
-            Traffic { key, totals }
+            SeriesReading {
+                id: id_of(&series),
+                traffic: Traffic { key, totals },
+                faults: series.iter().flat_map(|counters| counters.faults.read()).collect(),
+                open: OpenRequests::default(),
+            }
         });
-        readings.filter(|traffic| traffic.totals.requests() > 0).collect()
+        readings.collect()
     }
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<TrafficKey, Entry>> {
@@ -152,8 +176,12 @@ pub(in crate::metrics) fn has_share(own: usize, total: usize, limit: usize) -> b
     own + (total - own) / 2 < limit
 }
 
-fn new_series(workers: usize) -> Series {
-    (0..workers).map(|_| TrafficCounters::default()).collect()
+fn new_series(workers: usize, id: SeriesId) -> Series {
+    (0..workers).map(|_| TrafficCounters::new(id)).collect()
+}
+
+fn id_of(series: &Series) -> SeriesId {
+    series.first().map(TrafficCounters::series).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -1,0 +1,113 @@
+//! What a request notes in its account about its progress, for the figures of requests in flight.
+
+use portcullis_http1::RequestHead;
+use portcullis_telemetry::{OpenKey, RequestSummary, SeriesKey};
+
+use super::route::{RouteMatch, host_and_listener};
+use super::{Downstream, Exchange};
+use crate::overload::{Activity, RequestDetails, RequestProgress, Wait};
+use crate::telemetry::{Record, traffic};
+
+impl<D: Downstream> Exchange<'_, D> {
+    /// The proxy's own requests have no account, and so note nothing.
+    #[inline]
+    fn update_progress(&self, update: impl FnOnce(&mut RequestProgress)) {
+        if let Some(admission) = &self.admission {
+            admission.update_progress(update);
+        }
+    }
+
+    /// Selects the backend with this index in its rule. The request is counted in that backend's series from now on.
+    #[inline]
+    pub(super) fn set_backend(&mut self, matched: Option<&RouteMatch<'_>>, index: u32) {
+        self.record.backend = Some(index);
+        if let Some(RouteMatch { listener, entry, .. }) = matched
+            && let Some(counters) = traffic::counters(self.ctx.worker, listener, entry, Some(index))
+        {
+            let key = OpenKey::Series(counters.series());
+            self.update_progress(|progress| progress.count_in(key, self.record.started));
+        }
+    }
+
+    /// Notes what the request does. A task that calls this whenever it is polled gives its details only when asked.
+    #[inline]
+    pub(super) fn note_activity(&self, activity: Activity) {
+        self.update_progress(|progress| {
+            progress.note(activity, self.record.received);
+            if progress.wants_details() {
+                self.describe(progress);
+            }
+        });
+    }
+
+    /// Notes a wait during which the task cannot be asked for its details.
+    #[inline(never)]
+    pub(super) fn note_wait(&self, wait: Wait) {
+        self.update_progress(|progress| {
+            progress.note(Activity::Waiting(wait), self.record.received);
+            self.describe(progress);
+        });
+    }
+
+    /// Counts the request for its route, but no backend, while it is in the request hooks.
+    #[inline(never)]
+    pub(super) fn count_for_route(&self, RouteMatch { listener, entry, .. }: &RouteMatch<'_>) {
+        let key = SeriesKey {
+            gateway: Some(listener.listener().id.gateway.clone()),
+            route: Some(entry.route().origin.clone()),
+            backend: None,
+        };
+        self.update_progress(|progress| {
+            progress.count_in(OpenKey::Filtering(Box::new(key)), self.record.started)
+        });
+    }
+
+    /// Counts a request for its Gateway, unless it is counted already.
+    fn count_for_gateway(&self) {
+        self.update_progress(|progress| {
+            if progress.key().is_none() {
+                let (_, listener) = host_and_listener(self.ctx, &self.scratch.request);
+                let gateway = listener.map(|table| table.listener().id.gateway.clone());
+                let key = SeriesKey { gateway, ..SeriesKey::default() };
+                progress.count_in(OpenKey::Filtering(Box::new(key)), self.record.started);
+            }
+        });
+    }
+
+    /// Notes what the request does while it is in the request hooks. `matched` is `None` unless they are a rule's.
+    #[inline(never)]
+    pub(super) fn note_filtering(&self, matched: Option<&RouteMatch<'_>>, activity: Activity) {
+        match matched {
+            Some(matched) => self.count_for_route(matched),
+            None => self.count_for_gateway(),
+        }
+        match activity {
+            Activity::Waiting(wait) => self.note_wait(wait),
+            Activity::Running | Activity::Uploading => self.note_activity(activity),
+        }
+    }
+
+    /// Keeps the host and the path as they are now, before they are rewritten.
+    #[inline(never)]
+    pub(super) fn keep_details(&self) {
+        if self.record.summary.is_none() {
+            self.update_progress(|progress| self.describe(progress));
+        }
+    }
+
+    #[inline(never)]
+    fn describe(&self, progress: &mut RequestProgress) {
+        let endpoint = self.record.endpoint.as_ref().map(|endpoint| endpoint.target.label.as_str());
+        progress.describe(endpoint, || RequestDetails {
+            client: self.record.client,
+            client_pod: self.ctx.worker.pod_label().map(Into::into),
+            summary: summary(self.record, &self.scratch.request),
+            endpoint: None,
+        });
+    }
+}
+
+/// A logged request has a summary of its head as it was received.
+fn summary(record: &Record, head: &RequestHead) -> RequestSummary {
+    record.summary.clone().unwrap_or_else(|| RequestSummary::of(head))
+}

@@ -1,0 +1,16 @@
+//! Counts a request that matched no rule, by its Gateway and host.
+
+use std::time::Instant;
+
+use portcullis_http1::RequestHead;
+
+use super::{ConnectionContext, route};
+
+/// Routing keeps nothing about a miss, so this finds the listener again.
+#[cold]
+pub(super) fn count(ctx: &ConnectionContext<'_>, head: &RequestHead, now: Instant) {
+    let (host, listener) = route::host_and_listener(ctx, head);
+    let gateway = listener.map(|table| &table.listener().id.gateway).or_else(|| ctx.served?.sole_gateway());
+    let is_named = || listener.is_some_and(|table| table.names_host(&host));
+    ctx.worker.shared.unmatched.count(gateway, &host, now, is_named);
+}

@@ -1,0 +1,167 @@
+//! How other threads learn about the workers' open requests: they ask each worker, which then walks its own.
+//!
+//! Nobody waits long for a worker that is stuck, and questions do not pile up for it.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use portcullis_telemetry::{OpenKey, OpenRequests, SeriesId, SeriesKey, TapFilter};
+use tokio::sync::{Notify, oneshot, watch};
+use tokio::time::timeout_at;
+
+use crate::overload::{RequestDetails, Wait};
+
+/// How long a reader waits for new counts. After that it takes a worker's previous ones.
+const COUNT_TIMEOUT: Duration = Duration::from_millis(250);
+/// How often a reader that blocks checks for them.
+const COUNT_POLL: Duration = Duration::from_millis(1);
+/// How long a reader waits for the workers' lists.
+const LIST_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The mailboxes of all workers.
+pub(crate) struct Surveys(Box<[SurveyMailbox]>);
+
+/// The questions to one worker, and its last counts.
+pub(crate) struct SurveyMailbox {
+    asked: Notify,
+    counts: watch::Sender<OpenCounts>,
+    queries: Mutex<Vec<(Arc<WaitingQuery>, oneshot::Sender<WaitingList>)>>,
+}
+
+/// A worker's open requests.
+pub(crate) struct OpenCounts {
+    /// When it began to count.
+    pub(crate) taken: Instant,
+    pub(crate) requests: Vec<(OpenKey, OpenRequests)>,
+}
+
+/// Which waiting requests to list.
+pub(crate) struct WaitingQuery {
+    pub(crate) filter: TapFilter,
+    /// What each series counts.
+    pub(crate) series: HashMap<SeriesId, SeriesKey>,
+}
+
+/// The requests that a [`WaitingQuery`] selects on one worker.
+pub(crate) struct WaitingList {
+    /// Those that have waited longest.
+    pub(crate) longest: Vec<WaitingRequest>,
+    /// How many there are in all.
+    pub(crate) count: usize,
+}
+
+pub(crate) struct WaitingRequest {
+    pub(crate) since: Instant,
+    pub(crate) wait: Wait,
+    pub(crate) key: SeriesKey,
+    pub(crate) details: RequestDetails,
+}
+
+impl Surveys {
+    pub(crate) fn new(workers: usize) -> Surveys {
+        let mailbox = |_| SurveyMailbox {
+            asked: Notify::new(),
+            counts: watch::Sender::new(OpenCounts { taken: Instant::now(), requests: Vec::new() }),
+            queries: Mutex::default(),
+        };
+        Surveys((0..workers).map(mailbox).collect())
+    }
+
+    pub(crate) fn mailbox(&self, worker: usize) -> Option<&SurveyMailbox> {
+        self.0.get(worker)
+    }
+
+    /// Has the workers count their open requests again, for [`Surveys::counts`].
+    pub(crate) async fn recount(&self) {
+        let asked = self.ask();
+        for mailbox in &self.0 {
+            let mut counts = mailbox.counts.subscribe();
+            let is_new = async { counts.wait_for(|counts| counts.taken >= asked).await.is_ok() };
+            let _ = timeout_at((asked + COUNT_TIMEOUT).into(), is_new).await;
+        }
+    }
+
+    /// The same, for a thread without a runtime.
+    pub(crate) fn recount_blocking(&self) {
+        let asked = self.ask();
+        let is_late = |mailbox: &SurveyMailbox| mailbox.counts.borrow().taken < asked;
+        while self.0.iter().any(is_late) && asked.elapsed() < COUNT_TIMEOUT {
+            std::thread::sleep(COUNT_POLL);
+        }
+    }
+
+    fn ask(&self) -> Instant {
+        let asked = Instant::now();
+        self.0.iter().for_each(|mailbox| mailbox.asked.notify_one());
+        asked
+    }
+
+    /// The last counts of each worker. The requests of one that is stuck go on waiting.
+    pub(crate) fn counts(&self) -> Vec<(OpenKey, OpenRequests)> {
+        let mut all = Vec::new();
+        for mailbox in &self.0 {
+            let counts = mailbox.counts.borrow();
+            let age = counts.taken.elapsed();
+            for (key, mut requests) in counts.requests.iter().cloned() {
+                if requests.waiting > 0 {
+                    requests.longest_wait += age;
+                }
+                all.push((key, requests));
+            }
+        }
+        all
+    }
+
+    /// The list of each worker. `None` for one that has not responded in time.
+    pub(crate) async fn list(&self, query: WaitingQuery) -> Vec<Option<WaitingList>> {
+        let query = Arc::new(query);
+        let replies: Vec<_> = self.0.iter().map(|mailbox| mailbox.post(&query)).collect();
+        let deadline = self.ask() + LIST_TIMEOUT;
+        let mut lists = Vec::new();
+        for reply in replies {
+            lists.push(timeout_at(deadline.into(), reply).await.ok().and_then(Result::ok));
+        }
+        lists
+    }
+}
+
+impl SurveyMailbox {
+    fn post(&self, query: &Arc<WaitingQuery>) -> oneshot::Receiver<WaitingList> {
+        let (sender, reply) = oneshot::channel();
+        let mut queries = self.queries.lock().unwrap_or_else(PoisonError::into_inner);
+        queries.retain(|(_, sender)| !sender.is_closed());
+        queries.push((Arc::clone(query), sender));
+        reply
+    }
+
+    /// Completes when somebody wants new counts, or has a query.
+    pub(crate) async fn asked(&self) {
+        self.asked.notified().await;
+    }
+
+    pub(crate) fn publish(&self, counts: OpenCounts) {
+        self.counts.send_replace(counts);
+    }
+
+    pub(crate) fn take_queries(&self) -> Vec<(Arc<WaitingQuery>, oneshot::Sender<WaitingList>)> {
+        std::mem::take(&mut self.queries.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_worker_that_is_stuck_is_read_with_its_last_counts_whose_waits_go_on() {
+        let surveys = Surveys::new(1);
+        let requests = OpenRequests { in_flight: 2, waiting: 1, ..OpenRequests::default() };
+        let requests = vec![(OpenKey::Filtering(Box::default()), requests)];
+        surveys.mailbox(0).unwrap().publish(OpenCounts { taken: Instant::now(), requests });
+        surveys.recount().await;
+        surveys.recount_blocking();
+        let [(_, read)] = surveys.counts()[..] else { panic!("one count was published") };
+        assert_eq!((read.in_flight, read.waiting, read.longest_wait >= 2 * COUNT_TIMEOUT), (2, 1, true));
+    }
+}

@@ -1,0 +1,96 @@
+//! All of a proxy's figures by Gateway, route and backend at one moment, from which its report and its metrics are made.
+
+use std::collections::{BTreeMap, HashMap};
+
+use super::faults::{Fault, FaultKind};
+use super::{SeriesId, Traffic, TrafficKey, TrafficRegistry};
+use crate::{OpenRequests, SeriesKey, SeriesReport};
+
+/// Where a request in flight is counted.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum OpenKey {
+    /// In the series of its backend.
+    Series(SeriesId),
+    /// It is still in its filters. That creates no series, which would count against the limit.
+    Filtering(Box<SeriesKey>),
+}
+
+/// The series of a proxy, with their requests in flight.
+#[derive(Debug)]
+pub struct TrafficReading {
+    pub(super) series: Vec<SeriesReading>,
+    /// The requests that are still in their filters.
+    pub(super) filtering: BTreeMap<SeriesKey, OpenRequests>,
+}
+
+#[derive(Debug)]
+pub(super) struct SeriesReading {
+    pub(super) id: SeriesId,
+    pub(super) traffic: Traffic,
+    /// One worker's after another's.
+    pub(super) faults: Vec<(Fault, u64)>,
+    pub(super) open: OpenRequests,
+}
+
+impl TrafficReading {
+    /// Reads the registry, and adds the workers' counts of open requests. Those of a series that has been freed go to the
+    /// overflow series.
+    pub fn new(registry: &TrafficRegistry, open: impl IntoIterator<Item = (OpenKey, OpenRequests)>) -> Self {
+        let mut by_series: HashMap<SeriesId, OpenRequests> = HashMap::new();
+        let mut filtering: BTreeMap<SeriesKey, OpenRequests> = BTreeMap::new();
+        for (key, requests) in open {
+            match key {
+                OpenKey::Series(id) => by_series.entry(id).or_default().add(&requests),
+                OpenKey::Filtering(key) => filtering.entry(*key).or_default().add(&requests),
+            }
+        }
+        let mut series = registry.read_all();
+        for one in &mut series {
+            one.open = by_series.remove(&one.id).unwrap_or_default();
+        }
+        if let Some(overflow) = series.iter_mut().rfind(|one| one.traffic.key == TrafficKey::Overflow) {
+            by_series.values().for_each(|requests| overflow.open.add(requests));
+        }
+        series.retain(|one| one.traffic.totals.requests() > 0 || one.open.in_flight > 0);
+        TrafficReading { series, filtering }
+    }
+
+    /// The series of a [`TrafficReport`](crate::TrafficReport).
+    #[must_use]
+    pub fn into_reports(self) -> Vec<SeriesReport> {
+        let filtering = self.filtering.into_iter();
+        let filtering = filtering.map(|(key, open)| SeriesReport { key, open, ..SeriesReport::default() });
+        SeriesReport::merge(self.series.into_iter().map(SeriesReading::into_report).chain(filtering))
+    }
+}
+
+impl SeriesReading {
+    /// The counts of one kind of fault by reason code.
+    pub(super) fn by_reason(&self, kind: FaultKind) -> BTreeMap<String, u64> {
+        let mut sums = BTreeMap::new();
+        for (fault, count) in self.faults.iter().filter(|(fault, _)| fault.kind == kind) {
+            *sums.entry(fault.reason.as_str().to_owned()).or_default() += count;
+        }
+        sums
+    }
+
+    fn count(&self, is_counted: impl Fn(&Fault) -> bool) -> u64 {
+        self.faults.iter().filter(|(fault, _)| is_counted(fault)).map(|(_, count)| count).sum()
+    }
+
+    fn into_report(self) -> SeriesReport {
+        let mut totals = self.traffic.totals.clone();
+        // A report has unmatched requests in no series.
+        let unmatched = self.count(|fault| fault.kind == FaultKind::Unmatched);
+        totals.responses[4] = totals.responses[4].saturating_sub(unmatched);
+        SeriesReport {
+            totals,
+            failures: self.by_reason(FaultKind::Failure),
+            failures_without_5xx: self.count(|fault| fault.kind == FaultKind::Failure && !fault.has_5xx),
+            refusals: self.by_reason(FaultKind::Refusal),
+            refusals_with_5xx: self.count(|fault| fault.kind == FaultKind::Refusal && fault.has_5xx),
+            open: self.open,
+            key: self.traffic.key.into(),
+        }
+    }
+}
