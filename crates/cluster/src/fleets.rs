@@ -7,7 +7,8 @@
 //!
 //! Read in this order: [`FleetInputs`] (which fleets exist), [`FleetWriter`], `observed` (the live objects), `diff`
 //! (the actions needed), `executor` (running them), `status` (a fleet's addresses and readiness) with
-//! `nodes` and `load_balancer`, and [`FleetServiceTracker`] (a fleet's IP families and where its pods run).
+//! `nodes` and `load_balancer`, [`FleetServiceTracker`] (a fleet's IP families and where its pods run), and [`FleetPods`]
+//! (where their metrics are).
 
 mod desired;
 mod diff;
@@ -16,6 +17,7 @@ mod json;
 mod load_balancer;
 mod nodes;
 mod observed;
+mod pods;
 mod reconciler;
 mod services;
 mod status;
@@ -34,6 +36,7 @@ use tokio::task::JoinSet;
 
 pub(crate) use desired::declared_ports;
 pub use desired::{EffectiveEnvoyProxy, FleetInputs};
+pub use pods::{FleetPod, FleetPods};
 pub use services::{FleetServiceTracker, PodLocation, PodLocations};
 
 /// The desired state of a fleet.
@@ -101,6 +104,7 @@ impl FleetStatus {
 pub struct FleetWriter {
     desired: watch::Sender<Option<Arc<DesiredState>>>,
     statuses: mpsc::UnboundedReceiver<FleetStatus>,
+    pods: watch::Receiver<Option<Arc<FleetPods>>>,
     /// Aborted on drop.
     _tasks: JoinSet<()>,
 }
@@ -113,10 +117,18 @@ impl FleetWriter {
         let (desired, desired_receiver) = watch::channel(None);
         let (status_sender, statuses) = mpsc::unbounded_channel();
         let mut tasks = JoinSet::new();
-        tasks.spawn(
-            reconciler::Reconciler::new(client, controller, leading, desired_receiver, status_sender).run(),
-        );
-        FleetWriter { desired, statuses, _tasks: tasks }
+        let reconciler =
+            reconciler::Reconciler::new(client, controller, leading, desired_receiver, status_sender);
+        let pods = reconciler.pods();
+        tasks.spawn(reconciler.run());
+        FleetWriter { desired, statuses, pods, _tasks: tasks }
+    }
+
+    /// Follows the running pods of fleets, whether or not this controller is the leader. `None` while they have not been
+    /// listed in every namespace.
+    #[must_use]
+    pub fn pods(&self) -> watch::Receiver<Option<Arc<FleetPods>>> {
+        self.pods.clone()
     }
 
     /// Starts reading the objects of all namespaces before the desired state is first set, so that the fleets' statuses

@@ -61,8 +61,8 @@ pub use deprecated::*;
 pub use events::EventWriter;
 pub use finalizers::ClassFinalizer;
 pub use fleets::{
-    DesiredFleet, EffectiveEnvoyProxy, FleetInputs, FleetServiceTracker, FleetStatus, FleetWriter,
-    PodLocation, PodLocations,
+    DesiredFleet, EffectiveEnvoyProxy, FleetInputs, FleetPod, FleetPods, FleetServiceTracker, FleetStatus,
+    FleetWriter, PodLocation, PodLocations,
 };
 pub use freshness::Freshness;
 pub use kube::Client;

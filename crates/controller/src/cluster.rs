@@ -172,8 +172,8 @@ impl ClusterController {
         if !installation.namespaces.is_limited() {
             objects.prefetch();
         }
+        let reader = fleets_reader(control_loop.reconciler.snapshot_reader(), objects.traffic());
         control_loop.objects = Some(objects);
-        let reader = fleets_reader(control_loop.reconciler.snapshot_reader());
         health.serve_ui(PageHandler::new(self.dashboard, reader));
         health.report_controller_metrics(control_loop.metrics_reader());
         let mut engines = Engines::Fleets { health, fleets: Arc::clone(&fleets), changes };

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use portcullis_controller_core::ProcessReader;
 use portcullis_http_server::{Handler, Request, Response, response};
 use portcullis_proxy::ProxyHandle;
+use portcullis_telemetry::TrafficReportReader;
 use tokio::sync::Semaphore;
 
 use crate::envoy::EnvoyEndpoints;
@@ -24,23 +25,27 @@ pub type PageRenderer = dyn Fn(&str, &str) -> Response + Send + Sync;
 pub type DashboardFactory = fn(ProcessReader) -> Arc<PageRenderer>;
 
 /// Reads a process with the native proxy.
-pub(crate) fn native_reader(mut snapshots: SnapshotReader, proxy: &ProxyHandle) -> ProcessReader {
+pub(crate) fn native_reader(snapshots: SnapshotReader, proxy: &ProxyHandle) -> ProcessReader {
     let endpoints = proxy.endpoints();
-    ProcessReader::new(move || snapshots.read(), move |_| endpoints.read(), Some(proxy.traffic()))
+    snapshots
+        .into_process_reader(move |_| endpoints.read(), Some(proxy.traffic()))
+        .with_reports(proxy.traffic_reports())
 }
 
 /// Reads a process with a local Envoy.
-pub(crate) fn envoy_reader(mut snapshots: SnapshotReader, mut endpoints: EnvoyEndpoints) -> ProcessReader {
-    ProcessReader::new(
-        move || snapshots.read(),
-        move |snapshot| endpoints.read(&snapshot.resolved.model),
-        None,
-    )
+pub(crate) fn envoy_reader(
+    snapshots: SnapshotReader,
+    mut endpoints: EnvoyEndpoints,
+    reports: TrafficReportReader,
+) -> ProcessReader {
+    snapshots
+        .into_process_reader(move |snapshot| endpoints.read(&snapshot.resolved.model), None)
+        .with_reports(reports)
 }
 
 /// Reads a controller whose proxies are other pods.
-pub(crate) fn fleets_reader(mut snapshots: SnapshotReader) -> ProcessReader {
-    ProcessReader::new(move || snapshots.read(), |_| None, None)
+pub(crate) fn fleets_reader(snapshots: SnapshotReader, reports: TrafficReportReader) -> ProcessReader {
+    snapshots.into_process_reader(|_| None, None).with_reports(reports)
 }
 
 /// Renders pages on another thread than health probes and the control loop, and one at a time, so that viewers never use more

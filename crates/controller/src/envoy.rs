@@ -17,6 +17,7 @@ use portcullis_proxy::{BindFailure, Report};
 use portcullis_store::Change;
 use portcullis_xds::{Settings, Translator, rules_over_limit};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::watch;
 
 use crate::nacks::Nacks;
 use crate::reconciler::DataPlane;
@@ -30,6 +31,8 @@ pub(crate) struct LocalEnvoy {
     port_offset: u16,
     state: Arc<Mutex<State>>,
     relays: Mutex<LogRelays>,
+    /// The last model, for views, which must not wait for a translation.
+    models: watch::Sender<Arc<Model>>,
 }
 
 /// The channels of reports from Envoy.
@@ -68,15 +71,19 @@ impl LocalEnvoy {
         };
         let state = Arc::new(Mutex::new(state));
         tokio::spawn(process_events(events, server.clone(), Arc::clone(&state), port_offset));
-        (
-            Arc::new(Self { server, port_offset, state, relays: Mutex::default() }),
-            EnvoyReports { reports: reports_rx, nacks },
-        )
+        let models = watch::Sender::default();
+        let local_envoy = Self { server, port_offset, state, relays: Mutex::default(), models };
+        (Arc::new(local_envoy), EnvoyReports { reports: reports_rx, nacks })
     }
 
     /// The xDS server.
     pub(crate) fn server(&self) -> &Server {
         &self.server
+    }
+
+    /// Follows the model that Envoy serves.
+    pub(crate) fn models(&self) -> watch::Receiver<Arc<Model>> {
+        self.models.subscribe()
     }
 
     /// The relays for logs that go to a pipe or a device, where a direct write could block Envoy.
@@ -101,6 +108,7 @@ impl LocalEnvoy {
 
 impl DataPlane for LocalEnvoy {
     fn apply(&self, model: &Arc<Model>) {
+        self.models.send_replace(Arc::clone(model));
         // A panic during an update leaves the previous snapshot, which the next model replaces.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.model = self.relays().model(model);

@@ -5,7 +5,7 @@
 //! Start with [`reconciler`], the step that all modes share. Then the three modes: [`Standalone`] (files), [`ClusterController`]
 //! (Kubernetes, with an embedded proxy or fleets) and [`RemoteProxy`] (one native proxy of a fleet). The engines are in [`native`]
 //! and [`envoy`]; [`takeover`] is the hot restart, and [`echo`] the demo backend. A dashboard sees the process
-//! through a [`ProcessReader`].
+//! through a [`ProcessReader`], and the proxies outside it through [`traffic`].
 #![forbid(unsafe_code)]
 
 mod active_reports;
@@ -28,6 +28,7 @@ mod snapshot;
 mod standalone;
 mod systemd;
 mod takeover;
+mod traffic;
 
 pub use cluster::{
     AddressConfig, ClusterController, FleetConfig, FleetEngine, NamespacedName, SelfSignedCertificate,

@@ -38,10 +38,12 @@ pub use crate::deprecated::cluster::*;
 pub use arguments::{DrainConfig, envoy_log_levels, native_log_level};
 pub use defaults::{FleetDefaults, FleetDefaultsError};
 pub use manifest::{Manifest, Resource, SettingsError};
-pub use metadata::{CLASS_NAME, FLEET, GATEWAY_NAME, MANAGED_BY};
+pub use metadata::{CLASS_NAME, FLEET, GATEWAY_NAME, MANAGED_BY, fleet_label};
 pub use names::{digest, hashed, label_value, service_names};
 pub use ports::{Port, Transport};
-pub use program::{ADMIN_SOCKET, BOOTSTRAP_FOLDER, CERTIFICATES, Envoy, Native, Program, STATE_FOLDER};
+pub use program::{
+    ADMIN_SOCKET, BOOTSTRAP_FOLDER, CERTIFICATES, Envoy, METRICS_PORT_NAME, Native, Program, STATE_FOLDER,
+};
 pub use service::SOURCE_RANGES_ANNOTATION;
 
 /// The proxies of a Gateway, or of a GatewayClass that merges its Gateways.

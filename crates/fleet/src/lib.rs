@@ -2,7 +2,7 @@
 //!
 //! [`host`] runs a local Envoy process. [`cluster`] generates the Kubernetes objects of a fleet of proxies. Both
 //! use Envoy's [`bootstrap`]. [`identity`] and [`ca`] provide the mTLS between a fleet's proxies and the
-//! controller.
+//! controller, and [`scrape`] reads a pod's metrics port.
 #![forbid(unsafe_code)]
 
 pub mod bootstrap;
@@ -12,5 +12,6 @@ mod deprecated;
 pub mod host;
 pub mod identity;
 mod limits;
+pub mod scrape;
 
 pub use deprecated::authority;

@@ -1,4 +1,4 @@
-//! The timeouts and limits for supervising Envoy.
+//! The timeouts and limits for supervising Envoy, and for reading proxies.
 
 use std::time::Duration;
 
@@ -10,6 +10,15 @@ pub(crate) const ADMIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum size of an admin response, in bytes.
 pub(crate) const MAX_ADMIN_RESPONSE_BYTES: usize = 16 << 20;
+
+/// The timeout of a connection to a pod's metrics port. It is short, since a blocked pod delays the reading of others.
+pub(crate) const SCRAPE_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The timeout of the response from that port.
+pub(crate) const SCRAPE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The maximum size of that response, in bytes.
+pub(crate) const MAX_SCRAPE_BYTES: usize = 8 << 20;
 
 /// How long Envoy may take to exit after SIGTERM, before it is killed.
 pub(crate) const TERMINATION_TIMEOUT: Duration = Duration::from_secs(5);

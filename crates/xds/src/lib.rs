@@ -30,6 +30,7 @@ mod secrets;
 mod settings;
 mod telemetry;
 mod tls;
+pub mod traffic_stats;
 mod translate;
 mod values;
 

@@ -23,6 +23,10 @@
   - apiGroups: [""]
     resources: [nodes]
     verbs: [list, watch]
+  # The addresses of the fleets' pods, from which the dashboard reads their traffic.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, watch]
   # Events about Services, in which load balancers report errors.
   - apiGroups: [""]
     resources: [events]

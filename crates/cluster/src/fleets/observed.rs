@@ -1,10 +1,10 @@
-//! The live objects of fleets (sets of proxy pods), and the Nodes, EndpointSlices and Events that their status needs.
+//! The live objects of fleets (sets of proxy pods), their pods, and the Nodes, EndpointSlices and Events that their status needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::{self as core, Node};
+use k8s_openapi::api::core::v1::{self as core, Node, Pod};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Client;
 use kube::core::ApiResource;
@@ -14,6 +14,7 @@ use tokio::sync::mpsc::Sender;
 use super::json::text;
 use super::load_balancer::Attempt;
 use super::nodes::{NodeState, SliceState, node_port_addresses};
+use super::pods::{FleetPods, ObservedPod};
 use super::reconciler::Message;
 use crate::message::Event;
 use crate::raw::RawObject;
@@ -38,6 +39,8 @@ pub(super) enum WatchTarget {
     Slices,
     /// Events about Services, in which load balancers report errors.
     Events,
+    /// The pods of fleets, from which the dashboard reads traffic.
+    Pods,
 }
 
 /// One watch.
@@ -65,6 +68,8 @@ pub(super) struct ObservedState {
     slices: BTreeMap<Name, SliceState>,
     /// What Events report about provisioning the Services' load balancers, by the name of the Event.
     attempts: BTreeMap<Name, Attempt>,
+    /// Those that are running.
+    pods: BTreeMap<Name, ObservedPod>,
     /// Objects of lists that are still in progress.
     listing: BTreeMap<FleetWatch, Vec<RawObject>>,
     complete: BTreeSet<FleetWatch>,
@@ -109,6 +114,14 @@ impl ObservedState {
         in_namespace(&self.attempts, namespace).filter(move |attempt| attempt.service == uid)
     }
 
+    pub(super) fn pods(&self) -> FleetPods {
+        let mut pods = FleetPods::default();
+        for ((namespace, _), pod) in &self.pods {
+            pods.insert(namespace, pod);
+        }
+        pods
+    }
+
     /// Handles a watch event.
     pub(super) fn handle_event(&mut self, watch: FleetWatch, event: Event) {
         let target = watch.target;
@@ -128,6 +141,7 @@ impl ObservedState {
                 WatchTarget::Nodes => drop(self.nodes.remove(object.name())),
                 WatchTarget::Slices => drop(self.slices.remove(&name(&object))),
                 WatchTarget::Events => drop(self.attempts.remove(&name(&object))),
+                WatchTarget::Pods => drop(self.pods.remove(&name(&object))),
             },
             Event::Failed(failure) => {
                 tracing::warn!(
@@ -148,6 +162,7 @@ impl ObservedState {
             WatchTarget::Nodes => self.nodes.clear(),
             WatchTarget::Slices => self.slices.retain(|(namespace, _), _| is_outside(namespace)),
             WatchTarget::Events => self.attempts.retain(|(namespace, _), _| is_outside(namespace)),
+            WatchTarget::Pods => self.pods.retain(|(namespace, _), _| is_outside(namespace)),
         }
     }
 
@@ -161,6 +176,10 @@ impl ObservedState {
             WatchTarget::Events => {
                 self.attempts.extend(Attempt::from_event(&object).map(|one| (name(&object), one)));
             }
+            WatchTarget::Pods => match ObservedPod::from_pod(&object) {
+                Some(pod) => drop(self.pods.insert(name(&object), pod)),
+                None => drop(self.pods.remove(&name(&object))),
+            },
         }
     }
 }
@@ -188,6 +207,7 @@ pub(super) async fn start_watch(client: Client, key: FleetWatch, sender: Sender<
         WatchTarget::Nodes => (ApiResource::erase::<Node>(&()), Selector::default()),
         WatchTarget::Slices => (ApiResource::erase::<EndpointSlice>(&()), fleet_objects),
         WatchTarget::Events => (ApiResource::erase::<core::Event>(&()), service_events),
+        WatchTarget::Pods => (ApiResource::erase::<Pod>(&()), fleet_objects),
     };
     let api = watch::objects::<RawObject>(client, key.namespace.as_deref(), &resource);
     watch::run(api, selector, sender, |event| Message::Watch(key.clone(), event)).await;

@@ -19,7 +19,7 @@ use super::diff::{Action, actions, orphaned, owned_by};
 use super::executor::Executor;
 use super::observed::{FleetWatch, ObservedState, WatchTarget, start_watch};
 use super::status::fleet_status;
-use super::{DesiredFleet, DesiredFleets, DesiredState, FleetStatus};
+use super::{DesiredFleet, DesiredFleets, DesiredState, FleetPods, FleetStatus};
 use crate::contention::Contention;
 use crate::limits::MESSAGE_QUEUE_CAPACITY;
 use crate::message::Event;
@@ -53,6 +53,7 @@ pub(super) struct Reconciler {
     leading: watch::Receiver<bool>,
     desired: watch::Receiver<Option<Arc<DesiredState>>>,
     status_sender: mpsc::UnboundedSender<FleetStatus>,
+    pods: watch::Sender<Option<Arc<FleetPods>>>,
     inbox: mpsc::Receiver<Message>,
     executor: Executor,
     observed: ObservedState,
@@ -85,6 +86,7 @@ impl Reconciler {
             leading,
             desired,
             status_sender,
+            pods: watch::Sender::default(),
             inbox,
             executor,
             observed: ObservedState::default(),
@@ -96,6 +98,10 @@ impl Reconciler {
             watches: BTreeMap::new(),
             watches_nodes: false,
         }
+    }
+
+    pub(super) fn pods(&self) -> watch::Receiver<Option<Arc<FleetPods>>> {
+        self.pods.subscribe()
     }
 
     /// Runs until the `FleetWriter` or the leadership channel is dropped.
@@ -129,7 +135,7 @@ impl Reconciler {
             None => vec![None],
         };
         let mut targets = Vec::from(Resource::ALL.map(WatchTarget::Resource));
-        targets.push(WatchTarget::Events);
+        targets.extend([WatchTarget::Events, WatchTarget::Pods]);
         let mut needed = BTreeSet::new();
         if self.watches_nodes {
             targets.push(WatchTarget::Slices);
@@ -173,6 +179,7 @@ impl Reconciler {
         self.watches_nodes =
             self.watches_nodes || desired.fleets.iter().any(|fleets| self.needs_nodes(fleets));
         self.update_watches(&desired);
+        self.publish_pods();
         let Some(fleets) = desired.fleets.as_ref().filter(|_| self.is_listed()) else { return };
         if *self.leading.borrow_and_update() {
             self.write(fleets);
@@ -182,6 +189,12 @@ impl Reconciler {
             self.failures.clear();
         }
         self.report_statuses(fleets);
+    }
+
+    fn publish_pods(&self) {
+        let mut watches = self.watches.keys().filter(|key| key.target == WatchTarget::Pods);
+        let is_listed = watches.all(|key| self.observed.is_listed(key));
+        self.pods.send_replace(is_listed.then(|| Arc::new(self.observed.pods())));
     }
 
     /// Whether the addresses of some fleet are those of the nodes.

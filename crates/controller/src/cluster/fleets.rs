@@ -55,6 +55,8 @@ pub(super) struct Fleets {
     deadline_changed: Arc<Notify>,
     /// Set once the server runs, if the mesh is on.
     mesh: OnceLock<Mesh>,
+    /// What each fleet serves, for views, which must not wait for a translation.
+    ports: watch::Sender<Arc<BTreeMap<Origin, Arc<Ports>>>>,
 }
 
 struct State {
@@ -97,7 +99,9 @@ impl Fleets {
             Arc::clone(&state),
             Arc::clone(&deadline_changed),
         ));
-        (Arc::new(Self { server, translation, state, deadline_changed, mesh: OnceLock::new() }), receiver)
+        let ports = watch::Sender::default();
+        let fleets = Self { server, translation, state, deadline_changed, mesh: OnceLock::new(), ports };
+        (Arc::new(fleets), receiver)
     }
 
     /// Starts the xDS server, which accepts proxies once its certificates are available, and the writer of the
@@ -221,6 +225,7 @@ async fn serve(server: Server, listener: TcpListener, mut tls_state: TlsReceiver
 impl DataPlane for Fleets {
     fn apply(&self, model: &Arc<Model>) {
         self.mesh.get().inspect(|mesh| mesh.set_model(model));
+        self.ports.send_replace(Arc::clone(&model.fleets));
         let mut state = self.state();
         let now = Instant::now();
         let mut changes = Vec::new();

@@ -13,12 +13,13 @@ use portcullis_fleet::bootstrap::{MetricSink, Metrics};
 use portcullis_fleet::cluster::{DrainConfig, envoy_log_levels};
 use portcullis_fleet::host::{Envoy, Options, ShutdownTimeouts};
 use portcullis_io::{Operation, Retry};
+use portcullis_telemetry::TrafficReportReader;
 use tempfile::TempDir;
 use tokio::net::UnixListener;
 use tokio::sync::watch;
 
 use super::{EnvoyEndpoints, LocalEnvoy};
-use crate::FatalError;
+use crate::{FatalError, traffic};
 
 /// The hidden subcommand of this binary that executes Envoy, tied to the lifetime of this process.
 const LAUNCH: &str = "launch";
@@ -125,6 +126,11 @@ impl EnvoyProcess {
     /// A reader of the live state of its endpoints.
     pub(crate) fn endpoints(&self) -> EnvoyEndpoints {
         EnvoyEndpoints::new(self.envoy.admin().clone())
+    }
+
+    /// A reader of its traffic.
+    pub(crate) fn traffic(&self, local_envoy: &LocalEnvoy) -> TrafficReportReader {
+        traffic::of_local_envoy(self.envoy.admin().clone(), local_envoy.models())
     }
 
     /// Fails Envoy's readiness while all ports are taken, which Envoy itself ignores. A repeated `true` is applied again,

@@ -61,7 +61,8 @@ impl Standalone {
         };
         let running = EnvoyProcess::start(&start, &local_envoy).await?;
         if let Some(port) = dashboard_port {
-            let reader = envoy_reader(reconciler.snapshot_reader(), running.endpoints());
+            let reports = running.traffic(&local_envoy);
+            let reader = envoy_reader(reconciler.snapshot_reader(), running.endpoints(), reports);
             port.serve(admin_access, PageHandler::new(self.dashboard, reader));
         }
         tokio::select! {

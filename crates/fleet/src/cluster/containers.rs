@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::arguments::{self, DrainConfig, PROGRAM};
 use super::manifest::ManifestBuilder;
 use super::network::PodNetwork;
-use super::program::{BOOTSTRAP, CERTIFICATES, Program, RUN_FOLDER, STATE_FOLDER};
+use super::program::{BOOTSTRAP, CERTIFICATES, METRICS_PORT_NAME, Program, RUN_FOLDER, STATE_FOLDER};
 use super::{Fleet, PodInputs, pods};
 
 /// The proxy container.
@@ -42,7 +42,10 @@ pub(super) fn proxy(
                 &to_json(settings.map(|settings| &*settings.env)),
             ),
         ),
-        ("ports", json!([{"name": "observed", "containerPort": fleet.metrics_port(), "protocol": "TCP"}])),
+        (
+            "ports",
+            json!([{"name": METRICS_PORT_NAME, "containerPort": fleet.metrics_port(), "protocol": "TCP"}]),
+        ),
         ("startupProbe", probe(fleet, "/livez", 1, 120)),
         ("readinessProbe", probe(fleet, "/readyz", 5, 2)),
         ("terminationMessagePolicy", "FallbackToLogsOnError".into()),

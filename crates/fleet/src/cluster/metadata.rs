@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portcullis_api::Kind;
+use portcullis_api::{Kind, ObjectKey};
 use serde_json::{Map, Value, json};
 
 use super::{Fleet, names};
@@ -48,7 +48,7 @@ pub(super) fn annotations(fleet: &Fleet, overrides: Option<&Map<String, Value>>)
 
 /// The fleet's immutable pod selector.
 pub(super) fn selector(fleet: &Fleet) -> Value {
-    json!({ FLEET: identity(fleet) })
+    json!({ FLEET: fleet_label(&fleet.owner) })
 }
 
 /// The labels that identify our objects.
@@ -56,7 +56,7 @@ pub(super) fn identifying_labels(fleet: &Fleet) -> Vec<(&'static str, String)> {
     let mut labels = vec![
         (MANAGED_BY.0, MANAGED_BY.1.to_owned()),
         (CLASS_NAME, names::label_value(&fleet.class)),
-        (FLEET, identity(fleet)),
+        (FLEET, fleet_label(&fleet.owner)),
     ];
     if fleet.owner.kind == Kind::Gateway {
         labels.push((GATEWAY_NAME, names::label_value(&fleet.owner.name)));
@@ -64,9 +64,11 @@ pub(super) fn identifying_labels(fleet: &Fleet) -> Vec<(&'static str, String)> {
     labels
 }
 
-fn identity(fleet: &Fleet) -> String {
-    let kind = if fleet.is_merged() { "class" } else { "gateway" };
-    names::label_value(&format!("{kind}.{}", fleet.owner.name))
+/// The value of [`FLEET`] for the fleet of this Gateway or GatewayClass.
+#[must_use]
+pub fn fleet_label(owner: &ObjectKey) -> String {
+    let kind = if owner.kind == Kind::GatewayClass { "class" } else { "gateway" };
+    names::label_value(&format!("{kind}.{}", owner.name))
 }
 
 fn merged(

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 /// The mount path of the pods' mTLS credentials: `tls.crt`, `tls.key` and `ca.crt`. They may be renewed in place.
 pub const CERTIFICATES: &str = "/etc/portcullis/xds";
+/// The name of the container port for metrics and health checks.
+pub const METRICS_PORT_NAME: &str = "observed";
 /// The Unix socket of Envoy's admin endpoint in its pod.
 pub const ADMIN_SOCKET: &str = "/run/portcullis/admin.sock";
 /// The only directory that Envoy can write to.

@@ -4,9 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::{Method, Request, StatusCode};
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper_util::rt::TokioIo;
+use http::{Method, StatusCode};
 use tokio::net::UnixStream;
 use tokio::time::{sleep, timeout};
 
@@ -14,8 +12,7 @@ use super::ShutdownTimeouts;
 use super::error::HostError;
 use crate::bootstrap::METRICS_LISTENER;
 use crate::limits;
-
-type BoxError = Box<dyn std::error::Error + Send + Sync>;
+use crate::scrape::{self, BoxError};
 
 /// Envoy's admin endpoint.
 #[derive(Clone, Debug)]
@@ -62,23 +59,7 @@ impl Admin {
 
     async fn exchange(&self, method: Method, path: &str) -> Result<(StatusCode, Bytes), BoxError> {
         let stream = UnixStream::connect(&self.socket).await?;
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        let request = Request::builder().method(method).uri(path).header("host", "envoy");
-        let request = request.body(Empty::<Bytes>::new())?;
-        let response = async {
-            let response = sender.send_request(request).await?;
-            let status = response.status();
-            let body = Limited::new(response.into_body(), limits::MAX_ADMIN_RESPONSE_BYTES).collect().await?;
-            Ok::<_, BoxError>((status, body.to_bytes()))
-        };
-        tokio::pin!(response);
-        tokio::select! {
-            response = &mut response => response,
-            result = connection => {
-                result?;
-                response.await // the response may have arrived just before the connection closed
-            }
-        }
+        scrape::exchange(stream, method, "envoy", path, limits::MAX_ADMIN_RESPONSE_BYTES).await
     }
 
     /// Fails Envoy's health checks and drains its listeners. Returns once no connection carries traffic, the

@@ -30,6 +30,7 @@ use crate::filters::response_override::REDIRECT_HEADER;
 use crate::names;
 use crate::routes::{LISTENER_HEADER, UpstreamRecorder};
 use crate::settings::Settings;
+use crate::traffic_stats;
 use crate::values::{ads_config_source, any, boolean, extension, http_filter};
 
 /// The max-age of the Alt-Svc header, in seconds.
@@ -82,6 +83,9 @@ pub(super) fn network_filters(
         Downstream::TlsWithQuic(_, port) => Some(alt_svc(*port)),
         _ => None,
     };
+    let mut access_log = access_log::for_listeners(listeners, LogPoint::Requests, upstreams);
+    // Last, so that patches find the configured logs at their indexes.
+    access_log.extend(traffic_stats::logger(listeners));
     let manager = HttpConnectionManager {
         codec_type: downstream.codec().into(),
         stat_prefix: "http".to_owned(),
@@ -90,7 +94,7 @@ pub(super) fn network_filters(
             route_config_name: table.to_owned(),
         })),
         http_filters: http_filters::for_listeners(listeners, alt_svc_filter, upstreams),
-        access_log: access_log::for_listeners(listeners, LogPoint::Requests, upstreams),
+        access_log,
         upgrade_configs: vec![upgrades::config()],
         tracing: tracing::for_listeners(listeners, upstreams),
         http3_protocol_options: matches!(downstream, Downstream::Quic(_)).then(|| http3(settings)),

@@ -15,6 +15,7 @@ mod fleet_files;
 mod fleet_networks;
 mod fleet_replicas;
 mod fleet_rights;
+mod fleet_traffic;
 mod fleet_updates;
 mod fleets;
 mod fleets_under_load;

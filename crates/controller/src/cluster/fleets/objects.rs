@@ -19,6 +19,7 @@ use portcullis_fleet::cluster::{
 };
 use portcullis_fleet::{host, identity};
 use portcullis_store::{Change, ChangeSet, Report, ReportKey, Store};
+use portcullis_telemetry::TrafficReportReader;
 use portcullis_xds::Settings;
 use serde_json::json;
 use tokio::sync::watch;
@@ -28,6 +29,7 @@ use super::server_tls::TlsReceiver;
 use super::{FleetConfig, FleetEngine, Fleets, MESH_CLUSTER};
 use crate::cluster::gateways::is_accepted;
 use crate::reconciler::Reconciler;
+use crate::traffic::{self, FleetDiscovery};
 
 /// The kinds that determine which fleets exist and how they are deployed.
 const FLEET_KINDS: [Kind; 5] =
@@ -111,6 +113,16 @@ impl FleetObjects {
     /// Starts reading the fleets' objects in all namespaces, while the store is still being synced.
     pub(in crate::cluster) fn prefetch(&self) {
         self.writer.prefetch();
+    }
+
+    /// A reader of the traffic of all fleets' pods.
+    pub(in crate::cluster) fn traffic(&self) -> TrafficReportReader {
+        traffic::of_fleets(FleetDiscovery {
+            engine: self.pod_settings.engine.clone(),
+            ports: self.fleets.ports.subscribe(),
+            pods: self.writer.pods(),
+            class_namespace: self.namespace.clone(),
+        })
     }
 
     /// Follows the IP families and the pods of the fleets' Services. Returns the reports that changed.

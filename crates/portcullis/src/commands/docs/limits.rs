@@ -60,8 +60,13 @@ fn envoy() -> String {
         "\n## With Envoy\n\nThese are fixed.\n\n| limit | meaning |\n|---|---|\n\
          | {} | Matches that one listener repeats for [regular expressions that need a list](../tasks/envoy.md#size-of-the-configuration). \
          Beyond it, those matches respond with 500 (PC0801). |\n\
+         | {} | Counters of requests by match, backend, status and response flags, in one Envoy. Further ones are not counted until \
+         it restarts, which the dashboard says. |\n\
+         | {} | Histograms of durations by match and backend, likewise. |\n\
          | {} | The queue of a local Envoy's log lines for one pipe, FIFO or device. Further lines are dropped, which is logged. |\n",
         portcullis_xds::LIST_COPIES,
+        portcullis_xds::traffic_stats::MAX_COUNTERS,
+        portcullis_xds::traffic_stats::MAX_HISTOGRAMS,
         value(LimitValue::Bytes(portcullis_controller::ENVOY_LOG_QUEUE_BYTES)),
     )
 }

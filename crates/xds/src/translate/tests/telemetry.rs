@@ -1,7 +1,7 @@
 //! Envoy-only telemetry settings appear in the right resources.
 
 use portcullis_model::{
-    ListenerOptions, Sampler, SamplingFraction, SpanNames, Statistics, Tag, Tracer, Tracing,
+    Exposition, ListenerOptions, Sampler, SamplingFraction, SpanNames, Statistics, Tag, Tracer, Tracing,
 };
 use serde_json::{Value, json};
 
@@ -86,6 +86,17 @@ fn traces_go_to_a_cluster() {
     let [manager, clusters, _] = as_json(&mut translator, ListenerOptions::default());
     assert_eq!(manager.get("tracing"), None);
     assert!(!has_collector(&clusters));
+}
+
+#[test]
+fn requests_are_counted_by_route_unless_metrics_are_disabled() {
+    for (exposition, logger) in
+        [(None, json!("envoy.access_loggers.stats")), (Some(Exposition::Hidden), Value::Null)]
+    {
+        let options = ListenerOptions { exposition, ..ListenerOptions::default() };
+        let [manager, ..] = as_json(&mut Translator::new(Settings::default()), options);
+        assert_eq!(manager["access_log"][0]["name"], logger);
+    }
 }
 
 /// The clusters and virtual hosts are updated although no route changes.

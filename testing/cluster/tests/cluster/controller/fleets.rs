@@ -171,12 +171,12 @@ fn programmed_since(object: &kube::api::DynamicObject) -> Value {
     condition(status(object), "Programmed").unwrap()["lastTransitionTime"].clone()
 }
 
-/// The controller's dashboard shows and explains what its fleets serve, and has no traffic figures.
+/// The controller's dashboard shows and explains what its fleets serve. These Envoys are in no pod, so it reads none.
 async fn check_dashboard(fixture: &Fixture) {
     let admin = SocketAddrV4::new(fixture.cluster.network().address(), ADMIN_PORT);
     for (path, text) in [
         ("/ui/".to_owned(), "Envoy engine · controller of fleets"),
-        ("/ui/".to_owned(), "This controller carries no traffic."),
+        ("/ui/".to_owned(), "The figures are the sums of 0 proxy pods."),
         ("/ui/routes".to_owned(), BYSTANDER),
         (format!("/ui/gateway?id=Gateway/{SITE}/web"), "HTTP :80"),
         (format!("/ui/explain?url={BYSTANDER}"), &*format!("{SITE}/bystander</a>, rule 0")),

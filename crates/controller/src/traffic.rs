@@ -1,0 +1,83 @@
+//! The traffic of proxies that run outside this process, a local Envoy or the pods of fleets, as one report.
+//!
+//! Proxies are polled when a view reads, on a thread of their own. Whoever controls a Gateway's namespace controls its pods, so
+//! their responses are untrusted.
+//!
+//! Read in this order: [`poller`] and [`fleet`] (when proxies are read), [`source`] (how), [`envoy`] (what its statistics mean), [`scope`]
+//! (what a proxy may report on), [`totals`] (the sums).
+
+mod envoy;
+mod fleet;
+mod limits;
+mod poller;
+mod scope;
+mod source;
+#[cfg(test)]
+mod tests;
+mod totals;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portcullis_cluster::{FleetPod, FleetPods};
+use portcullis_controller_core::object_key;
+use portcullis_fleet::host::Admin;
+use portcullis_model::{Model, Origin, Ports};
+use portcullis_telemetry::TrafficReportReader;
+use tokio::sync::watch;
+
+use crate::FleetEngine;
+use fleet::{FleetTargets, ProxyTarget};
+use poller::Targets;
+use source::Source;
+
+/// Reads the local Envoy, which serves the latest of `models`.
+pub(crate) fn of_local_envoy(admin: Admin, models: watch::Receiver<Arc<Model>>) -> TrafficReportReader {
+    poller::reader(move || {
+        let envoy = ProxyTarget {
+            name: "Envoy".into(),
+            source: Source::LocalEnvoy(admin.clone()),
+            is_terminating: false,
+        };
+        let ports = Arc::new(models.borrow().ports.clone());
+        BTreeMap::from([(None, FleetTargets { ports, proxies: Some(vec![envoy]) })])
+    })
+}
+
+/// What a controller knows of its fleets.
+pub(crate) struct FleetDiscovery {
+    pub(crate) engine: FleetEngine,
+    /// What each fleet serves, by its owner.
+    pub(crate) ports: watch::Receiver<Arc<BTreeMap<Origin, Arc<Ports>>>>,
+    /// `None` until they have been listed.
+    pub(crate) pods: watch::Receiver<Option<Arc<FleetPods>>>,
+    /// The namespace of the fleets that GatewayClasses own.
+    pub(crate) class_namespace: String,
+}
+
+/// Reads the pods of all fleets, whichever controller they get their configuration from.
+pub(crate) fn of_fleets(discovery: FleetDiscovery) -> TrafficReportReader {
+    poller::reader(move || discovery.targets())
+}
+
+impl FleetDiscovery {
+    fn targets(&self) -> Targets {
+        let fleets = Arc::clone(&self.ports.borrow());
+        let pods = self.pods.borrow().clone();
+        let targets = fleets.iter().filter_map(|(owner, ports)| {
+            let key = object_key(owner)?;
+            let pods = pods.as_ref().map(|pods| pods.of(&key, &self.class_namespace));
+            let proxies = pods.map(|pods| pods.iter().map(|pod| self.target(pod)).collect());
+            Some((Some(owner.clone()), FleetTargets { ports: Arc::clone(ports), proxies }))
+        });
+        targets.collect()
+    }
+
+    fn target(&self, pod: &FleetPod) -> ProxyTarget {
+        let source = match self.engine {
+            FleetEngine::Envoy(_) => Source::EnvoyPod(pod.metrics_address),
+            FleetEngine::Native => Source::NativePod(pod.metrics_address),
+        };
+        ProxyTarget { name: Arc::clone(&pod.name), source, is_terminating: pod.is_terminating }
+    }
+}

@@ -1,0 +1,191 @@
+//! An Envoy's statistics as a traffic report.
+//!
+//! Finished requests come from [`traffic_stats`]. Requests in flight come from the gauges of clusters, so they have a route only
+//! if no other route leads to their cluster.
+
+mod flags;
+mod histogram;
+mod names;
+mod sample;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeSet, HashMap};
+
+use portcullis_telemetry::{
+    MissingFigure, SeriesKey, SeriesReport, TrafficCoverage, TrafficReport, UnmatchedRequests, UnreadProxy,
+};
+use portcullis_xds::traffic_stats::{
+    self, CLUSTER_TAG, DURATIONS, FLAGS_TAG, MAX_COUNTERS, REQUESTS, ROUTE_TAG, STATUS_TAG,
+};
+
+use super::limits::{MAX_COUNT, MAX_SERIES};
+use super::scope::FleetScope;
+use super::source::ReadError;
+use super::totals::series_of;
+use flags::{LOCAL_REPLY, Reason, ResponseFlags};
+use histogram::Histogram;
+use names::ClusterSeries;
+use sample::Sample;
+
+/// Selects the statistics that are read, by a regular expression with its `^`, `\` and `|` percent-encoded.
+pub(super) const QUERY: &str = concat!(
+    "usedonly&filter=%5E(portcullis%5C.",
+    "%7Cserver%5C.(uptime%7Cstats_overflow)",
+    "%7Chttp%5C.http%5C.downstream_rq_(total%7Cactive)$",
+    "%7Ccluster%5C.http.*%5C.upstream_rq_(pending_)?active$)",
+);
+
+/// Decodes the response to [`QUERY`]. If the figures are incomplete, the Envoy is in the report's `coverage.unread`.
+pub(super) fn report(text: &str, scope: &FleetScope) -> Result<TrafficReport, ReadError> {
+    let clusters = ClusterSeries::new(scope);
+    let mut statistics = Statistics::default();
+    for sample in text.lines().filter_map(Sample::parse) {
+        let Some(value) = sample.whole_value() else { continue };
+        statistics.add(&sample, value.min(MAX_COUNT), &clusters);
+        if statistics.series.len().max(statistics.histograms.len()) > MAX_SERIES {
+            return Err(ReadError::TooManySeries);
+        }
+    }
+    if !statistics.counts_requests() {
+        return Err(ReadError::NotCounted);
+    }
+    let mut report = statistics.into_report();
+    // Without a Gateway, the requests that failed before they had a route would pass for those beyond a limit on series.
+    for series in report.series.iter_mut().filter(|series| series.key == SeriesKey::default()) {
+        series.key.gateway = scope.only_gateway().cloned();
+    }
+    Ok(report)
+}
+
+#[derive(Default)]
+struct Statistics {
+    series: HashMap<SeriesKey, SeriesReport>,
+    histograms: HashMap<SeriesKey, Histogram>,
+    unmatched: u64,
+    has_request_counters: bool,
+    /// Whether a statistic is there that only `matches` removes.
+    has_uptime: bool,
+    /// All requests of the listeners, and those that have not finished.
+    received: u64,
+    active: u64,
+    has_too_many_counters: bool,
+    has_too_many_histograms: bool,
+}
+
+impl Statistics {
+    fn add(&mut self, sample: &Sample<'_>, value: u64, clusters: &ClusterSeries) {
+        match sample.name.split_once('_') {
+            Some((traffic_stats::PREFIX, REQUESTS)) => self.add_requests(sample, value),
+            Some((traffic_stats::PREFIX, name)) => self.add_durations(name, sample, value),
+            Some(("cluster", name)) => self.add_in_flight(name, sample, value, clusters),
+            Some(("http", "downstream_rq_total")) => self.received = value,
+            Some(("http", "downstream_rq_active")) => self.active = value,
+            Some(("server", "uptime")) => self.has_uptime = true,
+            Some(("server", "stats_overflow_counter")) => self.has_too_many_counters = value > 0,
+            Some(("server", "stats_overflow_histogram")) => self.has_too_many_histograms = value > 0,
+            _ => {}
+        }
+    }
+
+    fn add_requests(&mut self, sample: &Sample<'_>, requests: u64) {
+        self.has_request_counters = true;
+        let status: usize = sample.label(STATUS_TAG).parse().unwrap_or_default();
+        let class = (status / 100).min(5);
+        let is_5xx = class == 5;
+        let flags = ResponseFlags(sample.label(FLAGS_TAG));
+        let mut key = series_key(sample);
+        let mut reason = flags.reason(is_5xx);
+        if is_5xx && key.backend.is_none() {
+            reason = reason.or(Some(Reason::Failure(LOCAL_REPLY)));
+        }
+        if flags.precedes_backend() {
+            key.backend = None;
+        }
+        if sample.label(ROUTE_TAG).is_empty() && key.backend.is_none() && !is_5xx {
+            // Malformed and misdirected requests belong to no series either.
+            if status == 404 {
+                add_count(&mut self.unmatched, requests);
+            }
+            return;
+        }
+        let series = series_of(&mut self.series, key);
+        if let Some(responses) = series.totals.responses.get_mut(class) {
+            add_count(responses, requests);
+        }
+        match reason {
+            Some(Reason::Failure(code)) => {
+                add_count(series.failures.entry(code.to_owned()).or_default(), requests);
+                add_count(&mut series.failures_without_5xx, if is_5xx { 0 } else { requests });
+            }
+            Some(Reason::Refusal(code)) => {
+                add_count(series.refusals.entry(code.to_owned()).or_default(), requests);
+                add_count(&mut series.refusals_with_5xx, if is_5xx { requests } else { 0 });
+            }
+            None => {}
+        }
+    }
+
+    fn add_durations(&mut self, name: &str, sample: &Sample<'_>, value: u64) {
+        let key = series_key(sample);
+        let Some(part) = name.strip_prefix(DURATIONS).filter(|_| key != SeriesKey::default()) else { return };
+        let histogram = self.histograms.entry(key).or_default();
+        match part {
+            "_sum" => histogram.add_sum(value),
+            "_bucket" => histogram.add_bucket(sample.label("le"), value),
+            _ => {}
+        }
+    }
+
+    /// A request is pending until it has a connection, and active from then on.
+    fn add_in_flight(&mut self, name: &str, sample: &Sample<'_>, requests: u64, clusters: &ClusterSeries) {
+        let rest =
+            name.strip_suffix("upstream_rq_active").or(name.strip_suffix("upstream_rq_pending_active"));
+        let Some(rest) = rest.filter(|_| requests > 0) else { return };
+        let rest = rest.strip_suffix('_').unwrap_or(rest);
+        if let Some(key) = clusters.get(sample.label("envoy_cluster_name"), rest) {
+            add_count(&mut series_of(&mut self.series, key.clone()).open.in_flight, requests);
+        }
+    }
+
+    /// Without counters, either no request has finished, or Envoy does not keep them.
+    fn counts_requests(&self) -> bool {
+        self.has_request_counters || (self.has_uptime && self.received <= self.active)
+    }
+
+    fn coverage(&self) -> TrafficCoverage {
+        let mut missing =
+            BTreeSet::from([MissingFigure::Reasons, MissingFigure::Waits, MissingFigure::UnmatchedHosts]);
+        if self.has_too_many_histograms {
+            missing.insert(MissingFigure::Latency);
+        }
+        let mut unread = Vec::new();
+        if self.has_too_many_counters {
+            let reason =
+                format!("it has {MAX_COUNTERS} counters of requests, and adds none until it restarts");
+            unread.push(UnreadProxy { gateway: None, name: String::new(), reason });
+        }
+        TrafficCoverage { proxies: usize::from(unread.is_empty()), unread, missing }
+    }
+
+    fn into_report(mut self) -> TrafficReport {
+        let coverage = self.coverage();
+        for (key, histogram) in self.histograms {
+            series_of(&mut self.series, key).totals.durations = histogram.durations();
+        }
+        let mut unmatched = Vec::new();
+        if self.unmatched > 0 {
+            unmatched.push(UnmatchedRequests { gateway: None, host: None, requests: self.unmatched });
+        }
+        TrafficReport { series: self.series.into_values().collect(), unmatched, coverage }
+    }
+}
+
+fn series_key(sample: &Sample<'_>) -> SeriesKey {
+    let route = names::route(sample.label(ROUTE_TAG));
+    SeriesKey { gateway: None, route, backend: names::backend(sample.label(CLUSTER_TAG)) }
+}
+
+fn add_count(sum: &mut u64, count: u64) {
+    *sum = sum.saturating_add(count).min(MAX_COUNT);
+}

@@ -1,0 +1,223 @@
+//! The proxies of one fleet: what each last reported, and when it is read again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use portcullis_model::Ports;
+use portcullis_telemetry::{MissingFigure, TrafficCoverage, TrafficReport, UnreadProxy};
+
+use super::limits::{
+    IN_FLIGHT_VALIDITY, MAX_FLEET_SERIES, MAX_PAUSE, MAX_PROXIES, MIN_DECODING_TIME, MIN_PAUSE, PAUSE_FACTOR,
+    STALE_AFTER,
+};
+use super::scope::FleetScope;
+use super::source::{ReadError, Source};
+use super::totals::{FleetTotals, ProxyCounts};
+
+/// The name of an [`UnreadProxy`] that stands for several pods.
+const SEVERAL_PODS: &str = "pods";
+
+/// What a fleet serves, and its proxies.
+pub(super) struct FleetTargets {
+    pub(super) ports: Arc<Ports>,
+    /// `None` if they cannot be listed.
+    pub(super) proxies: Option<Vec<ProxyTarget>>,
+}
+
+/// A proxy to read.
+#[derive(Clone, Debug)]
+pub(super) struct ProxyTarget {
+    pub(super) name: Arc<str>,
+    pub(super) source: Source,
+    /// Whether it is expected to stop responding.
+    pub(super) is_terminating: bool,
+}
+
+/// The outcome of reading a proxy.
+pub(super) struct Reading {
+    pub(super) result: Result<TrafficReport, ReadError>,
+    /// How long the proxy took to respond.
+    pub(super) response_time: Duration,
+    /// How long this process took to decode the response.
+    pub(super) decoding_time: Duration,
+}
+
+/// The traffic of a fleet, or of the local Envoy.
+#[derive(Default)]
+pub(super) struct FleetTraffic {
+    scope: Arc<FleetScope>,
+    proxies: BTreeMap<Arc<str>, Proxy>,
+    /// Why `proxies` lacks some.
+    omission: Option<String>,
+    totals: FleetTotals,
+}
+
+struct Proxy {
+    target: ProxyTarget,
+    counts: ProxyCounts,
+    /// When `counts` were read.
+    counted_at: Option<Instant>,
+    missing: BTreeSet<MissingFigure>,
+    /// Why the last reading failed, or is incomplete.
+    error: Option<String>,
+    /// When the last reading ended.
+    read_at: Option<Instant>,
+    is_being_read: bool,
+    response_time: Duration,
+    decoding_time: Duration,
+}
+
+impl Proxy {
+    fn new(target: ProxyTarget, now: Instant) -> Self {
+        // A pod may have a past, but the local Envoy starts with this process.
+        let starts_at_zero = matches!(target.source, Source::LocalEnvoy(_));
+        Self {
+            target,
+            counts: ProxyCounts::default(),
+            counted_at: starts_at_zero.then_some(now),
+            missing: BTreeSet::new(),
+            error: None,
+            read_at: None,
+            is_being_read: false,
+            response_time: Duration::ZERO,
+            decoding_time: Duration::ZERO,
+        }
+    }
+
+    fn has_recent_counts(&self, now: Instant) -> bool {
+        self.counted_at.is_some_and(|counted_at| now.duration_since(counted_at) < STALE_AFTER)
+    }
+
+    fn add_open_requests(&self, totals: &mut FleetTotals, scope: &FleetScope, now: Instant) {
+        let is_fresh = |counted_at| now.duration_since(counted_at) < IN_FLIGHT_VALIDITY;
+        let all_count =
+            !self.missing.contains(&MissingFigure::Waits) || self.counted_at.is_some_and(is_fresh);
+        for series in self.counts.busy_series() {
+            if (all_count || !self.counts.is_backend_responding(series))
+                && let Some(key) = scope.admit(&series.key)
+            {
+                totals.add_open(key, &series.open);
+            }
+        }
+    }
+
+    /// Why its figures are not current, if they are not.
+    fn unread_reason(&self, now: Instant) -> Option<&str> {
+        if self.error.is_some() {
+            self.error.as_deref()
+        } else if self.read_at.is_some() && self.has_recent_counts(now) {
+            None
+        } else {
+            Some("it is still being read")
+        }
+    }
+}
+
+impl FleetTraffic {
+    /// Follows the fleet's configuration and pods.
+    pub(super) fn set_targets(&mut self, targets: FleetTargets, now: Instant) {
+        if !self.scope.is_built_from(&targets.ports) {
+            self.scope = Arc::new(FleetScope::new(targets.ports));
+            self.totals.retain(&self.scope);
+        }
+        self.omission = match &targets.proxies {
+            None => Some("they are not listed yet, or the controller may not list and watch pods".to_owned()),
+            Some(all) if all.len() > MAX_PROXIES => {
+                Some(format!("only {MAX_PROXIES} of the fleet's {} pods are read", all.len()))
+            }
+            Some(_) => None,
+        };
+        let mut previous = std::mem::take(&mut self.proxies);
+        for target in targets.proxies.into_iter().flatten().take(MAX_PROXIES) {
+            let proxy = match previous.remove(&target.name) {
+                Some(known) => Proxy { target, ..known },
+                None => Proxy::new(target, now),
+            };
+            self.proxies.insert(Arc::clone(&proxy.target.name), proxy);
+        }
+    }
+
+    pub(super) fn scope(&self) -> &Arc<FleetScope> {
+        &self.scope
+    }
+
+    /// How long this process takes to decode a response of each proxy.
+    pub(super) fn decoding_time(&self) -> Duration {
+        self.proxies.values().map(|proxy| proxy.decoding_time.max(MIN_DECODING_TIME)).sum()
+    }
+
+    /// The proxies to read now, each of which must then be [recorded](Self::record). `decoding_time` is that of all fleets.
+    pub(super) fn start_due(&mut self, decoding_time: Duration, now: Instant) -> Vec<ProxyTarget> {
+        let mut due = Vec::new();
+        for proxy in self.proxies.values_mut().filter(|proxy| !proxy.is_being_read) {
+            let cost = proxy.response_time.max(decoding_time);
+            let pause = cost.saturating_mul(PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
+            if proxy.read_at.is_none_or(|read_at| now.duration_since(read_at) >= pause) {
+                proxy.is_being_read = true;
+                due.push(proxy.target.clone());
+            }
+        }
+        due
+    }
+
+    pub(super) fn record(&mut self, name: &str, reading: Reading, now: Instant) {
+        let Some((name, mut proxy)) = self.proxies.remove_entry(name) else { return };
+        proxy.is_being_read = false;
+        proxy.read_at = Some(now);
+        proxy.response_time = reading.response_time;
+        proxy.decoding_time = reading.decoding_time;
+        if let Err(error) = reading.result.and_then(|report| self.count(&mut proxy, report, now)) {
+            proxy.error = Some(error.to_string());
+        }
+        self.proxies.insert(name, proxy);
+        let counts: Vec<&ProxyCounts> = self.proxies.values().map(|proxy| &proxy.counts).collect();
+        self.totals.evict_hosts(&counts);
+    }
+
+    /// Adds the report of a proxy that has been taken out of `proxies`.
+    fn count(&mut self, proxy: &mut Proxy, mut report: TrafficReport, now: Instant) -> Result<(), ReadError> {
+        let coverage = std::mem::take(&mut report.coverage);
+        let counts = ProxyCounts::new(report, &self.scope, &proxy.counts);
+        let of_others: usize = self.proxies.values().map(|other| other.counts.len()).sum();
+        if of_others + counts.len() > MAX_FLEET_SERIES {
+            return Err(ReadError::TooManyFleetSeries);
+        }
+        if proxy.has_recent_counts(now) {
+            self.totals.add(&proxy.counts, &counts, &self.scope);
+        }
+        proxy.counts = counts;
+        proxy.counted_at = Some(now);
+        proxy.missing = coverage.missing;
+        proxy.error = coverage.unread.into_iter().next().map(|incomplete| incomplete.reason);
+        Ok(())
+    }
+
+    /// Adds its figures to those of other fleets.
+    pub(super) fn report(&self, totals: &mut FleetTotals, coverage: &mut TrafficCoverage, now: Instant) {
+        totals.merge(&self.totals);
+        let gateway = self.scope.only_gateway();
+        let unread = |name: &str, reason: &str| UnreadProxy {
+            gateway: gateway.cloned(),
+            name: name.to_owned(),
+            reason: reason.to_owned(),
+        };
+        if let Some(reason) = &self.omission {
+            coverage.unread.push(unread(SEVERAL_PODS, reason));
+        }
+        for (name, proxy) in &self.proxies {
+            coverage.missing.extend(&proxy.missing);
+            match proxy.unread_reason(now) {
+                Some(_) if proxy.target.is_terminating => {}
+                Some(reason) => coverage.unread.push(unread(name, reason)),
+                None => {
+                    coverage.proxies += 1;
+                    proxy.add_open_requests(totals, &self.scope, now);
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,110 @@
+//! What a fleet serves, and so what its proxies may report on.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use portcullis_model::{ClusterKey, Origin, Ports, Route};
+use portcullis_telemetry::SeriesKey;
+
+/// An object and its port.
+pub(super) type Backend = (Origin, Option<u16>);
+
+/// The Gateways, routes and backends of a fleet.
+#[derive(Debug, Default)]
+pub(super) struct FleetScope {
+    /// What it was built from.
+    ports: Arc<Ports>,
+    gateways: BTreeSet<Origin>,
+    routes: HashMap<Origin, RouteScope>,
+    /// The `backends` of all routes.
+    backends: HashMap<Backend, Backend>,
+    /// The routes that lead to each cluster.
+    clusters: HashMap<ClusterKey, BTreeSet<Origin>>,
+}
+
+#[derive(Debug, Default)]
+struct RouteScope {
+    gateways: BTreeSet<Origin>,
+    /// What each `backendRef` names, by that and by the owner of its endpoints, which is all that Envoy knows.
+    backends: HashMap<Backend, Backend>,
+}
+
+impl FleetScope {
+    pub(super) fn new(ports: Arc<Ports>) -> Self {
+        let mut scope = Self::default();
+        for listener in ports.values().flat_map(|port| &port.listeners) {
+            scope.gateways.insert(listener.id.gateway.clone());
+            for route in listener.routes.iter().chain(&listener.grpc_routes) {
+                scope.add(&listener.id.gateway, route);
+            }
+        }
+        let backends = scope.routes.values().flat_map(|route| route.backends.clone()).collect();
+        Self { ports, backends, ..scope }
+    }
+
+    fn add(&mut self, gateway: &Origin, route: &Route) {
+        let scope = self.routes.entry(route.origin.clone()).or_default();
+        scope.gateways.insert(gateway.clone());
+        for backend in route.rules.iter().flat_map(|rule| rule.backends()) {
+            let named = (backend.origin.clone(), backend.port);
+            if let Some(cluster) = backend.cluster() {
+                scope.backends.entry(endpoints_owner(cluster)).or_insert_with(|| named.clone());
+                self.clusters.entry(cluster.clone()).or_default().insert(route.origin.clone());
+            }
+            scope.backends.insert(named.clone(), named);
+        }
+    }
+
+    pub(super) fn is_built_from(&self, ports: &Arc<Ports>) -> bool {
+        self.ports == *ports
+    }
+
+    /// The fleet's Gateway, if it has only one.
+    pub(super) fn only_gateway(&self) -> Option<&Origin> {
+        only(&self.gateways)
+    }
+
+    pub(super) fn has_gateway(&self, gateway: &Origin) -> bool {
+        self.gateways.contains(gateway)
+    }
+
+    /// Each cluster that a route leads to, with that route if it is the only one.
+    pub(super) fn clusters(&self) -> impl Iterator<Item = (&ClusterKey, Option<&Origin>)> {
+        self.clusters.iter().map(|(cluster, routes)| (cluster, only(routes)))
+    }
+
+    /// The key under which a reported series is counted, with its Gateway if that can only be one. `None` if the fleet does
+    /// not serve it.
+    pub(super) fn admit(&self, reported: &SeriesKey) -> Option<SeriesKey> {
+        let (gateways, backend) = match (&reported.route, &reported.backend) {
+            (Some(route), None) => (&self.routes.get(route)?.gateways, None),
+            (Some(route), Some(backend)) => {
+                let route = self.routes.get(route)?;
+                (&route.gateways, Some(route.backends.get(backend)?))
+            }
+            (None, Some(backend)) => (&self.gateways, Some(self.backends.get(backend)?)),
+            // The requests beyond a proxy's limit on series.
+            (None, None) if reported.gateway.is_none() => return Some(SeriesKey::default()),
+            (None, None) => (&self.gateways, None),
+        };
+        let gateway = match &reported.gateway {
+            Some(gateway) => Some(gateways.get(gateway)?),
+            None => only(gateways),
+        };
+        Some(SeriesKey {
+            gateway: gateway.cloned(),
+            route: reported.route.clone(),
+            backend: backend.cloned(),
+        })
+    }
+}
+
+/// The object and port that a cluster's endpoints come from.
+pub(super) fn endpoints_owner(cluster: &ClusterKey) -> Backend {
+    let port = cluster.endpoints.port;
+    (cluster.endpoints.origin.clone(), (port != 0).then_some(port))
+}
+
+fn only(origins: &BTreeSet<Origin>) -> Option<&Origin> {
+    origins.first().filter(|_| origins.len() == 1)
+}

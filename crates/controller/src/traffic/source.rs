@@ -1,0 +1,98 @@
+//! Where a proxy's figures come from, and how they are decoded.
+
+use std::net::SocketAddr;
+
+use http::StatusCode;
+use portcullis_fleet::host::{Admin, HostError};
+use portcullis_fleet::scrape::{self, ScrapeError};
+use portcullis_telemetry::TrafficReport;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use super::envoy;
+use super::limits::{MAX_COUNT, MAX_FLEET_SERIES, MAX_SERIES};
+use super::scope::FleetScope;
+
+/// The admin or metrics endpoint of a proxy.
+#[derive(Clone, Debug)]
+pub(super) enum Source {
+    LocalEnvoy(Admin),
+    EnvoyPod(SocketAddr),
+    NativePod(SocketAddr),
+}
+
+/// Why a proxy's figures cannot be read. No message quotes its response.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ReadError {
+    #[error(transparent)]
+    Scrape(#[from] ScrapeError),
+    #[error("its admin endpoint does not respond")]
+    Admin(#[from] HostError),
+    #[error("it has no /traffic: it is an older release, or its EnvoyProxy disables metrics")]
+    NoTrafficEndpoint,
+    #[error("it has no /metrics: its EnvoyProxy disables them")]
+    NoMetricsEndpoint,
+    #[error("it responded with {0}")]
+    Status(StatusCode),
+    #[error("its response is not a traffic report that this release can read")]
+    Malformed,
+    #[error(
+        "it does not count requests by route: its EnvoyProxy disables metrics or leaves `portcullis.` out of \
+         `matches`, or a patch replaces its access logs"
+    )]
+    NotCounted,
+    #[error("it reports more than {MAX_SERIES} series")]
+    TooManySeries,
+    #[error("the proxies of its fleet report more than {MAX_FLEET_SERIES} series together")]
+    TooManyFleetSeries,
+}
+
+impl Source {
+    pub(super) async fn fetch(&self) -> Result<Vec<u8>, ReadError> {
+        let (status, body) = match self {
+            Self::LocalEnvoy(admin) => admin.get(&format!("/stats/prometheus?{}", envoy::QUERY)).await?,
+            Self::EnvoyPod(address) => scrape::get(*address, &format!("/metrics?{}", envoy::QUERY)).await?,
+            Self::NativePod(address) => scrape::get(*address, "/traffic").await?,
+        };
+        match (status, self) {
+            (StatusCode::OK, _) => Ok(body.into()),
+            (StatusCode::NOT_FOUND, Self::NativePod(_)) => Err(ReadError::NoTrafficEndpoint),
+            (StatusCode::NOT_FOUND, Self::EnvoyPod(_)) => Err(ReadError::NoMetricsEndpoint),
+            _ => Err(ReadError::Status(status)),
+        }
+    }
+
+    pub(super) fn decode(&self, body: &[u8], scope: &FleetScope) -> Result<TrafficReport, ReadError> {
+        match self {
+            Self::LocalEnvoy(_) | Self::EnvoyPod(_) => {
+                envoy::report(str::from_utf8(body).map_err(|_| ReadError::Malformed)?, scope)
+            }
+            Self::NativePod(_) => native_report(body),
+        }
+    }
+}
+
+/// The lengths of a report's lists, which take no memory to read. A series of three bytes would take a kilobyte.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ListLengths {
+    series: Vec<IgnoredAny>,
+    unmatched: Vec<IgnoredAny>,
+    unread: Vec<IgnoredAny>,
+    missing: Vec<IgnoredAny>,
+}
+
+fn native_report(body: &[u8]) -> Result<TrafficReport, ReadError> {
+    let ListLengths { series, unmatched, unread, missing } =
+        serde_json::from_slice(body).map_err(|_| ReadError::Malformed)?;
+    if [series, unmatched, unread, missing].iter().any(|list| list.len() > MAX_SERIES) {
+        return Err(ReadError::TooManySeries);
+    }
+    let mut report: TrafficReport = serde_json::from_slice(body).map_err(|_| ReadError::Malformed)?;
+    if report.series.iter().flat_map(|series| series.totals.responses).any(|count| count > MAX_COUNT) {
+        return Err(ReadError::Malformed);
+    }
+    // A proxy speaks for no other.
+    report.coverage.unread.clear();
+    Ok(report)
+}

@@ -1,0 +1,95 @@
+//! The statistics from which a controller reads an Envoy's traffic by route, and their names.
+//!
+//! They come from Envoy's stats access logger. Its statistics of routes and clusters cannot tell why a request failed, and
+//! lack the requests that a filter refuses. The logger adds nothing to route tables, and creates a statistic on first use.
+
+use std::sync::Arc;
+
+use envoy_types::pb::envoy::config::accesslog::v3::AccessLog;
+use envoy_types::pb::envoy::config::accesslog::v3::access_log::ConfigType;
+use envoy_types::pb::envoy::extensions::access_loggers::stats::v3::Config;
+use envoy_types::pb::envoy::extensions::access_loggers::stats::v3::config::{
+    Counter, Histogram, Stat, Tag, histogram,
+};
+use envoy_types::pb::envoy::r#type::v3::Scope;
+use envoy_types::pb::google::protobuf::UInt64Value;
+use portcullis_model::{Exposition, Listener};
+
+use crate::values::{any, number};
+
+/// The first part of the statistics' names.
+pub const PREFIX: &str = "portcullis";
+/// The counter of finished requests. It has all four tags.
+pub const REQUESTS: &str = "rq_total";
+/// The histogram of their durations in milliseconds, by [`ROUTE_TAG`] and [`CLUSTER_TAG`].
+pub const DURATIONS: &str = "rq_time";
+
+/// The name of Envoy's route: `KIND/NAMESPACE/NAME/RULE/MATCH`. Empty if no rule matched.
+pub const ROUTE_TAG: &str = "route_name";
+/// The name of the route's cluster, even if the request did not get that far.
+pub const CLUSTER_TAG: &str = "upstream_cluster";
+/// The status, or 0 without a response.
+pub const STATUS_TAG: &str = "response_code";
+/// Envoy's response flags, separated by commas, or `-`.
+pub const FLAGS_TAG: &str = "response_flags";
+
+/// The most counters. Envoy keeps those of deleted routes until it restarts.
+pub const MAX_COUNTERS: u32 = 10_000;
+/// The most histograms. Each is 22 time series, and Envoy's main thread merges them all every five seconds.
+pub const MAX_HISTOGRAMS: u32 = 1_000;
+
+/// The logger for the connection manager of these listeners, unless their metrics are disabled.
+pub(crate) fn logger(listeners: &[&Arc<Listener>]) -> Option<AccessLog> {
+    if listeners.iter().all(|listener| listener.tuning.exposition == Some(Exposition::Hidden)) {
+        return None;
+    }
+    let config = Config {
+        stats_scope: Some(scope()),
+        counters: vec![requests()],
+        histograms: vec![durations()],
+        ..Config::default()
+    };
+    Some(AccessLog {
+        name: "envoy.access_loggers.stats".to_owned(),
+        filter: None,
+        config_type: Some(ConfigType::TypedConfig(any(&config))),
+    })
+}
+
+/// All listeners share it, so that the limits hold for the process, and counts outlive a listener's update.
+fn scope() -> Scope {
+    Scope {
+        prefix: PREFIX.to_owned(),
+        sharing_name: PREFIX.to_owned(),
+        max_counters: Some(number(MAX_COUNTERS)),
+        max_histograms: Some(number(MAX_HISTOGRAMS)),
+        ..Scope::default()
+    }
+}
+
+/// The response's details would be more exact than its flags, but clients can vary them without bound.
+fn requests() -> Counter {
+    let mut tags = route_tags();
+    tags.extend([tag(STATUS_TAG, "%RESPONSE_CODE%"), tag(FLAGS_TAG, "%RESPONSE_FLAGS%")]);
+    Counter {
+        stat: Some(Stat { name: REQUESTS.to_owned(), tags }),
+        value_fixed: Some(UInt64Value { value: 1 }),
+        ..Counter::default()
+    }
+}
+
+fn durations() -> Histogram {
+    Histogram {
+        stat: Some(Stat { name: DURATIONS.to_owned(), tags: route_tags() }),
+        unit: histogram::Unit::Milliseconds.into(),
+        value_format: "%DURATION%".to_owned(),
+    }
+}
+
+fn route_tags() -> Vec<Tag> {
+    vec![tag(ROUTE_TAG, "%ROUTE_NAME%"), tag(CLUSTER_TAG, "%UPSTREAM_CLUSTER_RAW%")]
+}
+
+fn tag(name: &str, format: &str) -> Tag {
+    Tag { name: name.to_owned(), value_format: format.to_owned(), rules: None }
+}
