@@ -40,6 +40,11 @@ impl YamlValue {
         }
     }
 
+    /// The JSON that kubectl would send for it.
+    pub fn to_json(&self) -> serde_json::Value {
+        self.node.to_json()
+    }
+
     /// The items of a list.
     pub fn items(&self) -> Option<Vec<YamlValue>> {
         let Content::Sequence(items) = &self.node.content else { return None };

@@ -50,8 +50,15 @@ pub fn load_checkout(paths: &[PathBuf]) -> (LoadResult, UnknownFields) {
 
 /// Loads `bytes` as if they were a single file called `name`.
 pub fn read(name: &Path, bytes: &[u8]) -> LoadResult {
+    read_all([(name, bytes.to_vec())])
+}
+
+/// Loads files that are in memory, each with its name.
+pub fn read_all<'n>(files: impl IntoIterator<Item = (&'n Path, Vec<u8>)>) -> LoadResult {
     let mut reader = Reader::empty();
-    reader.put_file(name, Ok((bytes.to_vec(), None)));
+    for (name, bytes) in files {
+        reader.put_file(name, Ok((bytes, None)));
+    }
     LoadResult::from_reader(&mut reader)
 }
 

@@ -5,11 +5,11 @@
 //! `next_steps` (what is printed). `secrets` is for `portcullis secret`.
 
 mod addresses;
-mod folder;
-mod local_ca;
-mod manifests;
+pub(crate) mod folder;
+pub(crate) mod local_ca;
+pub(crate) mod manifests;
 mod next_steps;
-mod pem_files;
+pub(crate) mod pem_files;
 mod placement;
 mod secrets;
 
@@ -22,22 +22,26 @@ pub use addresses::{BackendAddress, SiteHost};
 use folder::NewFile;
 use local_ca::LocalCa;
 pub use next_steps::NextSteps;
+pub(crate) use next_steps::site_command;
 pub use pem_files::PemFiles;
 use pem_files::PemIdentity;
 pub use placement::Destination;
 use placement::Placement;
+pub(crate) use secrets::htpasswd_of;
 pub use secrets::{Credentials, PasswordHash, credential_secret};
 
+/// The folder that `init` and `site` write unless another is named.
+pub const DEFAULT_FOLDER: &str = "gateway";
 /// The file with what all sites of a folder share.
-const CLASS_FILE: &str = "class.yaml";
+pub(crate) const CLASS_FILE: &str = "class.yaml";
 const GATEWAY_FILE: &str = "gateway.yaml";
 /// The file with the Secret of the HTTPS listener.
 const SECRET_FILE: &str = "certificate.yaml";
 /// The pattern in `.gitignore` for the files into which the manual saves other Secrets.
-const OTHER_SECRETS: &str = "*.secret.yaml\n";
+pub(crate) const OTHER_SECRETS: &str = "*.secret.yaml\n";
 /// The files of a local CA. `run` does not read files with these extensions.
-const CA_CERTIFICATE_FILE: &str = "ca.crt";
-const CA_KEY_FILE: &str = "ca.key";
+pub(crate) const CA_CERTIFICATE_FILE: &str = "ca.crt";
+pub(crate) const CA_KEY_FILE: &str = "ca.key";
 
 /// A route has at most 32 parents.
 const MAX_HOSTS: usize = 32;
@@ -98,13 +102,28 @@ impl Site {
     /// # Errors
     /// Those of [`Self::write`].
     pub fn write_to<'a>(&'a self, destination: &Destination) -> Result<NextSteps<'a>, FatalError> {
+        let (place, steps) = self.place_and_generate(destination)?;
+        let warnings = place.check(steps.files(), destination.objects())?;
+        folder::write(&place.directory, steps.files())?;
+        Ok(steps.with_warnings(warnings))
+    }
+
+    /// The site's files, neither checked nor written.
+    pub(crate) fn generate<'a>(&'a self, destination: &Destination) -> Result<NextSteps<'a>, FatalError> {
+        self.place_and_generate(destination).map(|(_, steps)| steps)
+    }
+
+    fn place_and_generate<'a>(
+        &'a self,
+        destination: &Destination,
+    ) -> Result<(Placement, NextSteps<'a>), FatalError> {
         self.check_hosts()?;
         self.check_ports()?;
         let place = Placement::find(destination, self)?;
         let mut files = vec![
             NewFile::public(
                 GATEWAY_FILE,
-                "the listeners, and the redirect to HTTPS",
+                "the listeners, the redirect to HTTPS, and the timeout",
                 manifests::gateway(self, &place),
             ),
             NewFile::public(
@@ -125,9 +144,8 @@ impl Site {
             .then(|| LocalCa::find(&place, self, now))
             .flatten();
         files.extend(self.certificate_files(&place, known_ca.as_ref().map(|(_, leaf)| leaf), now)?);
-        let warnings = place.check(&files, destination.objects())?;
-        folder::write(&place.directory, &files)?;
-        Ok(NextSteps::new(self, &place, known_ca.as_ref().map(|(path, _)| path.as_path()), files, warnings))
+        let steps = NextSteps::new(self, &place, known_ca.as_ref().map(|(path, _)| path.as_path()), files);
+        Ok((place, steps))
     }
 
     fn hosts(&self) -> impl Iterator<Item = &SiteHost> {

@@ -19,7 +19,8 @@
 //! 4. Commands
 //!    - About a configuration: [`check`], [`status`], [`translate`], and [`banner`], which run prints
 //!    - About requests: [`explain`], [`route_tests`], [`diff`], [`tap`]
-//! 5. Those that check what they generate with another command: [`convert`], and [`init`], the only module that writes files
+//! 5. Those that check what they generate with another command: [`convert`] and [`init`]
+//! 6. The editing of a folder of sites: [`site`]. Only this and init write files.
 #![forbid(unsafe_code)]
 
 mod acme;
@@ -42,6 +43,7 @@ pub mod route_tests;
 pub mod rules;
 mod running;
 mod samples;
+pub mod site;
 pub mod status;
 pub mod tap;
 mod trace;

@@ -95,9 +95,13 @@ impl Offline {
 
     /// Reads files and directories, for Envoy if `envoy` is set or a GatewayClass selects it.
     pub fn read(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Self {
-        Self::read_by(paths, options, |store| {
-            if envoy || selects_envoy(store) { bootstrap::engine() } else { Engine::native_from_files() }
-        })
+        let engine = |store: &Store| if envoy { bootstrap::engine() } else { selected_engine(store) };
+        Self::read_by(paths, options, engine)
+    }
+
+    /// Resolves loaded files, for the engine that they select.
+    pub(crate) fn of_files(loaded: LoadResult) -> Self {
+        Self::from_loaded(loaded, ServingOptions::default(), selected_engine)
     }
 
     /// Reads files and directories for a given engine.
@@ -240,6 +244,10 @@ fn resolve(engine: Engine, options: ServingOptions, store: &mut Store) -> Resolv
         resolver.update(store, &changes);
     }
     resolver
+}
+
+fn selected_engine(store: &Store) -> Engine {
+    if selects_envoy(store) { bootstrap::engine() } else { Engine::native_from_files() }
 }
 
 /// Whether any GatewayClass selects Envoy.

@@ -6,7 +6,7 @@ use clap::{Parser, Subcommand};
 
 use crate::commands::{
     Check, Completions, Controller, Convert, Diff, Docs, Drain, Echo, Explain, Init, Install, Launch, Man,
-    MeshAgent, Proxy, Run, Secret, Status, Tap, Test, Translate, Version,
+    MeshAgent, Proxy, Run, Secret, Site, Status, Tap, Test, Translate, Version,
 };
 use crate::exit;
 
@@ -22,6 +22,7 @@ pub(crate) struct Cli {
 #[derive(Subcommand, Debug)]
 enum Command {
     Init(Box<Init>),
+    Site(Box<Site>),
     Run(Box<Run>),
     Controller(Box<Controller>),
     Proxy(Box<Proxy>),
@@ -60,6 +61,7 @@ pub fn main() -> ExitCode {
     }
     exit::code(match cli.command {
         Command::Init(command) => command.run(),
+        Command::Site(command) => command.run(),
         Command::Run(command) => command.run(),
         Command::Controller(command) => command.run(),
         Command::Proxy(command) => command.run(),

@@ -14,7 +14,7 @@ const PRIVATE_DOMAINS: [&str; 7] = ["localhost", "test", "example", "invalid", "
 pub struct SiteHost(String);
 
 impl SiteHost {
-    pub(super) fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         &self.0
     }
 
@@ -78,8 +78,12 @@ pub(super) enum BackendHost {
 }
 
 impl BackendAddress {
+    pub(crate) fn is_socket(&self) -> bool {
+        matches!(self.host, BackendHost::Unix(_))
+    }
+
     /// Its port, if it is known to be on this machine.
-    pub(super) fn local_port(&self) -> Option<u16> {
+    pub(crate) fn local_port(&self) -> Option<u16> {
         let is_local = match &self.host {
             BackendHost::Ip(ip) => ip.is_loopback(),
             BackendHost::Name(name) => name == "localhost",

@@ -10,12 +10,14 @@ use portcullis_controller_core::FatalError;
 use portcullis_files::describe_io_error;
 use tempfile::NamedTempFile;
 
+const PRIVATE_MODE: u32 = 0o600;
+
 /// A file to write.
-pub(super) struct NewFile {
-    pub(super) name: &'static str,
+pub(crate) struct NewFile {
+    pub(crate) name: &'static str,
     /// What it holds, for the list that is printed.
     pub(super) purpose: &'static str,
-    pub(super) text: String,
+    pub(crate) text: String,
     /// Its permissions, before the umask.
     mode: u32,
 }
@@ -27,26 +29,40 @@ impl NewFile {
 
     /// A file that only its owner can ever read.
     pub(super) fn private(name: &'static str, purpose: &'static str, text: String) -> Self {
-        Self { name, purpose, text, mode: 0o600 }
+        Self { name, purpose, text, mode: PRIVATE_MODE }
+    }
+
+    pub(crate) fn is_private(&self) -> bool {
+        self.mode == PRIVATE_MODE
     }
 }
 
 /// Writes the files to a directory that is new, or has only hidden entries such as `.git`.
 pub(super) fn write(directory: &Path, files: &[NewFile]) -> Result<(), FatalError> {
-    let failure = |error: io::Error| {
-        // The errors of `tempfile` name the temporary file.
-        let cause = if error.get_ref().is_some() { error.kind().into() } else { error };
-        FatalError::new(format!("cannot write to {}: {}", directory.display(), describe_io_error(&cause)))
-    };
-    if let Some(entry) = first_obstacle(directory, files).map_err(failure)? {
-        return Err(FatalError::new(format!("{} already exists; nothing was written", entry.display()))
-            .hint("name a new or empty directory: portcullis init DIRECTORY --host ..."));
-    }
+    require_empty(directory, files, "name a new or empty directory: portcullis init DIRECTORY --host ...")?;
     let mut created = CreatedPaths::default();
     created.write(directory, files).map_err(|error| {
         created.remove();
-        failure(error)
+        failure(directory, &error)
     })
+}
+
+/// Fails unless these files could be written to the directory.
+pub(crate) fn require_empty(directory: &Path, files: &[NewFile], hint: &str) -> Result<(), FatalError> {
+    match first_obstacle(directory, files).map_err(|error| failure(directory, &error))? {
+        Some(entry) => {
+            Err(FatalError::new(format!("{} already exists; nothing was written", entry.display()))
+                .hint(hint))
+        }
+        None => Ok(()),
+    }
+}
+
+pub(crate) fn failure(path: &Path, error: &io::Error) -> FatalError {
+    // The errors of `tempfile` name the temporary file.
+    let bare = io::Error::from(error.kind());
+    let cause = if error.get_ref().is_some() { &bare } else { error };
+    FatalError::new(format!("cannot write to {}: {}", path.display(), describe_io_error(cause)))
 }
 
 /// The first entry that would be overwritten, or that `run` might read together with the new files.

@@ -1,7 +1,7 @@
 //! Generates a CA for the hostnames of a site, and the site's certificate.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -13,8 +13,10 @@ use x509_parser::extensions::GeneralName;
 
 use super::pem_files::PemIdentity;
 use super::placement::Placement;
-use super::{CA_CERTIFICATE_FILE, CA_KEY_FILE, Site};
+use super::{CA_CERTIFICATE_FILE, CA_KEY_FILE, Site, SiteHost};
 
+/// What the common name of a local CA begins with.
+pub(crate) const NAME: &str = "Portcullis local CA";
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const CA_DAYS: u32 = 3650;
 /// Apple's systems reject a server certificate that is valid for more than 825 days, even from a private CA.
@@ -31,7 +33,8 @@ impl LocalCa {
         let (ca_params, ca_key) = (ca_params(site, now), KeyPair::generate()?);
         let ca = PemIdentity { chain: ca_params.self_signed(&ca_key)?.pem(), key: ca_key.serialize_pem() };
         let key = KeyPair::generate()?;
-        let leaf = leaf_params(site, now)?.signed_by(&key, &Issuer::new(ca_params, ca_key))?;
+        let hosts: Vec<&SiteHost> = site.hosts().collect();
+        let leaf = leaf_params(&hosts, now)?.signed_by(&key, &Issuer::new(ca_params, ca_key))?;
         Ok(Self { ca, leaf: PemIdentity { chain: leaf.pem(), key: key.serialize_pem() } })
     }
 
@@ -41,15 +44,21 @@ impl LocalCa {
         let mut folders: Vec<PathBuf> =
             entries.flatten().map(|entry| entry.path()).chain([place.root.clone()]).collect();
         folders.sort();
-        folders.iter().find_map(|folder| Some((folder.join(CA_CERTIFICATE_FILE), issue(folder, site, now)?)))
+        let hosts: Vec<&SiteHost> = site.hosts().collect();
+        folders.iter().find_map(|folder| {
+            let path = folder.join(CA_CERTIFICATE_FILE);
+            let chain = fs::read_to_string(&path).ok()?;
+            let key = fs::read_to_string(folder.join(CA_KEY_FILE)).ok()?;
+            Some((path, issue(&PemIdentity { chain, key }, &hosts, now)?))
+        })
     }
 }
 
-/// `None` unless the folder has a CA whose name constraint covers the site, and which outlasts the certificate.
-fn issue(folder: &Path, site: &Site, now: Timestamp) -> Option<PemIdentity> {
-    let text = fs::read_to_string(folder.join(CA_CERTIFICATE_FILE)).ok()?;
-    let ca_key = KeyPair::from_pem(&fs::read_to_string(folder.join(CA_KEY_FILE)).ok()?).ok()?;
-    let (der, params) = (pem::parse(&text).ok()?, leaf_params(site, now).ok()?);
+/// `None` unless the CA's name constraint covers the hosts, and it outlasts the certificate.
+pub(crate) fn issue(issuer: &PemIdentity, hosts: &[&SiteHost], now: Timestamp) -> Option<PemIdentity> {
+    let ca_key = KeyPair::from_pem(&issuer.key).ok()?;
+    let der = pem::parse(&issuer.chain).ok()?;
+    let params = leaf_params(hosts, now).ok()?;
     let (_, ca) = x509_parser::parse_x509_certificate(der.contents()).ok()?;
     let permitted = ca.name_constraints().ok()??.value.permitted_subtrees.as_ref()?;
     let is_permitted = |host: &str| {
@@ -57,11 +66,11 @@ fn issue(folder: &Path, site: &Site, now: Timestamp) -> Option<PemIdentity> {
             .iter()
             .any(|subtree| matches!(subtree.base, GeneralName::DNSName(domain) if is_within(host, domain)))
     };
-    let is_usable = site.hosts().all(|host| is_permitted(host.as_str()))
+    let is_usable = hosts.iter().all(|host| is_permitted(host.as_str()))
         && ca.validity().not_after.timestamp() >= params.not_after.unix_timestamp()
         && *ca.public_key().subject_public_key.data == *ca_key.public_key_raw();
     let key = KeyPair::generate().ok().filter(|_| is_usable)?;
-    let leaf = params.signed_by(&key, &Issuer::from_ca_cert_pem(&text, ca_key).ok()?).ok()?;
+    let leaf = params.signed_by(&key, &Issuer::from_ca_cert_pem(&issuer.chain, ca_key).ok()?).ok()?;
     Some(PemIdentity { chain: leaf.pem(), key: key.serialize_pem() })
 }
 
@@ -71,7 +80,7 @@ fn is_within(host: &str, domain: &str) -> bool {
 
 fn ca_params(site: &Site, now: Timestamp) -> CertificateParams {
     // Trust stores tell CAs apart by their subjects.
-    let mut params = params(&format!("Portcullis local CA {now:.3}"), now, CA_DAYS);
+    let mut params = params(&format!("{NAME} {now:.3}"), now, CA_DAYS);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     // Users add this CA to their trust store, so a stolen key must be useless for other sites (RFC 5280 §4.2.1.10).
@@ -84,11 +93,11 @@ fn ca_params(site: &Site, now: Timestamp) -> CertificateParams {
     params
 }
 
-fn leaf_params(site: &Site, now: Timestamp) -> Result<CertificateParams, rcgen::Error> {
+fn leaf_params(hosts: &[&SiteHost], now: Timestamp) -> Result<CertificateParams, rcgen::Error> {
     // A hostname may be too long for a common name, and clients only read the subjectAltName.
     let mut params = params("Portcullis local certificate", now, LEAF_DAYS);
     params.subject_alt_names =
-        site.hosts().map(|host| host.as_str().try_into().map(SanType::DnsName)).collect::<Result<_, _>>()?;
+        hosts.iter().map(|host| host.as_str().try_into().map(SanType::DnsName)).collect::<Result<_, _>>()?;
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];

@@ -4,23 +4,29 @@ use std::fmt::Write;
 use std::net::IpAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use portcullis_api::http_route::ERROR_PAGES_ANNOTATION;
 use portcullis_resolve::NATIVE_CONTROLLER;
 use portcullis_telemetry::escape;
 use serde_json::Value;
 
-use super::addresses::BackendHost;
+use super::addresses::{BackendAddress, BackendHost};
 use super::pem_files::PemIdentity;
 use super::placement::Placement;
 use super::{AcmeSettings, CertificateSource, SECRET_FILE, Site};
 
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 /// The start of a site's `gateway.yaml`. Up to release 0.2, only this marked a folder as one that `init` wrote.
-pub(super) const HEADER: &str = "# Where clients connect.";
+pub(crate) const HEADER: &str = "# Where clients connect.";
 /// The start of `class.yaml`, which marks such a folder even when its first site is gone.
 pub(super) const CLASS_HEADER: &str = "# What all sites of this folder share.";
+pub(crate) const CLASS_COMMENT: &str = "# What all sites of this folder share. Without it, none is served.";
+pub(crate) const TRAFFIC_COMMENT: &str = "How the site's requests are handled. A Gateway takes one BackendTrafficPolicy, so add further settings here.";
+/// How long an application may take to begin its response: nginx's `proxy_read_timeout`.
+const RESPONSE_TIMEOUT: &str = "60s";
 const CLASS_NAME: &str = "portcullis";
 /// What the names of a further site's objects may add to the site's name.
-pub(super) const SUFFIXES: [&str; 3] = [REDIRECT, CERTIFICATE, ACME_CA];
+pub(super) const SUFFIXES: [&str; 4] = [REDIRECT, CERTIFICATE, ACME_CA, TRAFFIC];
+const TRAFFIC: &str = "-traffic";
 const REDIRECT: &str = "-redirect";
 const CERTIFICATE: &str = "-certificate";
 const ACME_CA: &str = "-acme-ca";
@@ -30,10 +36,10 @@ fn secret_name(place: &Placement) -> String {
 }
 
 /// The GatewayClass. It has a file of its own, so that removing a site takes no other down.
-pub(super) fn class() -> String {
+pub(crate) fn class() -> String {
     format!(
         "\
-{CLASS_HEADER} Without it, none is served.
+{CLASS_COMMENT}
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata:
@@ -44,13 +50,14 @@ spec:
     )
 }
 
-/// The Gateway and the redirect.
+/// The Gateway, the redirect and the timeout.
 pub(super) fn gateway(site: &Site, place: &Placement) -> String {
     let gateway = quoted_if_needed(&place.name("web", ""));
     let redirect = place.name("redirect-to-https", REDIRECT);
     let class = quoted_if_needed(place.class.as_deref().unwrap_or(CLASS_NAME));
     let listeners = listeners(site, place);
     let parents = parents(site, place, "http");
+    let traffic = traffic_policy(&place.name("web-traffic", TRAFFIC), &gateway);
     let redirect_port = match site.https_port {
         443 => String::new(),
         port => format!("            port: {port} # remove this if port 443 is forwarded to it\n"),
@@ -80,6 +87,31 @@ spec:
           requestRedirect:
             scheme: https
 {redirect_port}            statusCode: 301
+---
+{traffic}"
+    )
+}
+
+/// The timeout of an attempt ends with the response's head, so it cuts no stream. `retry` is otherwise that of a rule without one.
+fn traffic_policy(name: &str, gateway: &str) -> String {
+    format!(
+        "\
+# {TRAFFIC_COMMENT}
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata:
+  name: {name}
+spec:
+  targetRefs:
+    - group: gateway.networking.k8s.io
+      kind: Gateway
+      name: {gateway}
+  retry:
+    numRetries: 1
+    retryOn:
+      triggers: [connect-failure, refused-stream]
+    perRetry:
+      timeout: {RESPONSE_TIMEOUT} # until the response begins, so streams are not cut
 "
     )
 }
@@ -148,16 +180,13 @@ fn acme_options(acme: &AcmeSettings, place: &Placement) -> String {
 
 /// The application's route and its backend.
 pub(super) fn app(site: &Site, place: &Placement) -> String {
-    let (name, parents) = (quoted_if_needed(&place.name("app", "")), parents(site, place, "https"));
-    let service =
-        |address_type, address: &str| ("port: 80", service(&name, address_type, address, site.backend.port));
-    let (reference, backend) = match &site.backend.host {
-        BackendHost::Ip(ip @ IpAddr::V4(_)) => service("IPv4", &ip.to_string()),
-        BackendHost::Ip(ip @ IpAddr::V6(_)) => service("IPv6", &ip.to_string()),
-        BackendHost::Name(host) => service("FQDN", host),
-        BackendHost::Unix(path) => {
-            ("group: gateway.envoyproxy.io\n          kind: Backend", unix_backend(&name, path))
-        }
+    let backend = backend(&place.name("app", ""), &site.backend);
+    let name = quoted_if_needed(&place.name("app", ""));
+    let parents = parents(site, place, "https");
+    let reference = if site.backend.is_socket() {
+        "group: gateway.envoyproxy.io\n          kind: Backend"
+    } else {
+        "port: 80"
     };
     format!(
         "\
@@ -166,6 +195,8 @@ apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:
   name: {name}
+  annotations:
+    {ERROR_PAGES_ANNOTATION}: \"true\" # browsers get a short page for the gateway's own 429, 502, 503 and 504
 spec:
   parentRefs:
 {parents}  rules:
@@ -179,6 +210,17 @@ spec:
 ---
 {backend}"
     )
+}
+
+/// The objects that stand for an application.
+pub(crate) fn backend(name: &str, address: &BackendAddress) -> String {
+    let name = quoted_if_needed(name);
+    match &address.host {
+        BackendHost::Ip(ip @ IpAddr::V4(_)) => service(&name, "IPv4", &ip.to_string(), address.port),
+        BackendHost::Ip(ip @ IpAddr::V6(_)) => service(&name, "IPv6", &ip.to_string(), address.port),
+        BackendHost::Name(host) => service(&name, "FQDN", host, address.port),
+        BackendHost::Unix(path) => unix_backend(&name, path),
+    }
 }
 
 fn unix_backend(name: &str, path: &str) -> String {
@@ -232,11 +274,15 @@ ports:
 
 /// The Secret that the HTTPS listener refers to.
 pub(super) fn site_secret(identity: &PemIdentity, place: &Placement) -> String {
-    let name = secret_name(place);
+    certificate_secret(&secret_name(place), None, identity)
+}
+
+/// A file's text with a TLS Secret.
+pub(crate) fn certificate_secret(name: &str, namespace: Option<&str>, identity: &PemIdentity) -> String {
     format!(
         "# The certificate and its private key. To renew it, replace this file with the output of\n\
          #   portcullis secret {name} --cert FILE --key FILE\n{}",
-        secret(&name, None, identity)
+        secret(name, namespace, identity)
     )
 }
 
@@ -246,7 +292,7 @@ pub(super) fn secret(name: &str, namespace: Option<&str>, identity: &PemIdentity
     secret_of(name, namespace, "kubernetes.io/tls", data.into_iter())
 }
 
-pub(super) fn secret_of<'d>(
+pub(crate) fn secret_of<'d>(
     name: &str,
     namespace: Option<&str>,
     kind: &str,
@@ -292,7 +338,7 @@ fn quoted(text: &str) -> String {
 }
 
 /// Names are left plain, unless YAML could read them as something else.
-fn quoted_if_needed(text: &str) -> String {
+pub(crate) fn quoted_if_needed(text: &str) -> String {
     const KEYWORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
     let is_plain = text.starts_with(|char: char| char.is_ascii_alphabetic())
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._+/=".contains(&byte))

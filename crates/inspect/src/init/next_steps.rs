@@ -10,7 +10,7 @@ use portcullis_telemetry::escape;
 
 use super::folder::NewFile;
 use super::placement::Placement;
-use super::{AcmeSettings, CA_CERTIFICATE_FILE, CertificateSource, Site};
+use super::{AcmeSettings, CA_CERTIFICATE_FILE, CertificateSource, DEFAULT_FOLDER, Site};
 use crate::render::{Paint, shell_word};
 
 /// The values of `--port-offset` to suggest. The second is for applications that have port 8080 or 8443 themselves.
@@ -39,7 +39,6 @@ impl<'a> NextSteps<'a> {
         place: &Placement,
         known_ca: Option<&Path>,
         files: Vec<NewFile>,
-        warnings: Vec<Diagnostic>,
     ) -> Self {
         // A path that starts with a dash would be read as an option, or as standard input.
         let has_dash = |path: &Path| path.as_os_str().as_encoded_bytes().starts_with(b"-");
@@ -51,9 +50,21 @@ impl<'a> NextSteps<'a> {
             directory,
             known_ca,
             files,
-            warnings,
+            warnings: Vec::new(),
             may_bind: may_bind(site.http_port.min(site.https_port)),
         }
+    }
+
+    pub(super) fn with_warnings(self, warnings: Vec<Diagnostic>) -> Self {
+        Self { warnings, ..self }
+    }
+
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    pub(crate) fn files(&self) -> &[NewFile] {
+        &self.files
     }
 
     /// The text to print. Each command is on a line of its own, ready to paste.
@@ -66,6 +77,12 @@ impl<'a> NextSteps<'a> {
             let label = paint.warning(format!("warning[{}]", warning.rule.code));
             let _ = writeln!(text, "{label}: {}", escape::line(&warning.message));
         }
+        text + &self.commands(paint)
+    }
+
+    /// The part of the text that follows the files.
+    pub(crate) fn commands(&self, paint: Paint) -> String {
+        let mut text = String::new();
         for (explanation, commands) in self.steps() {
             let _ = writeln!(text, "\n{explanation}");
             for command in commands {
@@ -110,7 +127,15 @@ impl<'a> NextSteps<'a> {
             );
             steps.push((explanation, self.trust_commands(&ca)));
         }
+        steps.push(self.further_settings());
         steps
+    }
+
+    fn further_settings(&self) -> (String, Vec<String>) {
+        let set = format!("set {} --password /admin --user ann --www", self.site.host);
+        let commands = [set.as_str(), "add HOST --to PORT"].map(|it| site_command(&self.root, it));
+        let explanation = "For a password, an allow list, limits or another site, see `portcullis site --help`. For example:";
+        (explanation.to_owned(), commands.into())
     }
 
     /// The offset that avoids privileged ports, or 0. An ACME CA only connects to the standard ports.
@@ -174,6 +199,12 @@ impl<'a> NextSteps<'a> {
             format!("sudo trust anchor {ca}  # Fedora, Arch"),
         ]
     }
+}
+
+/// The command line `portcullis site ARGUMENTS` for a folder.
+pub(crate) fn site_command(root: &Path, arguments: &str) -> String {
+    let command = format!("portcullis site {}", arguments.trim_end());
+    if root == Path::new(DEFAULT_FOLDER) { command } else { format!("{command} --dir {}", path_word(root)) }
 }
 
 fn path_word(path: &Path) -> String {

@@ -26,9 +26,16 @@ pub struct PemFiles {
 }
 
 /// A certificate chain and its private key, in PEM.
-pub(super) struct PemIdentity {
-    pub(super) chain: String,
-    pub(super) key: String,
+pub(crate) struct PemIdentity {
+    pub(crate) chain: String,
+    pub(crate) key: String,
+}
+
+impl PemIdentity {
+    pub(crate) fn covers(&self, host: &SiteHost) -> bool {
+        let certificate = Certificate::parse(unnamed(), self.chain.as_bytes(), self.key.as_bytes());
+        certificate.is_ok_and(|certificate| certificate.rank_for(host.as_str()).is_some())
+    }
 }
 
 impl PemFiles {

@@ -12,7 +12,7 @@ use portcullis_controller_core::FatalError;
 use portcullis_resolve::Engine;
 
 use super::folder::NewFile;
-use super::{CLASS_FILE, GATEWAY_FILE, Site, manifests};
+use super::{CLASS_FILE, GATEWAY_FILE, Site, manifests, site_command};
 use crate::check::Report;
 use crate::offline::{Offline, ServingOptions};
 
@@ -54,6 +54,11 @@ impl Destination {
         };
         let mut folders = parent.filter(is_ours).into_iter().chain(directory.is_dir().then_some(directory));
         Destination { directory: directory.to_owned(), existing: folders.find_map(with_sites) }
+    }
+
+    /// For a directory of its own in the folder with these objects, even if it is the first site.
+    pub(crate) fn within(root: &Path, objects: Vec<Object>) -> Destination {
+        Destination { directory: root.to_owned(), existing: Some((root.to_owned(), objects)) }
     }
 
     /// The HTTP and HTTPS ports of its sites, for a further one to share.
@@ -102,7 +107,7 @@ impl Placement {
                 "{} serves {host} already; nothing was written",
                 root.display()
             ))
-            .hint("edit that site's files, or remove them first"));
+            .hint(format!("to change that site: {}", site_command(root, &format!("set {host} --help")))));
         }
         let keys: Vec<ObjectKey> = objects.iter().map(Object::key).collect();
         let of_gateway = gateways(objects).next().map(|gateway| gateway.spec.gateway_class_name.as_str());

@@ -79,6 +79,12 @@ impl Paths {
         has_text_outside(&[PATHS, &self.regex()], &other.regex()) == Some(false)
     }
 
+    /// Whether a path may be in both.
+    pub(crate) fn may_overlap(&self, other: &Paths) -> bool {
+        // No path is empty.
+        has_text_outside(&[PATHS, &self.regex(), &other.regex()], "") != Some(false)
+    }
+
     pub(super) fn regex(&self) -> String {
         match self {
             Paths::Exact(path) => escape(path),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use portcullis_controller::FatalError;
 use portcullis_inspect::init::{
-    AcmeSettings, BackendAddress, CertificateSource, Destination, PemFiles, Site, SiteHost,
+    AcmeSettings, BackendAddress, CertificateSource, DEFAULT_FOLDER, Destination, PemFiles, Site, SiteHost,
 };
 use portcullis_inspect::render::Paint;
 
@@ -17,6 +17,7 @@ use crate::output;
 #[derive(Args, Debug)]
 #[command(
     after_help = "Without --cert or --acme, the certificate comes from a local CA. No server is contacted.
+For passwords, allow lists, limits and removing a site, see `portcullis site --help`.
 
 Examples:
   portcullis init --host app.localhost --to localhost:3000
@@ -26,11 +27,18 @@ Examples:
 )]
 pub(crate) struct Init {
     /// The folder to write: a new or empty one, or one with a Gateway, to which the site is added
-    #[arg(value_name = "DIRECTORY", default_value = "gateway")]
+    #[arg(value_name = "DIRECTORY", default_value = DEFAULT_FOLDER)]
     directory: PathBuf,
     /// A DNS name that clients use (repeatable)
     #[arg(long, value_name = "NAME", required = true, value_delimiter = ',')]
     host: Vec<SiteHost>,
+    #[command(flatten)]
+    site: NewSiteOptions,
+}
+
+/// The options that `site add` has too.
+#[derive(Args, Debug)]
+pub(super) struct NewSiteOptions {
     /// Where the application serves plaintext HTTP; a port alone means localhost
     #[arg(long, value_name = "[HOST:]PORT|unix:PATH")]
     to: BackendAddress,
@@ -75,17 +83,23 @@ impl Init {
         let (host, aliases) =
             self.host.split_first().ok_or_else(|| FatalError::usage("--host is missing"))?;
         let destination = Destination::read(&self.directory);
+        let site = self.site.to_site(host, aliases, &destination);
+        output::print(&site.write_to(&destination)?.text(Paint::stdout()))?;
+        Ok(Outcome::Clean)
+    }
+}
+
+impl NewSiteOptions {
+    pub(super) fn to_site(&self, host: &SiteHost, aliases: &[SiteHost], destination: &Destination) -> Site {
         let (http_port, https_port) = destination.ports();
-        let site = Site {
+        Site {
             host: host.clone(),
             aliases: aliases.to_vec(),
             backend: self.to.clone(),
             http_port: self.http_port.or(http_port).unwrap_or(80),
             https_port: self.https_port.or(https_port).unwrap_or(443),
             certificate: self.certificate(),
-        };
-        output::print(&site.write_to(&destination)?.text(Paint::stdout()))?;
-        Ok(Outcome::Clean)
+        }
     }
 
     fn certificate(&self) -> CertificateSource {

@@ -50,6 +50,13 @@ fn names(folder: &Path) -> Vec<String> {
     names
 }
 
+/// Saves the manifests that follow a marker in a page of the manual's tasks.
+fn save_example(folder: &Path, page: &str, marker: &str) {
+    let text = fs::read_to_string(program::root().join(format!("docs/tasks/{page}.md"))).unwrap();
+    let manifests = portcullis_e2e::transcript::fenced(&text, &format!("<!-- test: {marker} -->"));
+    fs::write(folder.join(format!("{marker}.yaml")), manifests.join("\n")).unwrap();
+}
+
 #[track_caller]
 fn assert_redirects(port: u16, https_port: u16) {
     let response = http::get(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), HOST, "/a?b=c").unwrap();
@@ -75,7 +82,7 @@ fn the_printed_commands_serve_the_application_over_https_on_both_engines() {
         for private in ["ca.key", "certificate.yaml"] {
             assert_eq!(fs::metadata(site.join(private)).unwrap().permissions().mode() & 0o777, 0o600);
         }
-        assert_eq!(stdout_in(&site, "check ."), "7 objects: nothing to report\n");
+        assert_eq!(stdout_in(&site, "check ."), "8 objects: nothing to report\n");
         let _gateway =
             Portcullis::documented(&format!("{} --bind 127.0.0.1 {engine}", printed(&text, "portcullis ")));
         assert_eq!(curl(printed(&text, "curl ")), "hello", "{engine}");
@@ -147,7 +154,7 @@ fn sites_outlive_the_first_one_and_losing_their_class_is_logged_as_an_error() {
     }
     let blog = init(&root, "blog.test", &own_ports);
     let shop = init(&root.join("shop"), "shop.test", "");
-    assert_eq!(stdout_in(&root, "check --strict ."), "13 objects: nothing to report\n");
+    assert_eq!(stdout_in(&root, "check --strict ."), "15 objects: nothing to report\n");
     let log = folder.path().join("log");
     let mut gateway = Portcullis::begin(&log, ["run", root.to_str().unwrap(), "--bind", "127.0.0.1"]);
     gateway.wait_until_ready();
@@ -171,7 +178,7 @@ fn folders_of_each_format_version_take_further_sites_and_the_latest_is_written()
         let read = |name: String| (name.clone(), fs::read_to_string(folder.join(name)).unwrap());
         names(folder).into_iter().map(read).collect()
     };
-    for version in [2, 3] {
+    for version in [2, 3, 4] {
         let folder = tempfile::tempdir().unwrap();
         for (name, text) in contents(&golden(version)) {
             fs::write(folder.path().join(name), text).unwrap();
@@ -185,7 +192,7 @@ fn folders_of_each_format_version_take_further_sites_and_the_latest_is_written()
     }
     let folder = tempfile::tempdir().unwrap();
     stdout_in(folder.path(), &format!("init --host {HOST} --to 3000 --acme"));
-    assert_eq!(contents(&folder.path().join("gateway")), contents(&golden(3)));
+    assert_eq!(contents(&folder.path().join("gateway")), contents(&golden(4)));
 }
 
 /// The exit code and the output of `secret` with this standard input.
@@ -248,7 +255,7 @@ fn on_a_terminal_secret_asks_twice_and_shows_no_password() {
 }
 
 #[test]
-fn the_manual_protects_only_the_admin_pages_with_a_password_from_secret() {
+fn the_manuals_password_protects_only_the_admin_pages_and_keeps_its_allow_list() {
     let (folder, app) = (tempfile::tempdir().unwrap(), Backend::named("hello"));
     let (site, port) = (folder.path().join("gateway"), ports::free());
     let ports = format!("--http-port {} --https-port {port}", ports::free());
@@ -256,12 +263,7 @@ fn the_manual_protects_only_the_admin_pages_with_a_password_from_secret() {
         folder.path(),
         &format!("init {} --host {HOST} --to {} {ports}", site.display(), app.address),
     );
-    let page = fs::read_to_string(program::root().join("docs/tasks/password-protection.md")).unwrap();
-    fs::write(
-        site.join("admin.yaml"),
-        portcullis_e2e::transcript::fenced(&page, "<!-- test: admin -->").join("\n"),
-    )
-    .unwrap();
+    save_example(&site, "password-protection", "admin");
     // As Notepad saves it.
     fs::write(
         site.join("users.yaml"),
@@ -272,8 +274,12 @@ fn the_manual_protects_only_the_admin_pages_with_a_password_from_secret() {
     let status = |path: &str, user: &str| {
         curl(&format!("-o /dev/null -w '%{{http_code}}' -u '{user}' {}{path}", printed(&text, "curl ")))
     };
-    let statuses = [("", "a:b"), ("admin", "ann:three"), ("admin/x", "ann:one two"), ("admin", "bob:three")];
+    let statuses = [("", "a:b"), ("ADMIN", "ann:three"), ("admin/x", "ann:one two"), ("admin", "bob:three")];
     assert_eq!(statuses.map(|(path, user)| status(path, user)), ["200", "401", "200", "200"]);
+
+    save_example(&site, "ip-allow-lists", "office");
+    wait_for("the allow list", || status("", "a:b") == "403");
+    assert_eq!(status("admin", "bob:three"), "403");
 }
 
 #[test]
@@ -282,7 +288,7 @@ fn a_site_with_two_hosts_is_healthy() {
     stdout_in(folder.path(), "init --host a.localhost --host b.test --to unix:/run/app.sock");
     assert_eq!(
         stdout_in(folder.path(), "status gateway -o table").lines().last(),
-        Some("0 failing, 0 degraded, 5 healthy. Use -o text for every condition.")
+        Some("0 failing, 0 degraded, 6 healthy. Use -o text for every condition.")
     );
 }
 
@@ -290,13 +296,8 @@ fn a_site_with_two_hosts_is_healthy() {
 fn the_manual_combines_an_upload_limit_with_a_rate_limit_and_compression() {
     let folder = tempfile::tempdir().unwrap();
     stdout_in(folder.path(), "init --host app.localhost --to 3000");
-    for (name, marker) in
-        [("policies", "<!-- test: combined -->"), ("compression", "<!-- test: compression -->")]
-    {
-        let page = fs::read_to_string(program::root().join(format!("docs/tasks/{name}.md"))).unwrap();
-        let manifest = portcullis_e2e::transcript::fenced(&page, marker).join("\n");
-        fs::write(folder.path().join(format!("gateway/{name}.yaml")), manifest).unwrap();
-    }
+    stdout_in(folder.path(), "site set app.localhost --compress");
+    save_example(&folder.path().join("gateway"), "policies", "combined");
     assert_eq!(stdout_in(folder.path(), "check gateway"), "9 objects: nothing to report\n");
     let explained = stdout_in(folder.path(), "explain https://app.localhost/ --from gateway -o json");
     let explained: serde_json::Value = serde_json::from_str(&explained).unwrap();
@@ -329,6 +330,37 @@ fn secrets_have_the_keys_that_policies_read_and_bad_input_is_not_quoted() {
         let (got, output) = secret(arguments, input);
         assert_eq!(
             (got, output.contains(expected), output.contains("s3cret")),
+            (Some(code), true, false),
+            "{arguments}: {output}"
+        );
+    }
+}
+
+#[test]
+fn an_htpasswd_file_is_imported_if_its_hashes_can_be_verified() {
+    use base64::prelude::{BASE64_STANDARD, Engine as _};
+    let ann = "ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
+    let bob = format!("bob:$2y$05${}", "a".repeat(53));
+    let both = format!("\u{feff}# staff: all\r\n{ann}\r\n\r\n{bob}");
+    let with_des = format!("{ann}\neve:s3cretxhB/yWI\n");
+    let data = |file: String| format!("\".htpasswd\": {}\n", BASE64_STANDARD.encode(file));
+    let unknown = "has a hash that is none of bcrypt, MD5, SHA-crypt and {SHA}";
+    for (arguments, input, code, expected) in [
+        ("--from-file -", &*both, 0, data(format!("{ann}\n{bob}\n"))),
+        ("--from-file - --user bob", &both, 0, data(format!("{bob}\n"))),
+        ("--user ann", ann, 0, data(format!("{ann}\n"))),
+        ("--user ann", &with_des, 0, data(format!("{ann}\n"))),
+        ("--user ann --hash sha1", "ann:$ecret", 0, data("ann:{SHA}5F+SR1w/HZ1BMDBA+7+if02uRAc=\n".into())),
+        ("--user eve", ann, 2, "is an htpasswd file, and has no user \"eve\"".into()),
+        ("--from-file -", &with_des, 2, format!("line 2 {unknown}")),
+        ("--user eve", "eve:$argon2id$s3cret", 2, format!("line 1 {unknown}")),
+        ("--from-file - --hash sha1", &both, 2, "line 4 has a hash that Envoy cannot verify".into()),
+        ("--from-file -", "s3cret", 2, "line 1 is not of the form user:hash".into()),
+        ("--from-file -", "# nobody", 2, "it has no users".into()),
+    ] {
+        let (got, output) = secret(&format!("users {arguments}"), input);
+        assert_eq!(
+            (got, output.contains(&expected), output.contains("s3cret")),
             (Some(code), true, false),
             "{arguments}: {output}"
         );
@@ -384,7 +416,7 @@ fn pem_files_are_served_at_an_offset_and_secret_renews_them() {
         .unwrap();
     stdout_in(folder, &format!("init --host {HOST} --to {} --cert both.pem --key both.pem", app.address));
     // The note says that a cluster would reject the loopback address.
-    assert_eq!(stdout_in(folder, "check gateway"), "7 objects: 1 note (use --notes to show notes)\n");
+    assert_eq!(stdout_in(folder, "check gateway"), "8 objects: 1 note (use --notes to show notes)\n");
 
     let offset = ports::free_offset(&[80, 443]);
     let _gateway = Portcullis::run(&folder.join("gateway"), ["--port-offset", &offset.to_string()]);
@@ -425,7 +457,7 @@ fn acme_settings_become_listener_options() {
             "acmeCABundle: \"acme-ca\""
         ]
     );
-    assert_eq!(stdout_in(&site, "check ."), "7 objects: 1 note (use --notes to show notes)\n");
+    assert_eq!(stdout_in(&site, "check ."), "8 objects: 1 note (use --notes to show notes)\n");
 }
 
 #[test]

@@ -53,6 +53,7 @@ mod route_metrics;
 mod route_tests;
 mod run;
 mod security;
+mod site;
 mod stored_formats;
 mod taken_ports;
 mod takeover;

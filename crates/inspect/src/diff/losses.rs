@@ -1,0 +1,29 @@
+//! The protections that requests lose, for a command that must lose none.
+
+use portcullis_model::Origin;
+
+use super::Diff;
+
+/// A protection that a sample no longer has, or only in a weaker form.
+pub(crate) struct Loss<'d> {
+    /// The name of its category.
+    pub(crate) category: &'static str,
+    pub(crate) url: &'d str,
+    pub(crate) new_route: Option<&'d Origin>,
+}
+
+impl Diff {
+    pub(crate) fn losses(&self) -> impl Iterator<Item = Loss<'_>> {
+        self.changes.iter().flat_map(|change| {
+            let difference = &change.difference;
+            let categories = difference.lost_protections.iter().chain(&difference.weakened_protections);
+            categories.flat_map(|category| {
+                change.requests.iter().map(|requests| Loss {
+                    category,
+                    url: &requests.sample.url,
+                    new_route: requests.routes.new.as_ref(),
+                })
+            })
+        })
+    }
+}

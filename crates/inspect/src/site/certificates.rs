@@ -1,0 +1,94 @@
+//! The certificates in a folder's Secrets, and the local CAs that have signed them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::PathBuf;
+
+use jiff::Timestamp;
+use portcullis_controller_core::FatalError;
+use serde_json::{Value, json};
+use x509_parser::parse_x509_certificate;
+
+use super::folder::Folder;
+use super::manifest::{Manifest, SECRET};
+use super::scope::Scope;
+use super::users::secret_text;
+use crate::init::pem_files::PemIdentity;
+use crate::init::{CA_CERTIFICATE_FILE, CA_KEY_FILE, SiteHost, local_ca, manifests};
+
+fn identity(secret: &Manifest) -> Option<PemIdentity> {
+    Some(PemIdentity {
+        chain: secret_text(&secret.value, "tls.crt")?,
+        key: secret_text(&secret.value, "tls.key")?,
+    })
+}
+
+/// The name of the first certificate's issuer, in DER. A local CA is its own issuer, and no two have the same name.
+fn issuer(chain: &str) -> Option<Vec<u8>> {
+    let der = pem::parse(chain).ok()?;
+    let (_, certificate) = parse_x509_certificate(der.contents()).ok()?;
+    Some(certificate.issuer().as_raw().to_vec())
+}
+
+fn issuer_of(secret: &Manifest) -> Option<Vec<u8>> {
+    issuer(&secret_text(&secret.value, "tls.crt")?)
+}
+
+/// The directory of each local CA, by its name.
+fn local_cas(folder: &Folder) -> BTreeMap<Vec<u8>, PathBuf> {
+    let mut directories: BTreeSet<PathBuf> = folder.manifests().map(|it| it.directory().to_owned()).collect();
+    // A CA may be all that is left of a removed site.
+    let entries = fs::read_dir(&folder.root).into_iter().flatten().flatten();
+    directories.extend(entries.map(|entry| entry.path()));
+    let named = |directory: PathBuf| {
+        let certificate = folder.text(&directory.join(CA_CERTIFICATE_FILE))?;
+        Some((issuer(&certificate).filter(|name| is_local_ca(name))?, directory))
+    };
+    directories.into_iter().filter_map(named).collect()
+}
+
+/// A `ca.crt` that the user has put there is not ours to use or delete.
+fn is_local_ca(name: &[u8]) -> bool {
+    String::from_utf8_lossy(name).contains(local_ca::NAME)
+}
+
+/// The directories of the local CAs that have signed any certificate of the folder.
+pub(super) fn used_cas(folder: &Folder) -> BTreeSet<PathBuf> {
+    let mut cas = local_cas(folder);
+    folder.of_kind(SECRET).filter_map(|secret| cas.remove(&issuer_of(secret)?)).collect()
+}
+
+/// The `certificateRefs` for a further host: the site's own if they cover it, or else a new Secret from the same local CA.
+pub(super) fn references_for(
+    site: &mut Scope<'_>,
+    own: &[Value],
+    host: &SiteHost,
+) -> Result<Value, FatalError> {
+    let ids = own.iter().map(|reference| site.id.resolve(reference, SECRET));
+    let secrets: Vec<Manifest> = ids.filter_map(|id| site.folder.get(&id).cloned()).collect();
+    if secrets.iter().filter_map(identity).any(|identity| identity.covers(host)) {
+        return Ok(own.into());
+    }
+    let Some(secret) = secrets.first() else {
+        return Err(site.gateway().obstacle("refers to a certificate that the folder does not have"));
+    };
+    let Some(issued) = issue(site.folder, secret, host) else {
+        return Err(secret.obstacle(format!("has no certificate for {host}")).hint(format!(
+            "replace it with one for both hosts, from: portcullis secret {} --cert FILE --key FILE",
+            secret.id.name
+        )));
+    };
+    let name = site.folder.free_name(&[SECRET], &format!("{}-www-certificate", site.id.name));
+    let namespace = Some(site.id.namespace.as_str()).filter(|namespace| *namespace != "default");
+    let text = manifests::certificate_secret(&name, namespace, &issued);
+    let directory = site.gateway().directory().to_owned();
+    site.folder.add_secret(&directory, &name, &text)?;
+    Ok(json!([{"name": name}]))
+}
+
+fn issue(folder: &Folder, secret: &Manifest, host: &SiteHost) -> Option<PemIdentity> {
+    let directory = local_cas(folder).remove(&issuer_of(secret)?)?;
+    let chain = folder.text(&directory.join(CA_CERTIFICATE_FILE))?;
+    let key = folder.text(&directory.join(CA_KEY_FILE))?;
+    local_ca::issue(&PemIdentity { chain, key }, &[host], Timestamp::now())
+}

@@ -1,0 +1,127 @@
+//! Applies settings to a site, and records what the result must and may do.
+
+use portcullis_api::http_route::{ERROR_PAGES_ANNOTATION, MAX_BODY_SIZE_ANNOTATION};
+use portcullis_controller_core::FatalError;
+use portcullis_model::ProtectionCategory::{
+    self, Authentication, Authorization, BodyLimit, DenialByDefault, RateLimit,
+};
+
+use super::requirement::Requirement;
+use super::scope::Scope;
+use super::settings::{Passwords, Setting, Settings, SitePath};
+use super::verification::Served;
+use super::{access, applications, passwords, traffic, www};
+use crate::init::{PasswordHash, htpasswd_of};
+
+pub(super) struct Change<'f> {
+    pub(super) site: Scope<'f>,
+    /// The protections that the user has asked to replace or remove.
+    pub(super) may_weaken: Vec<ProtectionCategory>,
+    requirements: Vec<Requirement>,
+    application_paths: Vec<SitePath>,
+}
+
+impl<'f> Change<'f> {
+    pub(super) fn of(site: Scope<'f>) -> Change<'f> {
+        Change { site, may_weaken: Vec::new(), requirements: Vec::new(), application_paths: Vec::new() }
+    }
+
+    pub(super) fn set(&mut self, settings: &Settings, default_hash: PasswordHash) -> Result<(), FatalError> {
+        for application in &settings.applications {
+            applications::set(&mut self.site, application)?;
+            self.application_paths.push(application.path.clone());
+        }
+        if settings.www {
+            www::set(&mut self.site)?;
+        }
+        if !settings.allow_list.is_empty() {
+            access::set_allow_list(&mut self.site, &settings.allow_list)?;
+            self.may_weaken.push(Authorization);
+            self.requirements.push(Requirement::allow_list(&settings.allow_list));
+        }
+        if let Some(passwords) = &settings.passwords {
+            self.set_passwords(passwords, default_hash)?;
+        }
+        if settings.passwords.is_some() || !settings.applications.is_empty() {
+            self.require_passwords(|path| !path.is_root());
+        }
+        self.set_traffic(settings)
+    }
+
+    fn set_passwords(&mut self, wanted: &Passwords, default_hash: PasswordHash) -> Result<(), FatalError> {
+        let htpasswd = htpasswd_of(&wanted.users, &wanted.passwords, wanted.hash.unwrap_or(default_hash))?;
+        let had_site_password = passwords::policies(&self.site).iter().any(|(path, _)| path.is_root());
+        for path in &wanted.paths {
+            passwords::set(&mut self.site, &path.to_lowercase(), &htpasswd)?;
+        }
+        // Since it was set, the user may have exempted a route on purpose.
+        if !had_site_password {
+            self.require_passwords(SitePath::is_root);
+        }
+        Ok(())
+    }
+
+    fn require_passwords(&mut self, is_required: impl Fn(&SitePath) -> bool) {
+        for (path, policy) in
+            passwords::policies(&self.site).into_iter().filter(|(path, _)| is_required(path))
+        {
+            self.requirements.push(Requirement::password(path, &policy));
+        }
+    }
+
+    fn set_traffic(&mut self, settings: &Settings) -> Result<(), FatalError> {
+        let site = &mut self.site;
+        if settings.compression {
+            traffic::set_compression(site)?;
+        }
+        if let Some(limit) = settings.rate_limit {
+            traffic::set_rate_limit(site, limit)?;
+            self.may_weaken.push(RateLimit);
+            self.requirements.push(Requirement::rate_limit(limit));
+        }
+        if let Some(timeout) = &settings.timeout {
+            traffic::set_timeout(site, timeout)?;
+        }
+        if let Some(size) = &settings.upload_limit {
+            traffic::annotate(site, MAX_BODY_SIZE_ANNOTATION, &size.0)?;
+            self.may_weaken.push(BodyLimit);
+        }
+        if settings.error_pages {
+            traffic::annotate(site, ERROR_PAGES_ANNOTATION, "true")?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn unset(&mut self, setting: &Setting) -> Result<(), FatalError> {
+        self.may_weaken.extend_from_slice(match setting {
+            Setting::Password(_) => &[Authentication],
+            Setting::AllowList => &[Authorization, DenialByDefault],
+            Setting::RateLimit => &[RateLimit],
+            Setting::UploadLimit => &[BodyLimit],
+            _ => &[],
+        });
+        let site = &mut self.site;
+        match setting {
+            Setting::Password(path) => passwords::unset(site, &path.to_lowercase()),
+            Setting::User(path, user) => passwords::remove_user(site, &path.to_lowercase(), user),
+            Setting::AllowList => access::unset_allow_list(site),
+            Setting::Www => www::unset(site),
+            Setting::Compression => traffic::unset_compression(site),
+            Setting::RateLimit => traffic::unset_rate_limit(site),
+            Setting::Timeout => traffic::unset_timeout(site),
+            Setting::UploadLimit => {
+                traffic::remove_annotation(site, MAX_BODY_SIZE_ANNOTATION, "upload limit")
+            }
+            Setting::ErrorPages => traffic::remove_annotation(site, ERROR_PAGES_ANNOTATION, "error pages"),
+            Setting::Application(path) => applications::unset(site, path),
+        }
+    }
+
+    /// Checks that what was set takes effect.
+    pub(super) fn verify(&self, served: &Served) -> Result<(), FatalError> {
+        for requirement in &self.requirements {
+            served.check(&self.site, requirement)?;
+        }
+        self.application_paths.iter().try_for_each(|path| served.check_application(&self.site, path))
+    }
+}

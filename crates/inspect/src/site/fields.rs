@@ -1,0 +1,78 @@
+//! Reads and changes the fields of a manifest by JSON pointers. A field that is absent reads as empty.
+
+use serde_json::{Map, Value};
+
+pub(super) trait Fields {
+    fn at(&self, pointer: &str) -> &Value;
+
+    /// Sets a field, and creates the mappings above it.
+    fn set(&mut self, pointer: &str, value: Value);
+
+    /// Removes a field, and the mappings above it that become empty.
+    fn unset(&mut self, pointer: &str);
+
+    fn has(&self, pointer: &str) -> bool {
+        !self.at(pointer).is_null()
+    }
+
+    fn text(&self, pointer: &str) -> Option<&str> {
+        self.at(pointer).as_str()
+    }
+
+    fn items(&self, pointer: &str) -> &[Value] {
+        self.at(pointer).as_array().map_or(&[], Vec::as_slice)
+    }
+
+    fn keys(&self, pointer: &str) -> impl Iterator<Item = &str> {
+        self.at(pointer).as_object().into_iter().flat_map(Map::keys).map(String::as_str)
+    }
+
+    /// Appends to a list.
+    fn push(&mut self, pointer: &str, item: Value) {
+        let mut items = self.items(pointer).to_vec();
+        items.push(item);
+        self.set(pointer, items.into());
+    }
+
+    fn retain(&mut self, pointer: &str, is_kept: impl Fn(&Value) -> bool) {
+        if self.has(pointer) {
+            let kept = self.items(pointer).iter().filter(|item| is_kept(item)).cloned().collect();
+            self.set(pointer, kept);
+        }
+    }
+}
+
+impl Fields for Value {
+    fn at(&self, pointer: &str) -> &Value {
+        self.pointer(pointer).unwrap_or(&Value::Null)
+    }
+
+    fn set(&mut self, pointer: &str, value: Value) {
+        if let Some(field) = self.pointer_mut(pointer) {
+            *field = value;
+        } else if let Some((parent, key)) = split(pointer) {
+            let mut fields = self.at(parent).as_object().cloned().unwrap_or_default();
+            fields.insert(key, value);
+            self.set(parent, fields.into());
+        }
+    }
+
+    fn unset(&mut self, pointer: &str) {
+        let Some((parent, key)) = split(pointer) else { return };
+        let Some(Value::Object(fields)) = self.pointer_mut(parent) else { return };
+        if fields.remove(&key).is_some() && fields.is_empty() {
+            self.unset(parent);
+        }
+    }
+}
+
+/// The pointer to the parent, and the last key.
+fn split(pointer: &str) -> Option<(&str, String)> {
+    let (parent, key) = pointer.rsplit_once('/')?;
+    Some((parent, key.replace("~1", "/")))
+}
+
+/// The pointer to an annotation.
+pub(super) fn annotation(name: &str) -> String {
+    format!("/metadata/annotations/{}", name.replace('/', "~1"))
+}

@@ -1,0 +1,177 @@
+//! A folder of manifests in memory. Changes to it reach the disk only by `commit`.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use portcullis_api::{FieldPath, Object};
+use portcullis_controller_core::FatalError;
+use portcullis_files::{LoadResult, describe_io_error};
+use serde_json::Value;
+
+use super::file::File;
+use super::manifest::{Manifest, ObjectId};
+use super::{yaml_edit, yaml_text};
+use crate::init::OTHER_SECRETS;
+use crate::render::shell_word;
+
+pub(super) const IGNORE_FILE: &str = ".gitignore";
+/// The longest name of a Service, less room for a number.
+const MAX_NAME_BYTES: usize = 59;
+
+pub(super) struct Folder {
+    pub(super) root: PathBuf,
+    /// Those with objects, and the others that have been changed.
+    pub(super) files: Vec<File>,
+}
+
+impl Folder {
+    /// Reads the files that `run` would. The folder need not exist.
+    pub(super) fn read(root: &Path) -> Result<Folder, FatalError> {
+        let mut folder = Folder { root: root.to_owned(), files: Vec::new() };
+        if !root.is_dir() {
+            return Ok(folder);
+        }
+        let loaded = portcullis_files::load(&[root.to_owned()]);
+        if let Some(error) = loaded.diagnostics.iter().find(|found| found.is_error()) {
+            let file = error.position.as_ref().map_or(root, |position| &position.file);
+            return Err(FatalError::new(format!("{} has an error: {}", file.display(), error.message))
+                .hint(format!("correct it first; for details: portcullis check {}", folder.root_word())));
+        }
+        let position = |object: &Object| loaded.sources.locate(&object.key(), &FieldPath::ROOT);
+        let paths: BTreeSet<_> = loaded.objects.iter().filter_map(position).map(|it| it.file).collect();
+        for path in paths {
+            folder.open(&path)?;
+        }
+        Ok(folder)
+    }
+
+    pub(super) fn root_word(&self) -> String {
+        shell_word(&self.root.to_string_lossy())
+    }
+
+    /// The command line `portcullis site ARGUMENTS` for this folder.
+    pub(super) fn command(&self, arguments: &str) -> String {
+        crate::init::site_command(&self.root, arguments)
+    }
+
+    /// Its objects, as `run` would load them once it is written.
+    pub(super) fn load(&self) -> LoadResult {
+        let with_objects = self.files.iter().filter(|file| file.manifests().next().is_some());
+        let contents = with_objects.filter_map(|file| Some((file.path.as_path(), file.contents()?)));
+        portcullis_files::read_all(contents)
+    }
+
+    pub(super) fn manifests(&self) -> impl Iterator<Item = &Manifest> {
+        self.files.iter().flat_map(File::manifests)
+    }
+
+    pub(super) fn of_kind<'f>(&'f self, kind: &'f str) -> impl Iterator<Item = &'f Manifest> {
+        self.manifests().filter(move |manifest| manifest.id.kind == kind)
+    }
+
+    pub(super) fn get(&self, id: &ObjectId) -> Option<&Manifest> {
+        self.manifests().find(|manifest| manifest.id == *id)
+    }
+
+    /// `wanted`, or that with a number, so that no object of these kinds has it.
+    pub(super) fn free_name(&self, kinds: &[&str], wanted: &str) -> String {
+        let is_taken =
+            |name: &str| self.manifests().any(|it| it.id.name == name && kinds.contains(&&*it.id.kind));
+        free_name(wanted, is_taken)
+    }
+
+    /// Changes an object's fields.
+    pub(super) fn update(
+        &mut self,
+        id: &ObjectId,
+        change: impl FnOnce(&mut Value),
+    ) -> Result<(), FatalError> {
+        let Some(old) = self.get(id).cloned() else { return Ok(()) };
+        let mut value = old.value.clone();
+        change(&mut value);
+        if value == old.value {
+            return Ok(());
+        }
+        let Some(document) = self.editable(&old.file)?.document_mut(id) else { return Ok(()) };
+        document.text = yaml_edit::with_value(&document.text, &value).ok_or_else(|| {
+            old.obstacle("cannot be edited in place").hint("write it in YAML's block style, without anchors")
+        })?;
+        document.manifest = Some(Manifest { value, ..old });
+        Ok(())
+    }
+
+    /// Adds an object at the end of a file, below a line of comment.
+    pub(super) fn add(&mut self, file: &Path, comment: &str, object: &Value) -> Result<(), FatalError> {
+        self.append(file, &format!("# {comment}\n{}\n", yaml_text::block(object).join("\n")))
+    }
+
+    pub(super) fn append(&mut self, file: &Path, documents: &str) -> Result<(), FatalError> {
+        self.editable(file)?.append(documents);
+        Ok(())
+    }
+
+    /// Adds a Secret in a new file, which only its owner can read and Git ignores.
+    pub(super) fn add_secret(&mut self, directory: &Path, name: &str, text: &str) -> Result<(), FatalError> {
+        let path_for = |name: &str| directory.join(format!("{name}.secret.yaml"));
+        let path = path_for(&free_name(name, |name| self.text(&path_for(name)).is_some()));
+        let file = self.open(&path)?;
+        file.is_private = true;
+        file.replace(text);
+        let has_pattern = |text: String| text.lines().any(|line| line == OTHER_SECRETS.trim_end());
+        let ignore_files = [directory, &self.root].map(|directory| self.text(&directory.join(IGNORE_FILE)));
+        if !ignore_files.into_iter().flatten().any(has_pattern) {
+            let file = self.editable(&directory.join(IGNORE_FILE))?;
+            let old = file.text();
+            let separator = if old.is_empty() || old.ends_with('\n') { "" } else { "\n" };
+            file.replace(&format!("{old}{separator}{OTHER_SECRETS}"));
+        }
+        Ok(())
+    }
+
+    /// Removes an object, and returns its text.
+    pub(super) fn remove(&mut self, id: &ObjectId) -> Result<String, FatalError> {
+        let Some(path) = self.get(id).map(|manifest| manifest.file.clone()) else { return Ok(String::new()) };
+        Ok(self.editable(&path)?.remove(id).unwrap_or_default())
+    }
+
+    /// The text of any file, with the changes so far.
+    pub(super) fn text(&self, path: &Path) -> Option<String> {
+        match self.files.iter().find(|file| file.path == path) {
+            Some(file) => file.contents().map(|_| file.text()),
+            None => fs::read_to_string(path).ok(),
+        }
+    }
+
+    /// Any file, read from the disk if that has not been done. It is empty if it does not exist.
+    pub(super) fn open(&mut self, path: &Path) -> Result<&mut File, FatalError> {
+        let unreadable = |cause: &str| FatalError::new(format!("cannot read {}: {cause}", path.display()));
+        if !self.files.iter().any(|file| file.path == path) {
+            self.files.push(match fs::read(path) {
+                Ok(bytes) => File::existing(path, bytes),
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => File::new(path),
+                Err(error) => return Err(unreadable(&describe_io_error(&error))),
+            });
+        }
+        self.files.iter_mut().find(|file| file.path == path).ok_or_else(|| unreadable("it is gone"))
+    }
+
+    fn editable(&mut self, path: &Path) -> Result<&mut File, FatalError> {
+        let file = self.open(path)?;
+        if !file.is_editable() {
+            return Err(FatalError::new(format!("{} cannot be edited; nothing was written", path.display()))
+                .hint("save it as YAML in UTF-8"));
+        }
+        Ok(file)
+    }
+}
+
+/// A DNS label like `wanted` that is not taken.
+pub(super) fn free_name(wanted: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let words = wanted.split(|char: char| !char.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    let mut base = words.collect::<Vec<_>>().join("-").to_ascii_lowercase();
+    base.truncate(MAX_NAME_BYTES);
+    let base = base.trim_end_matches('-');
+    let numbered = (2..u32::MAX).map(|number| format!("{base}-{number}"));
+    [base.to_owned()].into_iter().chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
+}

@@ -1,0 +1,153 @@
+//! The sites of a folder and their settings, as text.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+use std::path::Path;
+
+use portcullis_api::http_route::{ERROR_PAGES_ANNOTATION, MAX_BODY_SIZE_ANNOTATION};
+use portcullis_controller_core::FatalError;
+use portcullis_telemetry::escape;
+
+use super::access::{allowed_networks, has_own_allow_list};
+use super::fields::{Fields, annotation};
+use super::folder::Folder;
+use super::manifest::{GATEWAY, Manifest, RULES, SECURITY_POLICY, TRAFFIC_POLICY};
+use super::requirement::Requirement;
+use super::rules::{BACKENDS, only_prefix};
+use super::scope::{Scope, hosts};
+use super::traffic::{COMPRESSOR, TIMEOUT, own_rate_limit};
+use super::verification::{Gap, Served};
+use super::{applications, password_rules, passwords, users, www};
+use crate::render::Paint;
+
+/// The name of an option, and its value.
+type Row = (&'static str, String);
+
+/// Each site with a line for each setting, named as its option is.
+///
+/// # Errors
+/// If the folder has an invalid file, or no site.
+pub fn list(root: &Path, paint: Paint) -> Result<String, FatalError> {
+    let mut folder = Folder::read(root)?;
+    let gateways: Vec<Manifest> =
+        folder.of_kind(GATEWAY).filter(|it| !hosts(it).is_empty()).cloned().collect();
+    if gateways.is_empty() {
+        let add = folder.command("add HOST --to PORT");
+        return Err(FatalError::new(format!("the folder {} has no site", root.display()))
+            .hint(format!("name another with --dir, or add one: {add}")));
+    }
+    let served = Served::of(&folder);
+    let mut text = String::new();
+    for gateway in gateways {
+        let site = Scope::of(&mut folder, gateway);
+        let file = site.gateway().file.display().to_string();
+        let names = hosts(site.gateway()).join(", ");
+        let _ = writeln!(text, "{}  {}", paint.strong(names), paint.faint(escape::line(&file)));
+        for (option, value) in
+            [route_rows(&site), access_rows(&site), traffic_rows(&site), warning_rows(&site, &served)]
+                .concat()
+        {
+            let _ = writeln!(text, "  {option:<12}  {}", escape::line(&value));
+        }
+    }
+    Ok(text)
+}
+
+fn route_rows(site: &Scope<'_>) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for route in site.serving_routes() {
+        for rule in route.value.items(RULES) {
+            let backends = rule.items(BACKENDS).iter();
+            let addresses: Vec<String> = backends
+                .flat_map(|backend| applications::addresses(site.folder, &route.id, backend))
+                .collect();
+            match only_prefix(rule).filter(|_| !addresses.is_empty()) {
+                Some(path) if path.is_root() => rows.push(("to", addresses.join(", "))),
+                Some(path) => rows.push(("path", format!("{path}={}", addresses.join(", ")))),
+                None => {}
+            }
+        }
+    }
+    if www::route(site).is_some() {
+        rows.push(("www", format!("redirects to {}", site.host)));
+    }
+    rows
+}
+
+fn access_rows(site: &Scope<'_>) -> Vec<Row> {
+    let mut rows = BTreeSet::new();
+    for (path, policy) in passwords::policies(site) {
+        let names = users::names(site.folder, &passwords::secret_of(&policy));
+        rows.insert(("password", format!("{path} for {}", names.join(", "))));
+    }
+    for policy in site.gateway_policies(SECURITY_POLICY).iter().chain(&site.route_policies(SECURITY_POLICY)) {
+        let networks = allowed_networks(policy).filter(|_| has_own_allow_list(policy));
+        if let Some(networks) = &networks {
+            rows.insert(("allow", networks.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")));
+        }
+        let is_listed = |field: &str| match field {
+            "authorization" => networks.is_some(),
+            "basicAuth" => passwords::path_of(policy).is_some(),
+            _ => false,
+        };
+        if policy.settings().next().is_none() || !policy.settings().all(is_listed) {
+            rows.insert(("see also", policy.to_string()));
+        }
+    }
+    rows.into_iter().collect()
+}
+
+fn traffic_rows(site: &Scope<'_>) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for policy in site.gateway_policies(TRAFFIC_POLICY) {
+        let limit = own_rate_limit(&policy);
+        if policy.value.has(COMPRESSOR) {
+            rows.push(("compress", "on".to_owned()));
+        }
+        rows.extend(
+            limit.map(|it| ("rate-limit", format!("{}/{}", it.requests, it.unit.to_ascii_lowercase()))),
+        );
+        rows.extend(policy.value.text(TIMEOUT).map(|timeout| ("timeout", timeout.to_owned())));
+        let is_listed =
+            |field| matches!(field, "compressor" | "retry") || (field == "rateLimit" && limit.is_some());
+        if !policy.settings().all(is_listed) {
+            rows.push(("see also", policy.to_string()));
+        }
+    }
+    rows.extend(annotation_row(site, "upload-limit", MAX_BODY_SIZE_ANNOTATION));
+    rows.extend(annotation_row(site, "error-pages", ERROR_PAGES_ANNOTATION));
+    rows.extend(site.route_policies(TRAFFIC_POLICY).iter().map(|policy| ("see also", policy.to_string())));
+    rows
+}
+
+/// Where a later edit has taken requests out of a listed protection, or has left a copied rule behind.
+fn warning_rows(site: &Scope<'_>, served: &Served) -> Vec<Row> {
+    let mut requirements = Vec::new();
+    for policy in site.gateway_policies(SECURITY_POLICY).iter().filter(|policy| has_own_allow_list(policy)) {
+        requirements.extend(allowed_networks(policy).as_deref().map(Requirement::allow_list));
+    }
+    let passwords: BTreeMap<_, _> = passwords::policies(site).into_iter().collect();
+    requirements.extend(passwords.into_iter().map(|(path, policy)| Requirement::password(path, &policy)));
+    let traffic_policies = site.gateway_policies(TRAFFIC_POLICY);
+    requirements.extend(traffic_policies.iter().filter_map(own_rate_limit).map(Requirement::rate_limit));
+    let mut warnings = password_rules::differing_copies(site, &passwords::specs(site));
+    for requirement in requirements {
+        if let Some(Gap { url, route }) = served.gap(site, &requirement) {
+            warnings.push(format!("{} does not cover {url}, which {route} serves", requirement.name));
+        }
+    }
+    warnings.into_iter().map(|warning| ("warning", warning)).collect()
+}
+
+/// One value if all routes have it, or else each route's.
+fn annotation_row(site: &Scope<'_>, option: &'static str, name: &str) -> Option<Row> {
+    let routes: Vec<Manifest> = site.serving_routes().into_iter().filter(Manifest::forwards).collect();
+    let value = |route: &Manifest| route.value.text(&annotation(name)).map(str::to_owned);
+    let first = routes.iter().find_map(value)?;
+    if routes.iter().all(|route| value(route).as_ref() == Some(&first)) {
+        return Some((option, first));
+    }
+    let each =
+        routes.iter().map(|it| format!("{} on {}", value(it).as_deref().unwrap_or("none"), it.id.name));
+    Some((option, each.collect::<Vec<_>>().join(", ")))
+}

@@ -1,0 +1,125 @@
+//! One object of a folder, as it is written: without defaults, and with the fields that Portcullis does not know.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use portcullis_controller_core::FatalError;
+use serde_json::{Value, json};
+
+use super::fields::Fields;
+
+pub(super) const GATEWAY: &str = "Gateway";
+pub(super) const GATEWAY_CLASS: &str = "GatewayClass";
+pub(super) const HTTP_ROUTE: &str = "HTTPRoute";
+pub(super) const SECRET: &str = "Secret";
+pub(super) const SECURITY_POLICY: &str = "SecurityPolicy";
+pub(super) const TRAFFIC_POLICY: &str = "BackendTrafficPolicy";
+
+pub(super) const GATEWAY_API: &str = "gateway.networking.k8s.io/v1";
+pub(super) const ENVOY_GATEWAY_API: &str = "gateway.envoyproxy.io/v1alpha1";
+
+pub(super) const PARENTS: &str = "/spec/parentRefs";
+pub(super) const RULES: &str = "/spec/rules";
+pub(super) const TARGETS: &str = "/spec/targetRefs";
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ObjectId {
+    pub(super) kind: String,
+    pub(super) namespace: String,
+    pub(super) name: String,
+}
+
+impl ObjectId {
+    /// Another object of its namespace.
+    pub(super) fn sibling(&self, kind: &str, name: &str) -> ObjectId {
+        ObjectId { kind: kind.to_owned(), namespace: self.namespace.clone(), name: name.to_owned() }
+    }
+
+    /// What a reference in this object names.
+    pub(super) fn resolve(&self, reference: &Value, default_kind: &str) -> ObjectId {
+        ObjectId {
+            kind: reference.text("/kind").unwrap_or(default_kind).to_owned(),
+            namespace: reference.text("/namespace").unwrap_or(&self.namespace).to_owned(),
+            name: reference.text("/name").unwrap_or_default().to_owned(),
+        }
+    }
+
+    /// A new object with only its identity.
+    pub(super) fn to_object(&self, api_version: &str) -> Value {
+        let mut object =
+            json!({"apiVersion": api_version, "kind": self.kind, "metadata": {"name": self.name}});
+        if self.namespace != "default" {
+            object.set("/metadata/namespace", self.namespace.as_str().into());
+        }
+        object
+    }
+
+    /// A policy's reference to it, or to one of its listeners or rules.
+    pub(super) fn to_target(&self, section: Option<&str>) -> Value {
+        let mut target = json!({"group": "gateway.networking.k8s.io", "kind": self.kind, "name": self.name});
+        if let Some(section) = section {
+            target.set("/sectionName", section.into());
+        }
+        target
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Manifest {
+    pub(super) id: ObjectId,
+    pub(super) file: PathBuf,
+    pub(super) value: Value,
+}
+
+impl Manifest {
+    pub(super) fn new(file: &Path, value: Value) -> Manifest {
+        let id = ObjectId {
+            kind: value.text("/kind").unwrap_or_default().to_owned(),
+            namespace: value.text("/metadata/namespace").unwrap_or("default").to_owned(),
+            name: value.text("/metadata/name").unwrap_or_default().to_owned(),
+        };
+        Manifest { id, file: file.to_owned(), value }
+    }
+
+    pub(super) fn directory(&self) -> &Path {
+        self.file.parent().unwrap_or(Path::new("."))
+    }
+
+    /// A policy's targets, each with its `sectionName`.
+    pub(super) fn targets(&self) -> impl Iterator<Item = (ObjectId, Option<&str>)> {
+        let deprecated = self.value.pointer("/spec/targetRef");
+        let references = self.value.items(TARGETS).iter().chain(deprecated);
+        references.map(|target| (self.id.resolve(target, ""), target.text("/sectionName")))
+    }
+
+    pub(super) fn has_target(&self, id: &ObjectId) -> bool {
+        self.targets().any(|(target, _)| target == *id)
+    }
+
+    /// A route's parents, each with its reference.
+    pub(super) fn parents(&self) -> impl Iterator<Item = (ObjectId, &Value)> {
+        self.value.items(PARENTS).iter().map(|parent| (self.id.resolve(parent, GATEWAY), parent))
+    }
+
+    /// Whether a route sends any request to a backend.
+    pub(super) fn forwards(&self) -> bool {
+        self.value.items(RULES).iter().any(|rule| !rule.items("/backendRefs").is_empty())
+    }
+
+    /// The fields of a policy that configure something.
+    pub(super) fn settings(&self) -> impl Iterator<Item = &str> {
+        const ATTACHMENT: [&str; 4] = ["targetRef", "targetRefs", "targetSelectors", "mergeType"];
+        self.value.keys("/spec").filter(|key| !ATTACHMENT.contains(key))
+    }
+
+    /// The error for a request that this object stands in the way of. `problem` continues a sentence about it.
+    pub(super) fn obstacle(&self, problem: impl fmt::Display) -> FatalError {
+        FatalError::new(format!("{self} {problem}; nothing was written"))
+    }
+}
+
+impl fmt::Display for Manifest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} in {}", self.id.kind, self.id.name, self.file.display())
+    }
+}

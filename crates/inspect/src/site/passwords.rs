@@ -1,0 +1,224 @@
+//! The passwords of a site and of its paths.
+//!
+//! A SecurityPolicy says in an annotation which path it is the password of. That of `/` is the site's policy. That of another
+//! path targets the rules from `password_rules`, and merges with the site's policy.
+
+use std::collections::BTreeMap;
+
+use portcullis_controller_core::FatalError;
+use serde_json::{Value, json};
+
+use super::access::{self, BASIC_AUTH, MERGE_TYPE};
+use super::fields::{Fields, annotation};
+use super::manifest::{ENVOY_GATEWAY_API, Manifest, ObjectId, SECRET, SECURITY_POLICY, TARGETS};
+use super::password_rules::{self, GuardedRule, RuleCopy};
+use super::scope::Scope;
+use super::settings::SitePath;
+use super::users;
+
+const PATH_ANNOTATION: &str = "portcullis.dev/password-path";
+
+/// The `spec` of each password's policy, without its targets, by the path in lower case.
+pub(super) type PasswordSpecs = BTreeMap<SitePath, Value>;
+
+pub(super) fn path_of(policy: &Manifest) -> Option<SitePath> {
+    let path: SitePath = policy.value.text(&annotation(PATH_ANNOTATION))?.parse().ok()?;
+    policy.value.has(BASIC_AUTH).then(|| path.to_lowercase())
+}
+
+/// The policies of the site's passwords, with their paths.
+pub(super) fn policies(site: &Scope<'_>) -> Vec<(SitePath, Manifest)> {
+    let all = site.gateway_policies(SECURITY_POLICY).into_iter().chain(site.route_policies(SECURITY_POLICY));
+    all.filter_map(|policy| Some((path_of(&policy)?, policy))).collect()
+}
+
+pub(super) fn secret_of(policy: &Manifest) -> ObjectId {
+    policy.id.resolve(policy.value.at(BASIC_AUTH).at("/users"), SECRET)
+}
+
+fn policy_for(site: &Scope<'_>, path: &SitePath) -> Option<Manifest> {
+    policies(site).into_iter().find(|(own, _)| own == path).map(|(_, policy)| policy)
+}
+
+/// Adds the users of an htpasswd file to the password of a path in lower case.
+pub(super) fn set(site: &mut Scope<'_>, path: &SitePath, htpasswd: &str) -> Result<(), FatalError> {
+    let site_policies = site.gateway_policies(SECURITY_POLICY);
+    if let Some(policy) = site_policies.iter().find(|it| it.value.has(BASIC_AUTH) && path_of(it).is_none()) {
+        return Err(access::handwritten(policy, "a password"));
+    }
+    if let Some(policy) = policy_for(site, path) {
+        users::add(site, &secret_of(&policy), htpasswd)?;
+        return if path.is_root() { Ok(()) } else { keeping_paths_guarded(site, |_, _| Ok(())) };
+    }
+    let name = site.folder.free_name(&[SECRET], &format!("{}-users{path}", site.id.name));
+    users::add(site, &site.id.sibling(SECRET, &name), htpasswd)?;
+    let basic_auth = json!({"users": {"name": name}});
+    if path.is_root() {
+        return set_on_site(site, basic_auth);
+    }
+    keeping_paths_guarded(site, |_, specs| {
+        specs.insert(path.clone(), json!({"mergeType": "StrategicMerge", "basicAuth": basic_auth}));
+        Ok(())
+    })
+}
+
+fn set_on_site(site: &mut Scope<'_>, basic_auth: Value) -> Result<(), FatalError> {
+    let id = access::site_policy(site)?;
+    if let Some(policy) = site.folder.get(&id) {
+        refuse_plaintext_prompt(site, policy)?;
+    }
+    site.update(&id, |policy| {
+        policy.set(&annotation(PATH_ANNOTATION), "/".into());
+        policy.set(BASIC_AUTH, basic_auth);
+    })?;
+    access::extend_to_routes(site, &id, "basicAuth")
+}
+
+/// A policy's filters run before a redirect, so browsers would send the password over HTTP.
+fn refuse_plaintext_prompt(site: &Scope<'_>, policy: &Manifest) -> Result<(), FatalError> {
+    let is_redirect = |listener: &&Value| {
+        listener.text("/protocol") == Some("HTTP") && !site.serving_listeners().any(|it| it == *listener)
+    };
+    let is_target =
+        |listener: &Value| policy.targets().any(|(_, it)| it.is_none() || it == listener.text("/name"));
+    if site.listeners().iter().filter(is_redirect).any(is_target) {
+        return Err(policy
+            .obstacle("covers the redirect to HTTPS, where a password would be sent in plaintext")
+            .hint("target only the HTTPS listeners, with `sectionName`"));
+    }
+    Ok(())
+}
+
+pub(super) fn unset(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
+    let Some(policy) = policy_for(site, path) else { return report_absent(site, path) };
+    if path.is_root() {
+        return access::unset_fields(site, &policy.id, &[BASIC_AUTH, &annotation(PATH_ANNOTATION)]);
+    }
+    keeping_paths_guarded(site, |_, specs| {
+        specs.remove(path);
+        Ok(())
+    })
+}
+
+pub(super) fn remove_user(site: &mut Scope<'_>, path: &SitePath, user: &str) -> Result<(), FatalError> {
+    let Some(policy) = policy_for(site, path) else { return report_absent(site, path) };
+    let secret = secret_of(&policy);
+    let names = users::names(site.folder, &secret);
+    if !names.iter().any(|name| name == user) {
+        return Err(FatalError::new(format!(
+            "the password on {path} has no user {user}; nothing was written"
+        ))
+        .hint(format!("its users are {}", names.join(", "))));
+    }
+    if names.iter().all(|name| name == user) {
+        let command = site.command("unset", &format!("--password {path}"));
+        return Err(FatalError::new(format!("{user} is the last user of {path}; nothing was written"))
+            .hint(format!("to open it to everybody: {command}")));
+    }
+    users::remove(site.folder, &secret, user)
+}
+
+/// It is an error if the user may have meant another password, which stays.
+fn report_absent(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
+    if let Some((other, _)) = policies(site).first() {
+        let command = site.command("unset", &format!("--password {other}"));
+        return Err(FatalError::new(format!("{} has no password on {path}; nothing was written", site.host))
+            .hint(format!("it has one on {other}: {command}")));
+    }
+    let mut all =
+        site.gateway_policies(SECURITY_POLICY).into_iter().chain(site.route_policies(SECURITY_POLICY));
+    if let Some(policy) = all.find(|policy| policy.value.has(BASIC_AUTH)) {
+        return Err(access::handwritten(&policy, "a password"));
+    }
+    site.note_absent("password");
+    Ok(())
+}
+
+/// The passwords of paths other than `/`.
+pub(super) fn specs(site: &Scope<'_>) -> PasswordSpecs {
+    let mut specs = PasswordSpecs::new();
+    for (path, policy) in policies(site).into_iter().filter(|(path, _)| !path.is_root()) {
+        let mut spec = policy.value.at("/spec").clone();
+        spec.unset("/targetRefs");
+        specs.entry(path).or_insert(spec);
+    }
+    specs
+}
+
+/// Changes the site's rules or the passwords of its paths, and then updates the rules and policies of those passwords.
+pub(super) fn keeping_paths_guarded(
+    site: &mut Scope<'_>,
+    change: impl FnOnce(&mut Scope<'_>, &mut PasswordSpecs) -> Result<(), FatalError>,
+) -> Result<(), FatalError> {
+    let mut specs = specs(site);
+    let before: Vec<RuleCopy> = password_rules::copies(site, &specs);
+    change(site, &mut specs)?;
+    let guarded = password_rules::update(site, &specs, &before)?;
+    update_policies(site, &specs, &guarded)
+}
+
+/// Each password has a policy for each route, in that route's file.
+fn update_policies(
+    site: &mut Scope<'_>,
+    specs: &PasswordSpecs,
+    guarded: &[GuardedRule],
+) -> Result<(), FatalError> {
+    let mut wanted: BTreeMap<(&SitePath, &ObjectId), Vec<Value>> = BTreeMap::new();
+    for rule in guarded {
+        wanted.entry((&rule.password, &rule.route)).or_default().push(rule.route.to_target(Some(&rule.name)));
+    }
+    for (path, policy) in policies(site).into_iter().filter(|(path, _)| !path.is_root()) {
+        let route = own_route(&policy, guarded)?;
+        let key = wanted.keys().find(|key| **key == (&path, &route)).copied();
+        if let Some(targets) = key.and_then(|key| wanted.remove(&key)) {
+            site.update(&policy.id, |policy| policy.set(TARGETS, targets.into()))?;
+        } else if policy.settings().any(|field| field != "basicAuth") {
+            return Err(access::handwritten(&policy, "further settings"));
+        } else {
+            site.folder.remove(&policy.id)?;
+        }
+    }
+    for ((path, route), targets) in wanted {
+        add_policy(site, path, specs.get(path).unwrap_or(&Value::Null), route, targets)?;
+    }
+    let is_guarded = |path: &&SitePath| guarded.iter().any(|rule| rule.password == **path);
+    match specs.keys().find(|path| !is_guarded(path)) {
+        Some(path) => Err(FatalError::new(format!(
+            "no rule would serve {path}, which has a password; nothing was written"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// The one route whose rules a password's policy targets, unless the user has added targets.
+fn own_route(policy: &Manifest, guarded: &[GuardedRule]) -> Result<ObjectId, FatalError> {
+    let route = policy.targets().next().map_or_else(|| policy.id.clone(), |(route, _)| route);
+    let is_own = |name: &str| {
+        password_rules::is_own_name(name)
+            || guarded.iter().any(|rule| rule.route == route && rule.name == name)
+    };
+    if policy.targets().all(|(target, rule)| target == route && rule.is_some_and(is_own)) {
+        return Ok(route);
+    }
+    Err(policy.obstacle("has targets that were added by hand").hint("give those a policy of their own"))
+}
+
+fn add_policy(
+    site: &mut Scope<'_>,
+    path: &SitePath,
+    spec: &Value,
+    route: &ObjectId,
+    targets: Vec<Value>,
+) -> Result<(), FatalError> {
+    let Some(file) = site.folder.get(route).map(|route| route.file.clone()) else { return Ok(()) };
+    let name = site.folder.free_name(&[SECURITY_POLICY], &format!("{}-password{path}", route.name));
+    let mut policy = route.sibling(SECURITY_POLICY, &name).to_object(ENVOY_GATEWAY_API);
+    policy.set(&annotation(PATH_ANNOTATION), path.to_string().into());
+    policy.set("/spec", spec.clone());
+    policy.set(MERGE_TYPE, "StrategicMerge".into());
+    policy.set(TARGETS, targets.into());
+    let comment = format!(
+        "The password on {path}. Its rules are copies of those that serve the path, and ignore case."
+    );
+    site.folder.add(&file, &comment, &policy)
+}

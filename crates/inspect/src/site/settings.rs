@@ -1,0 +1,248 @@
+//! The settings of a site, parsed from the command line.
+
+use std::fmt;
+use std::str::FromStr;
+
+use ipnet::IpNet;
+
+use crate::init::{BackendAddress, PasswordHash};
+
+/// What to set. Everything else stays as it is.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Settings {
+    /// Users to add to the passwords of some paths.
+    pub passwords: Option<Passwords>,
+    /// The only networks that may use the site, unless it is empty.
+    pub allow_list: Vec<IpNet>,
+    /// Whether to redirect from `www.HOST`.
+    pub www: bool,
+    /// Whether to compress responses.
+    pub compression: bool,
+    /// The limit for each client address.
+    pub rate_limit: Option<RateLimit>,
+    /// How long a backend may take to begin its response.
+    pub timeout: Option<Timeout>,
+    /// The largest request body.
+    pub upload_limit: Option<ByteSize>,
+    /// Whether browsers get a page for the gateway's own errors.
+    pub error_pages: bool,
+    /// The applications of some paths.
+    pub applications: Vec<Application>,
+}
+
+/// Users who may use some paths.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Passwords {
+    /// `/` is the whole site.
+    pub paths: Vec<SitePath>,
+    /// Their names.
+    pub users: Vec<String>,
+    /// One for each user, in plain text.
+    pub passwords: Vec<String>,
+    /// The default is bcrypt, or SHA-1 if the folder's class selects Envoy.
+    pub hash: Option<PasswordHash>,
+}
+
+/// A setting to remove.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Setting {
+    /// The password of a path, with all its users.
+    Password(SitePath),
+    /// One user of a path's password.
+    User(SitePath, String),
+    /// The allow list.
+    AllowList,
+    /// The redirect from `www.HOST`.
+    Www,
+    /// Compression.
+    Compression,
+    /// The rate limit.
+    RateLimit,
+    /// The timeout.
+    Timeout,
+    /// The upload limit.
+    UploadLimit,
+    /// The error pages.
+    ErrorPages,
+    /// The application of a path.
+    Application(SitePath),
+}
+
+/// A path and everything below it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SitePath(
+    /// Without a trailing slash, so the root is empty.
+    String,
+);
+
+impl SitePath {
+    /// `/`, the whole site.
+    pub const ROOT: SitePath = SitePath(String::new());
+
+    /// The path of a match, which admission has checked.
+    pub(super) fn of_match(path: &str) -> SitePath {
+        SitePath(path.trim_end_matches('/').to_owned())
+    }
+
+    pub(super) fn is_root(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn to_lowercase(&self) -> SitePath {
+        SitePath(self.0.to_ascii_lowercase())
+    }
+
+    /// Whether it is `other` or below that.
+    pub(super) fn is_within(&self, other: &SitePath) -> bool {
+        self.0.strip_prefix(&other.0).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+}
+
+impl FromStr for SitePath {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let Some(rest) = text.strip_prefix('/') else { return Err("expected a path such as /admin") };
+        if text.contains('*') {
+            return Err("leave out the *: a path such as /admin includes everything below it");
+        }
+        let is_plain = |segment: &str| {
+            let has_plain_bytes =
+                segment.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~@:+".contains(&byte));
+            has_plain_bytes && !matches!(segment, "" | "." | "..")
+        };
+        if !rest.split_terminator('/').all(is_plain) {
+            return Err("expected a path of letters, digits and -._~@:+, without // or dot segments");
+        }
+        Ok(SitePath::of_match(text))
+    }
+}
+
+impl fmt::Display for SitePath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.is_root() { "/" } else { &self.0 })
+    }
+}
+
+/// `PATH=ADDRESS`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Application {
+    /// The path that it serves.
+    pub path: SitePath,
+    /// Where it listens.
+    pub address: BackendAddress,
+}
+
+impl FromStr for Application {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (path, address) = text.split_once('=').ok_or("expected PATH=ADDRESS, such as /api=4000")?;
+        Ok(Application { path: path.parse()?, address: address.parse()? })
+    }
+}
+
+/// `REQUESTS/UNIT`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RateLimit {
+    pub(super) requests: u32,
+    /// As a BackendTrafficPolicy spells it.
+    pub(super) unit: &'static str,
+}
+
+impl FromStr for RateLimit {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        const EXPECTED: &str = "expected requests per second, minute, hour or day, such as 100/minute";
+        let (requests, unit) = text.split_once('/').ok_or(EXPECTED)?;
+        let unit = match unit.to_ascii_lowercase().as_str() {
+            "s" | "sec" | "second" => "Second",
+            "m" | "min" | "minute" => "Minute",
+            "h" | "hour" => "Hour",
+            "d" | "day" => "Day",
+            _ => return Err(EXPECTED),
+        };
+        Ok(RateLimit { requests: positive(requests).ok_or(EXPECTED)?, unit })
+    }
+}
+
+/// A duration of the Gateway API, with one unit. A number alone is in seconds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Timeout(pub(super) String);
+
+impl FromStr for Timeout {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match with_unit(text) {
+            Some((number @ ..100_000, "")) => Ok(Timeout(format!("{number}s"))),
+            Some((number @ ..100_000, unit @ ("ms" | "s" | "m" | "h"))) => {
+                Ok(Timeout(format!("{number}{unit}")))
+            }
+            _ => Err("expected a duration above 0, such as 30s or 5m"),
+        }
+    }
+}
+
+/// A number of bytes, as a Kubernetes quantity. nginx's `k` and `m` are binary units.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ByteSize(pub(super) String);
+
+impl FromStr for ByteSize {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        const EXPECTED: &str = "expected a size above 0, such as 10MB or 512KiB";
+        let (number, unit) = with_unit(text).ok_or(EXPECTED)?;
+        let unit = match unit.to_ascii_lowercase().as_str() {
+            "" | "b" => "",
+            "kb" => "k",
+            "mb" => "M",
+            "gb" => "G",
+            "k" | "ki" | "kib" => "Ki",
+            "m" | "mi" | "mib" => "Mi",
+            "g" | "gi" | "gib" => "Gi",
+            _ => return Err(EXPECTED),
+        };
+        Ok(ByteSize(format!("{number}{unit}")))
+    }
+}
+
+fn with_unit(text: &str) -> Option<(u32, &str)> {
+    let unit = text.trim_start_matches(|char: char| char.is_ascii_digit());
+    Some((positive(text.strip_suffix(unit)?)?, unit))
+}
+
+fn positive(text: &str) -> Option<u32> {
+    text.parse().ok().filter(|number| *number > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_read_as_people_write_them() {
+        for (text, quantity) in [("10MB", "10M"), ("10m", "10Mi"), ("512KiB", "512Ki"), ("1000", "1000")] {
+            assert_eq!(text.parse(), Ok(ByteSize(quantity.to_owned())));
+        }
+        assert_eq!("30".parse(), Ok(Timeout("30s".to_owned())));
+        assert_eq!("100/min".parse(), Ok(RateLimit { requests: 100, unit: "Minute" }));
+        assert_eq!("/Admin/".parse(), Ok(SitePath("/Admin".to_owned())));
+        assert_eq!("/".parse(), Ok(SitePath::ROOT));
+    }
+
+    #[test]
+    fn a_value_that_would_not_do_what_it_says_is_refused() {
+        for wrong in ["", "admin", "/admin/*", "//", "/a//b", "/a/../b", "/a%2Fb", "/a;b", "/a?b", "/é"] {
+            assert!(wrong.parse::<SitePath>().is_err(), "{wrong}");
+        }
+        for wrong in ["", "0", "-1", "1.5", "10x", "99999999999"] {
+            assert!(wrong.parse::<ByteSize>().is_err() && wrong.parse::<Timeout>().is_err(), "{wrong}");
+        }
+        for wrong in ["100", "0/s", "1/week", "/s"] {
+            assert!(wrong.parse::<RateLimit>().is_err(), "{wrong}");
+        }
+    }
+}

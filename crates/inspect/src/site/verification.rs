@@ -1,0 +1,120 @@
+//! Judges a change by what would be served, whatever the manifests were meant to say.
+
+use portcullis_api::{Diagnostic, Kind, Severity};
+use portcullis_controller_core::FatalError;
+use portcullis_files::LoadResult;
+use portcullis_model::ProtectionCategory;
+
+use super::applications::find_rule;
+use super::fields::Fields;
+use super::folder::Folder;
+use super::manifest::RULES;
+use super::requirement::Requirement;
+use super::scope::Scope;
+use super::settings::SitePath;
+use crate::diff::{Configuration, Diff};
+use crate::offline::Offline;
+use crate::trace::{Detail, Explainer, RequestQuery};
+
+/// A request that a protection does not cover, and the route that serves it.
+pub(super) struct Gap {
+    pub(super) url: String,
+    pub(super) route: String,
+}
+
+/// A folder as it would be served.
+pub(super) struct Served {
+    pub(super) configuration: Configuration,
+    pub(super) is_for_envoy: bool,
+    loaded: LoadResult,
+    diagnostics: Vec<Diagnostic>,
+}
+
+impl Served {
+    pub(super) fn of(folder: &Folder) -> Served {
+        let loaded = folder.load();
+        let offline = Offline::of_files(loaded.clone());
+        Served {
+            diagnostics: offline.diagnostics(),
+            is_for_envoy: offline.resolver.engine().is_envoy(),
+            configuration: Configuration::of_files(offline),
+            loaded,
+        }
+    }
+
+    /// The warnings that `before` does not have. Such an error fails the change.
+    pub(super) fn new_warnings(&self, before: &Served) -> Result<Vec<Diagnostic>, FatalError> {
+        let is_known = |found: &Diagnostic| {
+            before.diagnostics.iter().any(|old| (old.rule, &old.object) == (found.rule, &found.object))
+        };
+        let mut found: Vec<Diagnostic> =
+            self.diagnostics.iter().filter(|it| !is_known(it)).cloned().collect();
+        if let Some(error) = found.iter().find(|found| found.is_error()) {
+            let object = error.object.as_ref().map_or_else(|| "the result".to_owned(), ToString::to_string);
+            let Diagnostic { path, message, .. } = error;
+            let failure =
+                FatalError::new(format!("{object} would be invalid: {path}: {message}; nothing was written"));
+            return Err(error.hint.iter().fold(failure, FatalError::hint));
+        }
+        found.retain(|found| found.severity() == Severity::Warning);
+        Ok(found)
+    }
+
+    /// A request that loses its protection between the requirement's configuration and the real one.
+    pub(super) fn gap(&self, site: &Scope<'_>, requirement: &Requirement) -> Option<Gap> {
+        let mut loaded = portcullis_files::read("-".as_ref(), requirement.manifests(site).as_bytes());
+        let is_kept =
+            |kind| matches!(kind, Kind::GatewayClass | Kind::Gateway | Kind::Secret | Kind::Namespace);
+        loaded.objects.extend(self.loaded.objects.iter().filter(|it| is_kept(it.kind())).cloned());
+        let diff = Diff::between(&Configuration::of_files(Offline::of_files(loaded)), &self.configuration);
+        let only_responds =
+            |name: &str| site.routes().any(|route| route.id.name == name && !route.forwards());
+        let mut losses = diff.losses().filter(|loss| loss.category == requirement.category.as_str());
+        let loss = losses.find(|loss| loss.new_route.is_some_and(|route| !only_responds(&route.name)))?;
+        Some(Gap { url: loss.url.to_owned(), route: loss.new_route?.to_string() })
+    }
+
+    pub(super) fn check(&self, site: &Scope<'_>, requirement: &Requirement) -> Result<(), FatalError> {
+        let Some(Gap { url, route }) = self.gap(site, requirement) else { return Ok(()) };
+        let message = format!("{} would not cover {url}, which {route} serves", requirement.name);
+        Err(FatalError::new(format!("{message}; nothing was written")).hint(explain_hint(site.folder, &url)))
+    }
+
+    /// Requests for a path must reach the application that the command has set for it.
+    pub(super) fn check_application(&self, site: &Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
+        let Some((route, index)) = find_rule(site, path) else { return Ok(()) };
+        let wanted = route.value.text(&format!("{RULES}/{index}/backendRefs/0/name"));
+        let Some(listener) = site.serving_listeners().next() else { return Ok(()) };
+        let scheme = listener.text("/protocol").unwrap_or_default().to_ascii_lowercase();
+        let url = format!("{scheme}://{}:{}{path}", site.host, listener.at("/port"));
+        let Ok(query) = RequestQuery::new("GET", &url, &[]) else { return Ok(()) };
+        let explained = Explainer::new(self.configuration.model()).explain_in(&query, Detail::Outcome);
+        let reached = serde_json::to_value(&explained.backends).unwrap_or_default();
+        if reached.text("/0/object/name") == wanted {
+            return Ok(());
+        }
+        Err(FatalError::new(format!("{url} would not reach the application; nothing was written"))
+            .hint(explain_hint(site.folder, &url)))
+    }
+}
+
+/// Fails if a request loses a protection that the command was not asked to change.
+pub(super) fn refuse_losses(
+    folder: &Folder,
+    diff: &Diff,
+    asked: &[ProtectionCategory],
+) -> Result<(), FatalError> {
+    match diff.losses().find(|loss| !asked.iter().any(|category| category.as_str() == loss.category)) {
+        Some(loss) => Err(FatalError::new(format!(
+            "{} would lose its {}; nothing was written",
+            loss.url, loss.category
+        ))
+        .hint(explain_hint(folder, loss.url))),
+        None => Ok(()),
+    }
+}
+
+fn explain_hint(folder: &Folder, url: &str) -> String {
+    let url = crate::render::shell_word(url);
+    format!("edit the rule or policy that this names: portcullis explain {url} {}", folder.root_word())
+}

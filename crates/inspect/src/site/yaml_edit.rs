@@ -1,0 +1,257 @@
+//! Gives a YAML document a new value, and replaces only the lines of what differs.
+//!
+//! The positions come from the parser that loads manifests, and the result is parsed again. So an edit that would mean anything
+//! else, as one below an anchor may, is refused.
+
+use std::ops::Range;
+use std::path::Path;
+
+use portcullis_files::{YamlValue, parse_documents};
+use serde_json::{Map, Value};
+
+use super::yaml_text::{block_entry, block_item, flow, flow_entry, has_children};
+
+/// The value of a text with one document.
+pub(super) fn parse(text: &str) -> Option<YamlValue> {
+    let mut documents = parse_documents(Path::new("-"), text.as_bytes()).ok()?;
+    documents.pop().filter(|_| documents.is_empty())
+}
+
+/// The text of a document with this value. `None` unless the document is in block style and the result has just that value.
+pub(super) fn with_value(text: &str, new: &Value) -> Option<String> {
+    let editor = Editor { lines: text.split_inclusive('\n').collect() };
+    let edits = editor.children(&parse(text)?, new)?;
+    let result = editor.apply(edits, line_ending(text))?;
+    (parse(&result)?.to_json() == *new).then_some(result)
+}
+
+pub(super) fn line_ending(text: &str) -> &'static str {
+    if text.contains("\r\n") { "\r\n" } else { "\n" }
+}
+
+/// Lines without their endings, to take the place of a range of lines.
+struct Edit {
+    range: Range<usize>,
+    lines: Vec<String>,
+}
+
+/// An entry of a block mapping, or an item of a block sequence.
+struct Child<'t> {
+    /// `None` for an item.
+    key: Option<String>,
+    node: YamlValue,
+    value: Value,
+    range: Range<usize>,
+    /// What precedes its key or dash: spaces, and the dashes of the items that it begins.
+    lead: &'t str,
+}
+
+impl Child<'_> {
+    fn indented(&self, lines: Vec<String>) -> Vec<String> {
+        let indent = " ".repeat(self.lead.len());
+        lines.into_iter().map(|line| format!("{indent}{line}")).collect()
+    }
+
+    fn removal(&self) -> Option<Edit> {
+        self.lead.trim().is_empty().then(|| Edit { range: self.range.clone(), lines: Vec::new() })
+    }
+
+    /// Adds a sibling after it.
+    fn followed_by(&self, lines: Vec<String>) -> Edit {
+        Edit { range: self.range.end..self.range.end, lines: self.indented(lines) }
+    }
+}
+
+struct Editor<'t> {
+    /// With their endings.
+    lines: Vec<&'t str>,
+}
+
+impl<'t> Editor<'t> {
+    /// The edits within a collection. `None` if it has to be written afresh.
+    fn children(&self, node: &YamlValue, new: &Value) -> Option<Vec<Edit>> {
+        match new {
+            Value::Object(fields) if !fields.is_empty() => {
+                let entries = node.entries()?.into_iter();
+                let children = entries.map(|(key, value)| self.child(node, Some(key), value));
+                self.mapping(&children.collect::<Option<Vec<_>>>()?, fields)
+            }
+            Value::Array(items) if !items.is_empty() => {
+                let children = node.items()?.into_iter().map(|item| self.child(node, None, item));
+                self.sequence(&children.collect::<Option<Vec<_>>>()?, items)
+            }
+            _ => None,
+        }
+    }
+
+    fn mapping(&self, old: &[Child<'_>], new: &Map<String, Value>) -> Option<Vec<Edit>> {
+        let mut edits = Vec::new();
+        for child in old {
+            match new.get(child.key.as_ref()?) {
+                Some(value) => edits.extend(self.change(child, value)),
+                None => edits.push(child.removal()?),
+            }
+        }
+        let last = old.iter().max_by_key(|child| child.range.end)?;
+        for (key, value) in new {
+            if !old.iter().any(|child| child.key.as_ref() == Some(key)) {
+                edits.push(last.followed_by(block_entry(key, value)));
+            }
+        }
+        Some(edits)
+    }
+
+    /// Items that stay the same keep their lines. The others are paired in order.
+    fn sequence(&self, old: &[Child<'_>], mut new: &[Value]) -> Option<Vec<Edit>> {
+        let mut edits = Vec::new();
+        for (index, child) in old.iter().enumerate() {
+            let is_later = |value: &Value| old.iter().skip(index + 1).any(|later| later.value == *value);
+            if let Some(position) = new.iter().position(|value| *value == child.value) {
+                let (added, rest) = new.split_at_checked(position)?;
+                let lines = child.indented(added.iter().flat_map(block_item).collect());
+                edits.push(Edit { range: child.range.start..child.range.start, lines });
+                new = rest.get(1..)?;
+            } else if let Some((value, rest)) = new.split_first().filter(|(value, _)| !is_later(value)) {
+                edits.extend(self.change(child, value));
+                new = rest;
+            } else {
+                edits.push(child.removal()?);
+            }
+        }
+        edits.push(old.last()?.followed_by(new.iter().flat_map(block_item).collect()));
+        Some(edits)
+    }
+
+    fn change(&self, child: &Child<'_>, new: &Value) -> Vec<Edit> {
+        if child.value == *new {
+            return Vec::new();
+        }
+        self.children(&child.node, new).unwrap_or_else(|| vec![self.rewrite(child, new)])
+    }
+
+    /// Writes a child afresh, in flow style if it had that. Its comments stay.
+    fn rewrite(&self, child: &Child<'_>, new: &Value) -> Edit {
+        let old_lines = self.lines.get(child.range.clone()).unwrap_or_default();
+        let is_one_line = old_lines.len() == 1;
+        let is_flow = is_one_line && has_children(&child.value) && old_lines.concat().contains(['{', '[']);
+        let rendered = match &child.key {
+            Some(key) if is_flow => vec![flow_entry(key, new)],
+            Some(key) => block_entry(key, new),
+            None if is_flow => vec![format!("- {}", flow(new))],
+            None => block_item(new),
+        };
+        let mut lines = child.indented(rendered);
+        let comments = old_lines.iter().filter_map(|line| comment(line));
+        if let Some(first) = lines.first_mut() {
+            *first = format!("{}{}", child.lead, first.trim_start());
+            first.extend(comments);
+        }
+        Edit { range: child.range.clone(), lines }
+    }
+
+    /// `None` unless it is in block style, and written within its parent and not by an alias.
+    fn child(&self, parent: &YamlValue, key: Option<&str>, node: YamlValue) -> Option<Child<'t>> {
+        let position = node.position();
+        if position.line < parent.position().line {
+            return None;
+        }
+        let start = (position.line as usize).checked_sub(1)?;
+        let before = self.lines.get(start)?.get(..(position.column as usize).checked_sub(1)?)?;
+        let lead = if key.is_some() { before } else { before.trim_end().strip_suffix('-')? };
+        if !lead.chars().all(|char| char == ' ' || char == '-') {
+            return None;
+        }
+        let range = start..self.end_of(start, lead.len(), key.is_some());
+        Some(Child { key: key.map(str::to_owned), value: node.to_json(), node, range, lead })
+    }
+
+    /// The line after a child's last. The comments that follow at its own indentation belong to what comes next.
+    fn end_of(&self, start: usize, column: usize, has_key: bool) -> usize {
+        let mut end = start + 1;
+        for (index, line) in self.lines.iter().enumerate().skip(start + 1) {
+            let content = line.trim();
+            let indent = line.len() - line.trim_start_matches(' ').len();
+            let is_own_item = has_key && indent == column && (content == "-" || content.starts_with("- "));
+            if content.is_empty() || (content.starts_with('#') && indent <= column) {
+                continue;
+            }
+            if indent <= column && !is_own_item && !content.starts_with([']', '}']) {
+                break;
+            }
+            end = index + 1;
+        }
+        end
+    }
+
+    fn apply(&self, mut edits: Vec<Edit>, ending: &str) -> Option<String> {
+        edits.sort_by_key(|edit| (edit.range.start, edit.range.end));
+        let mut text = String::new();
+        let mut next = 0;
+        for edit in edits {
+            text.extend(self.lines.get(next..edit.range.start)?.iter().copied());
+            for line in edit.lines {
+                if !text.is_empty() && !text.ends_with('\n') {
+                    text.push_str(ending);
+                }
+                text.extend([line.as_str(), ending]);
+            }
+            next = edit.range.end;
+        }
+        text.extend(self.lines.get(next..)?.iter().copied());
+        Some(text)
+    }
+}
+
+/// The comment that ends a line, with the spaces before it.
+fn comment(line: &str) -> Option<&str> {
+    let is_unquoted = |before: &str| {
+        let without_escapes = before.replace("\\\"", "");
+        ['"', '\''].iter().all(|quote| without_escapes.matches(*quote).count().is_multiple_of(2))
+    };
+    let mut starts = line.match_indices(" #").filter_map(|(index, _)| line.get(..index));
+    let before = starts.find(|before| is_unquoted(before))?;
+    line.get(before.trim_end().len()..).map(str::trim_end)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_the_lines_of_what_differs_change() {
+        for (old, new, expected) in [
+            ("# top\na: 1  # why\nb: 'x'\n", json!({"a": 2, "b": "x"}), "# top\na: 2  # why\nb: 'x'\n"),
+            (
+                "a:\n    b: 1\n\n# c\nc: 1",
+                json!({"a": {"b": 1, "d": 2}, "c": 1}),
+                "a:\n    b: 1\n    d: 2\n\n# c\nc: 1",
+            ),
+            ("a: 1", json!({"a": 1, "b": [1]}), "a: 1\nb:\n  - 1\n"),
+            ("a: 1\r\nb: 2\r\n", json!({"a": 1, "c": "no"}), "a: 1\r\nc: \"no\"\r\n"),
+            (
+                "a:\n- 1\n# two\n- 2\n- 3\nb: 1\n",
+                json!({"a": [0, 1, 3, 4], "b": 1}),
+                "a:\n- 0\n- 1\n# two\n- 3\n- 4\nb: 1\n",
+            ),
+            (
+                "a:\n  - b: 1 # one\n    c: 2\n",
+                json!({"a": [{"b": 3, "c": 2}]}),
+                "a:\n  - b: 3 # one\n    c: 2\n",
+            ),
+            ("a:\n  - b: 1 # one\n    c: 2\n", json!({"a": [{"c": 2}]}), "a:\n  - c: 2 # one\n"),
+            ("a: {b: \"x #y\"} # z\n", json!({"a": {"b": 1, "c": [2]}}), "a: {b: 1, c: [2]} # z\n"),
+            ("a: |\n  x\n  # y\nb: 1\n", json!({"b": 1}), "b: 1\n"),
+            ("a: &x\n  b: 1\nc: *x\n", json!({"a": {"b": 1}, "c": {"b": 2}}), "a: &x\n  b: 1\nc:\n  b: 2\n"),
+        ] {
+            assert_eq!(with_value(old, &new).as_deref(), Some(expected), "{old}");
+        }
+    }
+
+    #[test]
+    fn an_edit_that_would_change_more_is_refused() {
+        assert_eq!(with_value("a: &x\n  b: 1\nc: *x\n", &json!({"a": {"b": 2}, "c": {"b": 1}})), None);
+        assert_eq!(with_value("{\n  \"a\": 1\n}\n", &json!({"a": 1, "b": 2})), None);
+    }
+}

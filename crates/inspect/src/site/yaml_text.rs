@@ -1,0 +1,81 @@
+//! Renders values in the style of `init`'s templates.
+
+use serde_json::{Map, Value};
+
+use crate::init::manifests::quoted_if_needed;
+
+/// The keys that come first, as the Gateway API's examples have them. Others follow alphabetically.
+const LEADING_KEYS: [&str; 18] = [
+    "apiVersion",
+    "group",
+    "kind",
+    "metadata",
+    "name",
+    "namespace",
+    "type",
+    "parentRefs",
+    "targetRefs",
+    "mergeType",
+    "matches",
+    "filters",
+    "protocol",
+    "scheme",
+    "port",
+    "hostname",
+    "mode",
+    "path",
+];
+
+/// The lines of a mapping or list in block style, without indentation.
+pub(super) fn block(value: &Value) -> Vec<String> {
+    match value {
+        Value::Object(fields) => ordered(fields).flat_map(|(key, value)| block_entry(key, value)).collect(),
+        Value::Array(items) => items.iter().flat_map(block_item).collect(),
+        scalar => vec![flow(scalar)],
+    }
+}
+
+pub(super) fn block_entry(key: &str, value: &Value) -> Vec<String> {
+    if !has_children(value) {
+        return vec![flow_entry(key, value)];
+    }
+    let children = block(value).into_iter().map(|line| format!("  {line}"));
+    [format!("{}:", quoted_if_needed(key))].into_iter().chain(children).collect()
+}
+
+pub(super) fn block_item(value: &Value) -> Vec<String> {
+    let lines = if has_children(value) { block(value) } else { vec![flow(value)] };
+    let marked = |(index, line)| if index == 0 { format!("- {line}") } else { format!("  {line}") };
+    lines.into_iter().enumerate().map(marked).collect()
+}
+
+/// A value on one line.
+pub(super) fn flow(value: &Value) -> String {
+    match value {
+        Value::Object(fields) => {
+            let entries: Vec<String> = ordered(fields).map(|(key, value)| flow_entry(key, value)).collect();
+            format!("{{{}}}", entries.join(", "))
+        }
+        Value::Array(items) => format!("[{}]", items.iter().map(flow).collect::<Vec<_>>().join(", ")),
+        Value::String(text) => quoted_if_needed(text),
+        other => other.to_string(),
+    }
+}
+
+pub(super) fn flow_entry(key: &str, value: &Value) -> String {
+    format!("{}: {}", quoted_if_needed(key), flow(value))
+}
+
+pub(super) fn has_children(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => !fields.is_empty(),
+        Value::Array(items) => !items.is_empty(),
+        _ => false,
+    }
+}
+
+fn ordered(fields: &Map<String, Value>) -> impl Iterator<Item = (&String, &Value)> {
+    let mut entries: Vec<_> = fields.iter().collect();
+    entries.sort_by_key(|(key, _)| LEADING_KEYS.iter().position(|first| first == key).unwrap_or(usize::MAX));
+    entries.into_iter()
+}
