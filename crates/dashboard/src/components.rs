@@ -126,6 +126,7 @@ pub(crate) struct ProblemList<'a> {
 #[derive(Debug)]
 pub(crate) struct ProblemRow<'a> {
     problem: &'a Problem,
+    hint: String,
     badge: HealthBadge,
     object: Option<NameLink>,
     /// A link to the other problems with this code, if they are left out.
@@ -164,6 +165,7 @@ impl<'a> ProblemRow<'a> {
             || NameLink::new(format!("{} more like this", count(others)), "/ui/problems", "q", problem.code);
         ProblemRow {
             problem,
+            hint: of_traffic.filter(|_| context.has_tap).map_or(&problem.hint, |found| &found.advice).clone(),
             badge: HealthBadge::icon(problem.health),
             object: problem.object.as_ref().map(|object| NameLink::object(overview, object)),
             similar: (others > 0).then(similar),

@@ -21,16 +21,15 @@ pub(crate) struct TrafficCells {
     rejections: Option<String>,
     p50: String,
     p95: Option<String>,
-    in_flight: String,
-    /// The requests without a response yet, and the longest wait.
-    waiting: Option<String>,
+    in_flight: Option<String>,
+    longest_wait: Option<u64>,
     has_overdue: bool,
 }
 
 impl HtmlSafe for TrafficCells {}
 
 impl TrafficCells {
-    pub(crate) fn new(sample: Option<Sample>, open: Option<OpenRequests>) -> TrafficCells {
+    pub(crate) fn new(sample: Option<Sample>, open: OpenRequests) -> TrafficCells {
         let cell = |text: Option<String>| text.unwrap_or_else(|| "–".to_owned());
         let errors = sample.and_then(|it| it.errors);
         TrafficCells {
@@ -44,17 +43,16 @@ impl TrafficCells {
                 .map(|share| format!("{}% 4xx", rounded(share, 3))),
             p50: cell(sample.and_then(|sample| sample.p50).map(percentile)),
             p95: sample.and_then(|sample| sample.p95).map(percentile),
-            in_flight: cell(open.map(|open| counter(open.in_flight))),
-            waiting: open.and_then(waiting),
-            has_overdue: open.is_some_and(|open| open.overdue > 0),
+            in_flight: (open.in_flight > 0).then(|| counter(open.in_flight)),
+            longest_wait: longest_wait(open),
+            has_overdue: open.overdue > 0,
         }
     }
 }
 
-/// Such as `170 waiting, up to 34 s`. Waits below a second are no news.
-pub(crate) fn waiting(open: OpenRequests) -> Option<String> {
-    let longest = open.longest_wait.as_secs();
-    (longest > 0).then(|| format!("{} waiting, up to {longest} s", counter(open.waiting)))
+/// In seconds. Waits below a second are no news.
+pub(crate) fn longest_wait(open: OpenRequests) -> Option<u64> {
+    Some(open.longest_wait.as_secs()).filter(|seconds| *seconds > 0)
 }
 
 /// To this many significant digits, but to no more decimals than the number 1 would get.

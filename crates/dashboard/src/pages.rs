@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use portcullis_inspect::overview::{ConfigurationChange, Health, Mode, Overview};
 use portcullis_model::Origin;
-use portcullis_telemetry::MissingFigure;
+use portcullis_telemetry::{MissingFigure, OpenRequests};
 
 use self::changes::Comparisons;
 use crate::components::HealthBadge;
@@ -88,9 +88,9 @@ impl PageContext<'_> {
     fn figures(&self, subject: &Subject, is_http: bool) -> Option<TrafficCells> {
         let traffic = self.traffic.as_ref()?;
         if !is_http {
-            return Some(TrafficCells::new(None, None));
+            return Some(TrafficCells::new(None, OpenRequests::default()));
         }
-        Some(TrafficCells::new(self.latest.sample(subject, 0.0), Some(traffic.of(subject).open)))
+        Some(TrafficCells::new(self.latest.sample(subject, 0.0), traffic.of(subject).open))
     }
 
     /// Orders routes by how much attention they need: by health, then errors, then requests.

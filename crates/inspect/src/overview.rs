@@ -78,6 +78,8 @@ pub struct Overview {
     live: Option<EndpointsReport>,
     traffic_problems: Vec<TrafficProblem>,
     traffic_coverage: Option<TrafficCoverage>,
+    /// The backends that traffic shows not to be healthy.
+    backends_by_traffic: HashMap<BackendId, Health>,
 }
 
 impl Overview {
@@ -132,6 +134,7 @@ impl Overview {
             live,
             traffic_problems: Vec::new(),
             traffic_coverage: None,
+            backends_by_traffic: HashMap::new(),
         };
         overview.unhealthy = problems::unhealthy_objects(&overview);
         overview
@@ -144,6 +147,7 @@ impl Overview {
             self.problems = problems::sorted(std::mem::take(&mut self.problems).into_iter().chain(added));
             self.traffic_problems = found;
             self.unhealthy = problems::unhealthy_objects(&self);
+            self.backends_by_traffic = problems::backends_by_traffic(&self);
         }
         self
     }
@@ -158,15 +162,9 @@ impl Overview {
         self.traffic_coverage.as_ref()
     }
 
-    /// A backend's health by its endpoints and by its traffic. One route of several does not make it fail.
+    /// A backend's health by its endpoints and by its traffic.
     pub fn backend_health(&self, backend: &BackendSummary) -> Health {
-        let own = self.traffic_problems.iter().filter(|found| found.backend.as_ref() == Some(&backend.id));
-        let by_traffic = own.map(|TrafficProblem { problem, .. }| {
-            let is_all_traffic =
-                backend.routes.len() == 1 || problem.object.as_ref() == Some(&backend.id.object);
-            if is_all_traffic { problem.health } else { Health::Degraded }
-        });
-        by_traffic.fold(backend.health, Health::max)
+        self.backends_by_traffic.get(&backend.id).map_or(backend.health, |health| backend.health.max(*health))
     }
 
     /// The health of any object. That of a route includes its backends, and that of a Gateway its listeners.

@@ -16,7 +16,7 @@ use super::PageContext;
 use super::gateway::protocol_and_port;
 use super::route::{action_text, backend_health, backend_shares};
 use crate::components::{HealthBadge, NameLink, readiness};
-use crate::figures::{protection_kinds, waiting};
+use crate::figures::{longest_wait, protection_kinds};
 use crate::format::{count, counter};
 use crate::limits::{CELL_ITEMS, MAP_GATEWAYS, MAP_LISTENERS, MAP_ROUTES};
 use crate::paging::{Pager, paginate};
@@ -163,8 +163,8 @@ fn route_node(context: &PageContext<'_>, route: &RouteSummary) -> MapNode {
         detail = format!("{detail} · {}{by}{}", kinds.join(", "), guards.join(", "));
     }
     let RequestCounts { errors, open, .. } = context.counts(&route.object);
-    if let Some(waiting) = waiting(open) {
-        detail = format!("{detail} · {waiting}");
+    if longest_wait(open).is_some() {
+        detail = format!("{detail} · {} waiting", counter(open.waiting));
     }
     if errors > 0 {
         detail = format!("{detail} · {} × 5xx", counter(errors));

@@ -59,13 +59,13 @@ rules! {
     BACKEND_UNKNOWN = "PC0732" Warning: "a backend was failing when it last got a request, and has had none since",
         "send it a request, or give it an active health check";
     TRAFFIC_ERRORS = "PC0750" Warning: "many requests get a 5xx status",
-        "the application's log explains its own errors, and the reason code those of the proxy";
+        "look up the reason code in the manual, and check the backend and what the route's policies call";
     TRAFFIC_REFUSED = "PC0751" Warning: "a limit of the proxy refuses many requests",
         "find the clients that cause it, or raise the limit that the reason code names";
     TRAFFIC_WAITING = "PC0752" Warning: "requests wait far longer than usual",
         "check the application and what it depends on, and give the route a timeout";
     TRAFFIC_UNMATCHED = "PC0753" Warning: "many requests match no rule",
-        "look for a route that was removed or narrowed; `portcullis explain URL` says why no rule matches";
+        "look for a route that was removed or narrowed, or explain one of the URLs";
     BUFFER_ABOVE_BUDGET = "PC0740" Warning: "the limit of requestBuffer is above the native proxy's default memory for bodies",
         "lower it, and limit large uploads with the route's annotation portcullis.dev/max-body-size, unless the proxy runs with a higher --limit copied-bytes";
     ANNOTATION_WITHOUT_EFFECT = "PC0741" Warning: "an annotation for routes is misspelt or in the wrong place, so it has no effect",

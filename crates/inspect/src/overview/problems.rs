@@ -7,8 +7,8 @@ use portcullis_api::{Diagnostic, FieldPath, Severity};
 use portcullis_model::Origin;
 
 use super::{
-    BackendShare, BackendSummary, CertificateSummary, Health, Overview, Problem, RouteSummary, RuleAction,
-    traffic,
+    BackendId, BackendShare, BackendSummary, CertificateSummary, Health, Overview, Problem, RouteSummary,
+    RuleAction, TrafficProblem, traffic,
 };
 use crate::lint::{BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, is_automatic};
 use crate::origin::origin;
@@ -100,6 +100,20 @@ pub(super) fn unhealthy_objects(overview: &Overview) -> HashMap<Origin, Health> 
     for (object, health) in by_problems.chain(by_listeners).chain(by_rules).chain(by_backend_traffic) {
         if health != Health::Healthy {
             unhealthy.entry(object.clone()).and_modify(|known| *known = health.max(*known)).or_insert(health);
+        }
+    }
+    unhealthy
+}
+
+/// The backends that problems of traffic name. One route of several does not make a backend fail.
+pub(super) fn backends_by_traffic(overview: &Overview) -> HashMap<BackendId, Health> {
+    let mut unhealthy: HashMap<BackendId, Health> = HashMap::new();
+    for TrafficProblem { problem, backend, .. } in &overview.traffic_problems {
+        let Some(backend) = backend.as_ref().and_then(|id| overview.backend(id)) else { continue };
+        let is_all_traffic = backend.routes.len() == 1 || problem.object.as_ref() == Some(&backend.id.object);
+        let known = unhealthy.entry(backend.id.clone()).or_insert(Health::Degraded);
+        if is_all_traffic {
+            *known = problem.health.max(*known);
         }
     }
     unhealthy

@@ -97,6 +97,16 @@ fn a_backend_is_down_when_no_endpoint_is_healthy() {
             Health::Degraded,
             Some(("PC0731", "has lost 1 of 2 endpoints: 192.0.2.2:80 is ejected")),
         ),
+        (
+            vec![json!({"consecutiveFailures": 2, "secondsSinceFailure": 59})],
+            Health::Failing,
+            Some(("PC0730", "is down: 192.0.2.1:80 is unreachable")),
+        ),
+        (
+            vec![json!({"consecutiveFailures": 2, "secondsSinceFailure": 60})],
+            Health::Degraded,
+            Some(("PC0732", "has had no request since it failed: 192.0.2.1:80 is unknown")),
+        ),
     ] {
         let overview = overview(&shop(HTTP, endpoints.len()), Some(report(&endpoints)), day("2030-01-01"));
         let found: Vec<_> =

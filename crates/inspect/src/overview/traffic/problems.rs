@@ -31,6 +31,8 @@ const RULES: [&Rule; 4] = [&TRAFFIC_ERRORS, &TRAFFIC_REFUSED, &TRAFFIC_WAITING, 
 pub struct TrafficProblem {
     /// What it is. It is among the overview's problems too.
     pub problem: Problem,
+    /// Its hint, without the command that shows its requests.
+    pub advice: String,
     /// When it began, to within the time between two readings.
     pub since: Timestamp,
     /// The backend that is at fault, if one is.
@@ -86,23 +88,25 @@ impl TrafficMonitor {
 
     fn problem(&self, subject: &Subject, symptom: &Symptom, configuration: &Configuration) -> TrafficProblem {
         let since = symptom.since.strftime("%F %T UTC");
-        let message = format!("{}, since {since}", self.description(subject, symptom));
+        let message = format!("{}, since about {since}", self.description(subject, symptom));
         let object = object(subject).and_then(object_key);
         let diagnostic =
             Diagnostic { object, ..Diagnostic::new(rule(symptom.kind), FieldPath::ROOT, message) };
         let mut problem = Problem::of(&configuration.snapshot.sources.with_position(diagnostic));
+        let advice = advice(symptom).map_or_else(|| problem.hint.clone(), str::to_owned);
         let tap_filter = tap_filter(subject, symptom);
-        if !configuration.snapshot.engine.is_envoy() {
-            problem.hint =
-                format!("{}; `{}` shows the requests", problem.hint, tap_command(&tap_filter, symptom));
-        }
+        problem.hint = if configuration.snapshot.engine.is_envoy() {
+            advice.clone()
+        } else {
+            format!("{advice}; `{}` shows the requests", tap_command(&tap_filter, symptom))
+        };
         // A slow response is still a response, and nobody may have meant to serve an unmatched host.
         let can_fail = !matches!(symptom.kind, SymptomKind::Slow | SymptomKind::Unmatched);
         if can_fail && self.is_failing(subject, symptom) {
             problem.health = Health::Failing;
         }
         let backend = backend(subject).filter(|_| symptom.kind != SymptomKind::Refusals).cloned();
-        TrafficProblem { problem, since: symptom.since, backend, tap_filter }
+        TrafficProblem { problem, advice, since: symptom.since, backend, tap_filter }
     }
 
     /// A route does not fail with a backend that gets little of its traffic.
@@ -169,6 +173,12 @@ fn rule(kind: SymptomKind) -> &'static Rule {
         SymptomKind::Hanging | SymptomKind::Abandoned | SymptomKind::Slow => &TRAFFIC_WAITING,
         SymptomKind::Unmatched => &TRAFFIC_UNMATCHED,
     }
+}
+
+/// What is more to the point than the hint of its code.
+fn advice(symptom: &Symptom) -> Option<&'static str> {
+    let is_own = symptom.reason.as_deref() == Some(Reason::Ok.as_str());
+    is_own.then_some("look at the application's log, and at what was last deployed")
 }
 
 fn object(subject: &Subject) -> Option<&Origin> {
@@ -285,7 +295,8 @@ impl ReportedProblem {
             hint: self.hint,
             ..Problem::of(&Diagnostic::new(rule, FieldPath::ROOT, self.message))
         };
-        Some(TrafficProblem { problem, since: self.since, backend: None, tap_filter: Vec::new() })
+        let advice = problem.hint.clone();
+        Some(TrafficProblem { problem, advice, since: self.since, backend: None, tap_filter: Vec::new() })
     }
 }
 

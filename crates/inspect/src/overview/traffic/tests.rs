@@ -126,7 +126,7 @@ impl Process {
         let line = |Problem { code, health, message, .. }| {
             format!(
                 "{code} {health:?}: {}",
-                message.replace("1970-01-01 ", "").replace("Service/default/", "")
+                message.replace("about 1970-01-01 ", "").replace("Service/default/", "")
             )
         };
         problems.map(|found| line(found.problem)).collect()

@@ -94,8 +94,8 @@ fn faults_of_traffic_are_on_the_first_page_and_lead_to_their_requests() {
 
     session.follow("HTTPRoute default/hanging");
     session.expect(
-        "#backends :is([data-label=Health] .badge, [data-label='In flight'] div)",
-        &["failing", "12"],
+        "#backends :is([data-label=Health] .badge, [data-label=Rate] div:nth-child(2))",
+        &["failing", "12 in flight"],
     );
     session.follow("Show these requests");
     session.expect("#waiting [data-label='Waits for']", &["response"; 10]);
