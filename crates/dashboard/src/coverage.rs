@@ -35,7 +35,7 @@ fn name(figure: MissingFigure) -> &'static str {
     match figure {
         MissingFigure::Routes => "figures by route",
         MissingFigure::Latency => "latency",
-        MissingFigure::Reasons => "most reason codes",
+        MissingFigure::Reasons => "some reason codes",
         MissingFigure::Waits => "the age of waiting requests, which is estimated",
         MissingFigure::UnmatchedHosts => "the hosts of unmatched requests",
     }

@@ -62,6 +62,9 @@ pub struct SeriesReport {
     pub refusals: BTreeMap<String, u64>,
     /// How many of the `refusals` had a 5xx status.
     pub refusals_with_5xx: u64,
+    /// The responses that have begun, finished or not. Only an engine that lacks [`MissingFigure::Waits`] counts them, so
+    /// that a view can tell streams from requests that wait.
+    pub response_heads: u64,
     /// Its unfinished requests.
     pub open: OpenRequests,
 }
@@ -74,6 +77,7 @@ impl SeriesReport {
         self.failures_without_5xx = self.failures_without_5xx.saturating_add(other.failures_without_5xx);
         add_by_reason(&mut self.refusals, &other.refusals);
         self.refusals_with_5xx = self.refusals_with_5xx.saturating_add(other.refusals_with_5xx);
+        self.response_heads = self.response_heads.saturating_add(other.response_heads);
         self.open.add(&other.open);
     }
 

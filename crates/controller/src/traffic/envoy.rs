@@ -33,7 +33,7 @@ pub(super) const QUERY: &str = concat!(
     "usedonly&filter=%5E(portcullis%5C.",
     "%7Cserver%5C.(uptime%7Cstats_overflow)",
     "%7Chttp%5C.http%5C.downstream_rq_(total%7Cactive)$",
-    "%7Ccluster%5C.http.*%5C.upstream_rq_(pending_)?active$)",
+    "%7Ccluster%5C.http.*%5C.upstream_rq_(active%7Cpending_active%7Ccompleted)$)",
 );
 
 /// Decodes the response to [`QUERY`]. If the figures are incomplete, the Envoy is in the report's `coverage.unread`.
@@ -78,7 +78,7 @@ impl Statistics {
         match sample.name.split_once('_') {
             Some((traffic_stats::PREFIX, REQUESTS)) => self.add_requests(sample, value),
             Some((traffic_stats::PREFIX, name)) => self.add_durations(name, sample, value),
-            Some(("cluster", name)) => self.add_in_flight(name, sample, value, clusters),
+            Some(("cluster", name)) => self.add_of_cluster(name, sample, value, clusters),
             Some(("http", "downstream_rq_total")) => self.received = value,
             Some(("http", "downstream_rq_active")) => self.active = value,
             Some(("server", "uptime")) => self.has_uptime = true,
@@ -137,14 +137,21 @@ impl Statistics {
         }
     }
 
-    /// A request is pending until it has a connection, and active from then on.
-    fn add_in_flight(&mut self, name: &str, sample: &Sample<'_>, requests: u64, clusters: &ClusterSeries) {
-        let rest =
-            name.strip_suffix("upstream_rq_active").or(name.strip_suffix("upstream_rq_pending_active"));
-        let Some(rest) = rest.filter(|_| requests > 0) else { return };
+    /// A request is pending until it has a connection, and active from then on. It is completed at its response's head.
+    fn add_of_cluster(&mut self, name: &str, sample: &Sample<'_>, requests: u64, clusters: &ClusterSeries) {
+        let Some((rest, statistic)) = name.rsplit_once("upstream_rq_").filter(|_| requests > 0) else {
+            return;
+        };
         let rest = rest.strip_suffix('_').unwrap_or(rest);
-        if let Some(key) = clusters.get(sample.label("envoy_cluster_name"), rest) {
-            add_count(&mut series_of(&mut self.series, key.clone()).open.in_flight, requests);
+        let Some(key) = clusters.get(sample.label("envoy_cluster_name"), rest) else { return };
+        let series = series_of(&mut self.series, key.clone());
+        match statistic {
+            "active" | "pending_active" => add_count(&mut series.open.in_flight, requests),
+            // Envoy counts them again by where they came from.
+            "completed" if !rest.ends_with("external") && !rest.ends_with("internal") => {
+                add_count(&mut series.response_heads, requests)
+            }
+            _ => {}
         }
     }
 

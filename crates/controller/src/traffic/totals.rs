@@ -162,6 +162,8 @@ fn add_increase(sum: &mut SeriesReport, before: &SeriesReport, now: &SeriesRepor
     sum.failures_without_5xx = sum.failures_without_5xx.saturating_add(failures_without_5xx);
     let refusals_with_5xx = now.refusals_with_5xx.saturating_sub(before.refusals_with_5xx);
     sum.refusals_with_5xx = sum.refusals_with_5xx.saturating_add(refusals_with_5xx);
+    let response_heads = now.response_heads.saturating_sub(before.response_heads);
+    sum.response_heads = sum.response_heads.saturating_add(response_heads);
 }
 
 fn add_reasons(

@@ -240,6 +240,7 @@ impl From<SeriesJson> for SeriesReport {
             failures_without_5xx: json.failures_without_5xx,
             refusals: json.refusals,
             refusals_with_5xx: json.refusals_with_5xx,
+            response_heads: 0,
             open: OpenRequests {
                 in_flight: json.in_flight,
                 waiting: json.waiting,
@@ -290,6 +291,7 @@ mod tests {
             failures_without_5xx: 1,
             refusals: [("overloaded".into(), 1)].into(),
             refusals_with_5xx: 1,
+            response_heads: 0,
             open: OpenRequests {
                 in_flight: 14,
                 waiting: 13,

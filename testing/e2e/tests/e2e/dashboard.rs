@@ -257,7 +257,7 @@ fn with_envoy_the_pages_say_what_they_lack() {
     let Some(mut session) = DashboardSession::start(&engines, Engine::Envoy) else { return };
     session.open("/ui/route?id=HTTPRoute/default/cart");
     session.expect(".controls a", &["Explain a request"]);
-    let missing = "Not available here: most reason codes; the age of waiting requests, which is estimated; the hosts of \
+    let missing = "Not available here: some reason codes; the age of waiting requests, which is estimated; the hosts of \
                    unmatched requests.";
     session.expect("#coverage p", &[missing]);
     assert_eq!(http::get(engines.process(Engine::Envoy).admin, "localhost", "/").unwrap().status, 302);

@@ -38,6 +38,8 @@ pub(super) struct Counts {
     pub(super) errors: Reasons,
     pub(super) refusals: Reasons,
     pub(super) unmatched: u64,
+    /// See [`SeriesReport::response_heads`].
+    pub(super) response_heads: u64,
     /// At its end.
     pub(super) open: OpenRequests,
 }
@@ -56,7 +58,8 @@ impl Counts {
             errors.insert(Reason::Ok.as_str().to_owned(), all - of_proxy);
         }
         let refusals = added(&before.refusals, &now.refusals);
-        Counts { finished, errors, refusals, unmatched: 0, open: now.open }
+        let response_heads = now.response_heads.saturating_sub(before.response_heads);
+        Counts { finished, errors, refusals, unmatched: 0, response_heads, open: now.open }
     }
 
     fn add(&mut self, other: &Counts) {
@@ -64,6 +67,7 @@ impl Counts {
         add_reasons(&mut self.errors, &other.errors);
         add_reasons(&mut self.refusals, &other.refusals);
         self.unmatched = self.unmatched.saturating_add(other.unmatched);
+        self.response_heads = self.response_heads.saturating_add(other.response_heads);
         self.open.add(&other.open);
     }
 

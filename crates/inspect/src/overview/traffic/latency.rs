@@ -76,7 +76,7 @@ impl WaitEstimate {
     pub(super) fn next(&mut self, period: Period, counts: &Counts) -> OpenRequests {
         let in_flight = counts.open.in_flight;
         let growth = in_flight.saturating_sub(self.in_flight);
-        let responses = counts.finished.requests();
+        let responses = counts.finished.requests().max(counts.response_heads);
         let overdue = if responses == 0 { self.waiting.min(in_flight) } else { 0 };
         self.silence = if overdue > 0 { self.silence + period.length } else { Duration::ZERO };
         self.waiting = if responses > Self::STREAM_FACTOR.saturating_mul(growth) {

@@ -220,7 +220,10 @@ fn without_waits_requests_in_flight_are_a_problem_only_if_they_cannot_be_streams
     let hanging = "PC0752 Failing: 20 requests to app:80 are waiting for a response, the oldest for 10 s, since 00:00:05 UTC";
     assert_eq!(after(&[("app", in_flight(20))]), [hanging]);
     assert_eq!(after(&[("app", in_flight(20)), ("app", ok(1_000))]), [hanging]);
-    assert_eq!(after(&[("app", in_flight(20)), ("app", ok(20))]), [""; 0]);
+    assert_eq!(
+        after(&[("app", in_flight(20)), ("app", SeriesReport { response_heads: 20, ..ok(0) })]),
+        [""; 0]
+    );
 }
 
 #[test]

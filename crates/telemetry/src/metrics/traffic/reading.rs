@@ -88,6 +88,7 @@ impl SeriesReading {
             failures: self.by_reason(FaultKind::Failure),
             failures_without_5xx: self.count(|fault| fault.kind == FaultKind::Failure && !fault.has_5xx),
             refusals: self.by_reason(FaultKind::Refusal),
+            response_heads: 0,
             refusals_with_5xx: self.count(|fault| fault.kind == FaultKind::Refusal && fault.has_5xx),
             open: self.open,
             key: self.traffic.key.into(),

@@ -1,7 +1,6 @@
 //! Faults that only traffic shows, and the changes before them.
 
-use std::collections::BTreeSet;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 
 use portcullis_e2e::{Browser, DashboardSession, Engine, Engines, echo, http, manifests, program};
@@ -10,12 +9,17 @@ use portcullis_testkit::wait_for;
 /// More than a problem needs.
 const REQUESTS: usize = 12;
 
-/// A gateway whose route `hanging` gets no response, `failing` gets 500, and `limited` may have one request an hour.
+/// The head of a response whose body never comes.
+const STREAM: &str = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
+
+/// A gateway whose route `hanging` gets no response, `failing` gets 500, and `limited` may have one request an hour. Nothing
+/// is wrong with `stream` and `cart`.
 fn faults(engine: Engine, hanging: &TcpListener) -> Option<Engines> {
     let limit = "rateLimit: {local: {rules: [{limit: {requests: 1, unit: Hour}}]}}";
     let rest = [
         manifests::prefix("hanging", "/hanging", hanging.local_addr().unwrap().port()),
         manifests::prefix("failing", "/failing", echo::spawn(|_| echo::response(500, "", ""))),
+        manifests::prefix("stream", "/stream", echo::spawn(|_| STREAM.to_owned())),
         echo::service("app"),
         manifests::route("cart", ""),
         manifests::route("limited", ""),
@@ -30,14 +34,17 @@ fn send(engines: &Engines, engine: Engine, path: &str) {
     }
 }
 
-/// Requests that wait for as long as the result is kept.
+/// Requests that wait, and as many streams, for as long as the result is kept.
 fn hang(engines: &Engines, engine: Engine) -> Vec<TcpStream> {
-    let request = |_| {
+    let request = |path| {
         let mut client = TcpStream::connect(engines.address(engine)).unwrap();
-        client.write_all(b"GET /hanging HTTP/1.1\r\nHost: a.test\r\n\r\n").unwrap();
+        write!(client, "GET {path} HTTP/1.1\r\nHost: a.test\r\n\r\n").unwrap();
         client
     };
-    (0..REQUESTS).map(request).collect()
+    let mut clients = Vec::from_iter(["/stream"; REQUESTS].map(request));
+    clients.iter_mut().for_each(|stream| stream.read_exact(&mut [0]).unwrap());
+    clients.extend(["/hanging"; REQUESTS].map(request));
+    clients
 }
 
 /// The standard output and standard error of `status --admin`.
@@ -156,8 +163,13 @@ fn envoys_statistics_show_errors_refusals_waits_and_unmatched_requests() {
         if waiting.is_empty() && !notes.is_empty() {
             waiting = hang(&engines, Engine::Envoy);
         }
-        let codes = notes.lines().filter_map(|line| line.strip_prefix("warning[")?.get(..6));
-        let codes: BTreeSet<&str> = codes.collect();
-        if codes.iter().eq(&["PC0750", "PC0751", "PC0752", "PC0753"]) { Ok(()) } else { Err(notes) }
+        let mut codes: Vec<&str> =
+            notes.lines().filter_map(|line| line.strip_prefix("warning[")?.get(..6)).collect();
+        codes.sort_unstable();
+        if codes == ["PC0750", "PC0751", "PC0752", "PC0753"] && !notes.contains("stream") {
+            Ok(())
+        } else {
+            Err(notes)
+        }
     });
 }
