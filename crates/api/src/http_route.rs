@@ -22,6 +22,11 @@ use crate::{
     text::text,
 };
 
+/// The annotation of an HTTPRoute or GRPCRoute that limits the size of request bodies, such as `10Mi`.
+pub const MAX_BODY_SIZE_ANNOTATION: &str = "portcullis.dev/max-body-size";
+/// The annotation of an HTTPRoute or GRPCRoute that, if `true`, gives browsers a page for the proxy's own errors.
+pub const ERROR_PAGES_ANNOTATION: &str = "portcullis.dev/error-pages";
+
 resource! {
     /// Routes HTTP requests.
     pub struct HttpRoute: HttpRoute {

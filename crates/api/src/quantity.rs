@@ -30,13 +30,16 @@ impl ByteQuantity {
     pub fn bytes(&self) -> Option<u64> {
         match &self.0 {
             IntOrText::Int(number) => u64::try_from(*number).ok(),
-            IntOrText::Text(text) => {
-                let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-                let (number, unit) = text.split_at(end);
-                number.parse::<u64>().ok()?.checked_mul(bytes_per_unit(unit)?)
-            }
+            IntOrText::Text(text) => parse_bytes(text),
         }
     }
+}
+
+/// The number of bytes of a text in the form of a [`ByteQuantity`]. `None` if it has another form, or overflows.
+pub fn parse_bytes(text: &str) -> Option<u64> {
+    let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
+    let (number, unit) = text.split_at(end);
+    number.parse::<u64>().ok()?.checked_mul(bytes_per_unit(unit)?)
 }
 
 fn bytes_per_unit(unit: &str) -> Option<u64> {

@@ -165,6 +165,7 @@ impl Chain {
     pub fn try_on_request(&self, request: &mut RequestHead, client: IpAddr) -> bool {
         match &*self.filters {
             [CompiledFilter::ProxyHeaders(headers)] => headers.try_apply(request, client),
+            [CompiledFilter::BodyLimit(limit)] => limit.admits(request.framing()),
             [CompiledFilter::BodyLimit(limit), CompiledFilter::ProxyHeaders(headers)] => {
                 limit.admits(request.framing()) && headers.try_apply(request, client)
             }

@@ -82,7 +82,7 @@ pub use rate_limit::{
     ValueSelector,
 };
 pub use rate_limit_descriptor::{DescriptorEntry, EntrySource, RATE_LIMIT_DOMAIN};
-pub use redirect::{Redirect, RedirectPortTooHigh, RedirectTarget};
+pub use redirect::{Redirect, RedirectHost, RedirectPortTooHigh, RedirectTarget};
 pub use rewrite::{PathRewrite, RewriteUrl};
 pub use session::{SessionCarrier, SessionPersistence};
 pub use wasm::WasmModule;

@@ -16,6 +16,7 @@
 
 mod access_log;
 mod backend_tls_defaults;
+mod browser_page;
 mod certificate;
 mod client_options;
 mod cluster;
@@ -67,6 +68,7 @@ pub use access_log::{
     AccessLog, Field, FormatError, FormatString, JsonField, LogFormat, LogSubject, Operator, Part, StartTime,
 };
 pub use backend_tls_defaults::{BackendTlsDefaults, InheritedTls};
+pub use browser_page::BrowserPage;
 pub use certificate::{Certificate, CertificateError};
 pub use client_options::{
     CertificateDetail, ClientConnectionOptions, ClientHeaderOptions, ClientIpDetection, ClientIpSource,

@@ -39,6 +39,10 @@ pub struct RetryOptions {
     /// Further retries, of requests that an endpoint may have processed.
     #[serde(skip_serializing_if = "is_default")]
     pub resend: Option<ResendPolicy>,
+    /// Whether [`Timeouts::backend_request`](crate::Timeouts::backend_request) runs only from the end of the request to the
+    /// response head, as Envoy's per-try timeout does. A proxy that lacks this field applies it to the whole attempt.
+    #[serde(skip_serializing_if = "is_default")]
+    pub times_only_response_head: bool,
 }
 
 /// When a request is retried although an endpoint has received it.

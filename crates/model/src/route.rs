@@ -71,6 +71,18 @@ impl Rule {
         self.options.as_ref()?.catch_all
     }
 
+    /// Whether browsers get a [`BrowserPage`](crate::BrowserPage) for the proxy's own errors.
+    #[must_use]
+    pub fn has_error_pages(&self) -> bool {
+        self.options.as_ref().is_some_and(|options| options.error_pages)
+    }
+
+    /// Whether its timeout for each attempt ends with the response head.
+    #[must_use]
+    pub fn times_only_response_head(&self) -> bool {
+        self.retry.as_ref().is_some_and(|retry| retry.options.times_only_response_head)
+    }
+
     /// How it forwards requests, if it is a rule of an Ingress.
     #[inline]
     #[must_use]
@@ -264,7 +276,7 @@ pub struct Timeouts {
     /// All attempts together.
     #[serde(with = "crate::serial::time::optional")]
     pub request: Option<Duration>,
-    /// Each attempt.
+    /// Each attempt, or only its wait for the response head: see [`Rule::times_only_response_head`].
     #[serde(with = "crate::serial::time::optional")]
     pub backend_request: Option<Duration>,
 }

@@ -8,7 +8,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
-use crate::{EffectivePolicy, Forwarding, NginxMetricLabels, Rule, SamplingFraction, SpanNames, Tag};
+use crate::{
+    EffectivePolicy, Forwarding, NginxMetricLabels, RedirectHost, Rule, SamplingFraction, SpanNames, Tag,
+};
 
 /// The less common settings of a rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -35,6 +37,12 @@ pub struct RuleOptions {
     /// Whether its requests are left out of access logs.
     #[serde(skip_serializing_if = "is_default")]
     pub skips_access_log: bool,
+    /// Whether browsers get a [`BrowserPage`](crate::BrowserPage) for the proxy's own errors.
+    #[serde(skip_serializing_if = "is_default")]
+    pub error_pages: bool,
+    /// Who serves the hostname of its redirect, if it has one and that is known.
+    #[serde(skip_serializing_if = "is_default")]
+    pub redirect_host: Option<RedirectHost>,
     /// Its use of the forwarding headers that the client sent. `None` leaves them as the listener has set them.
     #[serde(skip_serializing_if = "is_default")]
     pub forwarding: Option<Forwarding>,

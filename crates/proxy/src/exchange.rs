@@ -12,6 +12,7 @@
 
 mod admission;
 mod attempts;
+mod browser_page;
 mod call;
 mod client_options;
 mod deadlines;
@@ -249,6 +250,8 @@ struct Exchange<'a, D> {
     filters: RequestFilters,
     /// That of the route, once there is one. Buffered bodies count against its share.
     namespace: Option<&'a Arc<str>>,
+    /// Whether its rule has pages for browsers.
+    has_error_pages: bool,
     /// Its entry in the account of its route, or of its listener before there is one.
     admission: Option<Admission>,
 }
@@ -267,6 +270,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
             record,
             filters: RequestFilters::default(),
             namespace: None,
+            has_error_pages: false,
             admission: None,
         }
     }
@@ -346,6 +350,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
     #[inline]
     fn enter_rule(&mut self, matched: &RouteMatch<'a>) -> Result<(), RequestError> {
         self.namespace = Some(matched.namespace());
+        self.has_error_pages = matched.entry.rule().has_error_pages();
         self.admit(&matched.entry.rule().id.route)?;
         self.check_method(matched)?;
         self.check_tunnel(matched)?;

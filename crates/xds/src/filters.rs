@@ -10,7 +10,7 @@ mod api_key_auth;
 mod authentication;
 pub(crate) mod authorization;
 mod basic_auth;
-mod body_limits;
+pub(crate) mod body_limits;
 pub(crate) mod chain;
 pub(crate) mod client_certificate;
 mod compression;

@@ -11,6 +11,7 @@ mod access_log;
 mod ambiguous_paths;
 mod backends;
 mod bootstrap;
+mod browser_pages;
 mod clusters;
 mod connection_options;
 mod deprecated;

@@ -109,10 +109,9 @@ impl HostConverter<'_> {
             if is_not_found(rule) && !is_protected && !self.has_broader_routes {
                 continue;
             }
-            for mut converted in RuleConverter::convert(self, &ordered, scheme)? {
-                self.keep_inherited(&rule.id.route, &mut converted.policies)?;
-                self.add_rule(&rule.id.route, parents, scheme, converted);
-            }
+            let mut converted = RuleConverter::convert(self, &ordered, scheme)?;
+            self.keep_inherited(&rule.id.route, &mut converted.policies)?;
+            self.add_rule(&rule.id.route, parents, scheme, converted);
         }
         Ok(())
     }

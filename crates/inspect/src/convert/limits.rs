@@ -1,16 +1,11 @@
 //! Limits on the rate of requests and on the size of their bodies.
 
-use portcullis_api::ingress::Annotation;
-use portcullis_model::{ClientRateLimit, RateLimitUnit, Rule, UpstreamProtocol, WeightedBackend};
+use portcullis_model::{ClientRateLimit, RateLimitUnit, Rule};
 use serde_json::{Value, json};
 
 use super::policies::EVERYONE;
 use super::rules::RuleConverter;
 
-/// The `proxy-body-size` of an Ingress that sets none.
-const DEFAULT_BODY_BYTES: u64 = 1 << 20;
-/// The highest limit that becomes a `requestBuffer`. A few larger uploads would use up a worker's `copied-bytes`.
-const MAX_BUFFERED_BYTES: u64 = 10 << 20;
 /// Seconds in a minute, and minutes in an hour.
 const UNITS_PER_LONGER_UNIT: u32 = 60;
 
@@ -32,23 +27,18 @@ impl RuleConverter<'_, '_> {
         self.parts.policies.traffic.insert("rateLimit".into(), rate_limit);
     }
 
-    /// A policy can limit a body only by buffering it, so that is kept for small limits that somebody has chosen.
     pub(super) fn body_limit(&mut self, bytes: u64, rule: &Rule) {
-        if rule.backends().is_empty() {
-            return;
-        }
-        let is_chosen = bytes != DEFAULT_BODY_BYTES || self.has(Annotation::ProxyBodySize);
-        let mut clusters = rule.backends().iter().filter_map(WeightedBackend::cluster);
-        let may_stream = clusters.any(|cluster| cluster.protocol == UpstreamProtocol::Http2);
-        if is_chosen && bytes <= MAX_BUFFERED_BYTES && !may_stream {
-            self.parts.request_buffer = Some(json!({"limit": bytes.to_string()}));
-            self.differs("request bodies are buffered in memory, and those of requests with an Upgrade header have no limit");
-        } else {
-            self.differs(format_args!(
-                "request bodies are not limited to {bytes} bytes: the native proxy has --limit body-bytes for all routes"
-            ));
+        if !rule.backends().is_empty() {
+            self.parts.policies.max_body_size = Some(quantity(bytes));
         }
     }
+}
+
+/// A size in the largest unit that keeps it exact.
+fn quantity(bytes: u64) -> String {
+    let units = [("Gi", 1 << 30), ("Mi", 1 << 20), ("Ki", 1 << 10)];
+    let (unit, size) = units.into_iter().find(|(_, size)| bytes.is_multiple_of(*size)).unwrap_or(("", 1));
+    format!("{}{unit}", bytes / size)
 }
 
 /// A policy's bucket holds as many tokens as it gains in its unit. So one limit has the size of the burst, and another

@@ -63,14 +63,25 @@ impl Conversion {
 #[derive(Debug, Default)]
 pub(super) struct Manifests {
     pub(super) by_key: BTreeMap<ObjectKey, Value>,
-    /// By kind, namespace and the text of the spec.
+    /// By kind, namespace and the text of the annotations and the spec.
     by_content: BTreeMap<(Kind, Arc<str>, String), ObjectKey>,
 }
 
 impl Manifests {
     /// Adds an object unless its namespace has an equal one, and returns its name. That gets a number if it is taken.
     pub(super) fn add(&mut self, existing: &Store, wanted: &ObjectKey, spec: Value) -> ObjectKey {
-        let content = (wanted.kind, Arc::clone(&wanted.namespace), spec.to_string());
+        self.add_annotated(existing, wanted, None, spec)
+    }
+
+    /// Like [`Self::add`], for an object that may have annotations.
+    pub(super) fn add_annotated(
+        &mut self,
+        existing: &Store,
+        wanted: &ObjectKey,
+        annotations: Option<Value>,
+        spec: Value,
+    ) -> ObjectKey {
+        let content = (wanted.kind, Arc::clone(&wanted.namespace), json!([annotations, spec]).to_string());
         if let Some(equal) = self.by_content.get(&content) {
             return equal.clone();
         }
@@ -80,7 +91,12 @@ impl Manifests {
             number += 1;
             key = ObjectKey::new(wanted.kind, &wanted.namespace, format!("{}-{number}", wanted.name));
         }
-        self.by_key.insert(key.clone(), manifest(&key, spec));
+        let mut object = manifest(&key, spec);
+        if let (Some(annotations), Some(Value::Object(metadata))) = (annotations, object.get_mut("metadata"))
+        {
+            metadata.insert("annotations".into(), annotations);
+        }
+        self.by_key.insert(key.clone(), object);
         self.by_content.insert(content, key.clone());
         key
     }

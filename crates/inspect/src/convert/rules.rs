@@ -30,11 +30,13 @@ impl Inexpressible {
     }
 }
 
-/// The fields of a rule's SecurityPolicy and BackendTrafficPolicy.
+/// What a rule shares with the others of its route: the fields of a SecurityPolicy and a BackendTrafficPolicy, and an
+/// annotation.
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Policies {
     pub(super) security: Map<String, Value>,
     pub(super) traffic: Map<String, Value>,
+    pub(super) max_body_size: Option<String>,
 }
 
 pub(super) struct ConvertedRule {
@@ -57,19 +59,16 @@ pub(super) struct RuleParts {
     pub(super) request_headers: HeaderModifier,
     pub(super) response_headers: HeaderModifier,
     pub(super) rate_limits: Vec<Value>,
-    /// The `requestBuffer` of its BackendTrafficPolicy.
-    pub(super) request_buffer: Option<Value>,
     pub(super) session: Option<Value>,
     pub(super) policies: Policies,
 }
 
 impl<'r, 'c> RuleConverter<'r, 'c> {
-    /// A rule with a request buffer becomes two, since that refuses upgrades: the second takes those, without one.
     pub(super) fn convert(
         host: &'r mut HostConverter<'c>,
         ordered: &OrderedRule<'r>,
         scheme: Scheme,
-    ) -> Result<Vec<ConvertedRule>, Inexpressible> {
+    ) -> Result<ConvertedRule, Inexpressible> {
         let rule = ordered.rule;
         let mut converter =
             RuleConverter { host, ingress: &rule.id.route, scheme, parts: RuleParts::default() };
@@ -80,22 +79,10 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         converter.match_cookies(&rule.matches);
         let backends = converter.action(rule)?;
         let filters = converter.finish_filters();
-        let RuleParts { request_buffer, session, policies, .. } = converter.parts;
-        let with_condition = |condition: Option<&Value>| {
-            let matches: Vec<Value> =
-                rule.matches.iter().map(|one| route_match(one, ordered, condition)).collect();
-            json!({"matches": matches, "filters": filters, "backendRefs": backends, "sessionPersistence": session})
-        };
-        let Some(request_buffer) = request_buffer else {
-            return Ok(vec![ConvertedRule { rule: with_condition(None), policies }]);
-        };
-        let mut buffering = policies.clone();
-        buffering.traffic.insert("requestBuffer".into(), request_buffer);
-        let is_upgrade = json!({"name": "upgrade", "type": "RegularExpression", "value": ".+"});
-        Ok(vec![
-            ConvertedRule { rule: with_condition(None), policies: buffering },
-            ConvertedRule { rule: with_condition(Some(&is_upgrade)), policies },
-        ])
+        let RuleParts { session, policies, .. } = converter.parts;
+        let matches: Vec<Value> = rule.matches.iter().map(|one| route_match(one, ordered)).collect();
+        let rule = json!({"matches": matches, "filters": filters, "backendRefs": backends, "sessionPersistence": session});
+        Ok(ConvertedRule { rule, policies })
     }
 
     fn report_options(&mut self, rule: &Rule) {
@@ -190,10 +177,9 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
     }
 }
 
-/// `further` is another condition on a header.
-fn route_match(matched: &Match, ordered: &OrderedRule<'_>, further: Option<&Value>) -> Value {
+fn route_match(matched: &Match, ordered: &OrderedRule<'_>) -> Value {
     let own = matched.headers.iter().map(|one| condition(one.name.as_str(), &one.value));
-    let headers: Vec<Value> = own.chain(ordered.padding.iter().chain(further).cloned()).collect();
+    let headers: Vec<Value> = own.chain(ordered.padding.iter().cloned()).collect();
     json!({"path": ordered.path, "headers": headers})
 }
 

@@ -1,5 +1,7 @@
 //! The Secrets that SecurityPolicies and ACME accounts refer to.
 
+mod htpasswd;
+
 use std::path::Path;
 
 use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
@@ -16,7 +18,7 @@ const MAX_BCRYPT_BYTES: usize = 72;
 /// What a Secret holds.
 #[derive(Clone, Debug)]
 pub enum Credentials {
-    /// The passwords of these users, for `basicAuth`.
+    /// The passwords of these users, for `basicAuth`. Without users, all those of an htpasswd file.
     Passwords(Vec<String>, PasswordHash),
     /// The keys of these clients, for `apiKeyAuth`.
     ApiKeys(Vec<String>),
@@ -51,17 +53,38 @@ impl Credentials {
     }
 }
 
-/// The manifest of a Secret, with one of `values` for each of the [names](Credentials::value_names).
+/// The manifest of a Secret, with one of `values` for each of the [names](Credentials::value_names). In place of
+/// passwords, `values` may be the lines of an htpasswd file.
 ///
 /// # Errors
-/// If a name is invalid or repeated, or a value is missing, empty or too long. No message quotes a value.
+/// If a name is invalid or repeated, a value is missing, empty or too long, or a hash cannot be verified. No message quotes a value.
 pub fn credential_secret(
     name: &str,
     namespace: Option<&str>,
     credentials: &Credentials,
     values: &[String],
 ) -> Result<String, FatalError> {
-    let names = credentials.value_names();
+    if !matches!(credentials, Credentials::Passwords(..)) {
+        check_values(&credentials.value_names(), values)?;
+    }
+    let entry = |key: &str, value: String| (key.to_owned(), value);
+    let data: Vec<(String, String)> = match credentials {
+        Credentials::Passwords(users, hash) => vec![entry(".htpasswd", htpasswd_of(users, values, *hash)?)],
+        Credentials::ApiKeys(clients) => clients.iter().cloned().zip(values.iter().cloned()).collect(),
+        Credentials::OidcClientSecret => vec![entry("client-secret", values.concat())],
+        Credentials::ExternalAccount(id) => {
+            vec![entry("key-id", id.clone()), entry("hmac-key", values.concat())]
+        }
+    };
+    validated(manifests::secret_of(
+        name,
+        namespace,
+        "Opaque",
+        data.iter().map(|(key, value)| (key.as_str(), value.as_str())),
+    ))
+}
+
+fn check_values(names: &[String], values: &[String]) -> Result<(), FatalError> {
     if values.len() != names.len() {
         let plural = if values.len() == 1 { "" } else { "s" };
         let message = format!("the input has {} line{plural}, and should have {}", values.len(), names.len());
@@ -76,24 +99,20 @@ pub fn credential_secret(
             return Err(FatalError::usage(format!("{name}: it is empty, or has a control character")));
         }
     }
-    let entry = |key: &str, value: String| (key.to_owned(), value);
-    let data: Vec<(String, String)> = match credentials {
-        Credentials::Passwords(users, hash) => {
-            let lines = users.iter().zip(values).map(|(user, password)| htpasswd_line(user, password, *hash));
-            vec![entry(".htpasswd", lines.collect::<Result<_, _>>()?)]
-        }
-        Credentials::ApiKeys(clients) => clients.iter().cloned().zip(values.iter().cloned()).collect(),
-        Credentials::OidcClientSecret => vec![entry("client-secret", values.concat())],
-        Credentials::ExternalAccount(id) => {
-            vec![entry("key-id", id.clone()), entry("hmac-key", values.concat())]
-        }
-    };
-    validated(manifests::secret_of(
-        name,
-        namespace,
-        "Opaque",
-        data.iter().map(|(key, value)| (key.as_str(), value.as_str())),
-    ))
+    Ok(())
+}
+
+/// An htpasswd file, with one of `passwords` for each user. If those are the lines of such a file, it is imported.
+pub(crate) fn htpasswd_of(
+    users: &[String],
+    passwords: &[String],
+    hash: PasswordHash,
+) -> Result<String, FatalError> {
+    if htpasswd::is_file(passwords, users) {
+        return htpasswd::import(passwords, users, hash);
+    }
+    check_values(&Credentials::Passwords(users.to_vec(), hash).value_names(), passwords)?;
+    users.iter().zip(passwords).map(|(user, password)| htpasswd_line(user, password, hash)).collect()
 }
 
 fn htpasswd_line(user: &str, password: &str, hash: PasswordHash) -> Result<String, FatalError> {

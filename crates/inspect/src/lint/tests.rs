@@ -148,3 +148,21 @@ fn a_host_without_a_certificate_is_reported_once() {
         assert_eq!(found.join(", "), expected, "{name} {object}");
     }
 }
+
+#[test]
+fn an_annotation_for_routes_is_reported_where_it_has_no_effect() {
+    let route = "HTTPRoute/default/r";
+    for (name, field, key, object) in [
+        ("r", "annotations", "portcullis.dev/max-body-size", None),
+        ("r", "annotations", "portcullis.dev/other", None),
+        ("r", "annotations", "portcullis.dev/maxBodySize", Some(route)),
+        ("r", "labels", "portcullis.dev/error-pages", Some(route)),
+        ("a", "annotations", "portcullis.dev/max-body-size", Some("Service/default/a")),
+    ] {
+        let metadata = format!("metadata: {{name: {name}, {field}: {{{key}: 1Mi}}}}");
+        let text = gateway(HTTP).replace(&format!("metadata: {{name: {name}}}"), &metadata);
+        let expected =
+            object.map(|object| single_finding("PC0741", object, &format!("metadata.{field}[{key}]")));
+        assert_eq!(findings(&text), expected.unwrap_or_default(), "{metadata}");
+    }
+}

@@ -8,7 +8,7 @@ use portcullis_model::{
     Action, AuthProtocol, Compression, Cors, DynamicRewrite, Endpoint, EndpointState, Endpoints,
     ExternalAuth, Failure, Filter, FilterChain, HeaderModifier, HostSource, ListOrWildcard, Listener,
     Locality, Mirror, Model, Origins, PathRewrite, Reason, Redirect, RedirectPortTooHigh, ResendPolicy,
-    Retry, RewriteUrl, Rule, Selection, Substitution, Target, Timeouts, WeightedBackend,
+    Retry, RewriteUrl, Rule, Selection, Substitution, Target, WeightedBackend,
 };
 
 use super::explanation::{
@@ -48,7 +48,7 @@ pub(super) fn record(
     let prefix_len = found.matched.prefix_len();
     let url = Url { authority: query.authority(), path: &query.path, matched_path, prefix_len };
     explanation.filters = url.views(&listener.filter_chain(rule, None).rule, query);
-    explanation.timeouts = timeouts(&rule.timeouts);
+    explanation.timeouts = timeouts(rule);
     explanation.retry = rule.retry.as_deref().map(retry);
     let policies = rule.options.iter().flat_map(|options| options.effective_policies());
     explanation.policies.extend(policies.map(|policy| PolicyView::new(policy)));
@@ -60,7 +60,7 @@ pub(super) fn record(
             let status = response.status.unwrap_or(200);
             respond(explanation, status, Reason::DirectResponse.as_str(), "the rule has a direct response");
         }
-        Action::Redirect(redirect) => match url.location(redirect, listener, query) {
+        Action::Redirect(redirect) => match url.location(redirect, rule, listener, query) {
             Ok(location) => record_redirect(redirect.status, &location, explanation),
             Err(error) => respond(explanation, 500, Reason::RuleInvalid.as_str(), &error.to_string()),
         },
@@ -360,10 +360,12 @@ impl Url<'_> {
     fn location(
         &self,
         redirect: &Redirect,
+        rule: &Rule,
         listener: &Listener,
         query: &RequestQuery,
     ) -> Result<Vec<u8>, RedirectPortTooHigh> {
-        let compiled = CompiledRedirect::compile(redirect, query.scheme, listener.port, query.port_offset)?;
+        let redirect = redirect.with_port_of_host(rule, listener.port, query.port_offset)?;
+        let compiled = CompiledRedirect::compile(&redirect, query.scheme, listener.port, query.port_offset)?;
         let query = query.query.as_deref();
         let location = compiled.location(self.host(), self.path, query.map(str::as_bytes), self.prefix_len);
         Ok(location.unwrap_or_default()) // a query always has a host
@@ -444,11 +446,13 @@ fn resend(policy: &ResendPolicy) -> Option<String> {
     (!conditions.is_empty()).then(|| format!("{} {methods}", conditions.join(", ")))
 }
 
-fn timeouts(timeouts: &Timeouts) -> Option<TimeoutsView> {
+fn timeouts(rule: &Rule) -> Option<TimeoutsView> {
+    let timeouts = rule.timeouts;
     let some = timeouts.request.is_some() || timeouts.backend_request.is_some();
     some.then(|| TimeoutsView {
         request: timeouts.request.map(duration),
         backend_request: timeouts.backend_request.map(duration),
+        until_response_head: rule.times_only_response_head(),
     })
 }
 

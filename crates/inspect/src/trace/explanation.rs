@@ -413,6 +413,9 @@ pub struct TimeoutsView {
     /// For each attempt.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_request: Option<String>,
+    /// Whether that of each attempt covers only the wait for the response head.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) until_response_head: bool,
 }
 
 /// A retry policy.

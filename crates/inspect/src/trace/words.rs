@@ -170,7 +170,9 @@ pub(crate) fn timeouts(explanation: &Explanation) -> impl Iterator<Item = String
     let request =
         timeouts.and_then(|timeouts| timeouts.request.as_ref()).map(|time| format!("{time} in total"));
     let attempt = timeouts.and_then(|timeouts| timeouts.backend_request.as_ref());
-    request.into_iter().chain(attempt.map(|time| format!("{time} per attempt")))
+    let ends_with_head = timeouts.is_some_and(|timeouts| timeouts.until_response_head);
+    let scope = if ends_with_head { "for the response headers" } else { "per attempt" };
+    request.into_iter().chain(attempt.map(|time| format!("{time} {scope}")))
 }
 
 pub(crate) fn retry(retry: &RetryView) -> String {

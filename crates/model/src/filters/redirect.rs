@@ -1,10 +1,11 @@
 //! The RequestRedirect filter.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Hostname, PathRewrite};
+use crate::{Hostname, PathRewrite, Rule};
 
 /// A redirect. Unset parts come from the request or from the listener.
 ///
@@ -23,6 +24,16 @@ pub struct Redirect {
     pub path: Option<PathRewrite>,
     /// 301, 302, 303, 307 or 308.
     pub status: u16,
+}
+
+/// Who serves the hostname of a redirect. That decides whether the port offset applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum RedirectHost {
+    /// A route or a listener of this configuration names it.
+    Own,
+    /// No route of this configuration can match it.
+    Foreign,
 }
 
 /// The scheme and port of a redirect's `Location`.
@@ -58,6 +69,28 @@ pub struct RedirectPortTooHigh {
 }
 
 impl Redirect {
+    /// The redirect of `rule` with the port that its [`RedirectHost`] calls for, on a listener at `port` to which the
+    /// engine adds `offset`. [`target`](Redirect::target) leaves that port as it is.
+    ///
+    /// # Errors
+    /// When the resulting port exceeds 65535.
+    pub fn with_port_of_host(
+        &self,
+        rule: &Rule,
+        port: u16,
+        offset: u16,
+    ) -> Result<Cow<'_, Redirect>, RedirectPortTooHigh> {
+        let Some(host) = rule.options.as_ref().and_then(|options| options.redirect_host) else {
+            return Ok(Cow::Borrowed(self));
+        };
+        let port = self.port.or(self.scheme.as_deref().map(well_known)).unwrap_or(port);
+        let port = match host {
+            RedirectHost::Own => port.checked_add(offset).ok_or(RedirectPortTooHigh { port, offset })?,
+            RedirectHost::Foreign => port,
+        };
+        Ok(Cow::Owned(Redirect { port: Some(port), ..self.clone() }))
+    }
+
     /// The target for a listener with the scheme `listener_scheme` on `port`, to which the engine adds `offset`.
     ///
     /// The offset applies to the listener's port, and to any port if the redirect keeps the host: such a redirect

@@ -22,6 +22,9 @@ pub enum ProtectionCategory {
     Authorization,
     /// TLS to every backend.
     BackendTls,
+    /// A route's limit on the size of request bodies. Only a comparison reports it, since no engine has to treat such a
+    /// rule as protected.
+    BodyLimit,
     /// Requires a client certificate.
     ClientCertificate,
     /// Lets no request pass: a direct response with an error, or a protection that cannot be enforced.
@@ -46,6 +49,7 @@ impl ProtectionCategory {
             Self::Authentication => "authentication",
             Self::Authorization => "authorization",
             Self::BackendTls => "backend TLS",
+            Self::BodyLimit => "body limit",
             Self::ClientCertificate => "client certificate",
             Self::Denial => "denial",
             Self::DenialByDefault => "denial by default",
@@ -65,9 +69,12 @@ impl ProtectionCategory {
             | Self::Denial
             | Self::DenialByDefault
             | Self::Extension => true,
-            Self::CsrfCheck | Self::HttpsRedirect | Self::BackendTls | Self::RateLimit | Self::Snippet => {
-                false
-            }
+            Self::CsrfCheck
+            | Self::HttpsRedirect
+            | Self::BackendTls
+            | Self::BodyLimit
+            | Self::RateLimit
+            | Self::Snippet => false,
         }
     }
 }

@@ -88,7 +88,14 @@ fn lost_categories(old: &Protections, new: &Protections) -> BTreeSet<ProtectionC
     } else {
         lost.remove(&ProtectionCategory::BackendTls);
     }
+    if old.has_route_body_limit && new.forwards && !new.filters.iter().any(limits_body) {
+        lost.insert(ProtectionCategory::BodyLimit);
+    }
     lost
+}
+
+fn limits_body(filter: &Filter) -> bool {
+    matches!(filter, Filter::BodyLimit(_) | Filter::RequestBuffer(_))
 }
 
 /// Whether a guard that admits only known clients has come in place of a denial. One that was there anyway has not.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::ProtectionCategory;
 use super::backend_tls::{BackendConnections, ClientStream};
 use crate::{
-    Action, AuthorizationRules, ClientMode, ClientOptions, ClientValidation, Filter, FilterKinds,
+    Action, AuthorizationRules, ClientMode, ClientOptions, ClientValidation, Filter, FilterKind, FilterKinds,
     HostPattern, L4Route, Listener, ListenerFilters, ListenerProtocol, Model, Rule, WeightedBackend,
 };
 
@@ -27,6 +27,8 @@ pub struct Protections {
     /// The guards of the rule that a denial is an exception from.
     pub(super) usual_guards: FilterKinds,
     pub(super) forwards: bool,
+    /// Whether a route limits request bodies. The limit of an Ingress does not count: each has one by default.
+    pub(super) has_route_body_limit: bool,
     is_closed: bool,
     is_denial: bool,
     redirects_to_https: bool,
@@ -72,6 +74,8 @@ impl Protections {
         protections.is_closed |= rule.denies_every_request();
         protections.is_denial |= rule.is_denial();
         protections.forwards = matches!(rule.action, Action::Forward(_));
+        protections.has_route_body_limit =
+            !rule.is_of_ingress() && rule.filter_kinds().contains(FilterKind::BodyLimit);
         protections.reach = match &rule.action {
             _ if protections.is_closed => Reach::Nothing,
             Action::Forward(forward) => reach_of(&forward.backends),

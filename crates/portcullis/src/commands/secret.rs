@@ -18,14 +18,17 @@ const MAX_INPUT_BYTES: u64 = 1 << 20;
 
 /// Print the manifest of a Secret: a TLS certificate, passwords, API keys or a client secret
 #[derive(Args, Debug)]
-#[command(group(ArgGroup::new("contents").required(true)))]
+#[command(group(ArgGroup::new("contents")))]
+#[command(group(ArgGroup::new("input").required(true).multiple(true).args(["cert", "user", "api_key", "oidc_client", "acme_key_id", "from_file"])))]
 #[command(
     after_help = "Passwords and keys are asked for on a terminal. Otherwise they are read from standard input or
---from-file, one on each line. The output is secret too: keep it from other users.
+--from-file, one on each line. An htpasswd file is imported with its hashes: all of its users, or
+those of --user. The output is secret too: keep it from other users.
 
 Examples:
   (umask 077; portcullis secret www --cert fullchain.pem --key key.pem > www.secret.yaml)
   (umask 077; portcullis secret users --user ann --user bob > gateway/users.secret.yaml)
+  (umask 077; portcullis secret users --from-file .htpasswd > gateway/users.secret.yaml)
   openssl rand -hex 32 | tee billing.key | portcullis secret api-keys --api-key billing | kubectl apply -f -"
 )]
 pub(crate) struct Secret {
@@ -53,7 +56,7 @@ pub(crate) struct Secret {
     /// The HMAC key with this ID, for the TLS option acmeExternalAccount
     #[arg(long, value_name = "ID", group = "contents", allow_hyphen_values = true)]
     acme_key_id: Option<String>,
-    /// Read the passwords or keys from this file
+    /// Read the passwords or keys from this file, or import it if it is an htpasswd file
     #[arg(long, value_name = "FILE")]
     from_file: Option<PathBuf>,
     /// The namespace of the Secret (default: none is written)
@@ -62,7 +65,7 @@ pub(crate) struct Secret {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Hash {
+pub(super) enum Hash {
     Bcrypt,
     Sha1,
 }
@@ -85,7 +88,7 @@ impl Secret {
         match &self.acme_key_id {
             Some(id) => Credentials::ExternalAccount(id.clone()),
             None if self.oidc_client => Credentials::OidcClientSecret,
-            None if self.user.is_empty() => Credentials::ApiKeys(self.api_key.clone()),
+            None if !self.api_key.is_empty() => Credentials::ApiKeys(self.api_key.clone()),
             None => Credentials::Passwords(self.user.clone(), hash),
         }
     }
@@ -107,7 +110,7 @@ impl Secret {
 }
 
 /// A password is asked for twice, since nobody can read it from its hash.
-fn prompt(name: &str, is_repeated: bool) -> io::Result<String> {
+pub(super) fn prompt(name: &str, is_repeated: bool) -> io::Result<String> {
     let value = rpassword::prompt_password(format!("{}: ", escape::line(name)))?;
     if is_repeated && rpassword::prompt_password("Once more: ")? != value {
         return Err(io::Error::other("the two passwords differ"));
@@ -115,7 +118,7 @@ fn prompt(name: &str, is_repeated: bool) -> io::Result<String> {
     Ok(value)
 }
 
-fn lines(input: impl Read) -> io::Result<Vec<String>> {
+pub(super) fn lines(input: impl Read) -> io::Result<Vec<String>> {
     let mut bytes = Vec::new();
     if input.take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_INPUT_BYTES {
         return Err(io::Error::other("it is larger than 1 MiB"));

@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use portcullis_http1::{Method, RequestHead, ResponseHead, Version};
 use portcullis_model::Retry;
@@ -132,6 +132,12 @@ impl<'r> Attempts<'r> {
     /// The deadlines of an attempt that starts now.
     pub(super) fn deadlines(&self) -> Deadlines {
         Deadlines::new(self.deadline, self.rule.backend_timeout)
+    }
+
+    /// The timeout of each attempt, if it covers only the wait for the response head.
+    pub(super) fn response_head_timeout(&self) -> Option<Duration> {
+        let retry = self.rule.retry.as_ref()?;
+        self.rule.backend_timeout.filter(|_| retry.options.times_only_response_head)
     }
 
     /// The retry policy, while it has a retry left.

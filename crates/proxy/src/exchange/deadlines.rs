@@ -16,6 +16,15 @@ impl Deadlines {
         Deadlines { request, attempt: attempt.map(|timeout| Instant::now() + timeout) }
     }
 
+    /// Starts the attempt's timeout, unless it is running.
+    pub(super) fn start_attempt_timeout(&mut self, timeout: Duration) {
+        self.attempt.get_or_insert_with(|| Instant::now() + timeout);
+    }
+
+    pub(super) fn stop_attempt_timeout(&mut self) {
+        self.attempt = None;
+    }
+
     /// The earlier deadline, and the reason code for exceeding it.
     pub(super) fn first(&self) -> Option<(Instant, Reason)> {
         let request = self.request.map(|at| (at, Reason::RequestTimeout));

@@ -4,7 +4,7 @@
 //! which idle timeouts run.
 
 use std::task::{Context, Poll, ready};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use portcullis_filters::RouterStep;
 use portcullis_http1::{Framing, Known};
@@ -98,8 +98,11 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         routers: [Option<&'a RouterStep>; 2],
         attempts: &'a Attempts<'a>,
         endpoint: E,
-        deadlines: Deadlines,
+        mut deadlines: Deadlines,
     ) -> Self {
+        if attempts.response_head_timeout().is_some() {
+            deadlines.stop_attempt_timeout(); // it has limited connecting, and starts again after the request
+        }
         let Exchange { ctx, scratch, down, .. } = exchange;
         scratch.input.clear();
         scratch.parser.restart();
@@ -172,8 +175,20 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         {
             return Poll::Ready(Err(overloaded));
         }
+        if let Some(timeout) = self.attempts.response_head_timeout() {
+            self.time_response_head(timeout);
+        }
         let client = (sending == WaitingFor::Client && !self.is_grpc_call) || receiving == WaitingFor::Client;
         self.poll_deadlines(cx, client, sending == WaitingFor::Endpoint)
+    }
+
+    /// Runs the attempt's timeout only between the end of the request and the final response head.
+    fn time_response_head(&mut self, timeout: Duration) {
+        if self.state == State::Head && (self.request_sent || self.send_failed) {
+            self.deadlines.start_attempt_timeout(timeout);
+        } else {
+            self.deadlines.stop_attempt_timeout();
+        }
     }
 
     /// What the request does while it is pending. `sending` is what its body waits for.

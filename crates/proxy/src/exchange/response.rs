@@ -14,7 +14,7 @@ use portcullis_routing::is_grpc;
 
 use super::endpoint::BodySink;
 use super::operators::{RequestFormatter, mutate_response};
-use super::{Client, ConnectionContext, Downstream, Exchange, has_body};
+use super::{Client, ConnectionContext, Downstream, Exchange, browser_page, has_body};
 use crate::budget::Reservation;
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Stage};
@@ -87,6 +87,9 @@ impl<D: Downstream> Exchange<'_, D> {
             LocalResponse::Custom { router, .. } | LocalResponse::Redirect { router, .. } => router,
             LocalResponse::Reply(_) | LocalResponse::Error { .. } => None,
         };
+        if self.has_error_pages {
+            local = browser_page::apply(local, &self.scratch.request);
+        }
         loop {
             let data;
             (self.record.reason, data) = local.render(self.scratch)?;

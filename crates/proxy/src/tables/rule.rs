@@ -140,7 +140,10 @@ impl CompiledRule {
             )),
             Action::Redirect(redirect) => {
                 let scheme = Scheme::of(&listener.protocol).unwrap_or(Scheme::Http); // L4 listeners have no rules
-                match CompiledRedirect::compile(redirect, scheme, listener.port, port_offset) {
+                let redirect = redirect.with_port_of_host(rule, listener.port, port_offset);
+                match redirect
+                    .and_then(|it| CompiledRedirect::compile(&it, scheme, listener.port, port_offset))
+                {
                     Ok(redirect) => CompiledAction::Redirect(Box::new(redirect)),
                     Err(error) => CompiledAction::invalid(rule, &error),
                 }

@@ -1,7 +1,9 @@
 //! Resolves HTTPRoutes, independently of where they attach.
 
+mod annotations;
 mod backend_refs;
 pub(crate) mod matches;
+mod redirect_hosts;
 mod rules;
 mod widening;
 
@@ -16,6 +18,7 @@ use crate::base::age::age;
 use crate::base::finding::Finding;
 use crate::base::origin::origin;
 use crate::base::view::View;
+use annotations::RouteAnnotations;
 use rules::{ResolvedRule, RuleRef};
 
 /// Resolves an HTTPRoute. `None` if it does not exist.
@@ -38,16 +41,18 @@ pub(crate) fn resolve<R>(
     read_rule: impl Fn(RuleRef<'_>, &R) -> ResolvedRule,
 ) -> Option<ResolvedRoute> {
     let common = CommonRouteSpec::read(view, key)?;
+    let annotations = &RouteAnnotations::read(common.metadata);
     let rules: Vec<ResolvedRule> = rules
         .iter()
         .enumerate()
-        .map(|(index, rule)| read_rule(RuleRef { route: key, index, blocked }, rule))
+        .map(|(index, rule)| read_rule(RuleRef { route: key, index, blocked, annotations }, rule))
         .collect();
-    let mut findings: Vec<Finding> = Vec::new();
+    let mut findings = annotations.findings.clone();
     let mut model_rules = Vec::with_capacity(rules.len());
     for rule in &rules {
         model_rules.extend(rule.rule.clone());
-        findings.extend(rule.invalid.iter().chain(&rule.unresolved).chain(&rule.notes).cloned());
+        let own_errors = rule.invalid.iter().filter(|error| !annotations.findings.contains(error));
+        findings.extend(own_errors.chain(&rule.unresolved).chain(&rule.notes).cloned());
     }
     let route = Route {
         origin: origin(key),

@@ -496,6 +496,12 @@ causes! {
     RULE_RETRIES_LIMITED = "PC0560" Warning "",
         "the rule asks for more retries than a request may have, so it gets the maximum",
         "lower retry.attempts";
+    INVALID_MAX_BODY_SIZE = "PC0561" Error "UnsupportedValue",
+        "the route's limit on request bodies is not a size, so its requests get a 500 response",
+        "write a whole number above zero with the unit Ki, Mi or Gi, such as 10Mi; for no limit, remove the annotation";
+    INVALID_ERROR_PAGES = "PC0562" Warning "",
+        "the route's annotation for error pages is neither true nor false, so it has no pages",
+        "write \"true\" or \"false\", in quotes";
     // TLS.
     INVALID_CERTIFICATE_REF = "PC0601" Error "InvalidCertificateRef",
         "a certificate of the listener cannot be used",

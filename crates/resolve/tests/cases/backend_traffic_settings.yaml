@@ -18,7 +18,8 @@ expect:
         timeouts: {request: 9000ms, backendRequest: 1000ms}
         retry: &retry
           {attempts: 2, codes: [503], backoff: 25ms,
-           options: {attemptsPerPriority: 0, triggers: [connectFailure, refusedStream, {grpcStatus: 14}, {grpcStatus: 1}]}}
+           options: {attemptsPerPriority: 0, timesOnlyResponseHead: true,
+                     triggers: [connectFailure, refusedStream, {grpcStatus: 14}, {grpcStatus: 1}]}}
       calls: *inherited
       unlimited: {timeouts: {backendRequest: 1000ms}, retry: *retry}
       own: {timeouts: {request: 9000ms}, retry: {attempts: 5, backoff: 25ms}}

@@ -1,19 +1,25 @@
 //! Limits on the size and the speed of bodies, as Envoy's `body_size_limit`, `buffer` and `bandwidth_limit` filters.
 
+use envoy_types::pb::envoy::config::route::v3::HeaderMatcher;
 use envoy_types::pb::envoy::extensions::filters::http::bandwidth_limit::v3::BandwidthLimit as BandwidthFilter;
 use envoy_types::pb::envoy::extensions::filters::http::bandwidth_limit::v3::bandwidth_limit::EnableMode;
 use envoy_types::pb::envoy::extensions::filters::http::body_size_limit::v3::BodySizeLimit;
 use envoy_types::pb::envoy::extensions::filters::http::buffer::v3::Buffer;
 use envoy_types::pb::google::protobuf::UInt64Value;
-use portcullis_model::{BandwidthLimit, BodyLimit, RequestBuffer, Rule};
+use portcullis_model::{BandwidthLimit, BodyLimit, FilterKind, RequestBuffer, Rule};
 
 use super::Translate;
-use super::chain::{EnvoyFilter, Scope, SwitchedConfig, rule_key};
+use super::chain::{self, EnvoyFilter, Scope, SwitchedConfig, rule_key};
+use crate::listeners::upgrades::WEBSOCKET;
 use crate::routes::RuleContext;
-use crate::values::{any, number};
+use crate::routes::matching::{header, header_regex, with_header_match};
+use crate::routes::proto::Route;
+use crate::values::{any, exact, number};
 
 /// The prefix of the bandwidth statistics, as in Envoy Gateway.
 const STAT_PREFIX: &str = "http_bandwidth_limiter";
+
+const BODY_LIMIT_FILTER: &str = "rule/body_limit";
 
 impl Translate for &RequestBuffer {
     /// The buffer filter alone misses a body that arrives at once, and stalls on a large one that was held back during
@@ -35,7 +41,32 @@ impl Translate for &BodyLimit {
     fn http_filters(&self, _index: usize, _rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let config = any(&BodySizeLimit { max_request_bytes: Some(UInt64Value { value: self.limit }) });
         let config = SwitchedConfig { config, per_route: None, per_host: None };
-        vec![EnvoyFilter { name: "rule/body_limit".to_owned(), scope: Scope::Route, config }]
+        vec![EnvoyFilter { name: BODY_LIMIT_FILTER.to_owned(), scope: Scope::Route, config }]
+    }
+}
+
+/// If a rule has a body limit, copies of its routes without it that match upgrades. Envoy would count a tunnel's data as the
+/// body. It holds that data back until the backend has switched protocols, so no upload gets past the limit this way.
+pub(crate) fn upgrade_routes(rule: &Rule, routes: &[Route]) -> Vec<Route> {
+    if !rule.filter_kinds().contains(FilterKind::BodyLimit) {
+        return Vec::new();
+    }
+    // Every upgrade passes the connection manager as a WebSocket upgrade.
+    let is_upgrade = header("upgrade", exact(WEBSOCKET));
+    let has_length = header_regex("content-length", "0*[1-9][0-9]*".to_owned());
+    let has_no_length =
+        HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..has_length };
+    let for_upgrades = |route: &Route| {
+        [&is_upgrade, &has_no_length].into_iter().fold(without_limit(route.clone()), with_header_match)
+    };
+    routes.iter().map(for_upgrades).collect()
+}
+
+/// A route without its body limit, for a tunnel.
+pub(crate) fn without_limit(route: Route) -> Route {
+    Route {
+        typed_per_filter_config: chain::without(route.typed_per_filter_config, BODY_LIMIT_FILTER),
+        ..route
     }
 }
 

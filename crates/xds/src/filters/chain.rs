@@ -27,6 +27,7 @@ use envoy_types::pb::google::protobuf::Any;
 use portcullis_model::{
     Action, Filter, FilterKind, FilterOrder, ImpliedFilter, Listener, ListenerFilters, Rule,
 };
+use prost::Message;
 
 use super::authorization::is_geo_ip_lookup;
 use super::{
@@ -205,6 +206,18 @@ fn for_route(mut filters: Vec<EnvoyFilter>, context: &RuleContext<'_>) -> PerFil
     let chain = route_filters.map(EnvoyFilter::extension).collect();
     let configs = filters.into_iter().filter_map(|filter| Some((filter.name, filter.config.per_route?)));
     with_chain(configs.collect(), chain)
+}
+
+/// The configuration of a route without the filter of [`Scope::Route`] that has this name.
+pub(super) fn without(mut configs: PerFilterConfig, name: &str) -> PerFilterConfig {
+    let decoded =
+        configs.get(PLACEHOLDER).and_then(|chain| FilterChainConfigPerRoute::decode(&*chain.value).ok());
+    let Some(FilterChain { mut filters }) = decoded.and_then(|config| config.filter_chain) else {
+        return configs;
+    };
+    filters.retain(|filter| filter.name != name);
+    configs.remove(PLACEHOLDER);
+    with_chain(configs, filters)
 }
 
 /// The configuration of a route that bypasses the chain.

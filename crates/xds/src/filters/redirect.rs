@@ -7,7 +7,7 @@ use envoy_types::pb::envoy::config::route::v3::redirect_action::{
 };
 use envoy_types::pb::envoy::config::route::v3::{HeaderMatcher, RedirectAction};
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use portcullis_model::{HostPattern, Hostname, Match, PathRewrite, Redirect};
+use portcullis_model::{HostPattern, Hostname, Match, PathRewrite, Redirect, Rule};
 
 use super::rewrite;
 use crate::routes::matching::{header, with_header_match};
@@ -18,10 +18,12 @@ use crate::values::{matcher, regex};
 /// The redirect routes for a match, in order. `None` if the port offset overflows the port range.
 pub(crate) fn routes(
     redirect: &Redirect,
+    rule: &Rule,
     base: Route,
     conditions: &Match,
     context: &RuleContext<'_>,
 ) -> Option<Vec<Route>> {
+    let redirect = &*redirect.with_port_of_host(rule, context.listener.port, context.port_offset).ok()?;
     let mut routes = Vec::new();
     if redirect.path == Some(PathRewrite::WithoutFinalSlash) {
         // Envoy's rewrite does not see whether a query follows.

@@ -1,4 +1,4 @@
-//! Gives Envoy's local replies the statuses of the native proxy.
+//! Gives Envoy's local replies the statuses and the pages of the native proxy.
 
 use envoy_types::pb::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
 use envoy_types::pb::envoy::config::accesslog::v3::comparison_filter::Op;
@@ -11,12 +11,16 @@ use envoy_types::pb::envoy::config::route::v3::HeaderMatcher;
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
     LocalReplyConfig, ResponseMapper,
 };
+use envoy_types::pb::envoy::r#type::matcher::v3::StringMatcher;
+use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
+use portcullis_model::BrowserPage;
 
 use super::grpc_deadline;
 use crate::access_log::expression;
+use crate::browser_pages;
 use crate::routes::matching::header;
 use crate::routes::{header_with_operators, is_grpc_call};
-use crate::values::{exact, number, text};
+use crate::values::{exact, matcher, number, text};
 
 /// A CEL condition: all addresses of a dynamic resolver's host are blocked.
 const ADDRESS_DENIED: &str = "response.code_details.endsWith('{address_denied}')";
@@ -24,14 +28,21 @@ const ADDRESS_DENIED: &str = "response.code_details.endsWith('{address_denied}')
 /// A CEL condition: an RBAC filter of ours found the host or the rewritten path invalid.
 const INVALID_REQUEST: &str = "response.code_details.contains('_policy[invalid-')";
 
+/// A CEL condition: the reply is Envoy's own error, and not what a service, a script or a response override has written. The
+/// last has no details. The only direct responses on routes with pages are those of rules that fail.
+const OWN_ERROR: &str = "!(response.code_details in ['', 'ext_authz_denied']) && (response.flags != 0 \
+                         || response.code_details.matches('^direct_response|^ext_proc_error|rate_limited$'))";
+
 /// The mappers, of which the first that matches applies.
 pub(super) fn config() -> LocalReplyConfig {
+    let has_pages = browser_pages::route_has_pages();
+    let page_statuses = either(BrowserPage::ALL.map(|page| status(Op::Eq, page.status.into())));
     let mappers = vec![
         // gRPC calls must fail with UNAVAILABLE, which Envoy derives from 503 but not from 421 or 500.
         mapper([either([status(Op::Eq, 421), status(Op::Eq, 500)]), request(is_grpc_call())], 503),
         deadline_exceeded(),
-        // The backend closed the connection, or reset the stream, without a response.
-        mapper([status(Op::Eq, 503), any_flag(&["UC", "UR"])], 502),
+        ResponseMapper { status_code: Some(number(502)), ..browser_page(both(backend_reset()), &has_pages) },
+        mapper(backend_reset(), 502),
         // An ExternalAuth denial must not look like success.
         mapper([status(Op::Le, 299), any_flag(&["UAEX"])], 403),
         // CONNECT matches no route, and is reported as not implemented.
@@ -39,8 +50,29 @@ pub(super) fn config() -> LocalReplyConfig {
         ResponseMapper { body: Some(text("bad request".to_owned())), ..by_details(INVALID_REQUEST, 400) },
         // Every listener has it, so that none changes when a dynamic resolver is added.
         by_details(ADDRESS_DENIED, 403),
+        browser_page(page_statuses, &format!("{has_pages} && {OWN_ERROR}")),
     ];
     LocalReplyConfig { mappers, body_format: None }
+}
+
+/// The backend closed the connection, or reset the stream, without a response.
+fn backend_reset() -> [FilterSpecifier; 2] {
+    [status(Op::Eq, 503), any_flag(&["UC", "UR"])]
+}
+
+/// Gives a browser the route's page for replies that meet both conditions, of which the second is in CEL.
+fn browser_page(condition: FilterSpecifier, cel_condition: &str) -> ResponseMapper {
+    let html = matcher(MatchPattern::Contains(BrowserPage::MEDIA_TYPE.to_owned()));
+    let accepts_html = header("accept", StringMatcher { ignore_case: true, ..html });
+    // A gRPC call would get the page in a header.
+    let is_not_grpc =
+        HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..is_grpc_call() };
+    let is_browser = both([request(accepts_html), request(is_not_grpc)]);
+    ResponseMapper {
+        filter: Some(filter(both([both([condition, is_browser]), expression(cel_condition)]))),
+        body_format_override: Some(browser_pages::body()),
+        ..ResponseMapper::default()
+    }
 }
 
 /// The reply to a gRPC call that its backend has reset at the deadline.

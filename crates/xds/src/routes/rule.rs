@@ -19,13 +19,14 @@ use super::matching::{self, route_match};
 use super::proto::{Action, Route};
 use super::ranked::RankedMatch;
 use super::{RuleContext, retry, split, timeouts, tracing, tunnels};
-use crate::ambiguous_paths;
 use crate::filters::dynamic_rewrite::check as rewrite_check;
 use crate::filters::{
-    self, HeaderSettings, RouterSettings, chain, credential, custom_response, proxying, redirect, session,
+    self, HeaderSettings, RouterSettings, body_limits, chain, credential, custom_response, proxying,
+    redirect, session,
 };
 use crate::listeners::upgrades;
 use crate::values::{duration, exact, number};
+use crate::{ambiguous_paths, browser_pages};
 
 /// The response headers in which endpoints report their load (ORCA).
 const LOAD_REPORT_HEADERS: [&str; 3] =
@@ -38,6 +39,7 @@ pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec
     let typed_per_filter_config = chain::for_rule(rule, context);
     let metadata = credential::with_placeholder(ambiguous_paths::rule_metadata(rule, context.listener), rule);
     let metadata = filters::external_auth::with_route_metadata(metadata, rule);
+    let metadata = browser_pages::with_pages(metadata, rule);
     let stat_name = rule.options.as_ref().and_then(|options| options.stat_name.as_deref());
     let base = Route {
         name: name(ranked),
@@ -55,7 +57,7 @@ pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec
             vec![custom_response::direct_response(response, with_response_headers(base, rule))]
         }
         portcullis_model::Action::Redirect(target) => {
-            match redirect::routes(target, base.clone(), ranked.matched, context) {
+            match redirect::routes(target, rule, base.clone(), ranked.matched, context) {
                 Some(routes) => routes.into_iter().map(|route| with_response_headers(route, rule)).collect(),
                 None => vec![direct_response(base, 500)],
             }
@@ -68,7 +70,8 @@ pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec
                     route.response_headers_to_remove.extend(LOAD_REPORT_HEADERS.map(str::to_owned));
                 }
             }
-            let routes = proxying::with_buffering(rule, routes);
+            let upgrades = body_limits::upgrade_routes(rule, &routes);
+            let routes = upgrades.into_iter().chain(proxying::with_buffering(rule, routes)).collect();
             denied_upgrades.into_iter().chain(retry::with_idempotent_retries(rule, routes)).collect()
         }
     };

@@ -11,7 +11,7 @@ use super::proto::{Action, Route};
 use super::tree::{HostMatches, authority_regex};
 use super::{RuleContext, rule};
 use crate::ambiguous_paths;
-use crate::filters::chain;
+use crate::filters::{body_limits, chain};
 use crate::listeners::upgrades::{ORIGINAL_UPGRADE_HEADER, WEBSOCKET};
 use crate::values::exact;
 
@@ -90,5 +90,5 @@ fn for_connect(mut route: Route, context: &RuleContext<'_>) -> Route {
         matched.path_specifier = Some(PathSpecifier::ConnectMatcher(ConnectMatcher {}));
     }
     route.typed_per_filter_config.extend([ambiguous_paths::disabled(context.listener)]);
-    route
+    body_limits::without_limit(route)
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use portcullis_e2e::{program, transcript};
+use portcullis_e2e::{manifests, program, transcript};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -50,6 +50,28 @@ fn a_lost_protection_is_reported_as_the_manual_shows() {
     let line = step.command.strip_prefix("portcullis ").unwrap();
     assert_eq!(portcullis(&folder.path().join("edge"), line), (3, step.answer, String::new()));
     assert_eq!(git(folder.path(), "status --short"), " M edge/gateway.yaml\n");
+}
+
+#[test]
+fn a_route_that_drops_its_body_limit_loses_a_protection() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |file: &str, size: Option<&str>| {
+        let annotations =
+            size.map(|size| format!("portcullis.dev/max-body-size: {size}")).unwrap_or_default();
+        let route = manifests::route("r", "")
+            .replace("{name: r}", &format!("{{name: r, annotations: {{{annotations}}}}}"));
+        fs::write(
+            folder.path().join(file),
+            manifests::http_gateway(80) + &manifests::service("app", 3000) + &route,
+        )
+        .unwrap();
+    };
+    write("old.yaml", Some("1Mi"));
+    for (size, code) in [(Some("2Mi"), 0), (None, 3)] {
+        write("new.yaml", size);
+        let (got, output, _) = portcullis(folder.path(), "diff old.yaml new.yaml");
+        assert_eq!((got, output.contains("body limit")), (code, true), "{output}");
+    }
 }
 
 #[test]

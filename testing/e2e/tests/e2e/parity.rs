@@ -9,6 +9,7 @@ mod forwarding;
 mod local_replies;
 mod log_types;
 mod policies;
+mod route_settings;
 mod silence;
 mod upgrades;
 mod uploads;

@@ -21,6 +21,12 @@ pub(super) fn http_route(name: &'static str, picks: &mut Picks<'_>) -> Value {
     let count = *picks.of(&[1, 2]);
     route["rules"] = (0..count).map(|_| rule(picks)).collect();
     route["rules"][0]["name"] = json!("first");
+    if picks.chance(8) {
+        route["annotations"] = picks.value(json!([
+            {"portcullis.dev/max-body-size": "1Mi", "portcullis.dev/error-pages": "true"},
+            {"portcullis.dev/max-body-size": "1MB", "portcullis.dev/error-pages": "yes"},
+        ]));
+    }
     without_nulls(route)
 }
 
@@ -133,7 +139,7 @@ fn filters() -> Value {
             {"type": "RequestRedirect", "requestRedirect": {"scheme": "https"}},
             {"type": "RequestHeaderModifier", "requestHeaderModifier": modifier("X-B")},
         ],
-        [{"type": "RequestRedirect", "requestRedirect": {"scheme": "https"}}],
+        [{"type": "RequestRedirect", "requestRedirect": {"scheme": "https", "hostname": "a.example.com"}}],
         [{"type": "URLRewrite", "urlRewrite": {"hostname": "b.test"}}],
         [{"type": "RequestMirror", "requestMirror": {"backendRef": {"name": "app", "port": 80}}}],
         [{"type": "CORS", "cors": {"allowOrigins": ["https://a.test"]}}],

@@ -203,10 +203,12 @@ impl RoutePlace<'_> {
         if let Some(applied) = traffic {
             rule = TrafficApplier { place: self, effects }.rule(rule, applied);
         }
-        // Only the rules of an Ingress, and catch-alls, have options of their own.
+        // These come from the route or the Ingress itself.
         if let Some((own, options)) = own_options.zip(rule.options.as_mut()) {
             let options = Arc::make_mut(options);
             options.skips_access_log = own.skips_access_log;
+            options.error_pages = own.error_pages;
+            options.redirect_host = own.redirect_host;
             options.nginx_metrics.clone_from(&own.nginx_metrics);
             options.tracing = options.tracing.take().or_else(|| own.tracing.clone());
             options.path_rank.clone_from(&own.path_rank);

@@ -12,10 +12,12 @@ use portcullis_api::names::SectionName;
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{
     self as model, Action, CatchAll, CookieMatch, Failure, FailureReason, Filter, Forward, Match, PathMatch,
-    Rule, RuleId, RuleOptions, Timeouts, WeightedBackend,
+    Redirect, Rule, RuleId, RuleOptions, Timeouts, WeightedBackend,
 };
 
+use super::annotations::RouteAnnotations;
 use super::backend_refs::BackendReader;
+use super::redirect_hosts;
 use super::widening::Widen;
 use crate::attachment::policy_hierarchy::section_policies;
 use crate::attachment::route_attachment::CommonRouteSpec;
@@ -37,6 +39,7 @@ pub(crate) struct RuleRef<'a> {
     pub(crate) route: &'a ObjectKey,
     pub(crate) index: usize,
     pub(crate) blocked: Option<&'a RouteBlock>,
+    pub(super) annotations: &'a RouteAnnotations,
 }
 
 #[derive(Default)]
@@ -65,6 +68,7 @@ impl RuleRef<'_> {
     ) -> ResolvedRule {
         let path = FieldPath::of("spec").field("rules").index(self.index);
         let mut resolved_rule = ResolvedRule::default();
+        resolved_rule.invalid.extend(self.annotations.errors().cloned());
         let patterns = PatternCompiler::new(view, self.route);
         let is_protected = || self.is_protected(view, rule);
         let matches = if matches.is_empty() {
@@ -110,6 +114,9 @@ impl RuleRef<'_> {
             }
             None => resolved_rule.action(&filters, backends),
         };
+        if let (Action::Forward(_), Some(limit)) = (&action, self.annotations.body_limit) {
+            filters.filters.push(Filter::BodyLimit(limit));
+        }
         resolved_rule.unresolved.extend(filters.unresolved);
         let unavailable = filters.unavailable.into_iter().map(|(finding, _)| finding);
         filters
@@ -124,28 +131,47 @@ impl RuleRef<'_> {
                 id: RuleId { route: origin(self.route), index: self.index, name },
                 matches: with_cookies(matches, filters.cookie_matches.first()),
                 filters: filters.filters,
+                options: self.options(view, &resolved_rule, &action),
                 action,
                 timeouts: timeouts(rule.timeouts.as_deref()),
                 retry: rule
                     .retry
                     .as_deref()
                     .map(|source| Box::new(retry(source, &path, &mut resolved_rule.notes))),
-                options: self.options(view, &resolved_rule),
             }));
         }
         resolved_rule
     }
 
-    /// A widened rule closes no rule of another namespace, unless its own namespace has all of the route's parents.
-    fn options(&self, view: &View<'_>, resolved_rule: &ResolvedRule) -> Option<Arc<RuleOptions>> {
-        if !resolved_rule.exceeds_path {
-            return None;
+    /// `None` if all are the default, as for most rules.
+    fn options(
+        &self,
+        view: &View<'_>,
+        resolved_rule: &ResolvedRule,
+        action: &Action,
+    ) -> Option<Arc<RuleOptions>> {
+        let mut options = RuleOptions::default();
+        // A widened rule closes no rule of another namespace, unless its own namespace has all of the route's parents.
+        if resolved_rule.exceeds_path && self.has_foreign_parent(view) {
+            options.catch_all = Some(CatchAll::Fallback);
         }
-        let parents = CommonRouteSpec::read(view, self.route)?.all_parents(view, self.route);
+        match action {
+            Action::Forward(_) | Action::Fail(_) => options.error_pages = self.annotations.error_pages,
+            Action::Redirect(Redirect { hostname: Some(hostname), .. }) => {
+                options.redirect_host = redirect_hosts::of(view, self.route, hostname);
+            }
+            Action::Redirect(_) | Action::Respond(_) => {}
+        }
+        (options != RuleOptions::default()).then(|| Arc::new(options))
+    }
+
+    /// Whether a parent of the route is in another namespace.
+    fn has_foreign_parent(&self, view: &View<'_>) -> bool {
+        let Some(spec) = CommonRouteSpec::read(view, self.route) else { return false };
         let own = &self.route.namespace;
-        let is_guest = parents.iter().any(|parent| namespace_or(parent.namespace.as_ref(), own) != *own);
-        is_guest
-            .then(|| Arc::new(RuleOptions { catch_all: Some(CatchAll::Fallback), ..RuleOptions::default() }))
+        spec.all_parents(view, self.route)
+            .iter()
+            .any(|parent| namespace_or(parent.namespace.as_ref(), own) != *own)
     }
 
     /// The rule's own session persistence, if it forwards requests.

@@ -86,9 +86,10 @@ impl TrafficApplier<'_> {
             rule.timeouts.request = settings.request_timeout;
         }
         if let Some(policy) = settings.retry.as_ref().filter(|_| rule.retry.is_none()) {
-            rule.retry = Some(Box::new(policy.retry.clone()));
+            let retry = rule.retry.insert(Box::new(policy.retry.clone()));
             if written.is_none_or(|written| written.backend_request.is_none()) {
                 rule.timeouts.backend_request = policy.timeout;
+                retry.options.times_only_response_head = policy.timeout.is_some();
             }
         }
     }

@@ -40,6 +40,8 @@ pub(super) fn rule_options(
         catch_all: None,
         proxying: None,
         skips_access_log: false,
+        error_pages: false,
+        redirect_host: None,
         nginx_metrics: None,
         forwarding: None,
     }

@@ -27,7 +27,7 @@ const DEFAULT_RETRIES: u32 = 2;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct PolicyRetry {
     pub(crate) retry: Retry,
-    /// The timeout of each attempt.
+    /// How long each attempt waits for the response head.
     pub(crate) timeout: Option<Duration>,
 }
 
@@ -59,6 +59,7 @@ pub(crate) fn retry(validator: &mut Validator<'_>, path: &FieldPath, source: &ap
                 max_backoff,
                 attempts_per_priority,
                 resend: None,
+                times_only_response_head: false,
             },
         },
         timeout: per_retry

@@ -1,6 +1,6 @@
 //! HTTP Basic authentication from a Secret.
 
-mod htpasswd;
+pub(crate) mod htpasswd;
 
 use std::sync::Arc;
 

@@ -148,7 +148,7 @@ fn https_listeners(count: u16, clients: Option<Arc<ClientValidation>>) -> Model 
 
 #[test]
 fn https_listeners_do_not_multiply_hostnames() {
-    assert_linear("HTTPS listeners", 8_700, |count| https_listeners(count, None));
+    assert_linear("HTTPS listeners", 10_500, |count| https_listeners(count, None));
 }
 
 #[test]

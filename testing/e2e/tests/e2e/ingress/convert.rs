@@ -157,7 +157,6 @@ fn diff_shows_only_what_a_conversion_really_changes() {
     let lines: Vec<&str> = output.lines().filter(|line| !line.starts_with("      ")).collect();
     let expected = "\
 Changed
-  - body limit: 413 for a body of more than 1048576 bytes
   - forwarding headers: set as by ingress-nginx
   - request body: buffered if it has no length
   - request header: set x-forwarded-for: $remote_addr
@@ -172,7 +171,7 @@ Changed
     host c.test, path prefix /a
 
 Changed
-    (as in the first Changed block: body limit, forwarding headers, request body, request header, retries)
+    (as in the first Changed block: forwarding headers, request body, request header, retries)
     host e.test, path prefix /a
 
 Matches: 4 changed.";
@@ -368,7 +367,7 @@ fn hosts_share_equal_routes_and_routes_share_equal_policies() {
 }
 
 #[test]
-fn converted_routes_keep_the_burst_and_a_small_body_limit() {
+fn converted_routes_keep_the_burst_and_the_body_limit() {
     let shared = backends();
     let ingresses = ingress_class(&[])
         + &ingress(
@@ -376,9 +375,13 @@ fn converted_routes_keep_the_burst_and_a_small_body_limit() {
             &[("limit-rpm", "1"), ("limit-burst-multiplier", "2")],
             &["Prefix rate.test/ one"],
         )
-        + &ingress("body", &[("proxy-body-size", "4")], &["Prefix body.test/ one"]);
+        + &ingress("body", &[("proxy-body-size", "4")], &["Prefix body.test/ one"])
+        + &ingress("large", &[("proxy-body-size", "2048m")], &["Prefix large.test/ one"])
+        + &ingress("unlimited", &[("proxy-body-size", "0")], &["Prefix unlimited.test/ one"]);
     let (code, routes, report) = run(&["convert"], &(http_gateway(80) + &shared + &ingresses));
     assert_eq!(code, Some(0), "{report}");
+    let sizes = routes.lines().filter_map(|line| line.split_once("max-body-size")?.1.split_once(": "));
+    assert_eq!(Vec::from_iter(sizes.map(|(_, size)| size)), ["\"4\"", "2Gi", "1Mi"], "{routes}");
     let manifests = |_, port| http_gateway(port) + &shared + &routes;
     let engines = Engines::start_each(&[Engine::Native], |_| Vec::new(), manifests).unwrap();
     let status = |case: &Case| engines.send(Engine::Native, case).status;

@@ -19,7 +19,7 @@ use super::{
 const KEY: &str = "dGhlIHNhbXBsZSBub25jZQ==";
 const ACCEPT: &str = "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=";
 
-fn offer(protocol: &str) -> String {
+pub(super) fn offer(protocol: &str) -> String {
     format!("connection: upgrade\r\nupgrade: {protocol}\r\nsec-websocket-key: {KEY}\r\n")
 }
 
@@ -45,7 +45,7 @@ pub(super) fn assert_echoes(tunnel: &mut BufReader<TcpStream>) {
 }
 
 /// What comes back through an extended CONNECT (RFC 8441). `None` if it opens no tunnel.
-async fn extended_connect(engines: &Engines, engine: Ipv4Addr, protocol: &str) -> Option<Bytes> {
+pub(super) async fn extended_connect(engines: &Engines, engine: Ipv4Addr, protocol: &str) -> Option<Bytes> {
     let request = http::Request::connect("http://a.test/tunnel").extension(h2::ext::Protocol::from(protocol));
     let (response, mut body) =
         http2(engines, engine).await.send_request(request.body(()).unwrap(), false).unwrap();

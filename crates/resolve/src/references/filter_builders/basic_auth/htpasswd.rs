@@ -34,6 +34,25 @@ pub(super) enum LineError {
     Rounds,
 }
 
+/// The first line of an htpasswd file that cannot be used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line} {error}")]
+pub struct HtpasswdError {
+    line: usize,
+    error: LineError,
+}
+
+/// Checks that every line of an htpasswd file can be used. `only_sha1` is what Envoy needs.
+///
+/// # Errors
+/// For the first line that a proxy would skip.
+pub fn check_htpasswd(file: &str, only_sha1: bool) -> Result<(), HtpasswdError> {
+    match parse(file.as_bytes(), only_sha1).errors.first() {
+        Some(&(line, error)) => Err(HtpasswdError { line, error }),
+        None => Ok(()),
+    }
+}
+
 pub(super) struct Htpasswd {
     /// Sorted by name.
     pub(super) users: Vec<BasicAuthUser>,

@@ -1,0 +1,75 @@
+//! The pages that browsers get for the proxy's own errors. Both engines send the same bytes.
+
+/// The page for one status.
+#[derive(Clone, Copy, Debug)]
+pub struct BrowserPage {
+    /// The status.
+    pub status: u16,
+    title: &'static str,
+    message: &'static str,
+}
+
+impl BrowserPage {
+    /// Every page.
+    pub const ALL: [BrowserPage; 4] = [
+        BrowserPage {
+            status: 429,
+            title: "Too Many Requests",
+            message: "Please wait a moment, then try again.",
+        },
+        BrowserPage {
+            status: 502,
+            title: "Bad Gateway",
+            message: "The site did not respond properly. Please try again later.",
+        },
+        BrowserPage {
+            status: 503,
+            title: "Service Unavailable",
+            message: "The site is not available. Please try again later.",
+        },
+        BrowserPage {
+            status: 504,
+            title: "Gateway Timeout",
+            message: "The site took too long to respond. Please try again later.",
+        },
+    ];
+
+    /// A request gets a page if its `Accept` header contains this, in any case.
+    pub const MEDIA_TYPE: &str = "text/html";
+    /// The Content-Type of a page.
+    pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
+    /// What the request ID follows, at the end of a page.
+    pub const REQUEST_ID_LABEL: &str = "<p>Request ID: ";
+    /// What a request ID may have besides ASCII letters and digits. A client may choose the ID, and Envoy cannot escape
+    /// it, so a page leaves out any other.
+    pub const REQUEST_ID_PUNCTUATION: &str = "+./:=@_-";
+    /// A page leaves out a longer request ID.
+    pub const MAX_REQUEST_ID_BYTES: usize = 128;
+
+    /// The page for a status, if there is one.
+    #[must_use]
+    pub fn of(status: u16) -> Option<BrowserPage> {
+        BrowserPage::ALL.into_iter().find(|page| page.status == status)
+    }
+
+    /// Its HTML, with the request ID if that is safe to show.
+    #[must_use]
+    pub fn html(&self, request_id: Option<&str>) -> String {
+        let BrowserPage { status, title, message } = self;
+        let mut html = format!(
+            "<!doctype html>\n<html lang=\"en\">\n<meta name=\"viewport\" content=\"width=device-width\">\n\
+             <title>{status} {title}</title>\n<h1>{status} {title}</h1>\n<p>{message}\n"
+        );
+        if let Some(id) = request_id.filter(|id| is_safe(id)) {
+            html.push_str(BrowserPage::REQUEST_ID_LABEL);
+            html.push_str(id);
+        }
+        html
+    }
+}
+
+fn is_safe(request_id: &str) -> bool {
+    let is_allowed =
+        |char: char| char.is_ascii_alphanumeric() || BrowserPage::REQUEST_ID_PUNCTUATION.contains(char);
+    (1..=BrowserPage::MAX_REQUEST_ID_BYTES).contains(&request_id.len()) && request_id.chars().all(is_allowed)
+}

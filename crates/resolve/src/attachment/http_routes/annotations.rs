@@ -1,0 +1,62 @@
+//! The annotations of an HTTPRoute or GRPCRoute, for what neither the Gateway API nor Envoy Gateway has a field for.
+
+use portcullis_api::FieldPath;
+use portcullis_api::http_route::{ERROR_PAGES_ANNOTATION, MAX_BODY_SIZE_ANNOTATION};
+use portcullis_api::k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use portcullis_api::quantity::parse_bytes;
+use portcullis_model::BodyLimit;
+
+use crate::base::causes::{Cause, INVALID_ERROR_PAGES, INVALID_MAX_BODY_SIZE};
+use crate::base::finding::Finding;
+
+/// How much of an invalid value a message quotes, in characters.
+const MAX_QUOTED_CHARS: usize = 40;
+
+/// What they set for all rules of the route.
+#[derive(Default)]
+pub(crate) struct RouteAnnotations {
+    pub(super) body_limit: Option<BodyLimit>,
+    pub(super) error_pages: bool,
+    /// An error makes every rule invalid.
+    pub(super) findings: Vec<Finding>,
+}
+
+impl RouteAnnotations {
+    pub(super) fn read(metadata: &ObjectMeta) -> RouteAnnotations {
+        let value = |name| Some(metadata.annotations.as_ref()?.get(name)?.trim());
+        let mut annotations = RouteAnnotations::default();
+        if let Some(size) = value(MAX_BODY_SIZE_ANNOTATION) {
+            match parse_bytes(size) {
+                Some(limit @ 1..) => annotations.body_limit = Some(BodyLimit { limit }),
+                _ => annotations.report(
+                    &INVALID_MAX_BODY_SIZE,
+                    MAX_BODY_SIZE_ANNOTATION,
+                    size,
+                    "a size such as 10Mi",
+                ),
+            }
+        }
+        match value(ERROR_PAGES_ANNOTATION) {
+            None | Some("false") => {}
+            Some("true") => annotations.error_pages = true,
+            Some(other) => {
+                annotations.report(&INVALID_ERROR_PAGES, ERROR_PAGES_ANNOTATION, other, "true or false")
+            }
+        }
+        annotations
+    }
+
+    pub(super) fn errors(&self) -> impl Iterator<Item = &Finding> {
+        self.findings.iter().filter(|finding| finding.is_error())
+    }
+
+    fn report(&mut self, cause: &'static Cause, name: &'static str, value: &str, expected: &str) {
+        let path = FieldPath::of("metadata").field("annotations").key(name);
+        let quoted: String = value.chars().take(MAX_QUOTED_CHARS).collect();
+        self.findings.push(Finding::new(
+            cause,
+            path,
+            format!("{name} is {quoted:?}, and should be {expected}"),
+        ));
+    }
+}
