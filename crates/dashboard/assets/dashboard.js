@@ -5,6 +5,8 @@ const REFRESH_INTERVAL_MS = 5000;
 const CHART_INTERVAL_MS = 1000;
 /** The least time that a chart's width stands for. It grows with the samples. */
 const MIN_CHART_SECONDS = 10;
+/** How long a latency stays the current one. */
+const LATENCY_SECONDS = 6;
 const MAX_TAP_ROWS = 200;
 /** The tap draws at most this often, however many requests arrive. */
 const TAP_DRAW_INTERVAL_MS = 200;
@@ -156,7 +158,10 @@ const line = (runs) => runs.map((points) => `M${points.join("L")}h0`).join("");
  */
 function drawChart(figure, samples, seconds) {
   const series = /** @type {Series} */ (figure.dataset.series);
-  const last = samples[samples.length - 1];
+  const latest = samples[samples.length - 1];
+  // Envoy updates its durations only every five seconds.
+  const timed = samples.filter(({ time, latency }) => latency !== null && latest.time - time <= LATENCY_SECONDS);
+  const last = series === "latency" ? (timed.at(-1) ?? latest) : latest;
   const peak = Math.max(...samples.map((sample) => sample[series === "latency" ? "p99" : series] ?? 0));
   const runs = plot(samples, series, seconds, peak);
   /** @param {number | null} value */

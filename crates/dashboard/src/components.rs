@@ -184,8 +184,13 @@ fn next_steps(context: &PageContext<'_>, found: &TrafficProblem) -> Vec<NameLink
     // It began at some time after `since`, and before the next reading.
     let began_by = found.since.checked_add(READING_INTERVAL).unwrap_or(found.since);
     let earliest = found.since.checked_sub(SUSPECT_CHANGE_AGE).unwrap_or(found.since);
-    if let Some(change) = context.changes.iter().find(|change| (earliest..=began_by).contains(&change.time)) {
-        links.push(change_link(change, "What changed just before".to_owned()));
+    let mut suspects = context.changes.iter().filter(|change| (earliest..=began_by).contains(&change.time));
+    if let Some(latest) = suspects.next() {
+        let mut link = change_link(latest, "What changed just before".to_owned());
+        if let Some(earliest) = suspects.next_back() {
+            link.href = Some(format!("/ui/changes?number={}&from={}", latest.number, earliest.number));
+        }
+        links.push(link);
     }
     links
 }

@@ -19,7 +19,7 @@ pub(crate) const CHANGE_OBJECTS: usize = 10;
 pub(crate) const COMPARISON_TIME: Duration = Duration::from_secs(1);
 /// The text of one comparison.
 pub(crate) const MAX_COMPARISON_BYTES: usize = 16 * 1024;
-/// A problem links to the last change within this long before it.
+/// A problem links to the changes within this long before it.
 pub(crate) const SUSPECT_CHANGE_AGE: Duration = Duration::from_secs(120);
 
 /// The Gateways on one page of the map.

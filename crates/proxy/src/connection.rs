@@ -165,6 +165,7 @@ impl Connection {
             if !served.l4.has_tls_listeners() {
                 let _ = stream.try_write(&tls::UNRECOGNIZED_NAME_ALERT);
             }
+            server_name.iter().for_each(|name| self.count_unknown_name(served, name));
             return Err(tls::unknown_name(server_name.as_deref()));
         };
         self.admit(served, served.clients.listener(id)).await?;
@@ -178,6 +179,13 @@ impl Connection {
         Ok(listener.map(|listener| l4::SniMatch { listener, server_name }))
     }
 
+    /// The clients of an HTTPS site that was removed never get as far as a request, so a handshake stands for one.
+    #[cold]
+    fn count_unknown_name(&self, served: &ServedPort, name: &str) {
+        let host = name.trim_end_matches('.').to_ascii_lowercase();
+        self.worker.shared.unmatched.count(served.sole_gateway(), &host, std::time::Instant::now(), || false);
+    }
+
     async fn start_tls(
         mut self,
         served: &ServedPort,
@@ -185,8 +193,9 @@ impl Connection {
         mut input: InBuf,
     ) -> Result<Serving, Reason> {
         let stream = PrefixedStream::new(input.take(), stream);
-        let established =
-            with_timeout(&self.timer, Box::pin(tls::accept(&served.table, &served.tls, stream))).await;
+        let on_unknown_name = |name: &str| self.count_unknown_name(served, name);
+        let handshake = Box::pin(tls::accept(&served.table, &served.tls, stream, on_unknown_name));
+        let established = with_timeout(&self.timer, handshake).await;
         let established = established.unwrap_or(Err(Reason::ClientTimeout))?;
         self.worker.metrics.tls_handshakes.add(1);
         self.timer.set_for_client(ClientWait::Head, self.worker.shared.options.limits.head_timeout);

@@ -317,9 +317,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
             }
             CompiledAction::Forward(backends) => {
                 self.apply_forwarded_host(entry.rule());
-                if let Some(hooks) = RequestHooks::before_forwarding(self.ctx, matched, &self.scratch.request)
-                {
-                    self.count_for_route(matched);
+                if let Some(hooks) = self.hooks_before_forwarding(matched) {
                     Box::pin(self.run_request_hooks(hooks)).await?;
                 }
                 let ctx @ ConnectionContext { client, worker, .. } = self.ctx;
@@ -344,6 +342,14 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         };
         cancellable(self.cancelled(), pin!(self.send_local(local))).await?;
         Ok(ExchangeOutcome::Responded)
+    }
+
+    /// While they run, the request is counted for its route again.
+    #[inline]
+    fn hooks_before_forwarding(&self, matched: &RouteMatch<'_>) -> Option<RequestHooks<'static>> {
+        let hooks = RequestHooks::before_forwarding(self.ctx, matched, &self.scratch.request)?;
+        self.count_for_route(matched);
+        Some(hooks)
     }
 
     /// Admits the request to its rule, before that rule's filters run.

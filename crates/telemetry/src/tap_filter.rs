@@ -92,7 +92,7 @@ impl TapFilter {
                 .backends
                 .push(BackendName::parse(value).ok_or_else(|| invalid("[[KIND/]NAMESPACE/]NAME[:PORT]"))?),
             "reason" => {
-                self.reasons.push(reason(value).ok_or_else(|| invalid("a code such as connect_refused"))?)
+                self.reasons.push(reason(value).ok_or_else(|| invalid("a code such as connect_refused"))?);
             }
             // The query is never matched: it may hold credentials.
             "path" if value.starts_with('/') && !value.contains('?') => self.path_prefixes.push(value.into()),

@@ -53,7 +53,8 @@ pub struct SeriesReport {
     pub key: SeriesKey,
     /// Its finished requests.
     pub totals: TrafficTotals,
-    /// Those that the proxy responded to with a 5xx status or cut short, by reason code. Its other 5xx are the backend's.
+    /// Those that the proxy responded to with a 5xx status, could not authorize or cut short, by reason code.
+    /// Its other 5xx are the backend's.
     pub failures: BTreeMap<String, u64>,
     /// How many of the `failures` had no 5xx status: responses that were cut short, and gRPC errors.
     pub failures_without_5xx: u64,

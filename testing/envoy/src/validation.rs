@@ -52,10 +52,24 @@ fn bisect(program: &Path, runtime: &Value, snapshots: &[Snapshot]) -> Result<Vec
 
 fn validate(program: &Path, bootstrap: &Value) -> io::Result<Option<String>> {
     let mut file = tempfile::Builder::new().suffix(".json").tempfile()?;
+    let mut bootstrap = bootstrap.clone();
+    unshare_statistics(&mut bootstrap);
     file.write_all(bootstrap.to_string().as_bytes())?;
     let mut command = Command::new(program);
     command.args(["--mode", "validate", "--log-level", "error", "--config-path"]).arg(file.path());
     let output = command.stdin(Stdio::null()).output()?;
     let stderr = || String::from_utf8_lossy(&output.stderr).trim().to_owned();
     Ok((!output.status.success()).then(stderr))
+}
+
+/// In this mode alone, Envoy 1.40 crashes on any scope of statistics that has a `sharing_name`.
+fn unshare_statistics(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|name, _| name != "sharing_name" && name != "sharingName");
+            fields.values_mut().for_each(unshare_statistics);
+        }
+        Value::Array(items) => items.iter_mut().for_each(unshare_statistics),
+        _ => {}
+    }
 }

@@ -23,7 +23,7 @@ use super::limits::{MAX_COUNT, MAX_SERIES};
 use super::scope::FleetScope;
 use super::source::ReadError;
 use super::totals::series_of;
-use flags::{LOCAL_REPLY, Reason, ResponseFlags};
+use flags::{AUTH_FAILED, LOCAL_REPLY, Reason, ResponseFlags};
 use histogram::Histogram;
 use names::ClusterSeries;
 use sample::Sample;
@@ -33,8 +33,13 @@ pub(super) const QUERY: &str = concat!(
     "usedonly&filter=%5E(portcullis%5C.",
     "%7Cserver%5C.(uptime%7Cstats_overflow)",
     "%7Chttp%5C.http%5C.downstream_rq_(total%7Cactive)$",
+    "%7Clistener%5C..*%5C.no_filter_chain_match$",
+    "%7Ccluster%5C.http.*%5C.ext_authz%5C.(error%7Cfailure_mode_allowed)$",
     "%7Ccluster%5C.http.*%5C.upstream_rq_(active%7Cpending_active%7Ccompleted)$)",
 );
+
+/// What precedes the statistics of external authorization, in those of the route's cluster.
+const AUTHORIZATION: &str = "ext_authz_";
 
 /// Decodes the response to [`QUERY`]. If the figures are incomplete, the Envoy is in the report's `coverage.unread`.
 pub(super) fn report(text: &str, scope: &FleetScope) -> Result<TrafficReport, ReadError> {
@@ -62,6 +67,7 @@ pub(super) fn report(text: &str, scope: &FleetScope) -> Result<TrafficReport, Re
 struct Statistics {
     series: HashMap<SeriesKey, SeriesReport>,
     histograms: HashMap<SeriesKey, Histogram>,
+    authorizations: HashMap<SeriesKey, FailedAuthorizations>,
     unmatched: u64,
     has_request_counters: bool,
     /// Whether a statistic is there that only `matches` removes.
@@ -73,12 +79,25 @@ struct Statistics {
     has_too_many_histograms: bool,
 }
 
+/// The checks that an authorization service did not decide. The response flags do not tell them from denials.
+#[derive(Default)]
+struct FailedAuthorizations {
+    all: u64,
+    /// Those whose requests went on, with `failOpen`.
+    allowed: u64,
+}
+
 impl Statistics {
     fn add(&mut self, sample: &Sample<'_>, value: u64, clusters: &ClusterSeries) {
         match sample.name.split_once('_') {
             Some((traffic_stats::PREFIX, REQUESTS)) => self.add_requests(sample, value),
             Some((traffic_stats::PREFIX, name)) => self.add_durations(name, sample, value),
+            Some(("cluster", name)) if name.contains(AUTHORIZATION) => {
+                self.add_authorizations(name, sample, value, clusters);
+            }
             Some(("cluster", name)) => self.add_of_cluster(name, sample, value, clusters),
+            // Mostly handshakes for a name that no listener has.
+            Some(("listener", "no_filter_chain_match")) => add_count(&mut self.unmatched, value),
             Some(("http", "downstream_rq_total")) => self.received = value,
             Some(("http", "downstream_rq_active")) => self.active = value,
             Some(("server", "uptime")) => self.has_uptime = true,
@@ -149,8 +168,24 @@ impl Statistics {
             "active" | "pending_active" => add_count(&mut series.open.in_flight, requests),
             // Envoy counts them again by where they came from.
             "completed" if !rest.ends_with("external") && !rest.ends_with("internal") => {
-                add_count(&mut series.response_heads, requests)
+                add_count(&mut series.response_heads, requests);
             }
+            _ => {}
+        }
+    }
+
+    fn add_authorizations(&mut self, name: &str, sample: &Sample<'_>, checks: u64, clusters: &ClusterSeries) {
+        let Some((rest, statistic)) = name.rsplit_once(AUTHORIZATION) else { return };
+        let rest = rest.strip_suffix('_').unwrap_or(rest);
+        let Some(mut key) = clusters.get(sample.label("envoy_cluster_name"), rest).cloned() else { return };
+        // The backend is not at fault, and stands for its routes only if it has several.
+        if key.route.is_some() {
+            key.backend = None;
+        }
+        let failed = self.authorizations.entry(key).or_default();
+        match statistic {
+            "error" => add_count(&mut failed.all, checks),
+            "failure_mode_allowed" => add_count(&mut failed.allowed, checks),
             _ => {}
         }
     }
@@ -179,6 +214,16 @@ impl Statistics {
         let coverage = self.coverage();
         for (key, histogram) in self.histograms {
             series_of(&mut self.series, key).totals.durations = histogram.durations();
+        }
+        for (key, FailedAuthorizations { all, allowed }) in self.authorizations {
+            let series = series_of(&mut self.series, key);
+            // Those with a 5xx status have been counted by their flags.
+            let counted = series.failures.get(AUTH_FAILED).copied().unwrap_or_default();
+            let others = all.saturating_sub(allowed).saturating_sub(counted);
+            if others > 0 {
+                add_count(series.failures.entry(AUTH_FAILED.to_owned()).or_default(), others);
+                add_count(&mut series.failures_without_5xx, others);
+            }
         }
         let mut unmatched = Vec::new();
         if self.unmatched > 0 {

@@ -24,7 +24,7 @@ use crate::response::{self, Response};
 struct ChangesPage {
     layout: Layout,
     total: String,
-    /// Whether `number` has selected one.
+    /// Whether `number` has selected one, or with `from` several.
     is_selection: bool,
     rows: Vec<ChangeRow>,
     pager: Pager,
@@ -41,7 +41,13 @@ struct ChangeRow {
 
 /// The text of each change that has been compared. A comparison resolves two whole configurations.
 #[derive(Default)]
-pub(crate) struct Comparisons(Mutex<HashMap<u64, (Weak<ConfigurationChange>, Arc<str>)>>);
+pub(crate) struct Comparisons(Mutex<HashMap<u64, Comparison>>);
+
+struct Comparison {
+    /// Another edit may have joined the change since.
+    compared: Weak<ConfigurationChange>,
+    text: Arc<str>,
+}
 
 impl Comparisons {
     /// Starts no comparison after `deadline`.
@@ -52,8 +58,8 @@ impl Comparisons {
         deadline: Instant,
     ) -> Option<Arc<str>> {
         let mut texts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        texts.retain(|_, (compared, _)| compared.strong_count() > 0);
-        if let Some((compared, text)) = texts.get(&change.number)
+        texts.retain(|_, comparison| comparison.compared.strong_count() > 0);
+        if let Some(Comparison { compared, text }) = texts.get(&change.number)
             && Weak::as_ptr(compared) == Arc::as_ptr(change)
         {
             return Some(Arc::clone(text));
@@ -63,7 +69,7 @@ impl Comparisons {
         }
         let text: Arc<str> =
             shortened(&Diff::of_change(context.overview, context.changes, change.number)?).into();
-        texts.insert(change.number, (Arc::downgrade(change), Arc::clone(&text)));
+        texts.insert(change.number, Comparison { compared: Arc::downgrade(change), text: Arc::clone(&text) });
         Some(text)
     }
 }
@@ -82,7 +88,10 @@ fn shortened(diff: &Diff) -> String {
 
 pub(super) fn render(context: &PageContext<'_>) -> Response {
     let selected: Option<u64> = context.parameters.get("number").parse().ok();
-    let is_shown = |change: &&Arc<ConfigurationChange>| selected.is_none_or(|number| number == change.number);
+    let selected = selected.map(|last| context.parameters.get("from").parse().unwrap_or(last)..=last);
+    let is_shown = |change: &&Arc<ConfigurationChange>| {
+        selected.as_ref().is_none_or(|numbers| numbers.contains(&change.number))
+    };
     let changes: Vec<_> = context.changes.iter().filter(is_shown).collect();
     let total = plural(changes.len(), "change");
     let (changes, pager) = paginate(changes, PAGE_CHANGES, context.parameters);

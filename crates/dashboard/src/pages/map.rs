@@ -166,7 +166,8 @@ fn route_node(context: &PageContext<'_>, route: &RouteSummary) -> MapNode {
     if longest_wait(open).is_some() {
         detail = format!("{detail} · {} waiting", counter(open.waiting));
     }
-    if errors > 0 {
+    // The count is that of the process's lifetime, so beside a green tick it would only confuse.
+    if errors > 0 && overview.health(&route.object) != Health::Healthy {
         detail = format!("{detail} · {} × 5xx", counter(errors));
     }
     MapNode::new(overview.health(&route.object), name, detail, children)

@@ -116,7 +116,7 @@ fn fault_of(request: &ChangedRequest<'_>, assembly: &Assembly<'_>) -> Option<Str
     if request.harm.is_some() && request.has_repeated_slash() {
         return Some(format!(
             "{request} would reach a backend, since routes do not merge slashes. First give the Gateway a \
-             ClientTrafficPolicy with `path: {{}}`"
+             ClientTrafficPolicy with `path: {{}}`, which merges them"
         ));
     }
     if let Some(harm) = &request.harm {

@@ -100,7 +100,8 @@ impl<'a> NextSteps<'a> {
         }
         if self.root != self.directory {
             steps.push((
-                "A gateway that is running on this folder serves the site already.".to_owned(),
+                "A gateway that is running on this folder serves the site already. If none is, go on."
+                    .to_owned(),
                 Vec::new(),
             ));
         }

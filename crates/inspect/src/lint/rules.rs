@@ -58,12 +58,12 @@ rules! {
         "check the instances that the message names; the others take their requests";
     BACKEND_UNKNOWN = "PC0732" Warning: "a backend was failing when it last got a request, and has had none since",
         "send it a request, or give it an active health check";
-    TRAFFIC_ERRORS = "PC0750" Warning: "many requests get a 5xx status",
+    TRAFFIC_ERRORS = "PC0750" Warning: "many requests fail",
         "look up the reason code in the manual, and check the backend and what the route's policies call";
     TRAFFIC_REFUSED = "PC0751" Warning: "a limit of the proxy refuses many requests",
         "find the clients that cause it, or raise the limit that the reason code names";
     TRAFFIC_WAITING = "PC0752" Warning: "requests wait far longer than usual",
-        "check the application and what it depends on, and give the route a timeout";
+        "check the application and what it depends on, and that the route has a timeout";
     TRAFFIC_UNMATCHED = "PC0753" Warning: "many requests match no rule",
         "look for a route that was removed or narrowed, or explain one of the URLs";
     BUFFER_ABOVE_BUDGET = "PC0740" Warning: "the limit of requestBuffer is above the native proxy's default memory for bodies",

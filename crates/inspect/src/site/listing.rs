@@ -15,6 +15,7 @@ use super::manifest::{GATEWAY, Manifest, RULES, SECURITY_POLICY, TRAFFIC_POLICY}
 use super::requirement::Requirement;
 use super::rules::{BACKENDS, only_prefix};
 use super::scope::{Scope, hosts};
+use super::settings::ByteSize;
 use super::traffic::{COMPRESSOR, TIMEOUT, own_rate_limit};
 use super::verification::{Gap, Served};
 use super::{applications, password_rules, passwords, users, www};
@@ -114,7 +115,8 @@ fn traffic_rows(site: &Scope<'_>) -> Vec<Row> {
             rows.push(("see also", policy.to_string()));
         }
     }
-    rows.extend(annotation_row(site, "upload-limit", MAX_BODY_SIZE_ANNOTATION));
+    let upload_limit = annotation_row(site, "upload-limit", MAX_BODY_SIZE_ANNOTATION);
+    rows.extend(upload_limit.map(|(option, quantity)| (option, ByteSize::as_option(quantity))));
     rows.extend(annotation_row(site, "error-pages", ERROR_PAGES_ANNOTATION));
     rows.extend(site.route_policies(TRAFFIC_POLICY).iter().map(|policy| ("see also", policy.to_string())));
     rows

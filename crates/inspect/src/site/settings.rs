@@ -189,6 +189,14 @@ impl FromStr for Timeout {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ByteSize(pub(super) String);
 
+impl ByteSize {
+    /// A Kubernetes quantity as the option takes it. There `10M` is decimal, and here it is binary, as in nginx.
+    pub(super) fn as_option(quantity: String) -> String {
+        let is_decimal = with_unit(&quantity).is_some_and(|(_, unit)| ["k", "M", "G"].contains(&unit));
+        if is_decimal { quantity + "B" } else { quantity }
+    }
+}
+
 impl FromStr for ByteSize {
     type Err = &'static str;
 

@@ -71,12 +71,7 @@ impl<D: Downstream> Exchange<'_, D> {
             Attempts::new(self.ctx, &self.scratch.request, (rule, backend, cluster), self.record)?;
         loop {
             let outcome = self.attempt(&attempts).await;
-            if let Some(trace) = self.record.trace() {
-                trace.attempt_ends(match &outcome {
-                    Ok(ended) => ended.is_none().then_some("retried"),
-                    Err(error) => Some(error.reason.as_str()),
-                });
-            }
+            self.trace_end_of_attempt(&outcome);
             let next = match outcome {
                 Ok(Some(ended)) => return Ok(ended),
                 Ok(None) => {
@@ -106,6 +101,16 @@ impl<D: Downstream> Exchange<'_, D> {
                     }
                 }
             }
+        }
+    }
+
+    #[inline]
+    fn trace_end_of_attempt(&mut self, outcome: &Result<Option<ExchangeOutcome>, ProxyError>) {
+        if let Some(trace) = self.record.trace() {
+            trace.attempt_ends(match outcome {
+                Ok(ended) => ended.is_none().then_some("retried"),
+                Err(error) => Some(error.reason.as_str()),
+            });
         }
     }
 

@@ -58,7 +58,7 @@ impl<D: Downstream> Exchange<'_, D> {
             backend: None,
         };
         self.update_progress(|progress| {
-            progress.count_in(OpenKey::Filtering(Box::new(key)), self.record.started)
+            progress.count_in(OpenKey::Filtering(Box::new(key)), self.record.started);
         });
     }
 

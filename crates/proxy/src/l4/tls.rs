@@ -80,8 +80,12 @@ async fn forward(
         ListenerProtocol::TlsPassthrough(_) => (Stream::Plaintext(stream), None),
         _ => {
             let served = config.port(&connection.address).ok_or(Reason::NoListener)?;
-            let accepting =
-                Box::pin(tls::accept(&served.table, &served.tls, PrefixedStream::new(input.take(), stream)));
+            let accepting = Box::pin(tls::accept(
+                &served.table,
+                &served.tls,
+                PrefixedStream::new(input.take(), stream),
+                |_| {},
+            ));
             let established = with_timeout(timer, accepting).await.unwrap_or(Err(Reason::ClientTimeout))?;
             worker.metrics.tls_handshakes.add(1);
             (Stream::Tls(established.stream), established.client_auth)

@@ -38,11 +38,12 @@ pub(crate) struct TlsConnection {
     pub(crate) client_auth: Option<ClientAuth>,
 }
 
-/// Terminates TLS. On error the caller drops the connection.
+/// Terminates TLS. On error the caller drops the connection. `on_unknown_name` gets an SNI that no listener has.
 pub(crate) async fn accept<R>(
     table: &PortTable<R>,
     port: &TlsPort,
     stream: Plaintext,
+    on_unknown_name: impl FnOnce(&str),
 ) -> Result<TlsConnection, Reason> {
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
     let mut start = start.map_err(|_| Reason::TlsHandshake)?;
@@ -55,6 +56,9 @@ pub(crate) async fn accept<R>(
         Ok(selection) => selection,
         Err(reason) => {
             if reason == Reason::UnknownServerName {
+                if let Some(name) = start.client_hello().server_name() {
+                    on_unknown_name(name);
+                }
                 // Nothing has been written yet, so there is room.
                 let _ = Pin::new(&mut start.io)
                     .poll_write(&mut Context::from_waker(Waker::noop()), &UNRECOGNIZED_NAME_ALERT);

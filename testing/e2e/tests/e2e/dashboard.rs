@@ -99,15 +99,17 @@ fn three_incidents_are_on_the_first_page_and_lead_to_their_details() {
     );
 
     explain_by_keyboard(&mut session, engines.port);
+    check_that_an_open_page_follows_the_configuration(&mut session, &engines);
+}
 
-    // An open page follows the configuration.
+fn check_that_an_open_page_follows_the_configuration(session: &mut DashboardSession, engines: &Engines) {
     session.open("/ui/");
     engines.replace_in_manifests(
         "{name: cart-v2}\nspec: {parentRefs: [{name: web}], ",
         "{name: cart-v2}\nspec: {",
     );
     wait_for("the new problem, and that of the errors", || {
-        assert_eq!(send(&engines, "/shop"), 503);
+        assert_eq!(send(engines, "/shop"), 503);
         session.texts(".problems .tag") == ["PC0710", "PC0730", "PC0750", "PC0417"]
     });
 }

@@ -135,7 +135,7 @@ fn sites_of_each_format_version_take_settings_and_can_be_removed() {
   compress      on
   rate-limit    5/second
   timeout       9s
-  upload-limit  1M
+  upload-limit  1MB
   error-pages   true
 ";
     for golden in ["v2/init", "v3/init", "v4/init", "v4/site"] {

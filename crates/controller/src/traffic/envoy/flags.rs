@@ -14,6 +14,9 @@ pub(super) enum Reason {
 /// The code of a 5xx response by Envoy whose flags do not say more.
 pub(super) const LOCAL_REPLY: &str = "local_reply";
 
+/// The code of a request that an authorization service did not decide.
+pub(super) const AUTH_FAILED: &str = "auth_failed";
+
 /// The flags that say why a request ended, whatever its status: a gRPC call fails with 200. The first that is set counts.
 const REASONS: [(&str, Reason); 15] = [
     ("RL", Reason::Refusal("rate_limited")),
@@ -35,7 +38,7 @@ const REASONS: [(&str, Reason); 15] = [
 
 /// The flags that mean a failure only with a 5xx status.
 const REASONS_OF_5XX: [(&str, Reason); 3] = [
-    ("UAEX", Reason::Failure("auth_failed")),
+    ("UAEX", Reason::Failure(AUTH_FAILED)),
     ("FI", Reason::Failure("fault_abort")),
     ("RLSE", Reason::Failure(LOCAL_REPLY)),
 ];

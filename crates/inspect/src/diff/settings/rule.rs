@@ -89,7 +89,7 @@ impl Comparison<'_, '_> {
         match forwarding.both() {
             Some(both) => self.fields("forwarding headers", "", &both),
             None => {
-                self.worded("forwarding headers", &forwarding, |_, _| "set as by ingress-nginx".to_owned())
+                self.worded("forwarding headers", &forwarding, |_, _| "set as by ingress-nginx".to_owned());
             }
         }
     }

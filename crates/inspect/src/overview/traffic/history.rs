@@ -118,9 +118,9 @@ impl History {
     }
 
     fn add_step(&mut self, period: Period, counts: Counts) {
-        let [abandoned, .., errors] = counts.finished.responses;
+        let [abandoned, ..] = counts.finished.responses;
         // Timeouts are slow too, but they are a symptom already.
-        let went_well = abandoned.saturating_add(errors) <= counts.requests() / 2;
+        let went_well = counts.unsuccessful() <= counts.requests() / 2;
         let median = counts.finished.durations.quantile(0.5);
         let slow_median = median.filter(|median| went_well && self.latency.is_slow(*median));
         self.latency.learn(period, &counts);

@@ -34,7 +34,7 @@ pub(super) struct Period {
 #[derive(Default)]
 pub(super) struct Counts {
     pub(super) finished: TrafficTotals,
-    /// The 5xx responses that are no refusals. The backend's own have the reason `ok`, as in the access log.
+    /// The proxy's failures, and the backends' 5xx responses. Those have the reason `ok`, as in the access log.
     pub(super) errors: Reasons,
     pub(super) refusals: Reasons,
     pub(super) unmatched: u64,
@@ -47,16 +47,7 @@ pub(super) struct Counts {
 impl Counts {
     fn between(before: &SeriesReport, now: &SeriesReport) -> Counts {
         let finished = now.totals.since(&before.totals);
-        let mut errors = added(&before.failures, &now.failures);
-        let without_5xx = now.failures_without_5xx.saturating_sub(before.failures_without_5xx);
-        let refused = now.refusals_with_5xx.saturating_sub(before.refusals_with_5xx);
-        let all = finished.errors().saturating_sub(refused);
-        // The failures include responses that were cut short, and which reasons those have is not known.
-        let of_proxy = total(&errors).saturating_sub(without_5xx).min(all);
-        cap(&mut errors, of_proxy);
-        if all > of_proxy {
-            errors.insert(Reason::Ok.as_str().to_owned(), all - of_proxy);
-        }
+        let errors = errors(before, now, &finished);
         let refusals = added(&before.refusals, &now.refusals);
         let response_heads = now.response_heads.saturating_sub(before.response_heads);
         Counts { finished, errors, refusals, unmatched: 0, response_heads, open: now.open }
@@ -71,8 +62,15 @@ impl Counts {
         self.open.add(&other.open);
     }
 
+    /// Envoy may count a failure under another subject than its request.
     pub(super) fn requests(&self) -> u64 {
-        self.finished.requests().saturating_add(self.unmatched)
+        self.finished.requests().max(total(&self.errors)).saturating_add(self.unmatched)
+    }
+
+    /// Those that failed, or that got no response.
+    pub(super) fn unsuccessful(&self) -> u64 {
+        let [abandoned, ..] = self.finished.responses;
+        abandoned.saturating_add(total(&self.errors))
     }
 
     fn is_idle(&self) -> bool {
@@ -133,6 +131,20 @@ impl Readings {
     }
 }
 
+fn errors(before: &SeriesReport, now: &SeriesReport, finished: &TrafficTotals) -> Reasons {
+    let mut errors = added(&before.failures, &now.failures);
+    let without_5xx = now.failures_without_5xx.saturating_sub(before.failures_without_5xx);
+    let refused = now.refusals_with_5xx.saturating_sub(before.refusals_with_5xx);
+    let of_proxy = total(&errors).saturating_sub(without_5xx).saturating_add(refused);
+    errors.insert(Reason::Ok.as_str().to_owned(), finished.errors().saturating_sub(of_proxy));
+    // The idle timeout is how a forgotten stream ends.
+    if let Some(idle) = errors.get_mut(Reason::Idle.as_str()) {
+        *idle = idle.saturating_sub(without_5xx);
+    }
+    errors.retain(|_, count| *count > 0);
+    errors
+}
+
 /// Those that a series counts towards.
 fn subjects(key: &SeriesKey) -> Vec<Subject> {
     let backend = key.backend.clone().map(|(object, port)| BackendId { object, port });
@@ -170,16 +182,4 @@ fn added(before: &Reasons, now: &Reasons) -> Reasons {
         }
     }
     added
-}
-
-/// Lowers the counts, those of the rarest reasons first, until their total is at most `limit`.
-fn cap(reasons: &mut Reasons, limit: u64) {
-    let mut counts: Vec<&mut u64> = reasons.values_mut().collect();
-    counts.sort_by_key(|count| std::cmp::Reverse(**count));
-    let mut left = limit;
-    for count in counts {
-        *count = left.min(*count);
-        left -= *count;
-    }
-    reasons.retain(|_, count| *count > 0);
 }

@@ -25,14 +25,13 @@ impl UsualLatency {
         let fading = 0.5_f64.powf(period.length.as_secs_f64() / HALF_LIFE.as_secs_f64());
         self.weight *= fading;
         self.longest *= fading;
-        let [abandoned, .., errors] = counts.finished.responses;
         let durations = &counts.finished.durations;
         let Some((median, longest)) = durations.quantile(0.5).zip(durations.quantile(1.0)) else { return };
         // The longest may have been one that timed out.
-        if abandoned == 0 && errors == 0 {
+        if counts.unsuccessful() == 0 {
             self.longest = self.longest.max(longest.as_secs_f64());
         }
-        if abandoned.saturating_add(errors) > counts.finished.requests() / 2 || median.is_zero() {
+        if counts.unsuccessful() > counts.finished.requests() / 2 || median.is_zero() {
             return;
         }
         // Slow requests become the usual ones only after about the half-life, however little has been seen before.

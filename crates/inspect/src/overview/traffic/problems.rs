@@ -126,10 +126,10 @@ impl TrafficMonitor {
         let share = format!("{percent}% of the requests{scope} ({affected} of {})", count(symptom.requests));
         let reason = self.reason(symptom);
         match symptom.kind {
-            SymptomKind::Errors => format!("{share} get a 5xx status{reason}"),
+            SymptomKind::Errors => format!("{share} fail{reason}"),
             SymptomKind::Refusals => format!("{share} are refused by a limit{reason}"),
             SymptomKind::Abandoned => format!("{share} get no response before their clients leave{reason}"),
-            SymptomKind::Unmatched => format!("{share} match no rule and get 404{reason}"),
+            SymptomKind::Unmatched => format!("{share} match no listener or rule{reason}"),
             SymptomKind::Hanging => {
                 let longest = symptom.duration.as_secs();
                 format!("{affected} requests{scope} are waiting for a response, the oldest for {longest} s")
@@ -146,8 +146,10 @@ impl TrafficMonitor {
             None => String::new(),
             Some(reason) if reason != Reason::Ok.as_str() => format!(", mostly with the reason {reason}"),
             // The engine's own errors may be among them.
-            Some(_) if self.coverage.missing.contains(&MissingFigure::Reasons) => String::new(),
-            Some(_) => ", mostly from the backend itself".to_owned(),
+            Some(_) if self.coverage.missing.contains(&MissingFigure::Reasons) => {
+                " with a 5xx status".to_owned()
+            }
+            Some(_) => ", mostly with a 5xx status from the backend itself".to_owned(),
         }
     }
 }
@@ -222,7 +224,9 @@ fn tap_filter(subject: &Subject, symptom: &Symptom) -> Vec<(&'static str, String
     }
     filter.extend(backend(subject).map(|backend| ("backend", backend.to_string())));
     match (symptom.kind, &symptom.reason) {
-        (SymptomKind::Errors, _) => filter.push(("status", "5xx".to_owned())),
+        (SymptomKind::Errors, Some(reason)) if reason == Reason::Ok.as_str() => {
+            filter.push(("status", "5xx".to_owned()))
+        }
         (SymptomKind::Unmatched, _) => {
             filter.push(("reason", [Reason::NoRule, Reason::NoListener].map(Reason::as_str).join(",")));
         }

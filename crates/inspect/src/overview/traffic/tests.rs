@@ -61,6 +61,11 @@ fn failures(requests: u64, reason: &str) -> SeriesReport {
     SeriesReport { failures: [(reason.to_owned(), requests)].into(), ..errors(requests) }
 }
 
+/// Ten failures whose status has this class.
+fn without_5xx(class: usize, reason: &str) -> SeriesReport {
+    SeriesReport { totals: finished(class, 10, 10).totals, failures_without_5xx: 10, ..failures(10, reason) }
+}
+
 fn rate_limited(requests: u64) -> SeriesReport {
     SeriesReport { refusals: [("rate_limited".to_owned(), requests)].into(), ..finished(4, requests, 1) }
 }
@@ -135,23 +140,28 @@ impl Process {
 
 #[test]
 fn errors_and_refusals_are_a_problem_from_ten_requests_and_their_share_on() {
-    let cases: [(&[(&str, SeriesReport)], &str); 9] = [
+    let cases: [(&[(&str, SeriesReport)], &str); 11] = [
         (&[("app", errors(9))], ""),
         (&[("app", errors(10)), ("app", ok(191))], ""),
         (
             &[("app", errors(10)), ("app", ok(190))],
-            "PC0750 Degraded: 5% of the requests to app:80 (10 of 200) get a 5xx status, mostly from the backend itself",
+            "PC0750 Degraded: 5% of the requests to app:80 (10 of 200) fail, mostly with a 5xx status from the backend itself",
         ),
         (
             &[("app", errors(4)), ("app", failures(6, "timeout"))],
-            "PC0750 Failing: 100% of the requests to app:80 (10 of 10) get a 5xx status, mostly with the reason timeout",
+            "PC0750 Failing: 100% of the requests to app:80 (10 of 10) fail, mostly with the reason timeout",
         ),
         (
             &[("canary", errors(10)), ("app", ok(990))],
-            "PC0750 Degraded: 100% of the requests to canary:80 (10 of 10) get a 5xx status, mostly from the backend itself",
+            "PC0750 Degraded: 100% of the requests to canary:80 (10 of 10) fail, mostly with a 5xx status from the backend itself",
         ),
         // Those that end before a backend is chosen are a share of the route's.
         (&[("", failures(10, "auth_failed")), ("app", ok(990))], ""),
+        (
+            &[("", without_5xx(4, "auth_failed"))],
+            "PC0750 Failing: 100% of the requests (10 of 10) fail, mostly with the reason auth_failed",
+        ),
+        (&[("app", without_5xx(2, "idle"))], ""),
         (&[("", rate_limited(19)), ("app", ok(81))], ""),
         (
             &[("", rate_limited(95)), ("app", ok(5))],
@@ -181,7 +191,7 @@ fn a_problem_keeps_its_start_and_ends_when_requests_go_well_or_stop() {
         process.serve(12, &[("app", ok(1_000))]).serve(24, &[("app", errors(10))]);
         process
     };
-    let expected = "PC0750 Failing: 100% of the requests to app:80 (120 of 120) get a 5xx status, mostly from the \
+    let expected = "PC0750 Failing: 100% of the requests to app:80 (120 of 120) fail, mostly with a 5xx status from the \
                     backend itself, since 00:01:00 UTC";
     assert_eq!(failing().problems(), [expected]);
     let counts = |intervals, traffic: &[_]| failing().serve(intervals, traffic).problems().len();
@@ -238,7 +248,7 @@ fn unmatched_requests_are_a_share_of_their_hosts_or_for_an_address_of_all() {
     ];
     for (host, requests, expected) in cases {
         let problems = Process::new().unmatched(host, requests).serve(1, &[("app", ok(1_000))]).problems();
-        let rest = " match no rule and get 404, mostly with the reason no_rule, since 00:00:00 UTC";
+        let rest = " match no listener or rule, mostly with the reason no_rule, since 00:00:00 UTC";
         let problems = problems.join("\n").replace(rest, "").replace("PC0753 Degraded: ", "");
         assert_eq!(problems, expected);
     }

@@ -13,7 +13,7 @@ pub(super) const RECOVERY: Duration = Duration::from_secs(10);
 
 /// The fewest affected requests in the window. Fewer are chance, even on a quiet route.
 pub(super) const MIN_AFFECTED: u64 = 10;
-/// The percentage of 5xx responses.
+/// The percentage of requests that fail.
 pub(super) const ERROR_PERCENT: u64 = 5;
 /// The percentage of refusals. A rate limit that works refuses some requests.
 pub(super) const REFUSAL_PERCENT: u64 = 20;

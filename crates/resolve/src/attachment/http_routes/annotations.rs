@@ -40,7 +40,7 @@ impl RouteAnnotations {
             None | Some("false") => {}
             Some("true") => annotations.error_pages = true,
             Some(other) => {
-                annotations.report(&INVALID_ERROR_PAGES, ERROR_PAGES_ANNOTATION, other, "true or false")
+                annotations.report(&INVALID_ERROR_PAGES, ERROR_PAGES_ANNOTATION, other, "true or false");
             }
         }
         annotations

@@ -14,7 +14,7 @@ pub struct Fault {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FaultKind {
-    /// The proxy responded with a server error, or cut the response short.
+    /// The proxy responded with a server error, could not authorize the request, or cut the response short.
     Failure,
     /// A limit of the proxy refused the request.
     Refusal,
@@ -44,6 +44,11 @@ impl Fault {
             | Reason::RateLimited
             | Reason::UpstreamOverflow => FaultKind::Refusal,
             Reason::NoRule if status == 404 => FaultKind::Unmatched,
+            // The client gets 401 or 403, but only because no decision was possible.
+            Reason::AuthFailed
+            | Reason::GeoIpFailed
+            | Reason::JwksUnavailable
+            | Reason::OidcProviderFailed => FaultKind::Failure,
             _ if has_5xx || is_server_error => FaultKind::Failure,
             _ => return None,
         };

@@ -3,8 +3,9 @@
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 
-use portcullis_e2e::{Browser, DashboardSession, Engine, Engines, echo, http, manifests, program};
+use portcullis_e2e::{Browser, DashboardSession, Engine, Engines, TestCa, echo, http, manifests, program};
 use portcullis_testkit::wait_for;
+use rustls::ClientConnection;
 
 /// More than a problem needs.
 const REQUESTS: usize = 12;
@@ -172,4 +173,62 @@ fn envoys_statistics_show_errors_refusals_waits_and_unmatched_requests() {
             Err(notes)
         }
     });
+}
+
+/// The first lines of the traffic problems, once there are any.
+fn wait_for_problems(engines: &Engines, engine: Engine, cause: impl Fn()) -> Vec<String> {
+    wait_for("a problem", || {
+        cause();
+        let (_, notes) = status(engines, engine, &["-o", "json"]);
+        let lines =
+            Vec::from_iter(notes.lines().filter(|line| line.starts_with("warning[PC075")).map(str::to_owned));
+        if lines.is_empty() { Err(notes) } else { Ok(lines) }
+    })
+}
+
+#[test]
+fn a_failing_authorization_service_is_a_problem_although_clients_get_403() {
+    let policy = "extAuth: {http: {backendRefs: [{name: auth, port: 80}]}}";
+    let rest = echo::service("app")
+        + &manifests::service("auth", echo::spawn(|_| echo::response(500, "", "")))
+        + &manifests::secured_route("cart", policy);
+    let both = [Engine::Native, Engine::Envoy];
+    let Some(engines) =
+        Engines::start_each(&both, |_| Vec::new(), |_, port| manifests::http_gateway(port) + &rest)
+    else {
+        return;
+    };
+    for engine in both {
+        let request =
+            || assert_eq!(http::get(engines.address(engine), "a.test", "/cart").unwrap().status, 403);
+        let problems = wait_for_problems(&engines, engine, request);
+        let [problem] = &problems[..] else { panic!("{engine:?}: {problems:?}") };
+        assert!(problem.contains(" fail, mostly with the reason auth_failed"), "{engine:?}: {problem}");
+    }
+}
+
+#[test]
+fn handshakes_for_a_name_without_a_listener_are_unmatched_requests() {
+    let ca = TestCa::default();
+    let secret = ca.issue(&["a.test"]).secret("cert");
+    let yaml = |_, port| {
+        let listener =
+            "name: https, protocol: HTTPS, hostname: a.test, tls: {certificateRefs: [{name: cert}]}";
+        manifests::gateway(&format!("{{{listener}, port: {port}}}")) + "---\n" + &secret
+    };
+    let Some(engines) = Engines::start_each(&[Engine::Native, Engine::Envoy], |_| Vec::new(), yaml) else {
+        return;
+    };
+    for (engine, requests) in [(Engine::Native, "requests for gone.test ("), (Engine::Envoy, "requests (")] {
+        let handshake = || {
+            let mut client = ClientConnection::new(ca.client(&[]), "gone.test".try_into().unwrap()).unwrap();
+            assert!(client.complete_io(&mut TcpStream::connect(engines.address(engine)).unwrap()).is_err());
+        };
+        let problems = wait_for_problems(&engines, engine, handshake);
+        let [problem] = &problems[..] else { panic!("{engine:?}: {problems:?}") };
+        assert!(
+            problem.starts_with(&format!("warning[PC0753]: 100% of the {requests}")),
+            "{engine:?}: {problem}"
+        );
+    }
 }
