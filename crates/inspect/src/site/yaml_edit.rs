@@ -254,4 +254,20 @@ mod tests {
         assert_eq!(with_value("a: &x\n  b: 1\nc: *x\n", &json!({"a": {"b": 2}, "c": {"b": 1}})), None);
         assert_eq!(with_value("{\n  \"a\": 1\n}\n", &json!({"a": 1, "b": 2})), None);
     }
+
+    #[test]
+    fn any_damaged_document_is_refused_or_gets_exactly_the_new_value() {
+        let text = "# a\na: &x\n  b: 1 # c\n  d: [1, {e: 2}]\nf:\n- g: |\n    h\n- *x\ni: 'j'\n";
+        let new = json!({"a": {"b": 2, "k": [1]}, "f": [{"g": "h\n"}, 3], "l": "m"});
+        let mut edited = 0;
+        for at in 0..text.len() {
+            for replacement in ["", " ", "\n", "\r", "\t", "#", "-", ":", "? ", "'", "{", "é", "\n---\n"] {
+                let damaged = [&text[..at], replacement, &text[at + 1..]].concat();
+                let Some(result) = with_value(&damaged, &new) else { continue };
+                assert_eq!(parse(&result).unwrap().to_json(), new, "{damaged:?}");
+                edited += 1;
+            }
+        }
+        assert!(edited > 100, "{edited}");
+    }
 }

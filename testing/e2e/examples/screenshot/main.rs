@@ -36,7 +36,7 @@ fn main() {
     let gateway = Portcullis::run(Path::new(MANIFESTS), ["--port-offset", &offset.to_string()]);
 
     let mut browser = Browser::start("MAP localhost 127.0.0.1", &certificate, &["--hide-scrollbars"]);
-    browser.emulate(1200, 820, "light");
+    browser.emulate(1200, 925, "light");
     browser.navigate(&format!("http://localhost:{}/ui/", gateway.admin.port()));
     let tls =
         ClientConnection::new(ca.client(&[b"http/1.1"]), "shop.example.com".try_into().unwrap()).unwrap();

@@ -81,3 +81,27 @@ fn the_difference_of_two_histograms_has_exactly_the_new_requests() {
     let added = durations(83).since(&durations(3)).durations;
     assert_eq!(added.quantile(0.5).unwrap().as_millis(), 155);
 }
+
+/// A tenant's pod writes the text.
+#[test]
+fn no_damage_to_the_statistics_gives_a_count_above_the_limit() {
+    let cluster = r#"{envoy_cluster_name="http1:Backend/default/app?retries"} 3"#;
+    let text = [
+        requests(ROUTE, 503, "UF,URX"),
+        format!("envoy_portcullis_rq_time_bucket{{{ROUTE},le=\"0.5\"}} 3\n"),
+        format!("envoy_portcullis_rq_time_sum{{{ROUTE}}} 3.5\n"),
+        format!("envoy_cluster_upstream_rq_active{cluster}\nenvoy_cluster_ext_authz_error{cluster}\n"),
+    ]
+    .concat();
+    let scope = FleetScope::new(ports(&["shop"]));
+    let largest = u64::MAX.to_string();
+    for at in 0..text.len() {
+        for replacement in ["", "\"", ",", "/", "{", "} ", "\n", "-", "é", "e999", &largest, &largest[1..]] {
+            let damaged = [&text[..at], replacement, &text[at + 1..]].concat();
+            for series in report(&damaged, &scope).map(|report| report.series).unwrap_or_default() {
+                let counts = series.totals.responses.into_iter().chain(series.failures.into_values());
+                assert!(counts.chain([series.open.in_flight]).all(|count| count <= MAX_COUNT), "{damaged}");
+            }
+        }
+    }
+}

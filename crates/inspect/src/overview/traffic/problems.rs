@@ -225,7 +225,7 @@ fn tap_filter(subject: &Subject, symptom: &Symptom) -> Vec<(&'static str, String
     filter.extend(backend(subject).map(|backend| ("backend", backend.to_string())));
     match (symptom.kind, &symptom.reason) {
         (SymptomKind::Errors, Some(reason)) if reason == Reason::Ok.as_str() => {
-            filter.push(("status", "5xx".to_owned()))
+            filter.push(("status", "5xx".to_owned()));
         }
         (SymptomKind::Unmatched, _) => {
             filter.push(("reason", [Reason::NoRule, Reason::NoListener].map(Reason::as_str).join(",")));
