@@ -88,6 +88,7 @@ pub(super) fn summary(report: &TrafficReport) -> Vec<String> {
         counts.push(("failed-without-5xx".to_owned(), series.failures_without_5xx));
         counts.extend(series.refusals.iter().map(|(code, count)| (format!("refused:{code}"), *count)));
         counts.push(("refused-with-5xx".to_owned(), series.refusals_with_5xx));
+        counts.push(("heads".to_owned(), series.response_heads));
         counts.push(("in-flight".to_owned(), series.open.in_flight));
         let mut words = key.map(|origin| origin.map_or("-", |origin| &origin.name).to_owned()).to_vec();
         words.extend(

@@ -126,14 +126,16 @@ fn each_fault_is_counted_under_its_route_with_its_reason() {
         assert_eq!(status(port, path), expected, "{path}");
     }
     let expected = [
+        // Response heads have a route only if no other has their backend.
+        "web - app heads=4",
         "web broken app 5xx=1",
         "web closing app 5xx=1 failed:upstream_reset=1",
-        "web hanging stuck.v1-a 5xx=1 refused:upstream_overflow=1 refused-with-5xx=1 in-flight=2",
+        "web hanging stuck.v1-a 5xx=1 refused:upstream_overflow=1 refused-with-5xx=1 heads=1 in-flight=2",
         "web invalid - 5xx=1 failed:backend_invalid=1",
         "web limited - 4xx=2 refused:rate_limited=2",
         "web limited app 2xx=1",
         "web slow app 5xx=1 failed:request_timeout=1",
-        "web unreachable dead 5xx=1 failed:connect_failed=1",
+        "web unreachable dead 5xx=1 failed:connect_failed=1 heads=1",
         "web - unmatched=1",
     ];
     wait_for("the figures", || {
