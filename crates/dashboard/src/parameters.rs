@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use portcullis_inspect::overview::parse_origin;
 use portcullis_model::Origin;
 
 /// The decoded query of a request. Empty values count as absent, because forms send them.
@@ -21,9 +22,7 @@ impl Parameters {
 
     /// The object that a parameter names as `Kind/namespace/name`.
     pub(crate) fn object(&self, name: &str) -> Option<Origin> {
-        let (kind, rest) = self.get(name).split_once('/')?;
-        let (namespace, name) = rest.split_once('/')?;
-        Some(Origin { kind: kind.into(), namespace: namespace.into(), name: name.into() })
+        parse_origin(self.get(name))
     }
 
     /// The search in `q`.

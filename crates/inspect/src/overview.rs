@@ -36,7 +36,7 @@ use serde_json::Value;
 
 pub use crate::effective_policies::{PolicyField, PolicySummary};
 use crate::offline::references;
-use crate::origin::origin;
+pub use crate::origin::{origin, parse_origin};
 use crate::trace::Explainer;
 use crate::{AcmeReport, Offline, PortsReport, ServingOptions, admin};
 pub(crate) use backends::diagnostics as backend_diagnostics;

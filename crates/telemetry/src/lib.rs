@@ -50,6 +50,6 @@ pub use trace::{RuleTracer, Trace};
 pub use traffic_reader::TrafficReader;
 pub use traffic_report::{
     MissingFigure, OpenRequests, SeriesKey, SeriesReport, TrafficCoverage, TrafficReport,
-    TrafficReportReader, UnmatchedRequests, UnreadProxy,
+    TrafficReportReader, UnmatchedRequests, UnreadProxy, add_by_reason,
 };
 pub use writer::{Destination, LogWriter};

@@ -97,7 +97,8 @@ impl SeriesReport {
     }
 }
 
-fn add_by_reason(sums: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>) {
+/// Adds counts by reason code to `sums`, without overflow.
+pub fn add_by_reason(sums: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>) {
     for (reason, count) in counts {
         let sum = sums.entry(reason.clone()).or_default();
         *sum = sum.saturating_add(*count);

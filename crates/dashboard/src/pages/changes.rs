@@ -7,9 +7,8 @@ use std::time::Instant;
 use askama::Template;
 use http::StatusCode;
 use portcullis_inspect::diff::Diff;
-use portcullis_inspect::overview::ConfigurationChange;
+use portcullis_inspect::overview::{ConfigurationChange, origin};
 use portcullis_inspect::render::Paint;
-use portcullis_model::Origin;
 
 use super::{Layout, PageContext};
 use crate::components::NameLink;
@@ -107,14 +106,10 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
 }
 
 fn row(context: &PageContext<'_>, change: &Arc<ConfigurationChange>, deadline: Instant) -> ChangeRow {
-    let objects = change.edits.iter().map(|(key, edit)| {
-        let object = Origin {
-            kind: key.kind.as_str().into(),
-            namespace: key.namespace.clone(),
-            name: key.name.clone(),
-        };
-        (edit.verb(), NameLink::object(context.overview, &object))
-    });
+    let objects = change
+        .edits
+        .iter()
+        .map(|(key, edit)| (edit.verb(), NameLink::object(context.overview, &origin(key))));
     ChangeRow {
         title: change_link(change, change.time.strftime("%F %T UTC").to_string()),
         age: age(context, change),

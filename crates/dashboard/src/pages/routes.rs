@@ -63,7 +63,8 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         "errors" => routes.sort_by_cached_key(|route| Reverse(context.counts(&route.object).errors)),
         _ => routes.sort_by_cached_key(|route| Reverse(context.overview.health(&route.object))),
     }
-    let (total, has_traffic) = (plural(routes.len(), "route"), context.has_route_traffic());
+    let total = plural(routes.len(), "route");
+    let has_traffic = context.has_route_traffic();
     let (routes, pager) = paginate(routes, PAGE_ROWS, parameters);
     let orders = ORDERS.into_iter().take(if has_traffic { ORDERS.len() } else { 2 });
     let page = RoutesPage {

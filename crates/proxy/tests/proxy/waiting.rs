@@ -74,7 +74,8 @@ fn an_http3_request_waits_until_its_response() {
         .listener("a.test", http3(ca.https(&["a.test"])), Rules::new().to("/", "web"))
         .backend("web", &[backend.address]);
     let running = TestProxy::start(&gateway);
-    let (address, tls) = (running.quic(), ca.client(&["h3"]));
+    let address = running.quic();
+    let tls = ca.client(&["h3"]);
     let client = std::thread::spawn(move || {
         Http3::connect(address, "a.test", tls).unwrap().get("a.test", "/h3").status
     });

@@ -51,7 +51,8 @@ fn start(manifests: &str) -> Option<RunningEnvoy> {
     let (envoy, reader) = runtime.block_on(async {
         let (local_envoy, _) = LocalEnvoy::new(Settings::default());
         local_envoy.apply(&model(manifests));
-        let (server, listener) = (local_envoy.server().clone(), UnixListener::bind(&socket).unwrap());
+        let server = local_envoy.server().clone();
+        let listener = UnixListener::bind(&socket).unwrap();
         tokio::spawn(async move { server.serve_unix(listener).await });
         let mut options = Options::new("local", "local", socket);
         options.concurrency = NonZeroU32::new(1);
@@ -102,7 +103,8 @@ fn site(port: u16, server: &FileServer) -> String {
 
 #[test]
 fn each_fault_is_counted_under_its_route_with_its_reason() {
-    let (port, server) = (ports::free(), FileServer::start());
+    let port = ports::free();
+    let server = FileServer::start();
     let Some(envoy) = start(&site(port, &server)) else { return };
     let missing =
         BTreeSet::from([MissingFigure::Reasons, MissingFigure::Waits, MissingFigure::UnmatchedHosts]);

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use portcullis_model::Reason;
-use portcullis_telemetry::OpenRequests;
+use portcullis_telemetry::{OpenRequests, add_by_reason};
 
-use super::intervals::{Counts, Period, Reasons, add_reasons, total};
+use super::intervals::{Counts, Period, Reasons, total};
 use super::latency::{UsualLatency, WaitEstimate};
 use super::thresholds::{
     ERROR_PERCENT, HALF_LIFE, MIN_AFFECTED, RECOVERY, REFUSAL_PERCENT, SLOW_PERCENT, WINDOW, reaches,
@@ -221,8 +221,8 @@ fn main_reason(steps: &[&Step], kind: SymptomKind) -> Option<String> {
     let mut reasons = Reasons::new();
     for step in steps {
         match kind {
-            SymptomKind::Errors => add_reasons(&mut reasons, &step.errors),
-            SymptomKind::Refusals => add_reasons(&mut reasons, &step.refusals),
+            SymptomKind::Errors => add_by_reason(&mut reasons, &step.errors),
+            SymptomKind::Refusals => add_by_reason(&mut reasons, &step.refusals),
             SymptomKind::Abandoned => return Some(Reason::ClientClosed.as_str().to_owned()),
             SymptomKind::Unmatched => return Some(Reason::NoRule.as_str().to_owned()),
             SymptomKind::Hanging | SymptomKind::Slow => return None,

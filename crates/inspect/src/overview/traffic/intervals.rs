@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use portcullis_model::Reason;
 use portcullis_telemetry::{
     MissingFigure, OpenRequests, SeriesKey, SeriesReport, TrafficReport, TrafficTotals, UnmatchedRequests,
+    add_by_reason,
 };
 
 use super::thresholds::MIN_INTERVAL;
@@ -55,8 +56,8 @@ impl Counts {
 
     fn add(&mut self, other: &Counts) {
         self.finished.add(&other.finished);
-        add_reasons(&mut self.errors, &other.errors);
-        add_reasons(&mut self.refusals, &other.refusals);
+        add_by_reason(&mut self.errors, &other.errors);
+        add_by_reason(&mut self.refusals, &other.refusals);
         self.unmatched = self.unmatched.saturating_add(other.unmatched);
         self.response_heads = self.response_heads.saturating_add(other.response_heads);
         self.open.add(&other.open);
@@ -164,13 +165,6 @@ fn subjects(key: &SeriesKey) -> Vec<Subject> {
 
 pub(super) fn total(reasons: &Reasons) -> u64 {
     reasons.values().fold(0, |sum, count| sum.saturating_add(*count))
-}
-
-pub(super) fn add_reasons(sum: &mut Reasons, other: &Reasons) {
-    for (reason, count) in other {
-        let entry = sum.entry(reason.clone()).or_default();
-        *entry = entry.saturating_add(*count);
-    }
 }
 
 fn added(before: &Reasons, now: &Reasons) -> Reasons {

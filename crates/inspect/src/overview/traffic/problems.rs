@@ -18,6 +18,7 @@ use super::thresholds::{FAILING_PERCENT, UNMATCHED_PERCENT, reaches};
 use super::{Subject, TrafficMonitor};
 use crate::RunningView;
 use crate::lint::{TRAFFIC_ERRORS, TRAFFIC_REFUSED, TRAFFIC_UNMATCHED, TRAFFIC_WAITING};
+use crate::origin::parse_origin;
 use crate::overview::configuration::Configuration;
 use crate::overview::{BackendId, Health, Problem};
 use crate::render::shell_word;
@@ -295,19 +296,13 @@ impl ReportedProblem {
         let rule = rule_with_code(&self.code)?;
         let problem = Problem {
             health: if self.failing { Health::Failing } else { Health::Degraded },
-            object: self.object.as_deref().and_then(parse_object),
+            object: self.object.as_deref().and_then(parse_origin),
             hint: self.hint,
             ..Problem::of(&Diagnostic::new(rule, FieldPath::ROOT, self.message))
         };
         let advice = problem.hint.clone();
         Some(TrafficProblem { problem, advice, since: self.since, backend: None, tap_filter: Vec::new() })
     }
-}
-
-fn parse_object(text: &str) -> Option<Origin> {
-    let (kind, rest) = text.split_once('/')?;
-    let (namespace, name) = rest.split_once('/')?;
-    Some(Origin { kind: kind.into(), namespace: namespace.into(), name: name.into() })
 }
 
 /// Those of the process with this admin address, for output that has no health.

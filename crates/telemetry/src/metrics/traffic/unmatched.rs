@@ -206,7 +206,8 @@ mod tests {
 
     #[test]
     fn hosts_that_are_requested_once_leave_room_for_a_repeated_one() {
-        let (counts, now) = (UnmatchedCounts::default(), Instant::now());
+        let counts = UnmatchedCounts::default();
+        let now = Instant::now();
         (0..1_000).for_each(|number| request(&counts, &format!("{number}.test"), 1, now));
         request(&counts, "steady.test", 3, now);
         assert_eq!(requests(&counts, Some("steady.test")), Some(2));
@@ -215,7 +216,8 @@ mod tests {
 
     #[test]
     fn a_scan_keeps_out_no_named_host_and_another_only_until_it_has_moved_on() {
-        let (counts, start) = (UnmatchedCounts::default(), Instant::now());
+        let counts = UnmatchedCounts::default();
+        let start = Instant::now();
         request(&counts, "early.test", 1, start);
         (0..1_000).for_each(|number| request(&counts, &format!("{number}.test"), 2, start));
         request(&counts, "named.test", 1, start);
@@ -246,7 +248,8 @@ mod tests {
 
     #[test]
     fn a_gateway_that_is_gone_frees_its_room() {
-        let (counts, now) = (UnmatchedCounts::default(), Instant::now());
+        let counts = UnmatchedCounts::default();
+        let now = Instant::now();
         (0..OTHER_HOSTS).for_each(|number| request(&counts, &format!("{number}.test"), 2, now));
         counts.prune(now, |_| false);
         assert_eq!(counts.by_gateway(), []);
