@@ -41,6 +41,9 @@ watchNamespaces: []
 # RBAC cannot select by label, so the controller keeps its permissions in all namespaces.
 watchNamespaceSelector: ""
 
+# Lets the controller read InferencePools and list Pods. Without that, requests to pools get a 500 response.
+inferencePools: true
+
 # Allows an upgrade that stops existing Gateways or replaces their fleets. Set it for that upgrade only.
 allowDisruptiveUpgrade: false
 

@@ -4,6 +4,7 @@
 //! or length is violated, and then reports both.
 
 mod backend_clusters;
+mod backend_targets;
 pub(crate) mod backend_traffic;
 pub(crate) mod backends;
 pub(crate) mod client_traffic;
@@ -14,6 +15,7 @@ pub(crate) mod extensions;
 pub(crate) mod filters;
 pub(crate) mod gateways;
 pub(crate) mod grpc;
+pub(crate) mod inference_pools;
 pub(crate) mod listeners;
 pub(crate) mod node;
 pub(crate) mod paths;

@@ -66,7 +66,9 @@ impl Object {
             Self::SecurityPolicy(object) => object.spec.visit_indexed(visit),
             Self::EnvoyExtensionPolicy(object) => object.spec.visit_indexed(visit),
             Self::EnvoyPatchPolicy(object) => object.spec.visit_indexed(visit),
+            Self::InferencePool(object) => object.spec.visit_indexed(visit),
             Self::Service(_)
+            | Self::Pod(_)
             | Self::Ingress(_)
             | Self::IngressClass(_)
             | Self::EndpointSlice(_)

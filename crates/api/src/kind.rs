@@ -8,6 +8,8 @@ pub const GATEWAY_API: &str = "gateway.networking.k8s.io";
 pub const GATEWAY_API_EXPERIMENTAL: &str = "gateway.networking.x-k8s.io";
 /// The group of Envoy Gateway's extensions.
 pub const ENVOY_GATEWAY: &str = "gateway.envoyproxy.io";
+/// The group of the Gateway API Inference Extension.
+const INFERENCE_EXTENSION: &str = "inference.networking.k8s.io";
 /// The group of Ingress.
 pub(crate) const NETWORKING: &str = "networking.k8s.io";
 
@@ -46,8 +48,8 @@ macro_rules! kinds {
         }
 
         impl Kind {
-            /// Every kind that we know.
-            pub const ALL: &'static [Self] = &[$(Self::$kind),+];
+            /// Every kind that passes admission and that references can name. Those are all but [`Kind::Pod`].
+            pub const ALL: &'static [Self] = [$(Self::$kind),+].split_at(Self::Pod as usize).0;
 
             /// The name in `kind:`.
             pub const fn as_str(self) -> &'static str {
@@ -133,6 +135,8 @@ kinds! {
     XBackendTrafficPolicy ("XBackendTrafficPolicy") = GATEWAY_API_EXPERIMENTAL, "xbackendtrafficpolicies", namespaced, ["v1alpha1"];
     /// Tracing for Gateways.
     XTelemetryPolicy ("XTelemetryPolicy") = GATEWAY_API_EXPERIMENTAL, "xtelemetrypolicies", namespaced, ["v1alpha1"];
+    /// Pods that serve a model.
+    InferencePool ("InferencePool") = INFERENCE_EXTENSION, "inferencepools", namespaced, ["v1"];
     /// A Kubernetes Service.
     Service ("Service") = "", "services", namespaced, ["v1"];
     /// Endpoints of a Service.
@@ -149,6 +153,9 @@ kinds! {
     IngressClass ("IngressClass") = NETWORKING, "ingressclasses", cluster, ["v1"];
     /// Hosts and paths, with the annotations of ingress-nginx.
     Ingress ("Ingress") = NETWORKING, "ingresses", namespaced, ["v1"];
+    // `Kind::ALL` ends here.
+    /// A possible member of an InferencePool.
+    Pod ("Pod") = "", "pods", namespaced, ["v1"];
 }
 
 impl Kind {

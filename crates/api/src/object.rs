@@ -20,11 +20,13 @@ use crate::{
     grpc_route::GrpcRoute,
     http_route::HttpRoute,
     http_route_filter::HttpRouteFilter,
+    inference_pool::InferencePool,
     ingress::{Ingress, IngressClass},
     kind::Kind,
     l4_route::{TcpRoute, UdpRoute},
     listener_set::ListenerSet,
     names::ObjectKey,
+    pod::Pod,
     policy::{
         BackendTrafficPolicy, ClientTrafficPolicy, EnvoyExtensionPolicy, EnvoyPatchPolicy, SecurityPolicy,
     },
@@ -119,6 +121,8 @@ objects! {
     XBackendTrafficPolicy,
     /// Tracing for Gateways.
     XTelemetryPolicy,
+    /// Pods that serve a model.
+    InferencePool,
     /// A Kubernetes Service.
     Service,
     /// Endpoints of a Service.
@@ -135,6 +139,8 @@ objects! {
     IngressClass,
     /// Hosts and paths.
     Ingress,
+    /// A possible member of an InferencePool.
+    Pod,
 }
 
 impl Object {

@@ -1,6 +1,6 @@
 //! Envoy Gateway's policies and their targets.
 //!
-//! Source of the field names: Envoy Gateway v1.9.1.
+//! Source of the field names: Envoy Gateway v1.10.0.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -229,14 +229,17 @@ impl Kind {
             UdpRoute, XBackend,
         };
         match self {
-            Self::BackendTlsPolicy | Self::XBackendTrafficPolicy => &[Service, Backend, XBackend],
+            Self::BackendTlsPolicy => &[Service, Backend, XBackend, Self::InferencePool],
+            Self::XBackendTrafficPolicy => &[Service, Backend, XBackend],
             Self::XTelemetryPolicy => &[Gateway],
             Self::ClientTrafficPolicy => &[Gateway, ListenerSet],
             Self::EnvoyPatchPolicy => &[Gateway, GatewayClass],
-            // The CRD does not allow a SecurityPolicy on TLSRoutes and UDPRoutes, but one that names them still
-            // blocks them.
-            Self::SecurityPolicy | Self::BackendTrafficPolicy | Self::EnvoyExtensionPolicy => {
+            // The CRD does not allow a SecurityPolicy on TLSRoutes, but one that names them still blocks them.
+            Self::SecurityPolicy | Self::EnvoyExtensionPolicy => {
                 &[Gateway, ListenerSet, HttpRoute, GrpcRoute, TcpRoute, TlsRoute, UdpRoute]
+            }
+            Self::BackendTrafficPolicy => {
+                &[Gateway, ListenerSet, HttpRoute, GrpcRoute, TcpRoute, TlsRoute, UdpRoute, Service, Backend]
             }
             _ => &[],
         }

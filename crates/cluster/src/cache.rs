@@ -10,12 +10,14 @@ mod delivered;
 mod kinds;
 mod namespaces;
 mod pending_reads;
+mod pods;
 mod problems;
 mod received;
 mod referenced;
 mod tombstones;
 
 use crate::batch::{Batch, ProblemSubject};
+use crate::kinds::is_dispensable;
 use crate::limits::MAX_DEFERRAL_AT_START;
 use crate::message::{Event, ServedKinds, WatchKey, WatcherMessage};
 use crate::outages::ReadLog;
@@ -26,6 +28,7 @@ use delivered::DeliveredObject;
 use kinds::Watch;
 use namespaces::Namespaces;
 use pending_reads::PendingRead;
+use pods::Pools;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_store::{Change, Report};
 use referenced::ReferencedObject;
@@ -69,6 +72,7 @@ pub(crate) struct WatchCache {
     served: Option<ServedKinds>,
     watches: BTreeMap<WatchKey, Watch>,
     namespaces: Namespaces,
+    pools: Pools,
     /// Whether the installed CRDs have been reported.
     crds_reported: bool,
     /// The kinds last reported as not served.
@@ -106,6 +110,7 @@ impl WatchCache {
             served: None,
             watches: BTreeMap::new(),
             namespaces: Namespaces::new(scope),
+            pools: Pools::default(),
             crds_reported: false,
             unserved: Arc::default(),
             delivered: HashMap::new(),
@@ -136,6 +141,7 @@ impl WatchCache {
         }
         self.update_namespaces();
         self.release_overdue();
+        self.update_pod_watches();
         self.advance();
     }
 
@@ -198,6 +204,9 @@ impl WatchCache {
         };
         watch.record(&event, self.now);
         if let Event::Failed(failure) = event {
+            if failure.is_forbidden() && is_dispensable(key.kind) {
+                self.skip_list(key);
+            }
             if failure.is_not_found() {
                 self.commands.push(Command::RefreshDiscovery);
             } else if !failure.is_expired() {
@@ -217,7 +226,10 @@ impl WatchCache {
             Event::Listing => self.begin_list(key),
             Event::Listed(object) | Event::Applied(object) => self.handle_change(key.kind, object),
             Event::Deleted(object) => self.handle_deletion(key.kind, &object),
-            Event::Complete => self.finish_list(key),
+            Event::Complete => {
+                self.finish_list(key);
+                self.release_pools(key);
+            }
             Event::Failed(_) => {}
         }
     }

@@ -98,7 +98,7 @@ async fn served(
             served.insert(kind, former.version);
         }
     }
-    for kind in [Kind::IngressClass, Kind::Ingress] {
+    for kind in [Kind::IngressClass, Kind::Ingress, Kind::InferencePool] {
         if let Some(version) = served.get(&kind).copied()
             && !is_permitted(client, scope, kind, version, previous).await?
         {
@@ -124,12 +124,12 @@ async fn is_permitted(
     if previous.and_then(|previous| previous.get(&kind)).is_some_and(|watched| *watched == version) {
         return Ok(true);
     }
-    // Those releases had no limited scope.
-    if scope.is_limited() && kind.is_namespaced() {
+    // The releases that lack the other kinds had no limited scope.
+    if scope.is_limited() && kind.is_namespaced() && kind != Kind::InferencePool {
         return Ok(true);
     }
-    match probe(client, None, kind, version).await {
-        Err(error) if error.code == Some(403) => {
+    match probe_scope(client, scope, kind, version).await {
+        Err(error) if error.is_forbidden() => {
             if previous.is_none() {
                 let resource = resource(kind, version).plural;
                 tracing::warn!(resource, error = %error.message, "the controller may not list this kind, so it is not read");
@@ -142,17 +142,27 @@ async fn is_permitted(
 
 /// Whether the kind's endpoint returns 404.
 async fn is_removed(client: &Client, scope: &NamespaceScope, kind: Kind, version: &str) -> bool {
+    probe_scope(client, scope, kind, version).await.is_err_and(|error| error.is_not_found())
+}
+
+/// Lists one object: of the cluster, or in a limited scope of the first named namespace that allows it.
+async fn probe_scope(
+    client: &Client,
+    scope: &NamespaceScope,
+    kind: Kind,
+    version: &str,
+) -> Result<(), ReadError> {
     if !scope.is_limited() || !kind.is_namespaced() {
-        return probe(client, None, kind, version).await.is_err_and(|error| error.is_not_found());
+        return probe(client, None, kind, version).await;
     }
-    // Any namespace that we may read can tell.
+    let mut result = Ok(());
     for namespace in scope.names() {
-        match probe(client, Some(namespace), kind, version).await {
-            Err(error) if error.is_denied() => {}
-            result => return result.is_err_and(|error| error.is_not_found()),
+        result = probe(client, Some(namespace), kind, version).await;
+        if !result.as_ref().is_err_and(ReadError::is_denied) {
+            break;
         }
     }
-    false
+    result
 }
 
 /// Lists one object.

@@ -30,9 +30,9 @@ pub(crate) const fn writes_status_of(kind: Kind) -> bool {
     use Kind::{
         Backend, BackendTlsPolicy, BackendTrafficPolicy, ClientTrafficPolicy, ClusterTrustBundle, ConfigMap,
         EndpointSlice, EnvoyExtensionPolicy, EnvoyPatchPolicy, EnvoyProxy, Gateway, GatewayClass, GrpcRoute,
-        HttpRoute, HttpRouteFilter, Ingress, IngressClass, ListenerSet, Namespace, ReferenceGrant, Secret,
-        SecurityPolicy, Service, TcpRoute, TlsRoute, UdpRoute, XBackend, XBackendTrafficPolicy,
-        XTelemetryPolicy,
+        HttpRoute, HttpRouteFilter, InferencePool, Ingress, IngressClass, ListenerSet, Namespace, Pod,
+        ReferenceGrant, Secret, SecurityPolicy, Service, TcpRoute, TlsRoute, UdpRoute, XBackend,
+        XBackendTrafficPolicy, XTelemetryPolicy,
     };
     match kind {
         GatewayClass
@@ -54,10 +54,16 @@ pub(crate) const fn writes_status_of(kind: Kind) -> bool {
         | XBackend
         | XBackendTrafficPolicy
         | XTelemetryPolicy
+        | InferencePool
         | Ingress => true,
         HttpRouteFilter | ReferenceGrant | Service | EndpointSlice | Secret | ConfigMap | Namespace
-        | ClusterTrustBundle | IngressClass => false,
+        | ClusterTrustBundle | IngressClass | Pod => false,
     }
+}
+
+/// Whether the rest of a namespace is served while this kind may not be listed in it. Its absence leaves nothing unprotected.
+pub(crate) const fn is_dispensable(kind: Kind) -> bool {
+    matches!(kind, Kind::InferencePool | Kind::Pod)
 }
 
 /// Whether the kind is built into the API server and needs no CRD.

@@ -64,7 +64,7 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
         let has_our_status = kind.has_rules()
             || kind.is_policy()
             || matches!(kind, Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet)
-            || matches!(kind, Kind::EnvoyProxy | Kind::Backend | Kind::XBackend);
+            || matches!(kind, Kind::EnvoyProxy | Kind::Backend | Kind::XBackend | Kind::InferencePool);
         if has_our_status {
             permit(&mut needed, kind.group(), &format!("{}/status", kind.plural()), &["update"]);
         }
@@ -77,6 +77,7 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
         }
     }
     permit(&mut needed, Kind::GatewayClass.group(), "gatewayclasses", &["patch"]); // the finalizer
+    permit(&mut needed, "", "pods", &["list", "watch"]); // the members of pools
     permit(&mut needed, "", "nodes", &["get"]); // its own node, for the zone
     permit(&mut needed, "", "events", &["create"]); // the problems of Ingresses
     permit(&mut needed, "apiextensions.k8s.io", "customresourcedefinitions", &["list", "watch"]);

@@ -107,6 +107,11 @@ impl ReadError {
         matches!(self.code, Some(401 | 403))
     }
 
+    /// Whether the credentials are valid, but their roles do not allow the request.
+    pub(crate) fn is_forbidden(&self) -> bool {
+        self.code == Some(403)
+    }
+
     /// Whether the API server gave no response, or it or a load balancer said that it cannot serve now.
     pub(crate) fn is_outage(&self) -> bool {
         matches!(self.code, None | Some(429 | 502..=504))

@@ -6,7 +6,7 @@
 use kube::core::{ApiResource, DynamicResourceScope, ObjectMeta, PartialObjectMeta, Resource};
 use portcullis_api::{Kind, ObjectKey};
 use serde::{Deserialize, Deserializer};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
@@ -40,6 +40,28 @@ impl RawObject {
             }
         }
         Self { fingerprint: fingerprint(&content), identity, content, status }
+    }
+
+    /// Reduces a Pod to what [`Pod`](portcullis_api::pod::Pod) has. That includes a part of its status, so that the
+    /// fingerprint changes with it and with nothing else.
+    pub(crate) fn into_pod(self) -> Self {
+        let status = self.status.unwrap_or_default();
+        let conditions = status.get("conditions").and_then(Value::as_array).into_iter().flatten();
+        // Always a list: only in a file does a Pod without conditions count as ready.
+        let ready: Vec<Value> = conditions
+            .filter(|condition| condition.get("type").is_some_and(|name| name == "Ready"))
+            .map(|condition| json!({"type": "Ready", "status": condition.get("status")}))
+            .collect();
+        let content = json!({
+            "metadata": {
+                "name": self.identity.name,
+                "namespace": self.identity.namespace,
+                "labels": self.content.pointer("/metadata/labels"),
+                "deletionTimestamp": self.content.pointer("/metadata/deletionTimestamp"),
+            },
+            "status": {"phase": status.get("phase"), "podIP": status.get("podIP"), "conditions": ready},
+        });
+        Self { fingerprint: fingerprint(&content), identity: self.identity, content, status: None }
     }
 
     /// The name, or an empty string if there is none.
@@ -140,7 +162,6 @@ impl Resource for RawObject {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     fn raw(value: Value) -> RawObject {
         serde_json::from_value(value).expect("any JSON fits")

@@ -205,7 +205,7 @@ impl Reconciler {
             _ => None,
         });
         let keys = changes.objects.iter().chain(rejected);
-        let keys = keys.filter(|key| is_from_files || key.kind != Kind::EndpointSlice);
+        let keys = keys.filter(|key| is_from_files || !matches!(key.kind, Kind::EndpointSlice | Kind::Pod));
         if is_shown {
             self.history.record(keys, &self.store, Timestamp::now());
         } else {
@@ -420,7 +420,8 @@ impl Reconciler {
 
 /// The frequent changes load no certificate, and must not cost a visit to every listener.
 fn may_change_certificates(changes: &ChangeSet) -> bool {
-    let is_frequent = |key: &ObjectKey| key.kind.is_route() || key.kind == Kind::EndpointSlice;
+    let is_frequent =
+        |key: &ObjectKey| key.kind.is_route() || matches!(key.kind, Kind::EndpointSlice | Kind::Pod);
     !changes.reports.is_empty() || !changes.objects.iter().all(is_frequent)
 }
 

@@ -8,6 +8,8 @@ use crate::contents::{Contents, Definition, UnusableFile};
 use crate::positions::Source;
 use crate::rules::DUPLICATE;
 use crate::sources::SourceMap;
+use portcullis_api::admission::rules::KIND_NOT_READ;
+use portcullis_api::diagnostic::Document;
 use portcullis_api::ingress::named_gateway;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
 use portcullis_store::Change;
@@ -295,12 +297,25 @@ impl Catalog {
                 .values()
                 .any(|object| matches!(object, Object::IngressClass(class) if named_gateway(class).is_some()))
         });
-        let counts =
-            |key: &ObjectKey| !matches!(key.kind, Kind::Ingress | Kind::IngressClass) || *serves_ingresses;
+        // Pods are read only for pools.
+        let has_pools = LazyCell::new(|| self.served.keys().any(|key| key.kind == Kind::InferencePool));
+        let file_diagnostics = file_diagnostics.filter(|found| !(says_pod_is_not_read(found) && *has_pools));
+        let counts = |key: &ObjectKey| match key.kind {
+            Kind::Ingress | Kind::IngressClass => *serves_ingresses,
+            Kind::Pod => *has_pools,
+            _ => true,
+        };
         let duplicates = self.duplicates.iter().filter(|(key, _)| counts(key)).flat_map(|(_, found)| found);
         let mut all: Vec<Diagnostic> = file_diagnostics.chain(duplicates).cloned().collect();
         portcullis_api::unsupported::check_targets(&mut all, self.served.iter());
         all.sort_by(|a, b| a.position.cmp(&b.position));
         all
     }
+}
+
+fn says_pod_is_not_read(diagnostic: &Diagnostic) -> bool {
+    let is_pod = |document: &Document| {
+        document.kind.as_deref() == Some(Kind::Pod.as_str()) && document.api_version.as_deref() == Some("v1")
+    };
+    diagnostic.rule == &KIND_NOT_READ && diagnostic.document.as_deref().is_some_and(is_pod)
 }

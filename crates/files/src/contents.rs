@@ -9,12 +9,13 @@ mod templates;
 use crate::checkout::{Deployment, UnknownFields};
 use crate::kustomize::{Kustomization, in_namespace};
 use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_FILE_BYTES, MAX_OBJECT_NODES, MAX_REJECTED_NODES};
-use crate::positions::{Layouts, at};
+use crate::positions::{Layouts, Source, at};
 use crate::rules::{NOT_A_MANIFEST, NOT_AN_OBJECT, NOT_YAML, TOO_LARGE, TOO_MANY_REJECTED};
 use crate::yaml::{self, Content, InvalidDocument, Location, Node, ParseError, Scalar};
 use crate::{encoding, invisible, test_file};
 pub(crate) use definition::Definition;
 use portcullis_api::diagnostic::{CappedDiagnostics, with_separators};
+use portcullis_api::pod::Pod;
 use portcullis_api::{AdmissionResult, Diagnostic, FieldPath, Kind, Object, Position, admit};
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -256,6 +257,16 @@ impl<'a> DocumentCollector<'a> {
         let policy = definitions.last().filter(|definition| definition.key.kind.can_protect());
         self.policies.extend(policy.map(|policy| (policy.clone(), node.clone())));
         self.contents.definitions.extend(definitions);
+        self.contents.definitions.extend(self.pod(node, source));
+    }
+
+    /// A Pod that has an address. Those of a checkout do not count, since its cluster runs its own.
+    fn pod(&self, node: &Node, source: Source) -> Option<Definition> {
+        if self.deployment.is_some() || node.get("kind").and_then(Node::as_str) != Some(Kind::Pod.as_str()) {
+            return None;
+        }
+        let pod = Object::from(Pod::from_manifest(&in_namespace(node.to_json(), self.namespace))?);
+        Some(Definition::admitted(pod.key(), pod, source))
     }
 
     fn count_rejected(&mut self, nodes: usize, location: Location) {

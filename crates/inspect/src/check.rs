@@ -168,6 +168,31 @@ mod tests {
         Report::for_files(&[file.path().to_owned()], envoy, ServingOptions::default())
     }
 
+    fn codes_and_count(yaml: &str) -> (Vec<&'static str>, usize) {
+        let (offline, _) = Offline::of(yaml);
+        (findings(&offline, 0).iter().map(|found| found.rule.code).collect(), offline.defined_object_count())
+    }
+
+    #[test]
+    fn pods_count_only_beside_a_pool() {
+        let pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: A_, labels: 1}\nstatus: {podIP: none}\n---\n";
+        assert_eq!(
+            codes_and_count(&pod.repeat(2)),
+            codes_and_count(&pod.replace("Pod", "Binding").repeat(2))
+        );
+        assert_eq!(codes_and_count(&sample::pool()), (vec!["PC0541"], 7));
+    }
+
+    #[test]
+    fn a_pool_without_members_names_its_labels() {
+        let (offline, _) = Offline::of(&sample::pool().replace("status: {podIP: 10.1.0.1}", ""));
+        let found = findings(&offline, 0).into_iter().find(|found| found.rule.code == "PC0723").unwrap();
+        assert_eq!(
+            found.message,
+            "InferencePool/default/pool has no members: no ready Pod with an address has the labels app=llm"
+        );
+    }
+
     #[test]
     fn the_summary_counts_diagnostics_beyond_the_cap() {
         let route = |index| {

@@ -5,6 +5,8 @@
 #[cfg(test)]
 mod connection_tests;
 mod connection_text;
+#[cfg(test)]
+mod pool_tests;
 mod report;
 mod running;
 #[cfg(test)]
@@ -15,7 +17,7 @@ pub use crate::effective_policies::PolicyView;
 pub use crate::trace::{
     BackendView, Candidate, CandidateVerdict, CertificateView, Change, ConnectionQuery, CorsView,
     EndpointView, Explainer, Explanation, FilterView, HeadersView, ListenerView, LosingListener, MatchView,
-    MeshView, Object, Outcome, QueryError, RequestQuery, RequestView, RetryView, RouteGroup, RuleView,
-    Shadow, TimeoutsView, Tls, TopologyHint, UnservedRoute, ValueView,
+    MeshView, Object, Outcome, PickerTls, PickerView, QueryError, RequestQuery, RequestView, RetryView,
+    RouteGroup, RuleView, Shadow, TimeoutsView, Tls, TopologyHint, UnservedRoute, ValueView,
 };
 pub use report::{Query, Report};

@@ -29,6 +29,7 @@ pub(crate) use rules::{
     EXTERNAL_OBJECT, NO_ENDPOINTS, OBJECT_PROBABLY_MISSING, RULES, TRAFFIC_ERRORS, TRAFFIC_REFUSED,
     TRAFFIC_UNMATCHED, TRAFFIC_WAITING,
 };
+pub(crate) use unused::NO_MEMBERS_HINT;
 
 /// Lints a resolved configuration. `now` is in seconds since the Unix epoch. See [`lint_ports`] for `known`.
 pub(crate) fn lint(

@@ -144,10 +144,13 @@ impl Offline {
         (Self::read(&[file.path().to_owned()], false, ServingOptions::default()), file.path().to_owned())
     }
 
-    /// The number of accepted objects that are defined in files, which excludes implicit Namespaces.
+    /// The number of accepted objects that are defined in files, which excludes implicit Namespaces, and Pods unless
+    /// there is a pool.
     pub(crate) fn defined_object_count(&self) -> usize {
         let place = |object: &Object| self.sources.locate(&object.key(), &FieldPath::ROOT);
-        self.store.objects().filter(|object| place(object).is_some()).count()
+        let has_pools = self.store.list(Kind::InferencePool).next().is_some();
+        let read = self.store.objects().filter(|object| has_pools || !matches!(object, Object::Pod(_)));
+        read.filter(|object| place(object).is_some()).count()
     }
 
     /// All diagnostics with their positions; see [`diagnostics`].

@@ -13,6 +13,7 @@ mod action;
 mod candidates;
 mod client;
 mod client_options;
+mod endpoint_picker;
 mod evaluation;
 mod explainer;
 mod explanation;
@@ -44,8 +45,8 @@ pub(crate) use explainer::gateway_ports;
 use explanation::Rejection;
 pub use explanation::{
     BackendView, CertificateView, Change, CorsView, EndpointView, Explanation, FilterView, HeadersView,
-    ListenerView, LosingListener, Object, Outcome, RequestView, RetryView, RuleView, TimeoutsView, Tls,
-    TopologyHint,
+    ListenerView, LosingListener, Object, Outcome, PickerTls, PickerView, RequestView, RetryView, RuleView,
+    TimeoutsView, Tls, TopologyHint,
 };
 pub(crate) use guards::{of as guards_of, of_l4_route as l4_guards, request_check_policies};
 pub use l4::ConnectionQuery;

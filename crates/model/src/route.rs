@@ -1,5 +1,6 @@
 //! Routes, their rules and what a rule does with a request.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -145,7 +146,8 @@ impl Rule {
         let backends = self.backends();
         // A rule that fails every request neither authorizes nor mirrors.
         let serves = !matches!(self.action, Action::Fail(_));
-        let filter_clusters = self.filters.iter().flat_map(Filter::clusters);
+        let backend_filters = backends.iter().flat_map(|backend| &backend.filters);
+        let filter_clusters = self.filters.iter().chain(backend_filters).flat_map(Filter::clusters);
         backends.iter().filter_map(WeightedBackend::cluster).chain(filter_clusters.filter(move |_| serves))
     }
 
@@ -196,9 +198,29 @@ pub struct WeightedBackend {
     /// healthy (Envoy's overprovisioning factor of 1.4), and then the missing share. Never true for all backends of a rule.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_fallback: bool,
+    /// Among fallbacks, the number of levels that precede its own. Each level relates to the next as the primaries do to
+    /// level 0.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fallback_level: u8,
 }
 
 impl WeightedBackend {
+    /// Its failover priority: 0 for a primary backend, and from 1 for fallbacks.
+    #[must_use]
+    pub fn priority(&self) -> u16 {
+        if self.is_fallback { u16::from(self.fallback_level) + 1 } else { 0 }
+    }
+
+    /// The backends that have a weight, with their positions, grouped by priority from the highest.
+    #[must_use]
+    pub fn levels(backends: &[WeightedBackend]) -> Vec<Vec<(u32, &WeightedBackend)>> {
+        let mut levels = BTreeMap::<u16, Vec<_>>::new();
+        for (index, backend) in (0..).zip(backends).filter(|(_, backend)| backend.weight > 0) {
+            levels.entry(backend.priority()).or_default().push((index, backend));
+        }
+        levels.into_values().collect()
+    }
+
     /// The cluster that its requests go to.
     #[must_use]
     pub fn cluster(&self) -> Option<&ClusterKey> {

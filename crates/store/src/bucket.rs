@@ -38,6 +38,8 @@ pub enum By {
     Alias(Arc<str>),
     /// Ingresses, HTTPRoutes and GRPCRoutes that have this host, as it is written. The empty one stands for none.
     Host(Arc<str>),
+    /// Pods that have a label, as `namespace:name=value`.
+    Label(Arc<str>),
 }
 
 impl Bucket {
@@ -69,6 +71,11 @@ impl Bucket {
     /// The policies of a kind that select objects of the kind `target` by label.
     pub fn selecting(kind: Kind, target: Kind) -> Self {
         Self { kind, by: By::Selecting(target) }
+    }
+
+    /// The Pods of a namespace that have a label with this value.
+    pub fn pods_with_label(namespace: &str, name: &str, value: &str) -> Self {
+        Self { kind: Kind::Pod, by: By::Label(format!("{namespace}:{name}={value}").into()) }
     }
 
     /// The EndpointSlices of a Service.

@@ -100,6 +100,10 @@ fn buckets(key: &ObjectKey, object: &Object) -> HashSet<Bucket, foldhash::fast::
         let aliases: BTreeSet<_> = ingress.aliases().take(portcullis_api::ingress::MAX_ALIASES).collect();
         buckets.extend(aliases.into_iter().map(|name| Bucket { kind, by: By::Alias(name) }));
     }
+    if let Object::Pod(pod) = object {
+        let labels = pod.metadata.labels.iter().flatten();
+        buckets.extend(labels.map(|(name, value)| Bucket::pods_with_label(&key.namespace, name, value)));
+    }
     if matches!(object, Object::HttpRoute(_) | Object::GrpcRoute(_)) {
         let hostnames = object.route_hostnames();
         buckets.extend(hostnames.iter().map(|host| Bucket { kind, by: By::Host(host.shared()) }));

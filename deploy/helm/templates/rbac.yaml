@@ -85,6 +85,19 @@
   - apiGroups: [networking.k8s.io]
     resources: [ingresses/status]
     verbs: [update]
+  {{- /* The value is absent after an upgrade with --reuse-values. */}}
+  {{- if ne (toString .Values.inferencePools) "false" }}
+  # InferencePools. Pods are watched only in the namespaces that have one.
+  - apiGroups: [inference.networking.k8s.io]
+    resources: [inferencepools]
+    verbs: [get, list, watch]
+  - apiGroups: [inference.networking.k8s.io]
+    resources: [inferencepools/status]
+    verbs: [update]
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, watch]
+  {{- end }}
   # The problems of Ingresses, which have no conditions.
   - apiGroups: [""]
     resources: [events]

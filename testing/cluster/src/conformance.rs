@@ -198,6 +198,9 @@ fn may_be_unused(permission: &Permission) -> bool {
         "create" if resource == "events" => true,
         // These CRDs are not installed.
         "watch" | "update" if group == "gateway.envoyproxy.io" || resource == "xlistenersets" => true,
+        "watch" | "update" if group == "inference.networking.k8s.io" => true,
+        // Only watched for InferencePools.
+        "watch" if resource == "pods" => true,
         // The profiles create no objects of these kinds.
         "update" if group == "gateway.networking.x-k8s.io" || resource == "ingresses/status" => true,
         "update" => UNTESTED_STATUS_RESOURCES.contains(&&**resource),

@@ -12,7 +12,7 @@ mod toolchain;
 
 pub use background::BackgroundBuilds;
 pub use deprecated::*;
-pub use module::{CONFORMANCE, ENVOY_GATEWAY, ENVOY_GATEWAY_TAGS, GATEWAY_API, Module};
+pub use module::{CONFORMANCE, ENVOY_GATEWAY, ENVOY_GATEWAY_TAGS, GATEWAY_API, INFERENCE_EXTENSION, Module};
 pub use program::{
     BackgroundBuild, Output, Program, cache_folder, conformance_suite, control_plane, echo_basic,
     lock_directory, pebble, rate_limit_service,

@@ -18,8 +18,12 @@ pub const GATEWAY_API: Module = Module::new("sigs.k8s.io/gateway-api", "v1.7.1",
 /// The conformance suite: its manifests. It is a module of its own, and runs against the CRDs of [`GATEWAY_API`].
 pub const CONFORMANCE: Module = Module::new("sigs.k8s.io/gateway-api/conformance", "v1.7.0", "go1.27.3");
 
+/// The Gateway API Inference Extension: the CRD of InferencePools.
+pub const INFERENCE_EXTENSION: Module =
+    Module::new("sigs.k8s.io/gateway-api-inference-extension", "v1.6.2", "go1.27.3");
+
 /// Envoy Gateway: CRDs and examples.
-pub const ENVOY_GATEWAY: Module = Module::new("github.com/envoyproxy/gateway", "v1.9.1", "auto");
+pub const ENVOY_GATEWAY: Module = Module::new("github.com/envoyproxy/gateway", "v1.10.0", "go1.27.3");
 
 /// The build tags for Envoy Gateway's end-to-end tests. `e2e` includes them, and the others leave out dependencies that
 /// need C libraries.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use portcullis_api::admission::rules::UNKNOWN_FIELD_IN_PROTECTION;
+use portcullis_api::admission::rules::{REJECTED_BY_CURRENT_CRDS, UNKNOWN_FIELD_IN_PROTECTION};
 use portcullis_api::{
     AdmissionResult, Diagnostic, Object, Severity, admit, admit_stored, duration::Duration,
 };
@@ -77,18 +77,41 @@ fn disagreements(object: Value, verdict: &Verdict) -> Vec<String> {
     found
 }
 
+/// The fields, by the end of their paths, at which earlier CRDs have wider limits (`schema/earlier_releases.rs`).
+const RELAXED_FIELDS: &[&str] = &[
+    // Gateway API v1.4 to v1.6.
+    "spec.rules",
+    ".codes",
+    ".allowHeaders",
+    ".value",
+    "spec.validation",
+    ".caCertificateRefs",
+    // Envoy Gateway v1.7 to v1.9.
+    ".clusterStatName",
+    ".routeStatName",
+    "spec.compression",
+    "spec.compressor",
+    ".loadBalancerSourceRanges",
+    ".source.local.path",
+    ".cookieNames.accessToken",
+    ".cookieNames.idToken",
+];
+
 /// Files and clusters are read by `admit`, which also accepts the schemas of earlier releases. It must give the
-/// same object for anything that the current CRDs accept, and reject what they reject, except at fields whose
-/// schema has changed.
+/// same object for anything that the current CRDs accept, and reject what they reject, unless it warns that they do
+/// or the field's limits have changed.
 fn compare_with_any_release(current: &AdmissionResult, any: &AdmissionResult) -> Option<String> {
-    const CHANGED: [&str; 6] =
-        ["spec.rules", ".codes", ".allowHeaders", ".value", "spec.validation", ".caCertificateRefs"];
+    let is_warned = |error: &Diagnostic| {
+        let mut warnings = any.diagnostics.iter().filter(|found| found.rule == &REJECTED_BY_CURRENT_CRDS);
+        warnings.any(|warning| warning.path == error.path && warning.message == error.message)
+    };
     let may_differ = |error: &Diagnostic| {
         let path = error.path.to_string();
         let field = path.trim_end_matches(|c: char| c.is_ascii_digit() || c == '[' || c == ']');
         path.starts_with("status")
             || path.contains(".sessionPersistence")
-            || CHANGED.iter().any(|end| field.ends_with(end))
+            || RELAXED_FIELDS.iter().any(|end| field.ends_with(end))
+            || is_warned(error)
     };
     let spec = |admitted: &AdmissionResult| {
         admitted.object.as_ref().map(|object| serialised(object)["spec"].clone())
@@ -126,6 +149,7 @@ fn serialised(object: &Object) -> Value {
         Object::XBackend(object) => serde_json::to_value(object),
         Object::XBackendTrafficPolicy(object) => serde_json::to_value(object),
         Object::XTelemetryPolicy(object) => serde_json::to_value(object),
+        Object::InferencePool(object) => serde_json::to_value(object),
         other => panic!("no CRD has {}", other.kind()),
     };
     serialised.unwrap()

@@ -100,6 +100,8 @@ impl Referee {
                 .map(|plural| experimental.join(format!("gateway.networking.x-k8s.io_{plural}.yaml"))),
         );
         crds.extend(ENVOY_GATEWAY_KINDS.map(|plural| go::Module::envoy_gateway_crd(plural).unwrap()));
+        let inference = go::INFERENCE_EXTENSION.folder().unwrap().join("config/crd/bases");
+        crds.push(inference.join("inference.networking.k8s.io_inferencepools.yaml"));
         Some(Self { program: go::build_referee(), crds })
     }
 

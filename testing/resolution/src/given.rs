@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, OnceLock};
 
+use portcullis_api::pod::Pod;
 use portcullis_api::{Kind, Object, ObjectKey, admit};
 use portcullis_store::{
     AcmeChallenge, AcmeRequest, AcmeState, AdmissionError, AncestorEntry, BindFailure, BindOutcome,
@@ -51,7 +52,12 @@ pub fn key_of(text: &str) -> Result<ObjectKey, String> {
 }
 
 fn kind_of(name: &str) -> Result<Kind, String> {
-    Kind::ALL.iter().copied().find(|kind| kind.as_str() == name).ok_or_else(|| format!("unknown kind {name}"))
+    Kind::ALL
+        .iter()
+        .copied()
+        .chain([Kind::Pod])
+        .find(|kind| kind.as_str() == name)
+        .ok_or_else(|| format!("unknown kind {name}"))
 }
 
 /// Parses one entry of a step's `reports`:
@@ -341,6 +347,12 @@ fn fill(
                 spec.insert("trustBundle".to_owned(), json!(certificate(&names.to_string(), None).0));
             }
         }
+        Kind::Pod => {
+            if let Some(time) = spec.remove("deleted") {
+                object["metadata"]["deletionTimestamp"] = time;
+            }
+            object["status"] = Value::Object(std::mem::take(spec));
+        }
         Kind::EndpointSlice | Kind::Namespace => merge(object, std::mem::take(spec)),
         _ => {}
     }
@@ -399,6 +411,9 @@ fn certificate_with_key(names: &str, until: Option<&str>, key: KeyAlgorithm) -> 
 
 fn admitted(object: Value) -> Result<Object, String> {
     let text = object.to_string();
+    if object["kind"] == Kind::Pod.as_str() {
+        return Ok(Pod::read(&object).into());
+    }
     let admitted = admit(object);
     let why: Vec<String> = admitted.diagnostics.iter().map(ToString::to_string).collect();
     admitted.object.ok_or_else(|| format!("{text} is rejected: {}", why.join("; ")))

@@ -12,6 +12,7 @@ mod ingresses;
 mod mesh;
 mod others;
 mod policies;
+mod pools;
 mod routes;
 mod security;
 
@@ -147,6 +148,15 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "GRPCRoute/g", make: mesh::route, weight: 0 },
     Subject { key: "TCPRoute/t", make: mesh::route, weight: 0 },
     Subject { key: "UDPRoute/u", make: mesh::route, weight: 0 },
+    // Drawn only by `edit_with_pools`.
+    Subject { key: "InferencePool/pool", make: pools::pool, weight: 0 },
+    Subject { key: "HTTPRoute/pool", make: pools::route, weight: 0 },
+    Subject { key: "Service/pool-picker", make: pools::picker, weight: 0 },
+    Subject { key: "Pod/pool-1", make: pools::pod, weight: 0 },
+    Subject { key: "Pod/pool-2", make: pools::pod, weight: 0 },
+    Subject { key: "Pod/pool-3", make: pools::pod, weight: 0 },
+    Subject { key: "BackendTLSPolicy/pool", make: pools::tls_policy, weight: 0 },
+    Subject { key: "BackendTrafficPolicy/pool", make: pools::traffic_policy, weight: 0 },
     // Drawn only by `edit_with_watched_namespaces`.
     Subject { key: GRANT_FOR_POLICIES, make: others::watched_namespaces, weight: 0 },
     // Drawn only by `edit_with_host_owners`.
@@ -185,8 +195,20 @@ pub fn edit_with_mesh() -> impl Strategy<Value = Edit> {
     edit_with(|subject| {
         subject.weight == 0
             && !subject.key.starts_with("Ingress")
+            && !is_of_pool(subject)
             && !["ConfigMap/ca", GRANT_FOR_POLICIES, HOST_OWNERS].contains(&subject.key)
     })
+}
+
+/// Like [`edit`], but most are about an InferencePool.
+pub fn edit_with_pools() -> impl Strategy<Value = Edit> {
+    let subjects: Vec<usize> = (0..SUBJECTS.len()).filter(|index| is_of_pool(&SUBJECTS[*index])).collect();
+    (edit(), prop::option::weighted(0.8, prop::sample::select(subjects)))
+        .prop_map(|(edit, subject)| Edit { subject: subject.unwrap_or(edit.subject), ..edit })
+}
+
+fn is_of_pool(subject: &Subject) -> bool {
+    name(subject.key).starts_with("pool")
 }
 
 /// Like [`edit`], but every other one changes which namespaces are watched.

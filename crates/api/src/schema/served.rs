@@ -15,6 +15,7 @@ use crate::{
     grpc_route::GrpcRoute,
     http_route::HttpRoute,
     http_route_filter::HttpRouteFilter,
+    inference_pool::InferencePool,
     kind::Kind,
     l4_route::{TcpRoute, UdpRoute},
     listener_set::ListenerSet,
@@ -93,7 +94,9 @@ fn build_served_version(kind: Kind, version: &'static str) -> Option<ServedVersi
         Kind::SecurityPolicy => ServedVersion::of::<SecurityPolicy>,
         Kind::EnvoyExtensionPolicy => ServedVersion::of::<EnvoyExtensionPolicy>,
         Kind::EnvoyPatchPolicy => ServedVersion::of::<EnvoyPatchPolicy>,
+        Kind::InferencePool => ServedVersion::of::<InferencePool>,
         Kind::Service
+        | Kind::Pod
         | Kind::EndpointSlice
         | Kind::Secret
         | Kind::ConfigMap

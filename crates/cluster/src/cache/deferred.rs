@@ -58,6 +58,7 @@ impl WatchCache {
     pub(super) fn receive(&mut self, received: ReceivedObject) {
         self.add_references(&received.targets);
         let key = received.key.clone();
+        self.pools.insert(&key);
         let superseded = self.drop_deferred(&key);
         if !is_deferrable(key.kind) {
             return self.deliver(received);
@@ -132,7 +133,9 @@ impl WatchCache {
             if target.kind == Kind::Service && !self.endpoint_slice_counts.contains_key(target) {
                 dependencies.insert(Dependency::EndpointsOf(target.clone()));
             }
-            if target.kind == Kind::Service && !self.delivered.contains_key(target) {
+            if matches!(target.kind, Kind::Service | Kind::InferencePool)
+                && !self.delivered.contains_key(target)
+            {
                 // Its BackendTLSPolicy may be unknown too, and without that we would connect in plaintext.
                 self.require_kind_in_namespace(Kind::BackendTlsPolicy, &target.namespace, &mut dependencies);
             }
@@ -142,6 +145,9 @@ impl WatchCache {
             if needs_grant {
                 self.require_kind_in_namespace(Kind::ReferenceGrant, &target.namespace, &mut dependencies);
             }
+        }
+        if received.key.kind == Kind::InferencePool {
+            dependencies.extend(self.unlisted_pods(&received.key.namespace));
         }
         if self.stage == SyncStage::Synced && !self.delivered.contains_key(&received.key) {
             // A policy that was created earlier may arrive later, on another watch.

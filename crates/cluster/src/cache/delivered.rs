@@ -126,6 +126,7 @@ impl WatchCache {
     /// Drops an object that was deleted or is no longer needed.
     pub(super) fn forget(&mut self, key: &ObjectKey) {
         self.drop_deferred(key);
+        self.pools.remove(key);
         if let Some(delivered) = self.delivered.remove(key) {
             self.batch.changes.push(if delivered.is_rejected {
                 Change::Retract(ReportKey::Refused(key.clone()))
@@ -195,6 +196,7 @@ const fn is_traffic_critical(kind: Kind) -> bool {
         Kind::Service
             | Kind::Backend
             | Kind::XBackend
+            | Kind::InferencePool
             | Kind::HttpRouteFilter
             | Kind::EnvoyProxy
             | Kind::Secret

@@ -11,13 +11,16 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use tokio::time::Instant;
 
+/// Pods are not discovered: they are built in, and only watched for pools.
+const POD_VERSION: &str = "v1";
+
 /// A running watch.
 #[derive(Debug)]
 pub(super) struct Watch {
     version: &'static str,
     pub(super) task_id: u64,
     /// Whether its objects have been listed once.
-    is_listed: bool,
+    pub(super) is_listed: bool,
     /// Since when its requests are denied.
     denied_since: Option<Instant>,
     /// During a list: the objects listed or read since it began.
@@ -36,6 +39,9 @@ impl Watch {
 impl WatchCache {
     /// The version in which a kind is read, or `None` if it is not served.
     pub(super) fn served_version(&self, kind: Kind) -> Option<&'static str> {
+        if kind == Kind::Pod {
+            return Some(POD_VERSION);
+        }
         self.served.as_ref()?.get(&kind).copied()
     }
 
@@ -73,12 +79,13 @@ impl WatchCache {
         }
     }
 
-    /// Starts, stops and replaces watches to match the served kinds and the namespaces in scope.
+    /// Starts, stops and replaces watches to match the served kinds, the namespaces in scope and those with pools.
     pub(super) fn update_watches(&mut self) {
         let mut needed = BTreeMap::new();
         for (&kind, &version) in self.served.iter().flatten() {
             needed.extend(self.namespaces.watches_of(kind).into_iter().map(|key| (key, version)));
         }
+        needed.extend(self.pools.pod_watches().map(|key| (key, POD_VERSION)));
         let mut previous = std::mem::take(&mut self.watches);
         for (key, version) in needed {
             let watch = match previous.remove(&key) {
@@ -97,6 +104,7 @@ impl WatchCache {
         }
         for key in previous.into_keys() {
             self.set_problem(key.subject(), None);
+            self.forget_pods(&key);
             self.commands.push(Command::Unwatch(key));
         }
     }
@@ -115,6 +123,17 @@ impl WatchCache {
         if let Some(watch) = self.watches.get_mut(key) {
             watch.list = Some(HashSet::new());
         }
+    }
+
+    /// Stops waiting for the first list of a watch. Its objects follow if it succeeds later.
+    pub(super) fn skip_list(&mut self, key: &WatchKey) {
+        if let Some(watch) = self.watches.get_mut(key) {
+            watch.is_listed = true;
+        }
+        if let Some(entering) = self.namespaces.entering_mut(key) {
+            entering.handle(key.kind, Event::Complete);
+        }
+        self.release_pools(key);
     }
 
     /// Marks an object as present in the list in progress, if there is one.
@@ -138,6 +157,7 @@ impl WatchCache {
     /// Handles an object that a watch reports as listed, added or modified.
     pub(super) fn handle_change(&mut self, kind: Kind, raw: RawObject) {
         match watch_scope(kind) {
+            WatchScope::Whole if kind == Kind::Pod => self.accept(kind, raw.into_pod()),
             WatchScope::Whole => self.accept(kind, raw),
             WatchScope::Referenced => self.handle_metadata(&raw.key(kind), raw.resource_version()),
         }

@@ -87,7 +87,7 @@ impl Namespaces {
     }
 
     fn is_watched_by_namespace(&self, kind: Kind) -> bool {
-        self.scope.is_limited() && kind.is_namespaced()
+        kind == Kind::Pod || (self.scope.is_limited() && kind.is_namespaced())
     }
 
     /// The namespace of a watch, if it is entering.

@@ -8,7 +8,7 @@ use crate::batch::ProblemSubject;
 use crate::kinds::{WatchScope, watch_scope};
 use crate::message::ReadError;
 use crate::reads::Dependency;
-use portcullis_api::ObjectKey;
+use portcullis_api::{Kind, ObjectKey};
 use tokio::time::Instant;
 
 /// A dependency that is being read, or that is itself deferred.
@@ -59,17 +59,18 @@ impl WatchCache {
             }
             return;
         }
-        match dependency {
-            Dependency::Object(target) if self.deferred.contains_key(target) => {
-                let pending = PendingRead { waiters: vec![key.clone()], ..PendingRead::new(self.now) };
-                self.pending.insert(dependency.clone(), pending);
-            }
-            _ => {
-                self.read(dependency.clone());
-                if let Some(pending) = self.pending.get_mut(dependency) {
-                    pending.waiters.push(key.clone());
-                }
-            }
+        let is_on_its_way = match dependency {
+            Dependency::Object(target) => self.deferred.contains_key(target),
+            Dependency::InNamespace(kind, _) => *kind == Kind::Pod, // their watch lists them
+            Dependency::EndpointsOf(_) => false,
+        };
+        if is_on_its_way {
+            self.pending.insert(dependency.clone(), PendingRead::new(self.now));
+        } else {
+            self.read(dependency.clone());
+        }
+        if let Some(pending) = self.pending.get_mut(dependency) {
+            pending.waiters.push(key.clone());
         }
     }
 

@@ -8,6 +8,7 @@ use crate::batch::ObservedObject;
 use crate::kinds::{is_deferrable, resource};
 use crate::raw::RawObject;
 use crate::resource_version::ResourceVersion;
+use portcullis_api::pod::Pod;
 use portcullis_api::{Kind, Object, ObjectKey, admit};
 use portcullis_store::{AdmissionError, each_reference, each_target};
 use serde_json::Value;
@@ -61,6 +62,9 @@ pub(super) fn observed(version: &'static str, raw: &RawObject) -> ObservedObject
 }
 
 fn admission(key: &ObjectKey, version: &str, mut content: Value) -> Admission {
+    if key.kind == Kind::Pod {
+        return Admission::Admitted(Pod::read(&content).into());
+    }
     if let Some(fields) = content.as_object_mut() {
         // List items may omit these fields.
         let names = resource(key.kind, version);

@@ -17,5 +17,6 @@ mod guard;
 mod kinds;
 mod namespaces;
 mod objects;
+mod pools;
 mod secrets;
 mod watcher;

@@ -116,6 +116,8 @@ fn content(object: &Object) -> Option<Value> {
         | Object::EnvoyPatchPolicy(_)
         | Object::XBackendTrafficPolicy(_)
         | Object::XTelemetryPolicy(_)
+        | Object::InferencePool(_)
+        | Object::Pod(_)
         | Object::Service(_)
         | Object::EndpointSlice(_) => None,
     }

@@ -252,9 +252,10 @@ impl Configuration {
         &self.offline.resolver.resolved().model
     }
 
-    /// In a cluster the endpoints of Services come and go, so there they are left out.
+    /// In a cluster the endpoints of Services and pools come and go, so there they are left out.
     pub(super) fn compares_endpoints(&self, backend: &Origin) -> bool {
-        !self.is_for_cluster || *backend.kind != *Kind::Service.as_str()
+        !self.is_for_cluster
+            || ![Kind::Service, Kind::InferencePool].map(Kind::as_str).contains(&&*backend.kind)
     }
 
     /// Those of a Service's port, or of a Backend, whose key has no port.

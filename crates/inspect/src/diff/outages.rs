@@ -3,7 +3,7 @@
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
-use portcullis_model::{Action, FailureReason, Model, Origin, Target, WeightedBackend};
+use portcullis_model::{Action, ClusterKey, FailureReason, Filter, Model, Origin, Target, WeightedBackend};
 use serde::Serialize;
 
 use super::renames::{Reference, ServiceChange, is_equivalent};
@@ -136,16 +136,31 @@ impl Failures {
         };
         let is_invalid = |backend: &WeightedBackend| matches!(backend.target, Target::Fail(_));
         let is_unavailable = |backend: &WeightedBackend| {
-            is_invalid(backend) || lacks_endpoints(backend, treatment.model, configuration)
+            let own = backend.cluster().map(|key| (&backend.origin, key));
+            let mut needed = own.into_iter().chain(required_picker(backend));
+            is_invalid(backend)
+                || needed.any(|cluster| lacks_endpoints(cluster, treatment.model, configuration))
         };
         Failures { invalid: share(&is_invalid), unavailable: share(&is_unavailable) }
     }
 }
 
-fn lacks_endpoints(backend: &WeightedBackend, model: &Model, configuration: &Configuration) -> bool {
-    let Some(cluster) = backend.cluster().and_then(|key| model.clusters.get(key)) else { return false };
+/// The Service and cluster of an endpoint picker without which a backend's requests fail.
+fn required_picker(backend: &WeightedBackend) -> Option<(&Origin, &ClusterKey)> {
+    match backend.filters.last() {
+        Some(Filter::EndpointPicker(picker)) if !picker.fail_open => Some((&picker.origin, &picker.cluster)),
+        _ => None,
+    }
+}
+
+fn lacks_endpoints(
+    (owner, key): (&Origin, &ClusterKey),
+    model: &Model,
+    configuration: &Configuration,
+) -> bool {
+    let Some(cluster) = model.clusters.get(key) else { return false };
     let endpoints = model.endpoints.get(&cluster.key.endpoints);
-    configuration.compares_endpoints(&backend.origin)
+    configuration.compares_endpoints(owner)
         && !cluster.is_dynamic_resolver
         && endpoints.is_none_or(|it| it.endpoints.is_empty())
 }

@@ -1,9 +1,10 @@
-//! What a Service or Backend stands for, so that it is recognized under another name.
+//! What a Service, Backend or InferencePool stands for, so that it is recognized under another name.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 
 use portcullis_api::Object;
+use portcullis_api::k8s_openapi::api::core::v1::Service;
 use portcullis_api::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use portcullis_model::{Endpoint, EndpointAddress, EndpointsKey, Hostname, Origin, WeightedBackend};
 
@@ -20,10 +21,10 @@ pub(super) struct Reference<'m> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Destination<'c> {
     Endpoints(Vec<(&'c EndpointAddress, Option<&'c Hostname>)>),
-    /// Of a Service whose endpoints are not compared.
+    /// Of a Service or pool whose endpoints are not compared.
     Pods {
         namespace: &'c str,
-        selector: &'c BTreeMap<String, String>,
+        selector: Vec<(&'c str, &'c str)>,
         port: TargetPort<'c>,
     },
 }
@@ -32,6 +33,8 @@ pub(super) enum Destination<'c> {
 pub(super) enum TargetPort<'c> {
     Number(i32),
     Name(&'c str),
+    /// Those of a pool.
+    Numbers(BTreeSet<u16>),
 }
 
 /// Whether they have the same name, or are known to lead to the same place.
@@ -46,7 +49,7 @@ pub(super) fn is_equivalent(
     old.object.kind == new.object.kind && Some(destination) == new.destination(configurations.new)
 }
 
-/// A change of a Service whose endpoints are not known. The model does not show it.
+/// A change of a Service or pool whose endpoints are not known. The model does not show it.
 pub(super) enum ServiceChange<'c> {
     /// It selects other pods, or another port of them.
     Edited(Both<Destination<'c>>),
@@ -66,6 +69,10 @@ impl fmt::Display for Destination<'_> {
         let labels: Vec<String> = selector.iter().map(|(name, value)| format!("{name}={value}")).collect();
         match port {
             TargetPort::Number(number) => write!(f, "port {number} of the pods with {}", labels.join(",")),
+            TargetPort::Numbers(numbers) => {
+                let numbers: Vec<String> = numbers.iter().map(u16::to_string).collect();
+                write!(f, "port {} of the pods with {}", numbers.join(" and "), labels.join(","))
+            }
             TargetPort::Name(name) => write!(f, "port {name} of the pods with {}", labels.join(",")),
         }
     }
@@ -108,7 +115,20 @@ impl<'m> Reference<'m> {
     }
 
     fn pods(self, configuration: &'m Configuration) -> Option<Destination<'m>> {
-        let Object::Service(service) = configuration.defined(self.object)? else { return None };
+        match configuration.defined(self.object)? {
+            Object::Service(service) => self.pods_of_service(service),
+            Object::InferencePool(pool) => Some(Destination::Pods {
+                namespace: &self.object.namespace,
+                selector: pool.spec.selector.labels().collect(),
+                port: TargetPort::Numbers(
+                    pool.spec.target_ports.iter().map(|port| port.number.get()).collect(),
+                ),
+            }),
+            _ => None,
+        }
+    }
+
+    fn pods_of_service(self, service: &'m Service) -> Option<Destination<'m>> {
         let spec = service.spec.as_ref()?;
         let number = i32::from(self.port?);
         let declared = spec.ports.iter().flatten().find(|declared| declared.port == number)?;
@@ -118,6 +138,7 @@ impl<'m> Reference<'m> {
             None => TargetPort::Number(number),
         };
         let selector = spec.selector.as_ref().filter(|selector| !selector.is_empty())?;
+        let selector = selector.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
         Some(Destination::Pods { namespace: &self.object.namespace, selector, port })
     }
 }

@@ -1,6 +1,7 @@
 mod beyond_samples;
 mod every_field;
 mod groups;
+mod pools;
 mod protections;
 mod settings;
 
@@ -115,6 +116,19 @@ fn a_protection_is_lost_between_an_http_route_and_a_tcp_route() {
         lost.retain(|change| change.starts_with("LostProtection"));
         assert_eq!(lost, Vec::from_iter(is_lost.then_some("LostProtection GET http://x.test/")), "{case}");
     }
+}
+
+#[test]
+fn a_udp_route_loses_a_protection_with_its_policy() {
+    let spec =
+        json!({"parentRefs": [{"name": "gw"}], "rules": [{"backendRefs": [{"name": "a", "port": 80}]}]});
+    let listeners = json!([{"name": "udp", "port": 53, "protocol": "UDP"}]);
+    let open = vec![gateway("gw", &listeners), object(API, "UDPRoute", "r", spec)];
+    let mut policy = guard("p", "r");
+    policy["spec"]["targetRefs"][0]["kind"] = json!("UDPRoute");
+    let guarded = [&open[..], &[policy]].concat();
+    let is_lost = |old, new| Diff::between(&configuration(old), &configuration(new)).loses_protection();
+    assert_eq!([is_lost(&guarded, &open), is_lost(&open, &guarded)], [true, false]);
 }
 
 #[test]

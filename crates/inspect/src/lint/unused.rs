@@ -4,10 +4,15 @@ use portcullis_api::listener::ListenerStatus;
 use portcullis_api::secret::Secret;
 use portcullis_api::status::{ConditionStatus, condition_status};
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
+use portcullis_controller_core::object_key;
 use portcullis_resolve::{Resolved, Status};
 use portcullis_store::{Bucket, Store};
 
 use super::rules::{NO_ENDPOINTS, UNUSED_BACKEND, UNUSED_CERTIFICATE, UNUSED_LISTENER};
+
+/// What to do about an InferencePool without endpoints.
+pub(crate) const NO_MEMBERS_HINT: &str = "in a cluster, check that its selector matches pods that are ready; with files, add a Pod \
+                                          with those labels and an IP address in status.podIP";
 
 /// The kinds that refer to backends.
 const ROUTES: [Kind; 6] =
@@ -24,13 +29,15 @@ const TLS_USERS: [Kind; 7] = [
 ];
 
 pub(super) fn lint(store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
-    let backends =
-        [Kind::Service, Kind::Backend, Kind::XBackend].into_iter().flat_map(|kind| store.list(kind));
+    let backends = [Kind::Service, Kind::Backend, Kind::XBackend, Kind::InferencePool]
+        .into_iter()
+        .flat_map(|kind| store.list(kind));
     let mut found: Vec<Diagnostic> =
         backends.filter_map(|object| unused_backend(store, &object.key())).collect();
     found.extend(store.list(Kind::Secret).filter_map(|object| unused_secret(store, object)));
     found.extend(unused_listeners(resolved));
     found.extend(missing_endpoints(store, resolved));
+    found.extend(empty_pools(store, resolved));
     found
 }
 
@@ -40,7 +47,11 @@ fn is_referred_to(store: &Store, key: &ObjectKey, by: &[Kind]) -> bool {
 
 fn unused_backend(store: &Store, key: &ObjectKey) -> Option<Diagnostic> {
     let unused = !is_referred_to(store, key, &ROUTES)
-        && !is_referred_to(store, key, &[Kind::EnvoyProxy, Kind::XTelemetryPolicy])
+        && !is_referred_to(
+            store,
+            key,
+            &[Kind::Backend, Kind::EnvoyProxy, Kind::XTelemetryPolicy, Kind::InferencePool],
+        )
         && !serves_xbackend(store, key);
     unused.then(|| {
         let message = format!("no route refers to {key}");
@@ -118,6 +129,21 @@ fn missing_endpoints(store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
             0 => found,
             _ => found.with_hint("its EndpointSlice needs a ready address, and a port with the same name as the Service's port"),
         }
+    });
+    findings.collect()
+}
+
+fn empty_pools(store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
+    let empty = resolved.model.endpoints.values().filter(|endpoints| endpoints.endpoints.is_empty());
+    let findings = empty.filter_map(|endpoints| {
+        let key = object_key(&endpoints.key.origin)?;
+        let Object::InferencePool(pool) = store.get(&key)? else { return None };
+        let labels: Vec<String> =
+            pool.spec.selector.labels().map(|(name, value)| format!("{name}={value}")).collect();
+        let message =
+            format!("{key} has no members: no ready Pod with an address has the labels {}", labels.join(","));
+        let path = FieldPath::of("spec").field("selector");
+        Some(Diagnostic::new(&NO_ENDPOINTS, path, message).with_hint(NO_MEMBERS_HINT).about(key))
     });
     findings.collect()
 }

@@ -121,6 +121,7 @@ pub(crate) fn json(object: &Object) -> Option<Value> {
         Object::Backend(backend) => serde_json::to_value(&**backend).ok(),
         Object::HttpRouteFilter(filter) => serde_json::to_value(&**filter).ok(),
         Object::XBackend(backend) => serde_json::to_value(&**backend).ok(),
+        Object::InferencePool(pool) => serde_json::to_value(&**pool).ok(),
         Object::XBackendTrafficPolicy(policy) => serde_json::to_value(&**policy).ok(),
         Object::XTelemetryPolicy(policy) => serde_json::to_value(&**policy).ok(),
         Object::EnvoyProxy(proxy) => serde_json::to_value(&**proxy).ok(),

@@ -68,3 +68,41 @@ spec:
         annotations.join(", ")
     )
 }
+
+/// That Gateway on port 80, with a route to the InferencePool `pool`, which has one member and a picker.
+pub(crate) fn pool() -> String {
+    gateway("{name: http, protocol: HTTP, port: 80}")
+        + "\
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: r}
+spec:
+  parentRefs: [{name: web}]
+  rules: [{backendRefs: [{group: inference.networking.k8s.io, kind: InferencePool, name: pool}]}]
+---
+apiVersion: inference.networking.k8s.io/v1
+kind: InferencePool
+metadata: {name: pool}
+spec:
+  selector: {matchLabels: {app: llm}}
+  targetPorts: [{number: 8000}]
+  endpointPickerRef: {name: picker, port: {number: 9002}, failureMode: FailClose}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: member, labels: {app: llm}}
+status: {podIP: 10.1.0.1}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: picker}
+spec: {ports: [{port: 9002, appProtocol: http2}]}
+---
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: picker-1, labels: {kubernetes.io/service-name: picker}}
+addressType: IPv4
+ports: [{port: 9002}]
+endpoints: [{addresses: [10.1.0.9]}]
+"
+}

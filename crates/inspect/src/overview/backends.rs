@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-use portcullis_api::{Diagnostic, FieldPath};
+use portcullis_api::{Diagnostic, FieldPath, Kind};
 use portcullis_controller_core::object_key;
 use portcullis_files::SourceMap;
 use portcullis_model::{ClusterKey, Endpoint, EndpointState, Model, Origin, WeightedBackend};
@@ -12,7 +12,7 @@ use portcullis_telemetry::{EndpointsReport, ReportedBackend, ReportedEndpoint};
 use super::configuration::ServedListeners;
 use super::{BackendId, BackendSummary, EndpointHealth, EndpointSummary, Health};
 use crate::Offline;
-use crate::lint::{BACKEND_DEGRADED, BACKEND_DOWN, BACKEND_UNKNOWN};
+use crate::lint::{BACKEND_DEGRADED, BACKEND_DOWN, BACKEND_UNKNOWN, NO_MEMBERS_HINT};
 
 /// The most endpoints that a message names.
 const MAX_LISTED: usize = 3;
@@ -161,7 +161,9 @@ fn finding(backend: &BackendSummary) -> Diagnostic {
     };
     if endpoints.is_empty() {
         let message = format!("{id} has no ready endpoints{users}");
-        return Diagnostic::new(&BACKEND_DOWN, FieldPath::ROOT, message).with_hint(NO_ENDPOINTS_HINT);
+        let is_pool = *id.object.kind == *Kind::InferencePool.as_str();
+        let hint = if is_pool { NO_MEMBERS_HINT } else { NO_ENDPOINTS_HINT };
+        return Diagnostic::new(&BACKEND_DOWN, FieldPath::ROOT, message).with_hint(hint);
     }
     let listed =
         failing(endpoints).take(MAX_LISTED).map(|one| format!("{} is {}", one.address, one.state.as_str()));

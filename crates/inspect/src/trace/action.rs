@@ -17,7 +17,7 @@ use super::explanation::{
 };
 use super::matching::RuleMatch;
 use super::query::RequestQuery;
-use super::{extension_filters, guards, ingress_filters, policy_filters, security_filters};
+use super::{endpoint_picker, extension_filters, guards, ingress_filters, policy_filters, security_filters};
 use crate::effective_policies::PolicyView;
 
 /// The host and path of a request, before the router's step.
@@ -126,7 +126,8 @@ pub(super) fn record_if_no_backend_serves(explanation: &mut Explanation) {
     if weighted().any(|backend| backend.status.is_none()) {
         return;
     }
-    let lacks_endpoints = weighted().any(|backend| backend.reason == Some(Reason::NoEndpoint.as_str()));
+    let transient = [Reason::NoEndpoint, Reason::PickerFailed].map(|reason| Some(reason.as_str()));
+    let lacks_endpoints = weighted().any(|backend| transient.contains(&backend.reason));
     let heaviest = weighted().rev().max_by_key(|backend| backend.weight).cloned();
     if let Some(BackendView { status: Some(status), reason: Some(reason), message, .. }) = heaviest {
         respond(explanation, status, reason, &message.unwrap_or_default());
@@ -162,22 +163,27 @@ fn view(
         Target::Cluster(_) if !endpoints.iter().any(|endpoint| endpoint.used) => {
             Some((503, Reason::NoEndpoint.as_str(), "it has no available endpoint".to_owned()))
         }
-        Target::Cluster(_) => None,
+        Target::Cluster(_) => endpoint_picker::failure(model, backend),
     };
     let (status, reason, message) = local_reply
         .map_or((None, None, None), |(status, reason, message)| (Some(status), Some(reason), Some(message)));
     let (host, path) = url.forwarded(chain, query);
+    let filter_view = |filter: &&Filter| match filter {
+        Filter::EndpointPicker(picker) => FilterView::EndpointPicker(endpoint_picker::view_in(model, picker)),
+        other => url.view(other, query),
+    };
     BackendView {
         object: Object::of(&backend.origin),
         port: backend.port,
         weight: backend.weight,
         fallback: backend.is_fallback,
+        fallback_level: backend.fallback_level,
         share: if backend.is_fallback {
             0.0
         } else {
             f64::from(backend.weight) * 100.0 / (total.max(1) as f64)
         },
-        filters: url.views(&chain.backend, query),
+        filters: chain.backend.iter().map(filter_view).collect(),
         host,
         path,
         endpoints,
@@ -279,6 +285,8 @@ impl Url<'_> {
             }
             Filter::Lua(filter) => FilterView::Lua { summary: extension_filters::lua(filter) },
             Filter::ExtProc(filter) => FilterView::ExtProc { summary: extension_filters::ext_proc(filter) },
+            Filter::EndpointPicker(picker) => FilterView::EndpointPicker(endpoint_picker::view(picker)),
+            Filter::GrpcJsonTranscoder(filter) => policy_filters::transcoder(filter),
             Filter::Wasm(filter) => FilterView::Wasm { summary: extension_filters::wasm(filter) },
             Filter::DynamicModule(filter) => {
                 FilterView::DynamicModule { summary: extension_filters::dynamic_module(filter) }
@@ -376,6 +384,7 @@ fn mirror_view(mirror: &Mirror) -> FilterView {
     FilterView::RequestMirror {
         object: Object::of(&mirror.origin),
         port: mirror.port,
+        host: mirror.host.as_ref().map(|host| host.as_str().to_owned()),
         share: f64::from(mirror.share.numerator) * 100.0 / f64::from(mirror.share.denominator.max(1)),
     }
 }
@@ -397,11 +406,12 @@ fn cors_view(cors: &Cors, query: &RequestQuery) -> CorsView {
     CorsView {
         allow_origins: match &cors.origins {
             Origins::Any => vec!["*".to_owned()],
-            Origins::Globs(globs) | Origins::LabelGlobs(globs) => {
+            Origins::Globs(globs) | Origins::LabelGlobs(globs) | Origins::GlobsAndRegexes { globs, .. } => {
                 globs.iter().map(|glob| glob.as_str().to_owned()).collect()
             }
             Origins::Matching(patterns) => patterns.iter().map(ToString::to_string).collect(),
         },
+        allow_origin_regexes: cors.origins.regexes().iter().map(|regex| regex.as_str().to_owned()).collect(),
         allow_credentials: cors.credentials,
         allow_methods: listed(&cors.methods, |method| method),
         allow_headers: listed(&cors.request_headers, |name| name.as_str()),

@@ -280,6 +280,9 @@ pub enum FilterView {
         object: Object,
         #[serde(skip_serializing_if = "Option::is_none")]
         port: Option<u16>,
+        /// The Host of the copies, if it is their own.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        host: Option<String>,
         /// The percentage of requests that are mirrored.
         share: f64,
     },
@@ -348,15 +351,46 @@ pub enum FilterView {
     ExtProc {
         summary: String,
     },
+    EndpointPicker(PickerView),
     Wasm {
         summary: String,
     },
     DynamicModule {
         summary: String,
     },
+    GrpcJsonTranscoder {
+        summary: String,
+    },
     Authorization {
         summary: String,
     },
+}
+
+/// The endpoint picker of an InferencePool.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PickerView {
+    /// Its Service.
+    pub object: Object,
+    /// The port of the Service.
+    pub port: u16,
+    /// Whether the proxy chooses the endpoint when the picker fails.
+    pub fail_open: bool,
+    /// How it is reached. `None` where the filter is described apart from its backend.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls: Option<PickerTls>,
+}
+
+/// How the connections to an endpoint picker are protected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum PickerTls {
+    /// Not at all.
+    Plaintext,
+    /// By TLS, with any certificate.
+    Unverified,
+    /// By TLS, with the certificate that a BackendTLSPolicy expects.
+    Verified,
 }
 
 /// A CORS policy.
@@ -365,6 +399,9 @@ pub enum FilterView {
 pub struct CorsView {
     /// The allowed origins, or `*`.
     pub allow_origins: Vec<String>,
+    /// The regular expressions for further allowed origins.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub allow_origin_regexes: Vec<String>,
     /// Whether requests may carry credentials.
     pub allow_credentials: bool,
     /// The allowed methods, or `*`.
@@ -447,6 +484,9 @@ pub struct BackendView {
     /// Whether it gets requests only while the other backends are unhealthy.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub fallback: bool,
+    /// The number of levels of fallbacks that precede it.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub fallback_level: u8,
     /// Its percentage of the requests.
     pub share: f64,
     /// The reference's own filters.
@@ -659,7 +699,21 @@ impl Object {
     }
 }
 
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(number: &u8) -> bool {
+    *number == 0
+}
+
 impl BackendView {
+    /// Its role, if it is a fallback: `fallback`, then `fallback 2` and so on.
+    #[must_use]
+    pub fn fallback_label(&self) -> Option<String> {
+        self.fallback.then(|| match self.fallback_level {
+            0 => "fallback".to_owned(),
+            level => format!("fallback {}", u16::from(level) + 1),
+        })
+    }
+
     /// Whether the reference is invalid, so that its share of the requests gets an error.
     pub(crate) fn is_invalid(&self) -> bool {
         self.reason.is_some_and(|reason| reason != Reason::NoEndpoint.as_str())

@@ -4,8 +4,8 @@ use std::fmt::{self, Display};
 
 use super::candidates::MatchView;
 use super::explanation::{
-    Change, CorsView, Explanation, FilterView, HeadersView, ListenerView, Object, Outcome, RetryView,
-    RuleView,
+    Change, CorsView, Explanation, FilterView, HeadersView, ListenerView, Object, Outcome, PickerTls,
+    PickerView, RetryView, RuleView,
 };
 
 impl Explanation {
@@ -108,9 +108,10 @@ pub(crate) fn filter(filter: &FilterView) -> String {
             let changes: Vec<_> = change("host", host).into_iter().chain(change("path", path)).collect();
             format!("rewrite: {}", changes.join(", "))
         }
-        FilterView::RequestMirror { object: mirror, port, share } => {
+        FilterView::RequestMirror { object: mirror, port, host, share } => {
             let port = port.map(|port| format!(":{port}")).unwrap_or_default();
-            format!("mirror {}% to {}{port}", (share * 10.0).round() / 10.0, object(mirror))
+            let host = host.as_ref().map(|host| format!(" as {host}")).unwrap_or_default();
+            format!("mirror {}% to {}{port}{host}", (share * 10.0).round() / 10.0, object(mirror))
         }
         FilterView::ExternalAuth { object: service, port, path } => {
             let port = port.map(|port| format!(":{port}")).unwrap_or_default();
@@ -120,6 +121,7 @@ pub(crate) fn filter(filter: &FilterView) -> String {
             }
         }
         FilterView::Cors(cors) => cors_text(cors),
+        FilterView::EndpointPicker(picker) => picker_text(picker),
         FilterView::RequestBuffer { limit } => format!("buffer the request body, up to {limit} bytes"),
         FilterView::ResponseOverride { summary }
         | FilterView::FaultInjection { summary }
@@ -139,6 +141,7 @@ pub(crate) fn filter(filter: &FilterView) -> String {
         | FilterView::Lua { summary }
         | FilterView::ExtProc { summary }
         | FilterView::Wasm { summary }
+        | FilterView::GrpcJsonTranscoder { summary }
         | FilterView::DynamicModule { summary }
         | FilterView::Authorization { summary } => summary.clone(),
         FilterView::Compression { codings, min_length } => {
@@ -147,8 +150,24 @@ pub(crate) fn filter(filter: &FilterView) -> String {
     }
 }
 
+fn picker_text(picker: &PickerView) -> String {
+    let tls = match picker.tls {
+        Some(PickerTls::Plaintext) => " (plaintext)",
+        Some(PickerTls::Unverified) => " (TLS, not verified)",
+        Some(PickerTls::Verified) => " (TLS)",
+        None => "",
+    };
+    let on_failure = if picker.fail_open { "the proxy chooses" } else { "so does the request" };
+    let service = object(&picker.object);
+    format!(
+        "the endpoint picker {service}:{}{tls} chooses the endpoint; if it fails, {on_failure}",
+        picker.port
+    )
+}
+
 fn cors_text(cors: &CorsView) -> String {
-    let origins = cors.allow_origins.join(", ");
+    let regexes = cors.allow_origin_regexes.iter().map(|regex| format!("origins that match {regex}"));
+    let origins = cors.allow_origins.iter().cloned().chain(regexes).collect::<Vec<_>>().join(", ");
     let credentials = if cors.allow_credentials { " with credentials" } else { "" };
     let verdict = match cors.origin_allowed {
         Some(true) => "; the request's origin is allowed",

@@ -8,6 +8,7 @@ mod backend_tls_policy;
 mod backend_traffic_policy;
 mod client_traffic_policy;
 mod gateway;
+mod inference_pool;
 mod ingress;
 mod listener;
 mod listener_set;
@@ -44,6 +45,7 @@ pub(crate) fn admitted_outcome(view: &View<'_>, key: &ObjectKey, losses: Option<
         Kind::ReferenceGrant => reference_grant::outcome(view, key),
         Kind::Backend => backend::outcome(view, key),
         Kind::XBackend => xbackend::outcome(view, key),
+        Kind::InferencePool => inference_pool::outcome(view, key),
         Kind::XBackendTrafficPolicy => xbackend_traffic_policy::outcome(view, key),
         Kind::HttpRouteFilter => http_route_filter::outcome(view, key),
         Kind::EnvoyProxy => envoy_proxy::outcome(view, key),

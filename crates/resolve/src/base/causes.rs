@@ -420,6 +420,9 @@ causes! {
     PATCH_NOT_NEEDED = "PC0498" Info "NotEnforced",
         "an EnvoyPatchPolicy asks only for what the native proxy does anyway",
         "remove the policy, unless Envoy serves these resources too";
+    BACKEND_POLICY_NOT_MERGED = "PC0499" Warning "NotMerged",
+        "a BackendTrafficPolicy on a backend does not apply to some or all of its traffic",
+        "move the cluster settings of the route's or listener's policy to the policy of the backend or of the Gateway";
     // Backends and grants.
     BACKEND_NOT_FOUND = "PC0501" Error "BackendNotFound",
         "the backend does not exist",
@@ -493,6 +496,18 @@ causes! {
     POLICY_REF_NOT_PERMITTED = "PC0524" Error "Invalid",
         "no ReferenceGrant permits the policy's reference into another namespace, so the policy cannot be enforced",
         "create a ReferenceGrant in the referenced namespace";
+    PICKER_UNRESOLVED = "PC0540" Error "InvalidExtensionRef",
+        "the pool's endpoint picker cannot be used; its requests fail with 500, or with failureMode FailOpen go to any member",
+        "refer to a port of a Service in the pool's namespace; if a BackendTLSPolicy targets that Service, see its conditions";
+    PICKER_NOT_VERIFIED = "PC0541" Info "",
+        "the endpoint picker is reached by TLS, but its certificate is not verified",
+        "to verify it, attach a BackendTLSPolicy to the picker's Service; for a picker without TLS, set appProtocol: kubernetes.io/h2c on the Service's port";
+    POOL_WITHOUT_PICKER = "PC0542" Info "",
+        "the pool has no endpoint picker, so the proxy balances its members like the endpoints of a Service",
+        "to choose members by their load and their caches, set endpointPickerRef";
+    PICKER_TAKES_PRECEDENCE = "PC0543" Warning "",
+        "a setting does not apply, because an endpoint picker chooses the endpoint",
+        "remove the setting, or give the pool a rule of its own that does not have it";
     RULE_RETRIES_LIMITED = "PC0560" Warning "",
         "the rule asks for more retries than a request may have, so it gets the maximum",
         "lower retry.attempts";

@@ -23,7 +23,7 @@ pub enum Status {
     Gateway(GatewayStatus),
     /// Of a ListenerSet.
     ListenerSet(ListenerSetStatus),
-    /// Of a route of any kind, with an entry for each managed parent.
+    /// Of a route of any kind or an InferencePool, with an entry for each managed parent.
     Route(RouteStatus),
     /// Of a policy or an XBackend, with an entry for each managed ancestor.
     Policy(PolicyStatus),

@@ -12,11 +12,13 @@ use portcullis_api::gateway_class::GatewayClass;
 use portcullis_api::grpc_route::GrpcRoute;
 use portcullis_api::http_route::HttpRoute;
 use portcullis_api::http_route_filter::HttpRouteFilter;
+use portcullis_api::inference_pool::{InferencePool, PoolSelector};
 use portcullis_api::ingress::{Ingress, IngressClass};
 use portcullis_api::k8s_openapi::api::certificates::v1::ClusterTrustBundle;
 use portcullis_api::k8s_openapi::api::core::v1::{ConfigMap, Namespace, Service};
 use portcullis_api::k8s_openapi::api::discovery::v1::EndpointSlice;
 use portcullis_api::listener_set::ListenerSet;
+use portcullis_api::pod::Pod;
 use portcullis_api::policy::BackendTrafficPolicy;
 use portcullis_api::reference_grant::ReferenceGrant;
 use portcullis_api::secret::Secret;
@@ -120,6 +122,8 @@ impl<'a> View<'a> {
         xbackend_traffic_policy: XBackendTrafficPolicy;
         http_route_filter: HttpRouteFilter;
         envoy_proxy: EnvoyProxy;
+        inference_pool: InferencePool;
+        pod: Pod;
         service: Service;
         endpoint_slice: EndpointSlice;
         secret: Secret;
@@ -226,6 +230,15 @@ impl<'a> View<'a> {
     /// The objects of a kind in a namespace.
     pub(crate) fn in_namespace(&self, kind: Kind, namespace: &Arc<str>) -> Vec<ObjectKey> {
         self.bucket(Bucket::in_namespace(kind, Arc::clone(namespace)))
+    }
+
+    /// The Pods of a namespace that a selector matches.
+    pub(crate) fn selected_pods(&self, namespace: &str, selector: &PoolSelector) -> Vec<Arc<Pod>> {
+        // The bucket of any one label has them all, so only the smallest is read.
+        let buckets = selector.labels().map(|(name, value)| Bucket::pods_with_label(namespace, name, value));
+        let Some(smallest) = buckets.min_by_key(|bucket| self.store.count(bucket)) else { return Vec::new() };
+        let candidates = self.bucket(smallest).into_iter().filter_map(|key| self.pod(&key));
+        candidates.filter(|pod| selector.labels().all(|(name, value)| pod.has_label(name, value))).collect()
     }
 
     /// The result of binding an address and port, in a fleet or on this machine.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{Cluster, ClusterKey, HostPattern};
+use portcullis_model::{Cluster, ClusterKey, HostPattern, Origin};
 
 use crate::attachment::policy_hierarchy::{
     AppliedPolicy, AttachedPolicy, listener_policies, section_policies,
@@ -20,9 +20,20 @@ pub(crate) struct PolicyEffects {
     /// The clusters that have settings from a policy.
     pub(crate) clusters: BTreeMap<ClusterKey, Arc<Cluster>>,
     pub(crate) skipped_checks: BTreeSet<ObjectKey>,
+    pub(crate) backend_policies: BTreeSet<BackendPolicyUse>,
     /// What a Service parent cannot serve.
     pub(crate) mesh_findings: Vec<Finding>,
+    /// The settings that give way to an endpoint picker.
+    pub(crate) picker_findings: Vec<Finding>,
     pub(crate) has_applied: bool,
+}
+
+/// A rule forwards to a backend that has a BackendTrafficPolicy of its own.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct BackendPolicyUse {
+    pub(crate) backend: Origin,
+    /// Whether the rule has other cluster settings, which take precedence.
+    pub(crate) is_overridden: bool,
 }
 
 /// A route on one of its listeners.

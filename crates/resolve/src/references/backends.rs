@@ -4,6 +4,7 @@ mod endpoints;
 mod external;
 mod groups;
 mod hints;
+mod inference_pool;
 mod protocols;
 mod routing;
 mod service_cluster;
@@ -19,8 +20,8 @@ use portcullis_api::port::PortNumber;
 use portcullis_api::references::BackendRef;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
-    Cluster, ClusterKey, EndpointsKey, FailureReason, Origin, SessionPersistence, TrafficPolicy,
-    UpstreamProtocol, UpstreamTls, WeightedBackend,
+    Cluster, ClusterKey, EndpointPicker, EndpointsKey, FailureReason, Origin, SessionPersistence,
+    TrafficPolicy, UpstreamProtocol, UpstreamTls, WeightedBackend,
 };
 
 use crate::base::causes::{
@@ -37,6 +38,7 @@ use crate::references::grants::{Referrer, is_exempt, is_waived_in_mesh, permits}
 pub(crate) use endpoints::{EndpointsOf, is_address_allowed, may_reach_blocked_addresses};
 pub(crate) use external::{describe_address, has_only_blocked_addresses};
 pub(crate) use groups::{can_group, group_cluster};
+pub(crate) use inference_pool::{BlockedMembers, PickerOf};
 pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};
 pub(crate) use service_cluster::ServiceCluster;
 pub(crate) use services::{cannot_check_l4_names, ingress_port};
@@ -46,7 +48,7 @@ pub(crate) use url_hosts::external_name_endpoints;
 pub(crate) use xbackend::{ResolvedXBackend, XBackendOf};
 
 /// The kinds that a backendRef may name.
-const BACKEND_KINDS: [Kind; 3] = [Kind::Service, Kind::Backend, Kind::XBackend];
+const BACKEND_KINDS: [Kind; 4] = [Kind::Service, Kind::Backend, Kind::XBackend, Kind::InferencePool];
 
 /// A usable backend, with the settings that belong to the rules that use it rather than to its cluster.
 #[derive(Clone, Debug, PartialEq)]
@@ -55,6 +57,7 @@ pub(crate) struct ResolvedBackend {
     pub(crate) is_fallback: bool,
     pub(crate) is_dynamic_resolver: bool,
     pub(crate) session: Option<Arc<SessionPersistence>>,
+    pub(crate) picker: Option<Box<EndpointPicker>>,
 }
 
 /// Why a backendRef cannot be used. Its share of the traffic fails.
@@ -76,7 +79,7 @@ impl UnresolvedBackend {
     }
 }
 
-/// The error for a Backend or XBackend that the store does not have.
+/// The error for a Backend, XBackend or InferencePool that the store does not have.
 fn missing(view: &View<'_>, key: &ObjectKey) -> UnresolvedBackend {
     let problem = if view.admission_error(key).is_some() { "is invalid" } else { absence(view, key) };
     UnresolvedBackend::new(
@@ -101,7 +104,7 @@ pub(crate) fn resolve_as(
     reference: &BackendRef,
     route_protocol: RouteProtocol,
 ) -> (Origin, Result<ClusterKey, UnresolvedBackend>) {
-    let (origin, resolved) = resolve_backend(view, route, reference, route_protocol);
+    let (origin, resolved) = resolve_for(Purpose::Service, view, route, reference, route_protocol);
     // A client must choose neither the host nor the verified name of an authorization service, a mirror or a collector.
     let cluster = resolved.and_then(|backend| {
         if backend.is_dynamic_resolver {
@@ -117,9 +120,27 @@ pub(crate) fn resolve_as(
 }
 
 /// Resolves a rule's backendRef. Returns the referenced object, even if it does not exist, and the backend.
-///
-/// The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target.
 pub(crate) fn resolve_backend(
+    view: &View<'_>,
+    route: &ObjectKey,
+    reference: &BackendRef,
+    route_protocol: RouteProtocol,
+) -> (Origin, Result<ResolvedBackend, UnresolvedBackend>) {
+    resolve_for(Purpose::Forwarding, view, route, reference, route_protocol)
+}
+
+/// What a backend is referred to for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    /// A rule forwards its traffic there.
+    Forwarding,
+    /// A filter or the proxy itself calls it.
+    Service,
+}
+
+/// The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target.
+fn resolve_for(
+    purpose: Purpose,
     view: &View<'_>,
     route: &ObjectKey,
     reference: &BackendRef,
@@ -144,6 +165,11 @@ pub(crate) fn resolve_backend(
         let message = format!("{kind} {namespace}/{name} {}", unknown_kind(group, kind));
         return (backend_origin, Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_KIND, message)));
     };
+    if backend_kind == Kind::InferencePool && !(purpose == Purpose::Forwarding && route_protocol.is_http()) {
+        let message =
+            format!("{kind} {namespace}/{name} can only be a backend of an HTTPRoute or GRPCRoute rule");
+        return (backend_origin, Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_KIND, message)));
+    }
     let object = ObjectKey::new(backend_kind, namespace, reference.name.shared());
     let port = reference.port.map(PortNumber::get);
     (backend_origin, (*view.get(&ResolvedBackendOf { object, port, route_protocol })).clone())
@@ -186,6 +212,7 @@ impl Query for ResolvedBackendOf {
                 let (port, protocol) = services::resolve(view, object, *port, *route_protocol)?;
                 (port, (protocol, None))
             }
+            Kind::InferencePool => (0, (inference_pool::resolve(view, object, *route_protocol)?, None)),
             Kind::XBackend => (0, xbackend::resolve(view, object, *route_protocol)?),
             _ => (0, (external::resolve(view, object, *route_protocol)?, None)),
         };
@@ -195,8 +222,17 @@ impl Query for ResolvedBackendOf {
             is_fallback: view.backend(object).is_some_and(|backend| backend.spec.fallback == Some(true)),
             is_dynamic_resolver: external::is_dynamic_resolver(view, object),
             session: session.or_else(|| traffic_policy::policy_of(view, object)?.session.clone()),
+            picker: picker_of(view, object).map(Box::new),
         })
     }
+}
+
+/// The endpoint picker that chooses among a backend's endpoints, if there is one.
+fn picker_of(view: &View<'_>, backend: &ObjectKey) -> Option<EndpointPicker> {
+    if backend.kind != Kind::InferencePool {
+        return None;
+    }
+    view.get(&PickerOf { pool: backend.clone() }).filter().cloned()
 }
 
 /// Query: a cluster's connection settings. For a variant, those of the plain cluster that it is derived from;
@@ -216,10 +252,9 @@ impl Query for ClusterOf {
             |member| ClusterKey::new(member, self.key.protocol),
         );
         if plain != self.key {
-            return Arc::new(Cluster {
-                key: self.key.clone(),
-                ..Cluster::clone(&view.get(&ClusterOf { key: plain }))
-            });
+            let plain = Cluster::clone(&view.get(&ClusterOf { key: plain }));
+            let tls = plain.tls.or_else(|| inference_pool::unverified_tls(&self.key));
+            return Arc::new(Cluster { key: self.key.clone(), tls, ..plain });
         }
         let mut cluster = Cluster::new(self.key.clone(), url_hosts::tls(&self.key.endpoints.origin));
         let Some(backend) = backend_key(&self.key.endpoints.origin) else { return Arc::new(cluster) };
@@ -231,6 +266,9 @@ impl Query for ClusterOf {
         {
             cluster.policy =
                 Arc::new(TrafficPolicy { retry_budget: Some(budget), ..TrafficPolicy::default() });
+        }
+        if picker_of(view, &backend).is_some() {
+            Arc::make_mut(&mut cluster.policy).is_picked = true;
         }
         Arc::new(cluster)
     }

@@ -15,8 +15,9 @@ use portcullis_api::listener::Listener;
 use portcullis_api::names::SectionName;
 use portcullis_api::policy::PolicySpec;
 use portcullis_api::references::{LocalObjectRef, PolicyTargetRef};
-use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 
+use crate::base::causes::POLICY_NO_TARGET;
 use crate::base::finding::Finding;
 use crate::base::memo::{Barrier, Query};
 use crate::base::route_kinds::rule_names;
@@ -34,9 +35,17 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// A Backend or XBackend has no named ports, so any section of it means the whole object.
+    /// A Backend, XBackend or InferencePool has no named ports, so any section of it means the whole object.
     pub(crate) fn new(object: ObjectKey, section: Option<Arc<str>>) -> Target {
-        Target { section: section.filter(|_| !matches!(object.kind, Kind::Backend | Kind::XBackend)), object }
+        Target {
+            section: section
+                .filter(|_| !matches!(object.kind, Kind::Backend | Kind::XBackend | Kind::InferencePool)),
+            object,
+        }
+    }
+
+    pub(crate) fn is_backend(&self) -> bool {
+        is_backend(self.object.kind)
     }
 
     /// Whether it is the whole object, or the section with this name.
@@ -68,6 +77,10 @@ impl Target {
         let object = ObjectKey::new(kind, &policy.namespace, reference.name.shared());
         Target::new(object, reference.section_name.as_ref().map(SectionName::shared))
     }
+}
+
+fn is_backend(kind: Kind) -> bool {
+    matches!(kind, Kind::Service | Kind::Backend | Kind::XBackend)
 }
 
 impl fmt::Display for Target {
@@ -151,6 +164,23 @@ pub(crate) fn all_targets(view: &View<'_>, policy: &ObjectKey) -> BTreeSet<Targe
         }
     }
     targets
+}
+
+/// The warnings about the targets that a BackendTrafficPolicy may have, but never attaches to.
+pub(crate) fn unsupported_targets(view: &View<'_>, policy: &ObjectKey) -> Vec<Finding> {
+    let Some(policy) = view.backend_traffic_policy(policy) else { return Vec::new() };
+    let warning =
+        |field, message| Finding::new(&POLICY_NO_TARGET, FieldPath::of("spec").field(field), message);
+    let targets = &policy.spec.targets;
+    let mut warnings = Vec::new();
+    if targets.references().any(|reference| reference.kind.as_str() == "ServiceImport") {
+        warnings.push(warning("targetRefs", "a ServiceImport is not a supported kind of backend"));
+    }
+    let backend_kinds = ["Service", "ServiceImport", "Backend"];
+    if targets.target_selectors.iter().any(|selector| backend_kinds.contains(&selector.kind.as_str())) {
+        warnings.push(warning("targetSelectors", "backends cannot be selected: name them in targetRefs"));
+    }
+    warnings
 }
 
 /// The warnings about a policy's selectors that select nothing, or that lack a ReferenceGrant.

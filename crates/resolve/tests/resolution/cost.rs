@@ -307,3 +307,30 @@ fn editing_one_of_2500_listener_sets_reruns_few_queries() {
     println!("{queries_per_edit} queries run again");
     assert!(queries_per_edit <= 24, "{queries_per_edit} queries run again");
 }
+
+/// A member's change reruns only its pool's endpoints, and another Pod's change nothing.
+#[test]
+fn a_changed_pod_translates_no_route() {
+    let pod =
+        |name: &str, app: &str, address: &str| json!({"Pod": name, "labels": {"app": app}, "podIP": address});
+    let reference = json!({"group": "inference.networking.k8s.io", "kind": "InferencePool", "name": "pool"});
+    let objects = json!([
+        {"Gateway": "gw", "listeners": [{"name": "web", "port": 80, "protocol": "HTTP"}]},
+        {"InferencePool": "pool", "selector": {"matchLabels": {"app": "llm"}}, "targetPorts": [{"number": 8000}]},
+        {"HTTPRoute": "r", "parentRefs": [{"name": "gw"}], "rules": [{"backendRefs": [reference]}]},
+        pod("member", "llm", "10.1.0.1"),
+        pod("other", "web", "10.1.0.2"),
+    ]);
+    let changes = |objects| given::changes(&objects, &json!(null), &[]).unwrap();
+    let mut store = Store::new();
+    store.apply(given::defaults().into_iter().chain(changes(objects)));
+    let mut resolver = Resolver::new(Engine::native_from_files(), &store);
+    for (name, app, expected) in
+        [("member", "llm", 1), ("new", "llm", 1), ("other", "web", 0), ("more", "web", 0)]
+    {
+        let before = resolver.runs();
+        let changed = store.apply(changes(json!([pod(name, app, "10.1.0.3")])));
+        resolver.update(&store, &changed);
+        assert_eq!(resolver.runs() - before, expected, "{name}");
+    }
+}

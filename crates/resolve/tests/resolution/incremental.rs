@@ -54,10 +54,12 @@ fn an_update_equals_a_rebuild() {
     let mesh_edits = prop::collection::vec(universe::edit_with_mesh(), 1..EDITS);
     let namespace_edits = prop::collection::vec(universe::edit_with_watched_namespaces(), 1..EDITS);
     let owner_edits = prop::collection::vec(universe::edit_with_host_owners(), 1..EDITS);
+    let pool_edits = prop::collection::vec(universe::edit_with_pools(), 1..EDITS);
     let result = runner_for(runs)
         .run(&(edits, kind.clone()), check)
         .and_then(|()| runner_for(runs / 3).run(&(acme_edits, kind.clone()), check))
         .and_then(|()| runner_for(runs / 4).run(&(owner_edits, kind.clone()), check))
+        .and_then(|()| runner_for(runs / 4).run(&(pool_edits, kind.clone()), check))
         .and_then(|()| runner_for(runs / 4).run(&(ingress_edits, kind), check))
         .and_then(|()| runner_for(runs / 8).run(&(namespace_edits, Just(1)), check))
         .and_then(|()| runner_for(runs / 4).run(&(mesh_edits, Just(6)), check));

@@ -333,6 +333,20 @@ fn optional_parts_can_be_replaced() {
     );
 }
 
+#[test]
+fn the_permissions_for_inference_pools_can_be_left_out() {
+    if !portcullis_golang::is_usable() {
+        return;
+    }
+    let mentions = |values| {
+        let text = chart::render("portcullis", "portcullis", values).unwrap();
+        ["[inferencepools]", "[inferencepools/status]", "[pods]"].map(|resource| text.contains(resource))
+    };
+    assert_eq!(mentions("{dataPlane: embedded}"), [true; 3]);
+    assert_eq!(mentions("{dataPlane: embedded, inferencePools: null}"), [true; 3]);
+    assert_eq!(mentions("{dataPlane: embedded, inferencePools: false}"), [false; 3]);
+}
+
 /// An unknown or invalid value is rejected with its name.
 #[test]
 fn invalid_values_are_rejected() {

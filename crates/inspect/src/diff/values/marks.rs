@@ -53,6 +53,7 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("ExternalAuth", "port", LeftOut),
     ("ExtAuthOptions", "authority", LeftOut),
     ("ExternalProcessor", "authority", LeftOut),
+    ("EndpointPicker", "authority", LeftOut),
     ("Mirror", "port", LeftOut),
     // It matters only with a port offset, which is an option of the process.
     ("RuleOptions", "redirectHost", LeftOut),
@@ -93,6 +94,7 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("LuaScript", "source", Hidden("the Lua script", Either)),
     ("LuaScript", "context", Hidden("the Lua script", Inline)),
     ("ModuleCode", "sha256", Hidden("the code of a module, or where it is downloaded from", Inline)),
+    ("GrpcJsonTranscoder", "descriptorSet", Hidden("the descriptors of a gRPC-JSON transcoder", Object)),
     ("WasmModule", "config", Hidden("the configuration of a Wasm module", Inline)),
     ("DynamicModuleFilter", "config", Hidden(MODULE_CONFIGURATION, Inline)),
     ("LoadBalancerModule", "config", Hidden(MODULE_CONFIGURATION, Inline)),

@@ -207,7 +207,9 @@ impl Uses {
             if kind == Kind::SecurityPolicy && (is_within("targetRef") || is_within("targetRefs")) {
                 self.security_policies.push((referrer.key(), path.clone()));
             }
-            self.ports.extend(reference.get("port").and_then(Value::as_u64));
+            // A pool's reference to its picker has the number in an object.
+            self.ports
+                .extend(reference.pointer("/port/number").or(reference.get("port")).and_then(Value::as_u64));
             self.sections.extend(reference.get("sectionName").and_then(Value::as_str).map(str::to_owned));
         }
     }

@@ -82,7 +82,7 @@ impl MeshAdapter<'_> {
 
     fn filters(&mut self, filters: &mut Vec<Filter>, index: usize) {
         filters.retain_mut(|filter| match filter {
-            Filter::GlobalRateLimit(_) => false,
+            Filter::GlobalRateLimit(_) | Filter::EndpointPicker(_) => false,
             Filter::Mirror(mirror) => {
                 let cluster = self.cluster(&mirror.origin, &mirror.cluster, index, true);
                 cluster.map(|cluster| mirror.cluster = cluster).is_ok()

@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{Action, Cluster, ClusterKey, L4Route, Route, Rule, RuleOptions, Target};
+use portcullis_model::{
+    Action, Cluster, ClusterKey, L4Route, Route, Rule, RuleOptions, Target, WeightedBackend,
+};
 
 use super::header_operators;
 use super::mesh::MeshAdapter;
@@ -20,8 +22,8 @@ use crate::base::finding::Finding;
 use crate::base::memo::{Barrier, Query};
 use crate::base::recent::Recent;
 use crate::base::view::View;
-use crate::policy_kinds::backend_traffic::TrafficApplier;
-use crate::policy_kinds::route_place::{PolicyEffects, RoutePlace};
+use crate::policy_kinds::backend_traffic::{BackendPolicyApplier, TrafficApplier};
+use crate::policy_kinds::route_place::{BackendPolicyUse, PolicyEffects, RoutePlace};
 use crate::references::backends::ClusterOf;
 use crate::references::policy_targets::sections;
 
@@ -34,8 +36,11 @@ pub(crate) struct RouteVariants {
     pub(crate) clusters: Box<[Arc<Cluster>]>,
     /// The policies whose active health check is left out for one of its backends.
     pub(crate) skipped_checks: BTreeSet<ObjectKey>,
+    pub(crate) backend_policies: BTreeSet<BackendPolicyUse>,
     /// What its Service parents cannot serve.
     pub(crate) mesh_findings: Box<[Finding]>,
+    /// The settings of its policies that give way to an endpoint picker.
+    pub(crate) picker_findings: Box<[Finding]>,
 }
 
 impl RouteVariants {
@@ -75,7 +80,14 @@ impl RouteVariants {
             }
         }
         by_listener.shrink_to_fit();
-        let PolicyEffects { clusters: variants, skipped_checks, mesh_findings, has_applied: true } = effects
+        let PolicyEffects {
+            clusters: variants,
+            skipped_checks,
+            backend_policies,
+            mesh_findings,
+            picker_findings,
+            has_applied: true,
+        } = effects
         else {
             return None;
         };
@@ -89,7 +101,9 @@ impl RouteVariants {
             by_listener,
             clusters: keys.into_iter().map(cluster).collect(),
             skipped_checks,
+            backend_policies,
             mesh_findings: mesh_findings.into(),
+            picker_findings: picker_findings.into(),
         }))
     }
 
@@ -185,7 +199,8 @@ impl RoutePlace<'_> {
     fn rule(&self, rule: &Arc<Rule>, kinds: &[Kind], effects: &mut PolicyEffects) -> Arc<Rule> {
         let applied = |kind: &Kind| self.policies(*kind, rule.id.name.as_ref()).applied(self.view);
         let mut policies: Vec<AppliedPolicy> = kinds.iter().filter_map(applied).collect();
-        if policies.is_empty() {
+        let mut of_backends = self.backend_policies(kinds, rule.backends());
+        if policies.is_empty() && of_backends.is_none() {
             return Arc::clone(rule);
         }
         effects.has_applied = true;
@@ -200,8 +215,14 @@ impl RoutePlace<'_> {
             }
             Some(_) => FilterApplier { place: self, effects }.rule(&mut rule, &policies),
         }
+        if let Some(of_backends) = &mut of_backends {
+            of_backends.rule(&mut rule, traffic.as_ref(), effects);
+        }
         if let Some(applied) = traffic {
             rule = TrafficApplier { place: self, effects }.rule(rule, applied);
+        }
+        if let Some(of_backends) = of_backends {
+            of_backends.record(&mut Arc::make_mut(rule.options.get_or_insert_default()).effective_policy);
         }
         // These come from the route or the Ingress itself.
         if let Some((own, options)) = own_options.zip(rule.options.as_mut()) {
@@ -222,11 +243,28 @@ impl RoutePlace<'_> {
         Arc::new(rule)
     }
 
+    fn backend_policies(
+        &self,
+        kinds: &[Kind],
+        backends: &[WeightedBackend],
+    ) -> Option<BackendPolicyApplier<'_>> {
+        if kinds.contains(&Kind::BackendTrafficPolicy) {
+            BackendPolicyApplier::new(self, backends)
+        } else {
+            None
+        }
+    }
+
     /// Only the first rule of an L4 route is served.
     fn l4_route(&self, route: &Arc<L4Route>, kinds: &[Kind], effects: &mut PolicyEffects) -> Arc<L4Route> {
         let rule =
             self.view.object(self.route).and_then(|route| sections(route).into_iter().next().flatten());
         let mut route = Arc::clone(route);
+        let mut of_backends = self.backend_policies(kinds, &route.backends);
+        if let Some(of_backends) = &mut of_backends {
+            let of_rule = self.policies(Kind::BackendTrafficPolicy, rule.as_ref()).applied(self.view);
+            of_backends.l4_route(Arc::make_mut(&mut route), of_rule.as_ref(), effects);
+        }
         for kind in kinds {
             let policies = self.policies(*kind, rule.as_ref());
             let Some(applied) = policies.applied(self.view) else { continue };
@@ -245,6 +283,9 @@ impl RoutePlace<'_> {
                 }
                 _ => FilterApplier { place: self, effects }.l4_route(route, &applied, &policies),
             }
+        }
+        if let Some(of_backends) = of_backends {
+            of_backends.record(&mut Arc::make_mut(&mut route).effective_policy);
         }
         route
     }

@@ -46,12 +46,13 @@ pub(super) fn reported_kinds() -> impl Iterator<Item = Kind> {
 
 const PARENT_KINDS: [Kind; 3] = [Kind::GatewayClass, Kind::Gateway, Kind::ListenerSet];
 
-const OTHER_KINDS: [Kind; 15] = [
+const OTHER_KINDS: [Kind; 16] = [
     Kind::ReferenceGrant,
     Kind::IngressClass,
     Kind::BackendTlsPolicy,
     Kind::Backend,
     Kind::XBackend,
+    Kind::InferencePool,
     Kind::XBackendTrafficPolicy,
     Kind::HttpRouteFilter,
     Kind::EnvoyProxy,

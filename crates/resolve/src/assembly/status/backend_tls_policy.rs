@@ -46,7 +46,10 @@ fn target_errors(view: &View<'_>, policy: &ObjectKey, references: &[PolicyTarget
             Some(target) => check_target_exists(view, &target).or_else(|| conflict(view, policy, &target)),
             None => Some((
                 &POLICY_TARGET_NOT_FOUND,
-                format!("{} {} is not a Service, Backend or XBackend", reference.kind, reference.name),
+                format!(
+                    "{} {} is not a Service, Backend, XBackend or InferencePool",
+                    reference.kind, reference.name
+                ),
             )),
         };
         error.map(|(cause, message)| Finding::new(cause, path.index(index), message))

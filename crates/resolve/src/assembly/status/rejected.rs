@@ -39,6 +39,10 @@ pub(crate) fn rejected_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
             let conditions = rejection_conditions(error, &[(condition::ACCEPTED, "Invalid")]);
             Some(Status::Policy(policy_attachment::xbackend_status(view, key, &conditions)))
         }
+        Kind::InferencePool => {
+            let conditions = rejection_conditions(error, &[(condition::ACCEPTED, "Invalid")]);
+            Some(Status::Route(policy_attachment::pool_status(view, key, &conditions)))
+        }
         Kind::BackendTlsPolicy | Kind::XBackendTrafficPolicy | Kind::XTelemetryPolicy => {
             let conditions = rejection_conditions(error, &[(condition::ACCEPTED, "Invalid")]);
             let status = policy_attachment::enforced_status(view, key, &conditions);

@@ -75,6 +75,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>)
     findings.extend(header_operators::findings(&resolved_route.route, attachments, view.engine()));
     findings.extend(engine_errors);
     findings.extend(resolved_route.findings.iter().chain(mesh_findings).cloned());
+    findings.extend(variants.iter().flat_map(|variants| &variants.picker_findings).cloned());
     let termination = attachments.iter().find_map(|parent| termination_error(view, parent, resolved_route));
     findings.extend(termination.cloned());
     findings.extend(lost.findings(None));

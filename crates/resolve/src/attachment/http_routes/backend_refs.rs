@@ -1,12 +1,14 @@
 //! Resolves the backendRefs of an HTTPRoute or GRPCRoute rule, with their filters, sessions and fallback.
 
+use std::collections::BTreeSet;
+
 use portcullis_api::http_route::{HttpBackendRef, HttpRouteRule};
 use portcullis_api::port::PortNumber;
-use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{Failure, FailureReason, Filter, Target, WeightedBackend};
 
 use super::rules::ResolvedRule;
-use crate::base::causes::{DYNAMIC_RESOLVER_MISUSED, FALLBACK_LIMITED};
+use crate::base::causes::{DYNAMIC_RESOLVER_MISUSED, FALLBACK_LIMITED, PICKER_TAKES_PRECEDENCE};
 use crate::base::finding::{Finding, messages};
 use crate::base::route_kinds::RouteProtocol;
 use crate::base::view::View;
@@ -24,20 +26,24 @@ pub(super) struct BackendReader<'a> {
 impl BackendReader<'_> {
     pub(super) fn read(&self, resolved_rule: &mut ResolvedRule) -> Vec<WeightedBackend> {
         let references = self.rule.backend_refs.iter().enumerate();
-        let mut backends: Vec<WeightedBackend> = references
+        let (mut backends, priorities): (Vec<WeightedBackend>, Vec<u32>) = references
             .map(|(index, reference)| self.read_one(reference, self.path.index(index), resolved_rule))
-            .collect();
-        backends::promote_sole_fallbacks(&mut backends);
+            .unzip();
+        assign_levels(&mut backends, &priorities);
+        if has_picker(&backends) {
+            self.disable_fallbacks(&mut backends, resolved_rule);
+        }
         resolved_rule.notes.extend(self.fallback_limit(&backends));
         backends
     }
 
+    /// The backend, and its priority.
     fn read_one(
         &self,
         reference: &HttpBackendRef,
         path: FieldPath,
         resolved_rule: &mut ResolvedRule,
-    ) -> WeightedBackend {
+    ) -> (WeightedBackend, u32) {
         let mut filters = Filters::resolve(
             self.view,
             self.route,
@@ -49,6 +55,7 @@ impl BackendReader<'_> {
         let (origin, resolved) =
             backends::resolve_backend(self.view, self.route, &reference.into(), protocol);
         let is_fallback = resolved.as_ref().is_ok_and(|backend| backend.is_fallback);
+        let priority = filters.priorities.first().copied().unwrap_or(is_fallback.into());
         let target = match resolved {
             Ok(backend) if backend.is_dynamic_resolver && self.rule.backend_refs.len() > 1 => {
                 let message =
@@ -60,6 +67,7 @@ impl BackendReader<'_> {
                 // The rule's own session persistence takes precedence.
                 let session = backend.session.as_deref().filter(|_| self.rule.session_persistence.is_none());
                 filters.filters.extend(session.cloned().map(Filter::Session));
+                filters.filters.extend(backend.picker.map(|picker| Filter::EndpointPicker(*picker)));
                 Target::Cluster(backend.cluster)
             }
             Ok(_) => Target::Fail(Failure {
@@ -72,14 +80,33 @@ impl BackendReader<'_> {
         resolved_rule.invalid.extend(filters.invalid);
         resolved_rule.unresolved.extend(filters.unresolved);
         resolved_rule.notes.extend(filters.notes);
-        let port = reference.port.map(PortNumber::get);
-        WeightedBackend {
+        // The port of a reference to a pool is ignored: the pool has its own.
+        let port =
+            reference.port.map(PortNumber::get).filter(|_| *origin.kind != *Kind::InferencePool.as_str());
+        let backend = WeightedBackend {
             origin,
             port,
             weight: reference.weight,
             target,
             filters: filters.filters,
-            is_fallback,
+            is_fallback: false,
+            fallback_level: 0,
+        };
+        (backend, priority)
+    }
+
+    /// A picker decides over the pool's requests before it is known whether they would fall back.
+    fn disable_fallbacks(&self, backends: &mut [WeightedBackend], resolved_rule: &mut ResolvedRule) {
+        for (index, backend) in backends.iter_mut().enumerate().filter(|(_, backend)| backend.is_fallback) {
+            backend.weight = 0;
+            backend.is_fallback = false;
+            backend.fallback_level = 0;
+            backend.fallback_level = 0;
+            let message = format!(
+                "the fallback {} gets no requests, because the rule has a pool with an endpoint picker",
+                backend.origin
+            );
+            resolved_rule.notes.push(Finding::new(&PICKER_TAKES_PRECEDENCE, self.path.index(index), message));
         }
     }
 
@@ -102,6 +129,23 @@ impl BackendReader<'_> {
             return None;
         };
         Some(Finding::new(&FALLBACK_LIMITED, self.path.clone(), message))
+    }
+}
+
+/// Whether an endpoint picker chooses the endpoint for some requests of a rule.
+pub(super) fn has_picker(backends: &[WeightedBackend]) -> bool {
+    let mut used = backends.iter().filter(|backend| backend.weight > 0);
+    used.any(|backend| matches!(backend.filters.last(), Some(Filter::EndpointPicker(_))))
+}
+
+/// The backends of the highest priority that has any weight are the primaries. Each further priority is a level of fallbacks.
+fn assign_levels(backends: &mut [WeightedBackend], priorities: &[u32]) {
+    let with_weight = backends.iter().zip(priorities).filter(|(backend, _)| backend.weight > 0);
+    let in_use: BTreeSet<u32> = with_weight.map(|(_, priority)| *priority).collect();
+    for (backend, priority) in backends.iter_mut().zip(priorities) {
+        let higher = in_use.range(..priority).count();
+        backend.is_fallback = higher > 0;
+        backend.fallback_level = u8::try_from(higher.saturating_sub(1)).unwrap_or(u8::MAX);
     }
 }
 

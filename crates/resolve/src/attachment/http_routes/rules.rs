@@ -16,15 +16,15 @@ use portcullis_model::{
 };
 
 use super::annotations::RouteAnnotations;
-use super::backend_refs::BackendReader;
+use super::backend_refs::{BackendReader, has_picker};
 use super::redirect_hosts;
 use super::widening::Widen;
 use crate::attachment::policy_hierarchy::section_policies;
 use crate::attachment::route_attachment::CommonRouteSpec;
 use crate::attachment::routes::RouteBlock;
 use crate::base::causes::{
-    INCOMPATIBLE_RULE_FILTERS, RULE_FILTER_UNUSED_BY_REDIRECT, RULE_NO_BACKENDS, RULE_RETRIES_LIMITED,
-    RULE_ZERO_WEIGHT, UNSUPPORTED_RULE_VALUE,
+    INCOMPATIBLE_RULE_FILTERS, PICKER_TAKES_PRECEDENCE, RULE_FILTER_UNUSED_BY_REDIRECT, RULE_NO_BACKENDS,
+    RULE_RETRIES_LIMITED, RULE_ZERO_WEIGHT, UNSUPPORTED_RULE_VALUE,
 };
 use crate::base::finding::{Finding, messages};
 use crate::base::origin::{namespace_or, origin};
@@ -104,7 +104,7 @@ impl RuleRef<'_> {
         resolved_rule.invalid.extend_from_slice(&filters.invalid);
         let reader = BackendReader { view, route: self.route, rule, path: path.field("backendRefs") };
         let backends = reader.read(&mut resolved_rule);
-        filters.filters.extend(self.session(view, rule, &path, &mut resolved_rule));
+        filters.filters.extend(self.session(view, rule, &backends, &path, &mut resolved_rule));
         resolved_rule.check_rewrites(&filters, &backends, &matches, &path);
         resolved_rule.add_notes(rule, &filters, &path);
         let action = match self.blocked.and_then(|blocked| blocked.failure(rule.name.as_ref())) {
@@ -179,22 +179,24 @@ impl RuleRef<'_> {
         &self,
         view: &View<'_>,
         rule: &HttpRouteRule,
+        backends: &[WeightedBackend],
         path: &FieldPath,
         resolved_rule: &mut ResolvedRule,
     ) -> Option<Filter> {
-        let source = rule.session_persistence.as_ref().filter(|_| !rule.backend_refs.is_empty())?;
+        let source = rule.session_persistence.as_ref().filter(|_| !backends.is_empty())?;
+        let path = path.field("sessionPersistence");
+        if has_picker(backends) {
+            let message =
+                "sessionPersistence is ignored, because the rule has a pool with an endpoint picker";
+            resolved_rule.notes.push(Finding::new(&PICKER_TAKES_PRECEDENCE, path, message));
+            return None;
+        }
         let owner = format!(
             "{}/{}",
             self.route,
             rule.name.as_ref().map_or_else(|| self.index.to_string(), ToString::to_string)
         );
-        let session = sessions::resolve(
-            view,
-            source,
-            &owner,
-            &path.field("sessionPersistence"),
-            &mut resolved_rule.notes,
-        );
+        let session = sessions::resolve(view, source, &owner, &path, &mut resolved_rule.notes);
         session.map(Filter::Session).map_err(|error| resolved_rule.invalid.push(error)).ok()
     }
 }

@@ -5,9 +5,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use portcullis_api::inference_pool::MAX_POOL_PARENTS;
 use portcullis_api::names::SectionName;
 use portcullis_api::references::ParentRef;
-use portcullis_api::status::{Condition, ControllerName, MAX_ANCESTORS, PolicyAncestorStatus, PolicyStatus};
+use portcullis_api::status::{
+    Condition, ControllerName, MAX_ANCESTORS, PolicyAncestorStatus, PolicyStatus, RouteParentStatus,
+    RouteStatus,
+};
 use portcullis_api::xbackend::MAX_BACKEND_ANCESTORS;
 use portcullis_api::{Kind, ObjectKey};
 
@@ -18,6 +22,7 @@ use crate::base::memo::Query;
 use crate::base::origin::ancestor_reference;
 use crate::base::view::View;
 use crate::references::gateway_classes::Class;
+use crate::references::grants::{Referrer, permits};
 use crate::references::policy_targets::{Target, all_targets};
 
 /// A managed object under which a policy reports its status.
@@ -57,7 +62,7 @@ impl Ancestor {
 /// parentRef's section), or else the target itself.
 pub(crate) fn ancestors_of(view: &View<'_>, Target { object, section }: &Target) -> Vec<Ancestor> {
     match object.kind {
-        Kind::Service | Kind::Backend | Kind::XBackend => {
+        Kind::Service | Kind::Backend | Kind::XBackend | Kind::InferencePool => {
             let gateways = view.get(&GatewaysUsing { backend: object.clone() });
             gateways
                 .iter()
@@ -119,12 +124,23 @@ pub(crate) fn xbackend_status(
     status(ancestors.iter().take(capacity(view, backend)), conditions)
 }
 
+/// The status of an InferencePool, which has the shape of a route's: the same conditions for each Gateway that uses it.
+pub(crate) fn pool_status(view: &View<'_>, pool: &ObjectKey, conditions: &[Condition]) -> RouteStatus {
+    let entry = |Ancestor { reference, controller, .. }| RouteParentStatus {
+        parent_ref: reference,
+        controller_name: controller,
+        conditions: conditions.to_vec(),
+    };
+    let gateways = ancestors_of(view, &Target::new(pool.clone(), None));
+    RouteStatus { parents: gateways.into_iter().take(MAX_POOL_PARENTS).map(entry).collect() }
+}
+
 /// Whether a managed Gateway uses a backend.
 pub(crate) fn is_backend_used(view: &View<'_>, backend: &ObjectKey) -> bool {
     !view.get(&GatewaysUsing { backend: backend.clone() }).is_empty()
 }
 
-/// Query: the managed Gateways and parent Services that use a backend, through a route, a listener filter or a policy.
+/// Query: the managed Gateways and parent Services that use a backend, through a route, a listener filter, a policy or a pool.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct GatewaysUsing {
     backend: ObjectKey,
@@ -136,7 +152,9 @@ impl Query for GatewaysUsing {
     fn compute(&self, view: &View<'_>) -> BTreeSet<(ObjectKey, ControllerName)> {
         let mut gateways = BTreeSet::new();
         let kinds = &view.engine().capabilities.route_kinds;
-        for route in kinds.iter().flat_map(|kind| view.referring(*kind, &self.backend)) {
+        let is_pool = self.backend.kind == Kind::InferencePool;
+        let routes = kinds.iter().flat_map(|kind| view.referring(*kind, &self.backend));
+        for route in routes.filter(|route| !is_pool || may_use_pool(view, route, &self.backend)) {
             for attachment in view.get(&Attachments { route }).iter().filter(|found| found.listeners.is_ok())
             {
                 let is_usable = !attachment.parent.is_service() || self.backend.kind == Kind::Service;
@@ -144,6 +162,12 @@ impl Query for GatewaysUsing {
                     gateways.insert((gateway, attachment.controller.clone()));
                 }
             }
+        }
+        if is_pool {
+            return gateways;
+        }
+        for pool in view.referring(Kind::InferencePool, &self.backend) {
+            gateways.extend(view.get(&GatewaysUsing { backend: pool }).iter().cloned());
         }
         // Listeners refer to backends only through their filters.
         let owners = [Kind::Gateway, Kind::ListenerSet];
@@ -163,6 +187,19 @@ impl Query for GatewaysUsing {
         }
         gateways
     }
+}
+
+/// A route that may not use a pool must not take up the entries of its status.
+fn may_use_pool(view: &View<'_>, route: &ObjectKey, pool: &ObjectKey) -> bool {
+    matches!(route.kind, Kind::HttpRoute | Kind::GrpcRoute)
+        && permits(
+            view,
+            &Referrer::of(route),
+            pool.kind.group(),
+            pool.kind.as_str(),
+            &pool.namespace,
+            &pool.name,
+        )
 }
 
 /// Whether an object is a Gateway or an attached ListenerSet.

@@ -6,19 +6,22 @@
 
 use std::sync::Arc;
 
-use portcullis_api::{Kind, ObjectKey};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
-    Action, EffectivePolicy, Failure, FailureReason, Filter, L4Route, Rule, RuleOptions, Target,
-    WeightedBackend,
+    Action, Cluster, EffectivePolicy, Failure, FailureReason, Filter, L4Route, LoadBalancer, Origin, Rule,
+    RuleOptions, Target, TrafficPolicy, WeightedBackend,
 };
 
 use super::applicability::remove_unused_fields;
 use super::combined_spec::CombinedSpec;
+use super::response_override::hide_secret_headers;
 use super::rule_options::stat_name;
 use super::settings::{Settings, SettingsOf};
 use super::variants::{Variant, module_error};
 use crate::attachment::policy_attachment::{PolicyStack, provenance};
 use crate::attachment::policy_hierarchy::AppliedPolicy;
+use crate::base::causes::PICKER_TAKES_PRECEDENCE;
+use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::view::View;
 use crate::policy_kinds::route_place::{PolicyEffects, RoutePlace};
@@ -31,7 +34,7 @@ pub(crate) struct TrafficApplier<'a> {
 }
 
 impl TrafficApplier<'_> {
-    fn settings(&self, stack: &PolicyStack) -> Result<Arc<Settings>, Failure> {
+    pub(super) fn settings(&self, stack: &PolicyStack) -> Result<Arc<Settings>, Failure> {
         let settings = self.place.view.get(&SettingsOf { stack: stack.clone() }).settings.clone()?;
         match module_error(self.place.view, &settings.traffic, &self.place.gateway) {
             Some(error) => {
@@ -54,6 +57,7 @@ impl TrafficApplier<'_> {
         rule.filters.retain(|own| !(is_compression(own) && settings.filters.iter().any(is_compression)));
         rule.filters
             .extend(settings.filters.iter().filter(|filter| applies_to(filter, &rule.action)).cloned());
+        hide_secret_headers(&mut rule);
         if let Action::Forward(forward) = &mut rule.action {
             self.use_variants(&mut forward.backends, rule.id.index, &stack, &settings);
             self.set_timeouts_and_retry(&mut rule, &settings);
@@ -120,19 +124,53 @@ impl TrafficApplier<'_> {
     ) {
         let variant = Variant::new(stack, &settings.traffic, self.place, index);
         for backend in backends {
-            // The variant of an Ingress stays, since it may have TLS.
-            let plain = backend.cluster().filter(|key| key.variant.is_none());
-            let Some(cluster) = plain.and_then(|plain| variant.cluster(self.place.view, settings, plain))
-            else {
-                continue;
-            };
-            if settings.traffic.health_check.is_some()
-                && may_reach_blocked_addresses(self.place.view, &cluster.key.endpoints)
-            {
-                self.effects.skipped_checks.extend(stack.policies());
+            if self.use_variant(backend, &variant, settings).is_some_and(|cluster| cluster.policy.is_picked) {
+                self.report_picker_precedence(&backend.origin, index, stack, &settings.traffic);
             }
-            backend.target = Target::Cluster(cluster.key.clone());
-            self.effects.clusters.insert(cluster.key.clone(), cluster);
+        }
+    }
+
+    /// Points a backend at the variant of its cluster, and returns that. `None` if the backend stays as it is.
+    pub(super) fn use_variant(
+        &mut self,
+        backend: &mut WeightedBackend,
+        variant: &Variant,
+        settings: &Settings,
+    ) -> Option<Arc<Cluster>> {
+        // The variant of an Ingress stays, since it may have TLS, and so does that of a backend's own policy.
+        let plain = backend.cluster().filter(|key| key.variant.is_none())?;
+        let cluster = variant.cluster(self.place.view, settings, plain)?;
+        if settings.traffic.health_check.is_some()
+            && may_reach_blocked_addresses(self.place.view, &cluster.key.endpoints)
+        {
+            self.effects.skipped_checks.extend(variant.policies());
+        }
+        backend.target = Target::Cluster(cluster.key.clone());
+        self.effects.clusters.insert(cluster.key.clone(), Arc::clone(&cluster));
+        Some(cluster)
+    }
+
+    /// Reports the settings that promise a certain endpoint, which a pool's picker does not keep.
+    fn report_picker_precedence(
+        &mut self,
+        pool: &Origin,
+        index: usize,
+        stack: &PolicyStack,
+        traffic: &TrafficPolicy,
+    ) {
+        let mut report = |field: &str| {
+            let message = format!(
+                "loadBalancer.{field} of {} does not apply to {pool}, whose endpoint picker chooses the endpoint",
+                stack.policy
+            );
+            let path = FieldPath::of("spec").field("rules").index(index);
+            self.effects.picker_findings.push(Finding::new(&PICKER_TAKES_PRECEDENCE, path, message));
+        };
+        if !traffic.endpoint_override.is_empty() {
+            report("endpointOverride");
+        }
+        if matches!(traffic.load_balancer, LoadBalancer::ConsistentHash(_)) {
+            report("consistentHash");
         }
     }
 }

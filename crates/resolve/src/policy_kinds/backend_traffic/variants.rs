@@ -18,7 +18,7 @@ use crate::base::memo::Query;
 use crate::base::view::View;
 use crate::policy_kinds::route_place::RoutePlace;
 use crate::references::backends::{ClusterOf, may_reach_blocked_addresses, with_routing};
-use crate::references::cluster_settings::{for_protocol, health_check_log, set_default_host};
+use crate::references::cluster_settings::{for_protocol, health_check_log, set_default_host, tls_for};
 use crate::references::envoy_proxy::ProxyConfigOf;
 
 /// What the traffic policy of a cluster depends on.
@@ -54,6 +54,19 @@ impl Variant {
             host: if needs_host { place.host() } else { None },
             gateway: needs_gateway.then(|| place.gateway.clone()),
         }
+    }
+
+    /// The variant for a backend's own policy. All rules share it, and so its limits.
+    pub(super) fn of_backend(
+        stack: &PolicyStack,
+        traffic: &TrafficPolicy,
+        place: &RoutePlace<'_>,
+    ) -> Variant {
+        Variant { rule: None, ..Variant::new(stack, traffic, place, 0) }
+    }
+
+    pub(super) fn policies(&self) -> Vec<ObjectKey> {
+        self.stack.policies()
     }
 
     /// The cluster that replaces a backend's plain one. `None` if the policy does not change it.
@@ -109,6 +122,10 @@ impl Query for VariantCluster {
         if plain.is_dynamic_resolver {
             (policy.load_balancer, policy.zones, policy.slow_start, policy.health_check) = Default::default();
         }
+        if plain.policy.is_picked {
+            policy.is_picked = true;
+            policy.endpoint_override.clear(); // it would let a client choose
+        }
         policy.health_check.take_if(|_| may_reach_blocked_addresses(view, &base.endpoints));
         policy.retry_budget = plain.policy.retry_budget;
         set_default_host(
@@ -126,7 +143,7 @@ impl Query for VariantCluster {
         let key = ClusterKey { variant: Some(variant.to_string().into()), ..base.clone() };
         let policy =
             if policy == *settings.traffic { Arc::clone(&settings.traffic) } else { intern_traffic(policy) };
-        Arc::new(Cluster { key, policy, ..Cluster::clone(&plain) })
+        Arc::new(Cluster { key, tls: tls_for(&plain, &policy), policy, ..Cluster::clone(&plain) })
     }
 }
 

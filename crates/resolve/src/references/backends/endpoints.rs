@@ -1,5 +1,5 @@
-//! The endpoints of backends. They depend only on the backend objects and EndpointSlices, so an endpoint change does
-//! not translate any route again.
+//! The endpoints of backends. They depend only on the backend objects, EndpointSlices and Pods, so an endpoint change
+//! does not translate any route again.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -47,7 +47,8 @@ impl Query for EndpointsOf {
         }
         let mut endpoints = match &*origin.kind {
             "XBackend" => super::xbackend::endpoints(view, &object(Kind::XBackend)),
-            "Backend" => backend_endpoints(view, &object(Kind::Backend)),
+            "InferencePool" => super::inference_pool::endpoints(view, &object(Kind::InferencePool)),
+            "Backend" => backend_endpoints(view, &object(Kind::Backend), &self.key),
             url_hosts::HTTP | url_hosts::HTTPS => {
                 url_hosts::address(&self.key).map(Endpoint::ready).into_iter().collect()
             }
@@ -185,8 +186,12 @@ fn state(conditions: Option<&EndpointConditions>) -> Option<EndpointState> {
     }
 }
 
-fn backend_endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
+fn backend_endpoints(view: &View<'_>, key: &ObjectKey, endpoints: &EndpointsKey) -> Vec<Endpoint> {
     let Some(backend) = view.backend(key) else { return Vec::new() };
+    if let Some((service, port)) = super::external::service_of(key, &backend) {
+        let of_service = EndpointsKey { port, ..endpoints.clone() };
+        return service_endpoints(view, &service, &of_service, Routing::of_process(view));
+    }
     let endpoint = |source: &BackendEndpoint| {
         Some(Endpoint {
             zone: source.zone.clone().filter(|zone| !zone.is_empty()),

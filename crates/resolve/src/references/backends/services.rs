@@ -27,28 +27,7 @@ pub(super) fn resolve(
     route_protocol: RouteProtocol,
 ) -> Result<(u16, UpstreamProtocol), UnresolvedBackend> {
     let name = format!("Service {}/{}", key.namespace, key.name);
-    let service = usable(view, key, &name)?;
-    let Some(number) = port else {
-        return Err(UnresolvedBackend::new(
-            &BACKEND_NOT_FOUND,
-            format!("the reference to {name} has no port"),
-        ));
-    };
-    let transport = route_protocol.transport();
-    let Some(port) = find_port(&service, number, transport) else {
-        let expected = protocol_of(transport);
-        return Err(UnresolvedBackend::new(
-            &BACKEND_NOT_FOUND,
-            format!("{name} has no {expected} port {number}"),
-        ));
-    };
-    if !uses_transport(port.protocol.as_deref(), transport) {
-        let protocol = port.protocol.as_deref().unwrap_or(TCP);
-        return Err(UnresolvedBackend::new(
-            &UNSUPPORTED_BACKEND_PROTOCOL,
-            format!("port {number} of {name} is {protocol}"),
-        ));
-    }
+    let (number, port) = service_port(view, key, port, route_protocol.transport())?;
     if !route_protocol.is_http() && has_unchecked_names(view, key) {
         let message = format!(
             "{name} has an EndpointSlice of type FQDN, whose addresses the engine cannot check for this route"
@@ -69,6 +48,38 @@ pub(super) fn resolve(
         }
         _ => Ok((number, protocol)),
     }
+}
+
+/// The referenced port of a Service with its number, if it exists and has this transport.
+pub(super) fn service_port(
+    view: &View<'_>,
+    key: &ObjectKey,
+    port: Option<u16>,
+    transport: Transport,
+) -> Result<(u16, ServicePort), UnresolvedBackend> {
+    let name = format!("Service {}/{}", key.namespace, key.name);
+    let service = usable(view, key, &name)?;
+    let Some(number) = port else {
+        return Err(UnresolvedBackend::new(
+            &BACKEND_NOT_FOUND,
+            format!("the reference to {name} has no port"),
+        ));
+    };
+    let Some(port) = find_port(&service, number, transport) else {
+        let expected = protocol_of(transport);
+        return Err(UnresolvedBackend::new(
+            &BACKEND_NOT_FOUND,
+            format!("{name} has no {expected} port {number}"),
+        ));
+    };
+    if !uses_transport(port.protocol.as_deref(), transport) {
+        let protocol = port.protocol.as_deref().unwrap_or(TCP);
+        return Err(UnresolvedBackend::new(
+            &UNSUPPORTED_BACKEND_PROTOCOL,
+            format!("port {number} of {name} is {protocol}"),
+        ));
+    }
+    Ok((number, port.clone()))
 }
 
 /// The number of the port that an Ingress names. As in ingress-nginx, that may be its `targetPort`, and its `appProtocol`

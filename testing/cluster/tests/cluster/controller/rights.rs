@@ -13,7 +13,7 @@ use crate::controller::{
 
 /// Resources that the controller does not request in this test: kinds that the cluster does not serve or lets
 /// everyone read, and the statuses of kinds without objects.
-const NOT_REQUESTED: [&str; 20] = [
+const NOT_REQUESTED: [&str; 23] = [
     "backends",
     "backends/status",
     "backendtlspolicies/status",
@@ -24,8 +24,11 @@ const NOT_REQUESTED: [&str; 20] = [
     "gatewayclasses/status",
     "grpcroutes/status",
     "httproutefilters",
+    "inferencepools",
+    "inferencepools/status",
     "ingresses/status",
     "listenersets/status",
+    "pods",
     "tcproutes/status",
     "tlsroutes/status",
     "udproutes/status",

@@ -475,6 +475,34 @@ groups:
         filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: c}}]
       - matches: [{path: {value: /d}}]
         filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: d}}]
+  - name: HTTPRouteFilters of mirrors and backends
+    given:
+    - {HTTPRouteFilter: host, requestMirror: {hostname: {type: Literal, literal: a.test}}}
+    - {HTTPRouteFilter: second, backendPriority: 1}
+    - {HTTPRouteFilter: third, backendPriority: 2}
+    - HTTPRoute: r
+      parentRefs: [{name: gw}]
+      rules:
+      - filters:
+        - {type: RequestMirror, requestMirror: {backendRef: {name: app, port: 80}}}
+        - {type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: host}}
+        backendRefs:
+        - {name: app, port: 80}
+        - {name: appx, port: 80, filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: second}}]}
+        - {name: app, port: 81, filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: third}}]}
+  - name: a gRPC-JSON transcoder
+    given:
+    # Descriptor sets with the services shop.Cart and shop.Cartx, and with shop.Cart alone.
+    - {ConfigMap: protos, data: {proto-descriptor: "ChsKCmJhc2UucHJvdG8SBHNob3AyBwoFQWRtaW4KLwoKc2hvcC5wcm90bxIEc2hvcBoKYmFzZS5wcm90bzIGCgRDYXJ0MgcKBUNhcnR4"}}
+    - {ConfigMap: protosx, data: {proto-descriptor: "ChsKC290aGVyLnByb3RvEgRzaG9wMgYKBENhcnQ="}}
+    - HTTPRouteFilter: json
+      grpcJSONTranscoder:
+        protoDescriptor: {valueRef: {group: "", kind: ConfigMap, name: protos}}
+        services: [shop.Cart]
+        convertGRPCStatus: true
+        ignoreUnknownQueryParameters: true
+        printOptions: {addWhitespace: true, alwaysPrintPrimitiveFields: true, preserveProtoFieldNames: true}
+    - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: json}}], backendRefs: *plain}]}
   - name: a Gateway
     given:
     - *cert
@@ -580,6 +608,7 @@ groups:
          ecdhCurves: [X25519], fingerprints: [JA3], maxVersion: "1.3", minVersion: "1.2", signatureAlgorithms: [ecdsa_secp256r1_sha256], sni: b.test}
     - {Backend: d, endpoints: [{hostname: c.test, fqdn: {hostname: a.test, port: 443}}], tls: {wellKnownCACertificates: System, autoSNIFromEndpointHostname: true}}
     - {Backend: e, endpoints: [{fqdn: {hostname: a.test, port: 443}}], tls: {insecureSkipVerify: true}}
+    - {Backend: f, type: KubernetesService, kubernetesService: {name: app, port: 80}}
     - HTTPRoute: r
       parentRefs: [{name: gw}]
       rules:
@@ -588,6 +617,7 @@ groups:
       - {matches: [{path: {value: /c}}], backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: c}]}
       - {matches: [{path: {value: /d}}], backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: d}]}
       - {matches: [{path: {value: /e}}], backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: e}]}
+      - {matches: [{path: {value: /f}}], backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: f}]}
   - name: XBackends
     given:
     - *cert
@@ -614,6 +644,18 @@ groups:
       - {matches: [{path: {value: /a}}], backendRefs: [{group: gateway.networking.x-k8s.io, kind: XBackend, name: a}]}
       - {matches: [{path: {value: /b}}], backendRefs: [{group: gateway.networking.x-k8s.io, kind: XBackend, name: b}]}
       - {matches: [{path: {value: /c}}], backendRefs: [{group: gateway.networking.x-k8s.io, kind: XBackend, name: c}]}
+  - name: InferencePools
+    given:
+    - {Service: picker, ports: [9002, 9003], endpoints: ["10.1.0.8:9002"]}
+    - {Service: pickerx, ports: [9002], endpoints: ["10.1.0.9:9002"]}
+    - {Pod: a, labels: {app: a}, podIP: 10.1.0.3}
+    - {Pod: ax, labels: {app: ax}, podIP: 10.1.0.4}
+    - InferencePool: pool
+      selector: {matchLabels: {app: a}}
+      targetPorts: [{number: 8000}]
+      appProtocol: http
+      endpointPickerRef: {group: "", kind: Service, name: picker, port: {number: 9002}, failureMode: FailClose}
+    - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: inference.networking.k8s.io, kind: InferencePool, name: pool}]}]}
   - name: the policies of Services
     given:
     - {ClusterTrustBundle: bundle, authority: [ca.test], signerName: ""}
@@ -795,10 +837,10 @@ groups:
       telemetry:
         metrics:
           {clusterStatName: a, enableGRPCStats: true, enablePerEndpointStats: true, enableRequestResponseSizesStats: true,
-           enableVirtualHostStats: true, matches: [{type: Exact, value: a}],
-           prometheus: {disable: false, compression: {type: Gzip, gzip: {}, brotli: {}, zstd: {}, minContentLength: 1Ki}},
+           enableCircuitBreakerRemainingStats: true, enableVirtualHostStats: true, matches: [{type: Exact, value: a}],
+           prometheus: {disable: false, compression: {type: Gzip, gzip: {}, minContentLength: 1Ki}},
            sinks: [{type: OpenTelemetry, openTelemetry: {backendRefs: *service-refs, headers: *pairs, host: a.test, port: 4317,
-                    resourceAttributes: {a: b}, reportCountersAsDeltas: true, reportHistogramsAsDeltas: true}}]}
+                    resourceAttributes: {a: b}, prefix: a, reportCountersAsDeltas: true, reportHistogramsAsDeltas: true}}]}
   - name: traces
     given:
     - EnvoyProxy: p
@@ -851,6 +893,10 @@ groups:
       - {name: a, source: {type: Local, local: {path: /a.so}}, doNotClose: true, loadGlobally: true}
       - {name: b, source: {type: Remote, remote: {url: "https://a.test/b.so", sha256: aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa}}}
     - {EnvoyExtensionPolicy: p, targetRefs: *of-route, dynamicModule: [{name: a, filterName: a}, {name: b, filterName: b}]}
+  - name: registered Wasm modules
+    given:
+    - {EnvoyProxy: p, wasmModules: [{name: a, source: {type: Local, local: {path: /a.wasm}}}]}
+    - {EnvoyExtensionPolicy: p, targetRefs: *of-route, wasm: [{name: a}]}
   - name: the sandbox of Lua
     given:
     - {EnvoyProxy: p, lua: {validationType: Strict, strictValidation: {allowedPaths: [/usr], allowedEnvVars: [HOME]}}}

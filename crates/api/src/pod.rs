@@ -1,0 +1,71 @@
+//! [`Pod`]: what an InferencePool needs to know of a Pod.
+//!
+//! Pods do not pass admission, and reading one never fails: they concern nothing but pools, so a mistake in one must not be an
+//! error of the configuration.
+
+use std::net::IpAddr;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::Value;
+
+/// A possible member of an InferencePool.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Pod {
+    /// Only its name, namespace and labels.
+    pub metadata: ObjectMeta,
+    /// Its primary address, which is the one that endpoint pickers name.
+    pub address: Option<IpAddr>,
+    /// Whether it runs and passes its readiness probes.
+    pub is_ready: bool,
+    /// Whether it is being deleted.
+    pub is_terminating: bool,
+}
+
+impl Pod {
+    /// Reads a manifest. `None` unless it is that of a Pod with a name and a `status.podIP`.
+    pub fn from_manifest(manifest: &Value) -> Option<Pod> {
+        let is_pod = text(manifest, "/kind") == Some("Pod") && text(manifest, "/apiVersion") == Some("v1");
+        let has_address = primary_address(manifest).is_some();
+        (is_pod && has_address && text(manifest, "/metadata/name").is_some()).then(|| Pod::read(manifest))
+    }
+
+    /// Reads an object that is known to be a Pod. One without any conditions counts as ready, as in a hand-written file.
+    pub fn read(pod: &Value) -> Pod {
+        let labels = pod.pointer("/metadata/labels").and_then(Value::as_object).into_iter().flatten();
+        let labels = labels.filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())));
+        let has_ended = matches!(text(pod, "/status/phase"), Some("Succeeded" | "Failed"));
+        Pod {
+            metadata: ObjectMeta {
+                name: text(pod, "/metadata/name").map(str::to_owned),
+                namespace: Some(text(pod, "/metadata/namespace").unwrap_or("default").to_owned()),
+                labels: Some(labels.collect()),
+                ..ObjectMeta::default()
+            },
+            address: primary_address(pod).and_then(|address| address.parse().ok()),
+            is_ready: !has_ended && passes_probes(pod),
+            is_terminating: text(pod, "/metadata/deletionTimestamp").is_some(),
+        }
+    }
+
+    /// Whether it has a label with this value.
+    pub fn has_label(&self, name: &str, value: &str) -> bool {
+        self.metadata.labels.as_ref().and_then(|labels| labels.get(name)).is_some_and(|own| own == value)
+    }
+}
+
+fn text<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
+    object.pointer(pointer)?.as_str().filter(|text| !text.is_empty())
+}
+
+fn primary_address(pod: &Value) -> Option<&str> {
+    text(pod, "/status/podIP").or_else(|| text(pod, "/status/podIPs/0/ip"))
+}
+
+fn passes_probes(pod: &Value) -> bool {
+    let Some(conditions) = pod.pointer("/status/conditions").and_then(Value::as_array) else { return true };
+    // YAML reads an unquoted `True` as a boolean.
+    let is_true = |status: &Value| status == "True" || status.as_bool() == Some(true);
+    conditions.iter().any(|condition| {
+        text(condition, "/type") == Some("Ready") && condition.get("status").is_some_and(is_true)
+    })
+}

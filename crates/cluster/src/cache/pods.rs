@@ -1,0 +1,72 @@
+//! The watches of Pods. A namespace has one only while it has an InferencePool.
+//!
+//! A pool is deferred until its namespace's Pods are listed, so that it is not delivered as empty.
+
+use super::WatchCache;
+use crate::message::WatchKey;
+use crate::reads::Dependency;
+use portcullis_api::{Kind, ObjectKey};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The InferencePools that are delivered or deferred.
+#[derive(Default)]
+pub(super) struct Pools {
+    keys: BTreeSet<ObjectKey>,
+    /// Whether the watches have yet to follow a change of `keys`.
+    has_changed: bool,
+}
+
+impl Pools {
+    /// Records that an object exists. Only a pool matters.
+    pub(super) fn insert(&mut self, key: &ObjectKey) {
+        self.has_changed |= key.kind == Kind::InferencePool && self.keys.insert(key.clone());
+    }
+
+    /// Records that an object is gone.
+    pub(super) fn remove(&mut self, key: &ObjectKey) {
+        self.has_changed |= self.keys.remove(key);
+    }
+
+    /// The watches that they need, possibly with duplicates.
+    pub(super) fn pod_watches(&self) -> impl Iterator<Item = WatchKey> {
+        self.keys.iter().map(|pool| pod_watch(&pool.namespace))
+    }
+}
+
+fn pod_watch(namespace: &Arc<str>) -> WatchKey {
+    WatchKey { kind: Kind::Pod, namespace: Some(Arc::clone(namespace)) }
+}
+
+impl WatchCache {
+    /// Starts and stops the watches of Pods after pools have come or gone.
+    pub(super) fn update_pod_watches(&mut self) {
+        if std::mem::take(&mut self.pools.has_changed) {
+            self.update_watches();
+        }
+    }
+
+    /// What a pool waits for, unless the Pods of its namespace have been listed.
+    pub(super) fn unlisted_pods(&self, namespace: &Arc<str>) -> Option<Dependency> {
+        let is_listed = self.watches.get(&pod_watch(namespace)).is_some_and(|watch| watch.is_listed);
+        (!is_listed).then(|| Dependency::InNamespace(Kind::Pod, Arc::clone(namespace)))
+    }
+
+    /// Releases the pools that wait for a watch, if it is one of Pods and its list has ended.
+    pub(super) fn release_pools(&mut self, watch: &WatchKey) {
+        if let (Kind::Pod, Some(namespace)) = (watch.kind, &watch.namespace)
+            && self.unlisted_pods(namespace).is_none()
+        {
+            self.cancel_read(&Dependency::InNamespace(Kind::Pod, Arc::clone(namespace)));
+        }
+    }
+
+    /// Drops the Pods of a watch that has stopped.
+    pub(super) fn forget_pods(&mut self, watch: &WatchKey) {
+        if watch.kind == Kind::Pod {
+            for key in self.keys_where(|key| watch.covers(key)) {
+                self.forget(&key);
+            }
+        }
+    }
+}

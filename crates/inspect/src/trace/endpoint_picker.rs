@@ -1,0 +1,37 @@
+//! Describes the endpoint picker of an InferencePool.
+
+use portcullis_model::{EndpointPicker, Filter, Model, Reason, Trust, WeightedBackend};
+
+use super::explanation::{Object, PickerTls, PickerView};
+
+/// The picker without its TLS, which is a setting of its cluster.
+pub(super) fn view(picker: &EndpointPicker) -> PickerView {
+    PickerView {
+        object: Object::of(&picker.origin),
+        port: picker.cluster.endpoints.port,
+        fail_open: picker.fail_open,
+        tls: None,
+    }
+}
+
+/// The picker with the TLS that it has in a model.
+pub(super) fn view_in(model: &Model, picker: &EndpointPicker) -> PickerView {
+    let tls = model.clusters.get(&picker.cluster).map(|cluster| match &cluster.tls {
+        None => PickerTls::Plaintext,
+        Some(tls) if tls.trust == Trust::Unchecked => PickerTls::Unverified,
+        Some(_) => PickerTls::Verified,
+    });
+    PickerView { tls, ..view(picker) }
+}
+
+/// The status, reason and message of the local reply if a backend needs a picker that has no endpoints.
+pub(super) fn failure(model: &Model, backend: &WeightedBackend) -> Option<(u16, &'static str, String)> {
+    let Some(Filter::EndpointPicker(picker)) = backend.filters.last() else { return None };
+    let has_endpoints =
+        model.endpoints.get(&picker.cluster.endpoints).is_some_and(|all| !all.endpoints.is_empty());
+    if picker.fail_open || has_endpoints {
+        return None;
+    }
+    let message = "its endpoint picker has no available endpoint".to_owned();
+    Some((EndpointPicker::STATUS_ON_ERROR, Reason::PickerFailed.as_str(), message))
+}

@@ -1,0 +1,210 @@
+//! InferencePools as backends: their members, and the endpoint picker that chooses among them.
+//!
+//! Source: `InferencePool.spec` field documentation.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use portcullis_api::inference_pool::{EndpointPickerRef, PickerFailureMode, PoolProtocol};
+use portcullis_api::pod::Pod;
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_model::{
+    Alpn, ClusterKey, Endpoint, EndpointAddress, EndpointPicker, EndpointState, EndpointsKey, Hostname,
+    InheritedTls, Origin, TlsOptions, Transport, Trust, UpstreamName, UpstreamProtocol, UpstreamTls,
+};
+
+use super::{UnresolvedBackend, missing, services};
+use crate::base::causes::{
+    BACKEND_ADDRESS_BLOCKED, BACKEND_NOT_FOUND, BACKEND_TLS_UNUSABLE, PICKER_NOT_VERIFIED, PICKER_UNRESOLVED,
+    POOL_WITHOUT_PICKER,
+};
+use crate::base::finding::Finding;
+use crate::base::memo::Query;
+use crate::base::origin::origin;
+use crate::base::route_kinds::RouteProtocol;
+use crate::base::view::View;
+use crate::references::backend_tls::BackendTls;
+
+/// The variant of a Service's cluster that has TLS without verification.
+const UNVERIFIED_VARIANT: &str = "picker";
+/// The `appProtocol` of a picker's port that turns TLS off.
+const PLAINTEXT: &str = "kubernetes.io/h2c";
+
+/// What a pool's `endpointPickerRef` comes to.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Picker {
+    /// The pool names none.
+    Absent,
+    Usable(EndpointPicker),
+    Unresolved {
+        message: Arc<str>,
+        fail_open: bool,
+    },
+}
+
+impl Picker {
+    /// The filter that calls it, if there is one.
+    pub(super) fn filter(&self) -> Option<&EndpointPicker> {
+        if let Picker::Usable(picker) = self { Some(picker) } else { None }
+    }
+
+    /// What the pool's diagnostics say about it.
+    pub(crate) fn finding(&self) -> Option<Finding> {
+        let path = FieldPath::of("spec").field("endpointPickerRef");
+        match self {
+            Picker::Absent => Some(Finding::from_cause(&POOL_WITHOUT_PICKER, FieldPath::of("spec"))),
+            Picker::Usable(picker) => {
+                is_unverified(&picker.cluster).then(|| Finding::from_cause(&PICKER_NOT_VERIFIED, path))
+            }
+            Picker::Unresolved { message, .. } => {
+                Some(Finding::new(&PICKER_UNRESOLVED, path, Arc::clone(message)))
+            }
+        }
+    }
+}
+
+/// Query: the endpoint picker of a pool.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct PickerOf {
+    pub(crate) pool: ObjectKey,
+}
+
+impl Query for PickerOf {
+    type Value = Picker;
+
+    fn compute(&self, view: &View<'_>) -> Picker {
+        let pool = view.inference_pool(&self.pool);
+        let Some(reference) = pool.as_ref().and_then(|pool| pool.spec.endpoint_picker_ref.as_ref()) else {
+            return Picker::Absent;
+        };
+        let fail_open = reference.failure_mode == PickerFailureMode::FailOpen;
+        match picker_cluster(view, &self.pool.namespace, reference) {
+            Ok(cluster) => {
+                let EndpointsKey { origin, port, .. } = cluster.endpoints.clone();
+                let authority = format!("{}.{}:{port}", origin.name, origin.namespace).into();
+                Picker::Usable(EndpointPicker { origin, cluster, authority, fail_open })
+            }
+            Err(message) => Picker::Unresolved { message, fail_open },
+        }
+    }
+}
+
+/// The cluster of a picker's Service, or why there is none. Pickers serve TLS by default, with a self-signed certificate.
+fn picker_cluster(
+    view: &View<'_>,
+    namespace: &Arc<str>,
+    reference: &EndpointPickerRef,
+) -> Result<ClusterKey, Arc<str>> {
+    let EndpointPickerRef { group, kind, name, port, failure_mode: _ } = reference;
+    if Kind::of(group.as_str(), kind.as_str()) != Some(Kind::Service) {
+        return Err(format!("{kind} {namespace}/{name} is not a Service of the core group").into());
+    }
+    let key = ObjectKey::new(Kind::Service, namespace, name.shared());
+    let number = port.as_ref().map(|port| port.number.get());
+    let (number, port) =
+        services::service_port(view, &key, number, Transport::Tcp).map_err(|error| error.message)?;
+    let is_plaintext = port.app_protocol.as_deref() == Some(PLAINTEXT);
+    let port_name = port.name.as_deref().unwrap_or_default().into();
+    let policy_tls = view.get(&BackendTls { backend: key.clone(), port: Some(port_name) });
+    let has_policy = Option::clone(&policy_tls).transpose()?.is_some();
+    let endpoints = EndpointsKey { origin: origin(&key), port: number, transport: Transport::Tcp };
+    let mut cluster = ClusterKey::new(endpoints, UpstreamProtocol::Http2);
+    if !has_policy && !is_plaintext {
+        cluster.variant = Some(UNVERIFIED_VARIANT.into());
+    }
+    Ok(cluster)
+}
+
+fn is_unverified(cluster: &ClusterKey) -> bool {
+    cluster.variant.as_deref() == Some(UNVERIFIED_VARIANT)
+}
+
+/// The TLS settings of a picker's cluster that no policy gives any. `None` for all other clusters.
+pub(super) fn unverified_tls(cluster: &ClusterKey) -> Option<Arc<UpstreamTls>> {
+    if !is_unverified(cluster) {
+        return None;
+    }
+    let origin @ Origin { name, namespace, .. } = &cluster.endpoints.origin;
+    let server_name = Hostname::new(&format!("{name}.{namespace}.svc"));
+    Some(Arc::new(UpstreamTls {
+        origin: origin.clone(),
+        server_name: server_name.map_or_else(|| UpstreamName::OfEndpoints([].into()), UpstreamName::Given),
+        names: Vec::new(),
+        trust: Trust::Unchecked,
+        options: TlsOptions::default(),
+        inherits: InheritedTls::default(),
+        alpn: Some(vec![Alpn::H2]),
+        identity: None,
+    }))
+}
+
+/// The upstream protocol of a pool, or why it cannot be used.
+pub(super) fn resolve(
+    view: &View<'_>,
+    key: &ObjectKey,
+    route_protocol: RouteProtocol,
+) -> Result<UpstreamProtocol, UnresolvedBackend> {
+    let name = format!("InferencePool {}/{}", key.namespace, key.name);
+    let Some(pool) = view.inference_pool(key) else {
+        if view.is_served(Kind::InferencePool) {
+            return Err(missing(view, key));
+        }
+        let message =
+            format!("{name} cannot be read: its CRD is not installed, or the controller may not list it");
+        return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, message));
+    };
+    if let Some(Err(why)) = view.get(&BackendTls { backend: key.clone(), port: None }).as_ref() {
+        return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why));
+    }
+    if let Picker::Unresolved { message, fail_open: false } = &*view.get(&PickerOf { pool: key.clone() }) {
+        let message = format!("the endpoint picker of {name} cannot be used: {message}");
+        return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, message));
+    }
+    let is_http2 = pool.spec.app_protocol == PoolProtocol::H2c || route_protocol == RouteProtocol::Grpc;
+    Ok(if is_http2 { UpstreamProtocol::Http2 } else { UpstreamProtocol::Http1 })
+}
+
+/// Each target port of each member.
+pub(super) fn endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
+    let Some(pool) = view.inference_pool(key) else { return Vec::new() };
+    let mut endpoints = Vec::new();
+    for pod in view.selected_pods(&key.namespace, &pool.spec.selector) {
+        let (Some(ip), Some(state)) = (pod.address, state(&pod)) else { continue };
+        endpoints.extend(pool.spec.target_ports.iter().map(|port| Endpoint {
+            state,
+            ..Endpoint::ready(EndpointAddress::Socket(SocketAddr::new(ip, port.number.get())))
+        }));
+    }
+    endpoints
+}
+
+/// The state that the Pod would have in an EndpointSlice.
+fn state(pod: &Pod) -> Option<EndpointState> {
+    pod.is_ready.then_some(if pod.is_terminating { EndpointState::Draining } else { EndpointState::Ready })
+}
+
+/// Query: the findings about members at blocked addresses. It shields a pool's status from all other changes of Pods.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct BlockedMembers {
+    pub(crate) pool: ObjectKey,
+}
+
+impl Query for BlockedMembers {
+    type Value = Vec<Finding>;
+
+    fn compute(&self, view: &View<'_>) -> Vec<Finding> {
+        let scope = &view.engine().upstreams;
+        let Some(pool) = view.inference_pool(&self.pool).filter(|_| !scope.admits_every_address()) else {
+            return Vec::new();
+        };
+        let blocked = |pod: &Arc<Pod>| {
+            let address = pod.address.filter(|address| !scope.admits(*address))?;
+            let name = pod.metadata.name.as_deref()?;
+            let message = format!(
+                "backends are not allowed at {address}, the address of Pod {name}: it is a loopback or link-local address"
+            );
+            Some(Finding::new(&BACKEND_ADDRESS_BLOCKED, FieldPath::of("spec").field("selector"), message))
+        };
+        view.selected_pods(&self.pool.namespace, &pool.spec.selector).iter().filter_map(blocked).collect()
+    }
+}
