@@ -57,7 +57,7 @@ pub(crate) async fn wasm_layer(
     let mut session =
         Session { client, image, login: request.login.as_ref(), scheme: "https", authorization: None };
     let (first, mut manifest) = match session.manifest(&image.version).await {
-        Err(error) if may_use_plaintext(&error, image, &request.trust) => {
+        Err(error) if lacks_tls(&error) && may_use_plaintext(image, request) => {
             session.scheme = "http";
             session.manifest(&image.version).await?
         }
@@ -77,23 +77,31 @@ pub(crate) async fn wasm_layer(
     Ok(layer)
 }
 
-/// Whether to try HTTP after this error. Like other registry clients, only with a local registry that does not speak TLS.
-fn may_use_plaintext(error: &DownloadError, image: &ImageReference, trust: &ServerTrust) -> bool {
-    let lacks_tls = match error {
+/// Whether the error suggests that the registry does not speak TLS.
+fn lacks_tls(error: &DownloadError) -> bool {
+    match error {
         DownloadError::Connect(_) => true,
         DownloadError::Handshake(error) => !matches!(
             error.get_ref().and_then(|cause| cause.downcast_ref()),
             Some(rustls::Error::InvalidCertificate(_))
         ),
         _ => false,
-    };
-    let is_local = Url::parse(&format!("https://{}", image.registry)).is_ok_and(|url| match url.host() {
+    }
+}
+
+/// Whether an image may be pulled over HTTP. Anybody on the way to the registry can make TLS fail, so beyond this machine
+/// there must be nothing to gain from that: a digest fixes the content, and no credentials are sent.
+pub(crate) fn may_use_plaintext(image: &ImageReference, request: &DownloadRequest) -> bool {
+    let Ok(url) = Url::parse(&format!("https://{}", image.registry)) else { return false };
+    let is_pinned = request.sha256.is_some() || image.version.starts_with("sha256:");
+    let is_harmless = is_pinned && request.login.is_none();
+    let is_allowed = match url.host() {
         Some(Host::Domain(name)) => name == "localhost",
-        Some(Host::Ipv4(address)) => address.is_loopback() || address.is_private(),
-        Some(Host::Ipv6(address)) => address.is_loopback() || address.is_unique_local(),
+        Some(Host::Ipv4(address)) => address.is_loopback() || (address.is_private() && is_harmless),
+        Some(Host::Ipv6(address)) => address.is_loopback() || (address.is_unique_local() && is_harmless),
         None => false,
-    });
-    lacks_tls && is_local && *trust == ServerTrust::System
+    };
+    is_allowed && request.trust == ServerTrust::System
 }
 
 impl Manifest {

@@ -5,6 +5,7 @@ use portcullis_testkit::TestCa;
 use portcullis_testkit::file_server::{FileServer, sha256};
 
 use super::{MODULE, gzip, outcome, request, tar};
+use crate::registry::may_use_plaintext;
 
 const WASM_LAYER: &str = "application/vnd.module.wasm.content.layer.v1+wasm";
 const TAR_LAYER: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
@@ -122,4 +123,26 @@ async fn plaintext_is_not_tried_with_a_ca_or_after_a_bad_certificate() {
         outcome(&image(&secure, "a", "v1")).await,
         "the TLS handshake failed: invalid peer certificate: UnknownIssuer"
     );
+}
+
+#[test]
+fn beyond_loopback_plaintext_needs_a_private_address_a_digest_and_no_login() {
+    let login = Some(RegistryLogin::Bearer("token".into()));
+    for (registry, version, sha256, login, expected) in [
+        ("localhost:5000", "v1", None, login.clone(), true),
+        ("[::1]", "v1", None, None, true),
+        ("10.0.0.1", "v1", None, None, false),
+        ("[fd00::1]", "v1", None, None, false),
+        ("10.0.0.1", "sha256:a", None, None, true),
+        ("[fd00::1]", "v1", Some("a"), None, true),
+        ("10.0.0.1", "sha256:a", None, login, false),
+        ("192.0.2.1", "sha256:a", None, None, false),
+        ("registry.test", "sha256:a", None, None, false),
+    ] {
+        let image =
+            ImageReference { registry: registry.into(), repository: "a".into(), version: version.into() };
+        let source = DownloadSource::WasmImage(image.clone());
+        let request = DownloadRequest { sha256: sha256.map(Into::into), login, ..request(source) };
+        assert_eq!(may_use_plaintext(&image, &request), expected, "{request:?}");
+    }
 }
