@@ -33,16 +33,37 @@ pub enum ProxyFeature {
     EmptyAuthHeaderList,
     /// CORS origins whose wildcard stands for one label.
     OriginLabels,
+    /// More than one level of fallback backends.
+    FallbackLevels,
+    /// A mirror's own Host.
+    MirrorHosts,
+    /// A response override's conditions on request headers.
+    OverrideRequestHeaders,
+    /// A listener's ordered header mutations.
+    OrderedHeaderMutations,
+    /// The issuer in `X-Forwarded-Client-Cert`.
+    CertificateIssuer,
+    /// CORS origins as regular expressions.
+    OriginRegexes,
+    /// Claims that are copied to headers by their path.
+    ClaimPaths,
 }
 
 /// Each feature and its name, which never changes. No proxy is taken to have a feature that is missing here.
-const FEATURES: [(ProxyFeature, &str); 6] = [
+const FEATURES: [(ProxyFeature, &str); 13] = [
     (ProxyFeature::TrafficPolicies, "trafficPolicies"),
     (ProxyFeature::SecurityPolicies, "securityPolicies"),
     (ProxyFeature::Ingresses, "ingresses"),
     (ProxyFeature::ProxyProtocolPeers, "proxyProtocolPeers"),
     (ProxyFeature::EmptyAuthHeaderList, "emptyAuthHeaderList"),
     (ProxyFeature::OriginLabels, "originLabels"),
+    (ProxyFeature::FallbackLevels, "fallbackLevels"),
+    (ProxyFeature::MirrorHosts, "mirrorHosts"),
+    (ProxyFeature::OverrideRequestHeaders, "overrideRequestHeaders"),
+    (ProxyFeature::OrderedHeaderMutations, "orderedHeaderMutations"),
+    (ProxyFeature::CertificateIssuer, "certificateIssuer"),
+    (ProxyFeature::OriginRegexes, "originRegexes"),
+    (ProxyFeature::ClaimPaths, "claimPaths"),
 ];
 
 /// Proxies of the second release announce only filters. They have each of these features if they have the filter that was added
@@ -154,12 +175,21 @@ mod tests {
                 "portcullis.dev/filter/errorPages",
                 "portcullis.dev/filter/clientCertificate",
                 "portcullis.dev/filter/clientConcurrencyLimit",
+                "portcullis.dev/filter/endpointPicker",
+                "portcullis.dev/filter/grpcJsonTranscoder",
                 "portcullis.dev/feature/trafficPolicies",
                 "portcullis.dev/feature/securityPolicies",
                 "portcullis.dev/feature/ingresses",
                 "portcullis.dev/feature/proxyProtocolPeers",
                 "portcullis.dev/feature/emptyAuthHeaderList",
                 "portcullis.dev/feature/originLabels",
+                "portcullis.dev/feature/fallbackLevels",
+                "portcullis.dev/feature/mirrorHosts",
+                "portcullis.dev/feature/overrideRequestHeaders",
+                "portcullis.dev/feature/orderedHeaderMutations",
+                "portcullis.dev/feature/certificateIssuer",
+                "portcullis.dev/feature/originRegexes",
+                "portcullis.dev/feature/claimPaths",
             ]
         );
     }

@@ -14,7 +14,6 @@ mod corrections;
 mod defaults;
 mod earlier_releases;
 mod identify;
-mod later_releases;
 mod metadata;
 mod protections;
 mod prune;
@@ -152,6 +151,11 @@ fn validate_cel(schema: &Schema, value: &Value, ctx: &mut ValidationContext) {
     for rule in &schema.rules {
         if !(rule.holds)(Node::new(value)) {
             ctx.report(rule.rule, rule.message);
+        }
+    }
+    for rule in &schema.warnings {
+        if !(rule.holds)(Node::new(value)) {
+            ctx.report(&rules::REJECTED_BY_CURRENT_CRDS, rule.message);
         }
     }
     each_child(schema, value, ctx, validate_cel);

@@ -13,6 +13,7 @@ pub mod provider;
 pub mod shutdown;
 pub mod telemetry;
 pub mod upstream_tls;
+pub mod wasm_modules;
 
 use std::sync::Arc;
 
@@ -78,6 +79,8 @@ object! {
         pub shutdown: Option<shutdown::Shutdown>,
         /// Access logs, metrics and traces.
         pub telemetry: Option<telemetry::Telemetry>,
+        /// Wasm modules that policies may name.
+        pub wasm_modules as "wasmModules": Vec<wasm_modules::WasmModule> [.max_items(16).unique_by(&["name"])],
     }
     rules rules::ENVOY_PROXY
 }
@@ -91,6 +94,8 @@ open_enum! {
         Ipv6 = "IPv6",
         /// Both.
         DualStack = "DualStack",
+        /// Both, or the only one that the cluster has.
+        PreferDualStack = "PreferDualStack",
     }
 }
 

@@ -1,5 +1,6 @@
 //! The spec of Envoy Gateway's EnvoyExtensionPolicy: code that handles requests, with one module for each kind.
 
+pub mod backend;
 pub mod dynamic_module;
 pub mod ext_proc;
 pub mod lua;
@@ -18,6 +19,8 @@ object! {
     pub struct EnvoyExtensionPolicySpec {
         /// How a route's policy is merged over its parent's. If absent, it replaces the parent's.
         pub merge_type as "mergeType": Option<PolicyMergeType> [.rules(&[&NOT_REPLACE])],
+        /// The backends that extensions may call.
+        pub backends: Vec<backend::ExtensionBackend> [.max_items(16).unique_by(&["name"])] => unindexed,
         /// Filters in shared libraries.
         pub dynamic_module as "dynamicModule": Vec<dynamic_module::DynamicModule> [.security_setting().max_items(16)],
         /// External processors.

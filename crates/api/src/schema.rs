@@ -36,10 +36,14 @@ pub(crate) struct Schema {
     pub(crate) shape: Shape,
     /// Rules over this value, run after defaulting (`x-kubernetes-validations`).
     pub(crate) rules: Vec<&'static CelRule>,
+    /// Rules whose violation is only a warning, because earlier CRDs lack them.
+    pub(crate) warnings: Vec<&'static CelRule>,
     /// Whether an object of `type: IPAddress` must have an IP address as its `value` (`oneOf`).
     pub(crate) address: bool,
     /// The minimum number of fields of an object, or of entries of a map.
     pub(crate) min_properties: usize,
+    /// The maximum number of fields of an object, or of entries of a map.
+    pub(crate) max_properties: Option<usize>,
 }
 
 /// The type of a value and its limits.
@@ -48,7 +52,6 @@ pub(crate) enum Shape {
     Object(Vec<Field>),
     Map {
         values: Box<Schema>,
-        max_properties: Option<usize>,
     },
     List(List),
     Text(Text),
@@ -96,6 +99,8 @@ pub(crate) enum TextFormat {
     DateTime,
     /// Bytes in Base64.
     Byte,
+    /// An IP address with a prefix length.
+    Cidr,
 }
 
 impl TextFormat {
@@ -104,6 +109,7 @@ impl TextFormat {
         match self {
             Self::DateTime => "date-time",
             Self::Byte => "byte",
+            Self::Cidr => "cidr",
         }
     }
 }
@@ -156,7 +162,14 @@ impl From<Value> for IfAbsent {
 
 impl Schema {
     pub(crate) fn of(shape: Shape) -> Self {
-        Self { shape, rules: Vec::new(), address: false, min_properties: 0 }
+        Self {
+            shape,
+            rules: Vec::new(),
+            warnings: Vec::new(),
+            address: false,
+            min_properties: 0,
+            max_properties: None,
+        }
     }
 
     pub(crate) fn text(limits: TextLimits) -> Self {
@@ -214,6 +227,14 @@ impl Field {
         self
     }
 
+    /// Removes a field from an object, where the CRD has a narrower type than ours.
+    pub(crate) fn without_field(mut self, name: &str) -> Self {
+        if let Shape::Object(fields) = &mut self.schema.shape {
+            fields.retain(|field| field.name != name);
+        }
+        self
+    }
+
     /// Sets what happens when the field is absent.
     pub(crate) fn if_absent(mut self, meaning: impl Into<IfAbsent>) -> Self {
         match meaning.into() {
@@ -228,6 +249,16 @@ impl Field {
 
     pub(crate) fn rules(mut self, rules: &[&'static CelRule]) -> Self {
         self.schema.rules.extend_from_slice(rules);
+        self
+    }
+
+    /// Changes the constraints of a field of this object, where its type is shared with a kind that lacks them.
+    pub(crate) fn with_field(mut self, name: &str, change: impl FnOnce(Self) -> Self) -> Self {
+        let field = self.schema.field_mut(&[name]);
+        debug_assert!(field.is_some(), "{name}");
+        if let Some(field) = field {
+            *field = change(field.clone());
+        }
         self
     }
 
@@ -287,12 +318,18 @@ impl Field {
         self
     }
 
+    /// The maximum number of properties of the field itself or of its list's items.
     pub(crate) fn max_properties(mut self, max: usize) -> Self {
-        debug_assert!(matches!(self.schema.shape, Shape::Map { .. }));
-        if let Shape::Map { max_properties, .. } = &mut self.schema.shape {
-            *max_properties = Some(max);
+        match &mut self.schema.shape {
+            Shape::List(list) => list.items.max_properties = Some(max),
+            _ => self.schema.max_properties = Some(max),
         }
         self
+    }
+
+    /// Requires a CIDR.
+    pub(crate) fn cidr(self) -> Self {
+        self.text(|text| text.format = Some(TextFormat::Cidr))
     }
 
     /// Requires a base64 string.
@@ -360,6 +397,10 @@ impl Field {
             text.limits.min_length = min;
             text.limits.max_length = Some(max);
         })
+    }
+
+    pub(crate) fn pattern(self, pattern: &'static Pattern) -> Self {
+        self.text(|text| text.limits.pattern = Some(pattern))
     }
 
     /// Restricts an enumeration to a subset of its values.

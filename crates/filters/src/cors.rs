@@ -1,10 +1,12 @@
 //! The CORS filter: replies to preflight requests, and sets the CORS headers of all responses.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 
 use portcullis_http1::{Known, RequestHead};
 use portcullis_model::{Cors, HeaderName, ListOrWildcard, Origins, Reason};
 
+use crate::budget::run_limited;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::filter::{HttpFilter, LocalReply, Next, Stop};
@@ -29,6 +31,8 @@ pub(crate) struct CorsFilter {
     /// Empty if no header is exposed.
     exposed_headers: Box<[u8]>,
     max_age: Option<Box<[u8]>>,
+    /// The namespace whose CPU time the matching of origins takes, if there are regular expressions.
+    metered_namespace: Option<Arc<str>>,
 }
 
 /// The methods or headers that a preflight response allows.
@@ -46,7 +50,7 @@ impl HttpFilter for CorsFilter {
 
     const HANDLES_PREFLIGHT: bool = true;
 
-    fn compile(config: &Cors, _: &mut CompileContext<'_>) -> Result<CorsFilter, CompileError> {
+    fn compile(config: &Cors, context: &mut CompileContext<'_>) -> Result<CorsFilter, CompileError> {
         let exposed_headers = match &config.exposed_headers {
             // With credentials, `*` is a literal header name instead of a wildcard (Fetch standard).
             ListOrWildcard::All if config.credentials => Box::default(),
@@ -58,6 +62,7 @@ impl HttpFilter for CorsFilter {
             request_headers: AllowList::new(&config.request_headers, HeaderName::as_str),
             exposed_headers,
             max_age: config.max_age.map(|seconds| seconds.to_string().into_bytes().into()),
+            metered_namespace: (!config.origins.regexes().is_empty()).then(|| context.scope.namespace()),
             config: config.clone(),
         })
     }
@@ -68,8 +73,16 @@ impl HttpFilter for CorsFilter {
         response_edits: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
         let is_preflight = host.is_preflight();
+        let is_allowed = |request: &RequestHead| origin(request).is_some_and(|it| self.config.allows(it));
+        let is_allowed = match &self.metered_namespace {
+            // Boxed, so that it does not enlarge the future of every request.
+            Some(namespace) if origin(host.request()).is_some() => {
+                Box::pin(run_limited(host, namespace, is_allowed)).await?
+            }
+            _ => is_allowed(host.request()),
+        };
         let request = &*host.request();
-        let allowed_origin = origin(request).filter(|origin| self.config.allows(origin));
+        let allowed_origin = if is_allowed { origin(request) } else { None };
         self.add_response_headers(allowed_origin, response_edits);
         if !is_preflight {
             return Ok(Next::Continue);

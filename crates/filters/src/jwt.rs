@@ -144,7 +144,8 @@ fn publish(host: &mut impl Host, provider: &JwtProvider, token: &AcceptedToken) 
 #[doc(hidden)]
 pub fn fuzz_token(input: &[u8]) {
     if let Ok(token::Token { claims, .. }) = token::Token::parse(input) {
-        let _ = (claims.validity().check(0), claims.audiences().count(), claims.header_value("a.b"));
+        let _ =
+            (claims.validity().check(0), claims.audiences().count(), claims.header_value("a.b".split('.')));
         let _ = AcceptedToken::new("", &[], claims).estimated_bytes();
     }
 }

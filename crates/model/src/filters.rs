@@ -14,10 +14,12 @@ mod custom_response;
 mod directives;
 mod dynamic_module;
 mod dynamic_rewrite;
+mod endpoint_picker;
 mod ext_proc;
 mod external_auth;
 mod fault;
 mod forward_auth;
+mod grpc_json_transcoder;
 mod headers;
 mod jwt;
 mod kind;
@@ -47,7 +49,7 @@ pub use basic_auth::{BasicAuthUser, BasicAuthentication, PasswordHash};
 pub use body_limits::{BandwidthLimit, BodyLimit, RequestBuffer};
 pub use chain::{FilterChain, FilterMove, FilterOrder, FilterPlace, ImpliedFilter};
 pub use client_certificate::ClientCertificateCheck;
-pub use compression::{Compression, Compressor, ContentCoding};
+pub use compression::{Compression, Compressor, ContentCoding, EncoderOptions, EncoderStrategy};
 pub use cors::{Cors, ListOrWildcard, OriginGlob, OriginPattern, Origins};
 pub use credential::{Credential, CredentialInjection, SecretText};
 pub use csrf::CsrfProtection;
@@ -60,10 +62,12 @@ pub use directives::{
 };
 pub use dynamic_module::{DynamicModuleFilter, SharedLibrary};
 pub use dynamic_rewrite::{DynamicRewrite, HostSource};
+pub use endpoint_picker::EndpointPicker;
 pub use ext_proc::{BodySendMode, ExternalProcessor, ProcessingOptions};
 pub use external_auth::{AuthProtocol, ContextValue, ExtAuthOptions, ExternalAuth, RouteMetadata};
 pub use fault::{AbortStatus, FaultAbort, FaultDelay, FaultInjection};
 pub use forward_auth::ForwardAuth;
+pub use grpc_json_transcoder::{GrpcJsonTranscoder, JsonFormat};
 pub use headers::{HeaderModifier, ProxyHeaders};
 pub use jwt::{
     ClaimHeader, EllipticCurve, JWT_METADATA_NAMESPACE, JWT_SCOPE_CLAIMS, JsonWebKey, JwksSource,
@@ -75,7 +79,9 @@ pub use listener::ListenerFilters;
 pub use lua::{LuaScript, ScriptAccess};
 pub use mirror::{Mirror, MirrorShare};
 pub use module_code::ModuleCode;
-pub use oidc::{OidcAuthentication, OidcCookieNames, OidcCookies, OidcProvider, SameSite};
+pub use oidc::{
+    OidcAuthentication, OidcCookieNames, OidcCookies, OidcProvider, PostLogoutRedirect, SameSite,
+};
 pub use rate_limit::{
     ClientConcurrencyLimit, ClientRateLimit, ClientSelector, GlobalRateLimit, GlobalRateLimitRule,
     Invertible, LocalRateLimit, MetadataKey, RateLimitCost, RateLimitRule, RateLimitUnit, SourceSelector,
@@ -267,6 +273,16 @@ filter_table! {
         name: "clientConcurrencyLimit", stage: chain(65, "client_concurrency_limit"), policy_field: None,
         protection: Some(RateLimit), optional: false,
     }
+    /// Has a service choose the endpoint. Only a backend has it, as its last filter.
+    EndpointPicker(EndpointPicker) {
+        name: "endpointPicker", stage: router(), policy_field: None,
+        protection: None, optional: false,
+    }
+    /// Converts JSON requests to gRPC calls. At most one per rule, and none on a backend.
+    GrpcJsonTranscoder(Arc<GrpcJsonTranscoder>) {
+        name: "grpcJsonTranscoder", stage: chain(235, "grpc_json_transcoder"), policy_field: None,
+        protection: None, optional: false,
+    }
 }
 
 impl Filter {
@@ -276,7 +292,7 @@ impl Filter {
         // Routes have these two filters too, but without options and globs.
         match self {
             Filter::Auth(auth) if auth.options.is_none() => None,
-            Filter::Cors(cors) if !matches!(cors.origins, Origins::Globs(_) | Origins::LabelGlobs(_)) => None,
+            Filter::Cors(cors) if matches!(cors.origins, Origins::Any | Origins::Matching(_)) => None,
             _ => self.kind().policy_field(),
         }
     }
@@ -289,6 +305,7 @@ impl Filter {
             Filter::Auth(auth) => vec![&auth.cluster],
             Filter::GlobalRateLimit(limit) => vec![&limit.cluster],
             Filter::ForwardAuth(auth) => vec![&auth.cluster],
+            Filter::EndpointPicker(picker) => vec![&picker.cluster],
             Filter::ErrorPages(pages) => pages.clusters().collect(),
             Filter::Oidc(oidc) => oidc.clusters().collect(),
             Filter::Jwt(jwt) => jwt.clusters().collect(),
@@ -318,6 +335,7 @@ impl Filter {
             | Filter::BasicAuth(_)
             | Filter::Lua(_)
             | Filter::Wasm(_)
+            | Filter::GrpcJsonTranscoder(_)
             | Filter::DynamicModule(_)
             | Filter::Authorization(_) => Vec::new(),
         }
@@ -361,7 +379,7 @@ mod tests {
             "responseOverride errorPages fault cors csrf clientCertificate bodyLimit clientRateLimit \
              clientConcurrencyLimit addressFilter auth apiKeyAuth basicAuth oidc jwt \
              session requestBuffer lua extProc wasm dynamicModule authorization localRateLimit globalRateLimit \
-             bandwidthLimit credential compression directives forwardAuth proxyHeaders"
+             bandwidthLimit grpcJsonTranscoder credential compression directives forwardAuth proxyHeaders"
         );
     }
 

@@ -18,6 +18,7 @@ tests:
   telemetry: testing/e2e/tests/e2e/envoy_telemetry.rs
   open telemetry: testing/e2e/tests/e2e/open_telemetry.rs
   lua: testing/e2e/tests/e2e/extensions/lua.rs
+  wasm: testing/e2e/tests/e2e/extensions/wasm.rs
   log: testing/e2e/tests/e2e/log.rs
 rows:
 - fields: [backendTLS.clientCertificateRef]
@@ -45,6 +46,10 @@ rows:
   whole: true
   native: PC0350
   envoy: "traffic: a dynamic module must be among the EnvoyProxy's dynamicModules"
+- fields: [wasmModules]
+  whole: true
+  native: PC0352
+  envoy: "wasm: a_policy_can_name_only_the_files_that_the_envoy_proxy_registers"
 - fields: [lua.validationType, luaValidation]
   native: "lua: the_validation_type_decides_what_is_accepted_and_whether_envoy_has_a_sandbox"
   envoy: "lua: the_validation_type_decides_what_is_accepted_and_whether_envoy_has_a_sandbox"
@@ -184,6 +189,9 @@ rows:
 - fields: [telemetry.metrics.sinks]
   native: "open telemetry: metrics_are_exported_as_cumulative_or_delta"
   envoy: "open telemetry: metrics_are_exported_as_cumulative_or_delta"
+- fields: ["telemetry.metrics.sinks[].openTelemetry.prefix"]
+  native: "open telemetry: a_prefix_precedes_the_name_of_every_exported_metric"
+  envoy: "open telemetry: a_prefix_precedes_the_name_of_every_exported_metric"
 - fields: ["telemetry.metrics.sinks[].openTelemetry.backendRefs[].weight"]
   native: "tuning: metrics go to the first backend of each sink that can be used"
   envoy: "tuning: metrics go to the first backend of each sink that can be used"
@@ -225,7 +233,8 @@ rows:
   whole: true
   native: PC0352 above
   envoy: *backend_settings
-- fields: [telemetry.metrics.enableVirtualHostStats, telemetry.metrics.enablePerEndpointStats, telemetry.metrics.enableRequestResponseSizesStats]
+- fields: [telemetry.metrics.enableVirtualHostStats, telemetry.metrics.enablePerEndpointStats, telemetry.metrics.enableRequestResponseSizesStats,
+           telemetry.metrics.enableCircuitBreakerRemainingStats]
   native: PC0352
   envoy: "telemetry: only_enabled_statistics_exist"
 - fields: [telemetry.metrics.enableGRPCStats]
@@ -236,6 +245,12 @@ rows:
   envoy: "telemetry: only_matching_metrics_are_kept"
 - fields: [telemetry.metrics.prometheus]
   native: "telemetry: metrics_exposition_follows_its_settings"
+  envoy: "telemetry: metrics_exposition_follows_its_settings"
+- fields:
+  - telemetry.metrics.prometheus.compression.brotli
+  - telemetry.metrics.prometheus.compression.gzip
+  - telemetry.metrics.prometheus.compression.zstd
+  native: PC0352
   envoy: "telemetry: metrics_exposition_follows_its_settings"
 - fields: [telemetry.requestID]
   native: "tuning: both engines use request IDs for tracing"
@@ -265,7 +280,7 @@ samples:
     ecdhCurves: [P-256]
     signatureAlgorithms: [rsa_pss_rsae_sha256]
     alpnProtocols: [h2]
-- telemetry: {metrics: {prometheus: {disable: true, compression: {type: Gzip, gzip: {}, brotli: {}, zstd: {}, minContentLength: 1Ki}}}}
+- telemetry: {metrics: {prometheus: {disable: true, compression: {type: Gzip, gzip: {}, minContentLength: 1Ki}}}}
 - telemetry: {metrics: {sinks: [{type: OpenTelemetry, openTelemetry: {backendRefs: [{name: a, port: 1, fallback: true}]}}]}}
 - telemetry: {tracing: {provider: {type: Datadog, backendRefs: &second [{name: a, port: 1, fallback: true}]}}}
 - telemetry:

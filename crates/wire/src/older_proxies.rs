@@ -7,13 +7,16 @@
 //! policies, and so without rate limits. What they refused stays refused: a rule that needs an HTTPRouteFilter responds
 //! 500, and so does a backend that is verified for each request's host. Client validation is enforced, or handshakes fail.
 
+mod client_headers;
+mod conditional_parts;
 pub(crate) mod proxy_protocol;
 mod telemetry;
 
 use std::sync::Arc;
 
 use portcullis_ads::ProxyFeature::{
-    EmptyAuthHeaderList, Ingresses, OriginLabels, SecurityPolicies, TrafficPolicies,
+    ClaimPaths, EmptyAuthHeaderList, Ingresses, OriginLabels, OriginRegexes, SecurityPolicies,
+    TrafficPolicies,
 };
 use portcullis_ads::ProxySupport;
 use portcullis_model::{
@@ -32,10 +35,15 @@ pub(crate) fn decodes_variants(proxy: ProxySupport) -> bool {
 /// Whether a proxy would misread one of the rule's filters. A SecurityPolicy's `extAuth` and `cors` use kinds that the first
 /// release has, with settings that it lacks.
 fn lacks_settings(rule: &Rule, proxy: ProxySupport) -> bool {
-    let is_from_policy = |filter: &Filter| {
-        matches!(filter, Filter::Auth(_) | Filter::Cors(_)) && filter.policy_field().is_some()
-    };
-    !proxy.has(SecurityPolicies) && rule.filters.iter().any(is_from_policy)
+    rule.filters.iter().any(|filter| match filter {
+        Filter::Cors(cors) if !cors.origins.regexes().is_empty() => !proxy.has(OriginRegexes),
+        Filter::Auth(_) | Filter::Cors(_) => filter.policy_field().is_some() && !proxy.has(SecurityPolicies),
+        Filter::Jwt(jwt) => {
+            let mut claims = jwt.providers.iter().flat_map(|provider| &provider.claim_headers);
+            !proxy.has(ClaimPaths) && claims.any(|claim| !claim.path.is_empty())
+        }
+        _ => false,
+    })
 }
 
 /// Whether a proxy would copy all headers of the service's response instead of none. Sending it a list that matches nothing
@@ -50,6 +58,7 @@ pub(crate) fn may_downgrade_rule(rule: &Rule) -> bool {
         || rule.is_of_ingress()
         || uses_route_filter_features(rule)
         || has_variants(rule.backends())
+        || conditional_parts::has_fallback_levels(rule)
 }
 
 /// Whether it has a direct response or matches cookies.
@@ -64,6 +73,12 @@ pub(crate) fn has_variants(backends: &[WeightedBackend]) -> bool {
 
 /// The rule to send to a proxy. `None` if the rule needs no change.
 pub(crate) fn downgrade_rule(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
+    let reduced = conditional_parts::removed_from(rule, proxy);
+    downgrade_filters(reduced.as_ref().unwrap_or(rule), proxy).or(reduced)
+}
+
+/// The rule with only the filters and clusters that a proxy knows, or one that fails. `None` if it needs no change.
+fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     let missing: FilterKinds =
         rule.filter_kinds().iter().filter(|kind| !proxy.filters.contains(*kind)).collect();
     let lacks_feature = lacks_settings(rule, proxy)
@@ -150,11 +165,15 @@ pub(crate) fn downgrade_listener(listener: &ListenerBody, proxy: ProxySupport) -
     };
     let lacks_filter =
         matches!(&listener.filters, ListenerFilters::Ask(auths) if auths.iter().any(is_unsupported));
-    if !lacks_filter && proxy.has(TrafficPolicies) && proxy.has(Ingresses) {
+    let mut fails = lacks_filter || client_headers::skips_mutations(listener, proxy);
+    let lacks_issuer = client_headers::lacks_issuer(listener, proxy);
+    if !fails && !lacks_issuer && proxy.has(TrafficPolicies) && proxy.has(Ingresses) {
         return None;
     }
     let mut downgraded = listener.clone();
-    let mut fails = lacks_filter;
+    if lacks_issuer {
+        client_headers::remove_issuer(&mut downgraded);
+    }
     if !proxy.has(Ingresses) {
         telemetry::flatten_logs(&mut downgraded);
         if let Some(client) = &mut downgraded.client

@@ -12,10 +12,13 @@ use portcullis_model::{
 use portcullis_testkit::ListenerBuilder;
 
 mod backend_tls;
+mod conditional_parts;
+mod endpoint_picker;
 mod external_auth;
 mod first_release;
 mod mesh;
 mod proxy_protocol;
+mod security_policies;
 
 use super::NativeTranslator;
 use crate::cbor::ENCODED;
@@ -39,7 +42,7 @@ fn rule(route: usize, index: usize, path: &str) -> Arc<Rule> {
         weight: 1,
         target: Target::Cluster(cluster(route)),
         filters: Vec::new(),
-        is_fallback: false,
+        is_fallback: false, fallback_level: 0,
     };
     let path = PathMatch::Prefix(path.into());
     Arc::new(Rule {

@@ -5,6 +5,40 @@ cases:
 - rule: mergeGateways and mergeBackends cannot both be enabled
   bad: {mergeGateways: true, mergeBackends: {}}
   good: {mergeGateways: false, mergeBackends: {}}
+- rule: only one of luaValidation or lua may be set
+  bad: {luaValidation: Strict, lua: {}}
+  good: {lua: {}}
+- rule: strictValidation can only be set when validationType is Strict
+  at: .lua
+  bad: {validationType: Disabled, strictValidation: {}}
+  good: {strictValidation: {}}
+- rule: allowedEnvVars entries must not be blank or whitespace-only
+  at: .lua
+  cause: .strictValidation.allowedEnvVars
+  bad: {strictValidation: {allowedEnvVars: [" "]}}
+  good: {strictValidation: {allowedEnvVars: [" A"]}}
+- rule: allowedPaths entries must not be blank or whitespace-only
+  at: .lua
+  cause: .strictValidation.allowedPaths
+  bad: {strictValidation: {allowedPaths: ["\t"]}}
+  good: {strictValidation: {allowedPaths: [a]}}
+- rule: allowedPaths entries must not be the filesystem root
+  at: .lua
+  cause: .strictValidation.allowedPaths
+  bad: {strictValidation: {allowedPaths: [//]}}
+  good: {strictValidation: {allowedPaths: [/.]}}
+- limit: MinLength(1)
+  at: .lua
+  cause: .strictValidation.allowedEnvVars[0]
+  besides: [.strictValidation.allowedEnvVars]
+  bad: {strictValidation: {allowedEnvVars: [""]}}
+  good: {strictValidation: {allowedEnvVars: [A]}}
+- limit: MinLength(1)
+  at: .lua
+  cause: .strictValidation.allowedPaths[0]
+  besides: [.strictValidation.allowedPaths]
+  bad: {strictValidation: {allowedPaths: [""]}}
+  good: {strictValidation: {allowedPaths: [a]}}
 - rule: setting ciphers has no effect if the minimum possible TLS version is 1.3
   at: .backendTLS
   bad: {minVersion: "1.3", ciphers: []}
@@ -40,6 +74,11 @@ cases:
   cause: "[0].source"
   bad: [{name: a, source: {}}]
   good: [{name: a, source: *remote}]
+- rule: If type is Local, local field needs to be set.
+  at: .wasmModules
+  cause: "[0].source"
+  bad: [{name: a, source: {}}]
+  good: [{name: a, source: {local: {path: /a}}}]
 - rule: If type is Remote, local field must not be set.
   at: .dynamicModules
   cause: "[0].source"
@@ -145,3 +184,8 @@ cases:
   cause: .loadBalancerIP
   bad: {loadBalancerIP: "2001:db8::1"}
   good: {loadBalancerIP: 192.0.2.255}
+- rule: loadBalancerIP must be a valid IPv4 address
+  at: .provider.kubernetes.envoyService
+  cause: .loadBalancerIP
+  bad: {loadBalancerIP: 192.0.2.01}
+  good: {loadBalancerIP: 192.0.2.0}

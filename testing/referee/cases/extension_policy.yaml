@@ -71,3 +71,23 @@ cases:
   besides: ["", ".kind"]
   bad: {group: "", kind: "", name: a}
   good: {group: "", kind: Secret, name: a}
+- rule: either code must be set, or name must be set and match the wasmModules name pattern
+  at: ".wasm[0]"
+  bad: {name: A}
+  good: {name: a.b}
+- rule: Must have port for Service reference
+  at: ".backends[0].backendRef"
+  bad: {name: a}
+  good: {name: a, port: 1}
+- rule: requestTimeout and streamIdleTimeout are controlled by the extension
+  at: ".backends[0].backendSettings"
+  bad: {timeout: {http: {streamIdleTimeout: 1s}}}
+  good: {timeout: {http: {connectionIdleTimeout: 1s}}}
+- rule: DynamicModule load balancing is not supported for extension backends
+  at: ".backends[0].backendSettings"
+  bad: {loadBalancer: {type: DynamicModule, dynamicModule: {name: a, lbPolicyName: a}}}
+  good: {loadBalancer: {type: Random}}
+- rule: http3 is not supported for extension backends
+  at: ".backends[0].backendSettings"
+  bad: {http3: {}}
+  good: {}

@@ -142,3 +142,31 @@ cases:
 - rule: BackendRefs must be used, backendRef is not supported.
   bad: {backendRef: {name: a, port: 1}}
   good: {backendRefs: [{name: a, port: 1}]}
+---
+sites:
+  SecurityPolicy:
+  - spec.extAuth.http
+  - spec.jwt.providers[0].remoteJWKS
+  - spec.oidc.provider
+  EnvoyExtensionPolicy:
+  - spec.extProc[0]
+cases:
+- rule: http3 is only supported for route backends
+  bad: {uri: a, issuer: "https://a.test", backendRefs: &service [{name: a, port: 1}], backendSettings: {http3: {}}}
+  good: {uri: a, issuer: "https://a.test", backendRefs: *service, backendSettings: {}}
+- rule: http1 is not supported for ExtProc backends, which always use gRPC.
+  bad: {backendRefs: *service, backendSettings: {http1: {}}}
+  good: {backendRefs: *service, backendSettings: {}}
+---
+sites:
+  SecurityPolicy:
+  - spec.extAuth
+cases:
+- rule: http3 is only supported for route backends
+  cause: .grpc
+  bad: {grpc: {backendRefs: &service [{name: a, port: 1}], backendSettings: {http3: {}}}}
+  good: {grpc: {backendRefs: *service, backendSettings: {}}}
+- rule: http1 is not supported for gRPC ExtAuth backends, which always use gRPC.
+  cause: .grpc
+  bad: {grpc: {backendRefs: *service, backendSettings: {http1: {}}}}
+  good: {grpc: {backendRefs: *service, backendSettings: {}}}

@@ -32,12 +32,12 @@ cases:
 - rule: this policy can only have a targetRefs[*].kind of Gateway/ListenerSet/HTTPRoute/GRPCRoute/TCPRoute/UDPRoute/TLSRoute
   bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: Service, name: a}]}
   good: {targetRefs: [{group: gateway.networking.k8s.io, kind: TLSRoute, name: a}]}
-- rule: this policy can only have a targetRef.kind of Gateway/ListenerSet/HTTPRoute/GRPCRoute/TCPRoute
+- rule: this policy can only have a targetRef.kind of Gateway/ListenerSet/HTTPRoute/GRPCRoute/TCPRoute/UDPRoute
   bad: {targetRef: {group: gateway.networking.k8s.io, kind: TLSRoute, name: a}}
   good: {targetRef: {group: gateway.networking.k8s.io, kind: TCPRoute, name: a}}
-- rule: this policy can only have a targetRefs[*].kind of Gateway/ListenerSet/HTTPRoute/GRPCRoute/TCPRoute
-  bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: UDPRoute, name: a}]}
-  good: {targetRefs: [{group: gateway.networking.k8s.io, kind: GRPCRoute, name: a}]}
+- rule: this policy can only have a targetRefs[*].kind of Gateway/ListenerSet/HTTPRoute/GRPCRoute/TCPRoute/UDPRoute
+  bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: TLSRoute, name: a}]}
+  good: {targetRefs: [{group: gateway.networking.k8s.io, kind: UDPRoute, name: a}]}
 - rule: group must be gateway.networking.k8s.io
   at: .targetSelectors
   cause: '[0]'

@@ -9,9 +9,12 @@ cases:
   cause: .mergeType
   bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}], mergeType: Replace}
   good: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}], mergeType: StrategicMerge}
-- rule: if authorization.rules.principal.jwt is used, jwt must be defined
+- rule: if authorization.rules.principal.jwt is used, jwt must be defined, unless mergeType is set and the jwt providers are inherited from the parent policy
   bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}], authorization: &claims {rules: [{action: Allow, principal: {jwt: {provider: a, scopes: [a]}}}]}}
   good: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}], authorization: *claims, jwt: {providers: [&provider {name: a, remoteJWKS: {uri: a}}]}}
+- rule: if authorization.rules.principal.jwt is used, jwt must be defined, unless mergeType is set and the jwt providers are inherited from the parent policy
+  bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: UDPRoute, name: a}], authorization: *claims}
+  good: {targetRefs: [{group: gateway.networking.k8s.io, kind: UDPRoute, name: a}], authorization: *claims, mergeType: JSONMerge}
 - rule: exactly one of headers, params, or cookies must be specified
   at: ".apiKeyAuth.extractFrom[0]"
   bad: {headers: [a], cookies: [a]}
@@ -124,3 +127,31 @@ cases:
   at: ".authorization.rules[0].principal.clientIPGeoLocations[0].country"
   bad: D1
   good: de
+- rule: packAsBytes can only be enabled when grpc is specified
+  at: .extAuth
+  bad: {http: *service, bodyToExtAuth: {packAsBytes: true}}
+  good: {grpc: *service, bodyToExtAuth: {packAsBytes: true}}
+- rule: exactly one of claim or claimPath must be specified
+  at: ".jwt.providers[0].claimToHeaders[0]"
+  bad: {header: a, claim: a, claimPath: [a]}
+  good: {header: a, claimPath: [a]}
+- rule: exactly one of claim or claimPath must be specified
+  at: ".jwt.providers[0].claimToHeaders[0]"
+  bad: {header: a}
+  good: {header: a, claim: ""}
+- rule: cookie names must be unique
+  at: .oidc.cookieNames
+  bad: {accessToken: a, oauthNonce: a}
+  good: {accessToken: IdToken-a}
+- rule: cookie names must be unique
+  at: .oidc.cookieNames
+  bad: {accessToken: IdToken-a, suffix: a}
+  good: {accessToken: IdToken-a, idToken: b, suffix: a}
+- rule: one of uri or disabled must be set
+  at: .oidc.postLogoutRedirect
+  bad: {}
+  good: {disabled: false}
+- rule: uri cannot be set when disabled is true
+  at: .oidc.postLogoutRedirect
+  bad: {uri: a, disabled: true}
+  good: {uri: a, disabled: false}

@@ -3,6 +3,7 @@ apiVersion: gateway.envoyproxy.io/v1alpha1
 metadata: {name: rich, namespace: default}
 spec:
   targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a, sectionName: a}]
+  backends: [{name: a, backendRef: {group: "", kind: Service, name: a, namespace: infra, port: 80}}]
   dynamicModule: [{name: a, filterName: a, config: {a: b}, terminalFilter: false}]
   extProc:
   - backendRefs: [{group: "", kind: Service, name: a, namespace: infra, port: 80, weight: 1, fallback: false}]
@@ -21,6 +22,7 @@ spec:
   wasm:
   - name: a
     rootID: a
+    vmSharingScope: Namespace
     config: {a: b}
     failOpen: false
     env: {hostKeys: [A]}

@@ -297,6 +297,7 @@ spec:
       remote:
         url: "https://a.test/m.so"
         sha256: aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa
+  wasmModules: [{name: a, source: {type: Local, local: {path: /a}}}]
   extraArgs: ["--enable-core-dump"]
   filterOrder:
   - {name: envoy.filters.http.cors, before: envoy.filters.http.fault}
@@ -358,13 +359,17 @@ spec:
       - {format: {type: JSON, json: {a: b}}, sinks: [{type: File, file: {}}]}
     metrics:
       clusterStatName: a
+      enableCircuitBreakerRemainingStats: true
       enableGRPCStats: true
       enablePerEndpointStats: true
       enableRequestResponseSizesStats: true
       enableVirtualHostStats: true
       matches: [{type: Exact, value: a}]
       prometheus:
-        compression: {brotli: {}, gzip: {}, minContentLength: "10", type: Gzip, zstd: {}}
+        compression:
+          type: Gzip
+          minContentLength: "10"
+          gzip: {chunkSize: 4096, compressionLevel: 1, compressionStrategy: RLE, memoryLevel: 1, windowBits: 9}
         disable: true
       sinks:
       - type: OpenTelemetry
@@ -381,6 +386,7 @@ spec:
           host: a
           port: 4317
           resourceAttributes: {a: b}
+          prefix: a
           reportCountersAsDeltas: true
           reportHistogramsAsDeltas: true
     requestID: {tracing: Pack}
@@ -586,3 +592,26 @@ spec:
       - {openTelemetry: {host: a, backendSettings: *settings4}}
       - {openTelemetry: {host: a, backendSettings: *settings5}}
       - {openTelemetry: {host: a, backendSettings: *settings6}}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: EnvoyProxy
+metadata: {name: rich, namespace: default}
+spec:
+  lua: {validationType: Strict, strictValidation: {allowedPaths: [/a], allowedEnvVars: [A]}}
+  telemetry:
+    metrics:
+      prometheus:
+        compression:
+          type: Brotli
+          brotli: {chunkSize: 4096, disableLiteralContextModeling: true, encoderMode: Text, inputBlockBits: 16, quality: 1, windowBits: 10}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: EnvoyProxy
+metadata: {name: rich, namespace: default}
+spec:
+  telemetry:
+    metrics:
+      prometheus:
+        compression: {type: Zstd, zstd: {chunkSize: 4096, compressionLevel: 1, enableChecksum: true, strategy: Fast}}
+    tracing:
+      provider: {type: Zipkin, host: a, backendSettings: {http1: {enableTrailers: true, preserveHeaderCase: true}}}

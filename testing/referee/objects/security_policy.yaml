@@ -27,12 +27,12 @@ spec:
           isp: a
           anonymous: {isAnonymous: true, isVPN: true, isHosting: true, isTor: true, isProxy: true}
   basicAuth: {users: {group: "", kind: Secret, name: a, namespace: infra}, forwardUsernameHeader: a}
-  cors: {allowOrigins: ["https://a.test"], allowMethods: [GET], allowHeaders: [a], exposeHeaders: [a], maxAge: 1s, allowCredentials: true}
+  cors: {allowOrigins: ["https://a.test"], allowOriginRegexes: [a], allowMethods: [GET], allowHeaders: [a], exposeHeaders: [a], maxAge: 1s, allowCredentials: true}
   csrf: {additionalOrigins: ["https://a.test"], shadowFraction: {numerator: 1, denominator: 100}}
   extAuth:
     http: {backendRef: {group: "", kind: Service, name: a, namespace: infra, port: 80}, backendRefs: [{group: "", kind: Service, name: a, namespace: infra, port: 80, weight: 1, fallback: false}], path: /a, headersToBackend: [a]}
     headersToExtAuth: [a]
-    bodyToExtAuth: {maxRequestBytes: 1}
+    bodyToExtAuth: {maxRequestBytes: 1, packAsBytes: false}
     timeout: 1s
     failOpen: false
     recomputeRoute: false
@@ -48,7 +48,7 @@ spec:
       issuer: a
       audiences: [a]
       remoteJWKS: {uri: "https://a.test", cacheDuration: 1s, failedRefetchDuration: 1s, backendRefs: [{group: "", kind: Service, name: a, namespace: infra, port: 80, weight: 1, fallback: false}]}
-      claimToHeaders: [{header: a, claim: a}]
+      claimToHeaders: [{header: a, claim: a}, {header: b, claimPath: [a]}]
       recomputeRoute: true
       extractFrom: {headers: [{name: a, valuePrefix: a}], cookies: [a], params: [a]}
     - {name: b, localJWKS: {type: Inline, inline: a}}
@@ -57,7 +57,7 @@ spec:
     provider: {issuer: "https://a.test", authorizationEndpoint: a, tokenEndpoint: a, endSessionEndpoint: a, backendRefs: [{group: "", kind: Service, name: a, namespace: infra, port: 80, weight: 1, fallback: false}]}
     clientID: a
     clientSecret: {group: "", kind: Secret, name: a, namespace: infra}
-    cookieNames: {accessToken: a, idToken: b}
+    cookieNames: {suffix: s, accessToken: t1, idToken: t2, refreshToken: t3, oauthExpires: t4, oauthHmac: t5, oauthNonce: t6, codeVerifier: t7}
     cookieConfig: {sameSite: Lax}
     cookieDomain: a.test
     scopes: [a]
@@ -71,6 +71,8 @@ spec:
     refreshToken: true
     defaultRefreshTokenTTL: 1s
     csrfTokenTTL: 1s
+    codeVerifierTTL: 1s
+    postLogoutRedirect: {uri: a, disabled: false}
     disableTokenEncryption: false
     passThroughAuthHeader: false
 status:

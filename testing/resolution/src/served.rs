@@ -238,15 +238,18 @@ pub(super) fn filter(filter: &Filter) -> String {
         | Filter::Jwt(_)
         | Filter::Lua(_)
         | Filter::ExtProc(_)
+        | Filter::EndpointPicker(_)
         | Filter::Wasm(_)
+        | Filter::GrpcJsonTranscoder(_)
         | Filter::DynamicModule(_)
         | Filter::Authorization(_) => filter.kind().to_string(),
         Filter::Session(session) => route_filter_effects::session(session),
         Filter::Credential(injection) => route_filter_effects::credential(injection),
         Filter::DynamicRewrite(rewrite) => route_filter_effects::rewrite(rewrite),
-        Filter::Mirror(Mirror { cluster, share, .. }) => {
+        Filter::Mirror(Mirror { cluster, share, host, .. }) => {
             let MirrorShare { numerator, denominator } = share;
-            format!("mirror {numerator}/{denominator} to {}", cluster.endpoints.origin.name)
+            let host = host.as_ref().map(|host| format!(" as {}", host.as_str())).unwrap_or_default();
+            format!("mirror {numerator}/{denominator} to {}{host}", cluster.endpoints.origin.name)
         }
     }
 }
@@ -284,6 +287,11 @@ fn cors_text(cors: &Cors) -> String {
         Origins::Any => "*".to_owned(),
         Origins::Globs(globs) | Origins::LabelGlobs(globs) => {
             listed(&ListOrWildcard::Only(globs.clone()), |glob| glob.as_str().to_owned())
+        }
+        Origins::GlobsAndRegexes { globs, regexes } => {
+            let globs = globs.iter().map(|glob| glob.as_str().to_owned());
+            let regexes = regexes.iter().map(|regex| format!("~{}", regex.as_str()));
+            listed(&ListOrWildcard::Only(globs.chain(regexes).collect()), String::clone)
         }
         Origins::Matching(patterns) => listed(&ListOrWildcard::Only(patterns.clone()), ToString::to_string),
     };
@@ -417,7 +425,7 @@ fn backends(backends: &[WeightedBackend]) -> String {
                 UpstreamProtocol::Http2 => " http2",
                 _ => "",
             };
-            let fallback = if backend.is_fallback { " fallback" } else { "" };
+            let fallback = " fallback".repeat(backend.priority().into());
             format!("{}{protocol}{fallback} {}", named_backend(&key.endpoints), backend.weight)
         }
         portcullis_model::Target::Fail(failure) => {

@@ -38,17 +38,30 @@ const RELATIVE_PACKAGES: [(&str, &str); 6] = [
     ("config.", "envoy"),
 ];
 
-/// Opens the files in a folder that use [`RELATIVE_PACKAGES`], with those names fully qualified.
-struct QualifyingResolver(PathBuf);
+/// Fields of Envoy 1.40 that we set, and that `envoy-types` lacks. Each entry is a text of the crate's files, and its
+/// replacement. Without them, showing or patching a resource would drop those fields.
+const NEWER_FIELDS: [(&str, &str); 1] = [(
+    "message OAuth2Config {",
+    "message TokenCookieChunking {
+       google.protobuf.UInt32Value max_cookie_size = 1;
+       google.protobuf.UInt32Value max_chunks = 2;
+     }
+     message OAuth2Config {
+       TokenCookieChunking token_cookie_chunking = 34;",
+)];
 
-impl FileResolver for QualifyingResolver {
+/// Opens the files in a folder that need changes: [`RELATIVE_PACKAGES`] are fully qualified, and [`NEWER_FIELDS`] added.
+struct EditingResolver(PathBuf);
+
+impl FileResolver for EditingResolver {
     fn open_file(&self, name: &str) -> Result<File, protox::Error> {
         let source = std::fs::read_to_string(self.0.join(name)).unwrap_or_default();
         let qualify = |text: String, (package, parent): &(&str, &str)| {
             text.replace(&format!(" {package}"), &format!(" .{parent}.{package}"))
         };
-        match RELATIVE_PACKAGES.iter().fold(source.clone(), qualify) {
-            qualified if qualified != source => File::from_source(name, &qualified),
+        let qualified = RELATIVE_PACKAGES.iter().fold(source.clone(), qualify);
+        match NEWER_FIELDS.iter().fold(qualified, |text, (old, new)| text.replace(old, new)) {
+            edited if edited != source => File::from_source(name, &edited),
             _ => Err(protox::Error::file_not_found(name)),
         }
     }
@@ -74,7 +87,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     };
     let protos = Path::new(&protos);
     let mut files = ChainFileResolver::new();
-    files.add(QualifyingResolver(protos.join("data-plane-api")));
+    files.add(EditingResolver(protos.join("data-plane-api")));
     for root in ROOTS {
         files.add(IncludeFileResolver::new(protos.join(root)));
     }

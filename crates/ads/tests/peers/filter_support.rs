@@ -10,10 +10,11 @@ use portcullis_ads::{
     UpdateHandler, Versions,
 };
 use portcullis_model::{
-    Action, Age, AuthProtocol, BindAddress, Cluster, ClusterKey, Compression, ContentCoding, Cors,
-    CustomResponse, Endpoints, EndpointsKey, ExtAuthOptions, ExternalAuth, Filter, FilterKind, FilterKinds,
-    Forward, HeaderMutations, HostPattern, ListOrWildcard, Listener, ListenerFilters, Match, Model, Origins,
-    PathMatch, Port, Route, Rule, RuleId, Target, Timeouts, Transport, UpstreamProtocol, WeightedBackend,
+    Action, Age, AuthProtocol, BindAddress, CertificateDetail, Cluster, ClusterKey, Compression,
+    ContentCoding, Cors, CustomResponse, Endpoints, EndpointsKey, ExtAuthOptions, ExternalAuth, Filter,
+    FilterKind, FilterKinds, Forward, HeaderMutation, HeaderMutations, HeaderName, HostPattern,
+    ListOrWildcard, Listener, ListenerFilters, Match, Model, Origins, PathMatch, Port, Route, Rule, RuleId,
+    Target, Timeouts, Transport, UpstreamProtocol, WeightedBackend, XfccMode, XfccOptions,
 };
 use portcullis_testkit::model::origin;
 use portcullis_testkit::{ListenerBuilder, TestCa};
@@ -52,6 +53,7 @@ fn listener(filters: Vec<Filter>) -> Arc<Listener> {
         target,
         filters: Vec::new(),
         is_fallback: false,
+        fallback_level: 0,
     };
     let rule = Rule {
         id: RuleId { route: route.clone(), index: 0, name: None },
@@ -166,6 +168,7 @@ async fn a_proxy_that_predates_security_policies_is_sent_500_for_their_ext_auth_
         authority: "app".into(),
         context_extensions: [].into(),
         route_metadata: None,
+        pack_as_bytes: false,
         retry: None,
     };
     let cors = Cors {
@@ -247,6 +250,25 @@ async fn a_proxy_of_the_second_release_is_sent_policies_although_it_announces_on
     let published = listener_with_policies(&variant);
     let server = server_with(Arc::clone(&published), variant);
     assert_eq!(received_after_announcing(server, &announced).await, Some(published));
+}
+
+#[tokio::test]
+async fn an_older_proxy_gets_no_issuer_and_refuses_requests_whose_headers_it_would_not_change() {
+    let announced: Vec<&str> = include_str!("../announcements/fba4d0eb.txt").lines().collect();
+    let with_headers = |details: &[CertificateDetail], early: &[HeaderMutation]| {
+        let mut listener = listener(Vec::new());
+        let headers = &mut Arc::make_mut(&mut Arc::make_mut(&mut listener).client).headers;
+        headers.xfcc = Some(XfccOptions { mode: XfccMode::SanitizeSet, details: details.to_vec() });
+        headers.early_request.ordered = early.to_vec();
+        listener
+    };
+    let received = async |listener| {
+        received_after_announcing(server_with(listener, cluster()), &announced).await.unwrap()
+    };
+    let with_issuer = with_headers(&[CertificateDetail::Issuer, CertificateDetail::Dns], &[]);
+    assert_eq!(received(with_issuer).await, with_headers(&[CertificateDetail::Dns], &[]));
+    let removal = HeaderMutation::Remove(HeaderName::new("x-user").unwrap());
+    assert!(matches!(received(with_headers(&[], &[removal])).await.filters, ListenerFilters::Fail(_)));
 }
 
 /// A rule whose backend has a cluster variant, and a rule with a direct response.

@@ -230,16 +230,12 @@ mod tests {
             (policy(Kind::ClientTrafficPolicy, "minVersion", json!("1.3")), "PC0254 spec.minVersion"),
             (policy(Kind::SecurityPolicy, "colour", json!(1)), "PC0254 spec.colour"),
             (
-                policy(Kind::SecurityPolicy, "cors", json!({"allowOriginRegexes": []})),
-                "PC0254 spec.cors.allowOriginRegexes",
+                policy(Kind::SecurityPolicy, "cors", json!({"originPatterns": []})),
+                "PC0254 spec.cors.originPatterns",
             ),
             (
-                policy(
-                    Kind::EnvoyExtensionPolicy,
-                    "wasm",
-                    json!([{"code": wasm, "vmSharingScope": "Policy"}]),
-                ),
-                "PC0204 spec.wasm[0].vmSharingScope",
+                policy(Kind::EnvoyExtensionPolicy, "wasm", json!([{"code": wasm, "runtime": "v8"}])),
+                "PC0254 spec.wasm[0].runtime",
             ),
             (policy(Kind::BackendTrafficPolicy, "colour", json!(1)), "PC0204 spec.colour"),
             (policy(Kind::ClientTrafficPolicy, "colour", json!(1)), "PC0204 spec.colour"),

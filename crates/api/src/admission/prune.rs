@@ -3,8 +3,8 @@
 use serde_json::{Map, Value};
 
 use super::{
-    ValidationContext, later_releases,
-    protections::{Role, UnknownField, misplaced_spec_field},
+    ValidationContext,
+    protections::{UnknownField, misplaced_spec_field},
     rules::{UNKNOWN_FIELD, UNKNOWN_FIELD_IN_PROTECTION},
 };
 use crate::{
@@ -76,12 +76,6 @@ fn remove_unknown(
         values.keys().filter(|name| !names.contains(&name.as_str())).cloned().collect();
     for name in unknown {
         let value = values.remove(&name).unwrap_or_default();
-        if ctx.role == Role::ProtectingPolicy
-            && let Some(diagnostic) = later_releases::diagnostic(&ctx.path.field(&name))
-        {
-            ctx.push(diagnostic);
-            continue;
-        }
         let intended = nearest(&name, names.iter().copied());
         let of_spec = ctx.kind.and_then(|kind| misplaced_spec_field(kind, &ctx.path, &name));
         let field = UnknownField { parent: &ctx.path, name: &name, intended, of_spec, value: &value };

@@ -55,3 +55,17 @@ pub(super) static NO_RETRY_STATUSES: CelRule = CelRule {
     expression_hash: "baf7de6e",
     holds: |service| !retry_has(service, "retryOn", "httpStatusCodes"),
 };
+
+pub(super) static NO_HTTP3: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "backendSettings.http3 is supported only for the backends of routes",
+    expression_hash: "28ffd69b",
+    holds: |service| !service.get("backendSettings").is_some_and(|settings| settings.has("http3")),
+};
+
+pub(super) static NO_HTTP1: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "backendSettings.http1 is not supported for a gRPC service",
+    expression_hash: "5f851785",
+    holds: |service| !service.get("backendSettings").is_some_and(|settings| settings.has("http1")),
+};

@@ -2,6 +2,8 @@
 //!
 //! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
+use std::net::Ipv4Addr;
+
 use super::{
     CelRule,
     backends::{CIPHERS_NEED_TLS_1_2, VERSIONS_ORDERED},
@@ -59,7 +61,8 @@ pub(crate) static BOOTSTRAP: &[&CelRule] = &[&BOOTSTRAP_OF_TYPE];
 // `remote` is set if and only if the type is Remote.
 field_iff_type!("remote", "Remote", REMOTE_MODULE "b1bf1672");
 
-static LOCAL_MODULE: CelRule = CelRule {
+/// A local module has its file.
+pub(crate) static LOCAL_MODULE: CelRule = CelRule {
     rule: &FIELD_OF_TYPE_MISSING,
     message: "type Local needs local",
     expression_hash: "bdb13a38",
@@ -236,6 +239,14 @@ pub(crate) static SERVICE: &[&CelRule] = &[&NODE_PORTS, &SOURCE_RANGES, &STATIC_
 
 /// An IPv4 address.
 pub(crate) static IPV4_ADDRESS: CelRule = CelRule {
+    rule: &PATTERN,
+    message: "must be an IPv4 address without leading zeros",
+    expression_hash: "ded45caa",
+    holds: |address| address.text().parse::<Ipv4Addr>().is_ok(),
+};
+
+/// The same until Envoy Gateway v1.9, which allows leading zeros.
+pub(crate) static IPV4_ADDRESS_OF_ANY_RELEASE: CelRule = CelRule {
     rule: &PATTERN,
     message: "must be an IPv4 address",
     expression_hash: "cf925ac3",

@@ -4,13 +4,14 @@
 
 use super::{
     CelRule,
-    backend_clusters::{BACKEND_GROUPS, BACKEND_KINDS, NO_SINGLE_BACKEND_REF},
+    backend_clusters::{BACKEND_GROUPS, BACKEND_KINDS, NO_HTTP1, NO_HTTP3, NO_SINGLE_BACKEND_REF},
     backend_traffic::{NOT_ALLOWED_HERE, ONLY_ROUTES_MERGE, REF_KIND, REFS_KIND},
     cluster_settings::field_iff_type,
     filters::MUTUALLY_EXCLUSIVE,
     node::Node,
     policy_targets::{BACKEND_REFS_GROUP, CLIENT_REF_GROUP, SOME_TARGET},
 };
+use crate::{admission::rules::REQUIRED_TOGETHER, cluster_settings::load_balancer::ModuleName};
 
 /// The rules of the whole spec.
 pub(crate) static EXTENSION_POLICY: &[&CelRule] =
@@ -47,6 +48,8 @@ pub(crate) static EXT_PROC: &[&CelRule] = &[
     &BACKEND_GROUPS,
     &FULL_DUPLEX_FAILS_CLOSED,
     &SHADOW_MODE_STREAMS,
+    &NO_HTTP1,
+    &NO_HTTP3,
 ];
 
 /// An external processor cannot write the metadata of Envoy's own filters.
@@ -69,6 +72,14 @@ pub(crate) static SCRIPT_IN_CONFIG_MAP: CelRule = CelRule {
     },
 };
 
+/// A Wasm module has its code, or a name that an EnvoyProxy can register.
+pub(crate) static CODE_OR_MODULE_NAME: CelRule = CelRule {
+    rule: &REQUIRED_TOGETHER,
+    message: "code is required, or else the name of a module in the EnvoyProxy's wasmModules",
+    expression_hash: "c715aaa1",
+    holds: |wasm| wasm.has("code") || ModuleName::new(wasm.text_of("name")).is_ok(),
+};
+
 field_iff_type!("http", "HTTP", HTTP_CODE "2f60d7c9");
 field_iff_type!("image", "Image", IMAGE_CODE "4df128cb");
 
@@ -82,3 +93,33 @@ pub(crate) static PULL_SECRET_KIND: CelRule = CelRule {
     expression_hash: "9943585d",
     holds: |reference| reference.text_of("kind") == "Secret",
 };
+
+static CALLOUT_SETS_TIMEOUTS: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "requestTimeout and streamIdleTimeout are up to the extension",
+    expression_hash: "09abecc7",
+    holds: |settings| {
+        let timeouts = settings.get("timeout").and_then(|timeout| timeout.get("http"));
+        !timeouts.is_some_and(|http| http.has("requestTimeout") || http.has("streamIdleTimeout"))
+    },
+};
+
+static NO_BALANCING_MODULE: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "the load balancer DynamicModule is not supported here",
+    expression_hash: "21531855",
+    holds: |settings| {
+        settings.get("loadBalancer").is_none_or(|balancer| balancer.text_of("type") != "DynamicModule")
+    },
+};
+
+static NO_HTTP3_CALLOUTS: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "http3 is supported only for the backends of routes",
+    expression_hash: "0fc5f191",
+    holds: |settings| !settings.has("http3"),
+};
+
+/// The further rules of the settings of a backend that extensions call.
+pub(crate) static CALLOUT_SETTINGS: &[&CelRule] =
+    &[&CALLOUT_SETS_TIMEOUTS, &NO_BALANCING_MODULE, &NO_HTTP3_CALLOUTS];

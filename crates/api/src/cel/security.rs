@@ -2,11 +2,13 @@
 //!
 //! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
+use std::collections::BTreeSet;
+
 use super::{
     CelRule,
     backend_clusters::{
-        BACKEND_GROUPS, BACKEND_KINDS, NO_RETRY_STATUSES, NO_RETRY_TIMEOUT, NO_SINGLE_BACKEND_REF,
-        SOME_BACKEND,
+        BACKEND_GROUPS, BACKEND_KINDS, NO_HTTP1, NO_HTTP3, NO_RETRY_STATUSES, NO_RETRY_TIMEOUT,
+        NO_SINGLE_BACKEND_REF, SOME_BACKEND,
     },
     backend_traffic::NOT_ALLOWED_HERE,
     cluster_settings::TYPE_AND_FIELD,
@@ -17,8 +19,8 @@ use super::{
 };
 use crate::{admission::rules::REQUIRED_TOGETHER, policy::TARGET_FIELDS};
 
-const ALL_KINDS: &[&str] = &["Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "TCPRoute"];
-const ROUTE_KINDS: &[&str] = &["HTTPRoute", "GRPCRoute", "TCPRoute"];
+const ALL_KINDS: &[&str] = &["Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "TCPRoute", "UDPRoute"];
+const ROUTE_KINDS: &[&str] = &["HTTPRoute", "GRPCRoute", "TCPRoute", "UDPRoute"];
 
 /// Defines a rule that an object has at least one of some fields.
 macro_rules! at_least_one {
@@ -43,33 +45,34 @@ fn has_field_of_type(source: Node<'_>, inline_type: &str, field: &str) -> bool {
 
 static REF_KIND: CelRule = CelRule {
     rule: &TARGET_KIND,
-    message: "the kind of targetRef must be Gateway, ListenerSet, HTTPRoute, GRPCRoute or TCPRoute",
-    expression_hash: "6e19035a",
+    message: "the kind of targetRef must be Gateway, ListenerSet, HTTPRoute, GRPCRoute, TCPRoute or UDPRoute",
+    expression_hash: "deceabe6",
     holds: |spec| kinds_within(spec, &["targetRef"], ALL_KINDS),
 };
 
 static REFS_KIND: CelRule = CelRule {
     rule: &TARGET_KIND,
-    message: "each kind in targetRefs must be Gateway, ListenerSet, HTTPRoute, GRPCRoute or TCPRoute",
-    expression_hash: "ed67317b",
+    message: "each kind in targetRefs must be Gateway, ListenerSet, HTTPRoute, GRPCRoute, TCPRoute or UDPRoute",
+    expression_hash: "4b180c2c",
     holds: |spec| kinds_within(spec, &["targetRefs"], ALL_KINDS),
 };
 
 static ONLY_ROUTES_MERGE: CelRule = CelRule {
     rule: &TARGET_KIND,
-    message: "mergeType needs all targets to be HTTPRoutes, GRPCRoutes or TCPRoutes",
-    expression_hash: "ee074572",
+    message: "mergeType needs all targets to be HTTPRoutes, GRPCRoutes, TCPRoutes or UDPRoutes",
+    expression_hash: "9d7d3904",
     holds: |spec| !spec.has("mergeType") || kinds_within(spec, &TARGET_FIELDS, ROUTE_KINDS),
 };
 
 static CLAIMS_NEED_JWT: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
-    message: "principal.jwt in an authorization rule needs jwt",
-    expression_hash: "3d2dc61f",
+    message: "principal.jwt in an authorization rule needs jwt, or mergeType to inherit it",
+    expression_hash: "33c03722",
     holds: |spec| {
         let rules =
             spec.get("authorization").into_iter().flat_map(|authorization| authorization.items_of("rules"));
         spec.has("jwt")
+            || spec.has("mergeType")
             || !rules.filter_map(|rule| rule.get("principal")).any(|principal| principal.has("jwt"))
     },
 };
@@ -108,17 +111,27 @@ static ONE_PROTOCOL: CelRule = CelRule {
     holds: |auth| auth.has("grpc") != auth.has("http"),
 };
 
+static BYTES_NEED_GRPC: CelRule = CelRule {
+    rule: &REQUIRED_TOGETHER,
+    message: "bodyToExtAuth.packAsBytes needs grpc",
+    expression_hash: "2c255f3f",
+    holds: |auth| {
+        auth.has("grpc") || !auth.get("bodyToExtAuth").is_some_and(|body| body.is_set("packAsBytes"))
+    },
+};
+
 /// The rules of external authorization.
-pub(crate) static EXT_AUTH: &[&CelRule] = &[&SOME_PROTOCOL, &ONE_PROTOCOL];
+pub(crate) static EXT_AUTH: &[&CelRule] = &[&SOME_PROTOCOL, &ONE_PROTOCOL, &BYTES_NEED_GRPC];
 
 /// The rules of an authorization service that speaks gRPC.
-pub(crate) static GRPC_AUTH_SERVICE: &[&CelRule] = &[&SOME_BACKEND, &BACKEND_KINDS, &BACKEND_GROUPS];
+pub(crate) static GRPC_AUTH_SERVICE: &[&CelRule] =
+    &[&SOME_BACKEND, &BACKEND_KINDS, &BACKEND_GROUPS, &NO_HTTP1, &NO_HTTP3];
 
 not_both!(PATH_OR_OVERRIDE "b1d4a472", "path", "pathOverride");
 
 /// The rules of an authorization service that speaks HTTP.
 pub(crate) static HTTP_AUTH_SERVICE: &[&CelRule] =
-    &[&SOME_BACKEND, &BACKEND_KINDS, &BACKEND_GROUPS, &PATH_OR_OVERRIDE];
+    &[&SOME_BACKEND, &BACKEND_KINDS, &BACKEND_GROUPS, &PATH_OR_OVERRIDE, &NO_HTTP3];
 
 /// A context extension has the field of its type.
 pub(crate) static VALUE_OR_REFERENCE: CelRule = CelRule {
@@ -161,9 +174,17 @@ static RECOMPUTE_NEEDS_CLAIMS: CelRule = CelRule {
 /// The rules of a JWT provider.
 pub(crate) static JWT_PROVIDER: &[&CelRule] = &[&RECOMPUTE_NEEDS_CLAIMS, &SOME_JWKS, &ONE_JWKS];
 
+/// A copied claim is named in one way.
+pub(crate) static CLAIM_OR_PATH: CelRule = CelRule {
+    rule: &MUTUALLY_EXCLUSIVE,
+    message: "exactly one of claim and claimPath is required",
+    expression_hash: "688d84e8",
+    holds: |copied| copied.has("claim") != copied.has("claimPath"),
+};
+
 /// The rules of a JWKS server and of an OIDC provider.
 pub(crate) static IDENTITY_SERVICE: &[&CelRule] =
-    &[&NO_SINGLE_BACKEND_REF, &NO_RETRY_TIMEOUT, &NO_RETRY_STATUSES];
+    &[&NO_SINGLE_BACKEND_REF, &NO_RETRY_TIMEOUT, &NO_RETRY_STATUSES, &NO_HTTP3];
 
 static ONE_CLIENT_ID: CelRule = CelRule {
     rule: &MUTUALLY_EXCLUSIVE,
@@ -192,3 +213,41 @@ pub(crate) static NOT_HOST: CelRule = CelRule {
     expression_hash: "42e4ba3a",
     holds: |header| !header.text().eq_ignore_ascii_case("host"),
 };
+
+/// Each field of `cookieNames` that names a cookie, and what its default name has before the suffix.
+const COOKIES: [(&str, &str); 7] = [
+    ("accessToken", "AccessToken"),
+    ("codeVerifier", "CodeVerifier"),
+    ("idToken", "IdToken"),
+    ("oauthExpires", "OauthExpires"),
+    ("oauthHmac", "OauthHMAC"),
+    ("oauthNonce", "OauthNonce"),
+    ("refreshToken", "RefreshToken"),
+];
+
+/// The names that are written, and those that follow from a written suffix, differ.
+pub(crate) static DISTINCT_COOKIE_NAMES: CelRule = CelRule {
+    rule: &MUTUALLY_EXCLUSIVE,
+    message: "two cookies have the same name",
+    expression_hash: "afb5f0b9",
+    holds: |names| {
+        let name = |(field, base): (&str, &str)| match names.get(field) {
+            Some(written) => Some(written.text().to_owned()),
+            None => Some(format!("{base}-{}", names.get("suffix")?.text())),
+        };
+        let mut seen = BTreeSet::new();
+        COOKIES.into_iter().filter_map(name).all(|name| seen.insert(name))
+    },
+};
+
+at_least_one!(URI_OR_DISABLED "5c753069", "uri", "disabled");
+
+static NO_URI_IF_DISABLED: CelRule = CelRule {
+    rule: &MUTUALLY_EXCLUSIVE,
+    message: "uri cannot be used with disabled: true",
+    expression_hash: "596e2565",
+    holds: |redirect| !(redirect.has("uri") && redirect.is_set("disabled")),
+};
+
+/// The rules of the redirect after a logout.
+pub(crate) static POST_LOGOUT_REDIRECT: &[&CelRule] = &[&URI_OR_DISABLED, &NO_URI_IF_DISABLED];

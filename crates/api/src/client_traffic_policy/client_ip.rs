@@ -24,7 +24,7 @@ object! {
 
 text! {
     /// A string that matches the CRD's CIDR pattern, which has no anchors and so accepts invalid ones too.
-    pub struct CidrText { pattern: &CIDR }
+    pub struct CidrText { max_length: 64, pattern: &CIDR }
 }
 
 object! {

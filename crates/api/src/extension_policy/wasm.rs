@@ -16,18 +16,31 @@ object! {
     /// A WebAssembly module.
     #[derive(Eq)]
     pub struct Wasm {
-        /// Its name in logs.
-        pub name: Option<Arc<str>>,
+        /// Its name in logs. Without `code`, it selects one of the EnvoyProxy's `wasmModules`.
+        pub name: Option<Arc<str>> [.max_length(253)],
+        /// With which other entries it may share a VM.
+        pub vm_sharing_scope as "vmSharingScope": Option<VmSharingScope> = json!("Policy"),
         /// Selects one of the module's root contexts.
         pub root_id as "rootID": Option<Arc<str>>,
         /// Where it is downloaded from.
-        pub code: WasmCodeSource,
+        pub code: Option<WasmCodeSource>,
         /// Its configuration, which it gets as JSON.
         pub config: Option<Value> [.sensitive()],
         /// Whether requests pass when the module fails.
         pub fail_open as "failOpen": Option<bool> = json!(false),
         /// Its environment variables.
         pub env: Option<WasmEnv>,
+    }
+    rules &[&rules::CODE_OR_MODULE_NAME]
+}
+
+open_enum! {
+    /// Which entries with the same code share a VM, and so its memory and its failures.
+    pub enum VmSharingScope {
+        /// None. Only the routes of one entry share it.
+        Policy = "Policy",
+        /// Those of a namespace's policies that ask for it.
+        Namespace = "Namespace",
     }
 }
 

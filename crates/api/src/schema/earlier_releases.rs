@@ -1,4 +1,4 @@
-//! Schemas that also admit what the CRDs of Gateway API v1.4 to v1.6 and of Envoy Gateway v1.7 admit.
+//! Schemas that also admit what the CRDs of Gateway API v1.4 to v1.6 and of Envoy Gateway v1.7 to v1.9 admit.
 //!
 //! Only values that have a meaning are admitted. Where a later release merely began to reject a mistake, such as a
 //! TLS listener without `tls`, the stricter rule applies to every release. `admission::earlier_releases` converts
@@ -8,7 +8,11 @@ use std::sync::Arc;
 
 use super::{Field, Schema, Shape, Unique};
 use crate::{
-    cel::sessions, duration::Duration, kind::Kind, route::MAX_RULES, session_persistence::CookieLifetime,
+    cel::{CelRule, client_traffic, envoy_proxies, sessions, telemetry},
+    duration::Duration,
+    kind::Kind,
+    route::MAX_RULES,
+    session_persistence::CookieLifetime,
 };
 
 /// The relaxed schema of a kind, or `None` if the current one covers every release.
@@ -17,12 +21,12 @@ pub(super) fn relaxed(kind: Kind, current: &Schema) -> Option<Schema> {
         Kind::HttpRoute => http_route,
         Kind::GrpcRoute => route,
         Kind::BackendTlsPolicy => backend_tls_policy,
-        Kind::SecurityPolicy => |schema| {
-            change(schema, &["spec", "oidc", "provider", "issuer"], |mut issuer| {
-                relax_patterns(&mut issuer.schema);
-                issuer
-            });
-        },
+        Kind::Backend => |schema| warn_only(schema, &crate::cel::backends::SOME_ENDPOINTS),
+        Kind::BackendTrafficPolicy => backend_traffic_policy,
+        Kind::ClientTrafficPolicy => |schema| warn_only(schema, &client_traffic::NAMES_NEED_CERTIFICATE),
+        Kind::EnvoyProxy => envoy_proxy,
+        Kind::SecurityPolicy => security_policy,
+        Kind::EnvoyExtensionPolicy => extension_policy,
         Kind::XBackendTrafficPolicy => {
             |schema| change(schema, &["spec", "sessionPersistence"], session_persistence)
         }
@@ -53,6 +57,25 @@ fn http_route(schema: &mut Schema) {
     }
 }
 
+/// Until Envoy Gateway v1.9 compressors may be repeated, and a statistics name has any length.
+fn backend_traffic_policy(schema: &mut Schema) {
+    compressors(schema);
+    warn_only(schema, &crate::cel::backend_traffic::DISTINCT_COMPRESSORS);
+    for field in ["compression", "compressor"] {
+        change(schema, &["spec", field], |list| list.list(|list| list.max_items = None));
+    }
+    change(schema, &["spec", "telemetry", "metrics", "routeStatName"], |name| {
+        name.text(|text| text.limits.max_length = None)
+    });
+}
+
+/// Until Envoy Gateway v1.9 a compressor may have the empty settings of another type.
+fn compressors(schema: &mut Schema) {
+    for rule in crate::cel::backend_traffic::COMPRESSOR {
+        warn_only(schema, rule);
+    }
+}
+
 /// Until v1.6 an empty `caCertificateRefs` counts as absent.
 fn backend_tls_policy(schema: &mut Schema) {
     change(schema, &["spec", "validation", "caCertificateRefs"], |references| {
@@ -61,6 +84,42 @@ fn backend_tls_policy(schema: &mut Schema) {
     change(schema, &["spec", "validation"], |mut validation| {
         validation.schema.rules = vec![&crate::cel::policies::ONE_NON_EMPTY_CA_SOURCE];
         validation
+    });
+}
+
+/// Envoy Gateway v1.7 admits an `http` issuer, and until v1.9 a cookie's name may have any length.
+fn security_policy(schema: &mut Schema) {
+    change(schema, &["spec", "oidc", "provider", "issuer"], |mut issuer| {
+        relax_patterns(&mut issuer.schema);
+        issuer
+    });
+    for cookie in ["accessToken", "idToken"] {
+        change(schema, &["spec", "oidc", "cookieNames", cookie], |name| name.max_length(usize::MAX));
+    }
+}
+
+/// Until Envoy Gateway v1.9 a Wasm module's name may have any length.
+fn extension_policy(schema: &mut Schema) {
+    change(schema, &["spec", "wasm", "name"], |name| name.max_length(usize::MAX));
+}
+
+/// What Envoy Gateway v1.10 began to reject.
+fn envoy_proxy(schema: &mut Schema) {
+    compressors(schema);
+    const SERVICE: &[&str] = &["spec", "provider", "kubernetes", "envoyService"];
+    warn_only(schema, &envoy_proxies::IPV4_ADDRESS);
+    change(schema, &[SERVICE, &["loadBalancerIP"]].concat(), |address| {
+        address.rules(&[&envoy_proxies::IPV4_ADDRESS_OF_ANY_RELEASE])
+    });
+    change(schema, &[SERVICE, &["loadBalancerSourceRanges"]].concat(), |ranges| {
+        Field::of::<Vec<Arc<str>>>(ranges.name)
+    });
+    change(schema, &["spec", "dynamicModules", "source", "local", "path"], |path| {
+        path.text(|text| text.limits.pattern = None)
+    });
+    warn_only(schema, &telemetry::CLUSTER_STAT_OPERATORS);
+    change(schema, &["spec", "telemetry", "metrics", "clusterStatName"], |name| {
+        name.text(|text| text.limits.max_length = None)
     });
 }
 
@@ -83,6 +142,17 @@ fn relax_patterns(schema: &mut Schema) {
         Shape::Object(fields) => fields.iter_mut().for_each(|field| relax_patterns(&mut field.schema)),
         Shape::List(list) => relax_patterns(&mut list.items),
         Shape::Text(text) => text.limits = text.limits.relaxed(),
+        _ => {}
+    }
+}
+
+/// Makes a violation of `rule` a warning, wherever the schema has that rule.
+fn warn_only(schema: &mut Schema, rule: &CelRule) {
+    let found = schema.rules.extract_if(.., |known| std::ptr::eq(*known, rule));
+    schema.warnings.extend(found);
+    match &mut schema.shape {
+        Shape::Object(fields) => fields.iter_mut().for_each(|field| warn_only(&mut field.schema, rule)),
+        Shape::List(list) => warn_only(&mut list.items, rule),
         _ => {}
     }
 }

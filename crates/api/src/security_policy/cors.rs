@@ -10,6 +10,8 @@ object! {
     pub struct Cors {
         /// The allowed origins.
         pub allow_origins as "allowOrigins": Vec<Origin>,
+        /// Further allowed origins, as regular expressions that match the whole origin.
+        pub allow_origin_regexes as "allowOriginRegexes": Vec<Arc<str>> [.lengths(1, 1024)],
         /// The allowed methods; `*` means all.
         pub allow_methods as "allowMethods": Vec<Arc<str>>,
         /// The allowed request headers; `*` means all.
@@ -21,6 +23,7 @@ object! {
         /// Whether requests may carry cookies and other credentials.
         pub allow_credentials as "allowCredentials": Option<bool>,
     }
+    patterns |this| this.allow_origin_regexes.iter().map(|regex| &**regex);
 }
 
 text! {

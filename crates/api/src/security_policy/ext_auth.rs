@@ -70,8 +70,10 @@ object! {
     /// How much of a request body is sent to the service.
     #[derive(Eq)]
     pub struct BodyToExtAuth {
-        /// The largest body, in bytes. A larger one gets 413.
-        pub max_request_bytes as "maxRequestBytes": u32 [.min(1)],
+        /// The largest body, in bytes. A larger one gets 413. 32 KiB if absent.
+        pub max_request_bytes as "maxRequestBytes": Option<u32> [.min(1)],
+        /// Whether a gRPC service gets the body in `raw_body` rather than as text in `body`.
+        pub pack_as_bytes as "packAsBytes": Option<bool>,
     }
 }
 

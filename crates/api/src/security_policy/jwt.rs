@@ -81,14 +81,17 @@ object! {
 }
 
 object! {
-    /// A claim that is copied to a request header.
+    /// A claim that is copied to a request header. Exactly one of `claim` and `claimPath` is set.
     #[derive(Eq)]
     pub struct ClaimToHeader {
         /// The header's name.
         pub header: Arc<str>,
         /// The claim's name. Dots separate the names of nested claims.
-        pub claim: Arc<str>,
+        pub claim: Option<Arc<str>>,
+        /// The keys that lead to the claim, from the outermost. They may have dots.
+        pub claim_path as "claimPath": Vec<Arc<str>> [.min_items(1).min_length(1)],
     }
+    rules &[&rules::CLAIM_OR_PATH]
 }
 
 object! {

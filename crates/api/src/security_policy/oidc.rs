@@ -10,7 +10,7 @@ use crate::{
     duration::Duration,
     envoy_proxy::telemetry::metrics::StringMatchType,
     header::HeaderName,
-    patterns::{DNS_SUBDOMAIN, ISSUER, ISSUER_OF_ANY_RELEASE},
+    patterns::{DNS_SUBDOMAIN, HEADER_NAME, ISSUER, ISSUER_OF_ANY_RELEASE},
     references::SecretObjectRef,
     schema::{RequiredField, object, open_enum},
     text::text,
@@ -27,7 +27,7 @@ object! {
         pub client_id_ref as "clientIDRef": Option<SecretObjectRef>,
         /// A Secret with the client secret under the key `client-secret`.
         pub client_secret as "clientSecret": SecretObjectRef,
-        /// The names of the token cookies.
+        /// The names of the cookies.
         pub cookie_names as "cookieNames": Option<OidcCookieNames>,
         /// The attributes of all cookies.
         pub cookie_config as "cookieConfig": Option<OidcCookieConfig>,
@@ -43,6 +43,8 @@ object! {
         pub deny_redirect as "denyRedirect": Option<OidcDenyRedirect>,
         /// The path that logs out; `/logout` if absent.
         pub logout_path as "logoutPath": Option<Arc<str>>,
+        /// Where the provider sends the browser after a logout; the root of the request's host if absent.
+        pub post_logout_redirect as "postLogoutRedirect": Option<OidcPostLogoutRedirect>,
         /// Whether the backend gets the access token in `Authorization`.
         pub forward_access_token as "forwardAccessToken": Option<bool>,
         /// Sends the ID token to the backend.
@@ -55,6 +57,8 @@ object! {
         pub default_refresh_token_ttl as "defaultRefreshTokenTTL": Option<Duration>,
         /// The time in which a login must be completed; 10 minutes if absent.
         pub csrf_token_ttl as "csrfTokenTTL": Option<Duration>,
+        /// The lifetime of the cookie with a login's PKCE code verifier.
+        pub code_verifier_ttl as "codeVerifierTTL": Option<Duration>,
         /// Whether cookies hold the tokens unencrypted.
         pub disable_token_encryption as "disableTokenEncryption": Option<bool>,
         /// Whether requests with a header that the policy's `jwt` reads skip the login.
@@ -93,14 +97,44 @@ text! {
 }
 
 object! {
-    /// The names of the token cookies.
+    /// The names of the cookies.
     #[derive(Eq)]
     pub struct OidcCookieNames {
+        /// What the default names end in; a hash of the policy's UID if absent.
+        pub suffix: Option<CookieSuffix>,
         /// That of the access token.
-        pub access_token as "accessToken": Option<Arc<str>>,
+        pub access_token as "accessToken": Option<Arc<str>> [.lengths(1, 256)],
         /// That of the ID token.
-        pub id_token as "idToken": Option<Arc<str>>,
+        pub id_token as "idToken": Option<Arc<str>> [.lengths(1, 256)],
+        /// That of the refresh token.
+        pub refresh_token as "refreshToken": Option<Arc<str>> [.lengths(1, 256)],
+        /// That of the session's expiry.
+        pub oauth_expires as "oauthExpires": Option<Arc<str>> [.lengths(1, 256)],
+        /// That of the session's signature.
+        pub oauth_hmac as "oauthHmac": Option<Arc<str>> [.lengths(1, 256)],
+        /// That of a login's nonce.
+        pub oauth_nonce as "oauthNonce": Option<Arc<str>> [.lengths(1, 256)],
+        /// That of a login's PKCE code verifier.
+        pub code_verifier as "codeVerifier": Option<Arc<str>> [.lengths(1, 256)],
     }
+    rules &[&rules::DISTINCT_COOKIE_NAMES]
+}
+
+text! {
+    /// The end of a cookie's name.
+    pub struct CookieSuffix { min_length: 1, max_length: 238, pattern: &HEADER_NAME }
+}
+
+object! {
+    /// The parameter `post_logout_redirect_uri` for the provider's end-session endpoint.
+    #[derive(Eq)]
+    pub struct OidcPostLogoutRedirect {
+        /// Its value, which may have `%REQ()%` operators.
+        pub uri: Option<Arc<str>> [.lengths(1, 2048)],
+        /// Whether it is left out.
+        pub disabled: Option<bool>,
+    }
+    rules rules::POST_LOGOUT_REDIRECT
 }
 
 object! {

@@ -34,6 +34,10 @@ pub(super) fn check_request(
     options: Option<&ExtAuthOptions>,
 ) -> Result<(RequestHead, Bytes), HeadError> {
     let mut http = http_request(host.request(), allowed_headers, body);
+    if !options.is_some_and(|options| options.pack_as_bytes) {
+        // Envoy fills either `body` or `raw_body`, depending on its configuration. With both, either kind of service works.
+        std::str::from_utf8(body).unwrap_or_default().clone_into(&mut http.body);
+    }
     let ConnectionIdentities { client_principal, server_principal, destination } = host.identities();
     let mut attributes = AttributeContext {
         source: Some(peer(host.client_address(), client_principal)),
@@ -108,8 +112,6 @@ fn http_request(request: &RequestHead, allowed_headers: &[HeaderName], body: &By
             _ => -1,
         },
         protocol: request.version().as_str().to_owned(),
-        // Envoy fills one of these two, depending on its configuration. With both filled, either kind of service works.
-        body: std::str::from_utf8(body).unwrap_or_default().to_owned(),
         raw_body: body.to_vec(),
         ..HttpRequest::default()
     }

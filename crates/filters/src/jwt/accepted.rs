@@ -30,7 +30,7 @@ impl AcceptedToken {
     pub(super) fn new(provider: &str, claim_headers: &[ClaimHeader], claims: Claims) -> AcceptedToken {
         let mut bytes = 0;
         let header = |copied: &ClaimHeader| {
-            let value = claims.header_value(&copied.claim)?;
+            let value = claims.header_value(copied.keys())?;
             bytes += value.as_ref().map_or(0, |value| value.as_bytes().len());
             (bytes <= MAX_CLAIM_HEADER_BYTES).then_some(value).ok_or(TokenError::InvalidClaimHeader)
         };

@@ -35,7 +35,8 @@ struct ClaimSettings {
     name: Arc<str>,
     issuer: Option<Arc<str>>,
     audiences: Vec<Arc<str>>,
-    header_claims: Vec<Arc<str>>,
+    /// The keys of each claim that is copied to a header.
+    header_claims: Vec<Vec<Arc<str>>>,
 }
 
 impl StateKey for ClaimSettings {
@@ -64,7 +65,10 @@ impl CompiledProvider {
             name: Arc::clone(name),
             issuer: issuer.clone(),
             audiences: audiences.clone(),
-            header_claims: claim_headers.iter().map(|copied| Arc::clone(&copied.claim)).collect(),
+            header_claims: claim_headers
+                .iter()
+                .map(|copied| copied.keys().map(Arc::from).collect())
+                .collect(),
         };
         Ok(CompiledProvider {
             settings_id: context.scope.registry.get_or_insert(settings, cache::unique_id),

@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use portcullis_model::{HeaderValue, JWT_SCOPE_CLAIMS, SignatureAlgorithm, claim_keys};
+use portcullis_model::{HeaderValue, JWT_SCOPE_CLAIMS, SignatureAlgorithm};
 use serde::Deserialize;
 use serde_json::{Map, Number, Value};
 
@@ -90,11 +90,13 @@ impl Claims {
         Validity { not_before: time("nbf"), expires: time("exp") }
     }
 
-    /// The claim with this name, as Envoy writes it in a header. `None` if it is absent, null or empty.
-    pub(super) fn header_value(&self, path: &str) -> Result<Option<HeaderValue>, TokenError> {
-        let mut names = claim_keys(path);
-        let outermost = names.next().and_then(|name| self.0.get(name));
-        let text = match names.fold(outermost, |value, name| value?.get(name)) {
+    /// The claim that these keys lead to, as Envoy writes it in a header. `None` if it is absent, null or empty.
+    pub(super) fn header_value<'k>(
+        &self,
+        mut keys: impl Iterator<Item = &'k str>,
+    ) -> Result<Option<HeaderValue>, TokenError> {
+        let outermost = keys.next().and_then(|key| self.0.get(key));
+        let text = match keys.fold(outermost, |value, key| value?.get(key)) {
             None | Some(Value::Null) => return Ok(None),
             Some(Value::String(text)) if text.is_empty() => return Ok(None),
             Some(Value::String(text)) => text.clone(),

@@ -7,6 +7,7 @@
 use aws_lc_rs::{digest, rand};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use portcullis_http1::RequestHead;
+use portcullis_model::OidcAuthentication;
 
 use super::cookies::SetCookies;
 use super::{SessionContext, urls};
@@ -38,11 +39,14 @@ impl Login {
 
     /// Sets its cookies, and returns its `state` parameter.
     pub(super) fn write(&self, cx: &SessionContext<'_>, cookies: &mut SetCookies<'_>) -> Option<String> {
-        let lifetime = cx.config.login_ttl.as_secs();
-        for (name, value) in cookie_names(cx, &self.id).iter().zip([&self.nonce, &self.code_verifier]) {
-            cookies.set(name, &cx.seal(name, value)?, &cx.config.callback_path, lifetime);
-        }
-        cx.seal_for(lifetime, STATE, &format!("{} {}", self.id, self.return_url))
+        let OidcAuthentication { login_ttl, code_verifier_ttl, callback_path, .. } = cx.config;
+        let nonce_ttl = login_ttl.as_secs();
+        let verifier_ttl = code_verifier_ttl.unwrap_or(*login_ttl).as_secs();
+        let [nonce, verifier] = cookie_names(cx, &self.id);
+        cookies.set(&nonce, &cx.seal(&nonce, &self.nonce)?, callback_path, nonce_ttl);
+        cookies.set(&verifier, &cx.seal(&verifier, &self.code_verifier)?, callback_path, verifier_ttl);
+        // The callback needs both cookies.
+        cx.seal_for(nonce_ttl.min(verifier_ttl), STATE, &format!("{} {}", self.id, self.return_url))
     }
 
     /// The login that a callback belongs to. `None` unless this browser started it, and it has not expired.

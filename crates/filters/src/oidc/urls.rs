@@ -1,7 +1,7 @@
 //! The URLs that browsers are redirected to.
 
 use portcullis_http1::{Known, RequestHead};
-use portcullis_model::{FormatString, OidcAuthentication, Operator, Part};
+use portcullis_model::{FormatString, OidcAuthentication, Operator, Part, PostLogoutRedirect};
 
 use super::login::Login;
 
@@ -24,15 +24,20 @@ fn scheme(request: &RequestHead) -> &'static str {
     }
 }
 
-/// The policy's redirect URL, with the request's headers in place of its operators.
+/// The policy's redirect URL for a request.
 pub(super) fn redirect_uri(config: &OidcAuthentication, request: &RequestHead) -> String {
+    expand(&config.redirect_url, request)
+}
+
+/// A URL with the request's headers in place of its operators.
+fn expand(url: &FormatString, request: &RequestHead) -> String {
     let header = |name: &str| match name {
         ":authority" | "host" => request.authority(),
         ":scheme" => Some(scheme(request).as_bytes()),
         _ => request.fields.get(name.as_bytes()),
     };
     let mut uri = String::new();
-    for part in config.redirect_url.parts() {
+    for part in url.parts() {
         match part {
             Part::Literal(text) => uri.push_str(text),
             Part::Operator { operator: Operator::Request(field), .. } => {
@@ -78,8 +83,16 @@ pub(super) fn after_logout(
 ) -> String {
     let root = origin(request) + "/";
     let Some(endpoint) = &config.provider.end_session_endpoint else { return root };
+    let return_url = match &config.post_logout_redirect {
+        None => Some(root),
+        Some(PostLogoutRedirect::Url(url)) => Some(expand(url, request)),
+        Some(PostLogoutRedirect::Disabled) => None,
+    };
     let mut parameters = Vec::from_iter(id_token.map(|token| ("id_token_hint", token)));
-    parameters.extend([("client_id", &*config.client_id), ("post_logout_redirect_uri", &root)]);
+    parameters.push(("client_id", &config.client_id));
+    if let Some(url) = &return_url {
+        parameters.push(("post_logout_redirect_uri", url));
+    }
     with_parameters(endpoint, &parameters)
 }
 

@@ -164,7 +164,7 @@ fn cors(Cors { origins, credentials, methods, request_headers, exposed_headers, 
     let origins = match origins {
         Origins::Any => vec!["*".to_owned()],
         Origins::Matching(patterns) => patterns.iter().map(ToString::to_string).collect(),
-        Origins::Globs(globs) | Origins::LabelGlobs(globs) => {
+        Origins::Globs(globs) | Origins::LabelGlobs(globs) | Origins::GlobsAndRegexes { globs, .. } => {
             globs.iter().map(|glob| glob.as_str().to_owned()).collect()
         }
     };

@@ -20,9 +20,13 @@ pub(super) fn ext_proc(filter: &portcullis_model::ExternalProcessor) -> String {
 }
 
 pub(super) fn wasm(module: &portcullis_model::WasmModule) -> String {
-    let download = if module.code.is_downloaded() { "" } else { " (not downloaded by this command)" };
+    let source = match &module.file {
+        Some(path) => format!(" from {path}"),
+        None if module.code.is_downloaded() => String::new(),
+        None => " (not downloaded by this command)".to_owned(),
+    };
     let on_failure = if module.fail_open { "is bypassed" } else { "blocks requests" };
-    format!("runs the Wasm module {}{download}, which {on_failure} if it fails", module.name)
+    format!("runs the Wasm module {}{source}, which {on_failure} if it fails", module.name)
 }
 
 pub(super) fn dynamic_module(filter: &portcullis_model::DynamicModuleFilter) -> String {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::HeaderName;
+use crate::{HeaderName, Pattern};
 
 /// Which cross-origin requests browsers may make.
 ///
@@ -50,6 +50,13 @@ pub enum Origins {
     Globs(Vec<OriginGlob>),
     /// The same for the globs of an Ingress, which match as in [`OriginGlob::matches_label`].
     LabelGlobs(Vec<OriginGlob>),
+    /// Those that match one of a SecurityPolicy's globs or regular expressions. None has a comma.
+    GlobsAndRegexes {
+        /// As in [`Origins::Globs`].
+        globs: Vec<OriginGlob>,
+        /// Each matches the whole origin. Never empty.
+        regexes: Vec<Pattern>,
+    },
 }
 
 /// An origin as a SecurityPolicy writes it. It is compared as text, in which one `*` stands for anything without a comma.
@@ -112,6 +119,17 @@ enum OriginHost {
     Exact(Arc<str>),
 }
 
+impl Origins {
+    /// The regular expressions among them.
+    #[must_use]
+    pub fn regexes(&self) -> &[Pattern] {
+        match self {
+            Origins::GlobsAndRegexes { regexes, .. } => regexes,
+            Origins::Any | Origins::Matching(_) | Origins::Globs(_) | Origins::LabelGlobs(_) => &[],
+        }
+    }
+}
+
 impl Cors {
     /// Whether this value of the Origin header is allowed.
     #[must_use]
@@ -120,6 +138,10 @@ impl Cors {
             Origins::Any => true,
             Origins::Globs(globs) => globs.iter().any(|glob| glob.matches(origin)),
             Origins::LabelGlobs(globs) => globs.iter().any(|glob| glob.matches_label(origin)),
+            Origins::GlobsAndRegexes { globs, regexes } => {
+                globs.iter().any(|glob| glob.matches(origin))
+                    || (!origin.contains(&b',') && regexes.iter().any(|regex| regex.matches(origin)))
+            }
             Origins::Matching(patterns) => {
                 let parts = std::str::from_utf8(origin).ok().and_then(split_origin);
                 parts.is_some_and(|parts| patterns.iter().any(|pattern| pattern.matches(parts)))

@@ -115,6 +115,9 @@ pub struct ExtAuthOptions {
     pub context_extensions: BTreeMap<Arc<str>, ContextValue>,
     /// Over gRPC: the check request's `route_metadata_context`.
     pub route_metadata: Option<RouteMetadata>,
+    /// Over gRPC: whether the body is sent only in `raw_body`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pack_as_bytes: bool,
     /// Which failed checks are sent again.
     pub retry: Option<Retry>,
 }

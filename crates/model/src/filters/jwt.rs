@@ -129,10 +129,23 @@ pub enum TokenLocation {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClaimHeader {
-    /// The claim's name: see [`claim_keys`].
+    /// The claim's name: see [`claim_keys`]. Empty if there is a `path`. It is then left out, so that a proxy which
+    /// knows no paths cannot decode the filter, and fails closed.
+    #[serde(default, skip_serializing_if = "str::is_empty")]
     pub claim: Arc<str>,
+    /// The keys that lead to the claim, if it is not given by name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub path: Vec<Arc<str>>,
     /// The header.
     pub header: HeaderName,
+}
+
+impl ClaimHeader {
+    /// The keys that lead to the claim, from the outermost.
+    pub fn keys(&self) -> impl Iterator<Item = &str> {
+        let of_name = claim_keys(&self.claim).filter(|_| self.path.is_empty());
+        of_name.chain(self.path.iter().map(|key| &**key))
+    }
 }
 
 impl JwtAuthentication {

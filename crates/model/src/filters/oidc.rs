@@ -33,6 +33,9 @@ pub struct OidcAuthentication {
     pub callback_path: Arc<str>,
     /// The path that ends a session, in canonical form.
     pub logout_path: Arc<str>,
+    /// Where the provider's end-session endpoint sends the browser. `None` for the root of the request's host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub post_logout_redirect: Option<PostLogoutRedirect>,
     /// The cookies.
     pub cookies: OidcCookies,
     /// The lifetime of an access token for which the provider states none. Without it, such a token is refused.
@@ -44,6 +47,9 @@ pub struct OidcAuthentication {
     /// How long a login may take.
     #[serde(with = "crate::serial::time")]
     pub login_ttl: Duration,
+    /// The lifetime of the cookie with a login's code verifier. `None` if it is `login_ttl`.
+    #[serde(default, with = "crate::serial::time::optional", skip_serializing_if = "Option::is_none")]
+    pub code_verifier_ttl: Option<Duration>,
     /// Whether the backend receives the access token in `Authorization`.
     pub forward_access_token: bool,
     /// The header in which the backend receives the ID token. In `Authorization` it is a bearer token.
@@ -52,6 +58,16 @@ pub struct OidcAuthentication {
     pub deny_redirect: Vec<(HeaderName, StringMatch)>,
     /// A request that matches any of these needs no session. The rule's JWT filter verifies it.
     pub pass_through: Vec<(HeaderName, StringMatch)>,
+}
+
+/// The parameter `post_logout_redirect_uri` (OpenID Connect RP-Initiated Logout 1.0 §2).
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum PostLogoutRedirect {
+    /// It is left out, so the browser stays at the provider.
+    Disabled,
+    /// This URL. Its only operator is `%REQ()%`.
+    Url(FormatString),
 }
 
 /// An OpenID provider's endpoints, and how to reach it.
@@ -148,11 +164,12 @@ impl OidcAuthentication {
     /// a JWT provider reads that cookie.
     #[must_use]
     pub fn needs_id_token(&self, rule: &Rule) -> bool {
-        let OidcCookieNames { id_token, hmac, .. } = &self.cookies.names;
-        let has_default_name = id_token.strip_prefix("IdToken") == hmac.strip_prefix("OauthHMAC");
-        let cookie = TokenLocation::Cookie(Arc::clone(id_token));
+        let names = &self.cookies.names;
+        let cookie = TokenLocation::Cookie(Arc::clone(&names.id_token));
         let reads_cookie = |filter: &Filter| matches!(filter, Filter::Jwt(jwt) if jwt.providers.iter().any(|it| it.locations.contains(&cookie)));
-        self.id_token_header.is_some() || !has_default_name || rule.filters.iter().any(reads_cookie)
+        self.id_token_header.is_some()
+            || !names.has_default_id_token()
+            || rule.filters.iter().any(reads_cookie)
     }
 
     /// The request headers in which the backend receives tokens.
@@ -179,6 +196,19 @@ impl OidcCookieNames {
             nonce: name("OauthNonce"),
             code_verifier: name("CodeVerifier"),
         }
+    }
+
+    /// Whether the ID token's cookie has a default name, with the same suffix as another cookie.
+    fn has_default_id_token(&self) -> bool {
+        let Some(suffix) = self.id_token.strip_prefix("IdToken-") else { return false };
+        let defaults = OidcCookieNames::with_suffix(suffix);
+        self.all().into_iter().zip(defaults.all()).filter(|(name, default)| name == default).count() > 1
+    }
+
+    /// Those that hold tokens, and so may be split over several cookies.
+    #[must_use]
+    pub fn tokens(&self) -> [&str; 3] {
+        [&self.access_token, &self.id_token, &self.refresh_token]
     }
 
     /// All of them.

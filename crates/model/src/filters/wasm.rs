@@ -12,14 +12,21 @@ use crate::{ModuleCode, Origin};
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WasmModule {
-    /// The policy that configures it. Modules of different policies share no VM.
+    /// The policy that configures it.
     pub policy: Origin,
     /// Its name in logs.
     pub name: Arc<str>,
     /// The root context to use, or empty for the module's default.
     pub root_id: Arc<str>,
-    /// The module.
+    /// The module. A placeholder if there is a `file`.
     pub code: ModuleCode,
+    /// The module's absolute path in Envoy's file system, if it is not downloaded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<Arc<str>>,
+    /// Whether it shares a VM with the modules of its policy's namespace that also do, and have the same code and
+    /// environment.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shares_vm: bool,
     /// The plugin configuration, as JSON. May be empty.
     pub config: Arc<str>,
     /// Whether requests bypass a module that has failed.

@@ -18,7 +18,15 @@ pub(crate) fn filters(
     path: &FieldPath,
     spec: &EnvoyExtensionPolicySpec,
 ) -> Vec<Filter> {
-    let EnvoyExtensionPolicySpec { merge_type: _, dynamic_module, ext_proc, lua, wasm, targets: _ } = spec;
+    let EnvoyExtensionPolicySpec { merge_type: _, backends, dynamic_module, ext_proc, lua, wasm, targets: _ } =
+        spec;
+    // Envoy cannot restrict an extension to some clusters. One whose call fails might let the request pass.
+    if !backends.is_empty() {
+        cx.invalid::<()>(
+            &path.field("backends"),
+            "extensions cannot call backends; use extProc, or a SecurityPolicy's extAuth",
+        );
+    }
     let mut filters = cx.each(&path.field("lua"), lua, lua::filter);
     filters.extend(cx.each(&path.field("extProc"), ext_proc, ext_proc::filter));
     filters.extend(cx.each(&path.field("wasm"), wasm, wasm::filter));

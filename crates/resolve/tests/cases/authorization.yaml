@@ -40,6 +40,40 @@ then:
   - given: [{SecurityPolicy: p, targetRefs: *t, authorization: {rules: [{action: Allow, principal: *office, operation: {methods: [GET]}}]}}]
     expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ can only be authorized by clientCIDRs}]}}
 ---
+name: a UDPRoute is a target, and an invalid policy closes it
+given:
+  - {Gateway: gw, listeners: [{name: dns, port: 53, protocol: UDP}]}
+  - {Service: app, ports: [{port: 53, protocol: UDP}]}
+  - {UDPRoute: u, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 53}]}]}
+  - SecurityPolicy: p
+    targetRefs: &u [{group: gateway.networking.k8s.io, kind: UDPRoute, name: u}]
+    authorization: {rules: [{action: Allow, principal: {clientCIDRs: [192.0.2.0/24]}}]}
+expect:
+  SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted}]}
+  model: {l4 authorizations: {u: p}}
+then:
+  - given: [{SecurityPolicy: p, targetRefs: *u, authorization: {rules: [{action: Allow, principal: {headers: [{name: a, values: [b]}]}}]}}]
+    expect:
+      SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ a UDPRoute can only be authorized by clientCIDRs}]}
+      model: {rules: {u: ["500 policy_invalid 1"]}}
+---
+name: a merged policy's rules may name a JWT provider of its parent
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {HTTPRoute: r, parentRefs: [{name: gw}]}
+  - SecurityPolicy: parent
+    targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: gw}]
+    jwt: {providers: [{name: login, remoteJWKS: {uri: "https://login.test/keys"}}]}
+  - SecurityPolicy: p
+    targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r}]
+    mergeType: JSONMerge
+    authorization: {rules: [{action: Allow, principal: {jwt: {provider: login, scopes: [a]}}}]}
+expect:
+  SecurityPolicy/p: {findings: []}
+then:
+  - remove: [SecurityPolicy/parent]
+    expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ spec.jwt has no provider "login"}]}}
+---
 name: locations need client IP detection without trustedCIDRs, and a database with their fields
 given:
   - {GatewayClass: geo, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: geo}}

@@ -187,3 +187,36 @@ given:
   - {SecurityPolicy: own, authorization: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: TLSRoute, name: t}], rejected: alone}
 expect:
   model: {shares: {gw/tls: {t: 500 filter_unresolved 1}}}
+---
+name: an origin's regular expression must compile, and may not match every origin
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - SecurityPolicy: p
+    targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: gw}]
+    cors: {allowOriginRegexes: ["https://.*", "[", "[^/]+"]}
+expect:
+  SecurityPolicy/p:
+    ancestors:
+      - ref: gw
+        Accepted: 'False/Invalid ~ allowOriginRegexes[1]: unclosed ~ allowOriginRegexes[2]: must not match "*" !~ allowOriginRegexes[0]'
+---
+name: the redirect after a logout needs an end-session endpoint and a URL, and cookies need distinct names
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Secret: client, stringData: {client-secret: a}}
+  - SecurityPolicy: p
+    targetRefs: &gw [{group: gateway.networking.k8s.io, kind: Gateway, name: gw}]
+    oidc: &oidc
+      provider: {issuer: "https://a.test", authorizationEndpoint: "https://a.test/a", tokenEndpoint: "https://a.test/t"}
+      clientID: a
+      clientSecret: {name: client}
+      postLogoutRedirect: {disabled: true}
+expect:
+  SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted, Warning: True/IgnoredField ~ has no end-session endpoint}]}
+then:
+  - given: [{SecurityPolicy: p, targetRefs: *gw, oidc: {<<: *oidc, postLogoutRedirect: {uri: /bye}}}]
+    expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ must be an http or https URL}]}}
+  - given: [{SecurityPolicy: p, targetRefs: *gw, oidc: {<<: *oidc, postLogoutRedirect: {uri: "https://a.test/%ENVIRONMENT(KEY)%"}}}]
+    expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ postLogoutRedirect.uri ~ operator}]}}
+  - given: [{SecurityPolicy: p, targetRefs: *gw, oidc: {<<: *oidc, postLogoutRedirect: {disabled: false}, cookieNames: {idToken: a, oauthHmac: a_0}}}]
+    expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted, Warning: True/IgnoredField ~ a_0 is also the name of a chunk}]}}

@@ -44,3 +44,17 @@ expect:
         Accepted: >-
           False/Invalid ~ 127.0.0.1 is blocked ~ must be an http or https URL ~ must be 64 hexadecimal digits
           ~ 127.0.0.2 is blocked ~ must be an image reference ~ Secret/default/absent does not exist
+---
+name: a policy with backends for its extensions fails closed
+engine: [envoy]
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80]}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
+  - EnvoyExtensionPolicy: p
+    targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r}]
+    backends: [{name: auth, backendRef: {name: app, port: 80}}]
+    lua: [{inline: "function envoy_on_request(request) end"}]
+expect:
+  EnvoyExtensionPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ spec.backends ~ extensions cannot call backends}]}
+  model: {rules: {r: ["500 policy_invalid"]}}

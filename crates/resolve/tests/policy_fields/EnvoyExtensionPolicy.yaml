@@ -19,6 +19,7 @@ given_on_envoy:
 - EnvoyProxy: modules
   dynamicModules: [{name: a, source: {local: {path: /a.so}}}, {name: ax, source: {local: {path: /ax.so}}}]
 exceptions:
+  backends[].name: Any backend makes the policy invalid.
   lua[].type: Another value makes the policy invalid.
   wasm[].code.type: The same.
   lua[].valueRef.group: The same.
@@ -48,6 +49,7 @@ samples_on_envoy:
 - wasm:
   - name: a
     rootID: a
+    vmSharingScope: Namespace
     config: {a: b}
     env: {hostKeys: [A]}
     code:

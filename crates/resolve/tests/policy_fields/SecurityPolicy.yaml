@@ -50,7 +50,7 @@ samples:
     forwardClientIDHeader: x-client
     sanitize: true
 - basicAuth: {users: *secret, forwardUsernameHeader: x-user}
-- cors: {allowOrigins: ["https://a.test"], allowMethods: [GET], allowHeaders: [a], exposeHeaders: [a], maxAge: 1s, allowCredentials: true}
+- cors: {allowOrigins: ["https://a.test"], allowOriginRegexes: ["https://[a-c][.]test"], allowMethods: [GET], allowHeaders: [a], exposeHeaders: [a], maxAge: 1s, allowCredentials: true}
 - csrf: {additionalOrigins: ["https://a.test"], shadowFraction: {numerator: 10, denominator: 20}}
 - extAuth:
     http: {backendRefs: &app [{name: app, port: 80}], path: /a, headersToBackend: [a]}
@@ -63,6 +63,7 @@ samples:
 - extAuth: {http: {backendRefs: *app, pathOverride: /a}}
 - extAuth:
     grpc: {backendRefs: *app}
+    bodyToExtAuth: {packAsBytes: true}
     includeRouteMetadata: true
     contextExtensions:
     - {name: a, type: Value, value: b}
@@ -74,7 +75,7 @@ samples:
       issuer: a
       audiences: [a]
       remoteJWKS: {uri: "https://a.test/keys", cacheDuration: 10s, failedRefetchDuration: 2s}
-      claimToHeaders: [{header: a, claim: a}]
+      claimToHeaders: [{header: a, claim: a}, {header: b, claimPath: [a.b]}]
       recomputeRoute: true
       extractFrom: {headers: [{name: x-token, valuePrefix: a}], cookies: [a], params: [a]}
     - {name: b, localJWKS: {type: Inline, inline: *keys}}
@@ -89,7 +90,7 @@ samples:
       endSessionEndpoint: https://a.test/end
     clientID: a
     clientSecret: *secret
-    cookieNames: {accessToken: a, idToken: b}
+    cookieNames: {accessToken: a, idToken: b, refreshToken: c, oauthExpires: d, oauthHmac: e, oauthNonce: f, codeVerifier: g}
     cookieConfig: {sameSite: Lax}
     cookieDomain: a.test
     scopes: [a]
@@ -103,9 +104,16 @@ samples:
     refreshToken: true
     defaultRefreshTokenTTL: 1s
     csrfTokenTTL: 1s
+    codeVerifierTTL: 1s
+    postLogoutRedirect: {uri: "https://a.test/bye"}
     disableTokenEncryption: true
     passThroughAuthHeader: true
-- oidc: {provider: {issuer: "https://a.test"}, clientIDRef: *secret, clientSecret: *secret}
+- oidc:
+    provider: {issuer: "https://a.test"}
+    clientIDRef: *secret
+    clientSecret: *secret
+    cookieNames: {suffix: a}
+    postLogoutRedirect: {disabled: true}
 - jwt: {providers: [*provider, {name: ax, localJWKS: {inline: *keys}}]}
   authorization:
     defaultAction: Deny

@@ -57,7 +57,8 @@ pub(crate) fn preflights(cors: &Cors, conditions: &Match, name: &str) -> Vec<Rou
         ..Route::default()
     });
     let route_pairs = responses.flat_map(|denied| {
-        let mut allowed_route = add_allow_headers(cors, with_header_match(denied.clone(), &allowed_origin));
+        let mut allowed_route =
+            add_allow_headers(cors, allowed_origin.iter().fold(denied.clone(), with_header_match));
         add_preflight_headers(cors, &mut allowed_route);
         [allowed_route, add_vary(cors, denied)]
     });
@@ -68,7 +69,7 @@ pub(crate) fn preflights(cors: &Cors, conditions: &Match, name: &str) -> Vec<Rou
 fn routes(cors: &Cors, rule_routes: Vec<Route>) -> Vec<Route> {
     let allowed_origin = allowed_origin(cors);
     let allowed_route = rule_routes.clone().into_iter().map(|route| {
-        add_allow_headers(cors, with_header_match(strip_backend_headers(route), &allowed_origin))
+        add_allow_headers(cors, allowed_origin.iter().fold(strip_backend_headers(route), with_header_match))
     });
     let others = rule_routes.into_iter().map(|route| add_vary(cors, strip_backend_headers(route)));
     allowed_route.chain(others).map(apply_to_denials).collect()
@@ -124,9 +125,19 @@ fn is_present(name: &str) -> HeaderMatcher {
     }
 }
 
-/// Matches an allowed Origin. Repeated Origin headers are joined with commas and never match.
-fn allowed_origin(cors: &Cors) -> HeaderMatcher {
-    let expression = match &cors.origins {
+/// Together they match an allowed Origin. Repeated Origin headers are joined with commas and never match.
+fn allowed_origin(cors: &Cors) -> Vec<HeaderMatcher> {
+    let matching = |expression| header(ORIGIN, matcher(MatchPattern::SafeRegex(regex(expression))));
+    let mut matchers = vec![matching(origins_expression(&cors.origins))];
+    if !cors.origins.regexes().is_empty() {
+        // Only a user's expression can match a comma.
+        matchers.push(matching("[^,]*".to_owned()));
+    }
+    matchers
+}
+
+fn origins_expression(origins: &Origins) -> String {
+    match origins {
         Origins::Any => "(?i)(?:[^,]*)".to_owned(),
         Origins::Matching(patterns) => {
             format!("(?i)(?:{})", patterns.iter().map(expression).collect::<Vec<_>>().join("|"))
@@ -137,8 +148,12 @@ fn allowed_origin(cors: &Cors) -> HeaderMatcher {
         Origins::LabelGlobs(globs) => {
             format!("(?i)(?:{})", globs.iter().map(label_expression).collect::<Vec<_>>().join("|"))
         }
-    };
-    header(ORIGIN, matcher(MatchPattern::SafeRegex(regex(expression))))
+        Origins::GlobsAndRegexes { globs, regexes } => {
+            // A group ends the flags that an expression sets.
+            let groups = regexes.iter().map(|regex| format!("(?:{})", regex.as_str()));
+            globs.iter().map(glob_expression).chain(groups).collect::<Vec<_>>().join("|")
+        }
+    }
 }
 
 /// An origin glob as a regular expression.

@@ -1,9 +1,5 @@
 //! Dynamic modules, as Envoy's `dynamic_modules` filter.
 
-use std::path::Path;
-
-use envoy_types::pb::envoy::config::core::v3::AsyncDataSource;
-use envoy_types::pb::envoy::config::core::v3::async_data_source::Specifier;
 use envoy_types::pb::envoy::extensions::dynamic_modules::v3::DynamicModuleConfig;
 use envoy_types::pb::envoy::extensions::filters::http::dynamic_modules::v3 as envoy;
 use envoy_types::pb::google::protobuf::StringValue;
@@ -13,14 +9,12 @@ use super::chain::EnvoyFilter;
 use super::{Translate, module_source, route_guard};
 use crate::names;
 use crate::routes::RuleContext;
-use crate::values::{any, file};
+use crate::values::any;
 
 impl Translate for &DynamicModuleFilter {
     fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let source = match &self.library {
-            SharedLibrary::File(path) => {
-                AsyncDataSource { specifier: Some(Specifier::Local(file(Path::new(&**path)))) }
-            }
+            SharedLibrary::File(path) => module_source::from_file(path),
             SharedLibrary::Downloaded(code) => module_source::from_controller(code, context),
         };
         let module = DynamicModuleConfig {

@@ -18,7 +18,7 @@ use envoy_types::pb::envoy::extensions::filters::http::jwt_authn::v3::per_route_
 use envoy_types::pb::google::protobuf::Empty;
 use portcullis_model::{
     ClaimHeader, HeaderName, JWT_SCOPE_CLAIMS, JwksSource, JwtAuthentication, JwtProvider, JwtRequirement,
-    RemoteJwks, Rule, TokenLocation, claim_keys,
+    RemoteJwks, Rule, TokenLocation,
 };
 
 use super::Translate;
@@ -184,14 +184,15 @@ fn remote_jwks(remote: &RemoteJwks, context: &RuleContext<'_>) -> envoy::RemoteJ
     }
 }
 
-fn claim_to_header(ClaimHeader { claim, header }: &ClaimHeader) -> envoy::JwtClaimToHeader {
+fn claim_to_header(source: &ClaimHeader) -> envoy::JwtClaimToHeader {
+    let ClaimHeader { claim, header, path: _ } = source;
     let mut copied =
         envoy::JwtClaimToHeader { header_name: header.as_str().to_owned(), ..Default::default() };
     // Envoy splits a name at every dot. Only recent releases take a path, so that is for the names that need it.
-    if claim_keys(claim).eq(claim.split('.')) {
+    if source.keys().eq(claim.split('.')) {
         copied.claim_name = claim.to_string();
     } else {
-        copied.claim_path = claim_keys(claim).map(|key| PathSegment { key: key.to_owned() }).collect();
+        copied.claim_path = source.keys().map(|key| PathSegment { key: key.to_owned() }).collect();
     }
     copied
 }

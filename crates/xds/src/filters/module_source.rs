@@ -1,5 +1,6 @@
-//! Where Envoy gets the code of a module: from the ADS server, by its digest.
+//! Where Envoy gets the code of a module: from the ADS server, by its digest, or from its own file system.
 
+use std::path::Path;
 use std::time::Duration;
 
 use envoy_types::pb::envoy::config::core::v3::async_data_source::Specifier;
@@ -11,7 +12,7 @@ use portcullis_ads::names::MODULE_SERVICE;
 use portcullis_model::ModuleCode;
 
 use crate::routes::RuleContext;
-use crate::values::{duration, number};
+use crate::values::{duration, file, number};
 
 /// The bootstrap's cluster for the ADS server.
 const DISCOVERY_CLUSTER: &str = "portcullis_discovery";
@@ -21,7 +22,12 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const RETRIES: u32 = 20;
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
 
-/// The source of a module. Records that the server must have it.
+/// The source of a module that an EnvoyProxy names by its path.
+pub(super) fn from_file(path: &str) -> AsyncDataSource {
+    AsyncDataSource { specifier: Some(Specifier::Local(file(Path::new(path)))) }
+}
+
+/// The source of a downloaded module. Records that the server must have it.
 pub(super) fn from_controller(code: &ModuleCode, context: &RuleContext<'_>) -> AsyncDataSource {
     context.upstreams.use_module(code);
     let uri = HttpUri {

@@ -1,5 +1,7 @@
 //! OIDC authentication, as Envoy's `oauth2` filter. The client secret and the key of the cookies are SDS Secrets.
 
+mod chunking;
+
 use std::sync::Arc;
 
 use envoy_types::pb::envoy::config::core::v3::{HttpUri, http_uri};
@@ -12,12 +14,14 @@ use envoy_types::pb::envoy::extensions::filters::http::oauth2::v3::o_auth2_crede
     CookieNames, TokenFormation,
 };
 use envoy_types::pb::envoy::extensions::filters::http::oauth2::v3::{
-    CookieConfig, CookieConfigs, OAuth2, OAuth2Config, OAuth2Credentials, OAuth2PerRoute,
-    OAuth2TokenForwarding, cookie_config, o_auth2_config,
+    CookieConfig, CookieConfigs, OAuth2, OAuth2Config, OAuth2Credentials, OAuth2TokenForwarding,
+    PostLogoutRedirectUri, cookie_config, o_auth2_config, post_logout_redirect_uri,
 };
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
 use envoy_types::pb::envoy::r#type::matcher::v3::{PathMatcher, path_matcher};
-use portcullis_model::{HeaderName, HostPattern, OidcAuthentication, Rule, SameSite, StringMatch};
+use portcullis_model::{
+    HeaderName, HostPattern, OidcAuthentication, PostLogoutRedirect, Rule, SameSite, StringMatch,
+};
 
 use super::Translate;
 use super::authentication::{normalize_scheme, remove_trusted_header, request_mutations};
@@ -44,9 +48,9 @@ impl Translate for &OidcAuthentication {
             let settings = HeaderMutationPerRoute { mutations: Some(request_mutations(actions)) };
             filter("oauth2/0-prepare", any(&HeaderMutation::default()), any(&settings))
         });
-        let settings = any(&OAuth2PerRoute { config: Some(config(self, needs_id_token, context)) });
+        let settings = chunking::per_route(&config(self, needs_id_token, context));
         let cookies =
-            |step, function| EnvoyFilter::script(step, &key, cookie_script(self, function), context);
+            |step, function| EnvoyFilter::script(step, &key, cookie_script(self, &key, function), context);
         let filters = [
             cookies("oauth2/0-save", "save"),
             filter("oauth2/1-check", any(&OAuth2::default()), settings),
@@ -56,15 +60,18 @@ impl Translate for &OidcAuthentication {
     }
 }
 
-/// The script that runs one function of [`COOKIES`].
-fn cookie_script(oidc: &OidcAuthentication, function: &str) -> String {
-    let names =
-        oidc.cookies.names.all().map(|name| format!("[\"{}\"] = true", name.as_bytes().escape_ascii()));
-    let key = format!("portcullis.cookies.{}", oidc.cookies.names.hmac);
+/// The script that runs one function of [`COOKIES`]. `key` is the digest of the filter.
+fn cookie_script(oidc: &OidcAuthentication, key: &str, function: &str) -> String {
+    let names = lua_set(&oidc.cookies.names.all());
+    let tokens = lua_set(&oidc.cookies.names.tokens());
     format!(
-        "local KEY, NAMES = '{key}', {{ {} }}\n{COOKIES}envoy_on_request = {function}\n",
-        names.join(", ")
+        "local KEY, NAMES, TOKENS = 'portcullis.cookies.{key}', {names}, {tokens}\n{COOKIES}envoy_on_request = {function}\n"
     )
+}
+
+fn lua_set(names: &[&str]) -> String {
+    let entries = names.iter().map(|name| format!("[\"{}\"] = true", name.as_bytes().escape_ascii()));
+    format!("{{ {} }}", entries.collect::<Vec<_>>().join(", "))
 }
 
 /// The upstream filter of a token endpoint's cluster.
@@ -100,6 +107,7 @@ fn config(oidc: &OidcAuthentication, needs_id_token: bool, context: &RuleContext
             .as_deref()
             .map(end_session_endpoint)
             .unwrap_or_default(),
+        post_logout_redirect_uri: oidc.post_logout_redirect.as_ref().map(post_logout_redirect),
         credentials: Some(credentials(oidc, context)),
         auth_type: o_auth2_config::AuthType::BasicAuth.into(),
         auth_scopes: strings(&oidc.scopes),
@@ -117,7 +125,7 @@ fn config(oidc: &OidcAuthentication, needs_id_token: bool, context: &RuleContext
         default_expires_in: oidc.default_token_ttl.map(duration),
         default_refresh_token_expires_in: oidc.refresh_token_ttl.map(duration),
         csrf_token_expires_in: Some(duration(oidc.login_ttl)),
-        code_verifier_token_expires_in: Some(duration(oidc.login_ttl)),
+        code_verifier_token_expires_in: Some(duration(oidc.code_verifier_ttl.unwrap_or(oidc.login_ttl))),
         cookie_configs: Some(cookie_configs(oidc)),
         disable_token_encryption: !oidc.cookies.encrypt_tokens,
         ..OAuth2Config::default()
@@ -127,6 +135,14 @@ fn config(oidc: &OidcAuthentication, needs_id_token: bool, context: &RuleContext
 /// Envoy always appends `?id_token_hint=`, which would become part of the last parameter of a query.
 fn end_session_endpoint(url: &str) -> String {
     if url.contains('?') { format!("{url}&") } else { url.to_owned() }
+}
+
+fn post_logout_redirect(redirect: &PostLogoutRedirect) -> PostLogoutRedirectUri {
+    let config = match redirect {
+        PostLogoutRedirect::Disabled => post_logout_redirect_uri::Config::Disabled(true),
+        PostLogoutRedirect::Url(url) => post_logout_redirect_uri::Config::Uri(url.as_str().to_owned()),
+    };
+    PostLogoutRedirectUri { config: Some(config) }
 }
 
 fn credentials(oidc: &OidcAuthentication, context: &RuleContext<'_>) -> OAuth2Credentials {

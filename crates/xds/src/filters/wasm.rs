@@ -20,16 +20,20 @@ use proto::{PluginConfig, VmConfig, Wasm};
 
 /// What precedes the plugin's name in Envoy's NACK.
 const LOAD_ERROR: &str = "Unable to create Wasm plugin ";
+/// What precedes the path of a file that Envoy cannot read.
+const FILE_ERRORS: [&str; 2] = ["Invalid path: ", "unable to read file: "];
 
 impl Translate for &WasmModule {
     fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let id = names::digest(self);
         let host_env_keys: Vec<String> = self.host_env_keys.iter().map(ToString::to_string).collect();
         let vm_config = VmConfig {
-            // The routes of one policy share a VM on each worker. Others must not see its memory or its shared data.
-            vm_id: id.clone(),
+            vm_id: vm_id(self),
             runtime: "envoy.wasm.runtime.v8".to_owned(),
-            code: Some(module_source::from_controller(&self.code, context)),
+            code: Some(match &self.file {
+                Some(path) => module_source::from_file(path),
+                None => module_source::from_controller(&self.code, context),
+            }),
             environment_variables: (!host_env_keys.is_empty())
                 .then(|| EnvironmentVariables { host_env_keys, ..EnvironmentVariables::default() }),
             capability_restriction_config: self.is_isolated.then(capabilities::isolated),
@@ -50,8 +54,21 @@ impl Translate for &WasmModule {
     }
 }
 
+/// Routes with the same ID share a VM on each worker, with its memory and its shared data. The ID has the code, because
+/// Envoy looks for a VM before it has fetched that.
+fn vm_id(module: &WasmModule) -> String {
+    if !module.shares_vm {
+        return names::digest(module);
+    }
+    let WasmModule { policy, code, file, host_env_keys, is_isolated, .. } = module;
+    names::digest(&(&policy.namespace, code, file, host_env_keys, is_isolated))
+}
+
 /// Whether a NACK says that Envoy cannot load this module. The digest comes first in its name, so that the part which a
 /// policy chooses can neither imitate another module nor push the digest out of a truncated message.
 pub(crate) fn is_rejected(module: &WasmModule, nack_message: &str) -> bool {
+    if let Some(path) = FILE_ERRORS.iter().find_map(|start| nack_message.strip_prefix(start)) {
+        return module.file.as_deref() == Some(path);
+    }
     nack_message.split_once(LOAD_ERROR).is_some_and(|(_, name)| name.starts_with(&names::digest(module)))
 }

@@ -18,6 +18,8 @@ fn wasm(is_isolated: bool) -> Vec<Filter> {
         name: "test".into(),
         root_id: "root".into(),
         code: ModuleCode::new(sha256(&code).into(), code.into()),
+        file: None,
+        shares_vm: false,
         config: "{}".into(),
         fail_open: false,
         host_env_keys: vec!["CARGO_PKG_NAME".into()],

@@ -32,6 +32,7 @@ impl Provider {
             locations: Vec::new(),
             claim_headers: vec![ClaimHeader {
                 claim: "sub".into(),
+                path: Vec::new(),
                 header: HeaderName::new("x-user").unwrap(),
             }],
             recompute_route: false,

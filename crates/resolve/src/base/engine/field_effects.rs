@@ -24,11 +24,15 @@ pub enum FieldEffect {
 
 /// Fields that only Envoy supports and that apply to a whole process.
 const ENVOY_PROCESS_FIELDS: &[&str] = &[
+    "telemetry.metrics.enableCircuitBreakerRemainingStats",
     "telemetry.metrics.enableGRPCStats",
     "telemetry.metrics.enablePerEndpointStats",
     "telemetry.metrics.enableRequestResponseSizesStats",
     "telemetry.metrics.enableVirtualHostStats",
     "telemetry.metrics.matches",
+    "telemetry.metrics.prometheus.compression.brotli",
+    "telemetry.metrics.prometheus.compression.gzip",
+    "telemetry.metrics.prometheus.compression.zstd",
 ];
 
 /// Fields that both engines support and that apply to a whole process.
@@ -82,7 +86,7 @@ pub(crate) fn envoy() -> BTreeMap<&'static str, FieldEffect> {
     let mut effects = native();
     for (path, effect) in &mut effects {
         *effect = match (*path, *effect) {
-            ("dynamicModules", _) => FieldEffect::Takes,
+            ("dynamicModules" | "wasmModules", _) => FieldEffect::Takes,
             ("lua.strictValidation", _) => FieldEffect::Takes,
             (path, _) if ENVOY_PROCESS_FIELDS.contains(&path) || PROCESS_FIELDS.contains(&path) => {
                 FieldEffect::Takes
@@ -167,12 +171,16 @@ pub(crate) const FIELDS: &[&str] = &[
     "telemetry.accessLog.settings[].type",
     "telemetry.healthCheckLog",
     "telemetry.metrics.clusterStatName",
+    "telemetry.metrics.enableCircuitBreakerRemainingStats",
     "telemetry.metrics.enableGRPCStats",
     "telemetry.metrics.enablePerEndpointStats",
     "telemetry.metrics.enableRequestResponseSizesStats",
     "telemetry.metrics.enableVirtualHostStats",
     "telemetry.metrics.matches",
     "telemetry.metrics.prometheus",
+    "telemetry.metrics.prometheus.compression.brotli",
+    "telemetry.metrics.prometheus.compression.gzip",
+    "telemetry.metrics.prometheus.compression.zstd",
     "telemetry.metrics.sinks",
     "telemetry.metrics.sinks[].openTelemetry.host",
     "telemetry.requestID",
@@ -185,6 +193,7 @@ pub(crate) const FIELDS: &[&str] = &[
     "telemetry.tracing.samplingRate",
     "telemetry.tracing.spanName",
     "telemetry.tracing.tags",
+    "wasmModules",
 ];
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use portcullis_api::FieldPath;
 use portcullis_api::extension_policy::wasm as api;
-use portcullis_model::{Filter, FilterKind, WasmModule};
+use portcullis_model::{Filter, FilterKind, ModuleCode, WasmModule};
 
 use crate::base::engine::Source;
 use crate::base::origin::origin;
@@ -29,30 +29,70 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
 }
 
 fn module(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> Option<WasmModule> {
-    // `source::request` reads the code.
-    let api::Wasm { name, root_id, code: _, config, fail_open, env } = source;
+    let api::Wasm { name, vm_sharing_scope, root_id, code, config, fail_open, env } = source;
     super::check_code_is_allowed(cx, path)?;
     let is_isolated = cx.view.engine().source != Source::Files;
-    let host_env_keys = env.as_ref().map(|api::WasmEnv { host_keys }| host_keys.clone()).unwrap_or_default();
+    let mut host_env_keys =
+        env.as_ref().map(|api::WasmEnv { host_keys }| host_keys.clone()).unwrap_or_default();
     if is_isolated && !host_env_keys.is_empty() {
         check_environment_access(cx, &path.fields("env.hostKeys"))?;
     }
-    let code_path = path.field("code");
-    let request = source::request(cx, &code_path, source)?;
-    // A policy that no Gateway serves is checked, but downloads nothing.
-    cx.gateway()?;
-    let code = module_code(cx, &code_path, request)?;
+    let shares_vm = match vm_sharing_scope {
+        None | Some(api::VmSharingScope::Policy) => false,
+        Some(api::VmSharingScope::Namespace) => true,
+        Some(api::VmSharingScope::Other(other)) => return cx.unknown(&path.field("vmSharingScope"), other),
+    };
+    if shares_vm {
+        // Only modules with equal lists can share a VM.
+        host_env_keys.sort();
+        host_env_keys.dedup();
+    }
+    let (code, file) = match code {
+        Some(code) => (download(cx, &path.field("code"), source, code)?, None),
+        None => {
+            (ModuleCode::not_downloaded(), Some(registered_file(cx, &path.field("name"), name.as_deref())?))
+        }
+    };
     let policy = origin(&cx.author(path));
     Some(WasmModule {
         name: name.clone().unwrap_or_else(|| format!("{}/{}/{path}", policy.namespace, policy.name).into()),
         policy,
         root_id: root_id.clone().unwrap_or_default(),
         code,
+        file,
+        shares_vm,
         config: config.as_ref().map(|json| json.to_string().into()).unwrap_or_default(),
         fail_open: fail_open.unwrap_or_default(),
         host_env_keys,
         is_isolated,
     })
+}
+
+fn download(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    wasm: &api::Wasm,
+    code: &api::WasmCodeSource,
+) -> Option<ModuleCode> {
+    let request = source::request(cx, path, wasm, code)?;
+    // A policy that no Gateway serves is checked, but downloads nothing.
+    cx.gateway()?;
+    module_code(cx, path, request)
+}
+
+/// The path of a module that the Gateway's EnvoyProxy registers. A policy cannot name a file itself.
+fn registered_file(cx: &mut PolicyContext<'_>, path: &FieldPath, name: Option<&str>) -> Option<Arc<str>> {
+    let name = cx.required(path, name)?;
+    // Without a Gateway there is nothing to check, and no rule that would get the filter.
+    cx.gateway()?;
+    let modules = cx.envoy_proxy().map(|proxy| proxy.wasm_modules).unwrap_or_default();
+    let registered = modules.iter().find(|module| module.name.as_str() == name);
+    match registered.and_then(|module| module.source.local.as_ref()) {
+        Some(local) => Some(local.path.as_str().into()),
+        None => {
+            cx.invalid(path, format_args!("the Gateway's EnvoyProxy has no module {name} in wasmModules"))
+        }
+    }
 }
 
 /// A proxy's environment can hold the Secrets of its pod's namespace, so only a policy of that namespace may read it.

@@ -21,6 +21,9 @@ use crate::references::filter_builders::external_auth::{self, CheckRequest, requ
 /// The prefix of the annotations that route metadata includes.
 const ANNOTATION_PREFIX: &str = "gateway.envoyproxy.io/";
 
+/// Source: `BodyToExtAuth.maxRequestBytes` field documentation.
+const DEFAULT_BODY_LIMIT: u32 = 32_768;
+
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) -> Option<Filter> {
     // Without the filter, a client could supply the headers that the backend expects from the service.
     let sets_headers = source.http.as_ref().is_some_and(|http| !http.headers_to_backend.is_empty());
@@ -65,16 +68,24 @@ fn convert(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) 
         options.context_extensions.extend(extensions);
         // `describe_route` fills it for each rule.
         options.route_metadata = (*include_route_metadata == Some(true)).then(RouteMetadata::default);
+        options.pack_as_bytes = packs_as_bytes(source);
         AuthProtocol::Grpc
     };
     let request = CheckRequest {
         protocol,
         headers: cx.header_names(&path.field("headersToExtAuth"), headers_to_ext_auth),
-        body_limit: body_to_ext_auth
-            .as_ref()
-            .map_or(0, |&api::BodyToExtAuth { max_request_bytes }| max_request_bytes),
+        body_limit: body_to_ext_auth.as_ref().map_or(0, body_limit),
     };
     Some(external_auth::filter(service, request, options))
+}
+
+fn body_limit(source: &api::BodyToExtAuth) -> u32 {
+    let api::BodyToExtAuth { max_request_bytes, pack_as_bytes: _ } = source;
+    max_request_bytes.unwrap_or(DEFAULT_BODY_LIMIT)
+}
+
+fn packs_as_bytes(source: &api::ExtAuth) -> bool {
+    source.body_to_ext_auth.as_ref().is_some_and(|body| body.pack_as_bytes == Some(true))
 }
 
 fn http_protocol(

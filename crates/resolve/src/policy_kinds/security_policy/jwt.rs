@@ -188,14 +188,15 @@ fn claim_header(
     path: &FieldPath,
     source: &api::ClaimToHeader,
 ) -> Option<ClaimHeader> {
-    let api::ClaimToHeader { header, claim } = source;
+    let api::ClaimToHeader { header, claim, claim_path } = source;
     let header = cx.header_name(&path.field("header"), header)?;
     let name = header.as_str();
     if header.is_hop_by_hop_or_framing() || name == "host" || name.starts_with("x-portcullis-") {
         return cx.invalid(&path.field("header"), format_args!("only the proxy may set {name}"));
     }
-    if claim.is_empty() {
+    let claim = claim.clone().unwrap_or_default();
+    if claim.is_empty() && claim_path.is_empty() {
         return cx.invalid(&path.field("claim"), "must not be empty");
     }
-    Some(ClaimHeader { claim: Arc::clone(claim), header })
+    Some(ClaimHeader { claim, path: claim_path.clone(), header })
 }

@@ -1,6 +1,7 @@
 //! Converts a SecurityPolicy's `oidc`.
 
 mod cookies;
+mod post_logout;
 mod provider;
 
 use std::sync::Arc;
@@ -50,12 +51,14 @@ pub(super) fn filter(
         redirect_url,
         deny_redirect,
         logout_path,
+        post_logout_redirect: _,
         forward_access_token,
         forward_id_token: _,
         default_token_ttl,
         refresh_token: _,
         default_refresh_token_ttl: _,
         csrf_token_ttl,
+        code_verifier_ttl,
         disable_token_encryption: _,
         pass_through_auth_header,
     } = source;
@@ -82,9 +85,11 @@ pub(super) fn filter(
         redirect_url,
         callback_path,
         logout_path,
+        post_logout_redirect: post_logout::redirect(cx, path, source, provider.as_ref()),
         default_token_ttl: lifetime(cx, &path.field("defaultTokenTTL"), default_token_ttl),
         refresh_token_ttl: refresh_token_ttl(cx, &path.field("defaultRefreshTokenTTL"), source),
         login_ttl: lifetime(cx, &path.field("csrfTokenTTL"), *csrf_token_ttl).unwrap_or(DEFAULT_LOGIN_TTL),
+        code_verifier_ttl: lifetime(cx, &path.field("codeVerifierTTL"), *code_verifier_ttl),
         forward_access_token: *forward_access_token == Some(true),
         id_token_header,
         deny_redirect: self::deny_redirect(cx, &path.fields("denyRedirect.headers"), deny_redirect.as_ref()),
@@ -132,7 +137,7 @@ fn scopes(written: &[Arc<str>]) -> Vec<Arc<str>> {
     scopes
 }
 
-/// The redirect URL and its path. Envoy parses the URL's operators for each login, so an invalid one must never reach it.
+/// The redirect URL and its path.
 fn redirect(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -145,6 +150,12 @@ fn redirect(
             "must be an http or https URL with a plain path other than /, and without a query",
         );
     };
+    Some((url_with_operators(cx, path, text)?, callback_path))
+}
+
+/// A URL that may have parts of the request. Envoy parses the operators for each request, so an invalid one must never
+/// reach it.
+fn url_with_operators(cx: &mut PolicyContext<'_>, path: &FieldPath, text: &str) -> Option<FormatString> {
     let url = FormatString::new(text).map_or_else(|error| cx.invalid(path, error), Some)?;
     let is_supported = |part: &Part| match part {
         Part::Literal(_) => true,
@@ -158,7 +169,7 @@ fn redirect(
         return cx
             .invalid(path, "the only supported operator is %REQ()% with a header, :authority or :scheme");
     }
-    Some((url, callback_path))
+    Some(url)
 }
 
 /// The path of a redirect URL. It is also the `Path` attribute of cookies.

@@ -45,6 +45,7 @@ pub(crate) fn default_options(service: &ServiceCluster) -> ExtAuthOptions {
         authority: Arc::clone(&service.authority),
         context_extensions: BTreeMap::new(),
         route_metadata: None,
+        pack_as_bytes: false,
         retry: None,
     }
 }

@@ -58,8 +58,9 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
         with_request_body: (auth.body_limit > 0).then_some(BufferSettings {
             max_request_bytes: auth.body_limit,
             allow_partial_message: false,
-            // Services that were written for Envoy Gateway read `body`, not `raw_body`.
-            pack_as_bytes: auth.protocol == AuthProtocol::Grpc && options.is_none(),
+            // Services that were written for Envoy Gateway read `body`, unless their policy says otherwise.
+            pack_as_bytes: auth.protocol == AuthProtocol::Grpc
+                && options.is_none_or(|options| options.pack_as_bytes),
         }),
         allowed_headers: (allowed_headers.len() > 0)
             .then(|| ListStringMatcher { patterns: allowed_headers.collect() }),

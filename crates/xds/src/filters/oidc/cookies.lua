@@ -1,15 +1,20 @@
 -- The `oauth2` filter rebuilds the Cookie header from a hash map, which loses the order, quotes and repeated names of the
--- application's cookies. So they are saved before it, and restored after it. NAMES is the set of its own cookies.
--- They are kept in filter state under KEY, because access log services get all dynamic metadata.
+-- application's cookies. So they are saved before it, and restored after it. They are kept in filter state under KEY,
+-- because access log services get all dynamic metadata. NAMES is the set of the filter's own cookies, and TOKENS of those
+-- that it may split into NAME_0, NAME_1 and so on, and NAME_chunks.
 
 local function is_own(name)
   return NAMES[name]
 end
 
+local function is_chunk(name)
+  return TOKENS[name:match("^(.*)_%d+$") or name:match("^(.*)_chunks$")]
+end
+
 -- A backend may ignore spaces after a name.
 local function is_applications(name)
   name = name:match("^%S*")
-  return not (NAMES[name] or NAMES[name:match("^(.*)%.%x+$")])
+  return not (NAMES[name] or NAMES[name:match("^(.*)%.%x+$")] or is_chunk(name))
 end
 
 local function cookies(headers, is_selected)

@@ -17,10 +17,15 @@ fn with_filter(name: &str, fields: &str) -> String {
 
 /// The Gateway, and its EnvoyProxy with these modules.
 fn gateway(port: u16, modules: &str) -> String {
+    gateway_with_parameters(port, &format!("dynamicModules: [{modules}]"))
+}
+
+/// The Gateway, and its EnvoyProxy with these fields.
+pub(super) fn gateway_with_parameters(port: u16, fields: &str) -> String {
     let parameters = "{group: gateway.envoyproxy.io, kind: EnvoyProxy, name: modules}";
     format!(
         "{}  infrastructure: {{parametersRef: {parameters}}}\n---\napiVersion: gateway.envoyproxy.io/v1alpha1\n\
-         kind: EnvoyProxy\nmetadata: {{name: modules}}\nspec: {{dynamicModules: [{modules}]}}\n",
+         kind: EnvoyProxy\nmetadata: {{name: modules}}\nspec: {{{fields}}}\n",
         manifests::http_gateway(port)
     )
 }

@@ -6,6 +6,8 @@ use portcullis_testkit::TestCa;
 use portcullis_testkit::file_server::{FileServer, sha256};
 use portcullis_testkit::modules::WASM_FILTER;
 
+use super::dynamic_modules::gateway_with_parameters;
+
 /// What is logged when a rule is closed for a download that has not ended.
 const PENDING: &str = "is being downloaded";
 
@@ -87,6 +89,54 @@ fn modules_run_in_order_with_their_settings_and_cannot_leave_their_rule() {
     ]);
     envoy.eventually(&Case::get("a crashed module is restarted", "/crash").backend_header("x-version", "v1"));
     assert_eq!(server.requests().iter().filter(|target| *target == "/filter.wasm").count(), 1);
+}
+
+#[test]
+fn a_policy_can_name_only_the_files_that_the_envoy_proxy_registers() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("local.wasm"), module("v1")).unwrap();
+    let registered = ["local", "absent"].map(|name| {
+        format!("{{name: {name}, source: {{local: {{path: '{}/{name}.wasm'}}}}}}", folder.path().display())
+    });
+    let routes = [
+        with_modules("local", "{name: local, config: 1}"),
+        with_modules("unregistered", "{name: other}"),
+        with_modules("absent", "{name: absent}"),
+        with_modules("absent-open", "{name: absent, failOpen: true}"),
+        echo::service("app"),
+    ];
+    let yaml = |_, port| {
+        gateway_with_parameters(port, &format!("wasmModules: [{}]", registered.join(","))) + &routes.concat()
+    };
+    let Some(envoy) = Engines::start_each(&[Engine::Envoy], |_| Vec::new(), yaml) else { return };
+    envoy.eventually(&Case::get("a registered module runs", "/local").backend_header("x-config", "1"));
+    envoy.eventually(&Case::get("a missing file closes its rule", "/absent").status(500));
+    envoy.eventually(
+        &Case::get("unless the module fails open", "/absent-open").no_backend_header("x-version"),
+    );
+    envoy.check(&[Case::get("so does an unknown name", "/unregistered").status(500)]);
+    envoy.wait_for_log(Engine::Envoy, "the Gateway's EnvoyProxy has no module other in wasmModules");
+}
+
+/// The module keeps one configuration for its whole VM.
+#[test]
+fn only_modules_that_ask_for_it_share_a_vm() {
+    let server = FileServer::start();
+    let (first, second) = (server.file("/1.wasm", &module("v1")), server.file("/2.wasm", &module("v2")));
+    let yaml = [
+        with_modules("a", &at(&first, "config: 1, vmSharingScope: Namespace")),
+        with_modules("b", &at(&first, "config: 2, vmSharingScope: Namespace")),
+        with_modules("own", &at(&first, "config: 3")),
+        with_modules("other-code", &at(&second, "config: 4, vmSharingScope: Namespace")),
+    ];
+    let Some(envoy) = start(Engine::Envoy, &yaml.concat()) else { return };
+    envoy.eventually(&Case::get("by default a VM is not shared", "/own").backend_header("x-config", "3"));
+    envoy.check(&[Case::get("nor with other code", "/other-code").backend_header("x-config", "4")]);
+    let configs = ["/a", "/b"].map(|path| {
+        let response = envoy.send(Engine::Envoy, &Case::get(path, path));
+        echo::received(&response).unwrap().header("x-config").unwrap()
+    });
+    assert!(configs == ["1", "1"] || configs == ["2", "2"], "{configs:?}");
 }
 
 #[test]

@@ -413,8 +413,8 @@ fn l4_backend() -> u16 {
     port
 }
 
-/// A TCP listener behind the PROXY protocol and a UDP listener, each with a route, and rules for the Gateway.
-fn l4_manifests(port: u16, backend: u16) -> String {
+/// A TCP listener behind the PROXY protocol and a UDP listener, each with a route, and rules for one target.
+fn l4_manifests(port: u16, backend: u16, target_kind: &str, target: &str) -> String {
     let listeners =
         format!("{{name: tcp, protocol: TCP, port: {port}}}, {{name: udp, protocol: UDP, port: {port}}}");
     let route = |kind: &str| {
@@ -430,7 +430,7 @@ fn l4_manifests(port: u16, backend: u16) -> String {
     let rules = "authorization: {rules: [{action: Deny, principal: {clientCIDRs: [127.0.0.8/30]}},
         {action: Allow, principal: {clientCIDRs: [127.0.0.0/28]}}, {action: Deny, principal: {clientCIDRs: [127.0.0.4/32]}}]}";
     let proxy_protocol = manifests::policy("ClientTrafficPolicy", "Gateway", "web", "proxyProtocol: {}");
-    let policies = manifests::policy("SecurityPolicy", "Gateway", "web", rules)
+    let policies = manifests::policy("SecurityPolicy", target_kind, target, rules)
         + &proxy_protocol.replace("name: web}]", "name: web, sectionName: tcp}]");
     manifests::gateway(&listeners) + &route("TCPRoute") + &route("UDPRoute") + &backend + &policies
 }
@@ -446,9 +446,11 @@ fn greeting(proxy: SocketAddr, client: &str) -> String {
 #[test]
 fn a_denied_client_of_an_l4_route_never_hears_from_the_backend() {
     let backend = l4_backend();
-    let Some(engines) =
-        Engines::start_each(&Engine::ALL, |_| Vec::new(), |_, port| l4_manifests(port, backend))
-    else {
+    let Some(engines) = Engines::start_each(
+        &Engine::ALL,
+        |_| Vec::new(),
+        |_, port| l4_manifests(port, backend, "Gateway", "web"),
+    ) else {
         return;
     };
     for engine in Engine::ALL {
@@ -458,22 +460,33 @@ fn a_denied_client_of_an_l4_route_never_hears_from_the_backend() {
         {
             assert_eq!(greeting(proxy, client), expected, "{engine:?}: {client}");
         }
-        let [denied, allowed] =
-            ["127.0.0.9", "127.0.0.4"].map(|client| UdpSocket::bind((client, 0)).unwrap());
-        denied.send_to(b"denied", proxy).unwrap();
-        // Datagrams are forwarded and echoed in order, so a reply to the first would have arrived before these.
-        allowed.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
-        for _ in 0..2 {
-            allowed.send_to(b"allowed", proxy).unwrap();
-            assert_eq!(allowed.recv(&mut [0; 16]).unwrap(), "allowed".len(), "{engine:?}");
-        }
-        denied.set_nonblocking(true).unwrap();
-        assert_eq!(
-            denied.recv(&mut [0; 16]).unwrap_err().kind(),
-            std::io::ErrorKind::WouldBlock,
-            "{engine:?}"
-        );
+        assert_only_allowed_datagrams_pass(proxy, engine);
     }
+}
+
+#[test]
+fn a_policy_can_target_a_udp_route() {
+    let backend = l4_backend();
+    let manifests = |_, port| l4_manifests(port, backend, "UDPRoute", "r");
+    let Some(engines) = Engines::start_each(&Engine::ALL, |_| Vec::new(), manifests) else { return };
+    for engine in Engine::ALL {
+        let proxy = engines.address(engine);
+        assert_eq!(greeting(proxy, "127.0.0.9"), "hello", "{engine:?}: the TCPRoute has no policy");
+        assert_only_allowed_datagrams_pass(proxy, engine);
+    }
+}
+
+fn assert_only_allowed_datagrams_pass(proxy: SocketAddr, engine: Engine) {
+    let [denied, allowed] = ["127.0.0.9", "127.0.0.4"].map(|client| UdpSocket::bind((client, 0)).unwrap());
+    denied.send_to(b"denied", proxy).unwrap();
+    // Datagrams are forwarded and echoed in order, so a reply to the first would have arrived before these.
+    allowed.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+    for _ in 0..2 {
+        allowed.send_to(b"allowed", proxy).unwrap();
+        assert_eq!(allowed.recv(&mut [0; 16]).unwrap(), "allowed".len(), "{engine:?}");
+    }
+    denied.set_nonblocking(true).unwrap();
+    assert_eq!(denied.recv(&mut [0; 16]).unwrap_err().kind(), std::io::ErrorKind::WouldBlock, "{engine:?}");
 }
 
 #[test]

@@ -10,6 +10,8 @@ const LISTS: &str = "cors: {allowOrigins: ['https://b.test', 'https://*.c.test',
     allowMethods: [GET, PROPFIND], allowHeaders: [X-A, 'x-%b%'], exposeHeaders: [x-c], maxAge: 2m, allowCredentials: true}";
 const WILDCARDS: &str =
     "cors: {allowOrigins: ['*'], allowMethods: ['*'], allowHeaders: ['*'], exposeHeaders: ['*']}";
+const REGEXES: &str = "cors: {allowOrigins: ['https://b.test'], \
+    allowOriginRegexes: ['(?i)https://pr-[0-9]+[.]c[.]test|https://d[.]test', 'https://.+[.]e[.]test']}";
 
 fn preflight(name: &str, path: &str, origin: &str) -> Case {
     Case::new(name, "OPTIONS", path)
@@ -26,6 +28,7 @@ fn manifests() -> String {
     [
         secured_route("lists", LISTS),
         secured_route("wildcards", WILDCARDS),
+        secured_route("regexes", REGEXES),
         secured_route("nobody", "cors: {}"),
         secured_route("login", &with_login),
         route_with_rules("moved", redirect) + &policy("SecurityPolicy", "HTTPRoute", "moved", &with_login),
@@ -76,4 +79,14 @@ fn a_policy_responds_to_preflights_and_marks_responses() {
             .response_header(ALLOW_ORIGIN, "https://own.test"),
         from("in place of the policy", "/own", "https://b.test").no_response_header(ALLOW_ORIGIN),
     ]);
+    for origin in ["https://b.test", "https://PR-12.c.test", "https://d.test", "https://x.e.test"] {
+        let cases = [from(origin, "/regexes", origin), preflight(origin, "/regexes", origin)];
+        engines.check(&cases.map(|case| case.response_header(ALLOW_ORIGIN, origin)));
+    }
+    for origin in
+        ["https://pr-12.c.test.f.test", "xhttps://d.test", "https://x.E.test", "https://f.test,x.e.test"]
+    {
+        let cases = [from(origin, "/regexes", origin), preflight(origin, "/regexes", origin)];
+        engines.check(&cases.map(|case| case.no_response_header(ALLOW_ORIGIN)));
+    }
 }

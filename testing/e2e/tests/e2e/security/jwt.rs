@@ -155,7 +155,10 @@ fn claims_reach_headers_and_authorization() {
     let copied = provider("p", &[&key], "claimToHeaders: [{claim: user.name, header: X-User-Name}]");
     let rule = "{action: Allow, principal: {jwt: {provider: p, scopes: [write]}}}";
     let scoped = format!("jwt: {{providers: [{copied}]}}, authorization: {{rules: [{rule}]}}");
-    let yaml = route("a", &copied, "") + &manifests::secured_route("scoped", &scoped);
+    let by_path =
+        provider("p", &[&key], "claimToHeaders: [{claimPath: [user.name, a.b], header: x-user-name}]");
+    let yaml =
+        route("a", &copied, "") + &route("path", &by_path, "") + &manifests::secured_route("scoped", &scoped);
     let Some(engines) = Engines::start(&yaml) else { return };
     let named = |name: Value| {
         bearer(&name.to_string(), "/a", &key.sign(&json!({"user": {"name": name}})))
@@ -173,6 +176,11 @@ fn claims_reach_headers_and_authorization() {
         named(json!("")).no_backend_header("x-user-name"),
         named(json!("a\r\nx-admin: 1")).only(Engine::Native).status(401),
         named(json!("a\r\nx-admin: 1")).only(Engine::Envoy).status(503),
+        bearer("the keys of a path may have dots", "/path", &key.sign(&json!({"user.name": {"a.b": "ann"}})))
+            .backend_header("x-user-name", "ann"),
+        bearer("and are not split", "/path", &key.sign(&json!({"user": {"name": {"a": {"b": "ann"}}}})))
+            .header("x-user-name", "root")
+            .no_backend_header("x-user-name"),
         scope("read write"),
         scope("read writer").status(403),
     ]);

@@ -2,6 +2,7 @@
 
 mod browser_login;
 mod client;
+mod cookies;
 mod flow;
 mod forgeries;
 mod jwt_cookie;
@@ -23,6 +24,7 @@ use client::Client;
 use mock_provider::MockProvider;
 
 const CLIENT_SECRET: &str = "the+client/secret";
+const AFTER_LOGOUT: &str = "https://%REQ(:authority)%/bye?a=1%%202&b";
 
 /// Has only the required settings, and finds the endpoints by discovery. Its policy's cookies end in `-5107eaa5`.
 const PLAIN: &str = "plain.test";
@@ -36,6 +38,10 @@ const TWIN: &str = "twin.example.test";
 const API: &str = "api.test";
 /// Verifies the ID token with `jwt`, which matches the route again, and admits only the user `ada`.
 const CLAIMS: &str = "claims.test";
+/// Names all its cookies, and has its own URL for after a logout.
+const NAMED: &str = "named.example.test";
+/// Has another policy with the same cookie names, and no URL for after a logout.
+const NAMESAKE: &str = "namesake.example.test";
 /// Its token endpoint accepts connections and never responds.
 const STALLED: &str = "stalled.test";
 
@@ -66,6 +72,8 @@ impl Fixture {
             protected_hosts("twin", &[TWIN], &json!({"oidc": full_settings(&provider)})),
             protected_hosts("api", &[API], &api_policy(&provider, &signing_key)),
             protected_hosts("claims", &[CLAIMS], &claims_policy(&provider, &signing_key)),
+            protected_hosts("named", &[NAMED], &named_policy(&provider, json!({"uri": AFTER_LOGOUT}))),
+            protected_hosts("namesake", &[NAMESAKE], &named_policy(&provider, json!({"disabled": true}))),
             protected_hosts("stalled", &[STALLED], &json!({"oidc": with_timeout})),
         ];
         let options = |_| vec!["--state-dir", state.path().to_str().unwrap()];
@@ -141,6 +149,18 @@ fn full_settings(provider: &MockProvider) -> Value {
         "csrfTokenTTL": "5m",
         "denyRedirect": {"headers": [{"name": "x-requested-with", "type": "Prefix", "value": "XML"}]},
     })
+}
+
+fn named_policy(provider: &MockProvider, after_logout: Value) -> Value {
+    let mut oidc = plain_settings(provider);
+    oidc["cookieNames"] = json!({
+        "suffix": "it's", "refreshToken": "renewal", "oauthExpires": "until", "oauthHmac": "seal'",
+        "oauthNonce": "once", "codeVerifier": "verifier",
+    });
+    oidc["cookieDomain"] = "example.test".into();
+    oidc["codeVerifierTTL"] = "90s".into();
+    oidc["postLogoutRedirect"] = after_logout;
+    json!({"oidc": oidc})
 }
 
 fn api_policy(provider: &MockProvider, key: &SigningKey) -> Value {

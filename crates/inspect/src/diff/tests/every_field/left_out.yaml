@@ -4,6 +4,7 @@
   fields: ["* status.*"]
 - reason: It configures the pods and the Service of a fleet, or the proxy's process, and is no part of the model.
   fields: ["EnvoyProxy spec.provider.*", "EnvoyProxy spec.shutdown.*", "EnvoyProxy spec.concurrency",
+           "EnvoyProxy spec.telemetry.metrics.prometheus.compression.*",
            "Gateway spec.infrastructure.annotations{}", "Gateway spec.infrastructure.labels{}"]
 - reason: Admission rejects every object that has it.
   fields:
@@ -28,13 +29,12 @@
   - "*Route spec.rules[].backendRefs[].filters[].requestMirror.*"
   - "* spec.listeners[].filters.requests[].extensionRef.*"
   - "Ingress spec.*ackend.resource.*"
+  - "EnvoyExtensionPolicy spec.backends[].*"
 - reason: It only names or describes something.
   fields: ["GatewayClass spec.description", "*Route spec.rules[].name", "SecurityPolicy spec.authorization.rules[].name",
            "EnvoyExtensionPolicy spec.wasm[].name"]
 - reason: It has no settings, or its only supported value is the default.
   fields:
-  - "BackendTrafficPolicy spec.compression[].*"
-  - "EnvoyProxy spec.telemetry.metrics.prometheus.compression.*"
   - "ClientTrafficPolicy spec.clientIPDetection.directSourceIP"
   - "Ingress metadata.annotations{nginx.ingress.kubernetes.io/satisfy}"
 - reason: It belongs to the `host` of a collector, which is reported as having no effect.

@@ -16,9 +16,14 @@ use crate::policy_kinds::conversion::PolicyContext;
 use crate::references::ca_bundles::{self, CA_KEY};
 use crate::references::downloads::{self, checked_url};
 
-/// The download of a module. `path` is that of its `code`.
-pub(super) fn request(cx: &mut PolicyContext<'_>, path: &FieldPath, wasm: &Wasm) -> Option<DownloadRequest> {
-    let WasmCodeSource { source_type, http, image, pull_policy } = &wasm.code;
+/// The download of a module. `code` is that of `wasm`, and is at `path`.
+pub(super) fn request(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    wasm: &Wasm,
+    code: &WasmCodeSource,
+) -> Option<DownloadRequest> {
+    let WasmCodeSource { source_type, http, image, pull_policy } = code;
     let request = match source_type {
         WasmCodeSourceType::Http => {
             let path = path.field("http");

@@ -45,18 +45,36 @@ pub(super) fn cookies(
     })
 }
 
-/// The default names end in the same hash of the policy's UID as in Envoy Gateway, because backends read them.
+/// The default names end in the same hash of the policy's UID as in Envoy Gateway, because backends read them. Policies
+/// may choose the same names, since no key depends on them.
 fn names(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
     source: Option<&api::OidcCookieNames>,
     uid: &str,
 ) -> Option<OidcCookieNames> {
-    let mut names = OidcCookieNames::with_suffix(&format!("{:x}", stable_hash(uid)));
-    let Some(api::OidcCookieNames { access_token, id_token }) = source else { return Some(names) };
-    for (field, name, written) in
-        [("accessToken", &mut names.access_token, access_token), ("idToken", &mut names.id_token, id_token)]
-    {
+    let hash = format!("{:x}", stable_hash(uid));
+    let Some(source) = source else { return Some(OidcCookieNames::with_suffix(&hash)) };
+    let api::OidcCookieNames {
+        suffix,
+        access_token,
+        id_token,
+        refresh_token,
+        oauth_expires,
+        oauth_hmac,
+        oauth_nonce,
+        code_verifier,
+    } = source;
+    let mut names = OidcCookieNames::with_suffix(suffix.as_ref().map_or(&hash, api::CookieSuffix::as_str));
+    for (field, name, written) in [
+        ("accessToken", &mut names.access_token, access_token),
+        ("idToken", &mut names.id_token, id_token),
+        ("refreshToken", &mut names.refresh_token, refresh_token),
+        ("oauthExpires", &mut names.expires, oauth_expires),
+        ("oauthHmac", &mut names.hmac, oauth_hmac),
+        ("oauthNonce", &mut names.nonce, oauth_nonce),
+        ("codeVerifier", &mut names.code_verifier, code_verifier),
+    ] {
         let Some(written) = written else { continue };
         // The names of cookies and headers have the same syntax (RFC 6265 §4.1.1).
         if HeaderName::new(written).is_none() {
@@ -67,7 +85,19 @@ fn names(
     if BTreeSet::from(names.all()).len() < names.all().len() {
         return cx.invalid(path, "two cookies have the same name");
     }
+    if let Some(name) = names.all().into_iter().find(|name| is_chunk_name(name, &names)) {
+        cx.partly_ignored(
+            path,
+            format_args!("{name} is also the name of a chunk of another cookie, so logins may fail"),
+        );
+    }
     Some(names)
+}
+
+/// Whether an engine could give this name to a chunk of one of the cookies, as in `NAME.1`, `NAME_0` or `NAME_chunks`.
+fn is_chunk_name(name: &str, names: &OidcCookieNames) -> bool {
+    let Some((base, end)) = name.rsplit_once(['.', '_']) else { return false };
+    names.all().contains(&base) && (end == "chunks" || end.parse::<u8>().is_ok())
 }
 
 /// Derives a key from the shared one. So a session is valid for one policy only, and ends if that changes its provider or

@@ -78,6 +78,7 @@ fn discover(
             Download::Skipped => json!({
                 "authorization_endpoint": format!("{issuer}/not-discovered"),
                 "token_endpoint": format!("{issuer}/not-discovered"),
+                "end_session_endpoint": format!("{issuer}/not-discovered"),
             }),
         },
     )

@@ -89,6 +89,7 @@ fn describe(attributes: &AttributeContext) -> Vec<HeaderValueOption> {
     let route: String = namespaces.map(|(name, fields)| format!("{name}={}", struct_text(fields))).collect();
     let headers = [
         ("x-request", format!("path={} other={} body={}", header(":path"), header("x-other"), http.body)),
+        ("x-raw-body", format!("{} bytes", http.raw_body.len())),
         ("x-extensions", format!("{extensions:?}")),
         ("x-route", format!("[{route}]")),
         ("x-peers", describe_peers(attributes)),
@@ -145,6 +146,7 @@ fn routes() -> String {
         route("mixed", grpc_then_http) + &policy("SecurityPolicy", "HTTPRoute", "mixed", only_ann),
         manifests::service("second", echo::spawn(|_| echo::response(200, "user: eve\r\n", ""))),
         secured_route("a", &ext_auth("bodyToExtAuth: {maxRequestBytes: 8}, statusOnError: 503")),
+        secured_route("bytes", &ext_auth("bodyToExtAuth: {packAsBytes: true}")),
         secured_route("listed", &ext_auth("headersToExtAuth: [authorization], failOpen: true")),
         secured_route("metadata", &format!("{}, {only_ann}", ext_auth(""))),
         route("context", "name: main").replace("{name: context}", annotated),
@@ -176,6 +178,11 @@ fn a_grpc_service_gets_the_context_and_returns_metadata() {
         by("ann", "headersToExtAuth", "/listed")
             .header("x-other", "1")
             .backend_header("x-request", "path= other= body="),
+        by("ann", "packAsBytes, with the default limit", "/bytes")
+            .body(&"b".repeat(32_767))
+            .backend_header("x-request", "path=/bytes other= body=")
+            .backend_header("x-raw-body", "32767 bytes"),
+        by("ann", "beyond the default limit", "/bytes").body(&"b".repeat(32_769)).status(413),
         Case::get("a denial", "/a").status(403),
         by("broken", "a failed call", "/a").status(503),
         by("broken", "failOpen", "/listed").backend("app"),

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::client::{Parameters, attributes, claims, location, parameters, tokens};
-use super::{API, CLAIMS, CLIENT_SECRET, FULL, Fixture, PLAIN, STALLED};
+use super::{API, CLAIMS, CLIENT_SECRET, FULL, Fixture, NAMED, NAMESAKE, PLAIN, STALLED};
 
 #[test]
 fn sessions_begin_are_refreshed_and_end_as_configured() {
@@ -20,10 +20,10 @@ fn sessions_begin_are_refreshed_and_end_as_configured() {
         logins_in_two_tabs_do_not_disturb_each_other,
         a_refresh_token_renews_the_session,
         logout_deletes_the_cookies,
+        the_policy_says_where_the_provider_returns_after_a_logout,
         a_failed_token_request_is_retried_or_gives_401,
         bearer_tokens_and_browsers_share_a_url,
         the_id_tokens_claims_decide_who_is_admitted,
-        large_tokens_are_split_natively,
     ]);
 }
 
@@ -34,7 +34,7 @@ fn received(response: &Response, name: &str) -> Option<String> {
 }
 
 /// The cookies that the backend received, sorted.
-fn received_cookies(response: &Response) -> Vec<String> {
+pub(super) fn received_cookies(response: &Response) -> Vec<String> {
     let mut cookies: Vec<String> =
         received(response, "cookie").unwrap().split("; ").map(str::to_owned).collect();
     cookies.sort();
@@ -198,6 +198,13 @@ fn logout_deletes_the_cookies(fixture: &Fixture, engine: Engine) {
     assert_eq!(client.cookies, [].into());
 }
 
+fn the_policy_says_where_the_provider_returns_after_a_logout(fixture: &Fixture, engine: Engine) {
+    for (host, expected) in [(NAMED, Some("https://named.example.test/bye?a=1%202&b")), (NAMESAKE, None)] {
+        let response = fixture.client(engine, host).logged_in().get("/logout");
+        assert_eq!(location(&response).1.remove("post_logout_redirect_uri").as_deref(), expected);
+    }
+}
+
 fn a_failed_token_request_is_retried_or_gives_401(fixture: &Fixture, engine: Engine) {
     for (host, failures, status) in [(PLAIN, 1, 401), (FULL, 1, 302), (FULL, 2, 401)] {
         fixture.provider.fail_next(failures);
@@ -252,23 +259,4 @@ fn the_id_tokens_claims_decide_who_is_admitted(fixture: &Fixture, engine: Engine
         let forwarded = echo::received(&response).and_then(|request| request.header("x-user"));
         assert_eq!(forwarded.as_deref(), (status == 200).then_some(user));
     }
-}
-
-fn large_tokens_are_split_natively(fixture: &Fixture, engine: Engine) {
-    if engine == Engine::Envoy {
-        return;
-    }
-    // Unencrypted, 3,800 bytes fill one part exactly.
-    for (host, bytes, parts) in [(PLAIN, 16_384, 6), (API, 3_799, 1), (API, 3_800, 2), (API, 7_601, 3)] {
-        let (mut client, token) = (fixture.client(engine, host), "t".repeat(bytes));
-        client.log_in_with(|tokens| tokens["access_token"] = token.clone().into());
-        assert!(client.cookies.iter().all(|(name, value)| name.len() + value.len() <= 4096));
-        assert_eq!(client.cookies.keys().filter(|name| name.starts_with("AccessToken")).count(), parts);
-        let cookies = received_cookies(&client.get("/"));
-        assert_eq!((cookies.len(), cookies[0].split_once('=').unwrap().1), (2, &*token));
-        client.get("/logout");
-        assert_eq!(client.cookies, [].into());
-    }
-    let too_large = |tokens: &mut Value| tokens["access_token"] = "t".repeat(16_385).into();
-    assert_eq!(fixture.client(engine, PLAIN).log_in_with(too_large).status, 401);
 }

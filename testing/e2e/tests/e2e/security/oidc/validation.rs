@@ -38,7 +38,7 @@ fn cases() -> Vec<(Value, &'static str)> {
             "cookieNames.idToken: \"a;b\" is not a valid cookie name",
         ),
         (
-            json!({"cookieNames": {"idToken": "a", "accessToken": "a"}}),
+            json!({"cookieNames": {"idToken": "AccessToken-7b09f056"}}),
             "cookieNames: two cookies have the same name",
         ),
         (json!({"csrfTokenTTL": "500ms"}), "csrfTokenTTL: must be at least 1s"),
