@@ -29,7 +29,7 @@ pub const CLASS: &str = "portcullis";
 pub const ENVOY_CLASS: &str = "portcullis-envoy";
 
 /// The controller's xDS port.
-const XDS_PORT: u16 = 18_000;
+pub(crate) const XDS_PORT: u16 = 18_000;
 
 /// The namespace and the ServiceAccount of `deploy/controller.yaml`.
 const ACCOUNT: &str = "portcullis";
@@ -101,10 +101,22 @@ impl Cluster {
         program: &Path,
         kubeconfig: &Path,
     ) -> Command {
+        self.fleet_controller_command_on(XDS_PORT, name, engine, program, kubeconfig)
+    }
+
+    /// Like [`Self::fleet_controller_command`], with another xDS port.
+    pub(crate) fn fleet_controller_command_on(
+        &self,
+        xds_port: u16,
+        name: &str,
+        engine: &str,
+        program: &Path,
+        kubeconfig: &Path,
+    ) -> Command {
         let mut command = self.command_with_dns(program);
         command.args(["controller", "--data-plane", "fleet", "--engine", engine]);
         command.arg("--kubeconfig").arg(kubeconfig);
-        let address = SocketAddr::new(self.network().address_for_pods(), XDS_PORT).to_string();
+        let address = SocketAddr::new(self.network().address_for_pods(), xds_port).to_string();
         command.args(["--xds-listen", &address, "--xds-address", &address]);
         command.env("POD_NAMESPACE", ACCOUNT).env("POD_NAME", name);
         command

@@ -9,7 +9,7 @@
 //! components and their arguments), [`node`] (the kubelet and containerd), [`registry`] (the images),
 //! [`load_balancer`] (addresses for Services), [`bundle`] (the Gateway API CRDs),
 //! [`network`], [`controller`] (Portcullis in a cluster), [`image`], [`chart`] (its Helm chart), [`mesh`] (a release with
-//! the mesh), [`audit`] and [`rights`] (its API requests and RBAC permissions), [`conformance`] (the official suite and
+//! the mesh), [`inference`] (InferencePools), [`audit`] and [`rights`] (its API requests and RBAC permissions), [`conformance`] (the official suite and
 //! Envoy Gateway's), [`mod@bench`] (benchmarks).
 #![forbid(unsafe_code)]
 
@@ -25,6 +25,7 @@ pub mod control_plane;
 pub mod controller;
 mod error;
 pub mod image;
+pub mod inference;
 mod kubeconfig;
 pub mod load_balancer;
 pub mod mesh;

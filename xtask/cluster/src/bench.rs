@@ -5,8 +5,8 @@
 //! order of runs), [`workload`] (the workloads), [`outcome`] (the results), [`page`], [`report`] and
 //! [`headlines`] (the output).
 //!
-//! `docs/internals/benchmarks.md` describes the method. [`cluster`], [`fleet`] and [`mesh`] are separate benchmarks
-//! in a cluster, and [`overload`] is one in a cgroup. [`soak`] is a long run with the same harness, and [`pgo`] trains
+//! `docs/internals/benchmarks.md` describes the method. [`cluster`], [`fleet`], [`mesh`] and [`inference`] are separate
+//! benchmarks in a cluster, and [`overload`] is one in a cgroup. [`soak`] is a long run with the same harness, and [`pgo`] trains
 //! the compiler on the scenarios.
 
 mod baselines;
@@ -19,6 +19,7 @@ mod fleet;
 mod guards;
 mod harness;
 mod headlines;
+mod inference;
 mod manifests;
 mod mesh;
 mod metric;
@@ -67,6 +68,8 @@ enum Separate {
     Fleet(fleet::Options),
     /// Measure the mesh's CPU time per request and its memory per pod.
     Mesh(mesh::Options),
+    /// Measure both engines' CPU time and time to first token with an InferencePool.
+    Inference(inference::Options),
     /// Measure the memory cost of unreferenced Secrets.
     Secrets(cluster::Secrets),
 }
@@ -80,6 +83,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
         Some(Separate::Settling(options)) => cluster::settling(options),
         Some(Separate::Fleet(options)) => fleet::run(options),
         Some(Separate::Mesh(options)) => mesh::run(options),
+        Some(Separate::Inference(options)) => inference::run(options),
         Some(Separate::Secrets(options)) => cluster::secrets(options),
     }
 }

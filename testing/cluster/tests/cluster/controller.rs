@@ -23,6 +23,7 @@ mod flood;
 mod foreign_fields;
 mod grants;
 mod http3;
+mod inference_pools;
 mod ingresses;
 mod installs;
 mod leaders;

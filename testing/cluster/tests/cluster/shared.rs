@@ -64,6 +64,13 @@ impl ClusterGuard {
         Self { dedicated: Some(start_cluster(name, bundle, networking).await), lock }
     }
 
+    /// A new cluster, for a test that runs an endpoint picker.
+    pub(crate) async fn for_inference(name: &str) -> Self {
+        let lock = exclusive().await;
+        let options = Options { name: format!("{name}-{}", std::process::id()), ..Options::default() };
+        Self { dedicated: Some(Cluster::start_for_inference(options).await.unwrap()), lock }
+    }
+
     /// A new cluster, for a test that installs the mesh.
     pub(crate) async fn for_mesh(name: &str, families: IpFamilies, additions: Additions) -> Self {
         let lock = exclusive().await;

@@ -54,6 +54,11 @@ impl Fixture {
         Self::prepare(ClusterGuard::with_networking(name, Some(Bundle::default()), networking)).await
     }
 
+    /// Like [`Self::shared`], in a cluster of the test's own that has the images for InferencePools.
+    pub(crate) async fn for_inference(name: &str) -> Option<Self> {
+        Self::prepare(ClusterGuard::for_inference(name)).await
+    }
+
     async fn prepare(cluster: impl Future<Output = ClusterGuard>) -> Option<Self> {
         if !is_possible() {
             return None;
@@ -65,7 +70,8 @@ impl Fixture {
         Some(Self { cluster, client, program, kubeconfig })
     }
 
-    async fn with_controller(mut self) -> Self {
+    /// Starts the embedded controller, and waits until it has accepted its class.
+    pub(crate) async fn with_controller(mut self) -> Self {
         self.start_controller();
         self.cluster.await_class(CONTROLLER, controller::CLASS).await.unwrap();
         self
