@@ -18,7 +18,7 @@ use self::{
 use crate::{
     cel::client_traffic as rules,
     cluster_settings::connections::{Http2Settings, TcpKeepalive},
-    envoy_proxy::telemetry::metrics::{NoSettings, StringMatch},
+    envoy_proxy::telemetry::metrics::StringMatch,
     policy::PolicySpec,
     schema::{object, open_enum},
 };
@@ -43,7 +43,7 @@ object! {
         /// HTTP/2 settings.
         pub http2: Option<Http2Settings>,
         /// Enables HTTP/3.
-        pub http3: Option<NoSettings>,
+        pub http3: Option<Http3Settings>,
         /// Path normalization.
         pub path: Option<PathSettings>,
         /// Expects a PROXY protocol header. Overrides `enableProxyProtocol`.
@@ -112,6 +112,15 @@ object! {
     pub struct Http10Settings {
         /// Whether a request without `Host` gets the hostname of the listener, or else of its only route.
         pub use_default_host as "useDefaultHost": Option<bool>,
+    }
+}
+
+object! {
+    /// HTTP/3 settings.
+    #[derive(Eq)]
+    pub struct Http3Settings {
+        /// The port that `Alt-Svc` names; the listener's if absent.
+        pub advertised_port as "advertisedPort": Option<i32> [.rules(&[&rules::PORT_RANGE])],
     }
 }
 

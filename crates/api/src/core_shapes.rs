@@ -179,7 +179,7 @@ fn empty_object() -> Schema {
 }
 
 fn map(values: Schema) -> Schema {
-    Schema::of(Shape::Map { values: Box::new(values), max_properties: None })
+    Schema::of(Shape::Map { values: Box::new(values) })
 }
 
 fn list(items: Schema) -> Schema {

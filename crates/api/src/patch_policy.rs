@@ -1,4 +1,4 @@
-//! The spec of EnvoyPatchPolicy. Source: Envoy Gateway v1.9.1.
+//! The spec of EnvoyPatchPolicy. Source: Envoy Gateway v1.10.0.
 
 use std::sync::Arc;
 

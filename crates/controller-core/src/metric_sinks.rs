@@ -29,6 +29,7 @@ fn sink(index: usize, collector: &MetricCollector, settings: &Settings) -> Resul
         authority: format!("{}.{}", origin.name, origin.namespace),
         headers: sink.headers.iter().map(header).collect(),
         attributes: sink.attributes.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect(),
+        prefix: sink.prefix.as_deref().map(str::to_owned),
         counter_deltas: sink.counter_deltas,
         histogram_deltas: sink.histogram_deltas,
     })

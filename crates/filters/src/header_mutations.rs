@@ -3,7 +3,9 @@
 //! They are used for a listener's early request headers and late response headers, and for custom responses.
 
 use portcullis_http1::{Fields, ResponseHead};
-use portcullis_model::{HeaderMutations, HeaderName, HeaderValue, StringMatch};
+use portcullis_model::{
+    HeaderMutation, HeaderMutations, HeaderName, HeaderValue, HeaderWriteAction, StringMatch,
+};
 
 use crate::header_edits::{HeaderAction, HeaderEdits};
 use crate::host::Formatter;
@@ -17,8 +19,8 @@ pub struct ExpandedMutations<'m> {
 }
 
 impl<'m> ExpandedMutations<'m> {
-    /// Expands the values. As in Envoy, a header whose value turns out empty is skipped; so is one whose value is
-    /// invalid.
+    /// Expands the values, except those of [`HeaderMutations::ordered`]. As in Envoy, a header whose value turns out
+    /// empty is skipped; so is one whose value is invalid.
     #[must_use]
     pub fn new(
         mutations: &'m HeaderMutations,
@@ -44,6 +46,34 @@ impl<'m> ExpandedMutations<'m> {
         ExpandedMutations { edits, remove_matching: &mutations.remove_matching }
     }
 
+    /// Expands one of [`HeaderMutations::ordered`], after those before it have been applied.
+    #[must_use]
+    pub fn single(
+        mutation: &'m HeaderMutation,
+        formatter: &dyn Formatter,
+        response: Option<&ResponseHead>,
+    ) -> ExpandedMutations<'m> {
+        let mut expanded = ExpandedMutations { edits: HeaderEdits::default(), remove_matching: &[] };
+        match mutation {
+            HeaderMutation::Write(write) if is_mutable(&write.name) => {
+                let value = HeaderValue::new(formatter.expand(&write.value, response, "").as_bytes());
+                if let Some(value) = value.filter(|value| write.keeps_empty || !value.as_bytes().is_empty()) {
+                    expanded.edits.push(
+                        action(write.action),
+                        write.name.as_str().as_bytes(),
+                        value.as_bytes(),
+                    );
+                }
+            }
+            HeaderMutation::Remove(name) if is_mutable(name) => {
+                expanded.edits.remove(name.as_str().as_bytes())
+            }
+            HeaderMutation::RemoveMatching(names) => expanded.remove_matching = std::slice::from_ref(names),
+            HeaderMutation::Write(_) | HeaderMutation::Remove(_) => {}
+        }
+        expanded
+    }
+
     /// Changes the headers.
     pub fn apply(&self, fields: &mut Fields) {
         self.edits.apply(fields);
@@ -56,6 +86,23 @@ impl<'m> ExpandedMutations<'m> {
         for name in names.filter(|name| is_mutable(name) && matches(name)).collect::<Vec<_>>() {
             fields.remove(name.as_str().as_bytes());
         }
+    }
+}
+
+/// Applies a listener's late response headers.
+pub fn mutate_response(mutations: &HeaderMutations, formatter: &dyn Formatter, response: &mut ResponseHead) {
+    for mutation in &mutations.ordered {
+        ExpandedMutations::single(mutation, formatter, Some(response)).apply(&mut response.fields);
+    }
+    ExpandedMutations::new(mutations, formatter, Some(response)).apply(&mut response.fields);
+}
+
+fn action(action: HeaderWriteAction) -> HeaderAction {
+    match action {
+        HeaderWriteAction::Add => HeaderAction::Append,
+        HeaderWriteAction::Set => HeaderAction::Set,
+        HeaderWriteAction::AddIfAbsent => HeaderAction::AddIfAbsent,
+        HeaderWriteAction::SetIfExists => HeaderAction::SetIfPresent,
     }
 }
 

@@ -13,7 +13,7 @@ use crate::context::CompileContext;
 use crate::filter::{HttpFilter, LocalReply, Next, Response, ResponseHooks, Stop};
 use crate::grpc_web::GrpcWebFilter;
 use crate::header_edits::HeaderEdits;
-use crate::header_mutations::ExpandedMutations;
+use crate::header_mutations::mutate_response;
 use crate::host::Host;
 use crate::registry::CompiledFilter;
 
@@ -27,8 +27,11 @@ pub(crate) fn filters(listener: &Listener, order: &FilterOrder) -> Vec<(usize, C
                 CompiledFilter::LateHeaders(Box::new(LateHeadersFilter(options)))
             }
             ImpliedFilter::GrpcWeb => CompiledFilter::GrpcWeb(Box::new(GrpcWebFilter)),
-            // Authorization and the router do the lookups, and only Envoy has the statistics.
-            ImpliedFilter::GeoIp | ImpliedFilter::DynamicForwardProxy | ImpliedFilter::GrpcStats => {
+            // Authorization and the router do the lookups, and only Envoy has the other two.
+            ImpliedFilter::GeoIp
+            | ImpliedFilter::DynamicForwardProxy
+            | ImpliedFilter::GrpcStats
+            | ImpliedFilter::AlternateProtocolsCache => {
                 return None;
             }
         };
@@ -102,12 +105,7 @@ impl ResponseHooks for LateHeadersFilter {
         _: &mut Context<'_>,
         response: &mut Response<'_>,
     ) -> Poll<Result<(), Stop>> {
-        ExpandedMutations::new(
-            &self.0.headers.late_response,
-            response.context.formatter,
-            Some(response.head),
-        )
-        .apply(&mut response.head.fields);
+        mutate_response(&self.0.headers.late_response, response.context.formatter, response.head);
         Poll::Ready(Ok(()))
     }
 }

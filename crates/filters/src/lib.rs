@@ -73,11 +73,11 @@ pub use custom_response::CompiledResponse;
 pub use filter::{BodyChunk, LocalReply, ResponseContext, Stop};
 pub use fuzzing::{credentials_are_consistent, processor_message_is_counted};
 pub use grpc_web::is_grpc_web;
-pub use header_mutations::ExpandedMutations;
+pub use header_mutations::{ExpandedMutations, mutate_response};
 pub use host::{
     CallFailed, ConnectionIdentities, ConnectionInfo, DeferredSubrequest, Formatter, Host,
-    PendingSubresponse, PresentedCertificate, Reservation, ServiceId, StreamingCall, Subrequest,
-    SubrequestSender, Subresponse, Timer,
+    PendingSubresponse, PickedEndpoints, PresentedCertificate, Reservation, ServiceId, StreamingCall,
+    Subrequest, SubrequestSender, Subresponse, Timer,
 };
 pub use implied::{health_check_reply, is_health_check};
 pub use jwt::fuzz_token;

@@ -24,7 +24,7 @@ pub use http::{
 pub use paths::NormalizedPath;
 
 use crate::serial::is_default;
-use crate::{ClientNetworks, EffectivePolicy, Http2Options, SchemeDetection};
+use crate::{ClientNetworks, EffectivePolicy, Http2Options, SchemeDetection, SchemePorts};
 
 /// A listener's settings for client connections and for requests before route matching.
 ///
@@ -54,6 +54,9 @@ pub struct ClientOptions {
     /// How the scheme that the client used is determined.
     #[serde(skip_serializing_if = "is_default")]
     pub scheme: SchemeDetection,
+    /// The scheme by the PROXY header's port. A trusted proxy's `X-Forwarded-Proto` takes precedence.
+    #[serde(skip_serializing_if = "is_default")]
+    pub scheme_ports: Option<SchemePorts>,
     /// Handling of headers.
     #[serde(skip_serializing_if = "is_default")]
     pub headers: ClientHeaderOptions,
@@ -66,6 +69,9 @@ pub struct ClientOptions {
     /// HTTP/2 settings.
     #[serde(skip_serializing_if = "is_default")]
     pub http2: Http2Options,
+    /// The port that `Alt-Svc` names for HTTP/3, if not the one that the listener binds.
+    #[serde(skip_serializing_if = "is_default")]
+    pub http3_advertised_port: Option<u16>,
     /// Requests for exactly this path get an empty 200 before any filter or route, or 503 while the proxy drains.
     #[serde(skip_serializing_if = "is_default")]
     pub health_check_path: Option<Arc<str>>,

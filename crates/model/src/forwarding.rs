@@ -65,3 +65,23 @@ impl SchemeDetection {
     /// The port on which a load balancer is taken to terminate TLS.
     pub const HTTPS_PORT: u16 = 443;
 }
+
+/// The destination ports in a PROXY header that stand for a scheme, in place of the connection's own.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SchemePorts {
+    /// Those that mean `https`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub https: Vec<u16>,
+    /// Those that mean `http`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub http: Vec<u16>,
+}
+
+impl SchemePorts {
+    /// The scheme that a port stands for, if it is listed.
+    #[must_use]
+    pub fn scheme_of(&self, port: u16) -> Option<&'static str> {
+        if self.https.contains(&port) { Some("https") } else { self.http.contains(&port).then_some("http") }
+    }
+}

@@ -84,9 +84,9 @@ pub use cpu_limit::CpuLimit;
 pub use deprecated::*;
 pub use effective_policy::{EffectiveField, EffectivePolicy};
 pub use filters::*;
-pub use forwarding::{ForwardedHost, Forwarding, SchemeDetection};
+pub use forwarding::{ForwardedHost, Forwarding, SchemeDetection, SchemePorts};
 pub use header::{HeaderName, HeaderValue};
-pub use header_mutations::HeaderMutations;
+pub use header_mutations::{HeaderMutation, HeaderMutations, HeaderWrite, HeaderWriteAction};
 pub use hostname::{HostPattern, HostRank, Hostname};
 pub use ingress::{INGRESS_PROBE_PATH, ingress_path};
 pub use key_type::KeyType;
@@ -126,8 +126,8 @@ pub use topology::{Hints, Locality, Selection};
 pub use traffic_policy::{
     AdmissionControl, BackendUtilization, CircuitBreaker, ConsistentHash, DnsFamily, DnsOptions, HashCookie,
     HashKey, HealthCheck, HealthCheckLog, HealthEvent, HttpProbe, LoadBalancer, LoadBalancerModule,
-    OutOfBandReports, OutlierDetection, Preconnect, Probe, ProxyProtocolVersion, RetryBudget, RetryLimit,
-    TrafficPolicy, UpstreamConnectionOptions, ZoneAwareness,
+    OutOfBandReports, OutlierDetection, Preconnect, Probe, ProbeVersion, ProxyProtocolVersion, RetryBudget,
+    RetryLimit, TrafficPolicy, UpstreamConnectionOptions, UpstreamHttp1Options, ZoneAwareness,
 };
 pub use trust::{CaBundle, CaError, CaSet};
 pub use upstream_scope::UpstreamScope;

@@ -93,6 +93,9 @@ pub struct Statistics {
     pub sizes: bool,
     /// gRPC calls by service and method.
     pub calls: bool,
+    /// What circuit breakers still allow.
+    #[serde(default, skip_serializing_if = "crate::serial::is_default")]
+    pub circuit_breakers: bool,
 }
 
 /// How `x-request-id` interacts with tracing.

@@ -94,6 +94,7 @@ impl<T> ListenerTable<T> {
             && old.route_order == listener.route_order
             && old.tuning.filter_order == listener.tuning.filter_order
             && old.client.headers.omit_rate_limit_headers == listener.client.headers.omit_rate_limit_headers
+            && old.client.headers.omit_retry_after == listener.client.headers.omit_retry_after
             && old.backend_tls == listener.backend_tls
             && old.client.timeouts.stream_idle == listener.client.timeouts.stream_idle
             && old.client.connection.max_stream_duration == listener.client.connection.max_stream_duration

@@ -9,6 +9,7 @@ mod http;
 pub(crate) mod load_balancing;
 mod outlier_detection;
 mod overload;
+mod picked;
 pub(crate) mod shared;
 
 use std::collections::HashMap;
@@ -47,6 +48,12 @@ pub(crate) fn resource(
         true => dynamic_resolver(name, policy, settings),
         false => with_endpoints(name, backend, dns_names, settings),
     };
+    if picked::is_exclusive(used) {
+        cluster.load_balancing_policy = Some(picked::only_list());
+    }
+    if used.variant == ClusterVariant::Checked {
+        picked::check_picker(&mut cluster);
+    }
     let client_certificate = used.client_certificate.as_deref();
     if used.variant != ClusterVariant::Plain
         || used.tls_defaults.is_some()
@@ -77,6 +84,9 @@ pub(crate) fn resource(
         cluster.outlier_detection = Some(configured.unwrap_or_else(outlier_detection::by_default));
     }
     cluster.track_cluster_stats = track_cluster_stats(used.statistics);
+    for thresholds in cluster.circuit_breakers.iter_mut().flat_map(|breakers| &mut breakers.thresholds) {
+        thresholds.track_remaining = used.statistics.circuit_breakers;
+    }
     if let Some(members) = members {
         cluster = members.cluster(cluster);
     }

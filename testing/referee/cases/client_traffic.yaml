@@ -43,3 +43,50 @@ cases:
   at: .tls
   bad: {maxVersion: '1.1'}
   good: {maxVersion: '1.2'}
+- rule: &optional subjectAltNames, certificateHashes and spkiHashes cannot be used with mode VerifyIfGiven, because Envoy requires a client certificate whenever they are set
+  at: .tls.clientValidation
+  bad: {mode: VerifyIfGiven, spkiHashes: []}
+  good: {mode: VerifyIfGiven}
+- rule: *optional
+  at: .tls.clientValidation
+  bad: {optional: true, subjectAltNames: {}}
+  good: {optional: true, mode: RequireAndVerify, certificateHashes: [a]}
+- rule: maxConnectionDurationJitter can only be configured when maxConnectionDuration is set
+  at: .connection.connectionLimit
+  bad: {maxConnectionDurationJitter: 0}
+  good: {maxConnectionDurationJitter: 0, maxConnectionDuration: 1s}
+- rule: advertisedPort must be between 1 and 65535
+  at: .http3
+  cause: .advertisedPort
+  bad: {advertisedPort: 65536}
+  good: {advertisedPort: 65535}
+- rule: at least one of httpsDestinationPorts or httpDestinationPorts must be set
+  at: .proxyProtocol
+  cause: .forwardProtoConfig
+  bad: {forwardProtoConfig: {}}
+  good: {forwardProtoConfig: {httpDestinationPorts: [80]}}
+- rule: httpsDestinationPorts and httpDestinationPorts must be disjoint
+  at: .proxyProtocol
+  cause: .forwardProtoConfig
+  bad: {forwardProtoConfig: {httpDestinationPorts: [80, 443], httpsDestinationPorts: [8443, 443]}}
+  good: {forwardProtoConfig: {httpDestinationPorts: [80, 80], httpsDestinationPorts: [443]}}
+- rule: &port port must be in the range [1, 65535]
+  at: .proxyProtocol
+  cause: .forwardProtoConfig.httpDestinationPorts[0]
+  bad: {forwardProtoConfig: {httpDestinationPorts: [0]}}
+  good: {forwardProtoConfig: {httpDestinationPorts: [1]}}
+- rule: *port
+  at: .proxyProtocol
+  cause: .forwardProtoConfig.httpsDestinationPorts[0]
+  bad: {forwardProtoConfig: {httpsDestinationPorts: [65536]}}
+  good: {forwardProtoConfig: {httpsDestinationPorts: [65535]}}
+---
+sites:
+  ClientTrafficPolicy:
+  - spec.headers.earlyRequestHeaders
+  - spec.headers.lateResponseHeaders
+cases:
+- limit: MaxProperties(1)
+  cause: .mutations[0]
+  bad: {mutations: [{remove: a, removeOnMatch: {value: a}}]}
+  good: {mutations: [{remove: a}, {removeOnMatch: {value: a}}]}

@@ -275,3 +275,54 @@ cases:
   cause: .samplingPercentage.denominator
   bad: {type: TraceIdRatio, samplingPercentage: {numerator: 0, denominator: 0}}
   good: {type: TraceIdRatio, samplingPercentage: {numerator: 0, denominator: 1}}
+- rule: http1 is not supported for ALS backends, which always use gRPC.
+  at: .accessLog.settings[0].sinks[0].als
+  bad: {type: TCP, backendRefs: *refs, backendSettings: {http1: {}}}
+  good: {type: TCP, backendRefs: *refs, backendSettings: {}}
+- rule: http3 is only supported for route backends
+  at: .accessLog.settings[0].sinks[0].als
+  bad: {type: TCP, backendRefs: *refs, backendSettings: {http3: {}}}
+  good: {type: TCP, backendRefs: *refs, backendSettings: {}}
+- rule: http1 is not supported for OpenTelemetry access log backends, which always use gRPC.
+  at: .accessLog.settings[0].sinks[1].openTelemetry
+  bad: {host: a, backendSettings: {http1: {}}}
+  good: {host: a, backendSettings: {}}
+- rule: http3 is only supported for route backends
+  at: .accessLog.settings[0].sinks[1].openTelemetry
+  bad: {host: a, backendSettings: {http3: {}}}
+  good: {host: a, backendSettings: {}}
+- rule: http1 is not supported for OpenTelemetry metrics backends, which always use gRPC.
+  at: .metrics.sinks[0].openTelemetry
+  bad: {host: a, backendSettings: {http1: {}}}
+  good: {host: a, backendSettings: {}}
+- rule: http3 is only supported for route backends
+  at: .metrics.sinks[0].openTelemetry
+  bad: {host: a, backendSettings: {http3: {}}}
+  good: {host: a, backendSettings: {}}
+- rule: http1 is not supported for OpenTelemetry tracing backends, which use gRPC.
+  at: .tracing.provider
+  bad: {host: a, backendSettings: {http1: {}}}
+  good: {type: Zipkin, host: a, backendSettings: {http1: {}}}
+- rule: http3 is only supported for route backends
+  at: .tracing.provider
+  bad: {host: a, backendSettings: {http3: {}}}
+  good: {host: a, backendSettings: {}}
+- rule: The brotli configuration is only allowed when the type is Brotli.
+  at: .metrics.prometheus
+  cause: .compression
+  bad: {compression: {type: Zstd, brotli: {}}}
+  good: {compression: {type: Brotli, brotli: {}}}
+- rule: The gzip configuration is only allowed when the type is Gzip.
+  at: .metrics.prometheus
+  cause: .compression
+  bad: {compression: {type: Zstd, gzip: {}}}
+  good: {compression: {type: Gzip, gzip: {}}}
+- rule: The zstd configuration is only allowed when the type is Zstd.
+  at: .metrics.prometheus
+  cause: .compression
+  bad: {compression: {type: Gzip, zstd: {}}}
+  good: {compression: {type: Zstd, zstd: {}}}
+- rule: clusterStatName contains an unsupported or unterminated operator; supported operators are %ROUTE_NAME%, %ROUTE_NAMESPACE%, %ROUTE_KIND%, %ROUTE_RULE_NAME%, %ROUTE_RULE_NUMBER% and %BACKEND_REFS%
+  at: .metrics.clusterStatName
+  bad: "%ROUTE_NAME%/%ROUTE"
+  good: "%ROUTE_NAME%/%BACKEND_REFS%"

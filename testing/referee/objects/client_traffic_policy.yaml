@@ -71,6 +71,7 @@ spec:
     connectionLimit:
       closeDelay: 5s
       maxConnectionDuration: 5s
+      maxConnectionDurationJitter: 1
       maxRequestsPerConnection: 1
       maxStreamDuration: 5s
       value: 1
@@ -115,7 +116,7 @@ apiVersion: gateway.envoyproxy.io/v1alpha1
 metadata: {name: rich, namespace: default}
 spec:
   targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
-  http3: {}
+  http3: {advertisedPort: 443}
 ---
 kind: ClientTrafficPolicy
 apiVersion: gateway.envoyproxy.io/v1alpha1
@@ -129,7 +130,9 @@ apiVersion: gateway.envoyproxy.io/v1alpha1
 metadata: {name: rich, namespace: default}
 spec:
   targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
-  proxyProtocol: {optional: true}
+  proxyProtocol:
+    forwardProtoConfig: {httpDestinationPorts: [80], httpsDestinationPorts: [443]}
+    optional: true
 ---
 kind: ClientTrafficPolicy
 apiVersion: gateway.envoyproxy.io/v1alpha1
@@ -205,9 +208,14 @@ spec:
   targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
   headers:
     disableRateLimitHeaders: true
+    disableRetryAfterHeader: true
     earlyRequestHeaders:
       add: [{name: a, value: a}]
       addIfAbsent: [{name: a, value: a}]
+      mutations:
+      - remove: a
+      - removeOnMatch: {type: Exact, value: a}
+      - write: {action: Set, header: {name: a, value: a}, keepEmptyValue: true}
       remove: [a]
       removeOnMatch: [{type: Exact, value: a}]
       set: [{name: a, value: a}]
@@ -216,9 +224,14 @@ spec:
     lateResponseHeaders:
       add: [{name: a, value: a}]
       addIfAbsent: [{name: a, value: a}]
+      mutations:
+      - remove: a
+      - removeOnMatch: {type: Exact, value: a}
+      - write: {action: Set, header: {name: a, value: a}, keepEmptyValue: true}
       remove: [a]
       removeOnMatch: [{type: Exact, value: a}]
       set: [{name: a, value: a}]
+    maxRequestHeaderLimit: 8Ki
     preserveXRequestID: true
     withUnderscoresAction: Allow
     xForwardedClientCert: {certDetailsToAdd: [Subject], mode: AppendForward}
@@ -245,7 +258,7 @@ spec:
       crl:
         onlyVerifyLeafCertificate: true
         refs: [{group: a, kind: Secret, name: a, namespace: a}]
-      mode: VerifyIfGiven
+      mode: RequireAndVerify
       optional: true
       spkiHashes: [a]
       subjectAltNames:

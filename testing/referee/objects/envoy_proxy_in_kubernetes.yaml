@@ -37,7 +37,8 @@ spec:
               hostProcess: true
               runAsUserName: a
           volumeMounts:
-          - mountPath: a
+          - bindMountOptions: [a]
+            mountPath: a
             mountPropagation: a
             name: a
             readOnly: true
@@ -63,20 +64,20 @@ spec:
           lifecycle:
             postStart:
               exec: {command: [a]}
-              httpGet: {host: a, httpHeaders: [{name: a, value: a}], path: a, port: "10", scheme: a}
+              httpGet: {host: a, httpHeaders: [{name: a, value: a}], path: a, port: "10", protocol: a, scheme: a}
               sleep: {seconds: 1}
               tcpSocket: {host: a, port: "10"}
             preStop:
               exec: {command: [a]}
-              httpGet: {host: a, httpHeaders: [{name: a, value: a}], path: a, port: "10", scheme: a}
+              httpGet: {host: a, httpHeaders: [{name: a, value: a}], path: a, port: "10", protocol: a, scheme: a}
               sleep: {seconds: 1}
               tcpSocket: {host: a, port: "10"}
             stopSignal: a
           livenessProbe:
             exec: {command: [a]}
             failureThreshold: 1
-            grpc: {port: 1, service: a}
-            httpGet: {host: a, httpHeaders: [{name: a, value: a}], path: a, port: "10", scheme: a}
+            grpc: {mode: a, port: 1, service: a}
+            httpGet: {host: a, httpHeaders: [{name: a, value: a}], path: a, port: "10", protocol: a, scheme: a}
             initialDelaySeconds: 1
             periodSeconds: 1
             successThreshold: 1
@@ -88,8 +89,8 @@ spec:
           readinessProbe:
             exec: {command: [a]}
             failureThreshold: 1
-            grpc: {port: 1, service: a}
-            httpGet: {host: a, httpHeaders: [{name: a, value: a}], path: a, port: "10", scheme: a}
+            grpc: {mode: a, port: 1, service: a}
+            httpGet: {host: a, httpHeaders: [{name: a, value: a}], path: a, port: "10", protocol: a, scheme: a}
             initialDelaySeconds: 1
             periodSeconds: 1
             successThreshold: 1
@@ -120,8 +121,8 @@ spec:
           startupProbe:
             exec: {command: [a]}
             failureThreshold: 1
-            grpc: {port: 1, service: a}
-            httpGet: {host: a, httpHeaders: [{name: a, value: a}], path: a, port: "10", scheme: a}
+            grpc: {mode: a, port: 1, service: a}
+            httpGet: {host: a, httpHeaders: [{name: a, value: a}], path: a, port: "10", protocol: a, scheme: a}
             initialDelaySeconds: 1
             periodSeconds: 1
             successThreshold: 1
@@ -135,7 +136,8 @@ spec:
           tty: true
           volumeDevices: [{devicePath: a, name: a}]
           volumeMounts:
-          - mountPath: a
+          - bindMountOptions: [a]
+            mountPath: a
             mountPropagation: a
             name: a
             readOnly: true
@@ -242,7 +244,7 @@ spec:
             azureFile: {readOnly: true, secretName: a, shareName: a}
             cephfs: {monitors: [a], path: a, readOnly: true, secretFile: a, secretRef: {name: a}, user: a}
             cinder: {fsType: a, readOnly: true, secretRef: {name: a}, volumeID: a}
-            configMap: {defaultMode: 1, items: [{key: a, mode: 1, path: a}], name: a, optional: true}
+            configMap: {defaultMode: 1, defaultUser: 1, items: [{key: a, mode: 1, path: a, user: 1}], name: a, optional: true}
             csi:
               driver: a
               fsType: a
@@ -251,12 +253,14 @@ spec:
               volumeAttributes: {key: a}
             downwardAPI:
               defaultMode: 1
+              defaultUser: 1
               items:
               - fieldRef: {apiVersion: a, fieldPath: a}
+                user: 1
                 mode: 1
                 path: a
                 resourceFieldRef: {containerName: a, divisor: "10", resource: a}
-            emptyDir: {medium: a, sizeLimit: "10"}
+            emptyDir: {medium: a, mode: 1, sizeLimit: "10"}
             ephemeral:
               volumeClaimTemplate:
                 metadata: {}
@@ -297,6 +301,7 @@ spec:
             portworxVolume: {fsType: a, readOnly: true, volumeID: a}
             projected:
               defaultMode: 1
+              defaultUser: 1
               sources:
               - clusterTrustBundle:
                   labelSelector:
@@ -306,10 +311,12 @@ spec:
                   optional: true
                   path: a
                   signerName: a
-                configMap: {items: [{key: a, mode: 1, path: a}], name: a, optional: true}
+                  user: 1
+                configMap: {items: [{key: a, mode: 1, path: a, user: 1}], name: a, optional: true}
                 downwardAPI:
                   items:
                   - fieldRef: {apiVersion: a, fieldPath: a}
+                    user: 1
                     mode: 1
                     path: a
                     resourceFieldRef: {containerName: a, divisor: "10", resource: a}
@@ -320,9 +327,10 @@ spec:
                   keyType: a
                   maxExpirationSeconds: 1
                   signerName: a
+                  user: 1
                   userAnnotations: {key: a}
-                secret: {items: [{key: a, mode: 1, path: a}], name: a, optional: true}
-                serviceAccountToken: {audience: a, expirationSeconds: 1, path: a}
+                secret: {items: [{key: a, mode: 1, path: a, user: 1}], name: a, optional: true}
+                serviceAccountToken: {audience: a, expirationSeconds: 1, path: a, user: 1}
             quobyte: {group: a, readOnly: true, registry: a, tenant: a, user: a, volume: a}
             rbd:
               fsType: a
@@ -344,7 +352,7 @@ spec:
               storagePool: a
               system: a
               volumeName: a
-            secret: {defaultMode: 1, items: [{key: a, mode: 1, path: a}], optional: true, secretName: a}
+            secret: {defaultMode: 1, defaultUser: 1, items: [{key: a, mode: 1, path: a, user: 1}], optional: true, secretName: a}
             storageos: {fsType: a, readOnly: true, secretRef: {name: a}, volumeName: a, volumeNamespace: a}
             vsphereVolume: {fsType: a, storagePolicyID: a, storagePolicyName: a, volumePath: a}
         replicas: 1
@@ -395,7 +403,7 @@ spec:
         labels: {key: a}
         loadBalancerClass: a
         loadBalancerIP: "192.0.2.1"
-        loadBalancerSourceRanges: [a]
+        loadBalancerSourceRanges: [192.0.2.0/24]
         name: a
         patch: {type: a, value: {a: 1}}
         type: LoadBalancer
@@ -441,7 +449,8 @@ spec:
               hostProcess: true
               runAsUserName: a
           volumeMounts:
-          - mountPath: a
+          - bindMountOptions: [a]
+            mountPath: a
             mountPropagation: a
             name: a
             readOnly: true
@@ -547,7 +556,7 @@ spec:
             azureFile: {readOnly: true, secretName: a, shareName: a}
             cephfs: {monitors: [a], path: a, readOnly: true, secretFile: a, secretRef: {name: a}, user: a}
             cinder: {fsType: a, readOnly: true, secretRef: {name: a}, volumeID: a}
-            configMap: {defaultMode: 1, items: [{key: a, mode: 1, path: a}], name: a, optional: true}
+            configMap: {defaultMode: 1, defaultUser: 1, items: [{key: a, mode: 1, path: a, user: 1}], name: a, optional: true}
             csi:
               driver: a
               fsType: a
@@ -556,12 +565,14 @@ spec:
               volumeAttributes: {key: a}
             downwardAPI:
               defaultMode: 1
+              defaultUser: 1
               items:
               - fieldRef: {apiVersion: a, fieldPath: a}
+                user: 1
                 mode: 1
                 path: a
                 resourceFieldRef: {containerName: a, divisor: "10", resource: a}
-            emptyDir: {medium: a, sizeLimit: "10"}
+            emptyDir: {medium: a, mode: 1, sizeLimit: "10"}
             ephemeral:
               volumeClaimTemplate:
                 metadata: {}
@@ -602,6 +613,7 @@ spec:
             portworxVolume: {fsType: a, readOnly: true, volumeID: a}
             projected:
               defaultMode: 1
+              defaultUser: 1
               sources:
               - clusterTrustBundle:
                   labelSelector:
@@ -611,10 +623,12 @@ spec:
                   optional: true
                   path: a
                   signerName: a
-                configMap: {items: [{key: a, mode: 1, path: a}], name: a, optional: true}
+                  user: 1
+                configMap: {items: [{key: a, mode: 1, path: a, user: 1}], name: a, optional: true}
                 downwardAPI:
                   items:
                   - fieldRef: {apiVersion: a, fieldPath: a}
+                    user: 1
                     mode: 1
                     path: a
                     resourceFieldRef: {containerName: a, divisor: "10", resource: a}
@@ -625,9 +639,10 @@ spec:
                   keyType: a
                   maxExpirationSeconds: 1
                   signerName: a
+                  user: 1
                   userAnnotations: {key: a}
-                secret: {items: [{key: a, mode: 1, path: a}], name: a, optional: true}
-                serviceAccountToken: {audience: a, expirationSeconds: 1, path: a}
+                secret: {items: [{key: a, mode: 1, path: a, user: 1}], name: a, optional: true}
+                serviceAccountToken: {audience: a, expirationSeconds: 1, path: a, user: 1}
             quobyte: {group: a, readOnly: true, registry: a, tenant: a, user: a, volume: a}
             rbd:
               fsType: a
@@ -649,7 +664,7 @@ spec:
               storagePool: a
               system: a
               volumeName: a
-            secret: {defaultMode: 1, items: [{key: a, mode: 1, path: a}], optional: true, secretName: a}
+            secret: {defaultMode: 1, defaultUser: 1, items: [{key: a, mode: 1, path: a, user: 1}], optional: true, secretName: a}
             storageos: {fsType: a, readOnly: true, secretRef: {name: a}, volumeName: a, volumeNamespace: a}
             vsphereVolume: {fsType: a, storagePolicyID: a, storagePolicyName: a, volumePath: a}
         strategy: {rollingUpdate: {maxSurge: "10", maxUnavailable: "10"}, type: a}

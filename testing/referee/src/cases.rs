@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::{
     Referee,
     coverage::{Expectation, TestCase},
-    crd::{Limit, Version},
+    crd::{Limit, Version, selected_kind},
     go, path,
 };
 
@@ -68,7 +68,8 @@ pub fn test_cases(referee: &Referee, versions: &[Version], populated: &[Value]) 
                     test_cases.extend(case.test_cases(kind, site, versions, populated));
                 }
             }
-            assert!(test_cases.len() > before, "no CRD has {:?}", case.rule);
+            let is_in_a_crd = test_cases.len() > before;
+            assert!(is_in_a_crd || selected_kind().is_some(), "no CRD has {:?}", case.rule);
         }
     }
     test_cases

@@ -73,10 +73,20 @@ impl fmt::Display for Constraint {
     }
 }
 
-/// Every served version of the referee's CRDs.
+/// Every served version of the referee's CRDs, or of the [`selected_kind`].
 pub fn versions(referee: &Referee) -> Vec<Version> {
     let crds = referee.read(referee.crds());
-    crds.iter().flat_map(|crd| versions_of(&crd.object["spec"])).collect()
+    let mut versions: Vec<Version> = crds.iter().flat_map(|crd| versions_of(&crd.object["spec"])).collect();
+    if let Some(kind) = selected_kind() {
+        versions.retain(|version| version.kind == kind);
+        assert!(!versions.is_empty(), "no CRD defines {kind}");
+    }
+    versions
+}
+
+/// The kind to which `PORTCULLIS_KIND` limits the comparison, for a quick run while its types are being changed.
+pub fn selected_kind() -> Option<String> {
+    std::env::var("PORTCULLIS_KIND").ok()
 }
 
 fn versions_of(spec: &Value) -> Vec<Version> {
@@ -232,9 +242,9 @@ fn limits_of(schema: &Value) -> Vec<Limit> {
     limits
 }
 
-/// The type, if the API server reports it as such. For timestamps and bytes it only reports the format.
+/// The type, if the API server reports it as such. For timestamps, bytes and CIDRs it only reports the format.
 fn type_of(schema: &Value) -> Option<String> {
-    let is_reported_as_format = matches!(schema["format"].as_str(), Some("date-time" | "byte"));
+    let is_reported_as_format = matches!(schema["format"].as_str(), Some("date-time" | "byte" | "cidr"));
     let name = schema["type"].as_str().filter(|_| !is_reported_as_format);
     let either = || (schema["x-kubernetes-int-or-string"] == true).then_some(INT_OR_STRING);
     name.or_else(either).map(str::to_owned)

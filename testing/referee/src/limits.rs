@@ -135,6 +135,10 @@ fn values(value: &Value, limit: &Limit) -> (Vec<Value>, Vec<Value>) {
             (vec![json!(i64::from(i32::MAX) + 1), json!(i64::from(i32::MIN) - 1)], vec![json!(i32::MAX)])
         }
         Limit::Format(name) if name == "byte" => (vec![json!("YQ"), json!("a b")], vec![json!("YWI=")]),
+        Limit::Format(name) if name == "cidr" => {
+            let bad = ["192.0.2.1", "192.0.2.0/33", " 192.0.2.0/24"].map(Value::from);
+            (bad.to_vec(), ["010.0.0.0/08", "2001:db8::/128"].map(Value::from).to_vec())
+        }
         Limit::Format(_) => {
             let bad = ["yesterday", "2026-01-01", "2026-01-01T00:00:60Z"].map(Value::from);
             let good = json!("2026-01-01t00:00:00.123456789+01:00");

@@ -100,6 +100,9 @@ rules! {
     /// An Ingress of another controller, or of a removed version.
     INGRESS_NOT_READ = "PC0262" Warning: "the Ingress is not served",
         "name a Gateway in the parameters of its IngressClass, whose controller is portcullis.dev/ingress-controller or k8s.io/ingress-nginx";
+    /// A CEL rule that only the current CRDs have is violated. The object is served as under the earlier ones.
+    REJECTED_BY_CURRENT_CRDS = "PC0263" Warning: "only earlier CRDs accept this value",
+        "correct it before you install the current CRDs, with which kubectl apply would fail";
 }
 
 /// After any of these errors, the API server skips the CEL rules.

@@ -28,9 +28,6 @@ use crate::{
 pub(super) fn validate(schema: &Schema, value: &Value, ctx: &mut ValidationContext) {
     match (&schema.shape, value) {
         (Shape::Object(fields), Value::Object(values)) => require(fields, values, ctx),
-        (Shape::Map { max_properties, .. }, Value::Object(entries)) => {
-            at_most(*max_properties, entries.len(), ctx);
-        }
         (Shape::List(list), Value::Array(items)) => validate_list(list, items, ctx),
         (Shape::Text(text), Value::String(value)) => validate_text(text, value, ctx),
         (Shape::Integer(limits), Value::Number(_)) => match integer(value) {
@@ -39,7 +36,8 @@ pub(super) fn validate(schema: &Schema, value: &Value, ctx: &mut ValidationConte
         },
         (Shape::IntOrText(patterns), Value::String(text)) => validate_patterns(patterns, text, ctx),
         (Shape::IntOrText(_), Value::Number(_)) if integer(value).is_some() => {}
-        (Shape::Number, Value::Number(_))
+        (Shape::Map { .. }, Value::Object(_))
+        | (Shape::Number, Value::Number(_))
         | (Shape::Boolean, Value::Bool(_))
         | (Shape::Anything | Shape::Metadata, _) => {}
         (Shape::Object(_) | Shape::Map { .. }, _) => report_wrong_type("an object", value, ctx),
@@ -50,8 +48,11 @@ pub(super) fn validate(schema: &Schema, value: &Value, ctx: &mut ValidationConte
         (Shape::Boolean, _) => report_wrong_type("true or false", value, ctx),
         (Shape::IntOrText(_), _) => report_wrong_type("an integer or a string", value, ctx),
     }
-    if value.as_object().is_some_and(|fields| fields.len() < schema.min_properties) {
-        ctx.report(&TOO_FEW, "must not be empty");
+    if let Some(fields) = value.as_object() {
+        at_most(schema.max_properties, fields.len(), ctx);
+        if fields.len() < schema.min_properties {
+            ctx.report(&TOO_FEW, "must not be empty");
+        }
     }
     if schema.address {
         validate_address(value, ctx);
@@ -178,6 +179,9 @@ fn validate_text(text: &Text, value: &str, ctx: &mut ValidationContext) {
         Some(TextFormat::Byte) if !BASE64.matches(value) => {
             ctx.report(&WRONG_TYPE, "must be bytes in Base64");
         }
+        Some(TextFormat::Cidr) if !is_cidr(value) => {
+            ctx.report(&WRONG_TYPE, "must be a CIDR such as 192.0.2.0/24 or 2001:db8::/32");
+        }
         _ => {}
     }
 }
@@ -249,6 +253,14 @@ fn is_ip_address(text: &str) -> bool {
     text.parse::<IpAddr>().is_ok()
 }
 
+/// Whether the API server accepts a string as a CIDR. It tolerates leading zeros in the prefix length too.
+fn is_cidr(text: &str) -> bool {
+    let Some((address, length)) = text.split_once('/') else { return false };
+    let max_length = if address.contains(':') { 128 } else { 32 };
+    let is_number = length.bytes().all(|byte| byte.is_ascii_digit());
+    is_ip_address(address) && is_number && length.parse::<u8>().is_ok_and(|length| length <= max_length)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -260,6 +272,16 @@ mod tests {
         }
         for bad in ["", "1.2.3", "1..2.3", "256.0.0.1", "::1%lo", "x.test", ":", "0x1.0.0.1"] {
             assert!(!is_ip_address(bad), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_cidr_has_a_prefix_length_that_fits_its_address() {
+        for good in ["192.0.2.1/32", "010.0.0.0/08", "::/0", "2001:db8::/128"] {
+            assert!(is_cidr(good), "{good}");
+        }
+        for bad in ["192.0.2.1", "192.0.2.0/", "192.0.2.0/33", "192.0.2.0/+8", "::/129", " 10.0.0.0/8"] {
+            assert!(!is_cidr(bad), "{bad}");
         }
     }
 

@@ -7,9 +7,10 @@ use super::{
     backend_traffic::NOT_ALLOWED_HERE,
     backends::{CIPHERS_NEED_TLS_1_2, VERSIONS_ORDERED},
     filters::MUTUALLY_EXCLUSIVE,
+    node::Node,
     policy_targets::{CLIENT_REF_GROUP, CLIENT_REFS_GROUP, SOME_TARGET, TARGET_KIND, kinds_within},
 };
-use crate::admission::rules::REQUIRED_TOGETHER;
+use crate::admission::rules::{DUPLICATE, OUT_OF_RANGE, REQUIRED_TOGETHER};
 
 const KINDS: &[&str] = &["Gateway", "ListenerSet"];
 
@@ -58,6 +59,42 @@ pub(crate) static CLOSE_DELAY_NEEDS_LIMIT: CelRule = CelRule {
     holds: |limit| !limit.has("closeDelay") || limit.has("value"),
 };
 
+/// Jitter is a share of the duration.
+pub(crate) static JITTER_NEEDS_DURATION: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "maxConnectionDurationJitter needs maxConnectionDuration",
+    expression_hash: "8a9d9465",
+    holds: |limit| !limit.has("maxConnectionDurationJitter") || limit.has("maxConnectionDuration"),
+};
+
+/// The number is a port.
+pub(crate) static PORT_RANGE: CelRule = CelRule {
+    rule: &OUT_OF_RANGE,
+    message: "must be from 1 to 65535",
+    expression_hash: "4c3063b1",
+    holds: |port| port.integer().is_some_and(|port| (1..=65_535).contains(&port)),
+};
+
+/// Some port stands for a scheme.
+pub(crate) static SOME_DESTINATION_PORT: CelRule = CelRule {
+    rule: &REQUIRED_TOGETHER,
+    message: "one of httpsDestinationPorts and httpDestinationPorts is required",
+    expression_hash: "aaf3a67c",
+    holds: |ports| ports.size_of("httpsDestinationPorts") + ports.size_of("httpDestinationPorts") > 0,
+};
+
+/// No port stands for both schemes.
+pub(crate) static ONE_SCHEME_PER_PORT: CelRule = CelRule {
+    rule: &DUPLICATE,
+    message: "a port is in both httpsDestinationPorts and httpDestinationPorts",
+    expression_hash: "fd9b45e4",
+    holds: |ports| {
+        let numbers = |list| ports.items_of(list).map(Node::integer);
+        numbers("httpsDestinationPorts")
+            .all(|port| numbers("httpDestinationPorts").all(|other| other != port))
+    },
+};
+
 /// `requestID` replaces `preserveXRequestID`.
 pub(crate) static ONE_REQUEST_ID_SETTING: CelRule = CelRule {
     rule: &MUTUALLY_EXCLUSIVE,
@@ -88,5 +125,20 @@ pub(crate) static EXPIRY_NEEDS_VERIFICATION: CelRule = CelRule {
     holds: |validation| {
         !validation.is_set("allowExpiredCertificate")
             || matches!(validation.text_of("mode"), "" | "VerifyIfGiven" | "RequireAndVerify")
+    },
+};
+
+/// Envoy requires a certificate whenever it checks names or hashes.
+pub(crate) static NAMES_NEED_CERTIFICATE: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "subjectAltNames, certificateHashes and spkiHashes cannot be used with mode VerifyIfGiven",
+    expression_hash: "19564780",
+    holds: |validation| {
+        let is_optional = match validation.get("mode") {
+            Some(mode) => mode.text() == "VerifyIfGiven",
+            None => validation.is_set("optional"),
+        };
+        let checks = ["subjectAltNames", "certificateHashes", "spkiHashes"];
+        !is_optional || !checks.iter().any(|check| validation.has(check))
     },
 };

@@ -4,14 +4,16 @@
 
 use super::{
     CelRule,
+    backend_clusters::{NO_HTTP1, NO_HTTP3},
     cluster_settings::field_iff_type,
     envoy_proxies::not_both,
     filters::{FIELD_OF_OTHER_TYPE, FIELD_OF_TYPE_MISSING},
     node::Node,
 };
 use crate::{
-    admission::rules::{REQUIRED_TOGETHER, TOO_SHORT},
+    admission::rules::{PATTERN, REQUIRED_TOGETHER, TOO_SHORT},
     diagnostic::{Rule, Severity},
+    patterns::CLUSTER_STAT_NAME,
 };
 
 pub(crate) static SINK_BACKENDS: Rule = Rule {
@@ -111,19 +113,40 @@ static SOME_DESTINATION: CelRule = CelRule {
     holds: |sink| sink.has("host") || sink.size_of("backendRefs") > 0,
 };
 
+static NO_HTTP1_FOR_OPEN_TELEMETRY: CelRule = CelRule {
+    rule: NO_HTTP1.rule,
+    message: "backendSettings.http1 is not supported with type OpenTelemetry, which uses gRPC",
+    expression_hash: "46b042d4",
+    holds: |provider| provider.text_of("type") != "OpenTelemetry" || (NO_HTTP1.holds)(provider),
+};
+
 not_both!(ONE_LIST_OF_ATTRIBUTES "7b88660f", "resources", "resourceAttributes");
 
 /// The rules of Envoy's access log service (ALS).
-pub(crate) static ALS: &[&CelRule] =
-    &[&ALS_HTTP_NEEDS_TYPE, &NO_SINGLE_BACKEND_REF, &SOME_BACKEND, &BACKEND_KINDS, &BACKEND_GROUPS];
+pub(crate) static ALS: &[&CelRule] = &[
+    &ALS_HTTP_NEEDS_TYPE,
+    &NO_SINGLE_BACKEND_REF,
+    &SOME_BACKEND,
+    &BACKEND_KINDS,
+    &BACKEND_GROUPS,
+    &NO_HTTP1,
+    &NO_HTTP3,
+];
 
 /// The rules of OpenTelemetry for access logs.
-pub(crate) static OPEN_TELEMETRY_LOG: &[&CelRule] =
-    &[&SOME_DESTINATION, &NO_SINGLE_BACKEND_REF, &BACKEND_KINDS, &BACKEND_GROUPS, &ONE_LIST_OF_ATTRIBUTES];
+pub(crate) static OPEN_TELEMETRY_LOG: &[&CelRule] = &[
+    &SOME_DESTINATION,
+    &NO_SINGLE_BACKEND_REF,
+    &BACKEND_KINDS,
+    &BACKEND_GROUPS,
+    &ONE_LIST_OF_ATTRIBUTES,
+    &NO_HTTP1,
+    &NO_HTTP3,
+];
 
 /// The rules of OpenTelemetry for metrics.
 pub(crate) static OPEN_TELEMETRY_METRICS: &[&CelRule] =
-    &[&SOME_DESTINATION, &NO_SINGLE_BACKEND_REF, &BACKEND_KINDS, &BACKEND_GROUPS];
+    &[&SOME_DESTINATION, &NO_SINGLE_BACKEND_REF, &BACKEND_KINDS, &BACKEND_GROUPS, &NO_HTTP1, &NO_HTTP3];
 
 static OPEN_TELEMETRY_TRACES: CelRule = CelRule {
     rule: &FIELD_OF_OTHER_TYPE,
@@ -133,8 +156,15 @@ static OPEN_TELEMETRY_TRACES: CelRule = CelRule {
 };
 
 /// The rules of a tracing provider.
-pub(crate) static TRACING_PROVIDER: &[&CelRule] =
-    &[&SOME_DESTINATION, &NO_SINGLE_BACKEND_REF, &BACKEND_KINDS, &BACKEND_GROUPS, &OPEN_TELEMETRY_TRACES];
+pub(crate) static TRACING_PROVIDER: &[&CelRule] = &[
+    &SOME_DESTINATION,
+    &NO_SINGLE_BACKEND_REF,
+    &BACKEND_KINDS,
+    &BACKEND_GROUPS,
+    &OPEN_TELEMETRY_TRACES,
+    &NO_HTTP1_FOR_OPEN_TELEMETRY,
+    &NO_HTTP3,
+];
 
 not_both!(ONE_SAMPLING "4334b218", "samplingRate", "samplingFraction");
 
@@ -160,4 +190,13 @@ pub(crate) static SERVICE_NAME: CelRule = CelRule {
     message: "must not be empty",
     expression_hash: "1556eb3e",
     holds: |name| !name.text().is_empty(),
+};
+
+/// The name of a cluster's statistics has only known operators.
+pub(crate) static CLUSTER_STAT_OPERATORS: CelRule = CelRule {
+    rule: &PATTERN,
+    message: "the operators are %ROUTE_NAME%, %ROUTE_NAMESPACE%, %ROUTE_KIND%, %ROUTE_RULE_NAME%, %ROUTE_RULE_NUMBER% \
+              and %BACKEND_REFS%",
+    expression_hash: "293a9d54",
+    holds: |name| CLUSTER_STAT_NAME.matches(name.text()),
 };

@@ -29,12 +29,14 @@ object! {
         pub close_delay as "closeDelay": Option<Duration>,
         /// The maximum lifetime of a connection.
         pub max_connection_duration as "maxConnectionDuration": Option<Duration>,
+        /// The most that is added at random to that lifetime, in percent.
+        pub max_connection_duration_jitter as "maxConnectionDurationJitter": Option<u32> [.range(0, 100)],
         /// The number of requests after which a connection is closed.
         pub max_requests_per_connection as "maxRequestsPerConnection": Option<i32>,
         /// The maximum duration of a request and its response.
         pub max_stream_duration as "maxStreamDuration": Option<Duration>,
     }
-    rules &[&rules::CLOSE_DELAY_NEEDS_LIMIT]
+    rules &[&rules::CLOSE_DELAY_NEEDS_LIMIT, &rules::JITTER_NEEDS_DURATION]
 }
 
 object! {
@@ -43,7 +45,23 @@ object! {
     pub struct ClientProxyProtocol {
         /// Whether connections without the header are accepted too.
         pub optional: Option<bool>,
+        /// How `X-Forwarded-Proto` follows from the header's destination port.
+        pub forward_proto_config as "forwardProtoConfig": Option<ForwardProtoConfig>,
     }
+}
+
+object! {
+    /// The schemes that the destination ports in PROXY headers stand for.
+    #[derive(Eq)]
+    pub struct ForwardProtoConfig {
+        /// The ports that mean `https`.
+        pub https_destination_ports as "httpsDestinationPorts":
+            Vec<i32> [.items(1, 16).item_rules(&[&rules::PORT_RANGE])],
+        /// The ports that mean `http`.
+        pub http_destination_ports as "httpDestinationPorts":
+            Vec<i32> [.items(1, 16).item_rules(&[&rules::PORT_RANGE])],
+    }
+    rules &[&rules::SOME_DESTINATION_PORT, &rules::ONE_SCHEME_PER_PORT]
 }
 
 object! {

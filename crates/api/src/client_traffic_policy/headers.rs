@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use serde_json::json;
+
 use crate::{
     cel::client_traffic as rules,
     envoy_proxy::telemetry::{metrics::StringMatch, sinks::SinkHeader},
@@ -17,6 +19,8 @@ object! {
         pub enable_envoy_headers as "enableEnvoyHeaders": Option<bool>,
         /// Whether `X-RateLimit-*` headers are omitted.
         pub disable_rate_limit_headers as "disableRateLimitHeaders": Option<bool>,
+        /// Whether `Retry-After` is omitted from the 429 responses of rate limits.
+        pub disable_retry_after_header as "disableRetryAfterHeader": Option<bool>,
         /// The `X-Forwarded-Client-Cert` header.
         pub x_forwarded_client_cert as "xForwardedClientCert": Option<ForwardedClientCert>,
         /// What happens to a header whose name has an underscore.
@@ -31,7 +35,7 @@ object! {
         pub late_response_headers as "lateResponseHeaders": Option<HeaderFilter>,
         /// Normalization of the `Host` header.
         pub host: Option<HostSettings>,
-        /// The maximum size of a request's headers, in bytes. Since Envoy Gateway v1.10.
+        /// The maximum size of a request's headers, in bytes.
         pub max_request_header_limit as "maxRequestHeaderLimit": Option<ByteQuantity>,
     }
     rules &[&rules::ONE_REQUEST_ID_SETTING]
@@ -76,6 +80,8 @@ object! {
     /// Changes to headers. Values may contain command operators.
     #[derive(Eq)]
     pub struct HeaderFilter {
+        /// Changes that are applied in sequence, before those of the other fields.
+        pub mutations: Vec<HeaderMutation> [.max_items(64).min_properties(1).max_properties(1)],
         /// Headers that replace those of the same name.
         pub set: Vec<SinkHeader> [.items(1, 64).unique_by(&["name"])],
         /// Headers that are appended.
@@ -90,13 +96,53 @@ object! {
 }
 
 object! {
+    /// One change to headers: exactly one of the fields.
+    #[derive(Eq)]
+    pub struct HeaderMutation {
+        /// Adds or replaces a header.
+        pub write: Option<HeaderWrite>,
+        /// The name of a header to remove.
+        pub remove: Option<Arc<str>> [.min_length(1)],
+        /// Removes the headers whose names match.
+        pub remove_on_match as "removeOnMatch": Option<StringMatch>,
+    }
+}
+
+object! {
+    /// A header to add or replace.
+    #[derive(Eq)]
+    pub struct HeaderWrite {
+        /// Its name and value.
+        pub header: SinkHeader,
+        /// What happens if the message has such a header.
+        pub action: HeaderWriteAction = json!("Add"),
+        /// Whether it is written even if its command operators expand to nothing.
+        pub keep_empty_value as "keepEmptyValue": Option<bool>,
+    }
+}
+
+open_enum! {
+    /// How a header is written.
+    pub enum HeaderWriteAction {
+        /// It is appended.
+        Add = "Add",
+        /// It replaces those of the same name.
+        Set = "Set",
+        /// It is added unless one of the same name exists.
+        AddIfAbsent = "AddIfAbsent",
+        /// It replaces those of the same name, and is not added if there are none.
+        SetIfExists = "SetIfExists",
+    }
+}
+
+object! {
     /// The `X-Forwarded-Client-Cert` (XFCC) header.
     #[derive(Eq)]
     pub struct ForwardedClientCert {
         /// How the header is forwarded; `Sanitize` if absent.
         pub mode: Option<XfccMode>,
         /// The parts of the client certificate to add besides its hash.
-        pub cert_details_to_add as "certDetailsToAdd": Vec<XfccDetail> [.max_items(5)],
+        pub cert_details_to_add as "certDetailsToAdd": Vec<XfccDetail> [.max_items(6)],
     }
     rules &[&rules::DETAILS_NEED_MODE]
 }
@@ -130,5 +176,7 @@ open_enum! {
         Dns = "DNS",
         /// The URI subject alternative name.
         Uri = "URI",
+        /// The issuer.
+        Issuer = "Issuer",
     }
 }

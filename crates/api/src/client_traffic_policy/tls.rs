@@ -59,7 +59,7 @@ object! {
         /// Certificate revocation lists.
         pub crl: Option<RevocationLists>,
     }
-    rules &[&rules::EXPIRY_NEEDS_VERIFICATION]
+    rules &[&rules::EXPIRY_NEEDS_VERIFICATION, &rules::NAMES_NEED_CERTIFICATE]
 }
 
 open_enum! {

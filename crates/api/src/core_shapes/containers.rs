@@ -20,7 +20,8 @@ shapes! {
     exec_action { command: list(text()) }
     name_and_value { name!: text(), value!: text() }
     http_get_action {
-        host: text(), httpHeaders: list(name_and_value()), path: text(), port!: int_or_text(), scheme: text(),
+        host: text(), httpHeaders: list(name_and_value()), path: text(), port!: int_or_text(),
+        protocol: text(), scheme: text(),
     }
     sleep_action { seconds!: int64() }
     tcp_socket_action { host: text(), port!: int_or_text() }
@@ -29,7 +30,7 @@ shapes! {
         tcpSocket: tcp_socket_action(),
     }
     lifecycle { postStart: lifecycle_handler(), preStop: lifecycle_handler(), stopSignal: text() }
-    grpc_action { port!: int32(), service: text() => "" }
+    grpc_action { mode: text(), port!: int32(), service: text() => "" }
     probe {
         exec: exec_action(), failureThreshold: int32(), grpc: grpc_action(), httpGet: http_get_action(),
         initialDelaySeconds: int32(), periodSeconds: int32(), successThreshold: int32(),
@@ -61,8 +62,8 @@ shapes! {
     }
     volume_device { devicePath!: text(), name!: text() }
     volume_mount {
-        mountPath!: text(), mountPropagation: text(), name!: text(), readOnly: boolean(),
-        recursiveReadOnly: text(), subPath: text(), subPathExpr: text(),
+        bindMountOptions: set(text()), mountPath!: text(), mountPropagation: text(), name!: text(),
+        readOnly: boolean(), recursiveReadOnly: text(), subPath: text(), subPathExpr: text(),
     }
     container {
         args: list(text()), command: list(text()), env: list_by(&["name"], env_var()),

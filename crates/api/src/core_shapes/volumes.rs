@@ -24,9 +24,10 @@ shapes! {
         secretRef: local_object_ref(), user: text(),
     }
     cinder { fsType: text(), readOnly: boolean(), secretRef: local_object_ref(), volumeID!: text() }
-    key_to_path { key!: text(), mode: int32(), path!: text() }
+    key_to_path { key!: text(), mode: int32(), path!: text(), user: int64() }
     config_map_volume {
-        defaultMode: int32(), items: list(key_to_path()), name: text() => "", optional: boolean(),
+        defaultMode: int32(), defaultUser: int64(), items: list(key_to_path()), name: text() => "",
+        optional: boolean(),
     }
     csi {
         driver!: text(), fsType: text(), nodePublishSecretRef: local_object_ref(), readOnly: boolean(),
@@ -34,9 +35,10 @@ shapes! {
     }
     downward_api_file {
         fieldRef: field_ref(), mode: int32(), path!: text(), resourceFieldRef: resource_field_ref(),
+        user: int64(),
     }
-    downward_api_volume { defaultMode: int32(), items: list(downward_api_file()) }
-    empty_dir { medium: text(), sizeLimit: quantity() }
+    downward_api_volume { defaultMode: int32(), defaultUser: int64(), items: list(downward_api_file()) }
+    empty_dir { medium: text(), mode: int32(), sizeLimit: quantity() }
     typed_local_object_ref { apiGroup: text(), kind!: text(), name!: text() }
     typed_object_ref { apiGroup: text(), kind!: text(), name!: text(), namespace: text() }
     claim_resources { limits: map(quantity()), requests: map(quantity()) }
@@ -71,21 +73,23 @@ shapes! {
     portworx { fsType: text(), readOnly: boolean(), volumeID!: text() }
     cluster_trust_bundle_projection {
         labelSelector: label_selector(), name: text(), optional: boolean(), path!: text(),
-        signerName: text(),
+        signerName: text(), user: int64(),
     }
     config_map_projection { items: list(key_to_path()), name: text() => "", optional: boolean() }
     downward_api_projection { items: list(downward_api_file()) }
     pod_certificate_projection {
         certificateChainPath: text(), credentialBundlePath: text(), keyPath: text(), keyType!: text(),
-        maxExpirationSeconds: int32(), signerName!: text(), userAnnotations: map(text()),
+        maxExpirationSeconds: int32(), signerName!: text(), user: int64(), userAnnotations: map(text()),
     }
-    service_account_token_projection { audience: text(), expirationSeconds: int64(), path!: text() }
+    service_account_token_projection {
+        audience: text(), expirationSeconds: int64(), path!: text(), user: int64(),
+    }
     volume_projection {
         clusterTrustBundle: cluster_trust_bundle_projection(), configMap: config_map_projection(),
         downwardAPI: downward_api_projection(), podCertificate: pod_certificate_projection(),
         secret: config_map_projection(), serviceAccountToken: service_account_token_projection(),
     }
-    projected { defaultMode: int32(), sources: list(volume_projection()) }
+    projected { defaultMode: int32(), defaultUser: int64(), sources: list(volume_projection()) }
     quobyte {
         group: text(), readOnly: boolean(), registry!: text(), tenant: text(), user: text(), volume!: text(),
     }
@@ -99,7 +103,8 @@ shapes! {
         storagePool: text(), system!: text(), volumeName: text(),
     }
     secret_volume {
-        defaultMode: int32(), items: list(key_to_path()), optional: boolean(), secretName: text(),
+        defaultMode: int32(), defaultUser: int64(), items: list(key_to_path()), optional: boolean(),
+        secretName: text(),
     }
     storage_os {
         fsType: text(), readOnly: boolean(), secretRef: local_object_ref(), volumeName: text(),

@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::{
     cel::envoy_proxies as rules,
     cluster_settings::load_balancer::ModuleName,
-    patterns::{HTTP_URL, SHA256},
+    patterns::{ABSOLUTE_PATH, HTTP_URL, SHA256},
     schema::{object, open_enum},
     text::text,
 };
@@ -56,7 +56,7 @@ object! {
     #[derive(Eq)]
     pub struct LocalModule {
         /// Its path.
-        pub path: Arc<str> [.lengths(1, 4096)],
+        pub path: Arc<str> [.lengths(1, 4096).pattern(&ABSOLUTE_PATH)],
     }
 }
 

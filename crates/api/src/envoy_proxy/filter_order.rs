@@ -68,6 +68,8 @@ open_enum! {
         BandwidthLimit = "envoy.filters.http.bandwidth_limit",
         /// gRPC from browsers.
         GrpcWeb = "envoy.filters.http.grpc_web",
+        /// Translates JSON requests to gRPC.
+        GrpcJsonTranscoder = "envoy.filters.http.grpc_json_transcoder",
         /// gRPC metrics.
         GrpcStats = "envoy.filters.http.grpc_stats",
         /// Adds credentials to requests.
@@ -76,5 +78,7 @@ open_enum! {
         Compressor = "envoy.filters.http.compressor",
         /// Resolves the backend from the request's host.
         DynamicForwardProxy = "envoy.filters.http.dynamic_forward_proxy",
+        /// Remembers which backends advertise HTTP/3.
+        AlternateProtocolsCache = "envoy.filters.http.alternate_protocols_cache",
     }
 }

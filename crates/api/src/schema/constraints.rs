@@ -53,6 +53,7 @@ impl Listing {
             self.push(path, "oneOf", true);
         }
         self.push_some(path, "minProperties", Some(schema.min_properties).filter(|min| *min > 0));
+        self.push_some(path, "maxProperties", schema.max_properties);
         match &schema.shape {
             Shape::Object(fields) => {
                 self.push(path, "type", "object");
@@ -60,9 +61,8 @@ impl Listing {
                     self.field(path, field);
                 }
             }
-            Shape::Map { values, max_properties } => {
+            Shape::Map { values } => {
                 self.push(path, "type", "object");
-                self.push_some(path, "maxProperties", *max_properties);
                 self.schema(&format!("{path}{{}}"), values);
             }
             Shape::List(list) => self.list(path, list),

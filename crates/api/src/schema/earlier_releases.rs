@@ -105,8 +105,8 @@ fn extension_policy(schema: &mut Schema) {
 
 /// What Envoy Gateway v1.10 began to reject.
 fn envoy_proxy(schema: &mut Schema) {
-    compressors(schema);
     const SERVICE: &[&str] = &["spec", "provider", "kubernetes", "envoyService"];
+    compressors(schema);
     warn_only(schema, &envoy_proxies::IPV4_ADDRESS);
     change(schema, &[SERVICE, &["loadBalancerIP"]].concat(), |address| {
         address.rules(&[&envoy_proxies::IPV4_ADDRESS_OF_ANY_RELEASE])

@@ -230,7 +230,7 @@ impl<T: SchemaType> SchemaType for BTreeMap<Arc<str>, T> {
     const IS_INDEXED: bool = T::IS_INDEXED;
 
     fn schema() -> Schema {
-        Schema::of(Shape::Map { values: Box::new(T::schema()), max_properties: None })
+        Schema::of(Shape::Map { values: Box::new(T::schema()) })
     }
 
     fn read(value: Value) -> Result<Self, ReadError> {

@@ -51,6 +51,7 @@ pub(crate) struct GlobalRateLimitFilter {
     timeout: Duration,
     /// Whether a request gets a 500 when the service fails, instead of passing.
     fail_closed: bool,
+    sends_retry_after: bool,
     rules: Box<[CompiledRule]>,
     metered_namespace: Option<Arc<str>>,
 }
@@ -99,6 +100,7 @@ impl HttpFilter for GlobalRateLimitFilter {
             service: context.services.add(&config.cluster),
             timeout: config.timeout,
             fail_closed: config.fail_closed,
+            sends_retry_after: !context.scope.listener.client.headers.omit_retry_after,
             rules: config.rules.iter().map(|rule| CompiledRule::new(rule, context.scope)).collect(),
             metered_namespace: metered_namespace(
                 config.rules.iter().map(|rule| &rule.limit.selector),
@@ -133,7 +135,8 @@ impl HttpFilter for GlobalRateLimitFilter {
         let outcome = match should_rate_limit(host, check).await? {
             Some(response) => {
                 add_headers(&counters, &response.statuses, response_edits);
-                apply(response, host.request(), response_edits)
+                let retry_after = retry_after(&response).filter(|_| self.sends_retry_after);
+                apply(response, retry_after, host.request(), response_edits)
             }
             None if self.fail_closed => Err(FAILED),
             None => {
@@ -263,9 +266,16 @@ async fn should_rate_limit(
     }
 }
 
+/// The seconds until all exceeded limits are reset.
+fn retry_after(response: &RateLimitResponse) -> Option<u64> {
+    let exceeded = response.statuses.iter().filter(|status| status.code() == Code::OverLimit);
+    exceeded.map(seconds_until_reset).max()
+}
+
 /// Applies the service's decision, with the headers and the body that it asks for.
 fn apply(
     response: RateLimitResponse,
+    retry_after: Option<u64>,
     request: &mut RequestHead,
     response_edits: &mut HeaderEdits,
 ) -> Result<(), Stop> {
@@ -280,8 +290,7 @@ fn apply(
         }
         return Ok(());
     }
-    let exceeded = response.statuses.iter().filter(|status| status.code() == Code::OverLimit);
-    let mut reply = too_many_requests(request, "", exceeded.map(seconds_until_reset).max());
+    let mut reply = too_many_requests(request, "", retry_after);
     if grpc::content_type(request).is_none() {
         reply.body = response.raw_body.into();
     }

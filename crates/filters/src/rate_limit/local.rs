@@ -33,6 +33,7 @@ pub(crate) struct LocalRateLimitFilter {
     default: Option<CompiledLimit>,
     /// Whether requests that no rule limits get the headers too.
     sends_headers: bool,
+    sends_retry_after: bool,
     metered_namespace: Option<Arc<str>>,
 }
 
@@ -83,6 +84,7 @@ impl HttpFilter for LocalRateLimitFilter {
             selective: selective.iter().map(compile).collect(),
             default: default.first().map(compile),
             sends_headers: sends_headers(None, context.scope.listener),
+            sends_retry_after: !context.scope.listener.client.headers.omit_retry_after,
             metered_namespace: metered_namespace(
                 config.rules.iter().map(|rule| &rule.selector),
                 context.scope,
@@ -107,10 +109,11 @@ impl HttpFilter for LocalRateLimitFilter {
         if decision.is_shadow_denied {
             Verdict::ShadowDenied.report(host);
         }
-        match decision.retry_after {
-            reset @ Some(_) => Err(too_many_requests(host.request(), "local_rate_limited", reset).into()),
-            None => Ok(Next::Continue),
+        if decision.retry_after.is_none() {
+            return Ok(Next::Continue);
         }
+        let retry_after = decision.retry_after.filter(|_| self.sends_retry_after);
+        Err(too_many_requests(host.request(), "local_rate_limited", retry_after).into())
     }
 }
 

@@ -15,6 +15,8 @@ pub struct MetricSink {
     pub headers: Vec<(String, String)>,
     /// Resource attributes that describe the proxy.
     pub attributes: BTreeMap<String, String>,
+    /// What precedes the name of each metric, with a dot between them.
+    pub prefix: Option<String>,
     /// Whether counters are reported as deltas since the previous export.
     pub counter_deltas: bool,
     /// Whether histograms are reported as deltas.
@@ -43,7 +45,7 @@ impl MetricSink {
             },
         });
         let detectors: Vec<Value> = if self.attributes.is_empty() { Vec::new() } else { vec![detector] };
-        json!({
+        let mut sink = json!({
             "name": "envoy.stat_sinks.open_telemetry",
             "typed_config": {
                 "@type": "type.googleapis.com/envoy.extensions.stat_sinks.open_telemetry.v3.SinkConfig",
@@ -55,6 +57,12 @@ impl MetricSink {
                 "report_counters_as_deltas": self.counter_deltas,
                 "report_histograms_as_deltas": self.histogram_deltas,
             },
-        })
+        });
+        if let Some(prefix) = &self.prefix
+            && let Some(config) = sink.get_mut("typed_config").and_then(Value::as_object_mut)
+        {
+            config.insert("prefix".to_owned(), prefix.as_str().into());
+        }
+        sink
     }
 }

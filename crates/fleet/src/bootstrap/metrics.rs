@@ -5,7 +5,7 @@ use portcullis_api::envoy_proxy::telemetry::metrics::{
     Compression, CompressionType, StringMatch, StringMatchType,
 };
 use portcullis_api::quantity::ByteQuantity;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::MetricSink;
 
@@ -69,12 +69,17 @@ impl Metrics {
     /// The filter that compresses responses.
     pub(super) fn compressor(&self) -> Option<Value> {
         let compression = self.compression.as_ref()?;
-        let algorithm = match &compression.compression_type {
-            CompressionType::Gzip => "gzip.compressor.v3.Gzip",
-            CompressionType::Brotli => "brotli.compressor.v3.Brotli",
-            CompressionType::Zstd => "zstd.compressor.v3.Zstd",
+        let (algorithm, settings) = match &compression.compression_type {
+            CompressionType::Gzip => ("gzip.compressor.v3.Gzip", json!(compression.gzip)),
+            CompressionType::Brotli => ("brotli.compressor.v3.Brotli", json!(compression.brotli)),
+            CompressionType::Zstd => ("zstd.compressor.v3.Zstd", json!(compression.zstd)),
             CompressionType::Other(_) => return None,
         };
+        let mut library = library_settings(&settings);
+        library.insert(
+            "@type".to_owned(),
+            format!("type.googleapis.com/envoy.extensions.compression.{algorithm}").into(),
+        );
         let min_length = compression.min_content_length.as_ref().and_then(ByteQuantity::bytes);
         Some(json!({
             "name": "envoy.filters.http.compressor",
@@ -83,15 +88,24 @@ impl Metrics {
                 "response_direction_config": {
                     "common_config": { "min_content_length": min_length.unwrap_or(MIN_COMPRESSED_BYTES) },
                 },
-                "compressor_library": {
-                    "name": "metrics",
-                    "typed_config": {
-                        "@type": format!("type.googleapis.com/envoy.extensions.compression.{algorithm}"),
-                    },
-                },
+                "compressor_library": { "name": "metrics", "typed_config": library },
             },
         }))
     }
+}
+
+/// A compressor's settings as Envoy reads them. Its fields have the same names in JSON, but its enum values are in capitals.
+fn library_settings(settings: &Value) -> Map<String, Value> {
+    let translated = |(name, value): (&String, &Value)| {
+        let value = match value.as_str() {
+            None => value.clone(),
+            Some("Default") => return None,
+            Some("HuffmanOnly") => "HUFFMAN_ONLY".into(),
+            Some(other) => other.to_ascii_uppercase().into(),
+        };
+        Some((name.clone(), value))
+    };
+    settings.as_object().into_iter().flatten().filter_map(translated).collect()
 }
 
 /// A matcher for stat names.

@@ -66,7 +66,9 @@ fn set_ip_families(fleet: &Fleet, set: &mut impl FnMut(&str, Value)) {
         Some(IpFamily::Ipv6) => ("SingleStack", json!(["IPv6"])),
         Some(IpFamily::DualStack) => ("RequireDualStack", json!(["IPv4", "IPv6"])),
         // Use whichever families the cluster has.
-        Some(IpFamily::Other(_)) | None => return set("ipFamilyPolicy", "PreferDualStack".into()),
+        Some(IpFamily::PreferDualStack | IpFamily::Other(_)) | None => {
+            return set("ipFamilyPolicy", "PreferDualStack".into());
+        }
     };
     set("ipFamilyPolicy", policy.into());
     set("ipFamilies", families);

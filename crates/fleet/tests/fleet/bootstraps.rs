@@ -77,6 +77,7 @@ fn sink() -> MetricSink {
         authority: "otel.infra".to_owned(),
         headers: vec![("x-key".to_owned(), "k".to_owned())],
         attributes: [("region".to_owned(), "north".to_owned())].into(),
+        prefix: None,
         counter_deltas: true,
         histogram_deltas: true,
     }

@@ -36,6 +36,13 @@ expect:
   Service/web-portcullis:
     spec: {type: ClusterIP, externalTrafficPolicy: null, ipFamilyPolicy: SingleStack, ipFamilies: [IPv6]}
 ---
+name: PreferDualStack leaves the families to the cluster
+spec: {ipFamily: PreferDualStack}
+also: [ConfigMap/web-portcullis, ServiceAccount/web-portcullis, Deployment/web-portcullis]
+expect:
+  Service/web-portcullis:
+    spec: {ipFamilyPolicy: PreferDualStack, ipFamilies: null}
+---
 name: a patch sets node ports, matched by port and protocol
 ports: ["80", "53", "53/UDP"]
 spec:

@@ -146,7 +146,7 @@ fn report_client_differences(gateway: &ObjectKey, client: &ClientOptions, conver
         conversion.differs(gateway, "proxy-real-ip-cidr ends with the IngressClass, and any peer can then claim an address by the PROXY protocol: admit only the load balancer, or give the native proxy --trusted-proxies");
     }
     if client.scheme.uses_proxy_port {
-        conversion.differs(gateway, "port 443 in a PROXY header means HTTPS only while the IngressClass exists: without it, a redirect to HTTPS loops if the load balancer terminates TLS");
+        conversion.differs(gateway, "port 443 in a PROXY header means HTTPS only while the IngressClass exists: without it, a redirect to HTTPS loops if the load balancer terminates TLS; with the CRDs of Envoy Gateway v1.10, set proxyProtocol.forwardProtoConfig");
     }
     if client.scheme.trusts_any_peer {
         conversion.differs(gateway, "X-Forwarded-Proto counts only from the peers in proxy-real-ip-cidr");

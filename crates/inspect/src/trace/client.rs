@@ -59,8 +59,7 @@ pub(super) fn set_forwarding_headers(options: &ClientOptions, query: &mut Reques
         return; // the mesh leaves them as they are
     }
     if let Some(peer) = query.peer {
-        let is_early_header =
-            |name: &str| options.headers.early_request.set.iter().any(|(set, _)| set.as_str() == name);
+        let is_early_header = |name: &str| options.headers.early_request.constant(name).is_some();
         for name in TRUSTED_ONLY.into_iter().filter(|name| !is_early_header(name)) {
             remove(query, name);
         }

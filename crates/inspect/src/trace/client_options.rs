@@ -1,8 +1,8 @@
 //! What a listener's ClientTrafficPolicy does to a request before route matching.
 
 use portcullis_model::{
-    ClientOptions, FormatString, HeaderMutations, HeaderName, HeaderValue, NormalizedPath, Reason,
-    UnderscoreAction,
+    ClientOptions, FormatString, HeaderMutation, HeaderMutations, HeaderName, HeaderValue, HeaderWrite,
+    HeaderWriteAction, NormalizedPath, Reason, UnderscoreAction,
 };
 
 use super::Detail;
@@ -63,6 +63,15 @@ fn mutate(mutations: &HeaderMutations, headers: &mut Vec<(HeaderName, HeaderValu
     let header = |(name, value): &(HeaderName, FormatString)| {
         Some((name.clone(), HeaderValue::new(value.as_str().as_bytes())?))
     };
+    for mutation in &mutations.ordered {
+        match mutation {
+            HeaderMutation::Write(write) => apply_write(write, headers),
+            HeaderMutation::Remove(removed) => headers.retain(|(name, _)| name != removed),
+            HeaderMutation::RemoveMatching(names) => {
+                headers.retain(|(name, _)| !names.matches(name.as_str().as_bytes()))
+            }
+        }
+    }
     headers.extend(mutations.add.iter().filter_map(header));
     headers.retain(|(name, _)| mutations.set.iter().all(|(replaced, _)| replaced != name));
     headers.extend(mutations.set.iter().filter_map(header));
@@ -75,4 +84,17 @@ fn mutate(mutations: &HeaderMutations, headers: &mut Vec<(HeaderName, HeaderValu
         !mutations.remove.contains(name)
             && !mutations.remove_matching.iter().any(|matcher| matcher.matches(name.as_str().as_bytes()))
     });
+}
+
+fn apply_write(write: &HeaderWrite, headers: &mut Vec<(HeaderName, HeaderValue)>) {
+    let Some(value) = HeaderValue::new(write.value.as_str().as_bytes()) else { return };
+    let exists = headers.iter().any(|(name, _)| *name == write.name);
+    match (write.action, exists) {
+        (HeaderWriteAction::AddIfAbsent, true) | (HeaderWriteAction::SetIfExists, false) => return,
+        (HeaderWriteAction::Set | HeaderWriteAction::SetIfExists, _) => {
+            headers.retain(|(name, _)| *name != write.name)
+        }
+        (HeaderWriteAction::Add | HeaderWriteAction::AddIfAbsent, _) => {}
+    }
+    headers.push((write.name.clone(), value));
 }

@@ -54,6 +54,9 @@ pub struct ClientConnectionOptions {
     /// The age at which a connection is drained.
     #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub max_duration: Option<Duration>,
+    /// The most that is added at random to that age for each connection, in percent.
+    #[serde(skip_serializing_if = "is_default")]
+    pub max_duration_jitter_percent: Option<u32>,
     /// The requests after which a connection is drained.
     #[serde(skip_serializing_if = "is_default")]
     pub max_requests: Option<u32>,

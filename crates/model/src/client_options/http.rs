@@ -30,6 +30,9 @@ pub struct ClientHeaderOptions {
     /// Whether `x-ratelimit-*` is omitted, unless a rate limit rule asks for it.
     #[serde(skip_serializing_if = "is_default")]
     pub omit_rate_limit_headers: bool,
+    /// Whether the 429 responses of a policy's rate limits have no `Retry-After`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub omit_retry_after: bool,
     /// Whether a trailing dot is removed from the host that the backend sees.
     #[serde(skip_serializing_if = "is_default")]
     pub strip_trailing_host_dot: bool,
@@ -102,6 +105,8 @@ pub enum CertificateDetail {
     Dns,
     /// The URI subject alternative names.
     Uri,
+    /// The issuer.
+    Issuer,
 }
 
 /// The normalization of request paths.

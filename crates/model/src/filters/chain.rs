@@ -21,13 +21,14 @@ static DEFAULT_ORDER: LazyLock<[Slot; SLOTS]> = LazyLock::new(|| {
 });
 
 /// The ranks of the implied filters among those of the filter table.
-const IMPLIED_RANKS: [(u16, ImpliedFilter); 6] = [
+const IMPLIED_RANKS: [(u16, ImpliedFilter); 7] = [
     (20, ImpliedFilter::HealthCheck),
     (60, ImpliedFilter::HeaderMutation),
     (180, ImpliedFilter::GeoIp),
     (230, ImpliedFilter::GrpcWeb),
     (240, ImpliedFilter::GrpcStats),
     (270, ImpliedFilter::DynamicForwardProxy),
+    (275, ImpliedFilter::AlternateProtocolsCache),
 ];
 
 /// The number of filters that have a rank.
@@ -55,6 +56,8 @@ pub enum ImpliedFilter {
     GrpcStats,
     /// Resolves the host for a dynamic resolver. Unless it is named, the router does that.
     DynamicForwardProxy,
+    /// Remembers which backends advertise HTTP/3. Other filters can be placed beside it, but it always runs next to the router.
+    AlternateProtocolsCache,
 }
 
 impl ImpliedFilter {
@@ -68,6 +71,7 @@ impl ImpliedFilter {
             ImpliedFilter::GrpcWeb => "envoy.filters.http.grpc_web",
             ImpliedFilter::GrpcStats => "envoy.filters.http.grpc_stats",
             ImpliedFilter::DynamicForwardProxy => "envoy.filters.http.dynamic_forward_proxy",
+            ImpliedFilter::AlternateProtocolsCache => "envoy.filters.http.alternate_protocols_cache",
         }
     }
 
@@ -131,7 +135,10 @@ impl Listener {
             ImpliedFilter::HeaderMutation => !self.client.headers.late_response.is_empty(),
             ImpliedFilter::GrpcWeb => self.client.grpc_web,
             ImpliedFilter::GrpcStats => self.tuning.statistics.calls,
-            ImpliedFilter::GeoIp | ImpliedFilter::DynamicForwardProxy => false, // rules imply these
+            // Rules imply these.
+            ImpliedFilter::GeoIp
+            | ImpliedFilter::DynamicForwardProxy
+            | ImpliedFilter::AlternateProtocolsCache => false,
         }
     }
 
@@ -309,13 +316,13 @@ mod tests {
         let entries = moves(&[("grpc_web", "before", "health_check")]);
         let filters = [ImpliedFilter::GrpcWeb, ImpliedFilter::HealthCheck, ImpliedFilter::GrpcStats];
         assert_eq!(filters.map(|filter| filter.is_named_in(&entries)), [true, true, false]);
-        assert_eq!(filters.map(|filter| FilterOrder::new(&entries).implied_position(filter)), [2, 3, 29]);
+        assert_eq!(filters.map(|filter| FilterOrder::new(&entries).implied_position(filter)), [2, 3, 30]);
     }
 
     #[test]
     fn implied_filters_have_the_default_positions_of_envoy_gateway() {
         let positions = IMPLIED_RANKS.map(|(_, filter)| FilterOrder::default().implied_position(filter));
-        assert_eq!(positions, [2, 6, 23, 28, 29, 32]);
+        assert_eq!(positions, [2, 6, 23, 28, 30, 33, 34]);
     }
 
     #[test]

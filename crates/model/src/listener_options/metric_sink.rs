@@ -17,6 +17,9 @@ pub struct MetricSink {
     pub headers: Vec<(HeaderName, Arc<str>)>,
     /// Resource attributes.
     pub attributes: BTreeMap<Arc<str>, Arc<str>>,
+    /// What precedes the name of each metric, with a dot between them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prefix: Option<Arc<str>>,
     /// Whether counters use delta temporality.
     pub counter_deltas: bool,
     /// Whether histograms use delta temporality.

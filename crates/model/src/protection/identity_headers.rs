@@ -68,6 +68,7 @@ fn is_replaced(name: &str, protections: &Protections) -> bool {
     let replaces_early = |early: &HeaderMutations| {
         let mut replaced = early.set.iter().map(|(header, _)| header).chain(&early.remove);
         replaced.any(|header| has_name(header, name))
+            || early.ordered.iter().any(|mutation| mutation.discards(name))
             || early.remove_matching.iter().any(|pattern| pattern.matches(name.as_bytes()))
     };
     protections.filters.iter().any(|filter| replaces(filter, name))

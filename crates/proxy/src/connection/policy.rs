@@ -6,7 +6,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use portcullis_model::ClientOptions;
 
@@ -53,7 +53,11 @@ impl ConnectionPolicy {
             Box::pin(tokio::time::sleep(limits.close_delay.unwrap_or_default())).await;
             return Err(Reason::ConnectionLimit);
         }
-        let max_duration = limits.max_duration.filter(|duration| !duration.is_zero());
+        let max_duration = limits.max_duration.filter(|duration| !duration.is_zero()).map(|duration| {
+            limits
+                .max_duration_jitter_percent
+                .map_or(duration, |percent| with_jitter(duration, percent, worker.random()))
+        });
         let expiry = max_duration.and_then(|duration| Instant::now().checked_add(duration)).map(|at| {
             let timer = worker.timer();
             timer.set_at(at);
@@ -120,5 +124,26 @@ impl ConnectionPolicy {
     pub(crate) fn poll_expired(&self, cx: &mut Context<'_>) -> Poll<()> {
         let expiry = self.0.as_ref().and_then(|state| state.expiry.as_ref());
         expiry.map_or(Poll::Pending, |(_, timer)| timer.poll_expired(cx))
+    }
+}
+
+/// Extends a duration by less than `percent` of it, chosen by `random`.
+fn with_jitter(duration: Duration, percent: u32, random: u64) -> Duration {
+    let span = duration.as_millis() * u128::from(percent) / 100;
+    let jitter = u128::from(random).checked_rem(span).and_then(|millis| u64::try_from(millis).ok());
+    duration.saturating_add(Duration::from_millis(jitter.unwrap_or(0)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn jitter_extends_a_duration_by_less_than_its_percentage() {
+        for (percent, random, millis) in
+            [(0, 7, 1000), (10, 0, 1000), (10, 99, 1099), (10, 100, 1000), (100, 999, 1999)]
+        {
+            assert_eq!(with_jitter(Duration::from_secs(1), percent, random), Duration::from_millis(millis));
+        }
     }
 }

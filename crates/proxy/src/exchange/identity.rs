@@ -190,8 +190,16 @@ fn forward_client(client: &Client, options: Option<&ClientOptions>, head: &mut R
     if scheme.uses_proxy_port && client.destination.port() == SchemeDetection::HTTPS_PORT {
         replace(head, Known::XForwardedProto, b"https");
     } else if !((is_proxy || scheme.trusts_any_peer) && head.fields.has(Known::XForwardedProto)) {
-        replace(head, Known::XForwardedProto, client.proto());
+        let by_port = options.and_then(|options| scheme_by_port(client, options));
+        replace(head, Known::XForwardedProto, by_port.map_or(client.proto(), str::as_bytes));
     }
+}
+
+/// The scheme that the destination port in the client's PROXY header stands for.
+fn scheme_by_port(client: &Client, options: &ClientOptions) -> Option<&'static str> {
+    let ports = options.scheme_ports.as_ref()?;
+    let has_proxy_header = client.address != client.peer;
+    ports.scheme_of(client.destination.port()).filter(|_| has_proxy_header)
 }
 
 /// Sets `x-forwarded-client-cert`. By default a trusted proxy's is kept, and a verified certificate is appended.

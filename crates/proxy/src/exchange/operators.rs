@@ -4,7 +4,7 @@
 
 use portcullis_filters::{ExpandedMutations, Formatter, InvalidRewrite, RouterStep};
 use portcullis_http1::{RequestHead, ResponseHead};
-use portcullis_model::{ClientHeaderOptions, FormatString, HeaderMutations, HeaderValue, Part};
+use portcullis_model::{ClientHeaderOptions, FormatString, HeaderMutations, HeaderValue};
 use portcullis_telemetry::{ExpansionBudget, InFlightRequest};
 
 use super::Client;
@@ -68,7 +68,14 @@ pub(super) fn mutate_request(
     record.has_operators |= !options.late_response.is_empty();
     if !options.early_request.is_empty() {
         request.strip_hop_by_hop(); // or the client could remove the new headers by listing them in Connection
-        let formatter = RequestFormatter::new(client, request, record);
+        let mut budget = ExpansionBudget::default();
+        for mutation in &options.early_request.ordered {
+            let formatter = RequestFormatter { client, request, record, budget };
+            let expanded = ExpandedMutations::single(mutation, &formatter, None);
+            budget = formatter.budget;
+            expanded.apply(&mut request.fields);
+        }
+        let formatter = RequestFormatter { client, request, record, budget };
         ExpandedMutations::new(&options.early_request, &formatter, None).apply(&mut request.fields);
     }
 }
@@ -77,12 +84,12 @@ pub(super) fn mutate_request(
 /// them from a client's own, and has removed or replaced them.
 #[inline(never)]
 pub(super) fn restore_forwarding_headers(mutations: &HeaderMutations, request: &mut RequestHead) {
-    for (name, format) in &mutations.set {
-        if let ("forwarded" | "x-forwarded-host" | "x-forwarded-port", [Part::Literal(text)]) =
-            (name.as_str(), format.parts())
-            && let Some(value) = HeaderValue::new(text.as_bytes())
-        {
-            request.fields.set(name.as_str().as_bytes(), value.as_bytes());
+    if mutations.set.is_empty() && mutations.ordered.is_empty() {
+        return;
+    }
+    for name in ["forwarded", "x-forwarded-host", "x-forwarded-port"] {
+        if let Some(value) = mutations.constant(name).and_then(|text| HeaderValue::new(text.as_bytes())) {
+            request.fields.set(name.as_bytes(), value.as_bytes());
         }
     }
 }
@@ -97,7 +104,6 @@ pub(super) fn mutate_response(
 ) {
     if !mutations.is_empty() {
         let formatter = RequestFormatter::new(client, &scratch.request, record);
-        ExpandedMutations::new(mutations, &formatter, Some(&scratch.response))
-            .apply(&mut scratch.response.fields);
+        portcullis_filters::mutate_response(mutations, &formatter, &mut scratch.response);
     }
 }

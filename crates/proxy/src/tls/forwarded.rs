@@ -65,6 +65,11 @@ pub(super) fn element_with(
             pairs.extend(names(leaf, key, key));
         }
     }
+    if details.contains(&CertificateDetail::Issuer)
+        && let Ok((_, parsed)) = X509Certificate::from_der(leaf)
+    {
+        pairs.push(format!("Issuer=\"{}\"", distinguished_name(parsed.issuer())));
+    }
     pairs.join(";").into_bytes()
 }
 

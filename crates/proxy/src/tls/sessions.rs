@@ -99,7 +99,8 @@ impl TlsPort {
 fn alt_svc(listener: &Listener, transport: Transport, port_offset: u16) -> Option<Box<[u8]>> {
     let advertises_http3 =
         transport == Transport::Tcp && matches!(listener.protocol, ListenerProtocol::Http3(_));
-    let port = listener.port.checked_add(port_offset).filter(|_| advertises_http3)?;
+    let bound_port = listener.port.checked_add(port_offset);
+    let port = listener.client.http3_advertised_port.or(bound_port).filter(|_| advertises_http3)?;
     Some(format!("h3=\":{port}\"; ma={ALT_SVC_AGE}").into_bytes().into())
 }
 

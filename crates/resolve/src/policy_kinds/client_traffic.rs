@@ -6,6 +6,7 @@
 //! An invalid policy blocks the listeners that it applies to: requests get 500, and if it has TLS settings, handshakes fail.
 
 mod connections;
+mod header_mutations;
 mod http;
 mod listener;
 mod settings;

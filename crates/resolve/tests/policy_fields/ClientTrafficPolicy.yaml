@@ -28,18 +28,22 @@ samples:
     bufferLimit: 1Mi
     socketBufferLimit: 1Mi
     maxAcceptPerSocketEvent: 2
-    connectionLimit: {value: 1, closeDelay: 1s, maxConnectionDuration: 1s, maxRequestsPerConnection: 1, maxStreamDuration: 1s}
-- {enableProxyProtocol: true, grpc: {enableWeb: true}, healthCheck: {path: /up}, http3: {}, scheme: MatchBackend}
+    connectionLimit:
+      {value: 1, closeDelay: 1s, maxConnectionDuration: 1s, maxConnectionDurationJitter: 10, maxRequestsPerConnection: 1, maxStreamDuration: 1s}
+- {enableProxyProtocol: true, grpc: {enableWeb: true}, healthCheck: {path: /up}, http3: {advertisedPort: 8443}, scheme: MatchBackend}
 - {proxyProtocol: {optional: true}, tcpKeepalive: {idleTime: 1s, interval: 1s, probes: 1}}
+- proxyProtocol: {forwardProtoConfig: {httpsDestinationPorts: [443], httpDestinationPorts: [80]}}
 - headers:
     disableRateLimitHeaders: true
+    disableRetryAfterHeader: true
     enableEnvoyHeaders: true
     host: {stripTrailingHostDot: true}
     requestID: Preserve
     withUnderscoresAction: DropHeader
     xForwardedClientCert: {mode: SanitizeSet, certDetailsToAdd: [Subject]}
     earlyRequestHeaders: &mutations
-      {add: &one [{name: a, value: b}], set: *one, addIfAbsent: *one, remove: [c], removeOnMatch: [&match {type: Prefix, value: x-d}]}
+      {add: &one [{name: a, value: b}], set: *one, addIfAbsent: *one, remove: [c], removeOnMatch: [&match {type: Prefix, value: x-d}],
+       mutations: [{write: {header: {name: e, value: f}, action: Set, keepEmptyValue: true}}, {remove: g}, {removeOnMatch: *match}]}
     lateResponseHeaders: *mutations
 - headers: {preserveXRequestID: true, maxRequestHeaderLimit: 8Ki}
 - http1:

@@ -89,7 +89,11 @@ impl MetricReader {
             }
         };
         let description = family.help.to_owned();
-        Some(Metric { name: family.full_name(), description, data: Some(data), ..Metric::default() })
+        let name = match &sink.prefix {
+            Some(prefix) => format!("{prefix}.{}", family.full_name()),
+            None => family.full_name(),
+        };
+        Some(Metric { name, description, data: Some(data), ..Metric::default() })
     }
 }
 

@@ -48,7 +48,8 @@ pub(super) fn body(response: &CustomResponse) -> Option<SubstitutionFormatString
 
 /// The headers. The response starts without any, so the outcome of its mutations is known in advance.
 pub(super) fn headers(response: &CustomResponse) -> Vec<HeaderValueOption> {
-    let HeaderMutations { add, set, add_if_absent, remove, remove_matching } = &response.headers;
+    // Only a listener has ordered mutations.
+    let HeaderMutations { ordered: _, add, set, add_if_absent, remove, remove_matching } = &response.headers;
     let has =
         |list: &[(HeaderName, FormatString)], name: &HeaderName| list.iter().any(|(other, _)| other == name);
     let is_removed = |name: &HeaderName| {

@@ -108,7 +108,8 @@ impl PortContext<'_> {
         let chain = sni_chain(names::listener_id(&listener.id), &listener.hostname);
         let Some(server) = server else { return chain };
         let table = names::tls_routes(self.address, listener);
-        let downstream = match (&listener.protocol, listener.port.checked_add(self.settings.port_offset)) {
+        let bound_port = listener.port.checked_add(self.settings.port_offset);
+        let downstream = match (&listener.protocol, listener.client.http3_advertised_port.or(bound_port)) {
             (ListenerProtocol::Http3(_), Some(port)) => Downstream::TlsWithQuic(server, port),
             _ => Downstream::Tls(server),
         };

@@ -90,6 +90,7 @@ impl<'o> CertificateForwarding<'o> {
             chain: has(CertificateDetail::Chain),
             dns: has(CertificateDetail::Dns),
             uri: has(CertificateDetail::Uri),
+            issuer: has(CertificateDetail::Issuer),
             ..SetCurrentClientCertDetails::default()
         };
         let adds_entry = matches!(self.mode, XfccMode::AppendForward | XfccMode::SanitizeSet);

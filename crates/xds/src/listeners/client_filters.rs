@@ -61,7 +61,9 @@ pub(crate) fn config(filter: ImpliedFilter, options: &ClientOptions) -> Option<A
         ImpliedFilter::HeaderMutation => any(&header_mutation(late_headers(options))),
         ImpliedFilter::GrpcWeb => any(&GrpcWeb {}),
         ImpliedFilter::GrpcStats => any(&grpc_stats()),
-        ImpliedFilter::GeoIp | ImpliedFilter::DynamicForwardProxy => return None,
+        ImpliedFilter::GeoIp
+        | ImpliedFilter::DynamicForwardProxy
+        | ImpliedFilter::AlternateProtocolsCache => return None,
     })
 }
 

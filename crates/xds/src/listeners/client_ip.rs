@@ -120,10 +120,16 @@ pub(super) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
 }
 
 /// The scheme by the PROXY header's port, where Envoy sets `X-Forwarded-Proto` itself.
-pub(super) fn scheme_by_port(detection: SchemeDetection) -> Option<ForwardProtoConfig> {
-    detection.uses_proxy_port.then(|| ForwardProtoConfig {
-        https_destination_ports: vec![SchemeDetection::HTTPS_PORT.into()],
-        ..ForwardProtoConfig::default()
+pub(super) fn scheme_by_port(options: &ClientOptions) -> Option<ForwardProtoConfig> {
+    let widened = |ports: &[u16]| ports.iter().copied().map(u32::from).collect();
+    let (https, http): (&[u16], &[u16]) = match &options.scheme_ports {
+        Some(ports) => (&ports.https, &ports.http),
+        None if options.scheme.uses_proxy_port => (&[SchemeDetection::HTTPS_PORT], &[]),
+        None => return None,
+    };
+    Some(ForwardProtoConfig {
+        https_destination_ports: widened(https),
+        http_destination_ports: widened(http),
     })
 }
 
@@ -167,6 +173,5 @@ pub(super) fn untrusted_removals(options: &ClientOptions) -> impl Iterator<Item 
 
 /// Whether an early mutation always replaces the client's value. One with operators may expand to nothing, and would not.
 fn is_set_by_policy(name: &str, options: &ClientOptions) -> bool {
-    let mut set = options.headers.early_request.set.iter();
-    set.any(|(other, value)| other.as_str() == name && !value.as_str().contains('%'))
+    options.headers.early_request.constant(name).is_some()
 }

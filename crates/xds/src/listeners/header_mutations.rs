@@ -4,7 +4,9 @@ use envoy_types::pb::envoy::config::common::mutation_rules::v3::HeaderMutation a
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::{Action, RemoveOnMatch};
 use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
-use portcullis_model::{FormatString, HeaderMutations, HeaderName, StringMatch};
+use portcullis_model::{
+    FormatString, HeaderMutation, HeaderMutations, HeaderName, HeaderWrite, HeaderWriteAction, StringMatch,
+};
 
 use crate::filters::credential::redacting;
 use crate::routes::header_with_operators;
@@ -27,12 +29,34 @@ pub(crate) fn actions(mutations: &HeaderMutations) -> Vec<Action> {
             .map(move |(name, value)| addition(name, value, how))
     });
     let removals = mutations.remove.iter().filter(|name| is_mutable(name)).map(|name| remove(name.as_str()));
-    let spares_pseudo_headers =
-        |names: &&StringMatch| !PSEUDO_HEADERS.iter().any(|name| names.matches(name.as_bytes()));
-    let matching = mutations.remove_matching.iter().filter(spares_pseudo_headers);
-    let matching =
-        matching.map(|names| Action::RemoveOnMatch(RemoveOnMatch { key_matcher: Some(string_match(names)) }));
-    additions.chain(removals).chain(matching).collect()
+    let matching = mutations.remove_matching.iter().filter_map(remove_matching);
+    let ordered = mutations.ordered.iter().filter_map(|mutation| match mutation {
+        HeaderMutation::Write(write) => is_mutable(&write.name).then(|| ordered_write(write)),
+        HeaderMutation::Remove(name) => is_mutable(name).then(|| remove(name.as_str())),
+        HeaderMutation::RemoveMatching(names) => remove_matching(names),
+    });
+    ordered.chain(additions).chain(removals).chain(matching).collect()
+}
+
+/// `None` if it would remove a pseudo-header.
+fn remove_matching(names: &StringMatch) -> Option<Action> {
+    let spares_pseudo_headers = !PSEUDO_HEADERS.iter().any(|name| names.matches(name.as_bytes()));
+    spares_pseudo_headers
+        .then(|| Action::RemoveOnMatch(RemoveOnMatch { key_matcher: Some(string_match(names)) }))
+}
+
+fn ordered_write(write: &HeaderWrite) -> Action {
+    let how = match write.action {
+        HeaderWriteAction::Add => HeaderAppendAction::AppendIfExistsOrAdd,
+        HeaderWriteAction::Set => HeaderAppendAction::OverwriteIfExistsOrAdd,
+        HeaderWriteAction::AddIfAbsent => HeaderAppendAction::AddIfAbsent,
+        HeaderWriteAction::SetIfExists => HeaderAppendAction::OverwriteIfExists,
+    };
+    Action::Append(HeaderValueOption {
+        append_action: how.into(),
+        keep_empty_value: write.keeps_empty,
+        ..header_with_operators(write.name.as_str(), &redacting(&write.value))
+    })
 }
 
 fn is_mutable(name: &HeaderName) -> bool {

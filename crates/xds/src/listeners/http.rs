@@ -166,7 +166,7 @@ fn with_client_identity(
     let certificate = CertificateForwarding::new(mode, options.headers.xfcc.as_ref());
     certificate.configure(&mut manager);
     client_ip::configure(&mut manager, &options.client_ip);
-    manager.forward_proto_config = client_ip::scheme_by_port(options.scheme);
+    manager.forward_proto_config = client_ip::scheme_by_port(options);
     let request_id = options.headers.request_id.unwrap_or(Generate);
     manager.generate_request_id = Some(boolean(matches!(request_id, Generate | PreserveOrGenerate)));
     manager.preserve_external_request_id = matches!(request_id, Preserve | PreserveOrGenerate);

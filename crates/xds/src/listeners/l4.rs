@@ -21,7 +21,7 @@ use crate::clusters::dns_cache;
 use crate::connection_options::unless_zero;
 use crate::routes::{UpstreamRecorder, destination};
 use crate::settings::Settings;
-use crate::values::{any, duration, number};
+use crate::values::{any, duration, number, percent};
 
 /// If an endpoint cannot be reached, one other is tried.
 const CONNECT_ATTEMPTS: u32 = 2;
@@ -73,6 +73,11 @@ pub(super) fn network_filters(
         cluster_specifier: Some(ClusterSpecifier::WeightedClusters(WeightedCluster { clusters })),
         idle_timeout: listener.client.timeouts.tcp_idle.map(duration),
         max_downstream_connection_duration: listener.client.connection.max_duration.and_then(unless_zero),
+        max_downstream_connection_duration_jitter_percentage: listener
+            .client
+            .connection
+            .max_duration_jitter_percent
+            .map(percent),
         ..TcpProxy::default()
     };
     let proxy = Filter {

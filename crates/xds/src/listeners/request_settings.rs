@@ -20,7 +20,7 @@ use super::{local_replies, upgrades};
 use crate::access_log;
 use crate::connection_options::{self, Http1Format, unless_zero};
 use crate::settings::{MAX_HEADER_FIELDS, Settings};
-use crate::values::{boolean, duration, number, string_match};
+use crate::values::{boolean, duration, number, percent, string_match};
 
 /// The default host of HTTP/1.0 requests. It is an IP address, so only listeners without a hostname match it.
 const NO_HOST: &str = "0.0.0.0";
@@ -101,6 +101,7 @@ fn common(options: &ClientOptions, settings: &Settings) -> HttpProtocolOptions {
     HttpProtocolOptions {
         idle_timeout: Some(duration(options.timeouts.http_idle.unwrap_or(settings.idle_timeout))),
         max_connection_duration: options.connection.max_duration.and_then(unless_zero),
+        max_connection_duration_jitter: options.connection.max_duration_jitter_percent.map(percent),
         max_stream_duration: options.connection.max_stream_duration.and_then(unless_zero),
         max_requests_per_connection: options.connection.max_requests.map(number),
         max_headers_count: Some(number(MAX_HEADER_FIELDS)),

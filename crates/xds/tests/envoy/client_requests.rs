@@ -104,6 +104,7 @@ async fn headers_are_mutated_first_in_requests_and_last_in_responses() {
     let Some(mut fixture) = Fixture::start().await else { return };
     let mut model = echo::model();
     let mutations = HeaderMutations {
+        ordered: Vec::new(),
         add: headers(&[("x-backend", "added")]),
         set: headers(&[
             ("x-set", "%REQ(:METHOD)% 5%%"),

@@ -35,6 +35,7 @@ fn only_enabled_statistics_exist() {
         ("enableVirtualHostStats", "envoy_vhost_vcluster_upstream_rq"),
         ("enablePerEndpointStats", "envoy_cluster_endpoint_rq_total"),
         ("enableRequestResponseSizesStats", "envoy_cluster_upstream_rq_headers_size"),
+        ("enableCircuitBreakerRemainingStats", "envoy_cluster_circuit_breakers_default_remaining_rq"),
     ];
     for (setting, _) in kinds {
         let Some(gateway) = start_on_envoy(&format!("{{telemetry: {{metrics: {{{setting}: true}}}}}}"), "")
@@ -80,9 +81,23 @@ fn metrics_exposition_follows_its_settings() {
         (native, "Gzip, gzip: {}", "gzip"),
         (native, "Brotli, brotli: {}", "br"),
         (native, "Zstd, zstd: {}", "zstd"),
-        (envoy, "Gzip, gzip: {}", "gzip"),
-        (envoy, "Brotli, brotli: {}", "br"),
-        (envoy, "Zstd, zstd: {}", "zstd"),
+        (
+            envoy,
+            "Gzip, gzip: {chunkSize: 8192, compressionLevel: 9, compressionStrategy: HuffmanOnly, memoryLevel: 1, \
+             windowBits: 9}",
+            "gzip",
+        ),
+        (
+            envoy,
+            "Brotli, brotli: {chunkSize: 8192, disableLiteralContextModeling: true, encoderMode: Text, \
+             inputBlockBits: 16, quality: 0, windowBits: 10}",
+            "br",
+        ),
+        (
+            envoy,
+            "Zstd, zstd: {chunkSize: 8192, compressionLevel: 1, enableChecksum: true, strategy: BTLazy2}",
+            "zstd",
+        ),
     ] {
         let settings = format!(
             "{{telemetry: {{metrics: {{prometheus: {{compression: {{type: {kind}, minContentLength: 1k}}}}}}}}}}"

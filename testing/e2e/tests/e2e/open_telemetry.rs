@@ -206,6 +206,23 @@ fn metrics_are_exported_as_cumulative_or_delta() {
     }
 }
 
+#[test]
+fn a_prefix_precedes_the_name_of_every_exported_metric() {
+    let sink = format!("{{type: OpenTelemetry, openTelemetry: {{{COLLECTOR_REFS}, prefix: edge}}}}");
+    let settings = format!("{{telemetry: {{metrics: {{sinks: [{sink}]}}}}}}");
+    let counters = ["edge.portcullis_requests_total", "edge.http.downstream_rq_total"];
+    for ((gateway, collector), counter) in engines(&settings).zip(counters) {
+        assert_eq!(gateway.get("/x", "").status, 200);
+        let names = |call: &CollectedRequest| -> Vec<String> {
+            Message::of(call).all(ITEMS).iter().map(|metric| metric.text(&[1])).collect()
+        };
+        let calls = collector.until(|call| names(call).iter().any(|name| name == counter));
+        let mut others = names(calls.last().unwrap());
+        others.retain(|name| !name.starts_with("edge."));
+        assert_eq!(others, [""; 0]);
+    }
+}
+
 /// The request count and temporality of a metric, given the field numbers of its data and of its points' count and
 /// labels.
 fn count_and_temporality(

@@ -150,6 +150,23 @@ fn both_engines_count_in_the_same_counters() {
         wait_for("the response's cost", || gateway.quota("/", job) == "429 0");
     }
 
+    for gateway in [&native, &envoy] {
+        let has_retry_after = || {
+            let response = gateway.get("/", "x-user: ann");
+            assert_eq!(response.status, 429);
+            response.header("retry-after").is_some()
+        };
+        assert!(has_retry_after());
+        let policy = manifests::policy(
+            "ClientTrafficPolicy",
+            "Gateway",
+            "web",
+            "headers: {disableRetryAfterHeader: true}",
+        );
+        fs::write(directory.path().join(format!("{}/client.yaml", gateway.port)), policy).unwrap();
+        wait_for("a 429 without Retry-After", || !has_retry_after());
+    }
+
     drop(service);
     assert_eq!(alternating(["/"; 4], "x-user: eve"), ["500 -"; 4], "fails closed");
 }

@@ -48,9 +48,10 @@ fn admission_agrees_on_mutated_upstream_manifests() {
     let verdicts = referee.validate(test_cases.iter().map(|case| &case.object));
     let rejected = verdicts.iter().filter(|verdict| !verdict.allowed).count();
     println!("{} objects, {rejected} refused", test_cases.len());
-    assert!(
-        test_cases.len() > 5000 && rejected > test_cases.len() / 4 && rejected < test_cases.len() * 3 / 4
-    );
+    if crd::selected_kind().is_none() {
+        assert!(test_cases.len() > 5000);
+        assert!(rejected > test_cases.len() / 4 && rejected < test_cases.len() * 3 / 4);
+    }
     assert_agreement(&test_cases, &verdicts);
 }
 

@@ -56,26 +56,12 @@ fn our_constraints(version: &Version) -> BTreeSet<Line> {
     constraints
         .filter(|line| is_compared(&line.path))
         .map(|line| (line.path, line.keyword, serialised(&line.value)))
-        .filter(|line| !is_newer_than_crd(version, line))
         .collect()
 }
 
 /// Only `spec` and `status` are compared. CRDs describe the root and the common fields differently.
 fn is_compared(path: &str) -> bool {
     path.starts_with("spec") || path.starts_with("status")
-}
-
-/// Whether our types have this constraint from a later Envoy Gateway release than the one whose CRDs are compared.
-fn is_newer_than_crd(version: &Version, line: &Line) -> bool {
-    // A CEL rule is identified by the first four bytes of the SHA-256 of its text.
-    const LUA_OR_LUA_VALIDATION: &str = "\"fb9142f9\"";
-    let (path, keyword, value) = line;
-    let is_rule = *keyword == "x-kubernetes-validations" && value == LUA_OR_LUA_VALIDATION;
-    match version.kind.as_str() {
-        "EnvoyProxy" => path == "spec.lua" || path.starts_with("spec.lua.") || path == "spec" && is_rule,
-        "ClientTrafficPolicy" => path == "spec.headers.maxRequestHeaderLimit",
-        _ => false,
-    }
 }
 
 fn crd_constraints(version: &Version) -> BTreeSet<Line> {

@@ -24,7 +24,7 @@ object! {
         /// Whether node ports are allocated for a load balancer.
         pub allocate_load_balancer_node_ports as "allocateLoadBalancerNodePorts": Option<bool>,
         /// The client CIDRs that a load balancer allows.
-        pub load_balancer_source_ranges as "loadBalancerSourceRanges": Vec<Arc<str>>,
+        pub load_balancer_source_ranges as "loadBalancerSourceRanges": Vec<Arc<str>> [.max_items(64).cidr()],
         /// The load balancer's IPv4 address.
         pub load_balancer_ip as "loadBalancerIP": Option<Arc<str>> [.rules(&[&rules::IPV4_ADDRESS])],
         /// Whether nodes forward external traffic to pods on other nodes.

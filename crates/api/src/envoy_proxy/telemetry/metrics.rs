@@ -8,6 +8,7 @@ use super::sinks::{SinkBackend, SinkBackendRef, SinkHeader};
 use crate::{
     cel::telemetry as rules,
     cluster_settings::ClusterSettings,
+    compressor::{BrotliSettings, GzipSettings, ZstdSettings},
     quantity::ByteQuantity,
     schema::{ReadError, Schema, SchemaType, object, open_enum, serde_by_value},
 };
@@ -27,10 +28,13 @@ object! {
         pub enable_per_endpoint_stats as "enablePerEndpointStats": Option<bool>,
         /// Whether to keep histograms of request and response sizes.
         pub enable_request_response_sizes_stats as "enableRequestResponseSizesStats": Option<bool>,
+        /// Whether to keep gauges of what circuit breakers still allow.
+        pub enable_circuit_breaker_remaining_stats as "enableCircuitBreakerRemainingStats": Option<bool>,
         /// Whether to keep gRPC stats.
         pub enable_grpc_stats as "enableGRPCStats": Option<bool>,
         /// The name of a route's cluster stats, with command operators.
-        pub cluster_stat_name as "clusterStatName": Option<Arc<str>>,
+        pub cluster_stat_name as "clusterStatName":
+            Option<Arc<str>> [.max_length(1024).rules(&[&rules::CLUSTER_STAT_OPERATORS])],
     }
 }
 
@@ -51,15 +55,16 @@ object! {
     pub struct Compression {
         /// The algorithm.
         pub compression_type as "type": CompressionType,
-        /// Brotli settings, of which there are none.
-        pub brotli: Option<NoSettings>,
-        /// gzip settings, of which there are none.
-        pub gzip: Option<NoSettings>,
-        /// Zstandard settings, of which there are none.
-        pub zstd: Option<NoSettings>,
+        /// Brotli settings.
+        pub brotli: Option<BrotliSettings>,
+        /// gzip settings.
+        pub gzip: Option<GzipSettings>,
+        /// Zstandard settings.
+        pub zstd: Option<ZstdSettings>,
         /// Smaller responses are not compressed.
         pub min_content_length as "minContentLength": Option<ByteQuantity>,
     }
+    rules crate::cel::backend_traffic::COMPRESSOR
 }
 
 open_enum! {
@@ -131,6 +136,8 @@ object! {
         pub host: Option<Arc<str>>,
         /// The collector's port. Deprecated in favour of `backendRefs`.
         pub port: Option<i32> [.range(0, 65_535)] = json!(4317),
+        /// What precedes the name of each metric, with a dot between them.
+        pub prefix: Option<Arc<str>>,
         /// Whether counters are reported as deltas.
         pub report_counters_as_deltas as "reportCountersAsDeltas": Option<bool>,
         /// Whether histograms are reported as deltas.

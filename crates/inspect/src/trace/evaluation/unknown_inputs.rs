@@ -43,7 +43,7 @@ impl UnknownInputs {
     pub(super) fn of_early_headers(options: &ClientOptions) -> UnknownInputs {
         let early = &options.headers.early_request;
         let mut unknown = UnknownInputs::default();
-        for (name, value) in early.add.iter().chain(&early.set).chain(&early.add_if_absent) {
+        for (name, value) in early.written() {
             if value.parts().iter().any(|part| matches!(part, Part::Operator { .. })) {
                 unknown.add_header(name.as_str(), [Cause::GeneratedValues]);
             }

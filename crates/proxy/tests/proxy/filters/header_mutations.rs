@@ -16,6 +16,7 @@ const SENT: &str = "Added: old\r\nSet: old\r\nPresent: old\r\nRemoved: old\r\nX-
 
 fn mutations() -> HeaderMutations {
     HeaderMutations {
+        ordered: Vec::new(),
         add: formats(&[("added", "new")]),
         set: formats(&[("set", "%REQ(:METHOD)%")]),
         add_if_absent: formats(&[("present", "new"), ("absent", "new")]),

@@ -21,13 +21,13 @@ use crate::policy_kinds::client_traffic::client_policy;
 /// The options of the listener with this index. A class of Envoy Gateway has its defaults for paths.
 pub(super) fn client_options(view: &View<'_>, owner: &ObjectKey, index: usize) -> Arc<ClientOptions> {
     let mut options = policy_options(view, owner, index);
-    // A policy has no field for these, so it must not undo them.
+    // A policy must not undo what it says nothing about.
     if let Some(defaults) = gateway_defaults(view, owner, index) {
         let ClientOptions { proxy_protocol_peers, scheme, .. } = &*defaults.client;
         if options.proxy_protocol_peers != *proxy_protocol_peers {
             Arc::make_mut(&mut options).proxy_protocol_peers.clone_from(proxy_protocol_peers);
         }
-        if options.scheme.uses_proxy_port != scheme.uses_proxy_port {
+        if options.scheme_ports.is_none() && options.scheme.uses_proxy_port != scheme.uses_proxy_port {
             Arc::make_mut(&mut options).scheme.uses_proxy_port = scheme.uses_proxy_port;
         }
     }

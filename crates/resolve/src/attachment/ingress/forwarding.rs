@@ -62,13 +62,13 @@ fn hides_server(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     Some(Filter::ResponseHeaders(HeaderModifier { remove, ..HeaderModifier::default() }))
 }
 
-/// Only a listener can take the scheme from the PROXY header, and a ClientTrafficPolicy has no field for that.
+/// Only a listener can take the scheme from the PROXY header.
 fn report_redirect_loop(reader: &mut AnnotationReader<'_>) {
     let defaults = reader.validator.view.get(&DefaultsOf(reader.class.gateway.clone()));
     let finds_scheme = defaults.iter().any(|defaults| defaults.client.scheme.uses_proxy_port);
     if !finds_scheme && reader.is_on(Annotation::ForceSslRedirect, false) {
-        let problem = "without portcullis.dev/configure-gateway, port 443 in a PROXY header does not mean HTTPS, \
-                       so force-ssl-redirect loops if the load balancer terminates TLS";
+        let problem = "without portcullis.dev/configure-gateway or a ClientTrafficPolicy's forwardProtoConfig, port 443 in a \
+                       PROXY header does not mean HTTPS, so force-ssl-redirect loops if the load balancer terminates TLS";
         reader.validator.partly_ignored(&config_field(ConfigKey::UseProxyProtocol), problem);
     }
 }

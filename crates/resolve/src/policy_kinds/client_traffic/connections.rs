@@ -5,7 +5,7 @@ use portcullis_api::client_traffic_policy::{ClientTrafficPolicySpec, client_ip a
 use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_model::{
     ClientConnectionOptions, ClientIpDetection, ClientIpSource, ClientTimeouts, ProxyProtocolMode,
-    SocketOptions,
+    SchemePorts, SocketOptions,
 };
 
 use crate::base::causes::PROXY_PROTOCOL_OPTIONAL;
@@ -57,6 +57,16 @@ pub(super) fn socket(
     }
 }
 
+pub(super) fn scheme_ports(spec: &ClientTrafficPolicySpec) -> Option<SchemePorts> {
+    let source = spec.proxy_protocol.as_ref()?.forward_proto_config.as_ref()?;
+    // Admission has checked their range.
+    let ports = |numbers: &[i32]| numbers.iter().filter_map(|number| u16::try_from(*number).ok()).collect();
+    Some(SchemePorts {
+        https: ports(&source.https_destination_ports),
+        http: ports(&source.http_destination_ports),
+    })
+}
+
 pub(super) fn limits(
     validator: &mut Validator<'_>,
     root: &FieldPath,
@@ -74,6 +84,7 @@ pub(super) fn limits(
         max_connections: limit.value,
         close_delay: limit.close_delay.map(ApiDuration::get),
         max_duration: limit.max_connection_duration.map(ApiDuration::get),
+        max_duration_jitter_percent: limit.max_connection_duration_jitter.filter(|percent| *percent > 0),
         max_requests: validator.count(&path, limit.max_requests_per_connection),
         max_stream_duration: limit.max_stream_duration.map(ApiDuration::get),
         max_head_bytes,

@@ -9,17 +9,13 @@ use portcullis_api::client_traffic_policy::headers::{
 use portcullis_api::client_traffic_policy::{
     EscapedSlashesAction, Http1Settings, ListenerHealthCheck, PathSettings,
 };
-use portcullis_api::envoy_proxy::telemetry::sinks::SinkHeader;
 use portcullis_model::{
-    CertificateDetail, ClientHeaderOptions, EscapedSlashes, HeaderMutations, Http1Options, PathOptions,
-    RequestIdMode, StringMatch, UnderscoreAction, XfccMode, XfccOptions,
+    CertificateDetail, ClientHeaderOptions, EscapedSlashes, Http1Options, PathOptions, RequestIdMode,
+    UnderscoreAction, XfccMode, XfccOptions,
 };
 
+use super::header_mutations::mutations;
 use crate::base::validator::Validator;
-
-/// Headers that mutations leave alone, because routing depends on them.
-const FIXED_HEADERS: [&str; 7] =
-    ["host", ":authority", ":method", ":path", ":protocol", ":scheme", ":status"];
 
 pub(super) fn headers(
     validator: &mut Validator<'_>,
@@ -48,6 +44,7 @@ pub(super) fn headers(
         xfcc: client_cert.and_then(|source| xfcc(validator, &path.field("xForwardedClientCert"), source)),
         envoy_headers: source.enable_envoy_headers == Some(true),
         omit_rate_limit_headers: source.disable_rate_limit_headers == Some(true),
+        omit_retry_after: source.disable_retry_after_header == Some(true),
         strip_trailing_host_dot: source
             .host
             .as_ref()
@@ -95,64 +92,11 @@ fn xfcc(
             XfccDetail::Chain => Some(CertificateDetail::Chain),
             XfccDetail::Dns => Some(CertificateDetail::Dns),
             XfccDetail::Uri => Some(CertificateDetail::Uri),
+            XfccDetail::Issuer => Some(CertificateDetail::Issuer),
             XfccDetail::Other(other) => validator.unknown(path, other),
         },
     );
     Some(XfccOptions { mode, details })
-}
-
-fn mutations(validator: &mut Validator<'_>, path: &FieldPath, source: &api::HeaderFilter) -> HeaderMutations {
-    let mut headers = |field, headers: &[SinkHeader]| {
-        validator.each(&path.field(field), headers, |validator, path, header| {
-            let name = changeable(validator, path, header.name.as_str())?;
-            validator.header(path, name, &header.value)
-        })
-    };
-    HeaderMutations {
-        add: headers("add", &source.add),
-        set: headers("set", &source.set),
-        add_if_absent: headers("addIfAbsent", &source.add_if_absent),
-        remove: validator.each(&path.field("remove"), &source.remove, |validator, path, name| {
-            let name = changeable(validator, path, name)?;
-            let name = validator.header_name(path, name)?;
-            if name.is_hop_by_hop_or_framing() && !validator.view.engine().is_envoy() {
-                validator.ignored(path, format_args!("the native proxy manages {} itself", name.as_str()));
-            }
-            Some(name)
-        }),
-        remove_matching: validator.each(
-            &path.field("removeOnMatch"),
-            &source.remove_on_match,
-            |validator, path, source| {
-                let matcher = lower_case(validator.string_match(path, source)?);
-                match FIXED_HEADERS.iter().find(|name| matcher.matches(name.as_bytes())) {
-                    Some(name) => validator
-                        .invalid(path, format_args!("it also matches {name}, which cannot be removed")),
-                    None => Some(matcher),
-                }
-            },
-        ),
-    }
-}
-
-/// The name, unless it is one of [`FIXED_HEADERS`], which is reported.
-fn changeable<'n>(validator: &mut Validator<'_>, path: &FieldPath, name: &'n str) -> Option<&'n str> {
-    if FIXED_HEADERS.iter().any(|fixed| fixed.eq_ignore_ascii_case(name)) {
-        validator.ignored(path, format_args!("{name} cannot be changed here"));
-        return None;
-    }
-    Some(name)
-}
-
-/// Header names are compared in lower case.
-fn lower_case(matcher: StringMatch) -> StringMatch {
-    let lower = |text: Arc<str>| text.to_ascii_lowercase().into();
-    match matcher {
-        StringMatch::Exact(text) => StringMatch::Exact(lower(text)),
-        StringMatch::Prefix(text) => StringMatch::Prefix(lower(text)),
-        StringMatch::Suffix(text) => StringMatch::Suffix(lower(text)),
-        StringMatch::Regex(pattern) => StringMatch::Regex(pattern),
-    }
 }
 
 /// With a `path` block, its documented defaults apply: slashes are merged, and escaped slashes are redirected.

@@ -42,7 +42,7 @@ impl Query for ClientSettingsOf {
     fn compute(&self, view: &View<'_>) -> Option<ClientSettings> {
         let Some(Object::ClientTrafficPolicy(policy)) = view.object(&self.policy) else { return None };
         let (spec, root) = (&policy.spec, FieldPath::of("spec"));
-        // `listeners` reads `http3`, and `connections` the other skipped settings.
+        // `connections` reads the skipped settings.
         let ClientTrafficPolicySpec {
             client_ip_detection,
             connection: _,
@@ -52,7 +52,7 @@ impl Query for ClientSettingsOf {
             health_check,
             http1,
             http2,
-            http3: _,
+            http3,
             path,
             proxy_protocol: _,
             scheme,
@@ -67,6 +67,7 @@ impl Query for ClientSettingsOf {
             socket: connections::socket(v, &root, spec),
             proxy_protocol_peers: None,
             scheme: SchemeDetection::default(),
+            scheme_ports: connections::scheme_ports(spec),
             connection: connections::limits(v, &root, spec),
             timeouts: connections::timeouts(spec),
             client_ip: convert(
@@ -80,6 +81,9 @@ impl Query for ClientSettingsOf {
             path: convert(v, &root.field("path"), path.as_ref(), http::path),
             http1: convert(v, &root.field("http1"), http1.as_ref(), http::http1),
             http2: convert(v, &root.field("http2"), http2.as_ref(), cluster_settings::http2),
+            http3_advertised_port: http3
+                .as_ref()
+                .and_then(|http3| u16::try_from(http3.advertised_port?).ok()),
             health_check_path: convert(
                 v,
                 &root.field("healthCheck"),

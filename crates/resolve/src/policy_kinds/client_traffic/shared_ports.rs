@@ -105,6 +105,7 @@ impl Query for SharedSettingsOf {
         let mut options = valid_options(view, self.policy.as_ref());
         options.tls = ClientTlsOptions::default();
         options.timeouts.tls_handshake = None;
+        options.http3_advertised_port = None;
         SharedSettings { socket: std::mem::take(&mut options.socket), plaintext: options }
     }
 }

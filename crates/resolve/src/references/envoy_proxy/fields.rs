@@ -31,6 +31,7 @@ fn is_default(path: &str, spec_json: &Value) -> bool {
         "logging.level" => json!({"default": "warn"}),
         "routingType" => json!("Endpoint"),
         "mergeGateways" | "preserveRouteOrder" | "telemetry.accessLog.disable" => json!(false),
+        _ if path.starts_with("telemetry.metrics.prometheus.compression.") => json!({}),
         _ => return false,
     };
     spec_json.pointer(&format!("/{}", path.replace('.', "/"))) == Some(&default)

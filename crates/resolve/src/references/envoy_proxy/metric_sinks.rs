@@ -46,6 +46,7 @@ fn service(view: &View<'_>, config: &ProxyConfig, sink: &OpenTelemetryMetrics) -
         )?,
         headers: tracing::headers(&sink.headers),
         attributes: sink.resource_attributes.clone(),
+        prefix: sink.prefix.clone().filter(|prefix| !prefix.is_empty()),
         counter_deltas: sink.report_counters_as_deltas == Some(true),
         histogram_deltas: sink.report_histograms_as_deltas == Some(true),
     })

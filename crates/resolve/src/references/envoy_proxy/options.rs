@@ -49,6 +49,7 @@ fn statistics(spec: &EnvoyProxySpec) -> Statistics {
         endpoints: metrics.enable_per_endpoint_stats == Some(true),
         sizes: metrics.enable_request_response_sizes_stats == Some(true),
         calls: metrics.enable_grpc_stats == Some(true),
+        circuit_breakers: metrics.enable_circuit_breaker_remaining_stats == Some(true),
     }
 }
 

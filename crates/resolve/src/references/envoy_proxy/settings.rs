@@ -153,7 +153,9 @@ impl Settings {
             Some(IpFamily::DualStack) => vec![ipv4, ipv6],
             Some(IpFamily::Ipv6) => vec![ipv6],
             Some(IpFamily::Ipv4) => vec![ipv4],
-            Some(IpFamily::Other(_)) | None => service_wildcards.unwrap_or(&[ipv4]).to_vec(),
+            Some(IpFamily::PreferDualStack | IpFamily::Other(_)) | None => {
+                service_wildcards.unwrap_or(&[ipv4]).to_vec()
+            }
         }
     }
 
@@ -162,7 +164,7 @@ impl Settings {
         match &self.ip_family {
             Some(IpFamily::Ipv4) => address.is_ipv4(),
             Some(IpFamily::Ipv6) => address.is_ipv6(),
-            Some(IpFamily::DualStack | IpFamily::Other(_)) | None => true,
+            Some(IpFamily::DualStack | IpFamily::PreferDualStack | IpFamily::Other(_)) | None => true,
         }
     }
 }

@@ -32,14 +32,14 @@ impl Translate for &GlobalRateLimit {
         let rate_limits =
             self.rules.iter().flat_map(|limit| rate_limits(limit, rule, context.listener)).collect();
         let settings = RateLimitPerRoute { rate_limits, ..RateLimitPerRoute::default() };
-        let filter = filter(self, context.cluster(&self.cluster));
+        let filter = filter(self, context.cluster(&self.cluster), context.listener);
         let kind = format!("ratelimit/{index}");
         vec![EnvoyFilter::with_settings(&kind, &rule_key(rule), any(&filter), any(&settings), context)]
     }
 }
 
-/// The filter without descriptors, which is the same for all rules.
-fn filter(config: &GlobalRateLimit, cluster_name: String) -> RateLimitFilter {
+/// The filter without descriptors, which is the same for all rules of a listener.
+fn filter(config: &GlobalRateLimit, cluster_name: String, listener: &Listener) -> RateLimitFilter {
     let target = EnvoyGrpc { cluster_name, authority: "ratelimit".to_owned(), ..EnvoyGrpc::default() };
     let service =
         GrpcService { target_specifier: Some(TargetSpecifier::EnvoyGrpc(target)), ..GrpcService::default() };
@@ -47,7 +47,7 @@ fn filter(config: &GlobalRateLimit, cluster_name: String) -> RateLimitFilter {
         domain: RATE_LIMIT_DOMAIN.to_owned(),
         timeout: Some(positive_duration(config.timeout)),
         failure_mode_deny: config.fail_closed,
-        enable_retry_after_header: true,
+        enable_retry_after_header: !listener.client.headers.omit_retry_after,
         disable_x_envoy_ratelimited_header: true,
         rate_limit_service: Some(RateLimitServiceConfig {
             grpc_service: Some(service),

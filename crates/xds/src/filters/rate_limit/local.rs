@@ -41,6 +41,7 @@ impl Translate for &LocalRateLimit {
                 // Two filters would send each header twice.
                 may_send_headers: !(shadow_mode && has_mode(false)),
                 listener_sends_headers: !context.listener.client.headers.omit_rate_limit_headers,
+                sends_retry_after: !context.listener.client.headers.omit_retry_after,
             };
             EnvoyFilter::with_settings(kind, &rule_key(rule), any(&idle()), any(&buckets.config()), context)
         };
@@ -63,6 +64,7 @@ struct Buckets<'r> {
     may_send_headers: bool,
     /// Whether they are sent for a rule that does not say.
     listener_sends_headers: bool,
+    sends_retry_after: bool,
 }
 
 impl Buckets<'_> {
@@ -82,7 +84,7 @@ impl Buckets<'_> {
             filter_enabled: Some(fraction(100, DenominatorType::Hundred)),
             filter_enforced: (!self.shadow_mode).then(|| fraction(100, DenominatorType::Hundred)),
             enable_x_ratelimit_headers: headers.into(),
-            enable_retry_after_header: true,
+            enable_retry_after_header: self.sends_retry_after,
             max_dynamic_descriptors: Some(number(DISTINCT_BUCKETS)),
             rate_limits,
             descriptors,

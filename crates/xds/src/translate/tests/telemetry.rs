@@ -110,7 +110,8 @@ fn statistics_are_configured_on_clusters_and_virtual_hosts() {
     };
     let [_, clusters, hosts] = as_json(&mut translator, ListenerOptions::default());
     assert_eq!((tracked_stats(&clusters), hosts[0].get("virtual_clusters")), (None, None));
-    let statistics = Statistics { hosts: true, endpoints: true, sizes: true, calls: true };
+    let statistics =
+        Statistics { hosts: true, endpoints: true, sizes: true, calls: true, circuit_breakers: true };
     let [manager, clusters, hosts] =
         as_json(&mut translator, ListenerOptions { statistics, ..ListenerOptions::default() });
     let all = json!({ "per_endpoint_stats": true, "request_response_sizes": true });

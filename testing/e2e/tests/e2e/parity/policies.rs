@@ -1,8 +1,13 @@
 //! Traffic policies and HTTPRouteFilters, from manifests to responses.
 
 mod attachment;
+mod backend_connections;
 mod backends;
+mod bodies;
 mod clients;
+mod grpc;
+mod header_mutations;
+mod priorities;
 mod rate_limits;
 mod reloads;
 mod responses;

@@ -1,4 +1,4 @@
-//! The expected result for each example of Envoy Gateway v1.9.1.
+//! The expected result for each example of Envoy Gateway v1.10.0.
 //!
 //! Requests are written as [`Probe`] variants, such as `Http(port, host, path, expected Service)`.
 //!
@@ -64,6 +64,7 @@ const fn standalone(file: &'static str, probes: &'static [Probe]) -> Example {
 /// All of them.
 pub(crate) const EXAMPLES: &[Example] = &[
     on_quick_start("admin-console-config.yaml", &[ENVOY_GATEWAY_CONFIG]),
+    on_quick_start("grpc-json-transcoder.yaml", &[]),
     on_quick_start("kubernetes/accesslog/als-accesslog.yaml", &[NO_COLLECTOR]),
     on_quick_start("kubernetes/accesslog/disable-accesslog.yaml", &[]),
     on_quick_start("kubernetes/accesslog/json-accesslog.yaml", &[]),

@@ -95,6 +95,7 @@ const REQUIREMENTS: &[Requirement] = &[
             "http1",
             "http2",
             "path",
+            "proxyProtocol.forwardProtoConfig",
             "scheme",
             "timeout.http",
         ],

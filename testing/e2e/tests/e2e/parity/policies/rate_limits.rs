@@ -1,6 +1,6 @@
 //! BackendTrafficPolicy's local rate limits, on both engines.
 
-use super::backend_policy;
+use super::{backend_policy, client_policy, hourly_limit};
 use crate::parity::{ENGINES, Engines};
 
 #[test]
@@ -32,6 +32,24 @@ fn each_distinct_value_has_its_own_bucket_and_other_requests_share_one() {
             let expected = if remaining == "0" { 1..=1800 } else { 0..=0 };
             assert!(expected.contains(&reset), "{engine}, step {step}: reset in {reset} s");
             assert_eq!(response.text() == "local_rate_limited", status == 429, "{engine}, step {step}");
+        }
+    }
+}
+
+#[test]
+fn a_429_has_retry_after_unless_the_listener_disables_it() {
+    for is_disabled in [false, true] {
+        let listener = client_policy(&format!("headers: {{disableRetryAfterHeader: {is_disabled}}}"));
+        let limit = backend_policy("HTTPRoute", "r", &hourly_limit(1));
+        let Some(engines) = Engines::with_policies(&(listener + &limit)) else { return };
+        for engine in ENGINES {
+            assert_eq!(engines.request(engine, "GET /", "").status, 200);
+            let response = engines.request(engine, "GET /", "");
+            assert_eq!(
+                (response.status, response.header("retry-after").is_none()),
+                (429, is_disabled),
+                "{engine}"
+            );
         }
     }
 }

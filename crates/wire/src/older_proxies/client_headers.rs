@@ -1,0 +1,30 @@
+//! The header settings of a listener that an older proxy would ignore, or could not decode.
+
+use std::sync::Arc;
+
+use portcullis_ads::ProxyFeature::{CertificateIssuer, OrderedHeaderMutations};
+use portcullis_ads::ProxySupport;
+use portcullis_model::CertificateDetail;
+
+use crate::body::ListenerBody;
+
+/// Whether the proxy would skip changes to requests, which may remove the headers that backends trust.
+pub(super) fn skips_mutations(listener: &ListenerBody, proxy: ProxySupport) -> bool {
+    !proxy.has(OrderedHeaderMutations)
+        && listener.client.as_ref().is_some_and(|client| !client.headers.early_request.ordered.is_empty())
+}
+
+/// Whether the proxy could not decode the details of `X-Forwarded-Client-Cert`.
+pub(super) fn lacks_issuer(listener: &ListenerBody, proxy: ProxySupport) -> bool {
+    let xfcc = listener.client.as_ref().and_then(|client| client.headers.xfcc.as_ref());
+    !proxy.has(CertificateIssuer)
+        && xfcc.is_some_and(|xfcc| xfcc.details.contains(&CertificateDetail::Issuer))
+}
+
+pub(super) fn remove_issuer(listener: &mut ListenerBody) {
+    if let Some(xfcc) =
+        listener.client.as_mut().and_then(|client| Arc::make_mut(client).headers.xfcc.as_mut())
+    {
+        xfcc.details.retain(|detail| *detail != CertificateDetail::Issuer);
+    }
+}
