@@ -164,6 +164,10 @@ impl crate::Reservation for Reservation {
     fn grow(&mut self, bytes: usize) -> bool {
         Reservation::grow(self, bytes)
     }
+
+    fn release(&mut self) {
+        self.set(0);
+    }
 }
 
 impl Drop for Reservation {

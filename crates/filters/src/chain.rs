@@ -13,6 +13,7 @@ use portcullis_model::{ClusterKey, Filter, FilterKind, FilterOrder, Listener, Pa
 use crate::active::{ActiveFilters, FilterStates};
 use crate::background::BackgroundFetch;
 use crate::context::{ChainScope, CompileContext, Services};
+use crate::ext_proc::EndpointPickerFilter;
 use crate::filter::Stop;
 use crate::grpc_web::GrpcWebFilter;
 use crate::host::{Host, ServiceId};
@@ -97,15 +98,28 @@ impl Chain {
         })
     }
 
-    /// Compiles the filters of a backend. It is selected after the request hooks have run, so all are of the router's
-    /// step.
+    /// Compiles the filters of a backend. It is selected after the rule's request hooks have run, so only an endpoint
+    /// picker has hooks. The others are of the router's step.
     ///
     /// # Errors
-    /// When any filter needs a hook.
+    /// When any other filter needs a hook.
     pub fn for_backend(filters: &[Filter]) -> Result<Chain, CompileError> {
         let mut chain = Chain::default();
-        filters.iter().try_for_each(|filter| chain.router.add(filter, &mut chain.services))?;
+        for filter in filters {
+            if let Filter::EndpointPicker(picker) = filter {
+                let picker = EndpointPickerFilter::new(picker, &mut chain.services);
+                chain.filters = [CompiledFilter::EndpointPicker(Box::new(picker))].into();
+            } else {
+                chain.router.add(filter, &mut chain.services)?;
+            }
+        }
         Ok(chain)
+    }
+
+    /// Whether its hooks are those of an endpoint picker.
+    #[must_use]
+    pub fn is_endpoint_picker(&self) -> bool {
+        matches!(*self.filters, [CompiledFilter::EndpointPicker(_)])
     }
 
     /// The chain that translates gRPC-Web. It runs after the rule's, whose filters see the call as the client sent it.

@@ -2,6 +2,7 @@
 //!
 //! Requests and responses are treated alike. [`head`] holds a head back while the processor sees it, and a buffered
 //! body with it. [`streamed`] handles a body after its head has been sent. Both share one [`call`].
+//! An InferencePool's [`picker`] is such a processor too.
 //!
 //! Source: `envoy.service.ext_proc.v3`, and the behaviour of Envoy's `ext_proc` filter as Envoy Gateway configures it.
 
@@ -13,29 +14,29 @@ mod message;
 mod metadata;
 mod mode;
 mod mutation;
+mod outstanding;
+mod picker;
+mod role;
 pub(crate) mod size;
 mod streamed;
 
-use std::cell::RefCell;
 use std::future::poll_fn;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use portcullis_model::{ExternalProcessor, Reason};
+use portcullis_model::ExternalProcessor;
 
 use self::attributes::Attributes;
 use self::call::{Direction, ProcessorCall, SharedCall};
 use self::head::HeadProcessing;
 use self::message::HostedRequest;
+pub(crate) use self::picker::EndpointPickerFilter;
+use self::role::Role;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::filter::{HttpFilter, Next, Response, ResponseHooks, Stop};
-use crate::grpc;
 use crate::header_edits::HeaderEdits;
 use crate::host::{Host, ServiceId};
-
-const METHOD: &str = "/envoy.service.ext_proc.v3.ExternalProcessor/Process";
 
 #[derive(Debug)]
 pub(crate) struct ExtProcFilter {
@@ -52,7 +53,7 @@ pub(crate) struct PendingResponse(Option<Box<ResponseProcessing>>);
 struct ResponseProcessing {
     call: SharedCall,
     head: HeadProcessing,
-    attributes: Arc<Attributes>,
+    attributes: Option<Arc<Attributes>>,
     /// Whether the response that the processor is being sent is a local reply. `None` until there is one.
     is_local: Option<bool>,
 }
@@ -78,12 +79,7 @@ impl HttpFilter for ExtProcFilter {
     ) -> Result<Next<PendingResponse>, Stop> {
         let call = self.new_call(host)?;
         call.borrow_mut().add_attributes(Direction::Request, self.request_attributes.of_request(host));
-        let mut head = HeadProcessing::new(Direction::Request, host);
-        let processed = poll_fn(|cx| match host.poll_disconnected(cx) {
-            Poll::Ready(stop) => Poll::Ready(Err(stop)),
-            Poll::Pending => head.poll(cx, &call, &mut HostedRequest(&mut *host)),
-        });
-        processed.await?;
+        process_request(&call, host).await?;
         Ok(self.pending_response(call, host).map_or(Next::Continue, Next::ContinueWith))
     }
 
@@ -97,21 +93,37 @@ impl HttpFilter for ExtProcFilter {
 
 impl ExtProcFilter {
     fn new_call(&self, host: &mut impl Host) -> Result<SharedCall, Stop> {
-        let failed = Stop::Error { status: self.config.status_on_error, reason: Reason::ExtProcFailed };
-        let head = grpc::call(&self.config.authority, METHOD, []).map_err(|_| failed)?;
-        let stream = host.streaming_call(self.service, head);
-        Ok(Rc::new(RefCell::new(ProcessorCall::new(Arc::clone(&self.config), stream, &self.namespace, host))))
+        let cpu = host.budgets().cpu.share(&self.namespace);
+        ProcessorCall::open(&self.config, self.service, Role::Extension, cpu, host)
     }
 
-    /// `None` if the processor wants nothing of the response. The call then ends with the request's body.
     fn pending_response(&self, call: SharedCall, host: &mut impl Host) -> Option<PendingResponse> {
+        PendingResponse::new(call, Some(&self.response_attributes), host)
+    }
+}
+
+/// Waits until the request's head may be sent on.
+async fn process_request(call: &SharedCall, host: &mut impl Host) -> Result<(), Stop> {
+    let mut head = HeadProcessing::new(Direction::Request, host);
+    let processed = poll_fn(|cx| match host.poll_disconnected(cx) {
+        Poll::Ready(stop) => Poll::Ready(Err(stop)),
+        Poll::Pending => head.poll(cx, call, &mut HostedRequest(&mut *host)),
+    });
+    processed.await
+}
+
+impl PendingResponse {
+    /// `None` if the processor wants nothing of the response. The call then ends with the request's body.
+    fn new(call: SharedCall, attributes: Option<&Arc<Attributes>>, host: &mut impl Host) -> Option<Self> {
         if !call.borrow().wants(Direction::Response) {
             return None;
         }
-        call.borrow_mut().add_attributes(Direction::Response, self.response_attributes.of_request(host));
+        if let Some(attributes) = attributes {
+            call.borrow_mut().add_attributes(Direction::Response, attributes.of_request(host));
+        }
         let head = HeadProcessing::new(Direction::Response, host);
-        let attributes = Arc::clone(&self.response_attributes);
-        Some(PendingResponse(Some(Box::new(ResponseProcessing { call, head, attributes, is_local: None }))))
+        let processing = ResponseProcessing { call, head, attributes: attributes.cloned(), is_local: None };
+        Some(PendingResponse(Some(Box::new(processing))))
     }
 }
 
@@ -132,8 +144,11 @@ impl ResponseProcessing {
     fn poll(&mut self, cx: &mut Context<'_>, response: &mut Response<'_>) -> Poll<Result<(), Stop>> {
         match self.is_local.replace(response.context.is_local) {
             None => {
-                let attributes = self.attributes.of_response(response);
-                self.call.borrow_mut().add_attributes(Direction::Response, attributes);
+                if let Some(attributes) = &self.attributes {
+                    self.call
+                        .borrow_mut()
+                        .add_attributes(Direction::Response, attributes.of_response(response));
+                }
             }
             // An error replaces the response that was held back. The protocol has no place for a second one.
             Some(was_local) if was_local != response.context.is_local => return Poll::Ready(Ok(())),

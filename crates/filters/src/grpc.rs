@@ -66,7 +66,12 @@ pub fn call<'m>(
 /// The body of a unary call, uncompressed.
 #[must_use]
 pub fn framed(message: &impl prost::Message) -> Bytes {
-    frame(&message.encode_to_vec())
+    let length = message.encoded_len();
+    let mut framed = Vec::with_capacity(PREFIX + length);
+    framed.push(0);
+    framed.extend(u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
+    let _ = message.encode(&mut framed); // a vector never lacks room
+    framed.into()
 }
 
 /// Like [`framed`], for a message that is already encoded.

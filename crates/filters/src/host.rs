@@ -157,6 +157,14 @@ pub trait Host: BodySource {
     /// Prepares a gRPC call to a service. It starts when its first message is sent.
     fn streaming_call(&self, service: ServiceId, head: RequestHead) -> Box<dyn StreamingCall>;
 
+    /// How long the rule's timeouts let the request wait for an endpoint picker, if they limit that.
+    fn picker_timeout(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Has the request sent to the endpoints that its backend's picker has listed.
+    fn set_picked_endpoints(&mut self, _picked: PickedEndpoints) {}
+
     /// Like [`receive_body`](Host::receive_body), and returns the body in one piece.
     ///
     /// # Errors
@@ -176,6 +184,15 @@ pub trait Host: BodySource {
     fn sender(&self, _: ServiceId, _timeout: Duration, _limit: usize) -> Option<SubrequestSender> {
         None
     }
+}
+
+/// The result of an endpoint picker.
+#[derive(Debug)]
+pub struct PickedEndpoints {
+    /// In order of preference. Those outside the pool must be ignored.
+    pub addresses: Vec<SocketAddr>,
+    /// Whether the request must fail rather than go to another endpoint of the pool.
+    pub is_exclusive: bool,
 }
 
 /// Sends a request with this head and body.
@@ -258,6 +275,9 @@ pub struct CallFailed;
 pub trait Reservation {
     /// Reserves more bytes. False if the budget has too few left.
     fn grow(&mut self, bytes: usize) -> bool;
+
+    /// Releases all that it has reserved.
+    fn release(&mut self) {}
 }
 
 /// Wakes a request's task.

@@ -72,6 +72,12 @@ pub(crate) const SMALL_STREAMED_BODY_BYTES: usize = 16 << 10;
 /// `stream_idle_timeout` of Envoy.
 pub(crate) const DUPLEX_TIMEOUT: Duration = Duration::from_secs(300);
 
+/// The largest message with a part of a full-duplex body, in bytes. A gRPC server accepts 4 MiB by default.
+pub(crate) const MAX_DUPLEX_CHUNK_BYTES: usize = 1 << 20;
+
+/// The bytes of a body that are kept for the case that an endpoint picker fails.
+pub(crate) const MAX_PICKER_COPY_BYTES: usize = 16 << 20;
+
 /// The bytes of an OIDC token in one cookie. Browsers allow 4,096 for the name and the value (RFC 6265 §6.1).
 pub(crate) const COOKIE_PART_BYTES: usize = 3800;
 

@@ -83,6 +83,9 @@ impl FilterOutcomes {
                 FilterKind::Lua
             }
             Reason::ExtProcResponse | Reason::ExtProcFailed | Reason::ExtProcTimeout => FilterKind::ExtProc,
+            Reason::PickerResponse | Reason::PickerFailed | Reason::PickerTimeout => {
+                FilterKind::EndpointPicker
+            }
             _ => return outcomes,
         };
         if outcomes.last().is_some_and(|last| last.verdict != Verdict::Ended) {

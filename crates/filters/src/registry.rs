@@ -36,7 +36,7 @@ macro_rules! register {
                     | Filter::DynamicRewrite(_)
                     | Filter::Mirror(_)
                     | Filter::Session(_) => return Ok(None),
-                    Filter::Wasm(_) | Filter::DynamicModule(_) => return Err(CompileError::EnvoyOnly(filter.kind())),
+                    Filter::Wasm(_) | Filter::DynamicModule(_) | Filter::GrpcJsonTranscoder(_) => return Err(CompileError::EnvoyOnly(filter.kind())),
                 }))
             }
         }
@@ -132,6 +132,7 @@ register! {
         Credential(crate::credential::CredentialFilter),
         Csrf(crate::csrf::CsrfFilter),
         Directives(crate::directives::DirectivesFilter),
+        EndpointPicker(crate::ext_proc::EndpointPickerFilter),
         ErrorPages(crate::error_pages::ErrorPagesFilter),
         ExtProc(crate::ext_proc::ExtProcFilter),
         Fault(crate::fault::FaultFilter),

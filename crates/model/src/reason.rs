@@ -208,6 +208,14 @@ reasons! {
     DeadlineExceeded = "deadline_exceeded",
     /// The backend of an Ingress responded with `X-Accel-Redirect`, which is not followed (502).
     AccelRedirect = "accel_redirect",
+    /// An endpoint picker responded in place of the backend.
+    PickerResponse = "picker_response",
+    /// An endpoint picker could not be reached, failed, or sent an invalid message (503).
+    PickerFailed = "picker_failed",
+    /// An endpoint picker did not respond in time (504).
+    PickerTimeout = "picker_timeout",
+    /// An endpoint picker listed no usable endpoint of its pool (503).
+    PickerNoEndpoint = "picker_no_endpoint",
 }
 
 impl From<crate::FailureReason> for Reason {

@@ -13,8 +13,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub use connections::{DnsFamily, DnsOptions, Preconnect, ProxyProtocolVersion, UpstreamConnectionOptions};
-pub use health::{HealthCheck, HealthCheckLog, HealthEvent, HttpProbe, OutlierDetection, Probe};
+pub use connections::{
+    DnsFamily, DnsOptions, Preconnect, ProxyProtocolVersion, UpstreamConnectionOptions, UpstreamHttp1Options,
+};
+pub use health::{
+    HealthCheck, HealthCheckLog, HealthEvent, HttpProbe, OutlierDetection, Probe, ProbeVersion,
+};
 pub use load_balancing::{
     BackendUtilization, ConsistentHash, HashCookie, HashKey, LoadBalancer, LoadBalancerModule,
     OutOfBandReports, ZoneAwareness,
@@ -43,6 +47,9 @@ pub struct TrafficPolicy {
     /// Request headers that may name the endpoint, as `IP:port[,IP:port]`. Only the cluster's own endpoints can be named.
     #[serde(skip_serializing_if = "is_default")]
     pub endpoint_override: Vec<HeaderName>,
+    /// Whether the backend's [`EndpointPicker`](crate::EndpointPicker) lists the endpoints for each request, in order of preference.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_picked: bool,
     /// Active health checks.
     #[serde(skip_serializing_if = "is_default")]
     pub health_check: Option<HealthCheck>,
@@ -52,6 +59,9 @@ pub struct TrafficPolicy {
     /// If less than this percentage of the endpoints is healthy, all are used. Zero disables that.
     #[serde(skip_serializing_if = "is_default")]
     pub panic_threshold: Option<u8>,
+    /// Whether requests fail below that threshold instead.
+    #[serde(skip_serializing_if = "is_default")]
+    pub fails_on_panic: bool,
     /// Limits on concurrency.
     #[serde(skip_serializing_if = "is_default")]
     pub circuit_breaker: Option<CircuitBreaker>,
@@ -64,6 +74,9 @@ pub struct TrafficPolicy {
     /// Settings of connections to endpoints.
     #[serde(skip_serializing_if = "is_default")]
     pub connection: UpstreamConnectionOptions,
+    /// HTTP/1 settings. A cluster that has them offers only HTTP/1.1 by ALPN, unless its protocol is HTTP/2 or the client's.
+    #[serde(skip_serializing_if = "is_default")]
+    pub http1: Option<UpstreamHttp1Options>,
     /// HTTP/2 settings.
     #[serde(skip_serializing_if = "is_default")]
     pub http2: Http2Options,

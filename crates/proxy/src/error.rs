@@ -154,6 +154,7 @@ impl ProxyError {
             | Reason::AnswerTooLarge
             | Reason::AccelRedirect => 502,
             Reason::NoEndpoint
+            | Reason::PickerNoEndpoint
             | Reason::EndpointForbidden
             | Reason::ZeroWeight
             | Reason::ResolveFailed
@@ -171,6 +172,7 @@ impl ProxyError {
             | Reason::SendTimeout
             | Reason::Idle
             | Reason::MaxDuration
+            | Reason::PickerTimeout
             | Reason::DeadlineExceeded
             | Reason::RequestTimeout
             | Reason::BackendTimeout => 504,

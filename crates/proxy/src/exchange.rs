@@ -5,7 +5,7 @@
 //!
 //! Read in this order: [`client_options`] (the listener's settings), [`identity`] (forwarding headers),
 //! [`route`] (route matching), [`admission`] (load shedding), [`forwarding`] (the received forwarding headers),
-//! [`filters`] (the request hooks), [`reroute`] (recomputed routes),
+//! [`filters`] (the request hooks), [`reroute`] (recomputed routes), [`endpoint_picker`] (InferencePools),
 //! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in
 //! one task), [`response`] (sending responses and local replies), [`mirror`] (mirrored requests), [`progress`] and
 //! [`unmatched`] (what views learn).
@@ -17,6 +17,7 @@ mod call;
 mod client_options;
 mod deadlines;
 mod endpoint;
+mod endpoint_picker;
 mod filters;
 mod forward;
 mod forwarding;
@@ -323,6 +324,11 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 let ctx @ ConnectionContext { client, worker, .. } = self.ctx;
                 let backend = backends.pinned(&client.pinned).or_else(|| backends.next(worker.index));
                 let backend = backend.ok_or(ProxyError::internal(Stage::Route))?;
+                if backend.filters.request_hooks().is_some()
+                    && Box::pin(self.run_picker(backend, *matched)).await?.is_break()
+                {
+                    return Ok(ExchangeOutcome::Responded);
+                }
                 if let (Some(bound), CompiledTarget::Cluster(_)) = (policy.filters.chain(), &backend.target) {
                     let mut spawn = || mirror::spawn_all(ctx, self.scratch, self.record, bound, *matched);
                     match bound.chain.router().has_substitutions() {

@@ -42,7 +42,8 @@ fn rule(route: usize, index: usize, path: &str) -> Arc<Rule> {
         weight: 1,
         target: Target::Cluster(cluster(route)),
         filters: Vec::new(),
-        is_fallback: false, fallback_level: 0,
+        is_fallback: false,
+        fallback_level: 0,
     };
     let path = PathMatch::Prefix(path.into());
     Arc::new(Rule {

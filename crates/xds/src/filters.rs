@@ -20,12 +20,14 @@ mod csrf;
 pub(crate) mod custom_response;
 mod dynamic_module;
 pub(crate) mod dynamic_rewrite;
+pub(crate) mod endpoint_picker;
 mod error_pages;
 mod ext_proc;
 pub(crate) mod external_auth;
 mod fault;
 mod forward_auth;
 pub(crate) mod forwarding;
+mod grpc_json_transcoder;
 mod headers;
 mod implied;
 mod jwt;
@@ -81,6 +83,7 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
         Filter::Jwt(filter) => Box::new(&**filter),
         Filter::Lua(filter) => Box::new(&**filter),
         Filter::ExtProc(filter) => Box::new(&**filter),
+        Filter::GrpcJsonTranscoder(filter) => Box::new(&**filter),
         Filter::Wasm(filter) => Box::new(&**filter),
         Filter::DynamicModule(filter) => Box::new(&**filter),
         Filter::Authorization(filter) => Box::new(&**filter),
@@ -93,6 +96,7 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
         Filter::ErrorPages(pages) => Box::new(&**pages),
         Filter::ClientCertificate(check) => Box::new(&**check),
         Filter::ClientConcurrencyLimit(_) => Box::new(authorization::NativeOnly),
+        Filter::EndpointPicker(picker) => Box::new(picker),
     }
 }
 
@@ -179,7 +183,7 @@ pub(crate) fn expand_routes(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
     rule.filters.iter().fold(routes, |routes, filter| translator(filter).expand_routes(routes))
 }
 
-/// Whether a backend with these filters needs a route of its own, because they change the [`RouterSettings`].
+/// Whether a backend with these filters needs a route of its own, because they change the route's action.
 pub(crate) fn needs_own_route(rule: &Rule, backend_filters: &[Filter]) -> bool {
     let has_dynamic_host = || {
         rule.filters
@@ -188,7 +192,7 @@ pub(crate) fn needs_own_route(rule: &Rule, backend_filters: &[Filter]) -> bool {
     };
     backend_filters.iter().any(|filter| match filter {
         Filter::Rewrite(rewrite) if rewrite.path.is_some() => true,
-        Filter::DynamicRewrite(_) => true,
+        Filter::DynamicRewrite(_) | Filter::EndpointPicker(_) => true,
         filter => filter.host().is_some() && has_dynamic_host(),
     })
 }

@@ -91,6 +91,7 @@ pub(crate) fn cluster(
         ClusterVariant::SingleUse => "?single-use",
         ClusterVariant::Mirror => "?mirror",
         ClusterVariant::TokenRequests => "?token",
+        ClusterVariant::Checked => "?checked",
     });
     name.into()
 }

@@ -46,6 +46,7 @@ use crate::backends::Backends;
 use crate::clusters::extension::ClusterExtension;
 use crate::clusters::load_balancing::hashes_source_address;
 use crate::connection_options::Http1Format;
+use crate::filters::endpoint_picker;
 use crate::{clusters, names, secrets};
 
 #[cfg(test)]
@@ -92,6 +93,8 @@ pub(crate) enum ClusterVariant {
     Mirror,
     /// For an OIDC provider's token endpoint. It uses HTTP/2 only if the backend's settings ask for it.
     TokenRequests,
+    /// For an endpoint picker that may fail open. Unreachable endpoints are known before a request needs them.
+    Checked,
 }
 
 /// The clusters that a resource uses, with their names.
@@ -387,6 +390,11 @@ impl RuleContext<'_> {
         self.upstreams.use_cluster_variant(key, self.listener, ClusterVariant::TokenRequests)
     }
 
+    /// The name of the cluster variant for an endpoint picker that may fail open.
+    pub(crate) fn checked_cluster(&self, key: &ClusterKey) -> String {
+        self.upstreams.use_cluster_variant(key, self.listener, ClusterVariant::Checked)
+    }
+
     /// The name of the cluster variant for mirrored requests.
     pub(crate) fn mirror_cluster(&self, key: &ClusterKey) -> String {
         self.upstreams.use_cluster_variant(key, self.listener, ClusterVariant::Mirror)
@@ -413,6 +421,8 @@ impl RuleContext<'_> {
     /// The name of the cluster variant for a rule's requests.
     fn backend_cluster(&self, key: &ClusterKey, rule: &Rule, extension: ClusterExtension) -> String {
         let variant = if retry::is_default(rule) { ClusterVariant::Retries } else { ClusterVariant::Plain };
+        let extension =
+            ClusterExtension { is_exclusive: endpoint_picker::is_exclusive(rule, key), ..extension };
         self.upstreams.use_extended_cluster(key, self.listener, variant, extension)
     }
 }

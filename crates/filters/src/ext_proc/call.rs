@@ -28,14 +28,20 @@ use serde_json::{Map, Value};
 use super::metadata::MetadataAccess;
 use super::mode::{SendMode, encode_body_mode};
 use super::mutation;
+use super::outstanding::OutstandingBody;
+use super::role::Role;
 use super::size::{DECODED_FACTOR, FREE_FIELD_BYTES, field_bytes};
 use crate::body::BUFFER_OVERFLOW;
 use crate::budget::CpuShare;
-use crate::filter::Stop;
+use crate::filter::{LocalReply, Stop};
 use crate::grpc;
-use crate::host::{CallFailed, Host, Reservation, StreamingCall, Timer};
-use crate::limits::{MAX_PROCESSOR_FIELD_BYTES, MIN_PROCESSOR_MESSAGE_LIMIT, PROCESSOR_BACKLOG_BYTES};
+use crate::host::{CallFailed, Host, Reservation, ServiceId, StreamingCall, Timer};
+use crate::limits::{
+    DUPLEX_TIMEOUT, MAX_PROCESSOR_FIELD_BYTES, MIN_PROCESSOR_MESSAGE_LIMIT, PROCESSOR_BACKLOG_BYTES,
+};
 use crate::metadata::proto::to_struct;
+
+const METHOD: &str = "/envoy.service.ext_proc.v3.ExternalProcessor/Process";
 
 /// The key of the attributes in a message.
 const FILTER_NAME: &str = "envoy.filters.http.ext_proc";
@@ -57,6 +63,9 @@ pub(super) enum Reply {
 
 pub(super) struct ProcessorCall {
     config: Arc<ExternalProcessor>,
+    role: Role,
+    /// How long a full-duplex processor may be silent while it is waited for.
+    duplex_timeout: Duration,
     /// `None` once the call has ended.
     stream: Option<Box<dyn StreamingCall>>,
     has_sent: bool,
@@ -83,29 +92,70 @@ struct DirectionState {
     /// The replies that were read while the other direction waited for one, and their encoded sizes.
     replies: VecDeque<(Reply, usize)>,
     reply_bytes: usize,
+    /// Whether the processor has been sent a head that has not been replied to.
+    is_head_pending: bool,
+    /// Only for a picker.
+    outstanding: Option<OutstandingBody>,
     timer: Box<dyn Timer>,
     deadline: Option<Instant>,
 }
 
 impl ProcessorCall {
-    pub(super) fn new(
-        config: Arc<ExternalProcessor>,
-        stream: Box<dyn StreamingCall>,
-        namespace: &str,
+    /// A call that starts with its first message.
+    pub(super) fn open(
+        config: &Arc<ExternalProcessor>,
+        service: ServiceId,
+        role: Role,
+        cpu: CpuShare,
         host: &mut impl Host,
-    ) -> ProcessorCall {
-        ProcessorCall {
-            stream: Some(stream),
+    ) -> Result<SharedCall, Stop> {
+        let failed =
+            Stop::Error { status: config.status_on_error, reason: role.reason(Reason::ExtProcFailed) };
+        let head = grpc::call(&config.authority, METHOD, []).map_err(|_| failed)?;
+        let mut call = ProcessorCall {
+            config: Arc::clone(config),
+            role,
+            duplex_timeout: DUPLEX_TIMEOUT,
+            stream: Some(host.streaming_call(service, head)),
             has_sent: false,
             input: BytesMut::new(),
             reserved: (0, host.reservation()),
-            cpu: host.budgets().cpu.share(namespace),
+            cpu,
             message_limit: host.buffer_limit().saturating_mul(2).max(MIN_PROCESSOR_MESSAGE_LIMIT),
             request: DirectionState::new(config.request.as_ref(), host.timer()),
             response: DirectionState::new(config.response.as_ref(), host.timer()),
             metadata: MetadataAccess::new(host.metadata()),
             grpc_content_type: grpc::content_type(host.request()).map(Bytes::copy_from_slice),
-            config,
+        };
+        if role == Role::Picker {
+            call.duplex_timeout = host.picker_timeout().unwrap_or(DUPLEX_TIMEOUT).min(DUPLEX_TIMEOUT);
+            call.request.outstanding =
+                Some(OutstandingBody::new(config.fail_open.then(|| host.reservation())));
+            // A picker that does not want the response ends the call, which may cross with the response's start.
+            call.response.outstanding = Some(OutstandingBody::new(Some(host.reservation())));
+        }
+        Ok(Rc::new(RefCell::new(call)))
+    }
+
+    pub(super) fn role(&self) -> Role {
+        self.role
+    }
+
+    pub(super) fn duplex_timeout(&self) -> Duration {
+        self.duplex_timeout
+    }
+
+    pub(super) fn outstanding(&mut self, direction: Direction) -> Option<&mut OutstandingBody> {
+        self.state(direction).outstanding.as_mut()
+    }
+
+    /// Frees the buffer that a body has enlarged. The call may go on for minutes, with small messages.
+    pub(super) fn release_input(&mut self) {
+        if self.input.is_empty() && !self.has_replies() {
+            self.input = BytesMut::new();
+            let (reserved, reservation) = &mut self.reserved;
+            *reserved = 0;
+            reservation.release();
         }
     }
 
@@ -132,6 +182,7 @@ impl ProcessorCall {
 
     pub(super) fn send_headers(&mut self, direction: Direction, headers: HeaderMap, end_of_stream: bool) {
         let headers = HttpHeaders { headers: Some(headers), end_of_stream, ..HttpHeaders::default() };
+        self.state(direction).is_head_pending = true;
         self.send(direction, headers, [Request::RequestHeaders, Request::ResponseHeaders]);
     }
 
@@ -148,12 +199,16 @@ impl ProcessorCall {
     fn send<P>(&mut self, direction: Direction, part: P, [of_request, of_response]: [fn(P) -> Request; 2]) {
         let state = self.state(direction);
         state.expects_reply = true;
+        state.deadline = None;
         let attributes = Some(std::mem::take(&mut state.attributes)).filter(|values| !values.is_empty());
         let is_first = !std::mem::replace(&mut self.has_sent, true);
+        let request = if direction == Direction::Request { of_request(part) } else { of_response(part) };
+        let metadata_context =
+            self.has_metadata(&request).then(|| self.metadata.read(&self.config.accessible_namespaces));
         let message = ProcessingRequest {
-            request: Some(if direction == Direction::Request { of_request(part) } else { of_response(part) }),
+            request: Some(request),
             attributes: attributes.iter().map(|values| (FILTER_NAME.to_owned(), to_struct(values))).collect(),
-            metadata_context: Some(self.metadata.read(&self.config.accessible_namespaces)),
+            metadata_context,
             observability_mode: self.config.shadow_mode,
             protocol_config: is_first.then(|| ProtocolConfiguration {
                 request_body_mode: encode_body_mode(self.request.mode.body).into(),
@@ -164,6 +219,16 @@ impl ProcessorCall {
         };
         if let Some(stream) = &mut self.stream {
             stream.send(grpc::framed(&message));
+        }
+    }
+
+    /// A picker's metadata does not change within a body, and would be larger than most tokens.
+    fn has_metadata(&self, request: &Request) -> bool {
+        match request {
+            Request::RequestBody(body) | Request::ResponseBody(body) => {
+                body.end_of_stream || self.role != Role::Picker
+            }
+            _ => true,
         }
     }
 
@@ -234,12 +299,12 @@ impl ProcessorCall {
     pub(super) fn reject(&mut self, reason: Reason) -> Stop {
         self.abort(reason);
         let status = if reason == Reason::ExtProcTimeout { 504 } else { self.config.status_on_error };
-        Stop::Error { status, reason }
+        Stop::Error { status, reason: self.role.reason(reason) }
     }
 
     fn abort(&mut self, reason: Reason) {
         if let Some(stream) = self.stream.take() {
-            stream.abort(reason);
+            stream.abort(self.role.reason(reason));
         }
     }
 
@@ -341,7 +406,8 @@ impl ProcessorCall {
             Some(Response::ImmediateResponse(response)) => {
                 self.stream = None;
                 let reply = mutation::immediate_reply(response, self.grpc_content_type.as_deref());
-                return Err(reply.map_or_else(|_| self.reject(Reason::ExtProcFailed), Stop::from));
+                let Ok(reply) = reply else { return Err(self.reject(Reason::ExtProcFailed)) };
+                return Err(LocalReply { reason: self.role.reason(reply.reason), ..reply }.into());
             }
             // Envoy ignores a request for more time unless `max_message_timeout` is set, which no policy can do.
             None if message.override_message_timeout.is_some() => return Ok(()),
@@ -356,6 +422,7 @@ impl ProcessorCall {
             self.override_mode(direction, mode);
         }
         let state = self.state(direction);
+        state.is_head_pending = false;
         state.reply_bytes += length;
         state.replies.push_back((reply, length));
         Ok(())
@@ -382,6 +449,15 @@ impl ProcessorCall {
     }
 }
 
+/// A picker that has queued the request reads nothing, so only a reset tells it that the request is gone.
+impl Drop for ProcessorCall {
+    fn drop(&mut self) {
+        if self.role == Role::Picker && self.request.is_head_pending {
+            self.abort(Reason::ClientClosed);
+        }
+    }
+}
+
 impl DirectionState {
     fn new(options: Option<&ProcessingOptions>, timer: Box<dyn Timer>) -> DirectionState {
         let body = options.and_then(|options| options.body);
@@ -391,6 +467,8 @@ impl DirectionState {
             expects_reply: false,
             replies: VecDeque::new(),
             reply_bytes: 0,
+            is_head_pending: false,
+            outstanding: None,
             timer,
             deadline: None,
         }
@@ -410,7 +488,7 @@ impl DirectionState {
         self.replies.len() > 1 && self.reply_bytes > PROCESSOR_BACKLOG_BYTES
     }
 
-    /// Ready when `timeout` has passed since the first call after the last reply.
+    /// Ready when `timeout` has passed since the first call after the last message or reply.
     fn poll_timeout(&mut self, cx: &mut Context<'_>, timeout: Duration) -> Poll<()> {
         self.timer.poll_until(cx, *self.deadline.get_or_insert_with(|| Instant::now() + timeout))
     }

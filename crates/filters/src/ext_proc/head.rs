@@ -15,7 +15,7 @@ use super::streamed::{DuplexBody, DuplexSender, ObservedBody, StreamedBody};
 use crate::body::BodyBuffer;
 use crate::filter::{BodyChunk, Stop};
 use crate::host::Host;
-use crate::limits::{DUPLEX_TIMEOUT, SMALL_STREAMED_BODY_BYTES};
+use crate::limits::SMALL_STREAMED_BODY_BYTES;
 
 pub(super) struct HeadProcessing {
     direction: Direction,
@@ -95,7 +95,7 @@ impl<M: HttpMessage> StepContext<'_, M> {
     fn poll_headers(&mut self, cx: &mut Context<'_>) -> Poll<Result<Step, Stop>> {
         // As in Envoy, the message timeout does not apply in full-duplex mode.
         let is_duplex = self.call.mode(self.direction).is_duplex();
-        let timeout = if is_duplex { DUPLEX_TIMEOUT } else { self.call.config().message_timeout };
+        let timeout = if is_duplex { self.call.duplex_timeout() } else { self.call.config().message_timeout };
         Poll::Ready(match ready!(self.call.poll_reply(cx, self.direction, Some(timeout)))? {
             Some(Reply::Headers(response)) => match self.apply(response)? {
                 ResponseStatus::Continue => self.start_body(),
@@ -106,18 +106,19 @@ impl<M: HttpMessage> StepContext<'_, M> {
         })
     }
 
-    /// The body has left for the processor, so the request cannot continue without it.
+    /// The body has left for the processor, so it has to pass a [`DuplexBody`] even if the call has ended.
     fn poll_duplex_headers(
         &mut self,
         cx: &mut Context<'_>,
         sender: &mut DuplexSender,
     ) -> Poll<Result<Step, Stop>> {
         match ready!(sender.poll_reply(cx, self.call, self.message))? {
-            Reply::Headers(response) if response.status() == ResponseStatus::Continue => {
-                self.apply(response)?
+            Some(Reply::Headers(response)) if response.status() == ResponseStatus::Continue => {
+                self.apply(response)?;
             }
-            _ => return Poll::Ready(Err(self.call.reject(Reason::ExtProcFailed))),
-        };
+            Some(_) => return Poll::Ready(Err(self.call.reject(Reason::ExtProcFailed))),
+            None => {}
+        }
         let body = DuplexBody::new(Rc::clone(self.shared), sender.clone());
         Poll::Ready(self.message.stream_body(Box::new(body)).map(|()| Step::Done))
     }
@@ -126,7 +127,9 @@ impl<M: HttpMessage> StepContext<'_, M> {
     fn apply(&mut self, response: CommonResponse) -> Result<ResponseStatus, Stop> {
         let status = response.status();
         let body = response.body_mutation.filter(|_| status == ResponseStatus::ContinueAndReplace);
-        let body = mutate_headers(&response.header_mutation.unwrap_or_default(), self.message)
+        let mut mutation = response.header_mutation.unwrap_or_default();
+        self.call.role().restrict(&mut mutation);
+        let body = mutate_headers(&mutation, self.message)
             .and_then(|()| replacement(body))
             .map_err(|InvalidMutation| self.call.reject(Reason::ExtProcFailed))?;
         if let Some(body) = body {

@@ -9,9 +9,10 @@ use portcullis_model::Reason;
 use super::call::{Direction, ProcessorCall, Reply, SharedCall};
 use super::chunk::{ChunkProcessing, send_data, send_trailers};
 use super::mutation::{InvalidMutation, mutate_headers};
+use super::outstanding::OutstandingBody;
 use crate::body::{BodyFilter, BodySource};
 use crate::filter::{BodyChunk, Stop};
-use crate::limits::DUPLEX_TIMEOUT;
+use crate::limits::MAX_DUPLEX_CHUNK_BYTES;
 
 /// Each chunk waits for the processor's reply, and the next is not read until then.
 pub(super) struct StreamedBody {
@@ -72,27 +73,60 @@ impl DuplexSender {
         DuplexSender { direction, has_sent_end: false, trailers: None }
     }
 
-    /// Sends what has arrived of the body, and waits for the next reply. It is an error if the call ends first,
-    /// because what was sent has not been kept.
+    /// Sends what has arrived of the body, and waits for the next reply. `None` if the call has ended and the body can
+    /// continue without it. It is an error if a part of the body is lost with the call.
     pub(super) fn poll_reply(
         &mut self,
         cx: &mut Context<'_>,
         call: &mut ProcessorCall,
         source: &mut dyn BodySource,
-    ) -> Poll<Result<Reply, Stop>> {
-        while !self.has_sent_end
-            && call.wants(self.direction)
-            && call.poll_ready(cx).is_ready()
-            && let Poll::Ready(chunk) = source.poll_chunk(cx)?
-        {
-            send_data(call, self.direction, &chunk);
-            if send_trailers(call, self.direction, &chunk) {
-                self.trailers = chunk.trailers;
-            }
-            self.has_sent_end = chunk.is_last;
+    ) -> Poll<Result<Option<Reply>, Stop>> {
+        let mut waits_for_source = false;
+        while !self.has_sent_end && call.wants(self.direction) && call.poll_ready(cx).is_ready() {
+            let Poll::Ready(chunk) = source.poll_chunk(cx)? else {
+                waits_for_source = true;
+                break;
+            };
+            self.send(call, chunk);
         }
-        let reply = ready!(call.poll_reply(cx, self.direction, self.has_sent_end.then_some(DUPLEX_TIMEOUT)))?;
-        Poll::Ready(reply.ok_or_else(|| call.reject(Reason::ExtProcFailed)))
+        let timeout = (!waits_for_source).then(|| call.duplex_timeout());
+        let reply = ready!(call.poll_reply(cx, self.direction, timeout))?;
+        if reply.is_none() && !call.outstanding(self.direction).is_some_and(|body| body.is_recoverable()) {
+            return Poll::Ready(Err(call.reject(Reason::ExtProcFailed)));
+        }
+        Poll::Ready(Ok(reply))
+    }
+
+    fn send(&mut self, call: &mut ProcessorCall, mut chunk: BodyChunk) {
+        if let Some(outstanding) = call.outstanding(self.direction) {
+            outstanding.on_sent(&chunk.data);
+        }
+        // An earlier filter may have buffered the whole body.
+        while chunk.data.len() > MAX_DUPLEX_CHUNK_BYTES {
+            call.send_body(self.direction, &chunk.data.split_to(MAX_DUPLEX_CHUNK_BYTES), false);
+        }
+        send_data(call, self.direction, &chunk);
+        if send_trailers(call, self.direction, &chunk) {
+            self.trailers = chunk.trailers;
+        }
+        self.has_sent_end = chunk.is_last;
+    }
+
+    /// The next chunk after the call has ended: of those that were not returned, and then of the source.
+    fn poll_unprocessed(
+        &mut self,
+        cx: &mut Context<'_>,
+        call: &mut ProcessorCall,
+        source: &mut dyn BodySource,
+    ) -> Poll<Result<BodyChunk, Stop>> {
+        let chunk = match call.outstanding(self.direction).and_then(OutstandingBody::recover) {
+            Some(data) => BodyChunk { data, ..BodyChunk::default() },
+            None if self.has_sent_end => {
+                BodyChunk { is_last: true, trailers: self.trailers.take(), ..BodyChunk::default() }
+            }
+            None => return source.poll_chunk(cx),
+        };
+        Poll::Ready(Ok(chunk))
     }
 }
 
@@ -109,7 +143,10 @@ impl BodyFilter for DuplexBody {
         source: &mut dyn BodySource,
     ) -> Poll<Result<BodyChunk, Stop>> {
         let call = &mut *self.call.borrow_mut();
-        let chunk = match ready!(self.sender.poll_reply(cx, call, source))? {
+        let Some(reply) = ready!(self.sender.poll_reply(cx, call, source))? else {
+            return self.sender.poll_unprocessed(cx, call, source);
+        };
+        let chunk = match reply {
             Reply::Body(response) => match response.body_mutation.and_then(|mutation| mutation.mutation) {
                 Some(Mutation::StreamedResponse(part)) => {
                     Ok(BodyChunk { data: part.body.into(), is_last: part.end_of_stream, trailers: None })
@@ -126,7 +163,14 @@ impl BodyFilter for DuplexBody {
             }
             Reply::Headers(_) => Err(InvalidMutation),
         };
-        Poll::Ready(chunk.map_err(|InvalidMutation| call.reject(Reason::ExtProcFailed)))
+        let chunk = chunk.map_err(|InvalidMutation| call.reject(Reason::ExtProcFailed))?;
+        if let Some(outstanding) = call.outstanding(self.sender.direction) {
+            outstanding.on_returned(chunk.data.len());
+        }
+        if chunk.is_last {
+            call.release_input();
+        }
+        Poll::Ready(Ok(chunk))
     }
 }
 

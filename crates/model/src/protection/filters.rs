@@ -54,6 +54,7 @@ impl Filter {
             | Filter::Cors(_)
             | Filter::Mirror(_)
             | Filter::Compression(_)
+            | Filter::GrpcJsonTranscoder(_)
             | Filter::ResponseOverride(_)
             | Filter::Fault(_)
             | Filter::Session(_)
@@ -63,6 +64,7 @@ impl Filter {
             | Filter::DynamicRewrite(_)
             | Filter::BodyLimit(_)
             | Filter::ProxyHeaders(_)
+            | Filter::EndpointPicker(_)
             | Filter::ErrorPages(_) => false,
         };
         self.kind().protection_category().filter(|_| is_enforced)

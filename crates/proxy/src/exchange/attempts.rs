@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
+use portcullis_filters::PickedEndpoints;
 use portcullis_http1::{Method, RequestHead, ResponseHead, Version};
 use portcullis_model::Retry;
 
@@ -37,6 +38,8 @@ pub(super) struct Attempts<'r> {
     pub(super) requirement: ProtocolRequirement,
     /// The number of retries so far.
     retries: u32,
+    /// How often they have moved on to the next priority.
+    failovers: u32,
     /// Counts towards [`MAX_RESENDS`].
     resends: u8,
     /// Whether to bypass the connection pool.
@@ -59,17 +62,19 @@ impl<'r> Attempts<'r> {
         ctx: &ConnectionContext<'_>,
         request: &RequestHead,
         (rule, backend, cluster): (&'r RoutePolicy, &'r Backend, &'r Arc<Cluster>),
+        picked: Option<&PickedEndpoints>,
         record: &Record,
     ) -> Result<Attempts<'r>, ProxyError> {
         let mut attempts = Attempts {
             rule,
             backend,
             cluster,
-            picker: new_picker(ctx, request, (backend, cluster), record)?,
+            picker: new_picker(ctx, request, (backend, cluster), picked, record)?,
             deadline: rule.request_timeout.map(|timeout| record.started + timeout),
             idempotent: request.method().is_idempotent(),
             requirement: requirement(request),
             retries: 0,
+            failovers: 0,
             resends: 0,
             bypass_pool: false,
             options: None,
@@ -285,15 +290,16 @@ impl<'r> Attempts<'r> {
             .as_ref()?
             .fallback
             .as_ref()
-            .filter(|_| (1..=self.retries).contains(&per_priority))?;
+            .filter(|_| per_priority > 0 && self.retries / per_priority > self.failovers)?;
         let backend = fallbacks.next(ctx.worker.index)?;
         let CompiledTarget::Cluster(cluster) = &backend.target else { return None };
         if self.backend.filters.chain().is_some() || backend.filters.chain().is_some() {
             return None;
         }
-        self.picker = new_picker(ctx, request, (backend, cluster), record).ok()?;
+        self.picker = new_picker(ctx, request, (backend, cluster), None, record).ok()?;
         (self.backend, self.cluster, self.requirement, self.options) =
             (backend, cluster, requirement(request), None);
+        self.failovers += 1;
         self.apply_options(ctx, request, record);
         Some(())
     }
@@ -303,10 +309,11 @@ fn new_picker(
     ctx: &ConnectionContext<'_>,
     request: &RequestHead,
     (backend, cluster): (&Backend, &Cluster),
+    picked: Option<&PickedEndpoints>,
     record: &Record,
 ) -> Result<EndpointPicker, ProxyError> {
     let has_fallback = backend.options.as_ref().is_some_and(|options| options.fallback.is_some());
-    let input = BalancerInput { source: &record.client, request: Some(request), has_fallback };
+    let input = BalancerInput { source: &record.client, request: Some(request), picked, has_fallback };
     let picker = ctx.worker.pools.new_picker(cluster, input);
     picker.inspect_err(|error| cluster.log_failure(None, error.reason, &ctx.worker.shared.options))
 }

@@ -36,6 +36,7 @@ fn is_own_error(reason: Reason) -> bool {
             | Reason::AuthDenied
             | Reason::DirectResponse
             | Reason::ExtProcResponse
+            | Reason::PickerResponse
             | Reason::LuaResponse
     )
 }

@@ -8,7 +8,7 @@ mod hooks;
 mod host;
 mod subrequest;
 
-use portcullis_filters::{ActiveFilters, DynamicMetadata, Stop};
+use portcullis_filters::{ActiveFilters, DynamicMetadata, PickedEndpoints, Stop};
 
 pub(super) use self::hooks::{HooksOutcome, RequestHooks};
 use super::Exchange;
@@ -23,6 +23,8 @@ pub(super) struct RequestFilters {
     metadata: Option<DynamicMetadata>,
     /// Only if a filter has taken a part of the request body, or changes it while it streams.
     pub(super) request_body: Option<Box<FilteredRequestBody>>,
+    /// The result of the backend's endpoint picker.
+    pub(super) picked: Option<Box<PickedEndpoints>>,
     /// The decision of a response hook or a body filter that ended the request.
     stop: Option<Stop>,
     /// The request is a CONNECT that the proxy responds to itself. Only the payload goes to the backend.
@@ -61,6 +63,7 @@ impl<D> Exchange<'_, D> {
         if let Some(Stop::Redirect(redirect)) = self.filters.stop.take() {
             self.filters.active.follow_redirect(redirect, &mut self.scratch.request);
             (self.filters.metadata, self.filters.request_body) = (None, None);
+            self.filters.picked = None;
             self.scratch.outgoing.reset();
             self.record.restart();
         }

@@ -67,8 +67,9 @@ impl<D: Downstream> Exchange<'_, D> {
             self.scratch.outgoing.start(&self.scratch.request)?;
         }
         self.record.set_cluster(cluster);
+        let picked = self.filters.picked.as_deref();
         let mut attempts =
-            Attempts::new(self.ctx, &self.scratch.request, (rule, backend, cluster), self.record)?;
+            Attempts::new(self.ctx, &self.scratch.request, (rule, backend, cluster), picked, self.record)?;
         loop {
             let outcome = self.attempt(&attempts).await;
             self.trace_end_of_attempt(&outcome);

@@ -63,7 +63,10 @@ pub(crate) async fn datagrams(
 ) -> Result<(DatagramSocket, u64), Reason> {
     let picker = worker
         .pools
-        .new_picker(cluster, BalancerInput { source: &record.client, request: None, has_fallback: false })
+        .new_picker(
+            cluster,
+            BalancerInput { source: &record.client, request: None, picked: None, has_fallback: false },
+        )
         .map_err(|error| error.reason)?;
     let endpoint = picker.endpoint().ok_or(Reason::NoEndpoint)?;
     start_attempt(&picker, endpoint, record);
@@ -87,7 +90,10 @@ pub(crate) async fn connect(
 ) -> Result<UpstreamStream, Reason> {
     let picker = worker
         .pools
-        .new_picker(cluster, BalancerInput { source: &record.client, request: None, has_fallback: false })
+        .new_picker(
+            cluster,
+            BalancerInput { source: &record.client, request: None, picked: None, has_fallback: false },
+        )
         .map_err(|error| error.reason);
     let mut picker = picker.inspect_err(|reason| record.log_failure(*reason, worker))?;
     let mut failed = Reason::NoEndpoint;

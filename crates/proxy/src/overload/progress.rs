@@ -29,6 +29,8 @@ pub(crate) enum Wait {
     RateLimit,
     /// An external processor.
     Processor,
+    /// An InferencePool's endpoint picker.
+    Picker,
     /// Anything else that a filter needs, such as keys, a delay or its turn.
     Filter,
     /// A connection to the endpoint.
@@ -48,6 +50,7 @@ impl Wait {
             Wait::Authorization => "authorization",
             Wait::RateLimit => "rate_limit",
             Wait::Processor => "processor",
+            Wait::Picker => "picker",
             Wait::Filter => "filter",
             Wait::Connection => "connection",
             Wait::Retry => "retry",

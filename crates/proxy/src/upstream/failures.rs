@@ -76,6 +76,9 @@ fn summary(reason: Reason) -> Option<&'static str> {
         Reason::AuthFailed => "timeout while waiting for the authorization service",
         Reason::ExtProcFailed => "the external processor returned an error or an invalid message",
         Reason::ExtProcTimeout => "timeout while waiting for the external processor",
+        Reason::PickerFailed => "the endpoint picker sent an invalid message",
+        Reason::PickerTimeout => "timeout while waiting for the endpoint picker",
+        Reason::PickerNoEndpoint => "the endpoint picker listed no usable endpoint of the pool",
         _ => return None,
     })
 }

@@ -6,6 +6,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use portcullis_filters::PickedEndpoints;
 use portcullis_http1::RequestHead;
 use portcullis_model::{HashCookie, HashKey};
 use portcullis_routing::decoded;
@@ -20,6 +21,8 @@ pub(crate) struct BalancerInput<'r> {
     pub(crate) source: &'r SocketAddr,
     /// The request, after filters. `None` at L4.
     pub(crate) request: Option<&'r RequestHead>,
+    /// The result of the backend's endpoint picker, if it has one.
+    pub(crate) picked: Option<&'r PickedEndpoints>,
     /// Whether the rule has fallback backends for this one.
     pub(crate) has_fallback: bool,
 }
@@ -120,7 +123,12 @@ mod tests {
 
     fn pick(source: IpAddr) -> Option<usize> {
         let addresses = ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80", "10.0.0.4:80"];
-        let input = BalancerInput { source: &SocketAddr::new(source, 1), request: None, has_fallback: false };
+        let input = BalancerInput {
+            source: &SocketAddr::new(source, 1),
+            request: None,
+            picked: None,
+            has_fallback: false,
+        };
         let key = RequestHash::new(&[HashKey::SourceAddress], input, &Random::default()).key?;
         super::pick(key, &addresses.map(|address| hash(0, address.as_bytes())), |_| true)
     }

@@ -56,7 +56,13 @@ impl EndpointPicker {
         let (mut request, traffic) = (PolicyRequest::new(Arc::clone(policy), clock), &*policy.traffic);
         if let Some(head) = input.request {
             request.admit(random)?;
-            request.overrides = named_endpoints(&traffic.endpoint_override, head, &cluster.targets.borrow());
+            let targets = cluster.targets.borrow();
+            if let Some(picked) = input.picked {
+                request.overrides = endpoint_ids(picked.addresses.iter().copied(), &targets);
+                request.is_exclusive = picked.is_exclusive;
+            } else if !traffic.is_picked {
+                request.overrides = named_endpoints(&traffic.endpoint_override, head, &targets);
+            }
         }
         let RequestHash { key, set_cookie } = match &traffic.load_balancer {
             LoadBalancer::ConsistentHash(config) => RequestHash::new(&config.keys, input, random),
@@ -68,7 +74,11 @@ impl EndpointPicker {
             policy.balancer.pick(&PickContext { policy: traffic, key, turn, has_fallback, random, clock });
         let mut picker =
             EndpointPicker::at(index.ok_or(Reason::NoEndpoint)?, cluster, clock, Some(Rc::new(request)));
-        picker.index = picker.next_override().unwrap_or(picker.index);
+        match picker.next_override() {
+            Some(index) => picker.index = index,
+            None if picker.is_exclusive() => return Err(Reason::PickerNoEndpoint),
+            None => {}
+        }
         Ok(picker)
     }
 
@@ -88,12 +98,21 @@ impl EndpointPicker {
         self.policy.as_ref()
     }
 
-    /// The first endpoint that the request names, is healthy, and has not been tried.
-    fn next_override(&self) -> Option<usize> {
+    fn is_exclusive(&self) -> bool {
+        self.policy.as_ref().is_some_and(|policy| policy.is_exclusive)
+    }
+
+    /// The endpoints that the request names and that are healthy, in order.
+    fn overrides(&self) -> impl Iterator<Item = usize> {
         let position = |id: &u64| self.targets.iter().position(|one| one.target.id == *id);
         let round_robin = RoundRobin { endpoints: &self.targets, clock: &self.clock };
-        let mut named = self.policy.as_ref()?.overrides.iter().filter_map(position);
-        named.find(|index| !self.was_tried(*index) && !round_robin.is_unavailable(*index, self.clock.now()))
+        let named = self.policy.iter().flat_map(|policy| &policy.overrides).filter_map(position);
+        named.filter(move |index| !round_robin.is_unavailable(*index, self.clock.now()))
+    }
+
+    /// The first of the [`overrides`](Self::overrides) that has not been tried.
+    fn next_override(&self) -> Option<usize> {
+        self.overrides().find(|index| !self.was_tried(*index))
     }
 
     /// Selects this endpoint, even if it takes no new requests.
@@ -129,16 +148,28 @@ impl EndpointPicker {
     /// are a last resort if the previous one was unreachable.
     pub(crate) fn next(&mut self, unreachable: bool) {
         self.tried.extend(self.endpoint().map(|endpoint| endpoint.target.id));
-        self.index = self.next_override().unwrap_or_else(|| self.pick_for_retry(unreachable));
+        self.index = self.pick_for_retry(unreachable);
     }
 
+    /// An exclusive list starts over when it is used up. If none of it is left, the index is that of no endpoint.
     fn pick_for_retry(&self, last_resort: bool) -> usize {
+        if self.is_exclusive() {
+            return self.overrides().min_by_key(|index| self.tries(*index)).unwrap_or(self.targets.len());
+        }
+        if let Some(index) = self.next_override() {
+            return index;
+        }
         let round_robin = RoundRobin { endpoints: &self.targets, clock: &self.clock };
         round_robin.pick_for_retry(self.index, |index| self.was_tried(index), last_resort)
     }
 
     fn was_tried(&self, index: usize) -> bool {
-        self.targets.get(index).is_some_and(|endpoint| self.tried.contains(&endpoint.target.id))
+        self.tries(index) > 0
+    }
+
+    fn tries(&self, index: usize) -> usize {
+        let Some(endpoint) = self.targets.get(index) else { return 0 };
+        self.tried.iter().filter(|id| **id == endpoint.target.id).count()
     }
 
     /// Switches to a new list of endpoints.
@@ -166,11 +197,16 @@ impl EndpointPicker {
     }
 }
 
-/// The IDs of the endpoints that these headers name. Addresses outside the cluster are ignored.
+/// The IDs of the endpoints that these headers name.
 fn named_endpoints(headers: &[HeaderName], request: &RequestHead, targets: &[Rc<LocalTarget>]) -> Vec<u64> {
     let lists = headers.iter().flat_map(|name| request.fields.get_all(name.as_str().as_bytes()));
     let items = lists.filter_map(|list| std::str::from_utf8(list).ok()).flat_map(|list| list.split(','));
     let addresses = items.take(MAX_OVERRIDES).filter_map(|item| item.trim().parse::<SocketAddr>().ok());
+    endpoint_ids(addresses, targets)
+}
+
+/// The IDs of the endpoints with these addresses. Those outside the cluster are ignored.
+fn endpoint_ids(addresses: impl Iterator<Item = SocketAddr>, targets: &[Rc<LocalTarget>]) -> Vec<u64> {
     let find = |address| targets.iter().find(|one| one.target.address == EndpointAddress::Socket(address));
     addresses.filter_map(find).map(|endpoint| endpoint.target.id).collect()
 }

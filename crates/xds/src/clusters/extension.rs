@@ -21,6 +21,9 @@ pub(crate) struct ClusterExtension {
     pub(crate) credentials: Vec<CredentialInjection>,
     /// If set, the cluster has no endpoints of its own.
     pub(crate) members: Option<ClusterMembers>,
+    /// Whether requests may go only to the endpoints that a picker lists.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_exclusive: bool,
 }
 
 /// The names of the clusters whose endpoints a cluster uses.

@@ -58,7 +58,7 @@ pub(super) fn options(
 fn protocol(used: &UsedCluster, tls: Option<&UpstreamTls>) -> UpstreamProtocolOptions {
     let policy = &used.cluster.policy;
     let is_http2 = used.cluster.key.protocol == UpstreamProtocol::Http2;
-    let http1 = used.http1.protocol_options();
+    let http1 = used.http1.overridden_by(policy.http1.unwrap_or_default()).protocol_options();
     let http2 = connection_options::http2(default_http2(is_http2), &policy.http2);
     // Envoy cannot omit ALPN. With a fixed protocol it offers that one alone.
     let negotiates_alpn = tls.is_some_and(|tls| match &tls.alpn {
@@ -130,6 +130,7 @@ fn upstream_filters(used: &UsedCluster, address_filter: Option<HttpFilter>) -> V
     let admission = used.cluster.policy.admission_control.as_ref().and_then(overload::admission_filter);
     let injectors = used.extension.iter().flat_map(|extension| extension.credential_injectors());
     let mut filters: Vec<HttpFilter> = address_filter.into_iter().chain(admission).chain(injectors).collect();
+    filters.extend(super::picked::upstream_filter(used));
     filters.extend((used.variant == ClusterVariant::TokenRequests).then(oidc::upstream_filter));
     if used.variant == ClusterVariant::Mirror {
         filters.extend(mirror::upstream_filters());

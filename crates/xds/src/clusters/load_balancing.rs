@@ -30,6 +30,7 @@ use portcullis_model::{
 };
 use prost::{Message, Name};
 
+use super::picked;
 use crate::values::{boolean, duration, extension, file};
 
 /// The balancer of a cluster of DNS names, whose addresses no readiness probe checks. Envoy's TCP proxy may retry the
@@ -44,12 +45,15 @@ pub(super) fn default_for_dns_names(cluster: &Cluster) -> LbPolicy {
 /// The load balancer that replaces a cluster's default `lb_policy`. `None` if the policy says nothing about balancing.
 /// If `has_weighted_groups`, it first selects a locality by weight.
 pub(super) fn policy(policy: &TrafficPolicy, has_weighted_groups: bool) -> Option<LoadBalancingPolicy> {
-    let TrafficPolicy { load_balancer, slow_start, zones, endpoint_override, .. } = policy;
+    let TrafficPolicy { load_balancer, slow_start, zones, endpoint_override, is_picked, .. } = policy;
     let is_default = *load_balancer == LoadBalancer::EngineDefault && slow_start.is_none();
-    if is_default && zones.is_none() && endpoint_override.is_empty() {
+    if is_default && zones.is_none() && endpoint_override.is_empty() && !is_picked {
         return None;
     }
     let algorithm = algorithm(policy, has_weighted_groups.then_some(LocalityWeightedLbConfig {}));
+    if *is_picked {
+        return Some(picked::preferring_list(algorithm));
+    }
     if endpoint_override.is_empty() {
         return Some(algorithm);
     }
@@ -97,7 +101,7 @@ fn algorithm(policy: &TrafficPolicy, weighted: Option<LocalityWeightedLbConfig>)
     }
 }
 
-fn named<M: Message + Name>(name: &str, config: &M) -> LoadBalancingPolicy {
+pub(super) fn named<M: Message + Name>(name: &str, config: &M) -> LoadBalancingPolicy {
     let config = extension(&format!("envoy.load_balancing_policies.{name}"), config);
     LoadBalancingPolicy {
         policies: vec![load_balancing_policy::Policy { typed_extension_config: Some(config) }],

@@ -18,7 +18,7 @@ use envoy_types::pb::envoy::extensions::filters::http::lua::v3::{Lua, LuaPerRout
 use envoy_types::pb::envoy::r#type::matcher::v3::ListStringMatcher;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::envoy::r#type::v3::HttpStatus;
-use portcullis_model::{BodySendMode, ExternalProcessor, ProcessingOptions, Rule};
+use portcullis_model::{BodySendMode, EndpointPicker, ExternalProcessor, ProcessingOptions, Rule};
 
 use super::Translate;
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig, is_route_final};
@@ -74,6 +74,14 @@ fn length_filter(index: usize, step: &str, hooks: &str, context: &RuleContext<'_
         any(&on),
         context,
     )
+}
+
+/// The filter of an endpoint picker. It follows authorization, so it may not change the path.
+pub(super) fn picker_filter(picker: &EndpointPicker, cluster_name: String) -> ExtProcFilter {
+    let fixed = regex(format!("{INTERNAL_PREFIX}.*|{HOP_BY_HOP}|content-length|:path"));
+    let rules = HeaderMutationRules { disallow_expression: Some(fixed), ..HeaderMutationRules::default() };
+    let processor = filter(&picker.processor(), cluster_name);
+    ExtProcFilter { mutation_rules: Some(rules), message_timeout: None, ..processor }
 }
 
 fn filter(processor: &ExternalProcessor, cluster_name: String) -> ExtProcFilter {

@@ -11,7 +11,7 @@ use envoy_types::pb::envoy::config::rbac::v3::{
 };
 use envoy_types::pb::envoy::extensions::filters::common::set_filter_state::v3::FilterStateValue;
 use envoy_types::pb::envoy::extensions::filters::http::composite::v3::{
-    Composite, ExecuteFilterAction, FilterChainConfiguration,
+    Composite, CompositePerRoute, ExecuteFilterAction, FilterChainConfiguration,
 };
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{HeaderMutation, Mutations};
 use envoy_types::pb::envoy::extensions::filters::http::rbac::v3::Rbac as RbacFilter;
@@ -23,6 +23,8 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::envoy::r#type::matcher::v3::{FilterStateMatcher, StringMatcher, filter_state_matcher};
 use envoy_types::pb::google::protobuf::Any;
+use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::OnMatch;
 
 use super::connection_auth::filter_state_value;
 use super::header_mutations::{list, remove, set};
@@ -35,8 +37,10 @@ use crate::values::{any, exact, matcher, regex};
 pub(crate) const ORIGINAL_UPGRADE_HEADER: &str = "x-portcullis-upgrade";
 
 /// The name of [`filter`]. The filters inside it read their per-route configuration under this name too.
-const NAME: &str = "portcullis.upgrade";
+pub(crate) const NAME: &str = "portcullis.upgrade";
 pub(crate) const WEBSOCKET: &str = "websocket";
+/// Only HTTP/1.1 has upgrades, and most HTTP/2 servers lack extended CONNECT.
+const DEFAULT_ALPN: &str = "http/1.1";
 /// The filter state with the client's HTTP version, which RBAC cannot match otherwise.
 const CLIENT_VERSION: &str = "portcullis.version";
 /// What access logs show in `%RESPONSE_CODE_DETAILS%`.
@@ -82,12 +86,7 @@ pub(super) fn early_mutations() -> [Action; 4] {
 
 /// The filter that prepares an upgrade for the backend. It has to follow all filters that authorize requests.
 pub(super) fn filter() -> HttpFilter {
-    // Only HTTP/1.1 has upgrades, and most HTTP/2 servers lack extended CONNECT.
-    let states = vec![alpn("http/1.1"), filter_state_value(CLIENT_VERSION, "envoy.string", "%PROTOCOL%")];
-    let filters = [set_filter_state(states), any(&deny_unsupported()), any(&backend_headers())];
-    let named = |config| TypedExtensionConfig { name: "step".to_owned(), typed_config: Some(config) };
-    let filter_chain = Some(FilterChainConfiguration { typed_config: filters.map(named).into() });
-    let run = action(any(&ExecuteFilterAction { filter_chain, ..ExecuteFilterAction::default() }));
+    let run = run_filters(upgrade_filters(DEFAULT_ALPN));
     let composite =
         Composite { matcher: Some(when_header("upgrade", WEBSOCKET, run)), ..Composite::default() };
     HttpFilter {
@@ -100,6 +99,36 @@ pub(super) fn filter() -> HttpFilter {
 /// The per-route configuration for a TLS backend that speaks only HTTP/2, to which upgrades must still offer `h2`.
 pub(crate) fn for_http2_backend() -> (String, Any) {
     (NAME.to_owned(), set_filter_state(vec![alpn("h2")]))
+}
+
+/// The configurations of filters that a backend adds to [`filter`].
+pub(crate) struct BackendFilters {
+    /// For every request.
+    pub(crate) first: Any,
+    /// It must be the last, because the composite filter skips whatever follows a filter that waits.
+    pub(crate) unless_upgrade: Any,
+}
+
+/// The per-route configuration for a backend with filters. `is_http2_only` is as for [`for_http2_backend`].
+pub(crate) fn with_backend_filters(filters: BackendFilters, is_http2_only: bool) -> (String, Any) {
+    let upgrade = upgrade_filters(if is_http2_only { "h2" } else { DEFAULT_ALPN });
+    let for_upgrades = run_filters([filters.first.clone()].into_iter().chain(upgrade));
+    let on_no_match = Some(run_filters([filters.first, filters.unless_upgrade]).into());
+    let matcher = Matcher { on_no_match, ..when_header("upgrade", WEBSOCKET, for_upgrades) };
+    (NAME.to_owned(), any(&CompositePerRoute { matcher: Some(matcher) }))
+}
+
+fn upgrade_filters(offered_protocol: &str) -> [Any; 3] {
+    let states =
+        vec![alpn(offered_protocol), filter_state_value(CLIENT_VERSION, "envoy.string", "%PROTOCOL%")];
+    [set_filter_state(states), any(&deny_unsupported()), any(&backend_headers())]
+}
+
+fn run_filters(filters: impl IntoIterator<Item = Any>) -> OnMatch {
+    let named = |config| TypedExtensionConfig { name: "step".to_owned(), typed_config: Some(config) };
+    let filter_chain =
+        Some(FilterChainConfiguration { typed_config: filters.into_iter().map(named).collect() });
+    action(any(&ExecuteFilterAction { filter_chain, ..ExecuteFilterAction::default() }))
 }
 
 /// Restores the client's protocol, and adds the key of a WebSocket.

@@ -1,7 +1,8 @@
 //! The weighted clusters that a rule's requests or connections go to.
 //!
-//! Without fallback backends, each backend is one destination. With them, each pair of a primary and a fallback backend is
-//! one: an aggregate cluster that moves to the fallback as that primary loses healthy endpoints.
+//! Without fallback backends, each backend is one destination. With them, each pair of a primary and a fallback backend of
+//! the first level is one: an aggregate cluster that moves to that fallback as the primary loses healthy endpoints, and then
+//! to the other fallbacks by priority.
 
 use portcullis_model::{ClusterKey, L4Route, Listener, Rule, Target, WeightedBackend};
 
@@ -40,7 +41,7 @@ pub(crate) fn for_connections<'r>(
                 [primary].into_iter().chain(fallbacks.iter().filter_map(|fallback| fallback.cluster()));
             ClusterMembers::ByHealth(keys.map(|key| upstreams.use_cluster(key, listener)).collect())
         });
-        let extension = ClusterExtension { credentials: Vec::new(), members };
+        let extension = ClusterExtension { members, ..ClusterExtension::default() };
         upstreams.use_extended_cluster(primary, listener, ClusterVariant::Plain, extension)
     })
 }
@@ -50,12 +51,10 @@ fn destinations<'r>(
     backends: &'r [WeightedBackend],
     cluster: impl Fn(&WeightedBackend, &[&WeightedBackend]) -> String,
 ) -> Vec<Destination<'r>> {
-    let weighted = backends.iter().filter(|backend| backend.weight > 0);
-    let (mut fallbacks, mut primaries): (Vec<_>, Vec<_>) = weighted.partition(|backend| backend.is_fallback);
-    if primaries.is_empty() {
-        primaries = std::mem::take(&mut fallbacks);
-    }
-    fallbacks.retain(|backend| backend.cluster().is_some());
+    let mut levels = WeightedBackend::levels(backends).into_iter();
+    let primaries: Vec<_> = levels.next().into_iter().flatten().map(|(_, backend)| backend).collect();
+    let usable = levels.flatten().map(|(_, backend)| backend).filter(|backend| backend.cluster().is_some());
+    let mut fallbacks: Vec<_> = usable.collect();
     if fallbacks.is_empty() {
         let alone = |backend: &'r WeightedBackend| Destination {
             backend,
@@ -65,6 +64,8 @@ fn destinations<'r>(
         return primaries.into_iter().map(alone).collect();
     }
     let sum = |backends: &[&WeightedBackend]| backends.iter().map(|one| u128::from(one.weight)).sum::<u128>();
+    let first_priority = fallbacks.first().map(|first| first.priority());
+    let later = fallbacks.split_off(fallbacks.partition_point(|one| Some(one.priority()) == first_priority));
     let total = sum(&primaries) * sum(&fallbacks);
     let mut destinations = Vec::new();
     for backend in primaries {
@@ -73,7 +74,8 @@ fn destinations<'r>(
             let share =
                 u128::from(backend.weight) * u128::from(fallbacks.first().map_or(0, |first| first.weight));
             let weight = u32::try_from(share * TOTAL_WEIGHT / total.max(1)).unwrap_or_default().max(1);
-            destinations.push(Destination { backend, weight, cluster: cluster(backend, &fallbacks) });
+            let in_order = [fallbacks.as_slice(), &later].concat();
+            destinations.push(Destination { backend, weight, cluster: cluster(backend, &in_order) });
             fallbacks.rotate_left(1);
         }
     }
@@ -97,34 +99,37 @@ fn cluster(
     if fallbacks.iter().any(|fallback| credential::for_cluster(rule, fallback, context) != credentials) {
         return names::MISSING_CLUSTER.to_owned();
     }
-    let fallbacks: Vec<&ClusterKey> = fallbacks.iter().filter_map(|fallback| fallback.cluster()).collect();
-    let members = (!fallbacks.is_empty()).then(|| members(rule, key, &fallbacks, context));
-    context.backend_cluster(key, rule, ClusterExtension { credentials, members })
+    let members = (!fallbacks.is_empty()).then(|| members(rule, key, fallbacks, context));
+    context.backend_cluster(
+        key,
+        rule,
+        ClusterExtension { credentials, members, ..ClusterExtension::default() },
+    )
 }
 
 /// The members of the cluster that combines a primary with its fallbacks.
 fn members(
     rule: &Rule,
     primary: &ClusterKey,
-    fallbacks: &[&ClusterKey],
+    fallbacks: &[&WeightedBackend],
     context: &RuleContext<'_>,
 ) -> ClusterMembers {
     let member = |key: &&ClusterKey| context.backend_cluster(key, rule, ClusterExtension::default());
     let by_health = |keys: &[&ClusterKey]| ClusterMembers::ByHealth(keys.iter().map(member).collect());
-    let preferring_primary = [&[primary], fallbacks].concat();
+    let in_order: Vec<_> =
+        [primary].into_iter().chain(fallbacks.iter().filter_map(|it| it.cluster())).collect();
     let Some(retry) = rule.retry.as_ref().filter(|retry| retry.options.attempts_per_priority > 0) else {
-        return by_health(&preferring_primary);
+        return by_health(&in_order);
     };
-    // An aggregate cluster ignores Envoy's retry priority plugin, so the attempts alternate between two of them.
-    let aggregate = |keys: &[&ClusterKey]| {
-        let extension = ClusterExtension { credentials: Vec::new(), members: Some(by_health(keys)) };
+    let levels = fallbacks.chunk_by(|one, next| one.priority() == next.priority());
+    let level_sizes: Vec<usize> = [1].into_iter().chain(levels.map(<[_]>::len)).collect();
+    // An aggregate cluster ignores Envoy's retry priority plugin, so each attempt has one that begins with its level.
+    let for_attempt = |attempt: u32| {
+        let level = (attempt / retry.options.attempts_per_priority) as usize % level_sizes.len();
+        let mut keys = in_order.clone();
+        keys.rotate_left(level_sizes.iter().take(level).sum::<usize>().min(in_order.len()));
+        let extension = ClusterExtension { members: Some(by_health(&keys)), ..ClusterExtension::default() };
         context.backend_cluster(primary, rule, extension)
     };
-    let (first, second) = (aggregate(&preferring_primary), aggregate(&[fallbacks, &[primary]].concat()));
-    let for_attempt = |attempt: u32| {
-        if (attempt / retry.options.attempts_per_priority).is_multiple_of(2) { &first } else { &second }
-    };
-    ClusterMembers::ByAttempt(
-        (0..=retry.attempts).take(MAX_FAILOVER_ATTEMPTS).map(for_attempt).cloned().collect(),
-    )
+    ClusterMembers::ByAttempt((0..=retry.attempts).take(MAX_FAILOVER_ATTEMPTS).map(for_attempt).collect())
 }

@@ -21,8 +21,8 @@ use super::ranked::RankedMatch;
 use super::{RuleContext, retry, split, timeouts, tracing, tunnels};
 use crate::filters::dynamic_rewrite::check as rewrite_check;
 use crate::filters::{
-    self, HeaderSettings, RouterSettings, body_limits, chain, credential, custom_response, proxying,
-    redirect, session,
+    self, HeaderSettings, RouterSettings, body_limits, chain, credential, custom_response, endpoint_picker,
+    proxying, redirect, session,
 };
 use crate::listeners::upgrades;
 use crate::values::{duration, exact, number};
@@ -177,11 +177,17 @@ fn single_backend_route(
     action.cluster_specifier = Some(ClusterSpecifier::Cluster(destination.cluster.clone()));
     action.host_rewrite_specifier =
         action.host_rewrite_specifier.or(host.map(HostRewriteSpecifier::HostRewriteLiteral));
+    let mut request_headers_to_add = request.to_add();
+    if endpoint_picker::picker_of(backend).is_some() {
+        request_headers_to_add.push(endpoint_picker::list_header());
+        action.idle_timeout =
+            timeouts::idle_with_picker(rule, &ranked.matched.path, context.listener).map(duration);
+    }
     base.typed_per_filter_config.extend(backend_configs(backend, ranked, context));
     base.typed_per_filter_config.extend(rewrite_check::route_configs(rule, backend));
     Route {
         action: Some(Action::Route(action)),
-        request_headers_to_add: request.to_add(),
+        request_headers_to_add,
         request_headers_to_remove: request.to_remove(),
         response_headers_to_add: response.to_add(),
         response_headers_to_remove: response.to_remove(),
@@ -257,15 +263,19 @@ fn backend_configs(
     upgrade_config(backend, ranked, context).into_iter().chain(session)
 }
 
-/// The per-route configuration that upgrades to this backend need, if any.
+/// The per-route configuration of the filter for upgrades, which also runs an endpoint picker. Most backends need none.
 fn upgrade_config(
     backend: &WeightedBackend,
     ranked: &RankedMatch<'_>,
     context: &RuleContext<'_>,
 ) -> Option<(String, Any)> {
     let is_grpc = matches!(ranked.matched.path, PathMatch::Call(_));
-    let key = backend.cluster().filter(|key| !is_grpc && key.protocol == UpstreamProtocol::Http2)?;
-    context.uses_tls(key).then(upgrades::for_http2_backend)
+    let key = backend.cluster()?;
+    let is_http2_only = !is_grpc && key.protocol == UpstreamProtocol::Http2 && context.uses_tls(key);
+    let Some(picker) = endpoint_picker::picker_of(backend) else {
+        return is_http2_only.then(upgrades::for_http2_backend);
+    };
+    Some(upgrades::with_backend_filters(endpoint_picker::backend_filters(picker, context), is_http2_only))
 }
 
 /// A header to set, whose value may contain Envoy's command operators.

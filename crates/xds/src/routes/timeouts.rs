@@ -36,6 +36,13 @@ pub(super) fn idle(rule: &Rule, path: &PathMatch, listener: &Listener) -> Option
     (longest >= STREAM_IDLE_TIMEOUT).then(|| longest.saturating_add(Duration::from_secs(60)))
 }
 
+/// Like [`idle`], for a backend with an endpoint picker. The [`response`] timeout starts only when that has replied.
+pub(super) fn idle_with_picker(rule: &Rule, path: &PathMatch, listener: &Listener) -> Option<Duration> {
+    let idle = idle(rule, path, listener);
+    let limits = idle.into_iter().chain(rule.timeouts.request);
+    limits.filter(|limit| !limit.is_zero()).min().or(idle)
+}
+
 /// How long all attempts of an Ingress's request may wait for a response. A retry does not restart the stream's idle timeout,
 /// which so must outlast them. `None` if timeouts are not retried.
 fn idle_attempts(rule: &Rule) -> Option<Duration> {

@@ -33,6 +33,7 @@ mod grpc;
 mod host_owners;
 mod http3_client;
 mod incidents;
+mod inference_pool;
 mod ingress;
 mod init;
 mod io_retries;

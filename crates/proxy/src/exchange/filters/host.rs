@@ -11,11 +11,11 @@ use bytes::Bytes;
 use portcullis_filters::budget::{CpuShare, FilterBudgets};
 use portcullis_filters::{
     BodyChunk, BodyFilter, ConnectionIdentities, ConnectionInfo, DeferredSubrequest, DynamicMetadata,
-    FilterOutcomes, Host, PresentedCertificate, ServiceId, Stop, StreamingCall, Subrequest, SubrequestSender,
-    Subresponse, TrustedHeaders,
+    FilterOutcomes, Host, PickedEndpoints, PresentedCertificate, ServiceId, Stop, StreamingCall, Subrequest,
+    SubrequestSender, Subresponse, TrustedHeaders,
 };
 use portcullis_http1::RequestHead;
-use portcullis_model::{FilterKind, Origin};
+use portcullis_model::{Filter, FilterKind, Origin, Rule};
 
 use super::{RequestHooks, body, subrequest};
 use crate::budget::Reservation;
@@ -23,7 +23,7 @@ use crate::error::ProxyError;
 use crate::exchange::reroute::rematch;
 use crate::exchange::route::RouteMatch;
 use crate::exchange::streaming_call::CallHandle;
-use crate::exchange::{Downstream, Exchange, RequestError, until_disconnected};
+use crate::exchange::{Downstream, Exchange, RequestError, endpoint_picker, until_disconnected};
 use crate::overload::{Activity, Wait};
 use crate::reason::Reason;
 use crate::shared::Phase;
@@ -32,6 +32,15 @@ use crate::tls::{ClientAuth, server_certificate};
 
 /// The bytes of a body that a filter may buffer, unless `connection.bufferLimit` is set. It is Envoy's default.
 const DEFAULT_BUFFER_LIMIT: usize = 1 << 20;
+
+/// The `limit` of a rule's `requestBuffer` in either mode, in bytes.
+fn request_buffer_limit(rule: &Rule) -> Option<u32> {
+    let of_filter = rule.filters.iter().find_map(|filter| match filter {
+        Filter::RequestBuffer(buffer) => Some(buffer.limit),
+        _ => None,
+    });
+    of_filter.or(rule.options.as_ref()?.body_buffer_bytes)
+}
 
 pub(super) enum RouteState<'a> {
     Unchanged,
@@ -201,8 +210,10 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     fn buffer_limit(&self) -> usize {
+        let of_rule = self.hooks.matched.and_then(|it| request_buffer_limit(it.entry.rule()));
         let configured = self.exchange.ctx.served.and_then(|served| served.clients.socket.buffer_bytes);
-        configured.map_or(DEFAULT_BUFFER_LIMIT, |bytes| bytes as usize)
+        let of_listener = configured.map_or(DEFAULT_BUFFER_LIMIT, |bytes| bytes as usize);
+        of_listener.max(of_rule.unwrap_or(0) as usize)
     }
 
     fn reservation(&self) -> Box<dyn portcullis_filters::Reservation> {
@@ -218,12 +229,22 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
-        self.note(Activity::Waiting(Wait::Processor)); // other filters use `wait_for` or `send`
+        // Other filters use `wait_for` or `send`.
+        let wait = if self.hooks.bound.chain.is_endpoint_picker() { Wait::Picker } else { Wait::Processor };
+        self.note(Activity::Waiting(wait));
         self.exchange.down.poll_disconnected(cx).map(|error| self.client_failed(error))
     }
 
     fn streaming_call(&self, service: ServiceId, head: RequestHead) -> Box<dyn StreamingCall> {
         Box::new(CallHandle::new(self.exchange.ctx.worker, self.hooks.bound.service(service), head))
+    }
+
+    fn picker_timeout(&self) -> Option<Duration> {
+        endpoint_picker::idle_limit(self.exchange.ctx, self.hooks.matched.as_ref()?)
+    }
+
+    fn set_picked_endpoints(&mut self, picked: PickedEndpoints) {
+        self.exchange.filters.picked = Some(Box::new(picked));
     }
 
     async fn send(&mut self, subrequest: Subrequest) -> Result<Subresponse, Stop> {

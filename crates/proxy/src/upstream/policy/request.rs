@@ -31,6 +31,8 @@ pub(crate) struct PolicyRequest {
     pub(in crate::upstream) set_cookie: Option<String>,
     /// The IDs of the endpoints that the request names, in order.
     pub(in crate::upstream) overrides: Vec<u64>,
+    /// Whether it may go to no others.
+    pub(in crate::upstream) is_exclusive: bool,
 }
 
 /// Why a retry is not allowed.
@@ -57,6 +59,7 @@ impl PolicyRequest {
             is_success: Cell::new(None),
             set_cookie: None,
             overrides: Vec::new(),
+            is_exclusive: false,
         }
     }
 

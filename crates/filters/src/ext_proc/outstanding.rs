@@ -1,0 +1,83 @@
+//! The part of a full-duplex body that a picker has been sent and has not returned. It decides whether the body can
+//! continue, whole, after the call has ended.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use crate::host::Reservation;
+use crate::limits::MAX_PICKER_COPY_BYTES;
+
+/// What a chunk of the copy costs besides its data, in bytes.
+const CHUNK_OVERHEAD: usize = 64;
+
+pub(super) struct OutstandingBody {
+    sent_bytes: usize,
+    returned_bytes: usize,
+    /// All that was sent. It ends with the first returned byte, because a picker may rewrite the body.
+    copy: Option<BodyCopy>,
+}
+
+struct BodyCopy {
+    chunks: VecDeque<Bytes>,
+    reservation: Box<dyn Reservation>,
+}
+
+impl OutstandingBody {
+    /// It keeps a copy only if it has a reservation for that.
+    pub(super) fn new(reservation: Option<Box<dyn Reservation>>) -> OutstandingBody {
+        let copy = reservation.map(|reservation| BodyCopy { chunks: VecDeque::new(), reservation });
+        OutstandingBody { sent_bytes: 0, returned_bytes: 0, copy }
+    }
+
+    pub(super) fn on_sent(&mut self, data: &Bytes) {
+        self.sent_bytes = self.sent_bytes.saturating_add(data.len());
+        let Some(copy) = &mut self.copy else { return };
+        if self.sent_bytes <= MAX_PICKER_COPY_BYTES && copy.reservation.grow(data.len() + CHUNK_OVERHEAD) {
+            copy.chunks.push_back(data.clone());
+        } else {
+            self.copy = None;
+        }
+    }
+
+    pub(super) fn on_returned(&mut self, bytes: usize) {
+        self.returned_bytes = self.returned_bytes.saturating_add(bytes);
+        if bytes > 0 {
+            self.copy = None;
+        }
+    }
+
+    /// Whether nothing is lost without the picker.
+    pub(super) fn is_recoverable(&self) -> bool {
+        self.copy.is_some() || self.sent_bytes == self.returned_bytes
+    }
+
+    /// Takes the next chunk that the picker has not returned.
+    pub(super) fn recover(&mut self) -> Option<Bytes> {
+        self.copy.as_mut()?.chunks.pop_front()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::budget::{self, Budget};
+
+    /// The outcome after sending `abc` and `de`, with this budget for the copy.
+    fn recovered(budget: usize, returned: usize) -> Option<Vec<u8>> {
+        let mut body = OutstandingBody::new(Some(Box::new(budget::Reservation::new(&Budget::new(budget)))));
+        body.on_sent(&Bytes::from("abc"));
+        body.on_sent(&Bytes::from("de"));
+        body.on_returned(returned);
+        body.is_recoverable().then(|| std::iter::from_fn(|| body.recover()).flatten().collect())
+    }
+
+    #[test]
+    fn a_body_continues_only_if_none_of_it_is_lost() {
+        assert_eq!(recovered(1000, 0), Some(b"abcde".to_vec()));
+        assert_eq!(recovered(1000, 5), Some(Vec::new()));
+        assert_eq!(recovered(1000, 3), None);
+        assert_eq!(recovered(1000, 6), None);
+        assert_eq!(recovered(CHUNK_OVERHEAD + 3, 0), None);
+    }
+}

@@ -1,0 +1,129 @@
+//! The endpoint picker of an InferencePool: a full-duplex processor that lists the endpoints for each request.
+//!
+//! Source: the Inference Extension's Endpoint Picker Protocol, v1.0.0.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use portcullis_model::{EndpointPicker, ExternalProcessor, FormatString, HeaderValue};
+
+use super::call::ProcessorCall;
+use super::role::Role;
+use super::{PendingResponse, process_request};
+use crate::DynamicMetadata;
+use crate::chain::CompileError;
+use crate::context::{CompileContext, Services};
+use crate::filter::{HttpFilter, Next, Response, ResponseHooks, Stop};
+use crate::header_edits::HeaderEdits;
+use crate::host::{Host, PickedEndpoints, ServiceId};
+
+const NAMESPACE: &str = EndpointPicker::METADATA_NAMESPACE;
+
+#[derive(Debug)]
+pub(crate) struct EndpointPickerFilter {
+    config: Arc<ExternalProcessor>,
+    service: ServiceId,
+    /// Expands to the endpoint of the last attempt.
+    served: Option<Arc<FormatString>>,
+}
+
+/// The state of a request whose response the picker is to see.
+pub(crate) struct PickedRequest {
+    response: PendingResponse,
+    metadata: DynamicMetadata,
+    /// `None` once the endpoint has been reported.
+    served: Option<Arc<FormatString>>,
+}
+
+impl EndpointPickerFilter {
+    pub(crate) fn new(picker: &EndpointPicker, services: &mut Services) -> EndpointPickerFilter {
+        EndpointPickerFilter {
+            config: Arc::new(picker.processor()),
+            service: services.add(&picker.cluster),
+            served: FormatString::new("%UPSTREAM_HOST%").ok().map(Arc::new),
+        }
+    }
+}
+
+impl HttpFilter for EndpointPickerFilter {
+    type Config = EndpointPicker;
+    type State = PickedRequest;
+
+    fn compile(config: &EndpointPicker, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(EndpointPickerFilter::new(config, &mut context.services))
+    }
+
+    async fn on_request_head(
+        &self,
+        host: &mut impl Host,
+        _: &mut HeaderEdits,
+    ) -> Result<Next<PickedRequest>, Stop> {
+        // Whatever names an endpoint afterwards is the picker's.
+        host.request().fields.remove(EndpointPicker::DESTINATION.as_bytes());
+        let metadata = host.metadata();
+        metadata.remove(NAMESPACE);
+
+        let call = ProcessorCall::open(&self.config, self.service, Role::Picker, host.cpu_share(), host)?;
+        process_request(&call, host).await?;
+        let addresses = destinations(host, &metadata);
+        host.set_picked_endpoints(PickedEndpoints { addresses, is_exclusive: !self.config.fail_open });
+
+        let Some(response) = PendingResponse::new(call, None, host) else { return Ok(Next::Continue) };
+        Ok(Next::ContinueWith(PickedRequest { response, metadata, served: self.served.clone() }))
+    }
+}
+
+/// The list in the picker's metadata, or else in the header that it has set. The endpoint receives it in that header.
+fn destinations(host: &mut impl Host, metadata: &DynamicMetadata) -> Vec<SocketAddr> {
+    let (fields, name) = (&mut host.request().fields, EndpointPicker::DESTINATION);
+    let written = metadata.read_entry(NAMESPACE, name, |list| HeaderValue::new(list.as_str()?.as_bytes()));
+    if let Some(list) = written.flatten().filter(|list| !list.as_bytes().is_empty()) {
+        fields.set(name.as_bytes(), list.as_bytes());
+    }
+    let list = fields.get_all(name.as_bytes()).next().and_then(|list| str::from_utf8(list).ok());
+    list.map(parse_list).unwrap_or_default()
+}
+
+/// The valid entries of `IP:port[,IP:port]`.
+fn parse_list(list: &str) -> Vec<SocketAddr> {
+    let entries = list.split(',').take(EndpointPicker::MAX_DESTINATIONS);
+    entries.filter_map(|entry| entry.trim().parse().ok()).collect()
+}
+
+impl ResponseHooks for PickedRequest {
+    fn poll_response_head(
+        &mut self,
+        cx: &mut Context<'_>,
+        response: &mut Response<'_>,
+    ) -> Poll<Result<(), Stop>> {
+        if let Some(served) = self.served.take() {
+            let endpoint = response.context.formatter.expand(&served, None, "");
+            if !endpoint.is_empty() {
+                self.metadata.set(NAMESPACE, EndpointPicker::SERVED, endpoint.into());
+            }
+            // Tokens that arrive together share a message.
+            *response.wants_batches = response.has_body();
+        }
+        self.response.poll_response_head(cx, response)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_keeps_its_order_and_loses_invalid_entries() {
+        for (list, expected) in [
+            ("10.0.0.2:80, 10.0.0.1:81", "10.0.0.2:80 10.0.0.1:81"),
+            ("[fd00:0::1]:80,10.0.0.1:80", "[fd00::1]:80 10.0.0.1:80"),
+            ("10.0.0.1,fd00::1:80,pod:80,,10.0.0.2:80", "10.0.0.2:80"),
+            (",,,,,,,10.0.0.8:80,10.0.0.9:80", "10.0.0.8:80"),
+            ("", ""),
+        ] {
+            let parsed: Vec<String> = parse_list(list).iter().map(ToString::to_string).collect();
+            assert_eq!(parsed.join(" "), expected, "{list}");
+        }
+    }
+}

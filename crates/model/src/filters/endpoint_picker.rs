@@ -1,0 +1,61 @@
+//! The endpoint picker of an InferencePool.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{BodySendMode, ClusterKey, ExternalProcessor, Origin, ProcessingOptions};
+
+/// An external processor that names the endpoints for each request to a pool.
+///
+/// It is only ever the last filter of a backend, so it follows the weighted choice and all of the rule's protections. That
+/// backend's cluster [`is_picked`](crate::TrafficPolicy::is_picked).
+///
+/// Source: `InferencePool.spec.endpointPickerRef`, and the Inference Extension's Endpoint Picker Protocol.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EndpointPicker {
+    /// The picker's Service.
+    pub origin: Origin,
+    /// Its cluster, which speaks HTTP/2.
+    pub cluster: ClusterKey,
+    /// The `:authority` of its calls.
+    pub authority: Arc<str>,
+    /// Whether a request goes to any endpoint of the pool when the picker fails.
+    pub fail_open: bool,
+}
+
+impl EndpointPicker {
+    /// The namespace of dynamic metadata that the picker reads and writes.
+    pub const METADATA_NAMESPACE: &str = "envoy.lb";
+    /// The request header, and the metadata key, in which the picker lists endpoints as `IP:port[,IP:port]`.
+    pub const DESTINATION: &str = "x-gateway-destination-endpoint";
+    /// The metadata key that tells the picker which endpoint has responded.
+    pub const SERVED: &str = "x-gateway-destination-endpoint-served";
+    /// The most entries of the picker's list that count.
+    pub const MAX_DESTINATIONS: usize = 8;
+    /// The status of a request whose picker fails, or lists no usable endpoint.
+    pub const STATUS_ON_ERROR: u16 = 503;
+
+    /// The processor that the protocol calls for: it is sent everything, in full duplex.
+    #[must_use]
+    pub fn processor(&self) -> ExternalProcessor {
+        let everything =
+            ProcessingOptions { body: Some(BodySendMode::FullDuplexStreamed), attributes: Vec::new() };
+        ExternalProcessor {
+            origin: self.origin.clone(),
+            cluster: self.cluster.clone(),
+            authority: Arc::clone(&self.authority),
+            request: Some(everything.clone()),
+            response: Some(everything),
+            allow_mode_override: false,
+            message_timeout: Duration::ZERO, // it does not apply in full duplex
+            fail_open: self.fail_open,
+            status_on_error: EndpointPicker::STATUS_ON_ERROR,
+            shadow_mode: false,
+            accessible_namespaces: vec![EndpointPicker::METADATA_NAMESPACE.into()],
+            writable_namespaces: vec![EndpointPicker::METADATA_NAMESPACE.into()],
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! The clusters of an InferencePool: the pool, whose endpoints a picker lists, and the picker's own.
+
+use std::time::Duration;
+
+use envoy_types::pb::envoy::config::cluster::v3::cluster::CommonLbConfig;
+use envoy_types::pb::envoy::config::cluster::v3::{Cluster as EnvoyCluster, LoadBalancingPolicy};
+use envoy_types::pb::envoy::config::core::v3::HealthCheck;
+use envoy_types::pb::envoy::config::core::v3::health_check::{HealthChecker, TcpHealthCheck};
+use envoy_types::pb::envoy::extensions::filters::http::lua::v3::Lua;
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
+use envoy_types::pb::envoy::extensions::load_balancing_policies::override_host::v3::OverrideHost;
+use envoy_types::pb::envoy::extensions::load_balancing_policies::override_host::v3::override_host::OverrideHostSource;
+use envoy_types::pb::envoy::extensions::load_balancing_policies::random::v3::Random;
+use envoy_types::pb::envoy::extensions::load_balancing_policies::subset::v3::Subset;
+use envoy_types::pb::envoy::extensions::load_balancing_policies::subset::v3::subset::{
+    LbSubsetFallbackPolicy, LbSubsetSelector,
+};
+use envoy_types::pb::envoy::r#type::metadata::v3::MetadataKey;
+use envoy_types::pb::envoy::r#type::metadata::v3::metadata_key::{PathSegment, path_segment::Segment};
+use portcullis_model::EndpointPicker;
+
+use super::load_balancing::named;
+use crate::listeners::upgrades;
+use crate::routes::UsedCluster;
+use crate::values::{duration, http_filter, number, percent, text};
+
+const LOST_BODY: &str = include_str!("picked/lost_body.lua");
+
+/// How often retries can go through a list that they must not leave. The default policy has at most as many attempts.
+const LIST_ROUNDS: usize = 11;
+
+/// The interval of the checks of a picker that may fail open.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The picker's list first, and then the endpoints that `fallback` selects.
+pub(super) fn preferring_list(fallback: LoadBalancingPolicy) -> LoadBalancingPolicy {
+    override_host(1, fallback)
+}
+
+/// Only the picker's list. Envoy uses each entry once, so the list is repeated.
+pub(super) fn only_list() -> LoadBalancingPolicy {
+    // Envoy requires a fallback. This one selects nothing, because no endpoint has that label.
+    let selector =
+        LbSubsetSelector { keys: vec!["portcullis.none".to_owned()], ..LbSubsetSelector::default() };
+    let nothing = Subset {
+        fallback_policy: LbSubsetFallbackPolicy::NoFallback.into(),
+        subset_selectors: vec![selector],
+        subset_lb_policy: Some(named("random", &Random::default())),
+        ..Subset::default()
+    };
+    override_host(LIST_ROUNDS, named("subset", &nothing))
+}
+
+fn override_host(rounds: usize, fallback: LoadBalancingPolicy) -> LoadBalancingPolicy {
+    let list = OverrideHostSource { header: EndpointPicker::DESTINATION.to_owned(), metadata: None };
+    let config = OverrideHost {
+        override_host_sources: vec![list; rounds],
+        selected_host_key: Some(served_key()),
+        fallback_policy: Some(fallback),
+    };
+    named("override_host", &config)
+}
+
+fn served_key() -> MetadataKey {
+    let path = vec![PathSegment { segment: Some(Segment::Key(EndpointPicker::SERVED.to_owned())) }];
+    MetadataKey { key: EndpointPicker::METADATA_NAMESPACE.to_owned(), path }
+}
+
+/// Whether requests may go only to the endpoints that a picker lists.
+pub(super) fn is_exclusive(used: &UsedCluster) -> bool {
+    used.extension.as_ref().is_some_and(|extension| extension.is_exclusive)
+}
+
+/// The upstream filter of a pool that is also sent requests without a list. It rejects those that have lost their body.
+pub(super) fn upstream_filter(used: &UsedCluster) -> Option<HttpFilter> {
+    if !used.cluster.policy.is_picked || is_exclusive(used) {
+        return None;
+    }
+    let source = text(format!("local PICKER_FILTER = {:?}\n{LOST_BODY}", upgrades::NAME));
+    Some(http_filter("envoy.filters.http.lua", &Lua { default_source_code: Some(source), ..Lua::default() }))
+}
+
+/// Makes calls to an unreachable picker fail at once. Envoy fails open only until the body has arrived, and that is
+/// sooner than a connection fails.
+pub(super) fn check_picker(cluster: &mut EnvoyCluster) {
+    if cluster.health_checks.is_empty() {
+        cluster.health_checks.push(HealthCheck {
+            timeout: Some(duration(CHECK_TIMEOUT)),
+            interval: Some(duration(CHECK_INTERVAL)),
+            no_traffic_interval: Some(duration(CHECK_INTERVAL)),
+            healthy_threshold: Some(number(1)),
+            unhealthy_threshold: Some(number(1)),
+            health_checker: Some(HealthChecker::TcpHealthCheck(TcpHealthCheck::default())),
+            ..HealthCheck::default()
+        });
+        cluster.ignore_health_on_host_removal = true;
+    }
+    let never_panics =
+        CommonLbConfig { healthy_panic_threshold: Some(percent(0)), ..CommonLbConfig::default() };
+    cluster.common_lb_config = Some(never_panics);
+}

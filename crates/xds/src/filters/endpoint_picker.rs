@@ -1,0 +1,58 @@
+//! The endpoint picker of an InferencePool, as Envoy's `ext_proc` filter.
+//!
+//! It is not in the rule's chain, where it would be sent the responses to requests that an earlier filter has denied. The
+//! backend's route has the composite filter of `listeners/upgrades.rs` create it, which happens only when a request gets that far.
+//! An upgrade passes without it: Envoy would send the tunnel as a body, for whose end a picker waits.
+//!
+//! The picker's list ends up in a request header, from which the pool's load balancer reads it (`clusters/picked.rs`).
+
+use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
+use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{HeaderMutation, Mutations};
+use envoy_types::pb::google::protobuf::Any;
+use portcullis_model::{ClusterKey, EndpointPicker, Filter, Rule, WeightedBackend};
+
+use super::{Translate, ext_proc};
+use crate::listeners::header_mutations;
+use crate::listeners::upgrades::BackendFilters;
+use crate::routes::{RuleContext, header_with_operators};
+use crate::values::any;
+
+/// It adds nothing to the chain: see [`backend_filters`].
+impl Translate for &EndpointPicker {}
+
+/// The picker of a valid backend.
+pub(crate) fn picker_of(backend: &WeightedBackend) -> Option<&EndpointPicker> {
+    match backend.filters.last() {
+        Some(Filter::EndpointPicker(picker)) if backend.cluster().is_some() => Some(picker),
+        _ => None,
+    }
+}
+
+/// Whether the rule's requests to this cluster may go only to the endpoints that a picker lists.
+pub(crate) fn is_exclusive(rule: &Rule, key: &ClusterKey) -> bool {
+    let backends = rule.backends().iter().filter(|backend| backend.cluster() == Some(key));
+    backends.filter_map(picker_of).any(|picker| !picker.fail_open)
+}
+
+/// The filters that requests to a pool pass just before the router.
+pub(crate) fn backend_filters(picker: &EndpointPicker, context: &RuleContext<'_>) -> BackendFilters {
+    let cluster = if picker.fail_open {
+        context.checked_cluster(&picker.cluster)
+    } else {
+        context.cluster(&picker.cluster)
+    };
+    BackendFilters { first: remove_header(), unless_upgrade: any(&ext_proc::picker_filter(picker, cluster)) }
+}
+
+/// The route's header change that copies the list from the picker's metadata, if it is there.
+pub(crate) fn list_header() -> HeaderValueOption {
+    let (namespace, key) = (EndpointPicker::METADATA_NAMESPACE, EndpointPicker::DESTINATION);
+    header_with_operators(EndpointPicker::DESTINATION, &format!("%DYNAMIC_METADATA({namespace}:{key})%"))
+}
+
+/// Removes a list that the client has sent.
+fn remove_header() -> Any {
+    let request_mutations = header_mutations::list([header_mutations::remove(EndpointPicker::DESTINATION)]);
+    let mutations = Some(Mutations { request_mutations, ..Mutations::default() });
+    any(&HeaderMutation { mutations, ..HeaderMutation::default() })
+}
