@@ -19,7 +19,7 @@ use crate::references::envoy_proxy::{self, ProxyConfigOf};
 use crate::references::gateway_classes::{Class, ManagedClass};
 use crate::references::namespaces::AllowedNamespaces;
 
-pub(crate) use addresses::{AddressLocation, AddressPlan, Addresses, BindState, BindStateOf};
+pub(crate) use addresses::{AddressLocation, Addresses, BindState, BindStateOf};
 pub(crate) use client_certificate::ClientCertificate;
 pub(crate) use fleet::FleetOf;
 pub use fleet_settings::FleetSettings;

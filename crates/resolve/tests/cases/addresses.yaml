@@ -161,9 +161,11 @@ expect:
 ---
 name: a default address that cannot be bound is no static address - listeners keep Accepted and are not programmed
 given:
-  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Gateway: gw, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {ListenerSet: set, parentRef: {name: gw}, listeners: [{name: x, port: 80, protocol: HTTP, hostname: a.test}]}
 reports: {"10.0.0.1:80": not local}
 expect:
+  ListenerSet/set: {Programmed: False/ParentNotProgrammed}
   Gateway/gw: {Accepted: True/Accepted, Programmed: False/Invalid, addresses: [], listeners: {web: {Accepted: True/Accepted, Programmed: False/Invalid}}}
 ---
 name: a non-local static address and a port in use on another address are each reported in their own place

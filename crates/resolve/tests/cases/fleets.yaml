@@ -35,6 +35,29 @@ given:
 expect:
   Gateway/a: {Programmed: Unknown/Pending, listeners: {web: {Programmed: Unknown/Pending}}}
 ---
+name: a Gateway whose only listener lacks its Secret has a fleet and an address, and its set follows that fleet
+engine: [fleets, serving]
+given:
+  - Gateway: a
+    allowedListeners: {namespaces: {from: Same}}
+    listeners: [{name: web, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: missing}]}}]
+  - {ListenerSet: set, parentRef: {name: a}, listeners: [{name: x, port: 80, protocol: HTTP}]}
+reports: {Gateway/a reached: [192.0.2.1]}
+expect:
+  ListenerSet/set: {Programmed: Unknown/Pending}
+  model: {fleets: {Gateway/a: {"0.0.0.0:80": [set/x], "0.0.0.0:443": [a/web]}}}
+then:
+  - reports: {"Gateway/a 0.0.0.0:80": bound}
+    expect:
+      Gateway/a: {Programmed: False/Invalid, addresses: [192.0.2.1]}
+      ListenerSet/set: {Programmed: True/Programmed}
+  - reports: {Gateway/a reached: []}
+    expect:
+      ListenerSet/set: {Programmed: False/ParentNotProgrammed}
+  - reports: {Gateway/a reached: [192.0.2.1], Gateway/a awaits: no proxy is connected}
+    expect:
+      ListenerSet/set: {Programmed: False/Pending = no proxy is connected}
+---
 name: merged Gateways share their class's fleet, and can conflict there
 engine: [fleets, serving]
 given:

@@ -105,7 +105,7 @@ expect:
   ListenerSet/b: {Accepted: False/ParentNotAccepted}
   model: {ports: {}}
 ---
-name: the set of a Gateway that is accepted and not programmed keeps Accepted, is ParentNotProgrammed and serves
+name: the set of a Gateway with an unusable address keeps Accepted, is ParentNotProgrammed and serves
 given:
   - Gateway: gw
     addresses: [{value: 10.0.0.1}, {value: 198.51.100.1}]
@@ -117,15 +117,33 @@ expect:
   Gateway/gw: {Accepted: True/Accepted, Programmed: False/AddressNotUsable, attachedListenerSets: 1}
   ListenerSet/set: {Accepted: True/Accepted, Programmed: False/ParentNotProgrammed, listeners: {x: {Accepted: True/Accepted, Programmed: True/Programmed}}}
 ---
-name: a port in use, by the engine's report, does not make a set ParentNotAccepted
+name: a set is accepted and programmed although the port of its Gateway's only listener is in use
 given:
   - {Gateway: gw, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {ListenerSet: set, parentRef: {name: gw}, listeners: [{name: x, port: 81, protocol: HTTP}]}
 reports: {"10.0.0.1:80": in use}
 expect:
   Gateway/gw: {Accepted: False/ListenersNotValid, Programmed: False/Invalid, attachedListenerSets: 1}
-  ListenerSet/set: {Accepted: True/Accepted, Programmed: False/ParentNotProgrammed, listeners: {x: {Accepted: True/Accepted, Programmed: True/Programmed}}}
+  ListenerSet/set: {Accepted: True/Accepted, Programmed: True/Programmed, listeners: {x: {Accepted: True/Accepted, Programmed: True/Programmed}}}
   model: {ports: {"10.0.0.1:80": [gw/web], "10.0.0.1:81": [set/x]}}
+---
+name: a set is programmed once its own port is bound, although its Gateway's only listener lacks its Secret
+given:
+  - Gateway: gw
+    allowedListeners: {namespaces: {from: Same}}
+    listeners: [{name: web, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: missing}]}}]
+  - {ListenerSet: set, parentRef: {name: gw}, listeners: [{name: x, port: 81, protocol: HTTP}]}
+engine: [serving]
+expect:
+  ListenerSet/set: {Accepted: True/Accepted, Programmed: Unknown/Pending}
+then:
+  - reports: {"10.0.0.1:443": bound}
+    expect:
+      ListenerSet/set: {Programmed: Unknown/Pending}
+  - reports: {"10.0.0.1:81": bound}
+    expect:
+      Gateway/gw: {Accepted: True/Accepted, Programmed: False/Invalid, attachedListenerSets: 1}
+      ListenerSet/set: {Programmed: True/Programmed, findings: []}
 ---
 name: one good entry makes the set Accepted=True/ListenersNotValid and Programmed=True/Programmed
 given:

@@ -15,8 +15,7 @@ use super::listener;
 use super::listener_set::AttachedSetCount;
 use crate::assembly::served_listeners::{ListenerState, ListenerStates, Programmed};
 use crate::attachment::gateways::{
-    AddressLocation, AddressPlan, Addresses, ClientCertificate, FleetOf, GatewayInfo, ManagedGateway,
-    is_eligible,
+    AddressLocation, Addresses, ClientCertificate, FleetOf, GatewayInfo, ManagedGateway, is_eligible,
 };
 use crate::attachment::host_owners::HostListOf;
 use crate::attachment::listeners::DeclaredListeners;
@@ -37,12 +36,7 @@ use crate::base::view::View;
 use crate::references::client_validation::is_insecure;
 use crate::references::namespaces::selector_error;
 
-/// Query: whether a managed Gateway is programmed.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct GatewayProgrammed {
-    pub(crate) gateway: ObjectKey,
-}
-
+/// Whether a Gateway or ListenerSet is programmed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ProgrammedState {
     Yes,
@@ -53,67 +47,84 @@ pub(crate) enum ProgrammedState {
     No(&'static Cause, Arc<str>),
 }
 
-impl Query for GatewayProgrammed {
-    type Value = ProgrammedState;
-
-    fn compute(&self, view: &View<'_>) -> ProgrammedState {
-        let plan = view.get(&Addresses { gateway: self.gateway.clone() });
-        if let Some(state) = self.without_address(view, &plan) {
-            return state;
-        }
-        let states = view.get(&ListenerStates { owner: self.gateway.clone() });
-        if !is_eligible(view, &self.gateway) || !states.iter().any(ListenerState::is_accepted) {
-            return ProgrammedState::No(&GATEWAY_INVALID, GATEWAY_INVALID.rule.summary.into());
-        }
-        if let Some(message) = unusable_addresses_message(view, &self.gateway) {
-            return ProgrammedState::No(&ADDRESS_NOT_USABLE, message.into());
-        }
+impl ProgrammedState {
+    /// The state of an object with these listeners. `None` if none of them is served or waits for the engine.
+    pub(super) fn of_listeners(states: &[ListenerState]) -> Option<ProgrammedState> {
         let pending_reason = states.iter().find_map(|state| match &state.programmed {
             Programmed::AwaitingProxy(pending_message) => Some(Arc::clone(pending_message)),
             _ => None,
         });
         if let Some(pending_message) = pending_reason {
-            ProgrammedState::AwaitingProxy(pending_message)
+            Some(ProgrammedState::AwaitingProxy(pending_message))
         } else if states.iter().any(|state| state.programmed == Programmed::Yes) {
-            ProgrammedState::Yes
+            Some(ProgrammedState::Yes)
         } else if states.iter().any(|state| state.programmed == Programmed::AwaitingConfirmation) {
-            ProgrammedState::AwaitingConfirmation
+            Some(ProgrammedState::AwaitingConfirmation)
         } else {
-            ProgrammedState::No(&GATEWAY_INVALID, GATEWAY_INVALID.rule.summary.into())
+            None
         }
     }
 }
 
-impl GatewayProgrammed {
-    /// The state of a Gateway that has no reachable address, unless the cause is an unusable requested address.
-    fn without_address(&self, view: &View<'_>, plan: &AddressPlan) -> Option<ProgrammedState> {
-        let has_unusable_request =
-            !plan.unsupported.is_empty() || !plan.conflicting.is_empty() || !plan.missing.is_empty();
-        if !plan.reachable.is_empty() || (has_unusable_request && !plan.is_pending) {
-            return None;
-        }
-        let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
-        let load_balancer_error = fleet.as_ref().as_ref().and_then(|fleet| view.load_balancer_error(fleet));
-        if let Some(message) = load_balancer_error {
-            return Some(ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, Arc::clone(message)));
-        }
-        // Whatever blocks the creation of its fleet also blocks its address.
-        let pending_reason = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet));
-        Some(match pending_reason {
-            Some(pending_message) => ProgrammedState::AwaitingProxy(Arc::clone(pending_message)),
-            None if plan.is_pending => ProgrammedState::AwaitingConfirmation,
-            None if plan.of_unbound_family.is_empty() => {
-                ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_ASSIGNED.rule.summary.into())
-            }
-            None => ProgrammedState::No(
-                &ADDRESS_NOT_ASSIGNED,
-                describe_addresses(UNBOUND_FAMILY_MESSAGE, &plan.of_unbound_family).into(),
-            ),
-        })
+/// Query: the state of a managed Gateway whose addresses are pending, missing or unusable. Its ListenerSets share it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct AddressProblem {
+    pub(crate) gateway: ObjectKey,
+}
+
+impl Query for AddressProblem {
+    type Value = Option<ProgrammedState>;
+
+    fn compute(&self, view: &View<'_>) -> Option<ProgrammedState> {
+        without_address(view, &self.gateway).or_else(|| with_unusable_addresses(view, &self.gateway))
     }
 }
 
-/// Describes [`AddressPlan::of_unbound_family`].
+/// Whether a managed Gateway is programmed. Source: GEP-1713, "Gateway Conditions": only its own listeners count.
+fn programmed_state(view: &View<'_>, gateway: &ObjectKey) -> ProgrammedState {
+    if let Some(state) = without_address(view, gateway) {
+        return state;
+    }
+    let invalid = || ProgrammedState::No(&GATEWAY_INVALID, GATEWAY_INVALID.rule.summary.into());
+    let states = view.get(&ListenerStates { owner: gateway.clone() });
+    if !is_eligible(view, gateway) || !states.iter().any(ListenerState::is_accepted) {
+        return invalid();
+    }
+    if let Some(state) = with_unusable_addresses(view, gateway) {
+        return state;
+    }
+    ProgrammedState::of_listeners(&states).unwrap_or_else(invalid)
+}
+
+/// The state of a Gateway that has no reachable address, unless the cause is an unusable requested address.
+fn without_address(view: &View<'_>, gateway: &ObjectKey) -> Option<ProgrammedState> {
+    let plan = view.get(&Addresses { gateway: gateway.clone() });
+    let has_unusable_request =
+        !plan.unsupported.is_empty() || !plan.conflicting.is_empty() || !plan.missing.is_empty();
+    if !plan.reachable.is_empty() || (has_unusable_request && !plan.is_pending) {
+        return None;
+    }
+    let fleet = view.get(&FleetOf { gateway: gateway.clone() });
+    let load_balancer_error = fleet.as_ref().as_ref().and_then(|fleet| view.load_balancer_error(fleet));
+    if let Some(message) = load_balancer_error {
+        return Some(ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, Arc::clone(message)));
+    }
+    // Whatever blocks the creation of its fleet also blocks its address.
+    let pending_reason = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet));
+    Some(match pending_reason {
+        Some(pending_message) => ProgrammedState::AwaitingProxy(Arc::clone(pending_message)),
+        None if plan.is_pending => ProgrammedState::AwaitingConfirmation,
+        None if plan.of_unbound_family.is_empty() => {
+            ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_ASSIGNED.rule.summary.into())
+        }
+        None => ProgrammedState::No(
+            &ADDRESS_NOT_ASSIGNED,
+            describe_addresses(UNBOUND_FAMILY_MESSAGE, &plan.of_unbound_family).into(),
+        ),
+    })
+}
+
+/// Describes the addresses in `AddressPlan::of_unbound_family`.
 const UNBOUND_FAMILY_MESSAGE: &str = "addresses of an IP family that the listeners do not serve";
 
 fn describe_addresses(description: &str, addresses: &[IpAddr]) -> String {
@@ -121,8 +132,8 @@ fn describe_addresses(description: &str, addresses: &[IpAddr]) -> String {
     format!("{description}: {}", list.join(", "))
 }
 
-/// Describes the requested addresses that cannot be used, if any.
-fn unusable_addresses_message(view: &View<'_>, gateway: &ObjectKey) -> Option<String> {
+/// The state of a Gateway that requests addresses which cannot be used.
+fn with_unusable_addresses(view: &View<'_>, gateway: &ObjectKey) -> Option<ProgrammedState> {
     let plan = view.get(&Addresses { gateway: gateway.clone() });
     let not_local: Vec<IpAddr> =
         plan.requested.iter().copied().filter(|ip| is_not_local(view, gateway, *ip)).collect();
@@ -137,7 +148,7 @@ fn unusable_addresses_message(view: &View<'_>, gateway: &ObjectKey) -> Option<St
     let reasons = reasons.iter().filter(|(_, addresses)| !addresses.is_empty());
     let messages: Vec<String> =
         reasons.map(|(reason, addresses)| describe_addresses(reason, addresses)).collect();
-    (!messages.is_empty()).then(|| messages.join("; "))
+    (!messages.is_empty()).then(|| ProgrammedState::No(&ADDRESS_NOT_USABLE, messages.join("; ").into()))
 }
 
 fn is_not_local(view: &View<'_>, gateway: &ObjectKey, ip: IpAddr) -> bool {
@@ -288,7 +299,7 @@ impl StatusBuilder<'_> {
             self.conditions.set_pending(condition::PROGRAMMED, GATEWAY_CLASS_INVALID.rule.summary);
             return;
         }
-        match &*self.view.get(&GatewayProgrammed { gateway: self.key.clone() }) {
+        match programmed_state(self.view, self.key) {
             ProgrammedState::Yes => {
                 self.conditions.set_true(condition::PROGRAMMED, "Programmed", "the Gateway is served");
             }
@@ -297,10 +308,10 @@ impl StatusBuilder<'_> {
                     .set_pending(condition::PROGRAMMED, "the engine has not confirmed the Gateway yet");
             }
             ProgrammedState::AwaitingProxy(pending_message) => {
-                self.conditions.set_false(condition::PROGRAMMED, "Pending", Arc::clone(pending_message));
+                self.conditions.set_false(condition::PROGRAMMED, "Pending", pending_message);
             }
             ProgrammedState::No(cause, message) => {
-                let finding = Finding::new(cause, FieldPath::of("spec"), message.clone());
+                let finding = Finding::new(cause, FieldPath::of("spec"), message);
                 self.reject(condition::PROGRAMMED, finding);
             }
         }

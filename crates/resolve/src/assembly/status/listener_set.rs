@@ -7,7 +7,7 @@ use portcullis_api::listener_set::ListenerSetStatus;
 use portcullis_api::status::Condition;
 use portcullis_api::{FieldPath, ObjectKey};
 
-use super::gateway::{GatewayProgrammed, ProgrammedState};
+use super::gateway::{AddressProblem, ProgrammedState};
 use super::listener;
 use crate::assembly::served_listeners::{ListenerState, ListenerStates, Programmed};
 use crate::attachment::listener_acceptance::{SetAttachment, SetAttachmentOf};
@@ -77,8 +77,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     Outcome::new(key, Some(Status::ListenerSet(status)), &findings)
 }
 
-/// Source: GEP-1713: one valid listener makes the set accepted and programmed. Problems of the parent affect only
-/// Programmed.
+/// Source: GEP-1713: one valid listener makes the set accepted and programmed.
 fn attached(
     view: &View<'_>,
     set: &ObjectKey,
@@ -109,25 +108,42 @@ fn attached(
         true => conditions.set_true(condition::ACCEPTED, "Accepted", "the ListenerSet is accepted"),
         false => conditions.set_true(condition::ACCEPTED, LISTENER_SET_LISTENERS_NOT_VALID.reason, message),
     }
-    let served = states.iter().any(|state| state.programmed == Programmed::Yes);
-    match (&*view.get(&GatewayProgrammed { gateway: gateway.clone() }), served) {
-        (ProgrammedState::AwaitingProxy(pending_message), _) => {
-            conditions.set_false(condition::PROGRAMMED, "Pending", pending_message.clone());
-        }
-        (ProgrammedState::No(..), _) => {
-            let cause = &LISTENER_SET_PARENT_NOT_PROGRAMMED;
-            findings.push(Finding::from_cause(cause, FieldPath::of("spec").field("parentRef")));
-            conditions.set_false(condition::PROGRAMMED, cause.reason, cause.rule.summary);
-        }
-        (ProgrammedState::Yes, true) => {
+    match programmed_state(view, gateway, &states) {
+        ProgrammedState::Yes => {
             conditions.set_true(condition::PROGRAMMED, "Programmed", "the ListenerSet is served");
         }
-        _ => conditions.set_pending(condition::PROGRAMMED, "the engine has not confirmed the listeners yet"),
+        ProgrammedState::AwaitingConfirmation => {
+            conditions.set_pending(condition::PROGRAMMED, "the engine has not confirmed the listeners yet");
+        }
+        ProgrammedState::AwaitingProxy(pending_message) => {
+            conditions.set_false(condition::PROGRAMMED, "Pending", pending_message);
+        }
+        ProgrammedState::No(cause, message) => {
+            findings.push(Finding::from_cause(cause, FieldPath::of("spec").field("parentRef")));
+            conditions.set_false(condition::PROGRAMMED, cause.reason, message);
+        }
     }
     let engine_errors = engine_rejections::findings(view, set);
     engine_rejections::add_condition(&mut conditions, &engine_errors);
     findings.extend(engine_errors);
     conditions.finish()
+}
+
+/// The state of a set with a valid listener. It depends on its Gateway's addresses, but not on its Gateway's listeners.
+///
+/// Source: GEP-1713, "ListenerSet Conditions": Programmed "only reflects the listeners in that ListenerSet".
+fn programmed_state(view: &View<'_>, gateway: &ObjectKey, states: &[ListenerState]) -> ProgrammedState {
+    let cause = &LISTENER_SET_PARENT_NOT_PROGRAMMED;
+    // The Gateway's own message may describe other namespaces.
+    let parent_not_programmed = || ProgrammedState::No(cause, cause.rule.summary.into());
+    match &*view.get(&AddressProblem { gateway: gateway.clone() }) {
+        Some(ProgrammedState::No(..)) => parent_not_programmed(),
+        Some(pending) => pending.clone(),
+        None if states.iter().any(|state| state.programmed == Programmed::NoAddress) => {
+            ProgrammedState::of_listeners(states).unwrap_or_else(parent_not_programmed)
+        }
+        None => ProgrammedState::of_listeners(states).unwrap_or(ProgrammedState::AwaitingConfirmation),
+    }
 }
 
 /// How many ListenerSets of a Gateway count as attached.
