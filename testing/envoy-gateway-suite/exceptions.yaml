@@ -12,51 +12,56 @@ skipped:
   tests:
   - WasmOCIImageCodeSource
 
-- reason: Queries Prometheus for Envoy's statistics, by Envoy Gateway's cluster names and pod labels.
+- reason: Queries Prometheus for Envoy's own statistics, which the native proxy does not have.
+  engines: [native]
   tests:
   - BackendHealthCheckActiveHTTP
   - BackendPanicThresholdHTTPTest
   - ClusterStatName
   - ConnectionLimit
   - HTTPRouteStatNameTest
-  - ProxyMetrics
   - Retry
   - TCPRouteStatNameTest
 
-- reason: Queries Prometheus for the rate limit service's counters, by Envoy Gateway's descriptor names.
+- reason: Reads Envoy's statistics from an OpenTelemetry Collector, which the test cluster does not have.
   tests:
-  - RateLimitBasedJwtClaims
-  - RateLimitCIDRMatch
-  - RateLimitGlobalSharedCidrMatch
-  - RateLimitGlobalSharedGatewayHeaderMatch
-  - RateLimitQueryParameters
+  - ProxyMetrics
 
-- reason: Queries Loki or Tempo, which the test cluster does not have.
+- reason: Queries Loki, which the test cluster does not have.
   tests:
   - ALS
-  - BTPTracing
-  - DatadogTracing
   - FileAccessLog
   - OpenTelemetryAccessLogJSON
   - OpenTelemetryAccessLogJSONAsDefault
   - OpenTelemetryTextAccessLog
+
+- reason: Queries Tempo, which the test cluster does not have.
+  tests:
+  - BTPTracing
+  - DatadogTracing
   - OpenTelemetryTracing
   - ZipkinTracing
 
-- reason: Depends on Envoy Gateway's own Deployments, labels, Service names, metrics or Helm chart.
+- reason: Installs, changes or scrapes Envoy Gateway's own controller.
   tests:
   - ControlPlane
   - EGUpgrade
   - EnvoyGatewayCustomSecurityContextUserid
+  - MetricWorkqueueAndRestclientTest
+
+- reason: Finds the proxies' pods, Deployments or Services by Envoy Gateway's labels and names (docs/reference/fleet-objects.md).
+  tests:
   - EnvoyProxyCustomName
   - EnvoyProxyDaemonSet
   - EnvoyProxyHPA
   - EnvoyProxyInvalidUpdate
   - EnvoyShutdown
   - GatewayInfraResource
-  - MetricCompressor
-  - MetricWorkqueueAndRestclientTest
   - ProxyProtocol
+
+- reason: Requests the proxy's metrics at `/stats/prometheus`. Both engines serve them at `/metrics`.
+  tests:
+  - MetricCompressor
 
 - reason: Uses XListenerSet or `sessionName`, which Gateway API v1.7.1 no longer has.
   tests:
@@ -118,6 +123,18 @@ failing:
   engines: [native, envoy]
   tests:
   - GatewayInvalidParameterTest
+
+- reason: >-
+    Expects a cluster for each rule, named by `clusterStatName`. Routes share a backend's cluster, so that field has no effect
+    (docs/reference/envoy-proxy.md).
+  engines: [envoy]
+  tests:
+  - ClusterStatName
+
+- reason: Expects `routeStatName` to name a TCPRoute's statistics. It applies only to HTTPRoutes and GRPCRoutes.
+  engines: [envoy]
+  tests:
+  - TCPRouteStatNameTest
 
 - reason: Patches xDS resources, which the native proxy does not have.
   engines: [native]

@@ -24,7 +24,7 @@ pub const IP: Tool = Tool { program: "ip", package: "iproute2" };
 pub const NFT: Tool = Tool { program: "nft", package: "nftables" };
 /// For the rate limit service in tests.
 pub const REDIS: Tool = Tool { program: "redis-server", package: "redis-server" };
-/// For the alerts and the Grafana dashboard. It brings `prometheus` too.
+/// For the alerts, the Grafana dashboard and Envoy Gateway's tests. It brings `prometheus` too.
 pub const PROMETHEUS: Tool = Tool { program: "promtool", package: "prometheus" };
 /// For DNS queries in test clusters.
 pub const DIG: Tool = Tool { program: "dig", package: "bind9-dnsutils" };

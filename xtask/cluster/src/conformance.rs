@@ -92,7 +92,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
 }
 
 fn run_envoy_gateway_suite(options: &Options) -> Result<(), Failure> {
-    tools::need(&[tools::REDIS])?;
+    tools::need(&[tools::REDIS, tools::PROMETHEUS])?;
     let report = block_on(envoy_gateway::run(&options.run, options.engine()))?.map_err(Failure::other)?;
     println!("suite log: {}", report.log.display());
     println!("controller log: {}", report.controller_log.display());

@@ -78,7 +78,7 @@ pub async fn run(names: &[String], engine: Engine) -> Result<Report, Error> {
     let controller_log = folder.join(engine.file("envoy-gateway-controller.log"));
     copy_log(&cluster, CONTROLLER, &controller_log)?;
 
-    let mut summary = Summary::new(&selected, &results, &exceptions.failing_on(engine));
+    let mut summary = Summary::new(&selected, &results, &exceptions.expected_failures());
     if names.is_empty() {
         summary.skipped = all_tests.len() - selected.len();
     }

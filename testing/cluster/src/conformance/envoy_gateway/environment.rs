@@ -1,7 +1,8 @@
 //! The cluster that the tests expect: Envoy Gateway's CRDs and GatewayClasses, programs in place of the tests' images,
-//! a rate limit service, and the controller.
+//! a rate limit service, Prometheus, and the controller.
 
 use std::{
+    fs,
     net::SocketAddr,
     path::{Path, PathBuf},
 };
@@ -61,6 +62,7 @@ pub(super) async fn start(engine: Engine) -> Result<Cluster, Error> {
     cluster.apply(&PREREQUISITES.replace("$CONTROLLER_NAME", controller_name))?;
     start_controller(&mut cluster, engine, &controller).await?;
     start_rate_limit_service(&cluster)?;
+    start_prometheus(&cluster)?;
     Ok(cluster)
 }
 
@@ -87,6 +89,7 @@ fn images() -> Result<Images, Error> {
         ("gateway-preserve-case-backend", backend("preserve-case")),
         ("gateway-static-file-server", static_files),
         ("keycloak", keycloak),
+        ("prometheus", Programs::run("/prometheus", Path::new("/usr/bin/prometheus"))),
         ("ratelimit", Programs::run("/ratelimit", &rate_limit_service()?)),
         ("redis", Programs::run("/redis-server", Path::new("/usr/bin/redis-server"))),
     ];
@@ -143,4 +146,13 @@ fn start_rate_limit_service(cluster: &Cluster) -> Result<(), Error> {
     let xds_address = rate_limit_xds_address(cluster);
     cluster.apply(&RATE_LIMIT_SERVICE.replace("$XDS_ADDRESS", &xds_address.to_string()))?;
     wait_for("deployment/ratelimit")
+}
+
+/// Starts Prometheus, and waits for its address, because the tests read that only once.
+fn start_prometheus(cluster: &Cluster) -> Result<(), Error> {
+    let manifest = workspace::root().join(DRIVER).join("prometheus.yaml");
+    cluster.apply(&fs::read_to_string(&manifest).map_err(Error::file(&manifest))?)?;
+    let wait_for = |object, state| cluster.wait(&["--namespace", "monitoring", object], state);
+    wait_for("deployment/prometheus", "condition=Available")?;
+    wait_for("service/prometheus", "jsonpath={.status.loadBalancer.ingress[0].ip}")
 }

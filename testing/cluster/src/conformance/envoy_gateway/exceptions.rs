@@ -87,10 +87,11 @@ impl Exceptions {
         Ok(serde_saphyr::from_str(&text).map_err(|error| SelectionError::Syntax(error.to_string()))?)
     }
 
-    /// Drops the skips that are for other engines.
+    /// Drops the exceptions that are for other engines.
     pub(super) fn on(mut self, engine: Engine) -> Self {
         let applies = |names: &[EngineName]| names.iter().any(|name| name.includes(engine));
         self.skipped.retain(|group| group.engines.as_deref().is_none_or(applies));
+        self.failing.retain(|group| applies(&group.engines));
         self
     }
 
@@ -122,10 +123,9 @@ impl Exceptions {
         self.skipped_tests().filter(|test| test.contains('/')).map(pattern).collect::<Vec<_>>().join("|")
     }
 
-    pub(super) fn failing_on(&self, engine: Engine) -> Vec<ExpectedFailure<'_>> {
-        let groups =
-            self.failing.iter().filter(|group| group.engines.iter().any(|name| name.includes(engine)));
-        groups
+    pub(super) fn expected_failures(&self) -> Vec<ExpectedFailure<'_>> {
+        self.failing
+            .iter()
             .flat_map(|group| group.tests.iter().map(|test| ExpectedFailure { test, reason: &group.reason }))
             .collect()
     }
@@ -209,13 +209,29 @@ failing: [{reason: old TLS, engines: [native], tests: [Mtls/settings]}]";
 
     #[test]
     fn a_failure_is_expected_only_of_the_listed_engines() {
-        let exceptions: Exceptions = serde_saphyr::from_str(FILE).unwrap();
-        let expected = [ExpectedFailure { test: "Mtls/settings", reason: "old TLS" }];
-        assert_eq!(exceptions.failing_on(Engine::Native), expected);
-        assert_eq!(exceptions.failing_on(Engine::NativeFleet), expected);
-        assert_eq!(exceptions.failing_on(Engine::Envoy), []);
-        let exceptions: Exceptions = serde_saphyr::from_str(&FILE.replace("native", "embedded")).unwrap();
-        assert_eq!(exceptions.failing_on(Engine::Native), expected);
-        assert_eq!(exceptions.failing_on(Engine::NativeFleet), []);
+        let failure = ExpectedFailure { test: "Mtls/settings", reason: "old TLS" };
+        let cases: [(&str, Engine, &[ExpectedFailure<'_>]); 5] = [
+            ("native", Engine::Native, &[failure]),
+            ("native", Engine::NativeFleet, &[failure]),
+            ("native", Engine::Envoy, &[]),
+            ("embedded", Engine::Native, &[failure]),
+            ("embedded", Engine::NativeFleet, &[]),
+        ];
+        for (listed, engine, expected) in cases {
+            let exceptions: Exceptions = serde_saphyr::from_str(&FILE.replace("native", listed)).unwrap();
+            assert_eq!(exceptions.on(engine).expected_failures(), expected);
+        }
+    }
+
+    #[test]
+    fn a_test_may_be_skipped_on_one_engine_and_fail_on_another() {
+        let file = "
+skipped: [{reason: a, engines: [native], tests: [A]}]
+failing: [{reason: b, engines: [envoy], tests: [A]}]";
+        let all_tests = ["A".to_owned()];
+        for (engine, expected) in [(Engine::Native, ""), (Engine::Envoy, "A")] {
+            let exceptions = serde_saphyr::from_str::<Exceptions>(file).unwrap().on(engine);
+            assert_eq!(exceptions.select(&all_tests, &[]).unwrap().concat(), expected);
+        }
     }
 }
